@@ -1,4 +1,4 @@
-//! Takes messages that expire, or that a limit, a purge or a redrive removes.
+//! Takes messages that expire, or that a limit or a purge removes.
 
 use tanda_model::Millis;
 use tanda_model::ids::QueueIndex;
@@ -185,8 +185,8 @@ pub(crate) enum Next<'a> {
 
 /// The result of taking a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum TakeResult<T = Slot> {
-    Message(T),
+pub(crate) enum TakeResult {
+    Message(Slot),
     Nothing,
     /// A page must be read, but it is still being fetched or this step's read budget is exhausted.
     OutOfReads,

@@ -56,11 +56,7 @@ impl Explainer<'_> {
                 search,
                 searched: index,
             });
-            return Some(Job {
-                reply,
-                queue: Some(queue.identity().id),
-                work,
-            });
+            return Some(Job::of(queue, reply, work));
         }
         let location = leased.map(|lease| self.inspector().status_of(cx, index, lease.slot));
         let mut explanation = self.inspector().explanation(cx, index, location);

@@ -6,6 +6,7 @@ use tanda_model::manage::browse::{DeadLetter, Filter, MessageState};
 use tanda_model::{Content, DeadLetterCause, DeadLetterReason};
 
 use crate::leader::queue::Queue;
+use crate::leader::queue::browse::found::Found;
 use crate::leader::x_death::origin::Origins;
 use crate::record::queue::DEAD_LETTER_SUFFIX;
 use crate::state::queue::entries::Location;
@@ -15,9 +16,16 @@ use crate::state::queues::Queues;
 pub(super) struct Matcher<'a>(pub(super) &'a Filter);
 
 impl Matcher<'_> {
-    pub(super) fn matches_metadata(&self, queue: &Queue, lane: u32, state: MessageState) -> bool {
+    /// Like [`Self::matches_metadata`].
+    pub(super) fn matches_found(&self, queue: &Queue, found: &Found) -> bool {
+        self.matches_metadata(queue, found.lane, found.location_in(queue))
+    }
+
+    pub(super) fn matches_metadata(&self, queue: &Queue, lane: u32, location: Location) -> bool {
         let key = self.0.fairness_key.as_deref();
-        self.0.state.is_none_or(|it| it == state)
+        self.0
+            .state
+            .is_none_or(|it| it == state_of(queue, lane, location))
             && key.is_none_or(|key| *key == *queue.keys.at(lane).name)
     }
 
@@ -102,13 +110,8 @@ pub(super) fn dead_letter_of(
     content: Content<'_>,
 ) -> Option<DeadLetter> {
     let source = queues.source_of(index);
-    let own = || {
-        queues
-            .at(source.unwrap_or(index))
-            .identity()
-            .name
-            .to_string()
-    };
+    let name = &queues.at(source.unwrap_or(index)).identity().name;
+    let own = || name.to_string();
     if let Some(cause) = DeadLetterCause::of(content) {
         return Some(DeadLetter {
             reason: cause.reason.name().to_owned(),

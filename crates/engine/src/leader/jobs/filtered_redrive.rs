@@ -1,4 +1,5 @@
-//! One step of a redrive with a filter.
+//! One step of a redrive with a filter. The `Redrive` request of Fila and Amaquet is a *plain*
+//! redrive: a step without a filter that continues until the end of the queue.
 //!
 //! A Fila dead letter that returns to its own queue keeps its id and may pass through the queue's
 //! script ([`super::redrive`]). Any other message becomes a letter.
@@ -13,8 +14,8 @@ use tanda_model::manage::browse::{
 };
 use tanda_model::{AdminReply, Content, Reclassify, ReplyTo};
 
-use super::filter::{Matcher, state_of};
-use super::redrive::{Redrive, Redriver};
+use super::filter::Matcher;
+use super::redrive::{Redriver, Returns};
 use super::relayed::{Relayed, skip_of};
 use super::scan::{Scan, WINDOW_MESSAGES};
 use super::taker::{NotTaken, Taker};
@@ -39,7 +40,7 @@ pub(crate) struct Redriving {
     scan: Scan,
     taker: Taker,
     /// The results of the dead letters that went to the parent.
-    pub(crate) to_parent: Redrive,
+    pub(super) to_parent: Returns,
     /// Dead letters that go to the parent at the end of this slice.
     batch: Candidates,
     /// The other messages that moved.
@@ -48,6 +49,11 @@ pub(crate) struct Redriving {
     is_over: bool,
     /// The messages for other groups.
     relayed: Relayed,
+    /// A plain redrive takes the ready dead letters first, then the delayed ones by due time, and
+    /// ends at the first that does not fit. It passes over unreadable pages.
+    is_plain: bool,
+    /// The source queue had no room for a dead letter of a plain redrive.
+    is_full: bool,
 }
 
 /// Why a message has not moved.
@@ -81,7 +87,7 @@ impl Redriving {
                 next: positions.start,
                 ..RedriveProgress::default()
             },
-            to_parent: Redrive::new(positions.end, request.count, request.reclassify),
+            to_parent: Returns::default(),
             scan: Scan::open(store.queue_mut(from), owner, positions, WINDOW_MESSAGES),
             request,
             taker: Taker::new(from, owner),
@@ -89,7 +95,36 @@ impl Redriving {
             moved: 0,
             is_over: false,
             relayed: Relayed::default(),
+            is_plain: false,
+            is_full: false,
         }
+    }
+
+    /// `from` must be a dead-letter queue. A `count` of 0 means all.
+    pub(crate) fn start_plain(
+        store: &mut QueueStore,
+        from: QueueIndex,
+        owner: ReplyTo,
+        count: u64,
+        reclassify: Reclassify,
+    ) -> Self {
+        let (queue, parent) = (
+            store.queue(from),
+            store.queue(store.queues().dedup_owner(from)),
+        );
+        let request = RedriveStep {
+            queue: queue.identity().id,
+            positions: 0..queue.next_position(),
+            filter: Filter::default(),
+            to: None,
+            count: if count == 0 { u64::MAX } else { count },
+            permitted: [(parent.identity().name.to_string(), true)].into(),
+            reclassify,
+            dry_run: None,
+        };
+        let mut redriving = Self::start(store, from, owner, request);
+        (redriving.is_plain, redriving.scan.skips_unreadable) = (true, true);
+        redriving
     }
 
     pub(crate) fn slice(&mut self, parts: &mut Receiver<'_>, cx: &mut Cx<'_>) -> SliceResult {
@@ -97,7 +132,7 @@ impl Redriving {
             parts.core.note_job_step(self.from, cx.now);
         }
         let queue = parts.core.queue_mut(self.from);
-        while let Some(slot) = self.to_parent.held_for_redrive.pop_front() {
+        for slot in self.to_parent.refused.drain(..) {
             queue.put_back(slot);
         }
         match self.is_over {
@@ -108,9 +143,12 @@ impl Redriving {
 
     /// The reply for the work done so far.
     pub(crate) fn reply(&self, failure: Option<BrowseError>) -> AdminReply {
+        let done = self.to_parent.done;
+        if self.is_plain {
+            return AdminReply::Redriven(Ok(done));
+        }
         let mut progress = self.progress.clone();
         progress.failure = progress.failure.or(failure);
-        let done = self.to_parent.done;
         if let Some((_, parent)) = &self.parent {
             if done.redriven > 0 {
                 progress.moved.entry(parent.clone()).or_default().messages += done.redriven;
@@ -146,8 +184,7 @@ impl Redriving {
 
     /// Returns true at the end of the step.
     fn visit_some(&mut self, parts: &mut Receiver<'_>, cx: &mut Cx<'_>) -> bool {
-        while self.moved + self.to_parent.done.redriven + self.batch.len() + self.relayed.len()
-            < self.request.count
+        while !self.is_at_count()
             && let Some(found) = self.scan.current(parts.core.queue_mut(self.from))
         {
             if self.scan.is_slice_over() || self.batch.is_full() || self.relayed.is_full() {
@@ -155,7 +192,14 @@ impl Redriving {
             }
             match self.visit(parts, cx, &found) {
                 Ok(()) | Err(Stay::Filtered) => {}
+                Err(Stay::Skipped(Skip::Full, _)) if self.is_plain => {
+                    // The script may yet refuse a message of the batch, which leaves room.
+                    self.is_full = self.batch.len() == 0;
+                    return self.is_full;
+                }
                 Err(Stay::Skipped(reason, to)) => {
+                    self.to_parent.done.left_unclassified +=
+                        u64::from(reason == Skip::Unclassified);
                     *self.progress.skipped.entry((reason, to)).or_default() += 1;
                 }
                 Err(Stay::Again) => continue,
@@ -164,9 +208,14 @@ impl Redriving {
                 Err(Stay::EndOfStep) => return true,
             }
             self.progress.examined += 1;
-            self.scan.advance(parts.core.queue_mut(self.from));
+            self.scan.advance(parts.core.queue_mut(self.from), &found);
         }
         true
+    }
+
+    fn is_at_count(&self) -> bool {
+        let moved = self.moved + self.to_parent.done.redriven;
+        moved + self.batch.len() + self.relayed.len() >= self.request.count
     }
 
     fn visit(
@@ -180,11 +229,10 @@ impl Redriving {
         } = parts.core.readable();
         let filter = &self.request.filter;
         let queue = queues.at(self.from);
-        if !Matcher(filter).matches_metadata(
-            queue,
-            found.lane,
-            state_of(queue, found.lane, found.location_in(queue)),
-        ) {
+        let is_left_for_later =
+            self.is_plain && self.scan.is_by_position() && found.location == Location::Delayed;
+        let is_newer = found.message.position >= self.request.positions.end;
+        if is_left_for_later || is_newer || !Matcher(filter).matches_found(queue, found) {
             return Err(Stay::Filtered);
         }
         let to = self.request.to.as_ref();
@@ -198,7 +246,11 @@ impl Redriving {
             if !self.scan.fetch(cx, queue, storage, found) {
                 return Err(Stay::Fetching);
             }
-            let read = self.scan.read(cx, queue, found);
+            // A plain redrive reads a content only to measure it.
+            let read = self
+                .scan
+                .read(cx, queue, found)
+                .or_else(|| self.is_plain.then(Vec::new));
             bytes = read.ok_or(Stay::Skipped(Skip::Unreadable, None))?;
         }
         let content = Content::new(Flags::from_bits(found.message.flags).form(), &bytes);
@@ -206,7 +258,8 @@ impl Redriving {
             return Err(Stay::Filtered);
         }
         let waits = [Location::Ready, Location::Delayed, Location::Behind];
-        if !waits.contains(&found.location) {
+        let is_throttled = found.location == Location::Throttled;
+        if !(waits.contains(&found.location) || self.is_plain && is_throttled) {
             return Err(Stay::Skipped(Skip::InUse, None));
         }
         match parent {
@@ -392,7 +445,18 @@ impl Redriving {
         if !self.taker.finish(cx, parts.core) {
             return SliceResult::More;
         }
-        self.progress.next = self.scan.close(parts.core.queue_mut(self.from));
+        let queue = parts.core.queue_mut(self.from);
+        if self.is_plain
+            && !self.is_full
+            && !self.is_at_count()
+            && self
+                .scan
+                .begin_next_round(queue, self.request.positions.end)
+        {
+            self.is_over = false;
+            return SliceResult::More;
+        }
+        self.progress.next = self.scan.close(queue);
         SliceResult::done(self.reply(None))
     }
 

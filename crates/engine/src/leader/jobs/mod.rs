@@ -28,7 +28,6 @@ use self::filtered_redrive::Redriving;
 use self::message::{MessageActions, MessageJob};
 use self::peek::Peeking;
 use self::purge::{Purge, Purger};
-use self::redrive::{Redrive, Redriver};
 use self::removal::Removing;
 use crate::leader::cleanup::DeletedQueues;
 use crate::leader::context::Cx;
@@ -40,6 +39,7 @@ use crate::leader::inspect::listing::VhostWalk;
 use crate::leader::inspect::stats::{FairnessKeyWalk, QueueWalk};
 use crate::leader::inspect::throttles::BucketWalk;
 use crate::leader::paging::reads::PageReads;
+use crate::leader::queue::Queue;
 use crate::leader::routing::RouteScratch;
 use crate::leader::store::QueueStore;
 use crate::storage::fetches::Waiter;
@@ -56,7 +56,6 @@ pub(crate) struct Job {
 /// The operation. It affects only messages present when it was requested.
 #[derive(Debug)]
 pub(crate) enum Work {
-    Redrive(Redrive),
     RedriveStep(Box<Redriving>),
     Peek(Box<Peeking>),
     Purge(Purge),
@@ -113,17 +112,15 @@ impl JobRunner<'_> {
         let Some(index) = job.queue.and_then(|id| self.core.store.index_of(id)) else {
             return SliceResult::done(job.abandoned());
         };
-        let reads = &mut PageReads::new(Waiter::job(job.reply));
         let reply = match &mut job.work {
-            Work::Redrive(work) => {
-                let core = &mut self.core.changing(index);
-                return Redriver::new(core).redrive_slice(cx, index, work, reads);
-            }
             Work::RedriveStep(step) => {
                 return step.slice(&mut Receiver::new(self.core, self.inbound), cx);
             }
             Work::Peek(peek) => peek.slice(cx, &mut self.core.store, index),
-            Work::Purge(work) => Purger::new(self.core).purge_slice(cx, index, work, reads),
+            Work::Purge(work) => {
+                let reads = &mut PageReads::new(Waiter::job(job.reply));
+                Purger::new(self.core).purge_slice(cx, index, work, reads)
+            }
             Work::Explain(work) => {
                 Explainer::new(self.core, self.inbound, self.routes, self.deleted_queues)
                     .slice(cx, job.reply, index, work)
@@ -152,7 +149,6 @@ impl Job {
     /// The reply of a job whose queue was deleted. Completed work is not undone.
     pub(crate) fn abandoned(&self) -> AdminReply {
         match &self.work {
-            Work::Redrive(work) => AdminReply::Redriven(Ok(work.done)),
             Work::RedriveStep(step) => step.reply(Some(BrowseError::NotFound)),
             Work::Peek(_) => browse::Reply::Peek(Err(BrowseError::NotFound)).into(),
             Work::Purge(work) => work.reply(),
@@ -166,6 +162,11 @@ impl Job {
             Work::ListOf(_) => AdminReply::QueuesOf(Ok(Vec::new())),
             Work::Buckets(_) => AdminReply::Throttle(Err(ThrottleNotFound)),
         }
+    }
+
+    pub(crate) fn of(queue: &Queue, reply: ReplyTo, work: Work) -> Self {
+        let queue = Some(queue.identity().id);
+        Self { reply, queue, work }
     }
 
     /// A job that belongs to no queue.

@@ -84,7 +84,7 @@ impl Peeking {
                 self.bytes += message.weight_bytes();
                 self.messages.push(message);
             }
-            self.scan.advance(store.queue_mut(index));
+            self.scan.advance(store.queue_mut(index), &found);
         }
         true
     }
@@ -98,8 +98,7 @@ impl Peeking {
         found: &Found,
     ) -> Option<Peeked> {
         let (queue, filter) = (queues.at(index), &self.request.filter);
-        let state = state_of(queue, found.lane, found.location_in(queue));
-        if !Matcher(filter).matches_metadata(queue, found.lane, state) {
+        if !Matcher(filter).matches_found(queue, found) {
             return None;
         }
         let flags = Flags::from_bits(found.message.flags);

@@ -5,7 +5,7 @@ use tanda_model::manage::browse::Filter;
 use tanda_model::manage::messages::{EventKind, RemovalProgress, RemovalStep, Reply};
 use tanda_model::{AdminReply, Content, DepartureReason, ReplyTo};
 
-use super::filter::{Matcher, state_of};
+use super::filter::Matcher;
 use super::scan::{Scan, WINDOW_MESSAGES};
 use super::taker::{NotTaken, Taker};
 use crate::leader::context::Cx;
@@ -98,7 +98,7 @@ impl Removing {
                 Err(NotTaken::Unreadable) => self.progress.unreadable += 1,
             }
             self.progress.examined += 1;
-            self.scan.advance(store.queue_mut(self.index));
+            self.scan.advance(store.queue_mut(self.index), &found);
         }
         true
     }
@@ -115,11 +115,7 @@ impl Removing {
             queues, storage, ..
         } = store.readable();
         let (queue, matcher) = (queues.at(self.index), Matcher(&self.request.filter));
-        if !matcher.matches_metadata(
-            queue,
-            found.lane,
-            state_of(queue, found.lane, found.location_in(queue)),
-        ) {
+        if !matcher.matches_found(queue, found) {
             return Ok(false);
         }
         if matcher.needs_content() {

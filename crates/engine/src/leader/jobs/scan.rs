@@ -5,7 +5,7 @@ use std::ops::Range;
 use tanda_model::ReplyTo;
 use tanda_model::manage::browse::{BrowseError, Filter};
 
-use super::filter::{Matcher, state_of};
+use super::filter::Matcher;
 use super::taker::NotTaken;
 use crate::ContentRead;
 use crate::leader::context::{Cx, SLICE_SLOTS};
@@ -14,6 +14,7 @@ use crate::leader::paging::reads::PageReads;
 use crate::leader::queue::Queue;
 use crate::leader::queue::browse::found::{Found, PageReader, location_in};
 use crate::leader::queue::browse::windows::Place;
+use crate::leader::queue::delayed::DueKey;
 use crate::state::queue::entries::Slot;
 use crate::state::queue::keys::PageCursor;
 use crate::storage::Storage;
@@ -40,6 +41,8 @@ pub(super) struct Scan {
     spent_bytes: usize,
     /// A background read has interrupted the slice, which continues with the rest of its budget.
     is_interrupted: bool,
+    /// An unreadable page is left out instead of failing the request.
+    pub(super) skips_unreadable: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -48,6 +51,8 @@ enum Stage {
     Memory(Slot),
     Pages(PageCursor),
     Filled,
+    /// Without a window: the delayed messages in memory after this one, by due time.
+    Delayed(Option<DueKey>),
 }
 
 impl Scan {
@@ -64,12 +69,33 @@ impl Scan {
             slices: 0,
             spent_bytes: 0,
             is_interrupted: false,
+            skips_unreadable: false,
         }
     }
 
     /// Returns the position to continue at, which is meaningful only for a filled window.
     pub(super) fn close(&self, queue: &mut Queue) -> u64 {
         queue.windows.close(self.owner).unwrap_or(u64::MAX)
+    }
+
+    /// Continues with the next window before `end`, and after the last with the delayed messages.
+    /// Returns false if nothing remains.
+    pub(super) fn begin_next_round(&mut self, queue: &mut Queue, end: u64) -> bool {
+        self.slices = 0;
+        if !self.is_by_position() {
+            return self.current(queue).is_some();
+        }
+        let next = self.close(queue);
+        self.stage = Stage::Delayed(None);
+        if next < end {
+            queue.windows.open(self.owner, next..end, WINDOW_MESSAGES);
+            self.stage = Stage::Memory(0);
+        }
+        true
+    }
+
+    pub(super) const fn is_by_position(&self) -> bool {
+        !matches!(self.stage, Stage::Delayed(_))
     }
 
     /// Begins a slice. Returns true if the window is filled, so that its messages can be visited.
@@ -87,7 +113,7 @@ impl Scan {
         if let Stage::Pages(cursor) = self.stage {
             self.stage = self.fill_from_pages(cx, queue, storage, cursor, filter)?;
         }
-        let is_filled = matches!(self.stage, Stage::Filled);
+        let is_filled = matches!(self.stage, Stage::Filled | Stage::Delayed(_));
         if !core::mem::take(&mut self.is_interrupted) {
             self.slices += u32::from(is_filled);
             self.spent_bytes = 0;
@@ -99,8 +125,7 @@ impl Scan {
         let slots = queue.entries.live_slots(from, SLICE_SLOTS);
         let wanted = slots.filter_map(|slot| {
             let entry = queue.entries.at(slot);
-            let state = state_of(queue, entry.lane, entry.location);
-            let is_wanted = Matcher(filter).matches_metadata(queue, entry.lane, state);
+            let is_wanted = Matcher(filter).matches_metadata(queue, entry.lane, entry.location);
             is_wanted.then_some((entry.position, slot))
         });
         let wanted: Vec<_> = wanted.collect();
@@ -136,9 +161,7 @@ impl Scan {
             };
             let (lane, location) = (cursor.lane, location_in(page));
             let is_wanted = match page.kind {
-                PageKind::Lane => {
-                    Matcher(filter).matches_metadata(queue, lane, state_of(queue, lane, location))
-                }
+                PageKind::Lane => Matcher(filter).matches_metadata(queue, lane, location),
                 PageKind::Ready | PageKind::Delayed | PageKind::Behind => {
                     Matcher(filter).may_match(location)
                 }
@@ -152,14 +175,9 @@ impl Scan {
             }
             let journal = &mut *cx.journal;
             let found = PageReader { storage, journal }.read(queue, lane, page);
+            let found = found.or_else(|| self.skips_unreadable.then(Vec::new));
             let mut found = found.ok_or(BrowseError::Unreadable)?;
-            found.retain(|it| {
-                Matcher(filter).matches_metadata(
-                    queue,
-                    it.lane,
-                    state_of(queue, it.lane, it.location_in(queue)),
-                )
-            });
+            found.retain(|it| Matcher(filter).matches_found(queue, it));
             if let Some(window) = queue.windows.of(self.owner) {
                 found.into_iter().for_each(|it| window.offer_paged(it));
             }
@@ -169,12 +187,22 @@ impl Scan {
 
     /// The message to visit; `None` after the last.
     pub(super) fn current(&self, queue: &mut Queue) -> Option<Found> {
+        if let Stage::Delayed(after) = self.stage {
+            let ((due, _), slot) = queue.delayed.after(after).next()?;
+            // The cursor needs the time in the set, which can differ from the recorded one.
+            let mut found = Found::in_memory(queue, slot);
+            found.due = Some(due);
+            return Some(found);
+        }
         queue.windows.of(self.owner)?.first(&queue.state)
     }
 
-    pub(super) fn advance(&mut self, queue: &mut Queue) {
+    /// Passes `found`, which [`Self::current`] has returned.
+    pub(super) fn advance(&mut self, queue: &mut Queue, found: &Found) {
         self.spent_bytes += MESSAGE_BYTES;
-        if let Some(window) = queue.windows.of(self.owner) {
+        if let Stage::Delayed(after) = &mut self.stage {
+            *after = found.due.map(|due| (due, found.message.position));
+        } else if let Some(window) = queue.windows.of(self.owner) {
             window.advance();
         }
     }

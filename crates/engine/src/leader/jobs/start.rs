@@ -15,7 +15,6 @@ use super::filtered_redrive::Redriving;
 use super::message::MessageJob;
 use super::peek::Peeking;
 use super::purge::{Purge, PurgedFor, Round};
-use super::redrive::Redrive;
 use super::removal::Removing;
 use super::{Job, Work};
 use crate::leader::context::{Cx, reply_after};
@@ -62,11 +61,8 @@ impl JobStarter<'_> {
             }
         };
         // Queued, so that a pass runs one slice however many requests arrive together.
-        self.jobs.push_back(Job {
-            reply: to,
-            queue: Some(self.core.queue(index).identity().id),
-            work,
-        });
+        self.jobs
+            .push_back(Job::of(self.core.queue(index), to, work));
     }
 
     pub(crate) fn on_message_request(
@@ -94,11 +90,9 @@ impl JobStarter<'_> {
                 .ok_or(messages::Reply::RemovalStep(Err(BrowseError::NotFound))),
         };
         match started {
-            Ok((index, work)) => self.jobs.push_back(Job {
-                reply: to,
-                queue: Some(self.core.queue(index).identity().id),
-                work,
-            }),
+            Ok((index, work)) => self
+                .jobs
+                .push_back(Job::of(self.core.queue(index), to, work)),
             Err(reply) => cx.answer(to, reply.into()),
         }
     }
@@ -128,13 +122,8 @@ impl JobStarter<'_> {
             cx.answer(to, AdminReply::Stats(Err(QueueNotFound)));
             return None;
         };
-        let queue = Some(self.core.queue(index).identity().id);
         let work = Work::Stats(FairnessKeyWalk::default());
-        Some(Job {
-            reply: to,
-            queue,
-            work,
-        })
+        Some(Job::of(self.core.queue(index), to, work))
     }
 
     /// Returns the job, whose first slice runs at once.
@@ -186,8 +175,7 @@ impl JobStarter<'_> {
             }
             Ok(index) => {
                 Scheduler::new(self.core).catch_up(cx, index);
-                let job = self.purge_job(to, index, PurgedFor::Amqp);
-                Some(job)
+                Some(self.purge_job(to, index, PurgedFor::Amqp))
             }
         }
     }
@@ -201,11 +189,7 @@ impl JobStarter<'_> {
             purged_for,
             round: Round::default(),
         });
-        Job {
-            reply,
-            queue: Some(queue.identity().id),
-            work,
-        }
+        Job::of(queue, reply, work)
     }
 
     pub(crate) fn redrive_queue(
@@ -221,16 +205,11 @@ impl JobStarter<'_> {
                 RedriveError::NotDeadLetterQueue
             }
             Some(index) => {
-                let queue = self.core.queue(index);
-                let left = if count == 0 { u64::MAX } else { count };
-                let limit = queue.next_position();
-                let work = Work::Redrive(Redrive::new(limit, left, reclassify));
-                self.jobs.push_back(Job {
-                    reply,
-                    queue: Some(queue.identity().id),
-                    work,
-                });
-                return;
+                let redriving = Redriving::start_plain(self.core, index, reply, count, reclassify);
+                let work = Work::RedriveStep(Box::new(redriving));
+                return self
+                    .jobs
+                    .push_back(Job::of(self.core.queue(index), reply, work));
             }
         };
         cx.answer(reply, AdminReply::Redriven(Err(error)));

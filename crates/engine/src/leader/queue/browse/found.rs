@@ -97,7 +97,7 @@ impl Found {
         }
     }
 
-    pub(in crate::leader::queue) fn in_memory(queue: &QueueState, slot: Slot) -> Self {
+    pub(crate) fn in_memory(queue: &QueueState, slot: Slot) -> Self {
         let entry = queue.entries.at(slot);
         Self {
             slot: Some(slot),
