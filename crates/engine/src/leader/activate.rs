@@ -91,7 +91,7 @@ impl Activator<'_> {
     /// Starts to serve a queue that was frozen, and its dead-letter queue.
     pub(crate) fn thaw(&mut self, cx: &mut Cx<'_>, index: QueueIndex, graces: RemainingGraces) {
         for index in self.core.lookup().with_dead_letters(index) {
-            self.core.queue_mut(index).consumers.awaited = None;
+            self.core.queue_mut(index).consumers.forget_awaited();
             self.core.queue_mut(index).state.reset_for_schedule();
             if let Err(error) = self.schedule_queue(cx, index, 0) {
                 // The queue would appear empty. Startup refuses the same state.

@@ -14,7 +14,6 @@ use crate::leader::policy::agenda::PolicyWalk;
 use crate::leader::policy::overlay::Overlay;
 use crate::leader::policy::set::{Matched, Object};
 use crate::leader::policy::{OBJECT_WORK, Policies};
-use crate::leader::queue::policy::QueueThrottles;
 use crate::leader::queue::tenants::TenantGate;
 use crate::leader::store::access::QueueParts;
 use crate::leader::throttle::{namespace, queue_keys};
@@ -73,14 +72,14 @@ impl Reconfigurer<'_> {
         } = self.core.queue_parts(index);
         let overlay = matched.map(|it| Overlay::new(queue.definition(), it, &config.defaults));
         let was_fast = before.is_none() && queue.is_fast();
-        let has_changed = before.is_some() || queue.policy.overlay.as_deref() != overlay.as_ref();
+        let has_changed = before.is_some() || !queue.policy.has_overlay(overlay.as_ref());
         if has_changed {
             let before = before.unwrap_or_else(|| queue.settings().clone());
-            queue.policy.overlay = overlay.map(Box::new);
+            queue.policy.set_overlay(overlay);
             if queue.settings().history != before.history
                 && let Some(it) = &mut queue.activity
             {
-                it.history_since = cx.now;
+                it.set_history_since(cx.now);
             }
             if queue.settings().history == HistoryMode::Off {
                 histories.clear(queue.identity().id);
@@ -129,13 +128,7 @@ impl Reconfigurer<'_> {
 
     /// Call before a queue is deleted.
     pub(crate) fn withdraw_policy_throttles(&mut self, now: Millis, index: QueueIndex) {
-        let old = self
-            .core
-            .queue_mut(index)
-            .policy
-            .throttled_by
-            .take()
-            .map(|it| it.declared);
+        let old = self.core.queue_mut(index).policy.take_throttles();
         self.core
             .gate()
             .withdraw(now, index, old.as_deref().map_or(&[], Vec::as_slice));
@@ -186,10 +179,10 @@ impl Reconfigurer<'_> {
         }
         self.core.gate().declare(now, index, specs);
         self.withdraw_policy_throttles(now, index);
-        let policy = &mut self.core.store.queue_mut(index).policy;
-        policy.throttled_by = declared
-            .zip(new)
-            .map(|(declared, new)| Box::new(QueueThrottles::new(declared, new)));
+        if let Some((declared, new)) = declared.zip(new) {
+            let queue = self.core.queue_mut(index);
+            queue.policy.set_throttles(declared, new);
+        }
     }
 
     /// Ends a step. Pending orderings apply here, before the next request can add a message.

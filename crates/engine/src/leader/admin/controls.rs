@@ -13,6 +13,7 @@ use tanda_model::{Feature, Millis, QueueNotFound, TopologyCode, TopologyError};
 use super::validate::DURATION_MS_MAX;
 use crate::leader::context::Cx;
 use crate::leader::queue::Queue;
+use crate::leader::queue::activity::Activity;
 use crate::leader::queue::tenants::TenantLimits;
 use crate::leader::store::QueueStore;
 use crate::record::control::{Control, Pause};
@@ -169,7 +170,7 @@ fn report(queue: &Queue, wanted: Option<&str>, now: Millis) -> ControlReport {
         max_in_flight: queue.settings().max_in_flight,
         max_key_in_flight: queue.settings().max_key_in_flight,
         held: TenantLimits(queue).held_messages(),
-        cancelled: queue.activity.as_ref().map_or(0, |it| it.cancelled),
+        cancelled: Activity::cancelled(queue),
         keys: keys.collect(),
     }
 }

@@ -215,7 +215,7 @@ impl Updater<'_> {
             false => record.definition.changed(changes, &config.defaults)?,
         };
         let partner = queue.is_dead_letter().then(|| next.of_dead_letter_queue());
-        let policy = queue.policy.overlay.as_ref().map(|it| &it.matched.values);
+        let policy = queue.policy.values();
         let resolver = Resolver::new(partner.as_ref().unwrap_or(&next), policy, &config.defaults);
         let values = changes.values();
         if let Some((setting, _)) = values.iter().find(|it| resolver.is_overridden(it.0)) {

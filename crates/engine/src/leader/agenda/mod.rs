@@ -72,8 +72,8 @@ impl Agenda {
             queue.runnable = true;
             self.runnable.push_back(index);
         }
-        if queue.throttled.has_work() && !queue.throttled.is_scheduled {
-            queue.throttled.is_scheduled = true;
+        if queue.throttled.must_be_scheduled() {
+            queue.throttled.set_scheduled(true);
             self.wait_lists.push_back(index);
         }
         let Some(next) = queue.next_deadline() else {
@@ -93,10 +93,9 @@ impl Agenda {
     #[inline]
     pub(super) fn list_for_scripts(&mut self, index: QueueIndex, queue: &mut Queue) {
         if let Some(hooks) = &mut queue.hooks
-            && !hooks.listed
-            && hooks.has_work(&queue.parking)
+            && hooks.must_be_listed(&queue.parking)
         {
-            hooks.listed = true;
+            hooks.set_listed(true);
             self.scripts.push_back(index);
         }
     }
@@ -154,8 +153,7 @@ impl Agenda {
 
     /// Makes later passes drop what a queue holds beyond its limits.
     pub(crate) fn scan_later(&mut self, queue: &mut Queue) {
-        if !queue.policy.is_catching_up() {
-            queue.policy.backlog = Some(Box::default());
+        if queue.policy.begin_scan() {
             self.policies.backlogs.push_back(queue.identity().id);
         }
     }
@@ -163,11 +161,7 @@ impl Agenda {
     /// Like [`Self::scan_later`], for a queue that holds bodies of unknown length.
     pub(crate) fn measure_later(&mut self, queue: &mut Queue) {
         self.scan_later(queue);
-        queue
-            .policy
-            .backlog
-            .get_or_insert_default()
-            .measure_bodies();
+        queue.policy.measure_bodies();
     }
 }
 

@@ -83,11 +83,7 @@ impl ClientLog<'_> {
 
     fn throttles_of(&self, index: QueueIndex) -> DeclaredThrottles {
         let queue = self.store.queue(index);
-        let kept = queue
-            .consumers
-            .awaited
-            .as_ref()
-            .map(|it| it.throttles.clone());
+        let kept = queue.consumers.kept_declarations().cloned();
         let mut all = kept.unwrap_or_default();
         let attached = queue
             .consumers

@@ -84,7 +84,7 @@ impl Graces<'_> {
             };
             let queue = self.core.queue_mut(index);
             if queue.placement().is_frozen() {
-                queue.consumers.awaited.get_or_insert_default().suspended = left;
+                queue.consumers.suspend_grace(left);
             } else {
                 self.grace.resume(now, &left, queue);
             }

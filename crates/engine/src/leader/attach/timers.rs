@@ -35,27 +35,19 @@ impl Grace {
 
     pub(super) fn await_subscriptions(&mut self, now: Millis, count: u32, queue: &mut Queue) {
         let until = self.arm(now, Timer::Consumers(queue.identity().id));
-        let awaited = queue.consumers.awaited.get_or_insert_default();
-        awaited.subscriptions = awaited.subscriptions.saturating_add(count);
-        awaited.subscriptions_until = until;
+        queue.consumers.await_subscriptions(count, until);
     }
 
     pub(super) fn await_sole(&mut self, now: Millis, sole: SoleConsumer, queue: &mut Queue) {
         let until = self.arm(now, Timer::Consumers(queue.identity().id));
-        let awaited = queue.consumers.awaited.get_or_insert_default();
-        (awaited.sole, awaited.sole_until) = (Some(sole), until);
+        queue.consumers.await_sole(sole, until);
     }
 
     /// Starts the grace of the queue's kept throttles, if it has any.
     pub(super) fn await_throttles(&mut self, now: Millis, queue: &mut Queue) {
-        let timer = Timer::Consumers(queue.identity().id);
-        if let Some(awaited) = queue
-            .consumers
-            .awaited
-            .as_mut()
-            .filter(|it| !it.throttles.is_empty())
-        {
-            awaited.throttles_until = self.arm(now, timer);
+        if queue.consumers.kept_throttles().next().is_some() {
+            let until = self.arm(now, Timer::Consumers(queue.identity().id));
+            queue.consumers.await_throttles(until);
         }
     }
 
@@ -103,18 +95,8 @@ impl Grace {
             }
         }
         let timer = Timer::Consumers(queue.identity().id);
-        let Some(it) = &mut queue.consumers.awaited else {
-            return;
-        };
-        for (until, ms) in [
-            (&mut it.subscriptions_until, left.subscriptions_ms),
-            (&mut it.sole_until, left.sole_ms),
-        ] {
-            if let Some(ms) = ms {
-                *until = now.after_ms(ms).min(*until);
-                self.timers.insert((*until, timer));
-            }
-        }
+        let arm = |until| _ = self.timers.insert((until, timer));
+        queue.consumers.resume_grace(now, left, arm);
     }
 
     pub(crate) fn remaining_of_owners(&self, now: Millis) -> Vec<(Origin, u64)> {

@@ -17,6 +17,7 @@ use crate::ContentRead;
 use crate::leader::context::Cx;
 use crate::leader::queue::Queue;
 use crate::leader::queue::incoming::{Incoming, MessageKeys};
+use crate::leader::queue::scripts::hooks::Hooks;
 use crate::leader::queue::scripts::parking::NextTry;
 use crate::leader::store::{QueueStore, RECORD_BYTES};
 use crate::record::Kind;
@@ -85,11 +86,7 @@ pub(super) fn checked(it: Classification) -> Result<Classification, ScriptFault>
 
 /// The version of the script that a job ran; 0 if it has since been replaced.
 pub(super) fn version_of(queue: &Queue, ran: &QueueScripts) -> u64 {
-    let present = queue
-        .hooks
-        .as_ref()
-        .and_then(|it| it.scripts.on_enqueue.as_ref());
-    match (present, &ran.on_enqueue) {
+    match (Hooks::on_enqueue(queue), &ran.on_enqueue) {
         (Some(a), Some(b)) if Arc::ptr_eq(a, b) => queue.settings().script_version,
         _ => 0,
     }
@@ -319,12 +316,6 @@ pub(crate) struct MessageRef {
     pub(super) index: QueueIndex,
     pub(super) slot: Slot,
 }
-
-/// Calls per job. If every call times out, the job occupies a host thread for about two seconds.
-pub(crate) const JOB_CALLS: usize = 256;
-
-/// Content bytes per job, unless it has a single call.
-pub(crate) const JOB_BYTES: usize = 4 << 20;
 
 /// The fault used when the host omits a result.
 pub(crate) fn no_result() -> ScriptFault {

@@ -89,7 +89,9 @@ impl RefusedSender<'_, '_> {
             ..
         } = plan.outcome.clone();
         self.0.receiver().commit(cx, offer, plan, |_, _, _| {});
-        self.0.core.queue_mut(index).pending_dead_letters.sent += u64::from(waits.is_empty());
+        if waits.is_empty() {
+            self.0.core.queue_mut(index).pending_dead_letters.on_sent();
+        }
         let problem = waits
             .first()
             .map(|it| it.problem)

@@ -75,7 +75,7 @@ impl DeadLetterSender<'_> {
                 None => {
                     self.core.agenda_mut().dead_letters.pop_front();
                     if let Some(queue) = self.core.try_queue_mut(index) {
-                        queue.pending_dead_letters.listed = false;
+                        queue.pending_dead_letters.on_unlisted();
                     }
                 }
             }
@@ -98,7 +98,7 @@ impl DeadLetterSender<'_> {
         while bytes < TRANSACTION_BYTES
             && work < TRANSACTION_WORK
             && let Some(queue) = self.core.try_queue_mut(index)
-            && let Some((slot, _)) = queue.pending_dead_letters.line.front()
+            && let Some((slot, _)) = queue.pending_dead_letters.line().front()
         {
             bytes += queue.entries.at(*slot).len as usize;
             if next_letter_holds_overflow(queue) {
@@ -122,7 +122,7 @@ impl DeadLetterSender<'_> {
     /// Like [`Self::send_and_trim`], but also returns `None` instead of blocking.
     fn send_fetched(&mut self, cx: &mut Cx<'_>, index: QueueIndex) -> Option<usize> {
         let queue = self.core.queues().get(index)?;
-        let (slot, _) = *queue.pending_dead_letters.line.front()?;
+        let (slot, _) = *queue.pending_dead_letters.line().front()?;
         if self.is_fetching(index)
             || !self.leaves_in_batch(index) && !self.core.messages().fetch_letter(cx, index, slot)
         {
@@ -161,7 +161,7 @@ impl DeadLetterSender<'_> {
         room: &mut AtomicBudget,
     ) -> Option<usize> {
         let queue = self.core.try_queue_mut(index)?;
-        let (slot, reason) = queue.pending_dead_letters.line.pop_front()?;
+        let (slot, reason) = queue.pending_dead_letters.pop()?;
         let waiter = Waiter::new(queue, slot, LetterKind::DeadLetter(reason));
         if self.leaves_in_batch(index) {
             self.defer(cx, index, waiter);
@@ -293,7 +293,7 @@ impl DeadLetterSender<'_> {
 /// An ordered queue dead-letters its overflow one message at a time.
 fn next_letter_holds_overflow(queue: &Queue) -> bool {
     matches!(
-        queue.pending_dead_letters.line.front(),
+        queue.pending_dead_letters.line().front(),
         Some((_, Reason::MaxLength))
     ) && queue.settings().ordering != Ordering::None
 }

@@ -62,7 +62,7 @@ impl<'a> Source<'a> {
         let position = queue.entries.at(slot).position;
         queue.pending_dead_letters.waiting.remove(position);
         if let Some(reason) = waiter.kind.reason() {
-            queue.pending_dead_letters.sent += 1;
+            queue.pending_dead_letters.on_sent();
             self.gone
                 .push(match outcome.failure.is_some() && !outcome.is_stored {
                     true => (DepartureReason::DeadLetterDropped, slot),

@@ -22,7 +22,7 @@ impl EmptyCheck {
     pub(super) fn begin(store: &QueueStore, index: QueueIndex) -> Self {
         Self {
             index,
-            in_wait_lists: store.queue(index).throttled.in_wait_lists,
+            in_wait_lists: store.queue(index).throttled.in_wait_lists(),
         }
     }
 
@@ -41,7 +41,7 @@ impl EmptyCheck {
         let gets = &mut agenda.gets;
         let throttled = &queue.throttled;
         // The request may have spent its budget on throttled messages.
-        let has_unchecked = throttled.in_wait_lists > self.in_wait_lists && queue.ready() > 0;
+        let has_unchecked = throttled.in_wait_lists() > self.in_wait_lists && queue.ready() > 0;
         if has_unchecked
             || throttled.has_work()
             || throttled.is_any() && throttles.draining.contains(&index)
@@ -50,7 +50,7 @@ impl EmptyCheck {
             gets.await_pass(index);
             return true;
         }
-        if throttled.is_fetching {
+        if throttled.is_fetching() {
             return true;
         }
         if *bucket_waits >= BUCKET_WAITS_MAX {
@@ -60,7 +60,7 @@ impl EmptyCheck {
         if is_asking && queue.counts().throttled > 0 {
             // The tokens would go back to the grantor before a polling client asks again.
             gets.await_tokens(index);
-        } else if throttled.in_wait_lists > 0 && throttles.buckets.has_open() {
+        } else if throttled.in_wait_lists() > 0 && throttles.buckets.has_open() {
             gets.await_pass(index);
         } else {
             return false;

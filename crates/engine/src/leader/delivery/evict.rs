@@ -68,7 +68,7 @@ impl Evictor<'_> {
                 queue.entries.at(*it).position,
             )
         });
-        queue.expiry.expired += slots.len() as u64;
+        queue.expiry.on_expired(slots.len());
         self.core
             .messages()
             .dead_letter_messages(cx, index, &slots, Reason::Expired);
@@ -139,7 +139,7 @@ impl Evictor<'_> {
                 Next::Oldest => (&mut fresh, &mut all),
                 Next::Any(walk) => (&mut walk.wait_lists, &mut walk.visits),
             };
-            if queue.throttled.in_wait_lists > 0
+            if queue.throttled.in_wait_lists() > 0
                 && let Some(head) =
                     Waker::new(queue).take_from_wait_lists(wait_lists, limit, visits)
             {

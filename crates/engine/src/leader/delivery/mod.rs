@@ -119,9 +119,9 @@ impl Scheduler<'_> {
                 if core.queues().get(index).is_none() {
                     break;
                 }
-                let expired = core.queue(index).expiry.expired;
+                let expired = core.queue(index).expiry.expired();
                 Evictor::new(core).expire_messages(cx, index, before, left);
-                let gone = core.queue(index).expiry.expired - expired;
+                let gone = core.queue(index).expiry.expired() - expired;
                 left = left.saturating_sub(usize::try_from(gone).unwrap_or(left));
                 if left == 0 && core.queue(index).has_expired(before) {
                     core.agenda_mut().instant.push((index, before));

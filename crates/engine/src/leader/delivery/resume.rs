@@ -54,7 +54,7 @@ impl Resumer<'_> {
             }
             Waiter::DeadLetters(_) => core.messages().retry_dead_letters(index, cx.now),
             Waiter::Merge(_, page) => core.pager(index).load_for_merge(cx, page),
-            Waiter::WaitLists(_) => core.queue_mut(index).throttled.is_fetching = false,
+            Waiter::WaitLists(_) => core.queue_mut(index).throttled.set_fetching(false),
             Waiter::Measure(_) | Waiter::Job(..) => {}
         }
         let QueueParts { queue, agenda, .. } = core.queue_parts(index);

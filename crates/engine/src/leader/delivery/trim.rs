@@ -10,7 +10,6 @@ use crate::leader::context::{Cx, SLICE_SLOTS};
 use crate::leader::core::LeaderCore;
 use crate::leader::paging::reads::{PageReads, ReadWait};
 use crate::leader::queue::Queue;
-use crate::leader::queue::policy::BacklogScan;
 use crate::leader::queue::retention::expiry::Expirer;
 use crate::leader::store::access::QueueParts;
 use crate::leader::x_death::death::Reason;
@@ -142,13 +141,13 @@ impl Trimmer<'_> {
         };
         let QueueParts { queue, storage, .. } = self.core.queue_parts(index);
         let is_indexed = Expirer(queue).index_backlog(SLICE_SLOTS);
-        let cursor = queue.policy.backlog.as_ref().and_then(|it| it.measuring);
+        let cursor = queue.policy.measuring();
         let cursor = cursor
             .filter(|_| queue.limits().counts_bytes())
             .and_then(|cursor| BodyMeter::new(index, queue, storage, cx.journal).advance(cursor));
         let is_done = self.trim(cx, index) && is_indexed && cursor.is_none();
-        let scan = BacklogScan { measuring: cursor };
-        self.core.queue_mut(index).policy.backlog = (!is_done).then(|| Box::new(scan));
+        let queue = self.core.queue_mut(index);
+        queue.policy.end_scan_slice(is_done, cursor);
         // The end of a read lists the queue again.
         let is_waiting = self.core.read_wait(index) != ReadWait::None
             || self

@@ -79,7 +79,7 @@ impl ThrottleWaker<'_> {
         let Some(queue) = self.core.store.try_queue_mut(index) else {
             return;
         };
-        queue.throttled.is_scheduled = false;
+        queue.throttled.set_scheduled(false);
         let pages = queue.throttled.lists.wanted().take(READS_MAX as usize);
         let reads = &mut PageReads::new(Waiter::WaitLists(index));
         for page in pages.collect::<Vec<_>>() {
@@ -92,8 +92,8 @@ impl ThrottleWaker<'_> {
         Sorter::new(&mut core.store, &mut core.throttles, index).run(cx, reads);
         let is_fetching = core.store.storage().fetches.is_waiting(reads.waiter);
         let throttled = &mut core.store.queue_mut(index).throttled;
-        throttled.is_fetching = is_fetching;
-        for bucket in core::iter::from_fn(|| throttled.to_wake.pop_first()).take(WAKE_BUCKETS) {
+        throttled.set_fetching(is_fetching);
+        for bucket in core::iter::from_fn(|| throttled.pop_to_wake()).take(WAKE_BUCKETS) {
             core.throttles.follow(bucket, cx.now);
         }
         if throttled.withdrawn().next().is_some() && !core.throttles.draining.contains(&index) {

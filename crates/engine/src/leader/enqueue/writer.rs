@@ -105,7 +105,7 @@ impl Writer<'_> {
             len: (new.content.len() + new.attributes.len()) as u32,
         };
         let may_record = Recorder::may_record_all(queue);
-        if new.delay_ms == 0 && [ttl_ms, queue.expiry.ttl_ms].contains(&Some(0)) {
+        if new.delay_ms == 0 && [ttl_ms, queue.expiry.ttl_ms()].contains(&Some(0)) {
             self.core.agenda_mut().note_instant(index, id.enqueued_at());
         }
         let change = MessageChange::Stored {

@@ -98,7 +98,7 @@ impl Consistency<'_> {
         assert!(awaits_page, "{name} needs a page but is not listed");
         let hooks = queue.hooks.as_ref();
         assert!(
-            hooks.is_none_or(|it| it.listed || !it.has_work(&queue.parking)),
+            hooks.is_none_or(|it| !it.must_be_listed(&queue.parking)),
             "{name} has script work but is not listed"
         );
         let armed = queue.next_deadline().is_none_or(|next| {

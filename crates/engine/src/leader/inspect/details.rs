@@ -16,6 +16,7 @@ use super::Inspector;
 use super::describe::Describer;
 use crate::leader::context::Cx;
 use crate::leader::queue::Queue;
+use crate::leader::queue::scripts::hooks::Hooks;
 use crate::state::queue::entries::{Flags, Slot};
 use crate::storage::page::PagedMessage;
 
@@ -50,14 +51,14 @@ impl Inspector<'_> {
             restriction: self.restriction(index),
             exhausted_quotas: self.quotas.exhausted(queue),
             full_key: self.key_limits.full_key(queue),
-            script_backlog: queue.hooks.as_ref().map_or(0, |it| it.held.messages as u64),
+            script_backlog: Hooks::backlog(queue) as u64,
             unreadable_page_retry_at: (queue.stalled.front().map(|(at, _)| *at))
                 .or_else(|| queue.paged.unreadable_until()),
             dead_letter_queue: dead_letters
                 .map(|it| (it.identity().name.to_string(), it.messages())),
             dead_letter_exchange: queue.dead_letters.as_ref().map(|it| it.exchange.clone()),
-            last_dead_letter_reason: pending.last_reason.map(|it| it.public()),
-            last_dead_letter_drop: pending.last_drop,
+            last_dead_letter_reason: pending.last_reason(),
+            last_dead_letter_drop: pending.last_drop(),
             policy: queue.applied_policy(),
             ..ExplanationDetails::default()
         };

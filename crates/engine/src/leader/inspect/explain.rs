@@ -285,6 +285,5 @@ fn parked_status(queue: &Queue, slot: Slot) -> MessageStatus {
 }
 
 fn last_script_error(queue: &Queue) -> Option<String> {
-    let error = queue.hooks.as_ref()?.last_error.as_ref()?;
-    Some(error.to_string())
+    queue.hooks.as_ref()?.last_error().map(str::to_owned)
 }

@@ -11,6 +11,7 @@ use crate::Journal;
 use crate::leader::consumers::Consumers;
 use crate::leader::metrics::Metrics;
 use crate::leader::queue::Queue;
+use crate::leader::queue::activity::Activity;
 use crate::leader::queue::activity::trend::Level;
 use crate::leader::queue::browse::found::PageReader;
 use crate::leader::queue::browse::overhead::{Overhead, Overheads};
@@ -94,7 +95,7 @@ impl<'a> Sampler<'a> {
                 is_paused: queue.control(None).pause.is_some(),
                 paused_keys: keys.filter(|it| it.pause.is_some()).count() as u64,
                 held: TenantLimits(queue).held_messages(),
-                cancelled: queue.activity.as_ref().map_or(0, |it| it.cancelled),
+                cancelled: Activity::cancelled(queue),
             };
             if summary != ControlSummary::default() {
                 part.push(((identity.vhost, identity.name.clone()), summary));
@@ -251,7 +252,7 @@ impl<'a> Sampler<'a> {
         if queue.lanes.ready() == 0 {
             return None;
         }
-        self.spent += queue.lanes.lanes.len().min(LANES_MAX as usize);
+        self.spent += queue.lanes.end().min(LANES_MAX as usize);
         let (lane, slot) = queue.lanes.scan_for_oldest(&queue.entries, LANES_MAX)?;
         if let Some(slot) = slot {
             return Some(queue.entries.at(slot).id.enqueued_at());

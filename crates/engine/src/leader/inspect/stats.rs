@@ -47,7 +47,7 @@ impl Inspector<'_> {
     ) -> Option<AdminReply> {
         let queue = self.queues.at(index);
         let (lanes, next) = queue.lanes.some(walk.next, SLICE_LANES);
-        let lanes = lanes.filter(|(_, lane)| lane.pending > 0);
+        let lanes = lanes.filter(|(_, lane)| lane.pending() > 0);
         let mut lanes: Vec<_> = lanes
             .map(|(number, lane)| (queue.keys.at(number), lane))
             .collect();
@@ -61,8 +61,8 @@ impl Inspector<'_> {
         walk.keys
             .extend(lanes.into_iter().map(|(key, lane)| KeyStats {
                 key: key.name.to_string(),
-                pending: u64::from(lane.pending),
-                deficit: lane.deficit,
+                pending: u64::from(lane.pending()),
+                deficit: lane.deficit(),
                 weight: queue.control(Some(&key.name)).weight.unwrap_or(key.weight),
             }));
         if let Some(next) = next {

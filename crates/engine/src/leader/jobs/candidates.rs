@@ -2,8 +2,8 @@
 
 use tanda_model::{MessageId, Reclassify};
 
-use crate::leader::classify::{JOB_BYTES, JOB_CALLS};
 use crate::leader::queue::Queue;
+use crate::leader::queue::scripts::hooks::{Hooks, JOB_BYTES, JOB_CALLS};
 use crate::state::queue::entries::{Flags, Slot};
 
 /// A dead letter held by a redrive.
@@ -30,8 +30,7 @@ impl Candidates {
     /// Adds a held dead letter of `from`, whose source queue is `to`.
     pub(crate) fn push(&mut self, from: &Queue, to: &Queue, slot: Slot, reclassify: Reclassify) {
         let entry = from.entries.at(slot);
-        let hooks = to.hooks.as_ref();
-        let needs_script = hooks.is_some_and(|it| it.scripts.on_enqueue.is_some())
+        let needs_script = Hooks::on_enqueue(to).is_some()
             && match reclassify {
                 Reclassify::All => true,
                 Reclassify::Unclassified => entry.flags.has(Flags::UNCLASSIFIED),

@@ -84,10 +84,7 @@ fn origin_of(queues: &Queues<Queue>, index: QueueIndex, content: Content<'_>) ->
 /// The state of a message in `lane`.
 pub(super) fn state_of(queue: &Queue, lane: u32, location: Location) -> MessageState {
     match location {
-        Location::Ready
-            if queue.throttled.closed > 0
-                || queue.lanes.at(lane).blocked && !queue.lanes.at(lane).held =>
-        {
+        Location::Ready if queue.throttled.is_closed() || queue.lanes.at(lane).is_throttled() => {
             MessageState::Throttled
         }
         Location::Ready | Location::New | Location::Free => MessageState::Ready,

@@ -57,7 +57,7 @@ impl Relayed {
     ) {
         let waiter = slot.map(|slot| {
             queue.set_dead_lettering(slot);
-            queue.pending_dead_letters.relayed += 1;
+            queue.pending_dead_letters.begin_relay();
             Waiter {
                 is_in_doubt: true,
                 state: WaiterState::Resumed,
@@ -119,7 +119,7 @@ impl Relayed {
         result: Option<ReturnKind>,
     ) -> Vec<(Held, Option<Outcome>)> {
         let taken = self.held.iter().filter_map(|it| it.waiter).count();
-        store.queue_mut(from).pending_dead_letters.relayed -= taken;
+        store.queue_mut(from).pending_dead_letters.end_relays(taken);
         let outcomes = ReturnKind::outcomes(result, &self.options).into_iter();
         let outcomes = outcomes.map(|outcome| outcome.filter(|it| it.waits.is_empty()));
         let all: Vec<_> = self.held.into_iter().zip(outcomes).collect();

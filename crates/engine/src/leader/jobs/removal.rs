@@ -157,5 +157,5 @@ pub(super) fn cancel(cx: &mut Cx<'_>, store: &mut QueueStore, index: QueueIndex,
     let queue = store.queue_mut(index);
     // The next message of an ordering group must not overtake one that a crash would restore.
     queue.stored_lsn = queue.last_lsn;
-    Activity::of(queue, cx.now).cancelled += slots.len() as u64;
+    Activity::of(queue, cx.now).on_cancelled(slots.len());
 }

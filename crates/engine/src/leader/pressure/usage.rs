@@ -6,6 +6,7 @@ use tanda_model::VhostId;
 use tanda_model::ids::QueueIndex;
 
 use crate::leader::queue::Queue;
+use crate::leader::queue::scripts::hooks::Hooks;
 use crate::state::queues::Queues;
 
 #[derive(Debug, PartialEq, Eq)]
@@ -93,6 +94,6 @@ impl VhostUsage {
 
 #[inline]
 fn is_occupied(queue: &Queue) -> bool {
-    let awaits_script = queue.hooks.as_ref().is_some_and(|it| it.held.messages > 0);
+    let awaits_script = Hooks::backlog(queue) > 0;
     queue.messages() > 0 || queue.dedup.len() > 0 || awaits_script
 }

@@ -219,9 +219,7 @@ impl Fanout<'_> {
         } else {
             (*item, batch.data.clone())
         };
-        hooks.held.messages += 1;
-        hooks.held.bytes += bytes;
-        hooks.waiting.push_back(UnscriptedPublish {
+        hooks.push_publish(UnscriptedPublish {
             pending_item,
             item,
             data,

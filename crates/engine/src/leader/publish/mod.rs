@@ -203,8 +203,8 @@ impl Publisher<'_> {
         self.fanout().store_routed(cx, &queues, new, answer)
     }
 
-    /// Whether the script backlogs have capacity for the batch. An empty backlog accepts any batch.
-    /// Counts the messages of a batch that does not fit as refused.
+    /// Whether the script backlogs have capacity for the batch. Counts the messages of a batch that
+    /// does not fit as refused.
     pub(crate) fn has_script_capacity(&mut self, batch: &PublishBatch) -> bool {
         let (mut target, mut route) = (LastTarget::default(), LastRoute::default());
         let mut more = BTreeMap::<QueueIndex, (usize, usize)>::new();
@@ -239,14 +239,8 @@ impl Publisher<'_> {
         }
         let limits = &self.core.config().limits;
         let has_capacity = more.iter().all(|(&index, &(messages, bytes))| {
-            let Some(hooks) = &self.core.queue(index).hooks else {
-                return true;
-            };
-            let held = hooks.held;
-            !hooks.holds_publishes()
-                || held.messages == 0
-                || (held.messages + messages <= limits.script_waiting_max
-                    && held.bytes + bytes <= limits.script_waiting_bytes_max)
+            let hooks = self.core.queue(index).hooks.as_ref();
+            hooks.is_none_or(|it| it.has_room_for(messages, bytes, limits))
         });
         for (index, (messages, _)) in more.into_iter().filter(|_| !has_capacity) {
             self.core.ledgers().on_refused(&[index], messages);

@@ -46,7 +46,7 @@ impl Queue {
 
     /// Whether there is a deliverable message and a consumer able to take it.
     pub(crate) fn can_deliver(&self) -> bool {
-        let open = self.throttled.closed == 0 && self.consumers.returning == 0;
+        let open = self.throttled.closed == 0 && !self.consumers.is_returning();
         open && self.next_turn().is_some()
             && (self.tenants.is_none() || TenantLimits(self).is_open())
     }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tanda_model::settings::{QueueSettings, Resolver};
+use tanda_model::settings::{PolicyValues, QueueSettings, Resolver};
 use tanda_model::{AppliedPolicy, Defaults, Millis, Ordering, Overflow, ThrottleSpec};
 
 use super::Queue;
@@ -15,15 +15,15 @@ use crate::state::queue::entries::Slot;
 /// What the leader keeps about a queue's policies.
 #[derive(Debug, Default)]
 pub(crate) struct QueuePolicy {
-    pub(crate) overlay: Option<Box<Overlay>>,
-    pub(crate) throttled_by: Option<Box<QueueThrottles>>,
+    overlay: Option<Box<Overlay>>,
+    throttled_by: Option<Box<QueueThrottles>>,
     /// The work that brings existing messages under a new TTL or limit.
-    pub(crate) backlog: Option<Box<BacklogScan>>,
+    backlog: Option<Box<BacklogScan>>,
 }
 
-#[derive(Debug, derive_more::Constructor)]
-pub(crate) struct QueueThrottles {
-    pub(crate) declared: Arc<Vec<ThrottleSpec>>,
+#[derive(Debug)]
+struct QueueThrottles {
+    declared: Arc<Vec<ThrottleSpec>>,
     /// The same throttles with the keys that the settings give them.
     configured: Arc<Vec<ThrottleSpec>>,
 }
@@ -31,6 +31,54 @@ pub(crate) struct QueueThrottles {
 impl QueuePolicy {
     pub(crate) fn settings(&self) -> Option<&QueueSettings> {
         self.overlay.as_ref().map(|it| &it.settings)
+    }
+
+    /// The values that the policies give.
+    pub(crate) fn values(&self) -> Option<&PolicyValues> {
+        self.overlay.as_ref().map(|it| &it.matched.values)
+    }
+
+    pub(crate) fn has_overlay(&self, overlay: Option<&Overlay>) -> bool {
+        self.overlay.as_deref() == overlay
+    }
+
+    pub(crate) fn set_overlay(&mut self, overlay: Option<Overlay>) {
+        self.overlay = overlay.map(Box::new);
+    }
+
+    /// Returns false if a scan of the backlog is in progress already.
+    pub(crate) fn begin_scan(&mut self) -> bool {
+        let is_new = self.backlog.is_none();
+        self.backlog.get_or_insert_default();
+        is_new
+    }
+
+    pub(crate) fn measure_bodies(&mut self) {
+        self.backlog.get_or_insert_default().measure_bodies();
+    }
+
+    pub(crate) fn measuring(&self) -> Option<MeasureCursor> {
+        self.backlog.as_ref()?.measuring
+    }
+
+    pub(crate) fn end_scan_slice(&mut self, is_done: bool, measuring: Option<MeasureCursor>) {
+        self.backlog = (!is_done).then(|| Box::new(BacklogScan { measuring }));
+    }
+
+    pub(crate) fn set_throttles(
+        &mut self,
+        declared: Arc<Vec<ThrottleSpec>>,
+        configured: Arc<Vec<ThrottleSpec>>,
+    ) {
+        self.throttled_by = Some(Box::new(QueueThrottles {
+            declared,
+            configured,
+        }));
+    }
+
+    /// Returns the throttles that were declared.
+    pub(crate) fn take_throttles(&mut self) -> Option<Arc<Vec<ThrottleSpec>>> {
+        Some(self.throttled_by.take()?.declared)
     }
 
     /// Whether the queue may be far over a new limit.
@@ -56,8 +104,7 @@ impl QueuePolicy {
 
 impl Queue {
     pub(crate) fn resolver<'a>(&'a self, defaults: &'a Defaults) -> Resolver<'a> {
-        let policy = self.policy.overlay.as_ref().map(|it| &it.matched.values);
-        Resolver::new(self.definition(), policy, defaults)
+        Resolver::new(self.definition(), self.policy.values(), defaults)
     }
 
     pub(crate) fn applied_policy(&self) -> AppliedPolicy {
@@ -143,13 +190,13 @@ impl Queue {
 
 /// Progress on one queue.
 #[derive(Debug, Default)]
-pub(crate) struct BacklogScan {
+struct BacklogScan {
     /// Set while messages that were stored without a byte limit are measured.
-    pub(crate) measuring: Option<MeasureCursor>,
+    measuring: Option<MeasureCursor>,
 }
 
 impl BacklogScan {
-    pub(crate) const fn measure_bodies(&mut self) {
+    const fn measure_bodies(&mut self) {
         self.measuring = Some(MeasureCursor::Pages {
             lane: 0,
             position: 0,

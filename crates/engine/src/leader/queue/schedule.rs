@@ -270,7 +270,7 @@ impl Queue {
         let end = recorded.map(|lease| lease.expires_at);
         self.deciding.insert(slot, end);
         if let Some(hooks) = &mut self.hooks {
-            hooks.failures.push_back(failing);
+            hooks.push_failure(failing);
         }
     }
 

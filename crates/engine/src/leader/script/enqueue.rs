@@ -10,7 +10,7 @@ use tanda_model::{
 use super::reclassify::Reclassifier;
 use super::{ScriptJobs, ScriptPurpose, Scripts};
 use crate::leader::classify;
-use crate::leader::classify::{Classifier, Faulted, JOB_BYTES, JOB_CALLS, no_result};
+use crate::leader::classify::{Classifier, Faulted, no_result};
 use crate::leader::context::Cx;
 use crate::leader::core::LeaderCore;
 use crate::leader::deferred::DeferredReplies;
@@ -18,7 +18,7 @@ use crate::leader::enqueue::Inbound;
 use crate::leader::enqueue::admission::Admitter;
 use crate::leader::enqueue::writer::Writer;
 use crate::leader::queue::incoming::Incoming;
-use crate::leader::queue::scripts::hooks::{UnscriptedPublish, next_try};
+use crate::leader::queue::scripts::hooks::{Hooks, UnscriptedPublish, next_try};
 
 /// Handles `on_enqueue` for new messages.
 #[derive(derive_more::Constructor)]
@@ -34,27 +34,14 @@ impl EnqueueHook<'_> {
     pub(super) fn begin_enqueue(&mut self, cx: &mut Cx<'_>, index: QueueIndex) {
         let queue = self.core.queue_mut(index);
         let id = queue.identity().id;
-        let Some(hooks) = &mut queue.hooks else {
+        let Some(items) = queue.hooks.as_mut().and_then(|it| it.begin_publishes()) else {
             return;
         };
-        if hooks.out.publish || hooks.waiting.is_empty() {
-            return;
-        }
-        let (mut items, mut bytes) = (Vec::new(), 0);
-        while items.len() < JOB_CALLS
-            && let Some(next) = hooks.waiting.front()
-            && (items.is_empty() || bytes + next.bytes <= JOB_BYTES)
-            && let Some(next) = hooks.waiting.pop_front()
-        {
-            bytes += next.bytes;
-            items.push(next);
-        }
-        if hooks.scripts.on_enqueue.is_none() {
+        if Hooks::on_enqueue(queue).is_none() {
             let unchanged = items.iter().map(|_| Ok(Classification::default()));
             let results = unchanged.collect();
             return self.store_decided(cx, index, items, results, 0);
         }
-        hooks.out.publish = true;
         let calls = items.iter().map(call_of).collect();
         let purpose = ScriptPurpose::Publish(id, items);
         ScriptJobs::new(self.core, self.scripts).send_job_of(
@@ -75,11 +62,7 @@ impl EnqueueHook<'_> {
         let Some(index) = self.core.index_of(queue) else {
             return;
         };
-        let queue = self.core.queue_mut(index);
-        let version = classify::version_of(queue, &job.scripts);
-        if let Some(hooks) = &mut queue.hooks {
-            hooks.out.publish = false;
-        }
+        let version = classify::version_of(self.core.queue(index), &job.scripts);
         self.store_decided(cx, index, items, results, version);
     }
 
@@ -94,10 +77,7 @@ impl EnqueueHook<'_> {
         version: u64,
     ) {
         if let Some(hooks) = &mut self.core.queue_mut(index).hooks {
-            for item in &items {
-                hooks.held.messages -= 1;
-                hooks.held.bytes -= item.bytes;
-            }
+            hooks.end_publishes(&items);
         }
         let mut results = results.into_iter();
         let mut decided = Vec::with_capacity(items.len());

@@ -7,7 +7,7 @@ use tanda_model::{
 };
 
 use super::{ScriptJobs, ScriptPurpose, Scripts};
-use crate::leader::classify::{Classifier, Faulted, JOB_BYTES, JOB_CALLS, no_result};
+use crate::leader::classify::{Classifier, Faulted, no_result};
 use crate::leader::context::Cx;
 use crate::leader::core::LeaderCore;
 use crate::leader::deferred::DeferredReplies;
@@ -28,28 +28,14 @@ impl FailureHook<'_> {
     /// Sends the next failures to the host, or applies the retry policy if there is no script.
     pub(super) fn begin_failure(&mut self, cx: &mut Cx<'_>, index: QueueIndex) {
         let queue = self.core.queue_mut(index);
-        let Some(hooks) = &mut queue.hooks else {
+        let hooks = queue.hooks.as_mut();
+        let Some(items) = hooks.and_then(|it| it.begin_failures(&queue.state.entries)) else {
             return;
         };
-        if hooks.out.failure || hooks.failures.is_empty() {
-            return;
-        }
-        let (mut items, mut bytes) = (Vec::new(), 0);
-        while items.len() < JOB_CALLS
-            && bytes < JOB_BYTES
-            && let Some(next) = hooks.failures.pop_front()
-        {
-            hooks.error_bytes -= next.error.len();
-            bytes += next.error.len();
-            let entry = queue.state.entries.live(next.slot);
-            bytes += entry.map_or(0, |entry| entry.len as usize);
-            items.push(next);
-        }
-        if !hooks.decides_failures() {
+        if !queue.decides_failures() {
             let undecided = items.iter().map(|_| Ok(None)).collect();
             return self.apply_decisions(cx, index, items, undecided);
         }
-        hooks.out.failure = true;
         let calls = items
             .iter()
             .map(|it| ScriptCalls(queue).failure_call(it))
@@ -72,9 +58,6 @@ impl FailureHook<'_> {
         let Some(index) = self.core.index_of(queue) else {
             return;
         };
-        if let Some(hooks) = &mut self.core.queue_mut(index).hooks {
-            hooks.out.failure = false;
-        }
         let results = match outcome {
             ScriptOutcome::Failure(results) => results,
             ScriptOutcome::Checked(_) | ScriptOutcome::Enqueue(_) => Vec::new(),
@@ -89,6 +72,9 @@ impl FailureHook<'_> {
         items: Vec<Failing>,
         results: Vec<Result<Option<Decision>, ScriptFault>>,
     ) {
+        if let Some(hooks) = &mut self.core.queue_mut(index).hooks {
+            hooks.end_failures();
+        }
         let mut scratch = SettleScratch::default();
 
         let mut results = results.into_iter();

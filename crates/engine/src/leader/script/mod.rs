@@ -37,7 +37,7 @@ use crate::leader::context::Cx;
 use crate::leader::deferred::DeferredReplies;
 use crate::leader::jobs::Job;
 use crate::leader::jobs::candidates::{Candidate, Candidates};
-use crate::leader::queue::scripts::hooks::{Failing, ScriptCalls, UnscriptedPublish};
+use crate::leader::queue::scripts::hooks::{Failing, Hooks, ScriptCalls, UnscriptedPublish};
 use crate::leader::store::QueueStore;
 use crate::state::queue::entries::Slot;
 
@@ -127,12 +127,7 @@ impl ScriptJobs<'_> {
         if queue.hooks.is_none() {
             self.scripts.hooked += 1;
         }
-        let hooks = queue.hooks.get_or_insert_default();
-        let old = core::mem::replace(&mut hooks.scripts, Arc::new(scripts));
-        if old.on_enqueue != hooks.scripts.on_enqueue || old.on_failure != hooks.scripts.on_failure
-        {
-            hooks.last_error = None;
-        }
+        queue.hooks.get_or_insert_default().install(scripts);
     }
 
     /// Installs changed scripts. A new `on_enqueue` tries the parked messages again.
@@ -150,10 +145,7 @@ impl ScriptJobs<'_> {
         while let Some(id) = self.store.agenda_mut().policies.new_scripts.pop_first() {
             if let Some(index) = self.store.index_of(id) {
                 let queue = self.store.queue(index);
-                let running = queue
-                    .hooks
-                    .as_ref()
-                    .and_then(|it| it.scripts.on_enqueue.as_ref());
+                let running = Hooks::on_enqueue(queue);
                 self.replace_scripts(index, running != queue.settings().on_enqueue.as_ref());
             }
         }
@@ -202,14 +194,8 @@ impl ScriptJobs<'_> {
     fn send_job_of(&mut self, index: QueueIndex, task: ScriptTask, purpose: ScriptPurpose) {
         let queue = self.store.queue(index);
         if let Some(hooks) = &queue.hooks {
-            let scripts = Arc::clone(&hooks.scripts);
-            self.send_job(
-                queue.identity().id,
-                Arc::clone(&queue.identity().name),
-                scripts,
-                task,
-                purpose,
-            );
+            let (scripts, it) = (Arc::clone(hooks.scripts()), queue.identity());
+            self.send_job(it.id, Arc::clone(&it.name), scripts, task, purpose);
         }
     }
 
@@ -223,18 +209,10 @@ impl ScriptJobs<'_> {
         let queue = self.store.queue_mut(index);
         let id = queue.identity().id;
         let (mut waiting, mut failures) = (Vec::new(), Vec::new());
-        let mut listed = false;
         if let Some(hooks) = queue.hooks.take() {
-            waiting.extend(hooks.waiting);
-            failures.extend(hooks.failures);
-            listed = hooks.listed;
+            (waiting, failures) = hooks.into_waiting();
             self.scripts.hooked -= 1;
-        }
-        if listed {
-            self.store
-                .agenda_mut()
-                .scripts
-                .retain(|other| *other != index);
+            self.store.agenda_mut().scripts.retain(|it| *it != index);
         }
         let of_queue = |purpose: &ScriptPurpose| match purpose {
             ScriptPurpose::Publish(queue, _)

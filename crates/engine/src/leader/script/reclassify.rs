@@ -12,11 +12,10 @@ use super::{STEP_MESSAGES, ScriptJobs, ScriptPurpose, Scripts};
 use crate::leader::classify;
 use crate::leader::classify::causes::Causes;
 use crate::leader::classify::{
-    ClassifiedRecord, Classifier, Faulted, JOB_BYTES, JOB_CALLS, MessageRef, NewValues, no_result,
-    with_content,
+    ClassifiedRecord, Classifier, Faulted, MessageRef, NewValues, no_result, with_content,
 };
 use crate::leader::context::Cx;
-use crate::leader::queue::scripts::hooks::{ScriptCalls, next_try};
+use crate::leader::queue::scripts::hooks::{JOB_BYTES, JOB_CALLS, ScriptCalls, next_try};
 use crate::leader::queue::scripts::parking::NextTry;
 use crate::leader::store::QueueStore;
 use crate::leader::store::messages::Move;
@@ -47,11 +46,11 @@ impl Reclassifier<'_> {
         let slice = self.store.config().slice();
         let queue = self.store.queue_mut(index);
         let Some(hooks) = &queue.hooks else { return };
-        if hooks.out.reclassify || !queue.parking.has_soon() {
+        if hooks.is_reclassifying() || !queue.parking.has_soon() {
             return;
         }
         queue.parking.retry_some(slice);
-        if hooks.scripts.on_enqueue.is_none() {
+        if hooks.scripts().on_enqueue.is_none() {
             return self.classify_without_script(cx, index);
         }
         let (mut calls, mut tried, mut bytes) = (Vec::new(), Vec::new(), 0);
@@ -68,7 +67,7 @@ impl Reclassifier<'_> {
             return;
         }
         if let Some(hooks) = &mut queue.hooks {
-            hooks.out.reclassify = true;
+            hooks.set_reclassifying(true);
         }
         let purpose = ScriptPurpose::Reclassify(queue.identity().id, tried);
         ScriptJobs::new(self.store, self.scripts).send_job_of(
@@ -114,7 +113,7 @@ impl Reclassifier<'_> {
         let queue = self.store.queue_mut(index);
         let version = classify::version_of(queue, &job.scripts);
         if let Some(hooks) = &mut queue.hooks {
-            hooks.out.reclassify = false;
+            hooks.set_reclassifying(false);
         }
         let calls: &[EnqueueCall] = match &job.task {
             ScriptTask::Enqueue(calls) => calls,
@@ -241,8 +240,8 @@ impl Reclassifier<'_> {
     fn finish_tries(&mut self, cx: &mut Cx<'_>, index: QueueIndex, mut tried: Tried) {
         Classifier::new(self.store).finish_classified(cx, index, &mut tried.record);
         self.dead_letter_unclassified(cx, index);
-        let queue = self.store.queue_mut(index);
-        queue.parking.late_duplicates += tried.duplicates.len() as u64;
+        let parking = &mut self.store.queue_mut(index).parking;
+        parking.on_late_duplicates(tried.duplicates.len());
         self.store.messages().remove_all(
             cx,
             index,

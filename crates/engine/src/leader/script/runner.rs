@@ -46,7 +46,7 @@ impl ScriptRunner<'_> {
             };
             let core = &mut *self.core.changing(index);
             if let Some(hooks) = &mut core.queue_mut(index).hooks {
-                hooks.listed = false;
+                hooks.set_listed(false);
             }
             EnqueueHook::new(core, self.inbound, self.scripts, self.replies)
                 .begin_enqueue(cx, index);

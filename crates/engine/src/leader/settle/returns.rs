@@ -138,7 +138,7 @@ impl Requeuer<'_> {
         if all.held.len() <= SLICES_AT_ONCE * config.slice() {
             return self.return_some(cx, index, &mut all, usize::MAX);
         }
-        queue.consumers.returning += 1;
+        queue.consumers.begin_return();
         self.core.store.agenda_mut().returns.push_back(all);
     }
 
@@ -190,7 +190,7 @@ impl Requeuer<'_> {
         if !it.held.is_empty() {
             self.core.agenda_mut().returns.push_front(it);
         } else {
-            self.core.queue_mut(index).consumers.returning -= 1;
+            self.core.queue_mut(index).consumers.end_return();
         }
     }
 

@@ -272,10 +272,9 @@ impl Messages<'_> {
             return;
         }
         let queue = self.store.queue_mut(index);
-        queue.pending_dead_letters.last_reason = Some(reason);
         for slot in slots {
             queue.set_dead_lettering(*slot);
-            queue.pending_dead_letters.line.push_back((*slot, reason));
+            queue.pending_dead_letters.push(*slot, reason);
         }
         self.store
             .changing(index)
@@ -284,10 +283,7 @@ impl Messages<'_> {
     }
 
     fn schedule_dead_letters(&mut self, index: QueueIndex) {
-        let pending_dead_letters = &mut self.store.queue_mut(index).pending_dead_letters;
-        let has_work =
-            !pending_dead_letters.line.is_empty() || pending_dead_letters.waiting.is_sending();
-        if has_work && !core::mem::replace(&mut pending_dead_letters.listed, true) {
+        if self.store.queue_mut(index).pending_dead_letters.list() {
             self.store.agenda.dead_letters.push_back(index);
         }
     }
@@ -301,10 +297,8 @@ impl Messages<'_> {
         if read.is_none_or(|read| fetches.fetch(journal, read, waiter)) {
             return true;
         }
-        let (line, waiting) = (
-            &queue.pending_dead_letters.line,
-            &queue.pending_dead_letters.waiting,
-        );
+        let pending = &queue.pending_dead_letters;
+        let (line, waiting) = (pending.line(), &pending.waiting);
         let later = waiting.positions(queue.entries.at(slot).position);
         let later = later.filter_map(|it| Some(waiting.at(it)?.slot));
         Prefetcher { journal, queue }.contents(later.chain(line.iter().map(|(slot, _)| *slot)));
@@ -327,8 +321,7 @@ impl Messages<'_> {
     ) {
         if fate == DeadLetterFate::Dropped {
             let pending = &mut self.store.queue_mut(index).pending_dead_letters;
-            pending.dropped += count;
-            pending.last_drop = Some(problem);
+            pending.on_dropped(problem, count);
         }
         let identity = self.store.queue(index).identity();
         let report = DeadLetterReport {
@@ -371,7 +364,7 @@ impl Messages<'_> {
         for index in self.store.lookup().with_dead_letters(index) {
             let store = &mut *self.store.changing(index);
             let queue = store.state.queues.at_mut(index);
-            queue.consumers.awaited = None;
+            queue.consumers.forget_awaited();
             if queue.messages() > 0 || queue.dedup.len() > 0 || !queue.transit.is_empty() {
                 store.agenda.discards.insert(queue.identity().id);
             }

@@ -95,7 +95,7 @@ impl Recorder<'_> {
         let since = owner
             .activity
             .as_ref()
-            .map_or(self.store.metrics.now, |it| it.history_since);
+            .map_or(self.store.metrics.now, |it| it.history_since());
         MessageHistory {
             since: (owner.settings().history != HistoryMode::Off).then_some(since),
             omitted: timeline.omitted,
@@ -129,7 +129,7 @@ impl Recorder<'_> {
                 if let Some(index) = queues.index_of(queue)
                     && let Some(it) = &mut queues.at_mut(index).activity
                 {
-                    it.history_since = at.after_ms(1).max(it.history_since);
+                    it.set_history_since(at.after_ms(1).max(it.history_since()));
                 }
             });
     }

@@ -395,7 +395,7 @@ impl ThrottleGate<'_> {
             && !storage.fetches.fetch(cx.journal, read, waiter)
         {
             // The scheduler prefetches for deliveries, which take turns among the lanes.
-            if queue.throttled.skipped > 0 || queue.lanes.at(lane).blocked {
+            if queue.throttled.skipped > 0 || queue.lanes.at(lane).is_blocked() {
                 let journal = &mut *cx.journal;
                 Prefetcher { journal, queue }.contents(queue.lanes.upcoming(&queue.entries, lane));
             }

@@ -43,13 +43,8 @@ impl KeptThrottles<'_> {
         if namespace::check(self.store, self.throttles, self.index, specs).is_err() {
             return;
         }
-        let awaited = self
-            .store
-            .queue_mut(self.index)
-            .consumers
-            .awaited
-            .get_or_insert_default();
-        if awaited.throttles.add(spec, consumers) {
+        let queue = self.store.queue_mut(self.index);
+        if queue.consumers.keep_throttle(spec, consumers) {
             ThrottleGate::new(self.store, self.throttles).declare(now, self.index, specs);
         }
     }
@@ -57,8 +52,8 @@ impl KeptThrottles<'_> {
     /// Call after an attached consumer has declared its throttles again.
     pub(crate) fn on_attached(&mut self, now: Millis, specs: &[ThrottleSpec]) {
         for spec in specs {
-            let awaited = self.store.queue_mut(self.index).consumers.awaited.as_mut();
-            if awaited.is_some_and(|it| it.throttles.remove_consumer(spec)) {
+            let queue = self.store.queue_mut(self.index);
+            if queue.consumers.on_throttle_attached(spec) {
                 self.withdraw(now, spec);
             }
         }
@@ -66,11 +61,9 @@ impl KeptThrottles<'_> {
 
     /// Withdraws the declarations if their grace ends by `by`.
     pub(crate) fn end(&mut self, now: Millis, by: Millis) {
-        let awaited = self.store.queue_mut(self.index).consumers.awaited.as_mut();
-        if let Some(awaited) = awaited.filter(|it| it.throttles_until <= by) {
-            for (spec, _) in core::mem::take(&mut awaited.throttles).iter() {
-                self.withdraw(now, spec);
-            }
+        let queue = self.store.queue_mut(self.index);
+        for (spec, _) in queue.consumers.take_throttles(by).iter() {
+            self.withdraw(now, spec);
         }
     }
 

@@ -60,7 +60,7 @@ impl Sorter<'_> {
         let index = self.index;
         for moved in 0..TURN_MESSAGES {
             let queue = self.store.queue(index);
-            let Some(it) = queue.lanes.lane(lane).filter(|it| it.blocked && !it.held) else {
+            let Some(it) = queue.lanes.lane(lane).filter(|it| it.is_throttled()) else {
                 return Turn::Done;
             };
             let is_fetched = match queue.lanes.head_of(&queue.entries, lane) {

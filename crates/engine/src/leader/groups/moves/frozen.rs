@@ -21,6 +21,7 @@ use crate::leader::groups::placement::directory::{Directory, Placements};
 use crate::leader::jobs::Job;
 use crate::leader::policy::Policies;
 use crate::leader::queue::Queue;
+use crate::leader::queue::scripts::hooks::Hooks;
 use crate::leader::reconfigure::Reconfigurer;
 use crate::leader::script::{ScriptJobs, Scripts};
 use crate::leader::store::QueueStore;
@@ -129,12 +130,12 @@ impl FreezeCheck<'_> {
         let is_busy = |queue: &Queue| {
             let id = queue.identity().id;
             // Only a data group can send the messages that wait for a script to the next group.
-            let holds = queue.hooks.as_ref().is_some_and(|it| it.held.messages > 0);
+            let holds = Hooks::backlog(queue) > 0;
             holds && !self.store.is_data_group()
                 || !queue.deciding.is_empty()
-                || queue.consumers.returning > 0
+                || queue.consumers.is_returning()
                 || queue.held_for_redrive > 0
-                || queue.pending_dead_letters.relayed > 0
+                || queue.pending_dead_letters.is_relaying()
                 || self.inbound.has_refused(id)
                 || self.jobs.iter().any(|job| job.queue == Some(id))
                 || self.calls.has_job_of(id)

@@ -63,9 +63,9 @@ impl Meters {
 pub(crate) struct Activity {
     pub(crate) meters: Meters,
     pub(crate) trend: Trend,
-    pub(crate) cancelled: u64,
+    cancelled: u64,
     /// The history of the messages is complete from this time on.
-    pub(crate) history_since: Millis,
+    history_since: Millis,
     keys: Option<Box<ServedKeys>>,
 }
 
@@ -88,6 +88,22 @@ impl Activity {
             trend: Trend::new(now, Level::of(queue)),
             keys: None,
         })
+    }
+
+    pub(crate) const fn on_cancelled(&mut self, count: usize) {
+        self.cancelled += count as u64;
+    }
+
+    pub(crate) fn cancelled(queue: &Queue) -> u64 {
+        queue.activity.as_ref().map_or(0, |it| it.cancelled)
+    }
+
+    pub(crate) const fn history_since(&self) -> Millis {
+        self.history_since
+    }
+
+    pub(crate) const fn set_history_since(&mut self, since: Millis) {
+        self.history_since = since;
     }
 
     /// Call after changing a queue.

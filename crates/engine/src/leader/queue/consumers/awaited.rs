@@ -18,16 +18,16 @@ pub(crate) const CLOSED: ConnId = ConnId(u64::MAX - 5);
 
 /// The consumers that a queue waits for.
 #[derive(Debug, Default)]
-pub(crate) struct Awaited {
-    pub(crate) subscriptions: u32,
-    pub(crate) subscriptions_until: Millis,
-    pub(crate) sole: Option<SoleConsumer>,
-    pub(crate) sole_until: Millis,
+pub(super) struct Awaited {
+    pub(super) subscriptions: u32,
+    pub(super) subscriptions_until: Millis,
+    pub(super) sole: Option<SoleConsumer>,
+    pub(super) sole_until: Millis,
     /// The declarations of detached consumers, which stay in force.
-    pub(crate) throttles: DeclaredThrottles,
-    pub(crate) throttles_until: Millis,
+    pub(super) throttles: DeclaredThrottles,
+    pub(super) throttles_until: Millis,
     /// The graces of a frozen queue, which do not run.
-    pub(crate) suspended: RemainingGrace,
+    pub(super) suspended: RemainingGrace,
 }
 
 /// `None` if the queue waits for no consumer.

@@ -3,12 +3,14 @@
 pub(crate) mod awaited;
 pub(crate) mod turns;
 
+use tanda_model::cluster::attach::RemainingGrace;
 use tanda_model::settings::QueueSettings;
 use tanda_model::{ConnId, Millis, SubscribeSpec, ThrottleSpec};
 
 use self::awaited::{Awaited, CLOSED};
 use self::turns::Turns;
 use crate::record::clients::SoleConsumer;
+use crate::record::declared_throttles::DeclaredThrottles;
 use crate::state::lazy::Lazy;
 
 /// The consumers of one queue, by their index in the engine, and the queue's owner.
@@ -21,7 +23,7 @@ pub(crate) struct QueueConsumers {
     /// Consumers able to take a message, in scheduling order.
     pub(crate) turns: Lazy<Turns>,
     /// The consumers of detached connections.
-    pub(crate) awaited: Option<Box<Awaited>>,
+    awaited: Option<Box<Awaited>>,
     /// The exclusive consumer.
     exclusive: Option<u32>,
     /// The single active consumer; it remains active until its messages are settled.
@@ -32,7 +34,7 @@ pub(crate) struct QueueConsumers {
     owner: Option<Box<ConnId>>,
     /// Ended consumers whose messages are still being requeued. Delivery pauses meanwhile to
     /// preserve order.
-    pub(crate) returning: u32,
+    returning: u32,
 }
 
 impl QueueConsumers {
@@ -150,6 +152,63 @@ impl QueueConsumers {
         self.owner.take().map(|owner| *owner)
     }
 
+    pub(crate) const fn begin_return(&mut self) {
+        self.returning += 1;
+    }
+
+    pub(crate) const fn end_return(&mut self) {
+        self.returning -= 1;
+    }
+
+    pub(crate) const fn is_returning(&self) -> bool {
+        self.returning > 0
+    }
+
+    pub(crate) fn await_subscriptions(&mut self, count: u32, until: Millis) {
+        let awaited = self.awaited.get_or_insert_default();
+        awaited.subscriptions = awaited.subscriptions.saturating_add(count);
+        awaited.subscriptions_until = until;
+    }
+
+    pub(crate) fn await_sole(&mut self, sole: SoleConsumer, until: Millis) {
+        let awaited = self.awaited.get_or_insert_default();
+        (awaited.sole, awaited.sole_until) = (Some(sole), until);
+    }
+
+    pub(crate) fn await_throttles(&mut self, until: Millis) {
+        self.awaited.get_or_insert_default().throttles_until = until;
+    }
+
+    /// Shortens the graces to what remained of them, and reports each new end to `arm`.
+    pub(crate) fn resume_grace(
+        &mut self,
+        now: Millis,
+        left: &RemainingGrace,
+        mut arm: impl FnMut(Millis),
+    ) {
+        let Some(it) = &mut self.awaited else {
+            return;
+        };
+        for (until, ms) in [
+            (&mut it.subscriptions_until, left.subscriptions_ms),
+            (&mut it.sole_until, left.sole_ms),
+        ] {
+            if let Some(ms) = ms {
+                *until = now.after_ms(ms).min(*until);
+                arm(*until);
+            }
+        }
+    }
+
+    /// Keeps the graces of a frozen queue.
+    pub(crate) fn suspend_grace(&mut self, left: RemainingGrace) {
+        self.awaited.get_or_insert_default().suspended = left;
+    }
+
+    pub(crate) fn forget_awaited(&mut self) {
+        self.awaited = None;
+    }
+
     /// The subscriptions of detached connections.
     pub(crate) fn awaited_subscriptions(&self) -> u32 {
         self.awaited.as_ref().map_or(0, |it| it.subscriptions)
@@ -163,6 +222,32 @@ impl QueueConsumers {
     pub(crate) fn kept_throttles(&self) -> impl Iterator<Item = &ThrottleSpec> {
         let kept = self.awaited.iter().flat_map(|it| it.throttles.iter());
         kept.map(|(spec, _)| spec)
+    }
+
+    pub(crate) fn kept_declarations(&self) -> Option<&DeclaredThrottles> {
+        Some(&self.awaited.as_ref()?.throttles)
+    }
+
+    /// Returns whether the declaration is new.
+    pub(crate) fn keep_throttle(&mut self, spec: &ThrottleSpec, consumers: u32) -> bool {
+        self.awaited
+            .get_or_insert_default()
+            .throttles
+            .add(spec, consumers)
+    }
+
+    /// Returns whether no detached consumer has the declaration any more.
+    pub(crate) fn on_throttle_attached(&mut self, spec: &ThrottleSpec) -> bool {
+        let awaited = self.awaited.as_mut();
+        awaited.is_some_and(|it| it.throttles.remove_consumer(spec))
+    }
+
+    /// Takes the kept declarations if their grace ends by `by`.
+    pub(crate) fn take_throttles(&mut self, by: Millis) -> DeclaredThrottles {
+        let ended = self.awaited.as_mut().filter(|it| it.throttles_until <= by);
+        ended
+            .map(|it| core::mem::take(&mut it.throttles))
+            .unwrap_or_default()
     }
 
     pub(crate) fn on_subscription_attached(&mut self) {

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use tanda_model::DeadLetterProblem;
+use tanda_model::{DeadLetterProblem, DeadLetterReason};
 
 use super::waiting::Waiting;
 use crate::leader::x_death::death::Reason;
@@ -15,26 +15,79 @@ const PENDING_MAX: usize = 1024;
 /// A queue's messages that are being dead-lettered.
 #[derive(Debug, Default)]
 pub(crate) struct PendingDeadLetters {
-    pub(crate) line: VecDeque<(Slot, Reason)>,
+    line: VecDeque<(Slot, Reason)>,
     /// Messages awaiting a retry.
     pub(crate) waiting: Waiting,
     /// Messages sent to the dead-letter exchange since startup.
-    pub(crate) sent: u64,
+    pub(in crate::leader::queue) sent: u64,
     /// Dead letters since startup that did not reach all their target queues.
-    pub(crate) dropped: u64,
+    pub(in crate::leader::queue) dropped: u64,
     /// The reason of the newest dead letter since startup.
-    pub(crate) last_reason: Option<Reason>,
+    last_reason: Option<Reason>,
     /// Why the newest dropped dead letter was dropped.
-    pub(crate) last_drop: Option<DeadLetterProblem>,
+    last_drop: Option<DeadLetterProblem>,
     /// Messages that a redrive is sending to another group.
-    pub(crate) relayed: usize,
+    relayed: usize,
     /// Whether the queue is in the engine's work list.
-    pub(crate) listed: bool,
+    listed: bool,
 }
 
 impl PendingDeadLetters {
     pub(crate) fn len(&self) -> usize {
         self.line.len() + self.waiting.len() + self.relayed
+    }
+
+    pub(crate) fn push(&mut self, slot: Slot, reason: Reason) {
+        self.line.push_back((slot, reason));
+        self.last_reason = Some(reason);
+    }
+
+    /// The letters that have not been tried yet, oldest first.
+    pub(crate) const fn line(&self) -> &VecDeque<(Slot, Reason)> {
+        &self.line
+    }
+
+    pub(crate) fn pop(&mut self) -> Option<(Slot, Reason)> {
+        self.line.pop_front()
+    }
+
+    /// Returns true if the caller must add the queue to the work list.
+    pub(crate) fn list(&mut self) -> bool {
+        let has_work = !self.line.is_empty() || self.waiting.is_sending();
+        has_work && !core::mem::replace(&mut self.listed, true)
+    }
+
+    pub(crate) const fn on_unlisted(&mut self) {
+        self.listed = false;
+    }
+
+    pub(crate) const fn on_sent(&mut self) {
+        self.sent += 1;
+    }
+
+    pub(crate) const fn on_dropped(&mut self, problem: DeadLetterProblem, count: u64) {
+        self.dropped += count;
+        self.last_drop = Some(problem);
+    }
+
+    pub(crate) fn last_reason(&self) -> Option<DeadLetterReason> {
+        self.last_reason.map(Reason::public)
+    }
+
+    pub(crate) const fn last_drop(&self) -> Option<DeadLetterProblem> {
+        self.last_drop
+    }
+
+    pub(crate) const fn begin_relay(&mut self) {
+        self.relayed += 1;
+    }
+
+    pub(crate) const fn end_relays(&mut self, count: usize) {
+        self.relayed -= count;
+    }
+
+    pub(crate) const fn is_relaying(&self) -> bool {
+        self.relayed > 0
     }
 
     /// Whether there is no work, and nothing to report.

@@ -36,7 +36,7 @@ pub(crate) struct Lane {
     /// The pages and back of a long lane.
     paged_part: Option<Box<PagedPart>>,
     /// Deliveries left in the current turn.
-    pub(crate) deficit: i64,
+    pub(in crate::leader::queue) deficit: i64,
     /// Ready messages, including paged ones.
     pub(super) ready: u32,
     /// Neighbours on the ring; `NIL` if not on a ring.
@@ -45,14 +45,14 @@ pub(crate) struct Lane {
     /// Ready messages outside of the FIFO.
     pub(super) returned: Option<Box<Returned>>,
     /// Pending messages: ready, delayed, behind, throttled.
-    pub(crate) pending: u32,
-    pub(crate) priority: u8,
+    pub(in crate::leader::queue) pending: u32,
+    pub(in crate::leader::queue) priority: u8,
     /// The frame sizes that the lane's messages exceed; 0 = none.
     pub(super) size_class: u8,
     /// A blocked lane gets no turns.
-    pub(crate) blocked: bool,
+    pub(in crate::leader::queue) blocked: bool,
     /// The lane is blocked by its key's pause or limit, not by a throttle.
-    pub(crate) held: bool,
+    pub(in crate::leader::queue) held: bool,
     /// A page was unreadable, so the lane is off its ring until the retry.
     stalled: bool,
 }
@@ -83,6 +83,23 @@ impl Lane {
         self.is_on_ring() || self.blocked
     }
 
+    pub(crate) const fn pending(&self) -> u32 {
+        self.pending
+    }
+
+    pub(crate) const fn deficit(&self) -> i64 {
+        self.deficit
+    }
+
+    pub(crate) const fn is_blocked(&self) -> bool {
+        self.blocked
+    }
+
+    /// Whether a throttle blocks the lane, rather than its key's pause or limit.
+    pub(crate) const fn is_throttled(&self) -> bool {
+        self.blocked && !self.held
+    }
+
     /// Whether the lane is waiting to retry an unreadable page.
     pub(crate) const fn is_stalled(&self) -> bool {
         self.stalled
@@ -92,7 +109,7 @@ impl Lane {
 /// The schedule of all lanes of a queue, numbered as in [`FairnessKeys`].
 #[derive(Debug)]
 pub(crate) struct Lanes {
-    pub(crate) lanes: Chunks<Lane>,
+    pub(in crate::leader::queue) lanes: Chunks<Lane>,
     /// Highest priority first, then by size class.
     pub(super) rings: Vec<Ring>,
     size_classes: SizeClasses,
@@ -160,6 +177,11 @@ impl Lazy<Lanes> {
 }
 
 impl Lanes {
+    /// The lane numbers in use are below this.
+    pub(crate) fn end(&self) -> usize {
+        self.lanes.len()
+    }
+
     pub(super) fn new(rules: LaneRules) -> Self {
         let mut lanes = Self {
             lanes: Chunks::new(),

@@ -26,9 +26,9 @@ use crate::state::queue::entries::{Flags, Location, Slot};
 #[derive(Debug)]
 pub(crate) struct Expiry {
     /// Messages expired since startup.
-    pub(crate) expired: u64,
+    pub(in crate::leader::queue) expired: u64,
     /// The queue's TTL. With 0, messages expire unless delivered immediately.
-    pub(crate) ttl_ms: Option<u64>,
+    pub(in crate::leader::queue) ttl_ms: Option<u64>,
     /// Pending messages that cannot be found by position, with their locations. May include
     /// messages leased since.
     index: Index,
@@ -88,6 +88,19 @@ pub(crate) enum Expired {
 const WALK_MAX: usize = 1024;
 
 impl Expiry {
+    /// The messages that have expired since startup.
+    pub(crate) const fn expired(&self) -> u64 {
+        self.expired
+    }
+
+    pub(crate) const fn on_expired(&mut self, count: usize) {
+        self.expired += count as u64;
+    }
+
+    pub(crate) const fn ttl_ms(&self) -> Option<u64> {
+        self.ttl_ms
+    }
+
     pub(in crate::leader::queue) const fn new() -> Self {
         Self {
             expired: 0,

@@ -77,7 +77,7 @@ impl LengthLimits<'_> {
 
     /// Whether the queue cannot tell yet if it has room, as after a restart.
     pub(crate) fn is_measuring(&self) -> bool {
-        (self.0.policy.backlog.as_ref()).is_some_and(|it| it.measuring.is_some())
+        self.0.policy.measuring().is_some()
     }
 
     /// The body length of a content, if the queue has a byte limit.

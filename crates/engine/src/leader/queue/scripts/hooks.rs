@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use tanda_model::{
-    CallContent, EnqueueCall, FailureCall, FailureReason, MessageId, Millis, PublishItem,
+    CallContent, EnqueueCall, FailureCall, FailureReason, Limits, MessageId, Millis, PublishItem,
     QueueScripts,
 };
 
@@ -13,40 +13,40 @@ use super::parking::{NextTry, Parking};
 use crate::leader::deferred::PendingItem;
 use crate::leader::queue::Queue;
 use crate::state::queue::QueueState;
-use crate::state::queue::entries::{Flags, Location, Slot};
+use crate::state::queue::entries::{Entries, Flags, Location, Slot};
 
 /// Script state of a queue that has had scripts since startup.
 #[derive(Debug, Default)]
 pub(crate) struct Hooks {
-    pub(crate) scripts: Arc<QueueScripts>,
+    scripts: Arc<QueueScripts>,
     /// New messages not yet in a job, in arrival order.
-    pub(crate) waiting: VecDeque<UnscriptedPublish>,
+    waiting: VecDeque<UnscriptedPublish>,
     /// Failed deliveries not yet in a job.
-    pub(crate) failures: VecDeque<Failing>,
+    failures: VecDeque<Failing>,
     /// All waiting new messages, including those in a job.
-    pub(crate) held: Held,
+    held: Held,
     /// Bytes of the error texts in `failures`.
-    pub(crate) error_bytes: usize,
-    pub(crate) out: JobsInFlight,
+    error_bytes: usize,
+    out: JobsInFlight,
     /// Whether the queue is in the engine's script work list.
-    pub(crate) listed: bool,
+    listed: bool,
     /// The script's most recent error.
-    pub(crate) last_error: Option<Box<str>>,
+    last_error: Option<Box<str>>,
 }
 
 /// A message count and total size.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Held {
-    pub(crate) messages: usize,
-    pub(crate) bytes: usize,
+struct Held {
+    messages: usize,
+    bytes: usize,
 }
 
 /// Which kinds of job are in flight; at most one of each per queue.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct JobsInFlight {
-    pub(crate) publish: bool,
-    pub(crate) reclassify: bool,
-    pub(crate) failure: bool,
+struct JobsInFlight {
+    publish: bool,
+    reclassify: bool,
+    failure: bool,
 }
 
 /// A new message waiting for `on_enqueue`.
@@ -73,12 +73,123 @@ pub(crate) struct Failing {
     pub(crate) pending_item: Option<PendingItem>,
 }
 
+/// Calls per job. If every call times out, the job occupies a host thread for about two seconds.
+pub(crate) const JOB_CALLS: usize = 256;
+
+/// Content bytes per job, unless it has a single call.
+pub(crate) const JOB_BYTES: usize = 4 << 20;
+
 /// Total size of a queue's waiting error texts, above which new ones are truncated.
 const ERROR_BYTES: usize = 16 << 20;
 /// The length they are truncated to.
 const TRUNCATED_ERROR_BYTES: usize = 256;
 
 impl Hooks {
+    pub(crate) const fn scripts(&self) -> &Arc<QueueScripts> {
+        &self.scripts
+    }
+
+    /// The installed `on_enqueue`, which may lag behind the queue's settings.
+    pub(crate) fn on_enqueue(queue: &Queue) -> Option<&Arc<str>> {
+        queue.hooks.as_ref()?.scripts.on_enqueue.as_ref()
+    }
+
+    pub(crate) fn install(&mut self, new: QueueScripts) {
+        if self.scripts.on_enqueue != new.on_enqueue || self.scripts.on_failure != new.on_failure {
+            self.last_error = None;
+        }
+        self.scripts = Arc::new(new);
+    }
+
+    /// The new messages that wait for `on_enqueue` or are in its job.
+    pub(crate) fn backlog(queue: &Queue) -> usize {
+        queue.hooks.as_ref().map_or(0, |it| it.held.messages)
+    }
+
+    /// An empty backlog accepts any batch.
+    pub(crate) const fn has_room_for(&self, messages: usize, bytes: usize, max: &Limits) -> bool {
+        self.held.messages == 0
+            || self.held.messages + messages <= max.script_waiting_max
+                && self.held.bytes + bytes <= max.script_waiting_bytes_max
+    }
+
+    pub(crate) fn push_publish(&mut self, publish: UnscriptedPublish) {
+        self.held.messages += 1;
+        self.held.bytes += publish.bytes;
+        self.waiting.push_back(publish);
+    }
+
+    /// Takes the new messages of the next job, unless a job is in flight.
+    pub(crate) fn begin_publishes(&mut self) -> Option<Vec<UnscriptedPublish>> {
+        if self.out.publish || self.waiting.is_empty() {
+            return None;
+        }
+        let (mut items, mut bytes) = (Vec::new(), 0);
+        while items.len() < JOB_CALLS
+            && let Some(next) = self
+                .waiting
+                .pop_front_if(|it| items.is_empty() || bytes + it.bytes <= JOB_BYTES)
+        {
+            bytes += next.bytes;
+            items.push(next);
+        }
+        self.out.publish = true;
+        Some(items)
+    }
+
+    pub(crate) fn end_publishes(&mut self, items: &[UnscriptedPublish]) {
+        self.out.publish = false;
+        self.held.messages -= items.len();
+        self.held.bytes -= items.iter().map(|it| it.bytes).sum::<usize>();
+    }
+
+    pub(crate) fn push_failure(&mut self, failing: Failing) {
+        self.failures.push_back(failing);
+    }
+
+    /// Takes the failures of the next job, unless a job is in flight.
+    pub(crate) fn begin_failures(&mut self, entries: &Entries) -> Option<Vec<Failing>> {
+        if self.out.failure || self.failures.is_empty() {
+            return None;
+        }
+        let (mut items, mut bytes) = (Vec::new(), 0);
+        while items.len() < JOB_CALLS
+            && bytes < JOB_BYTES
+            && let Some(next) = self.failures.pop_front()
+        {
+            self.error_bytes -= next.error.len();
+            bytes += next.error.len() + entries.live(next.slot).map_or(0, |it| it.len as usize);
+            items.push(next);
+        }
+        self.out.failure = true;
+        Some(items)
+    }
+
+    pub(crate) const fn end_failures(&mut self) {
+        self.out.failure = false;
+    }
+
+    pub(crate) const fn is_reclassifying(&self) -> bool {
+        self.out.reclassify
+    }
+
+    pub(crate) const fn set_reclassifying(&mut self, is_in_flight: bool) {
+        self.out.reclassify = is_in_flight;
+    }
+
+    /// The messages and failures that are in no job yet.
+    pub(crate) fn into_waiting(self) -> (Vec<UnscriptedPublish>, Vec<Failing>) {
+        (self.waiting.into(), self.failures.into())
+    }
+
+    pub(crate) fn last_error(&self) -> Option<&str> {
+        self.last_error.as_deref()
+    }
+
+    pub(crate) const fn set_listed(&mut self, is_listed: bool) {
+        self.listed = is_listed;
+    }
+
     /// Whether new messages must wait for a script, or behind others that do.
     pub(crate) fn holds_publishes(&self) -> bool {
         self.scripts.on_enqueue.is_some() || self.held.messages > 0
@@ -118,8 +229,12 @@ impl Hooks {
             + self.error_bytes
     }
 
-    /// Whether the queue has script work, or stopped messages to release.
-    pub(crate) fn has_work(&self, parking: &Parking) -> bool {
+    /// Whether the queue has script work or stopped messages to release, but is not listed.
+    pub(crate) fn must_be_listed(&self, parking: &Parking) -> bool {
+        !self.listed && self.has_work(parking)
+    }
+
+    fn has_work(&self, parking: &Parking) -> bool {
         (!self.waiting.is_empty() && !self.out.publish)
             || (!self.failures.is_empty() && !self.out.failure)
             || (parking.has_soon() && !self.out.reclassify)

@@ -33,7 +33,7 @@ pub(crate) struct Parked {
 #[derive(Debug, Default)]
 pub(crate) struct Parking {
     /// Messages dropped since startup because late classification made them duplicates.
-    pub(crate) late_duplicates: u64,
+    pub(in crate::leader::queue) late_duplicates: u64,
     /// By position.
     parked: BTreeMap<u64, Parked>,
     /// Ids, oldest first.
@@ -62,6 +62,10 @@ const PARKED_BYTES: usize = 256;
 const STOPPED_BYTES: usize = 128;
 
 impl Parking {
+    pub(crate) const fn on_late_duplicates(&mut self, count: usize) {
+        self.late_duplicates += count as u64;
+    }
+
     pub(crate) fn park(&mut self, slot: Slot, entry: &Entry, next: NextTry, error: &str) {
         let error = error.into();
         self.parked

@@ -31,26 +31,26 @@ pub(crate) struct BucketRef {
 #[derive(Debug, Default)]
 pub(crate) struct Throttled {
     /// Throttles that apply to the queue or still have waiting messages.
-    pub(crate) active: Vec<Active>,
+    pub(in crate::leader::queue) active: Vec<Active>,
     pub(crate) lists: WaitLists,
     /// The lists of the woken messages that reserve capacity, by lane and slot.
     reserved: BTreeMap<(u32, Slot), u32>,
     /// The same for the other woken messages.
     unreserved: BTreeMap<(u32, Slot), u32>,
     /// Buckets with a list that can go on, although their capacity has not changed.
-    pub(crate) to_wake: BTreeSet<u32>,
+    pub(in crate::leader::queue) to_wake: BTreeSet<u32>,
     /// The throttled messages that the scheduler has met in a row.
     pub(crate) skipped: usize,
     /// Lanes that are blocked while their throttled messages move to wait lists; may be stale.
     pub(crate) sorting: VecDeque<u32>,
     /// Whether the lists or the sorter wait for a background read.
-    pub(crate) is_fetching: bool,
+    pub(in crate::leader::queue) is_fetching: bool,
     /// Whether the queue is in the agenda for its wait lists.
-    pub(crate) is_scheduled: bool,
+    pub(in crate::leader::queue) is_scheduled: bool,
     /// Messages waiting individually.
-    pub(crate) in_wait_lists: u64,
+    pub(in crate::leader::queue) in_wait_lists: u64,
     /// Number of buckets that block the whole queue.
-    pub(crate) closed: u32,
+    pub(in crate::leader::queue) closed: u32,
     /// Lanes waiting for bucket memory, with their retry times.
     pub(crate) held: VecDeque<(Millis, u32)>,
 }
@@ -112,6 +112,36 @@ impl Wait {
 }
 
 impl Throttled {
+    /// Whether a bucket blocks the whole queue.
+    pub(crate) const fn is_closed(&self) -> bool {
+        self.closed > 0
+    }
+
+    pub(crate) const fn in_wait_lists(&self) -> u64 {
+        self.in_wait_lists
+    }
+
+    /// Whether the wait lists have work, but the queue is not in the agenda.
+    pub(crate) fn must_be_scheduled(&self) -> bool {
+        self.has_work() && !self.is_scheduled
+    }
+
+    pub(crate) const fn set_scheduled(&mut self, is_scheduled: bool) {
+        self.is_scheduled = is_scheduled;
+    }
+
+    pub(crate) const fn is_fetching(&self) -> bool {
+        self.is_fetching
+    }
+
+    pub(crate) const fn set_fetching(&mut self, is_fetching: bool) {
+        self.is_fetching = is_fetching;
+    }
+
+    pub(crate) fn pop_to_wake(&mut self) -> Option<u32> {
+        self.to_wake.pop_first()
+    }
+
     pub(crate) fn applying(&self) -> impl Iterator<Item = (u32, Scope)> {
         let applying = self.active.iter().filter(|it| it.subscribers > 0);
         applying.map(|it| (it.throttle, it.scope))
