@@ -17,6 +17,8 @@ use crate::leader::queue::pages::residency::Residency;
 use crate::leader::reconfigure::Reconfigurer;
 use crate::leader::script::{ScriptJobs, Scripts};
 use crate::leader::store::access::QueueParts;
+use crate::leader::store::accounting::Accounting;
+use crate::leader::store::messages::Messages;
 use crate::leader::throttle::kept::KeptThrottles;
 use crate::state::lazy::Lazy;
 use crate::state::queue::entries::{Entry, Slot};
@@ -36,7 +38,7 @@ impl Activator<'_> {
         cx: &mut Cx<'_>,
         index: QueueIndex,
     ) -> Result<(), ReplayError> {
-        self.core.accounting().on_started(index);
+        Accounting::new(self.core).on_started(index);
 
         if self.core.placement(index).is_here() {
             return self.schedule_queue(cx, index, self.core.config().start_ms);
@@ -44,7 +46,7 @@ impl Activator<'_> {
         let core = &mut *self.core.changing(index);
         Reconfigurer::new(core, self.policies).match_queue(cx, index);
         if !core.placement(index).is_frozen() {
-            core.messages().discard_later(index);
+            Messages::new(core).discard_later(index);
         }
         Ok(())
     }

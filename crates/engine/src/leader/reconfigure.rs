@@ -16,6 +16,7 @@ use crate::leader::policy::set::{Matched, Object};
 use crate::leader::policy::{OBJECT_WORK, Policies};
 use crate::leader::queue::tenants::TenantGate;
 use crate::leader::store::access::QueueParts;
+use crate::leader::store::lease_log::LeaseLog;
 use crate::leader::throttle::{namespace, queue_keys};
 use crate::record::queue::QueueRecord;
 
@@ -86,7 +87,7 @@ impl Reconfigurer<'_> {
             }
 
             if was_fast && !queue.is_fast() {
-                self.core.lease_log().commit_leases(cx, index);
+                LeaseLog::new(self.core).commit_leases(cx, index);
             }
             self.follow_settings(cx.now, index, &before);
         }

@@ -9,6 +9,7 @@ use crate::leader::delivery::evict::Evictor;
 use crate::leader::queue::throttled::waking::Waker;
 use crate::leader::settle::Settlements;
 use crate::leader::settle::outcome::SettleScratch;
+use crate::leader::store::messages::Messages;
 
 /// Steps of each kind per queue and pass.
 const TIMER_STEPS: usize = 1024;
@@ -80,7 +81,7 @@ impl Timers<'_> {
             TIMER_STEPS,
         );
         Evictor::new(self.core).expire_due(cx, index, TIMER_STEPS);
-        self.core.messages().retry_dead_letters(index, cx.now);
+        Messages::new(self.core).retry_dead_letters(index, cx.now);
         self.core
             .queue_mut(index)
             .expire_dedup_keys(cx.now, TIMER_STEPS);

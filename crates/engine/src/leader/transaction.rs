@@ -31,6 +31,7 @@ use crate::leader::queue::leases::retry::RetryRules;
 use crate::leader::routing::{RouteScratch, Router};
 use crate::leader::settle::outcome::{LeaseOutcomes, SettleScratch};
 use crate::leader::store::atomic::AtomicBudget;
+use crate::leader::store::ledgers::Ledgers;
 use crate::leader::watch::Watches;
 use crate::record::POSITIONS_MAX;
 
@@ -183,17 +184,17 @@ impl Transaction<'_> {
         let diverted = all - indexes.len();
         Admitter::new(self.core, self.inbound)
             .check_pressure(cx, batch, &indexes)
-            .inspect_err(|_| self.core.ledgers().on_refused(&indexes, 1))?;
+            .inspect_err(|_| Ledgers::new(self.core).on_refused(&indexes, 1))?;
         let is_routed = matches!(item.target, PublishTarget::Route | PublishTarget::Topic);
         let watches = if is_routed { &*route.watches } else { &[] };
         self.routes.charge_copies(indexes.len() + watches.len());
         let new = Incoming::new(item, &batch.data);
         room.take_message(&new, self.core.queues(), indexes.iter().copied())
-            .inspect_err(|_| self.core.ledgers().on_refused(&indexes, 1))?;
+            .inspect_err(|_| Ledgers::new(self.core).on_refused(&indexes, 1))?;
         let targets = indexes.into_iter().map(|index| {
             let target = Admitter::new(self.core, self.inbound)
                 .target(cx, index, &new, planned)
-                .inspect_err(|_| self.core.ledgers().on_refused(&[index], 1))?;
+                .inspect_err(|_| Ledgers::new(self.core).on_refused(&[index], 1))?;
             // A duplicate needs no room.
             if self.core.remembered(cx, index, target.keys.dedup).is_some() {
                 return Ok(target);
@@ -205,7 +206,7 @@ impl Transaction<'_> {
             if (rejects && queue.limits().is_full_for(new.form, new.content, *before))
                 || queue.limits().is_full_of_dead_letters(&new, *before)
             {
-                self.core.ledgers().on_refused(&[index], 1);
+                Ledgers::new(self.core).on_refused(&[index], 1);
                 return Err(PublishError::QueueFull);
             }
             *before += 1;

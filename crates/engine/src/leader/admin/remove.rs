@@ -13,6 +13,8 @@ use crate::leader::core::LeaderCore;
 use crate::leader::delivery::Scheduler;
 use crate::leader::enqueue::Inbound;
 use crate::leader::queue::dead_letters::rules::keeps_dead_letters;
+use crate::leader::store::accounting::Accounting;
+use crate::leader::store::ledgers::Ledgers;
 use crate::record::POSITIONS_MAX;
 use crate::record::catalog::CatalogRecord;
 
@@ -127,10 +129,10 @@ impl Remover<'_> {
 
     /// Ends the subscriptions of a queue that is being deleted, and stops counting it.
     pub(crate) fn release(&mut self, cx: &mut Cx<'_>, index: QueueIndex) {
-        self.core.ledgers().on_queue_deleted(cx, index);
+        Ledgers::new(self.core).on_queue_deleted(cx, index);
         self.core.subscriptions().end_subscriptions(cx, index);
         self.disown(index);
-        self.core.accounting().on_released(index);
+        Accounting::new(self.core).on_released(index);
         let queue = self.core.queue(index);
         self.inbound
             .key_limits
@@ -150,7 +152,7 @@ impl Remover<'_> {
 
     /// Takes the queues that a record has deleted, to free them in slices.
     pub(crate) fn retire_deleted(&mut self) {
-        for (index, queue) in self.core.accounting().take_deleted() {
+        for (index, queue) in Accounting::new(self.core).take_deleted() {
             self.deleted_queues.add(index, queue);
         }
     }
@@ -181,9 +183,7 @@ impl Remover<'_> {
             self.deleted_queues.pending.push(deleted);
             return;
         }
-        self.core
-            .accounting()
-            .on_freed(deleted.index, &deleted.queue);
+        Accounting::new(self.core).on_freed(deleted.index, &deleted.queue);
         self.deleted_queues.garbage.push(deleted);
     }
 

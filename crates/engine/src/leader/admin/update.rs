@@ -14,6 +14,7 @@ use crate::leader::policy::Policies;
 use crate::leader::reconfigure::Reconfigurer;
 use crate::leader::script::updates::Admission;
 use crate::leader::script::{AfterCheck, ScriptJobs, Scripts};
+use crate::leader::store::lease_log::LeaseLog;
 use crate::record::queue::QueueRecord;
 
 /// Maximum script size accepted while disk or memory is full.
@@ -119,7 +120,7 @@ impl Updater<'_> {
 
     /// Logs a slice of leases, and applies the updates that have waited for it.
     pub(crate) fn continue_committing(&mut self, cx: &mut Cx<'_>) {
-        self.core.lease_log().continue_scans(cx);
+        LeaseLog::new(self.core).continue_scans(cx);
         for (to, it) in core::mem::take(&mut self.scripts.updates.committing) {
             let index = self.core.find_in(it.vhost, &it.name);
             let source = index.map(|it| self.core.queues().dedup_owner(it));
@@ -146,10 +147,7 @@ impl Updater<'_> {
         }
         for index in self.core.lookup().with_dead_letters(source) {
             if self.core.queue(index).is_fast() {
-                self.core
-                    .changing(index)
-                    .lease_log()
-                    .commit_leases(cx, index);
+                LeaseLog::new(&mut self.core.changing(index)).commit_leases(cx, index);
             }
         }
         !self.is_logging_leases(source)

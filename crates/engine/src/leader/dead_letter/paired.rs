@@ -18,7 +18,7 @@ use crate::leader::queue::dead_letters::rules::keeps_dead_letters;
 use crate::leader::queue::dead_letters::waiter::Waiter;
 use crate::leader::queue::retention::limits::body_bytes;
 use crate::leader::store::QueueStore;
-use crate::leader::store::messages::Move;
+use crate::leader::store::messages::{Messages, Move};
 use crate::leader::x_death::death::Reason;
 use crate::leader::x_death::{DeadLetter, Death};
 use crate::record::MoveReason;
@@ -135,9 +135,7 @@ impl<'a> PairedMove<'a> {
             true => MoveReason::DeadLetter,
             false => MoveReason::Undelivered,
         };
-        store
-            .messages()
-            .move_all(cx, Move { from, to, reason }, &[slot], departure);
+        Messages::new(store).move_all(cx, Move { from, to, reason }, &[slot], departure);
     }
 }
 

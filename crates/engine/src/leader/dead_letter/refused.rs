@@ -15,6 +15,9 @@ use crate::leader::enqueue::RefusedMessage;
 use crate::leader::queue::Queue;
 use crate::leader::queue::dead_letters::outgoing::Outgoing;
 use crate::leader::queue::dead_letters::waiter::{LetterKind, Waiter};
+use crate::leader::store::accounting::Accounting;
+use crate::leader::store::ledgers::Ledgers;
+use crate::leader::store::messages::Messages;
 use crate::leader::x_death::death::Reason;
 use crate::record::Kind;
 use crate::record::image::{Image, ImageContent, begin_counted, finish_counted};
@@ -37,15 +40,12 @@ impl RefusedSender<'_, '_> {
         let sent = match self.0.core.config().has_groups || is_paired {
             true => self.store(cx, index, refused).inspect_err(|_| {
                 let reason = DepartureReason::DeadLetterDropped;
-                self.0.core.ledgers().on_passed_through(index, reason);
+                Ledgers::new(self.0.core).on_passed_through(index, reason);
             }),
             false => self.route(cx, index, refused, &mut work),
         };
         if let Err(problem) = sent {
-            self.0
-                .core
-                .messages()
-                .report(index, problem, DeadLetterFate::Dropped, 1);
+            Messages::new(self.0.core).report(index, problem, DeadLetterFate::Dropped, 1);
         }
         work.max(1)
     }
@@ -101,7 +101,7 @@ impl RefusedSender<'_, '_> {
             true => DepartureReason::DeadLetterDropped,
             false => DepartureReason::DeadLetteredOverflow,
         };
-        self.0.core.ledgers().on_passed_through(index, reason);
+        Ledgers::new(self.0.core).on_passed_through(index, reason);
         problem.map_or(Ok(()), Err)
     }
 
@@ -132,12 +132,8 @@ impl RefusedSender<'_, '_> {
         if waiting.len() >= REFUSED_WAITING_MAX
             || self.0.core.space().is_full
             || !cx.journal.has_room_for(content.len())
-            || (self
-                .0
-                .core
-                .accounting()
-                .check_bytes(index, content.len() as u64, None))
-            .is_err()
+            || (Accounting::new(self.0.core).check_bytes(index, content.len() as u64, None))
+                .is_err()
         {
             return Err(DeadLetterProblem::Storage);
         }
@@ -151,12 +147,7 @@ impl RefusedSender<'_, '_> {
         );
         begin_counted(&mut record, Kind::Image, id, cx.now);
         finish_counted(&mut record, 1);
-        for slot in self
-            .0
-            .core
-            .messages()
-            .store_images(cx, index, &[image], record)
-        {
+        for slot in Messages::new(self.0.core).store_images(cx, index, &[image], record) {
             let queue = self.0.core.queue_mut(index);
             queue.set_dead_lettering(slot);
             let waiter = Waiter {

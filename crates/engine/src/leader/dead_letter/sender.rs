@@ -20,6 +20,7 @@ use crate::leader::queue::dead_letters::waiting::Attempt;
 use crate::leader::routing::RouteScratch;
 use crate::leader::store::QueueStore;
 use crate::leader::store::atomic::AtomicBudget;
+use crate::leader::store::messages::Messages;
 use crate::leader::watch::Watches;
 use crate::leader::x_death::death::Reason;
 use crate::storage::fetches;
@@ -124,7 +125,8 @@ impl DeadLetterSender<'_> {
         let queue = self.core.queues().get(index)?;
         let (slot, _) = *queue.pending_dead_letters.line().front()?;
         if self.is_fetching(index)
-            || !self.leaves_in_batch(index) && !self.core.messages().fetch_letter(cx, index, slot)
+            || !self.leaves_in_batch(index)
+                && !Messages::new(self.core).fetch_letter(cx, index, slot)
         {
             return None;
         }
@@ -174,7 +176,7 @@ impl DeadLetterSender<'_> {
         let mut source = Source::new(self.core, index);
         source.defer(cx, waiter);
         source.finish(cx);
-        self.core.messages().retry_dead_letters(index, cx.now);
+        Messages::new(self.core).retry_dead_letters(index, cx.now);
         if self.core.config().has_groups {
             self.departures.list(self.core.queue(index).identity().id);
         }
@@ -199,7 +201,7 @@ impl DeadLetterSender<'_> {
         );
         if let Some(attempt) = waiting.next_attempt(cx.now, 1, Some(version)) {
             let waiter = *waiting.at(*attempt.positions.first()?)?;
-            if !self.core.messages().fetch_letter(cx, index, waiter.slot) {
+            if !Messages::new(self.core).fetch_letter(cx, index, waiter.slot) {
                 self.core
                     .queue_mut(index)
                     .pending_dead_letters

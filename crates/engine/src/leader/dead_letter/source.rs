@@ -8,7 +8,9 @@ use tanda_model::{DeadLetterFate, DeadLetterProblem, DepartureReason};
 use crate::leader::context::Cx;
 use crate::leader::queue::dead_letters::waiter::Waiter;
 use crate::leader::store::QueueStore;
-use crate::leader::store::lease_log::Timed;
+use crate::leader::store::lease_log::{LeaseLog, Timed};
+use crate::leader::store::messages::Messages;
+use crate::leader::store::recorder::Recorder;
 use crate::record::Kind;
 use crate::record::relay::RelayRecord;
 use crate::state::messages::LeaseChange;
@@ -69,18 +71,14 @@ impl<'a> Source<'a> {
                     false => (DepartureReason::dead_lettered(reason.public()), slot),
                 });
             if let Some(problem) = outcome.failure {
-                self.store
-                    .messages()
-                    .report(index, problem, DeadLetterFate::Dropped, 1);
+                Messages::new(self.store).report(index, problem, DeadLetterFate::Dropped, 1);
             }
             return;
         }
         let begun = queue.transit.redrive_destination(position);
         self.ended_redrives.extend(begun.map(|_| position));
         if outcome.is_stored {
-            self.store
-                .history(index)
-                .record(&[slot], EventKind::Redriven);
+            Recorder::new(self.store, index).record(&[slot], EventKind::Redriven);
             self.gone.push((DepartureReason::Redriven, slot));
         } else {
             queue.requeue(slot, queue.due(slot).filter(|at| *at > cx.now));
@@ -111,7 +109,7 @@ impl<'a> Source<'a> {
             .first()
             .filter(|_| !waiter.is_tried() && !outcome.is_in_doubt)
         {
-            (self.store.messages()).report(self.index, wait.problem, DeadLetterFate::Waiting, 1);
+            Messages::new(self.store).report(self.index, wait.problem, DeadLetterFate::Waiting, 1);
         }
     }
 
@@ -152,10 +150,8 @@ impl<'a> Source<'a> {
 
     fn log(&mut self, cx: &mut Cx<'_>) {
         let (store, index) = (&mut *self.store, self.index);
-        store
-            .lease_log()
-            .write_timed(cx, index, Kind::Failed, &mut self.recorded);
-        store.messages().remove_each(cx, index, &self.gone);
+        LeaseLog::new(store).write_timed(cx, index, Kind::Failed, &mut self.recorded);
+        Messages::new(store).remove_each(cx, index, &self.gone);
         if !self.ended_redrives.is_empty() {
             let positions = core::mem::take(&mut self.ended_redrives);
             store.commit_relay(cx, index, RelayRecord::RedrivesEnded { positions });

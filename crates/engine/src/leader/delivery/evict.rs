@@ -11,6 +11,7 @@ use crate::leader::queue::lanes::picks::{LaneWalk, Taken};
 use crate::leader::queue::retention::expiry::{Expired, Expirer};
 use crate::leader::queue::throttled::wait_lists::{Head, ListKey};
 use crate::leader::queue::throttled::waking::Waker;
+use crate::leader::store::messages::Messages;
 use crate::leader::x_death::death::Reason;
 use crate::state::queue::entries::Slot;
 use crate::storage::fetches::Waiter;
@@ -69,9 +70,7 @@ impl Evictor<'_> {
             )
         });
         queue.expiry.on_expired(slots.len());
-        self.core
-            .messages()
-            .dead_letter_messages(cx, index, &slots, Reason::Expired);
+        Messages::new(self.core).dead_letter_messages(cx, index, &slots, Reason::Expired);
     }
 
     /// Expires a queue's due messages, unless some still await immediate delivery.

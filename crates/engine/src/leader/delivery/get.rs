@@ -25,6 +25,7 @@ use crate::leader::core::LeaderCore;
 use crate::leader::paging::READS_MAX;
 use crate::leader::paging::reads::ReadWait;
 use crate::leader::queue::leases::Holder;
+use crate::leader::store::accounting::Accounting;
 use crate::leader::store::recorder::Recorder;
 use crate::state::queue::entries::{Flags, Location};
 
@@ -202,21 +203,14 @@ impl Gets<'_> {
             (None, _) if must_wait => {}
             (None, _) => self.core.count(index, Counter::GetEmpty, 1),
             (Some(batch), Take::NoAck) => {
-                self.core
-                    .accounting()
-                    .on_delivery(index, Counter::GetNoAck, batch)
+                Accounting::new(self.core).on_delivery(index, Counter::GetNoAck, batch)
             }
-            (Some(batch), _) => self
-                .core
-                .accounting()
-                .on_delivery(index, Counter::Get, batch),
+            (Some(batch), _) => Accounting::new(self.core).on_delivery(index, Counter::Get, batch),
         }
         let queue = self.core.queue(index);
         if let Some(batch) = batch.as_ref().filter(|_| Recorder::may_record_all(queue)) {
             let consumer = self.core.consumers.identify(batch.consumer);
-            self.core
-                .history(index)
-                .record_deliveries(batch, consumer.as_ref());
+            Recorder::new(self.core, index).record_deliveries(batch, consumer.as_ref());
         }
         let mut core = self.core.changing(index);
         if let Some((consumer, _)) = getter {

@@ -35,6 +35,7 @@ use crate::leader::queue::lanes::picks::Taken;
 use crate::leader::queue::leases::Lease;
 use crate::leader::queue::tenants::{TenantGate, Verdict};
 use crate::leader::store::access::QueueParts;
+use crate::leader::store::accounting::Accounting;
 use crate::leader::store::recorder::Recorder;
 use crate::leader::throttle::admit::{Admission, CONTENT_READS_MAX};
 use crate::state::messages::LeaseChange;
@@ -196,13 +197,11 @@ impl Scheduler<'_> {
                     counter = Counter::DeliverNoAck;
                 }
             }
-            self.core.accounting().on_delivery(index, counter, &batch);
+            Accounting::new(self.core).on_delivery(index, counter, &batch);
             let queue = self.core.queue(index);
             if Recorder::may_record_all(queue) {
                 let consumer = self.core.consumers.identify(batch.consumer);
-                self.core
-                    .history(index)
-                    .record_deliveries(&batch, consumer.as_ref());
+                Recorder::new(self.core, index).record_deliveries(&batch, consumer.as_ref());
             }
             let event = if is_one_shot {
                 pass.served.push(open.consumer);

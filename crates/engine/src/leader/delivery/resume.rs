@@ -8,6 +8,7 @@ use crate::leader::context::Cx;
 use crate::leader::core::LeaderCore;
 use crate::leader::paging::READS_MAX;
 use crate::leader::store::access::QueueParts;
+use crate::leader::store::messages::Messages;
 use crate::storage::fetches::Waiter;
 
 /// Reads whose completion is checked in one pass.
@@ -52,7 +53,7 @@ impl Resumer<'_> {
             Waiter::Overflow(_) => {
                 Trimmer::new(core).drop_overflow(cx, index);
             }
-            Waiter::DeadLetters(_) => core.messages().retry_dead_letters(index, cx.now),
+            Waiter::DeadLetters(_) => Messages::new(core).retry_dead_letters(index, cx.now),
             Waiter::Merge(_, page) => core.pager(index).load_for_merge(cx, page),
             Waiter::WaitLists(_) => core.queue_mut(index).throttled.set_fetching(false),
             Waiter::Measure(_) | Waiter::Job(..) => {}

@@ -12,6 +12,7 @@ use crate::leader::paging::reads::{PageReads, ReadWait};
 use crate::leader::queue::Queue;
 use crate::leader::queue::retention::expiry::Expirer;
 use crate::leader::store::access::QueueParts;
+use crate::leader::store::messages::Messages;
 use crate::leader::x_death::death::Reason;
 use crate::storage::fetches::Waiter;
 
@@ -100,9 +101,7 @@ impl Trimmer<'_> {
                 }
                 return;
             }
-            self.core
-                .messages()
-                .dead_letter_messages(cx, index, &dropped, Reason::MaxLength);
+            Messages::new(self.core).dead_letter_messages(cx, index, &dropped, Reason::MaxLength);
             dropped.clear();
         }
     }

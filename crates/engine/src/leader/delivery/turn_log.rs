@@ -6,6 +6,8 @@ use tanda_model::{DepartureReason, Lsn, Millis, Ordering};
 use crate::leader::consumers::turn::PassScratch;
 use crate::leader::context::Cx;
 use crate::leader::core::LeaderCore;
+use crate::leader::store::lease_log::LeaseLog;
+use crate::leader::store::messages::Messages;
 use crate::record::{Kind, begin, put_positions};
 
 /// Logs what a turn has delivered.
@@ -38,11 +40,14 @@ impl TurnLog<'_> {
         let fast = queue.is_fast();
         if !pass.gone.is_empty() {
             if fast && queue.remembers_deliveries() {
-                self.core.lease_log().journal_removed(cx, index, &pass.gone);
+                LeaseLog::new(self.core).journal_removed(cx, index, &pass.gone);
             }
-            self.core
-                .messages()
-                .remove_all(cx, index, &pass.gone, DepartureReason::DeliveredNoAck);
+            Messages::new(self.core).remove_all(
+                cx,
+                index,
+                &pass.gone,
+                DepartureReason::DeliveredNoAck,
+            );
             pass.gone.clear();
         }
         let queue = self.core.store.queue(index);

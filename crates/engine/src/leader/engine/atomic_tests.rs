@@ -12,6 +12,7 @@ use crate::leader::enqueue::open_record::SharedBody;
 use crate::leader::enqueue::writer::Writer;
 use crate::leader::queue::incoming::{Incoming, MessageKeys};
 use crate::leader::queue::lanes::picks::Taken;
+use crate::leader::store::messages::Messages;
 use crate::record::atomic::records_in;
 use crate::record::{Kind, begin, put_long};
 use crate::{ContentRead, Engine, Journal, Replica};
@@ -177,8 +178,7 @@ fn exchanged() -> (Engine, Memory) {
         let Taken::Message(slot) = queue.lanes.take_first(&queue.state.entries, 0) else {
             panic!("nothing is ready");
         };
-        core.messages()
-            .remove_all(cx, a, &[slot], DepartureReason::Purged);
+        Messages::new(core).remove_all(cx, a, &[slot], DepartureReason::Purged);
         core.atomic_mut().note_touched(a);
         let body = &mut SharedBody::default();
         for index in [b, a] {

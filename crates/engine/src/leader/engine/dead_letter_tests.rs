@@ -13,6 +13,7 @@ use tanda_model::{
 use super::atomic_tests::Memory;
 use crate::leader::context::Cx;
 use crate::leader::queue::incoming::Incoming;
+use crate::leader::store::messages::Messages;
 use crate::leader::x_death::death::Reason;
 use crate::leader::x_death::put_name;
 use crate::record::put_long;
@@ -398,8 +399,7 @@ fn a_cycle_without_a_rejection_ends() {
     let queue = core.queue_mut(a);
     let lane = queue.entries.at(slot).lane;
     queue.lanes.take_first(&queue.state.entries, lane);
-    core.messages()
-        .dead_letter_messages(cx, a, &[slot], Reason::Expired);
+    Messages::new(&mut core).dead_letter_messages(cx, a, &[slot], Reason::Expired);
     drop(core);
     w.run();
     assert_eq!(w.messages(), ["b: m, a expired 2, b rejected 1"]);

@@ -60,6 +60,8 @@ use crate::leader::script::runner::AfterScript;
 use crate::leader::settle::outcome::SettleScratch;
 use crate::leader::settle::returns::Requeuer;
 use crate::leader::store::guard::Guarded;
+use crate::leader::store::lease_log::LeaseLog;
+use crate::leader::store::ledgers::Ledgers;
 use crate::leader::watch::Watches;
 use crate::state::snapshot::SnapshotProgress;
 use crate::throttle::permits::Outcome;
@@ -145,7 +147,7 @@ impl Engine {
         if self.core.is_suspended(now) {
             ThrottleWaker::new(&mut self.core.change()).drain_queues(now);
             // A walk waits for these scans, and the next policy lease may wait for the walk.
-            self.core.change().lease_log().continue_scans(cx);
+            LeaseLog::new(&mut self.core.change()).continue_scans(cx);
             // A data group's walks have no replies.
             drop(reconfigurer!(self).walk_slice(cx));
             orders!(self).answer_applied(cx);
@@ -465,7 +467,7 @@ impl Engine {
             self.core.change().flow().run_handovers();
         }
         timers!(self).trim_emptied(cx);
-        self.core.change().ledgers().write_due(cx);
+        Ledgers::new(&mut self.core.change()).write_due(cx);
         for _ in 0..CLIENT_TIMERS_MAX {
             let abandoned = graces!(self).end_next_grace(cx);
             match abandoned {

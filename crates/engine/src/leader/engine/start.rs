@@ -33,6 +33,7 @@ use crate::leader::script::Scripts;
 use crate::leader::settle::outcome::SettleScratch;
 use crate::leader::store::QueueStore;
 use crate::leader::store::guard::Guarded;
+use crate::leader::store::lease_log::LeaseLog;
 use crate::leader::watch::Watches;
 use crate::record::page::encode_page_loaded;
 use crate::{Engine, Journal, Replica};
@@ -109,11 +110,7 @@ impl Engine {
         for slot in replica.freed {
             cx.journal.free_page(slot);
         }
-        engine
-            .core
-            .change()
-            .lease_log()
-            .write_journaled(cx, replica.journaled);
+        LeaseLog::new(&mut engine.core.change()).write_journaled(cx, replica.journaled);
         engine.run_overdue(cx);
         Ok(engine)
     }

@@ -13,6 +13,9 @@ use crate::leader::queue::dead_letters::rules::dead_letters_refusal;
 use crate::leader::queue::incoming::{Incoming, MessageKeys, NewParked};
 use crate::leader::quota::PlannedBytes;
 use crate::leader::store::QueueStore;
+use crate::leader::store::accounting::Accounting;
+use crate::leader::store::ledgers::Ledgers;
+use crate::leader::store::messages::Messages;
 use crate::leader::x_death::death::Reason;
 use crate::state::queue::unclassified::Unclassified;
 
@@ -89,9 +92,7 @@ impl Admitter<'_> {
         self.store.intake(index).check_capacity(new)?;
         let queue = self.store.queue(index);
         self.inbound.key_limits.check(queue, new, None)?;
-        self.store
-            .accounting()
-            .check_bytes(index, new.stored_bytes(), None)
+        Accounting::new(self.store).check_bytes(index, new.stored_bytes(), None)
     }
 
     /// Adds the text for a message that a limit refused.
@@ -217,9 +218,7 @@ impl Admitter<'_> {
         self.inbound
             .key_limits
             .check(queue, new, Some(&mut planned.keys))?;
-        self.store
-            .accounting()
-            .check_bytes(index, bytes, Some(&mut planned.bytes))
+        Accounting::new(self.store).check_bytes(index, bytes, Some(&mut planned.bytes))
     }
 
     /// Detects a duplicate before running the script, if the script cannot affect the key.
@@ -242,19 +241,15 @@ impl Admitter<'_> {
             return;
         }
         if self.inbound.refused.len() >= REFUSED_MAX {
-            self.store
-                .ledgers()
-                .on_passed_through(index, DepartureReason::DeadLetterDropped);
-            return self.store.messages().report(
+            Ledgers::new(self.store).on_passed_through(index, DepartureReason::DeadLetterDropped);
+            return Messages::new(self.store).report(
                 index,
                 DeadLetterProblem::Limit,
                 DeadLetterFate::Dropped,
                 1,
             );
         }
-        self.store
-            .accounting()
-            .on_dead_letters(index, Reason::MaxLength.public(), 1);
+        Accounting::new(self.store).on_dead_letters(index, Reason::MaxLength.public(), 1);
         let queue = self.store.queue(index);
         // Share the content when several queues reject the same message.
         let last = self.inbound.refused.back().map(|it| &it.content);
@@ -286,7 +281,7 @@ impl Admitter<'_> {
     }
 
     pub(crate) fn update_pressure(&mut self, cx: &mut Cx<'_>) {
-        let ended = self.store.accounting().update_pressure();
+        let ended = Accounting::new(self.store).update_pressure();
         if !ended.is_empty() {
             self.inbound
                 .blocked

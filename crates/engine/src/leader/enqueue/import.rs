@@ -11,6 +11,8 @@ use super::writer::Writer;
 use crate::leader::context::Cx;
 use crate::leader::core::LeaderCore;
 use crate::leader::queue::incoming::{Incoming, MessageKeys};
+use crate::leader::store::accounting::Accounting;
+use crate::leader::store::ledgers::Ledgers;
 
 /// Answers the requests of an import.
 #[derive(derive_more::Constructor)]
@@ -40,7 +42,7 @@ impl MessageImporter<'_> {
                     && let Some(index) = self.core.find_in(batch.vhost, &it.name)
                 {
                     // The rest of the batch was not tried.
-                    self.core.ledgers().on_refused(&[index], 1);
+                    Ledgers::new(self.core).on_refused(&[index], 1);
                 }
                 Reply::ImportMessages(self.outcome(batch.vhost, &it.name, stored, result))
             }
@@ -85,9 +87,7 @@ impl MessageImporter<'_> {
         if !queue.limits().has_room_for(Load { messages, bytes }) {
             return Err(PublishError::QueueFull);
         }
-        self.core
-            .accounting()
-            .check_bytes(index, content_bytes.into(), None)
+        Accounting::new(self.core).check_bytes(index, content_bytes.into(), None)
     }
 
     fn append(

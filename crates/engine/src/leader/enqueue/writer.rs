@@ -13,7 +13,9 @@ use crate::leader::core::LeaderCore;
 use crate::leader::delivery::trim::Trimmer;
 use crate::leader::queue::incoming::{Incoming, MessageKeys};
 use crate::leader::store::RECORD_BYTES;
+use crate::leader::store::accounting::Accounting;
 use crate::leader::store::atomic::AtomicStep;
+use crate::leader::store::ledgers::Ledgers;
 use crate::leader::store::recorder::Recorder;
 use crate::record::stored::{StoredAt, StoredHead, StoredMessage};
 use crate::state::messages::MessageChange;
@@ -116,10 +118,10 @@ impl Writer<'_> {
         };
         let slot = self.core.apply(index, change);
         if may_record {
-            let mut history = self.core.history(index);
+            let mut history = Recorder::new(self.core, index);
             history.record(&[slot], EventKind::Published);
         }
-        self.core.accounting().on_stored(index, new);
+        Accounting::new(self.core).on_stored(index, new);
         let queue = self.core.queue_mut(index);
         match &new.parked {
             None => queue.admit(slot, due),
@@ -181,7 +183,7 @@ impl Writer<'_> {
                 parked,
             } = target;
             if let Some(id) = self.core.remembered(cx, index, keys.dedup) {
-                self.core.ledgers().on_duplicate(index);
+                Ledgers::new(self.core).on_duplicate(index);
                 placed.duplicate = placed.duplicate.or(Some(id));
                 continue;
             }
@@ -221,7 +223,7 @@ impl Writer<'_> {
         let at = self.finish_store(cx);
         body.at = body.at.or(at);
         // The bookkeeping runs only after the step, which may check the same quota again.
-        self.core.accounting().count_bytes(index);
+        Accounting::new(self.core).count_bytes(index);
         id
     }
 
@@ -233,7 +235,7 @@ impl Writer<'_> {
         let transient = core::mem::take(&mut open.transient);
         if transient {
             self.core.queue_mut(index).state.close_bodies();
-            self.core.ledgers().write_later(index);
+            Ledgers::new(self.core).write_later(index);
         }
         let last = self.append_stored(cx, index);
         if last.is_none() && !transient {

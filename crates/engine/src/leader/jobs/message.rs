@@ -17,7 +17,8 @@ use crate::leader::context::Cx;
 use crate::leader::core::LeaderCore;
 use crate::leader::queue::browse::found::Found;
 use crate::leader::store::QueueStore;
-use crate::leader::store::lease_log::Timed;
+use crate::leader::store::lease_log::{LeaseLog, Timed};
+use crate::leader::store::recorder::Recorder;
 use crate::record::Kind;
 use crate::state::messages::LeaseChange;
 use crate::state::queue::entries::{Flags, Location};
@@ -89,7 +90,7 @@ impl MessageActions<'_> {
         let report = result?.map(|message| MessageReport {
             id,
             message: message.map(Box::new),
-            history: self.core.history(self.index).read(id),
+            history: Recorder::new(self.core, self.index).read(id),
         });
         Some(Reply::OnMessage(report).into())
     }
@@ -193,14 +194,8 @@ impl MessageActions<'_> {
         self.core
             .store
             .change_lease(self.index, slot, LeaseChange::Postponed(cx.now));
-        self.core
-            .store
-            .lease_log()
-            .write_timed(cx, self.index, Kind::Postponed, &mut released);
-        self.core
-            .store
-            .history(self.index)
-            .record(&[slot], EventKind::Released);
+        LeaseLog::new(self.core).write_timed(cx, self.index, Kind::Postponed, &mut released);
+        Recorder::new(self.core, self.index).record(&[slot], EventKind::Released);
         let queue = self.core.store.queue_mut(self.index);
         // No delivery may show a release that a crash can undo.
         queue.stored_lsn = queue.last_lsn;

@@ -13,6 +13,7 @@ use crate::leader::queue::delayed::DueKey;
 use crate::leader::queue::lanes::extract::{Extracted, Extractor};
 use crate::leader::queue::lanes::picks::LaneWalk;
 use crate::leader::queue::ordering::PurgeCursor;
+use crate::leader::store::messages::Messages;
 use crate::state::queue::entries::Slot;
 
 /// Maximum lanes, groups and delayed messages (each) visited per slice.
@@ -82,9 +83,7 @@ impl Purger<'_> {
         let is_over = self.find_purged(cx, index, work, reads, &mut slots);
         work.round.found += slots.len() as u64;
         work.done += slots.len() as u64;
-        self.core
-            .messages()
-            .remove_all(cx, index, &slots, DepartureReason::Purged);
+        Messages::new(self.core).remove_all(cx, index, &slots, DepartureReason::Purged);
         if !is_over {
             return None;
         }

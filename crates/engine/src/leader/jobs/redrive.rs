@@ -17,7 +17,7 @@ use crate::leader::classify::{
 use crate::leader::context::Cx;
 use crate::leader::core::LeaderCore;
 use crate::leader::queue::scripts::hooks::ScriptCalls;
-use crate::leader::store::messages::Move;
+use crate::leader::store::messages::{Messages, Move};
 use crate::record::MoveReason;
 use crate::record::classified::FailedTry;
 use crate::state::queue::entries::{Flags, Slot};
@@ -139,9 +139,7 @@ impl Redriver<'_> {
         }
         Classifier::new(self.core).finish_classified(cx, from, &mut record);
 
-        self.core
-            .messages()
-            .move_all(cx, how, &moved, DepartureReason::Redriven);
+        Messages::new(self.core).move_all(cx, how, &moved, DepartureReason::Redriven);
         work.done.redriven += moved.len() as u64;
     }
 

@@ -14,6 +14,8 @@ use crate::leader::queue::activity::Activity;
 use crate::leader::queue::browse::found::Found;
 use crate::leader::store::QueueStore;
 use crate::leader::store::access::{QueueParts, Readable};
+use crate::leader::store::messages::Messages;
+use crate::leader::store::recorder::Recorder;
 use crate::state::queue::entries::{Flags, Location, Slot};
 use crate::throttle::registry::Throttles;
 
@@ -150,10 +152,8 @@ pub(super) fn cancel(cx: &mut Cx<'_>, store: &mut QueueStore, index: QueueIndex,
     if slots.is_empty() {
         return;
     }
-    store.history(index).record(slots, EventKind::Cancelled);
-    store
-        .messages()
-        .remove_all(cx, index, slots, DepartureReason::Cancelled);
+    Recorder::new(store, index).record(slots, EventKind::Cancelled);
+    Messages::new(store).remove_all(cx, index, slots, DepartureReason::Cancelled);
     let queue = store.queue_mut(index);
     // The next message of an ordering group must not overtake one that a crash would restore.
     queue.stored_lsn = queue.last_lsn;

@@ -14,6 +14,7 @@ use crate::leader::enqueue::open_record::SharedBody;
 use crate::leader::enqueue::writer::Writer;
 use crate::leader::queue::incoming::Incoming;
 use crate::leader::queue::scripts::hooks::UnscriptedPublish;
+use crate::leader::store::ledgers::Ledgers;
 
 /// Stores a message in the queues that were found for it, or passes it to their scripts.
 #[derive(derive_more::Constructor)]
@@ -48,7 +49,7 @@ impl Fanout<'_> {
         Ok(match queues {
             [] => PublishResult::Unroutable,
             _ if self.core.space().is_full => {
-                self.core.ledgers().on_refused(queues, 1);
+                Ledgers::new(self.core).on_refused(queues, 1);
                 return Err(PublishError::Storage);
             }
 
@@ -65,7 +66,7 @@ impl Fanout<'_> {
         answer: &mut ReplyBuilder,
     ) -> Result<PublishResult, PublishError> {
         let result = self.offer(cx, index, new, answer);
-        self.core.ledgers().on_publish(index, &result);
+        Ledgers::new(self.core).on_publish(index, &result);
         result
     }
 
@@ -110,7 +111,7 @@ impl Fanout<'_> {
             if checked.is_err()
                 && let Some(index) = self.core.index_of(*id)
             {
-                self.core.ledgers().on_refused(&[index], 1);
+                Ledgers::new(self.core).on_refused(&[index], 1);
             }
             targets.push(checked?.0);
         }
@@ -134,11 +135,11 @@ impl Fanout<'_> {
         let BatchItem { item, batch, .. } = new;
         Admitter::new(self.core, self.inbound)
             .check_pressure(cx, batch, queues)
-            .inspect_err(|_| self.core.ledgers().on_refused(queues, 1))?;
+            .inspect_err(|_| Ledgers::new(self.core).on_refused(queues, 1))?;
         let incoming = Incoming::new(item, &batch.data);
         let mut room = self.core.atomic_budget();
         room.take_message(&incoming, self.core.queues(), queues.iter().copied())
-            .inspect_err(|_| self.core.ledgers().on_refused(queues, 1))?;
+            .inspect_err(|_| Ledgers::new(self.core).on_refused(queues, 1))?;
         // Use one record: recovery may relocate the newest records, which would break references
         // between them.
         let mut step = Writer::new(self.core, self.inbound).begin_atomic(cx);
@@ -167,7 +168,7 @@ impl Fanout<'_> {
                     Ok(taken) => taken,
                     Err(error) => {
                         Admitter::new(self.core, self.inbound).refuse(*index, &incoming, error);
-                        self.core.ledgers().on_refused(&[*index], 1);
+                        Ledgers::new(self.core).on_refused(&[*index], 1);
                         refused = refused.or(Some(error));
                         continue;
                     }
@@ -180,7 +181,7 @@ impl Fanout<'_> {
                 continue;
             };
             if let Some(id) = self.core.remembered(cx, index, keys.dedup) {
-                self.core.ledgers().on_duplicate(index);
+                Ledgers::new(self.core).on_duplicate(index);
                 duplicate = duplicate.or(Some(id));
                 answer.has_duplicate = true;
                 continue;

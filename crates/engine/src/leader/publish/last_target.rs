@@ -4,6 +4,7 @@ use tanda_model::ids::QueueIndex;
 use tanda_model::{PublishBatch, PublishError, Span};
 
 use crate::leader::store::QueueStore;
+use crate::leader::store::ledgers::Ledgers;
 
 /// Caches the previous item's queue, since most batches target only one.
 #[derive(Debug)]
@@ -36,7 +37,7 @@ impl LastTarget {
     ) -> Result<QueueIndex, PublishError> {
         self.find(store, name, batch).inspect_err(|_| {
             let queue = store.find_in(batch.vhost, name.text(&batch.data));
-            store.ledgers().on_refused(queue.as_slice(), 1);
+            Ledgers::new(store).on_refused(queue.as_slice(), 1);
         })
     }
 

@@ -25,6 +25,7 @@ use crate::leader::enqueue::admission::Admitter;
 use crate::leader::enqueue::writer::Writer;
 use crate::leader::policy::Policies;
 use crate::leader::routing::{RouteScratch, Router};
+use crate::leader::store::ledgers::Ledgers;
 use crate::leader::watch::Watches;
 
 /// Finds the queues of each message in a batch, and replies with the results.
@@ -243,7 +244,7 @@ impl Publisher<'_> {
             hooks.is_none_or(|it| it.has_room_for(messages, bytes, limits))
         });
         for (index, (messages, _)) in more.into_iter().filter(|_| !has_capacity) {
-            self.core.ledgers().on_refused(&[index], messages);
+            Ledgers::new(self.core).on_refused(&[index], messages);
         }
         has_capacity
     }

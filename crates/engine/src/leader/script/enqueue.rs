@@ -19,6 +19,7 @@ use crate::leader::enqueue::admission::Admitter;
 use crate::leader::enqueue::writer::Writer;
 use crate::leader::queue::incoming::Incoming;
 use crate::leader::queue::scripts::hooks::{Hooks, UnscriptedPublish, next_try};
+use crate::leader::store::ledgers::Ledgers;
 
 /// Handles `on_enqueue` for new messages.
 #[derive(derive_more::Constructor)]
@@ -84,7 +85,7 @@ impl EnqueueHook<'_> {
         for item in items {
             let result = results.next().unwrap_or_else(|| Err(no_result()));
             let stored = self.store_as_decided(cx, index, &item, result, version);
-            self.core.ledgers().on_publish(index, &stored);
+            Ledgers::new(self.core).on_publish(index, &stored);
             decided.push((
                 item.pending_item,
                 stored.unwrap_or_else(PublishResult::Refused),

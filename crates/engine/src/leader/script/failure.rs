@@ -13,7 +13,7 @@ use crate::leader::core::LeaderCore;
 use crate::leader::deferred::DeferredReplies;
 use crate::leader::queue::scripts::hooks::{Failing, ScriptCalls};
 use crate::leader::settle::outcome::{LeaseOutcomes, SettleScratch};
-use crate::leader::store::messages::Retry;
+use crate::leader::store::messages::{Messages, Retry};
 use crate::state::queue::entries::{Flags, Location};
 
 /// Handles `on_failure`.
@@ -122,17 +122,10 @@ impl FailureHook<'_> {
         let position = (!entry.flags.has(Flags::TRANSIENT)).then_some(entry.position);
         let delay_ms = failing.retry_after_ms;
         let due = match decision {
-            None => self
-                .core
-                .messages()
-                .fail(index, slot, Retry { now, delay_ms }),
+            None => Messages::new(self.core).fail(index, slot, Retry { now, delay_ms }),
             Some(Decision::Retry { delay_ms: wanted }) => {
                 let delay_ms = delay_ms.or(wanted);
-                Some(
-                    self.core
-                        .messages()
-                        .retry(index, slot, Retry { now, delay_ms }),
-                )
+                Some(Messages::new(self.core).retry(index, slot, Retry { now, delay_ms }))
             }
             Some(Decision::DeadLetter) => None,
         };

@@ -18,7 +18,9 @@ use crate::leader::context::Cx;
 use crate::leader::queue::scripts::hooks::{JOB_BYTES, JOB_CALLS, ScriptCalls, next_try};
 use crate::leader::queue::scripts::parking::NextTry;
 use crate::leader::store::QueueStore;
-use crate::leader::store::messages::Move;
+use crate::leader::store::accounting::Accounting;
+use crate::leader::store::messages::{Messages, Move};
+use crate::leader::store::recorder::Recorder;
 use crate::leader::x_death::death::Reason;
 use crate::record::MoveReason;
 use crate::record::classified::FailedTry;
@@ -242,7 +244,7 @@ impl Reclassifier<'_> {
         self.dead_letter_unclassified(cx, index);
         let parking = &mut self.store.queue_mut(index).parking;
         parking.on_late_duplicates(tried.duplicates.len());
-        self.store.messages().remove_all(
+        Messages::new(self.store).remove_all(
             cx,
             index,
             &tried.duplicates,
@@ -271,17 +273,13 @@ impl Reclassifier<'_> {
             }
             Classifier::new(self.store).store_causes(cx, index, &mut causes);
             let why = DeadLetterReason::Unclassified;
-            self.store
-                .accounting()
-                .on_dead_letters(index, why, slots.len());
-            self.store
-                .history(index)
-                .record(&slots, EventKind::DeadLettered(why));
+            Accounting::new(self.store).on_dead_letters(index, why, slots.len());
+            Recorder::new(self.store, index).record(&slots, EventKind::DeadLettered(why));
             if let Some(to) = self.store.lookup().open_partner(index)
                 && self.store.queue(to).dead_letters.is_none()
             {
                 let (from, reason) = (index, MoveReason::Undelivered);
-                self.store.messages().move_all(
+                Messages::new(self.store).move_all(
                     cx,
                     Move { from, to, reason },
                     &slots,
@@ -289,9 +287,7 @@ impl Reclassifier<'_> {
                 );
             } else {
                 // Not a rejection, which would be exempt from the detection of cycles.
-                self.store
-                    .messages()
-                    .set_aside(index, &slots, Reason::DeliveryLimit);
+                Messages::new(self.store).set_aside(index, &slots, Reason::DeliveryLimit);
             }
         }
         slots.clear();

@@ -22,7 +22,8 @@ use crate::leader::queue::leases::retry::RetryRules;
 use crate::leader::queue::leases::{Holder, Lease};
 use crate::leader::queue::scripts::hooks::Failing;
 use crate::leader::store::access::QueueParts;
-use crate::leader::store::messages::Retry;
+use crate::leader::store::messages::{Messages, Retry};
+use crate::leader::store::recorder::Recorder;
 use crate::record::POSITIONS_MAX;
 
 /// The reply to a settle request, while it is built.
@@ -212,9 +213,7 @@ impl Settlements<'_> {
                 continue;
             }
             let consumer = self.core.consumers.identify(lease.consumer);
-            self.core
-                .history(index)
-                .record_by(slot, EventKind::LeaseExpired, consumer, &[]);
+            Recorder::new(self.core, index).record_by(slot, EventKind::LeaseExpired, consumer, &[]);
             let queue = self.core.store.queue_mut(index);
             let is_spent = RetryRules(queue).is_over_delivery_limit(slot, RequeueCause::Failed);
             if lease.is_reclaim() && !is_spent {
@@ -241,11 +240,7 @@ impl Settlements<'_> {
                 continue;
             }
             let (now, delay_ms) = (cx.now, None);
-            match self
-                .core
-                .messages()
-                .fail(index, slot, Retry { now, delay_ms })
-            {
+            match Messages::new(self.core).fail(index, slot, Retry { now, delay_ms }) {
                 Some(due) => {
                     scratch.push_failed(position, due);
                     any_requeued = true;

@@ -17,7 +17,8 @@ use crate::leader::core::LeaderCore;
 use crate::leader::queue::Queue;
 use crate::leader::queue::leases::retry::RetryRules;
 use crate::leader::queue::leases::{LEASE_MS_MAX, Lease};
-use crate::leader::store::lease_log::Timed;
+use crate::leader::store::accounting::Accounting;
+use crate::leader::store::lease_log::{LeaseLog, Timed};
 use crate::leader::store::messages::{Messages, Move, Retry};
 use crate::leader::store::recorder::Recorder;
 use crate::leader::x_death::death::Reason;
@@ -174,9 +175,12 @@ impl LeaseOutcomes<'_> {
             | Settlement::Refused(_) => return,
         };
         let consumer = self.core.consumers.identify(lease.consumer);
-        self.core
-            .history(index)
-            .record_by(lease.slot, kind, consumer, settlement.error(data));
+        Recorder::new(self.core, index).record_by(
+            lease.slot,
+            kind,
+            consumer,
+            settlement.error(data),
+        );
     }
 
     /// Retries a failed delivery, or dead-letters the message after its last attempt.
@@ -189,7 +193,7 @@ impl LeaseOutcomes<'_> {
         scratch: &mut SettleScratch,
     ) {
         let position = self.core.queue(index).logged_position(slot);
-        let Some(due) = self.core.messages().fail(index, slot, retry) else {
+        let Some(due) = Messages::new(self.core).fail(index, slot, retry) else {
             return self.set_dead(index, slot, DeadLetterReason::MaxAttempts, error, scratch);
         };
         scratch.push_failed(position, due);
@@ -227,9 +231,7 @@ impl LeaseOutcomes<'_> {
         let queue = self.core.queue_mut(index);
         queue.end_lease(queue.state.entries.at(slot).id);
         if !queue.settings().has_dead_letter_target() {
-            self.core
-                .history(index)
-                .record(&[slot], EventKind::Dropped(reason));
+            Recorder::new(self.core, index).record(&[slot], EventKind::Dropped(reason));
             return scratch.dropped.push(slot);
         }
         // `x-death` says all about a rejection without an error.
@@ -240,10 +242,8 @@ impl LeaseOutcomes<'_> {
             scratch.causes.push(slot, reason, error);
         }
         scratch.dead.push(slot);
-        self.core.accounting().on_dead_letters(index, reason, 1);
-        self.core
-            .history(index)
-            .record(&[slot], EventKind::DeadLettered(reason));
+        Accounting::new(self.core).on_dead_letters(index, reason, 1);
+        Recorder::new(self.core, index).record(&[slot], EventKind::DeadLettered(reason));
     }
 
     pub(crate) fn finish_settle(
@@ -254,18 +254,19 @@ impl LeaseOutcomes<'_> {
     ) {
         // Extensions go first: a message may be extended and then settled, but not the reverse.
         if !self.core.queue(index).is_fast() {
-            self.core
-                .lease_log()
-                .write_timed(cx, index, Kind::Extended, &mut scratch.extended);
+            LeaseLog::new(self.core).write_timed(cx, index, Kind::Extended, &mut scratch.extended);
         }
         scratch.extended = Timed::default();
         Classifier::new(self.core).store_causes(cx, index, &mut scratch.causes);
-        self.core
-            .messages()
-            .remove_all(cx, index, &scratch.acked, DepartureReason::Acknowledged);
+        Messages::new(self.core).remove_all(
+            cx,
+            index,
+            &scratch.acked,
+            DepartureReason::Acknowledged,
+        );
         scratch.acked.clear();
         if !scratch.dropped.is_empty() {
-            self.core.messages().remove_all(
+            Messages::new(self.core).remove_all(
                 cx,
                 index,
                 &scratch.dropped,
@@ -274,19 +275,18 @@ impl LeaseOutcomes<'_> {
             scratch.dropped.clear();
         }
         if !scratch.dead.is_empty() && self.core.lookup().open_partner(index).is_none() {
-            self.core
-                .messages()
-                .set_aside(index, &scratch.dead, Reason::Rejected);
+            Messages::new(self.core).set_aside(index, &scratch.dead, Reason::Rejected);
             scratch.dead.clear();
         }
-        self.core
-            .messages()
-            .dead_letter_messages(cx, index, &scratch.spent, Reason::DeliveryLimit);
+        Messages::new(self.core).dead_letter_messages(
+            cx,
+            index,
+            &scratch.spent,
+            Reason::DeliveryLimit,
+        );
         scratch.spent.clear();
         scratch.requeues.write(self.core, cx, index);
-        self.core
-            .lease_log()
-            .write_returned(cx, index, &mut scratch.uncounted);
+        LeaseLog::new(self.core).write_returned(cx, index, &mut scratch.uncounted);
         if let Some(to) = self.core.dead_letters_of(index)
             && !scratch.dead.is_empty()
         {
@@ -295,7 +295,7 @@ impl LeaseOutcomes<'_> {
                 to,
                 reason: MoveReason::DeadLetter,
             };
-            self.core.messages().move_all(
+            Messages::new(self.core).move_all(
                 cx,
                 how,
                 &scratch.dead,

@@ -7,7 +7,7 @@ use tanda_model::{Feature, Millis};
 use crate::leader::context::Cx;
 use crate::leader::queue::leases::retry::RetryRules;
 use crate::leader::store::QueueStore;
-use crate::leader::store::lease_log::Timed;
+use crate::leader::store::lease_log::{LeaseLog, Timed};
 use crate::record::Kind;
 use crate::state::messages::LeaseChange;
 use crate::state::queue::entries::Slot;
@@ -59,12 +59,8 @@ impl Requeues {
     }
 
     pub(super) fn write(&mut self, store: &mut QueueStore, cx: &mut Cx<'_>, index: QueueIndex) {
-        store
-            .lease_log()
-            .write_timed(cx, index, Kind::Failed, &mut self.failed);
-        store
-            .lease_log()
-            .write_timed(cx, index, Kind::Postponed, &mut self.postponed);
-        store.lease_log().write_requeued(cx, index, &mut self.ready);
+        LeaseLog::new(store).write_timed(cx, index, Kind::Failed, &mut self.failed);
+        LeaseLog::new(store).write_timed(cx, index, Kind::Postponed, &mut self.postponed);
+        LeaseLog::new(store).write_requeued(cx, index, &mut self.ready);
     }
 }

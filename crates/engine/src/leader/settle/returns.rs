@@ -22,6 +22,9 @@ use crate::leader::delivery::pop::Pops;
 use crate::leader::delivery::trim::Trimmer;
 use crate::leader::queue::leases::retry::RetryRules;
 use crate::leader::store::access::QueueParts;
+use crate::leader::store::lease_log::LeaseLog;
+use crate::leader::store::messages::Messages;
+use crate::leader::store::recorder::Recorder;
 use crate::leader::x_death::death::Reason;
 use crate::state::messages::LeaseChange;
 use crate::state::queue::entries::Slot;
@@ -169,9 +172,7 @@ impl Requeuer<'_> {
         };
         let consumer = self.core.consumers.identify(it.consumer);
         for slot in &slots {
-            self.core
-                .history(index)
-                .record_by(*slot, kind, consumer.clone(), &[]);
+            Recorder::new(self.core, index).record_by(*slot, kind, consumer.clone(), &[]);
         }
         self.requeue_all(cx, index, &slots, it.cause);
     }
@@ -215,9 +216,7 @@ impl Requeuer<'_> {
             }
             requeues.requeue(self.core, cx.now, index, *slot, cause);
         }
-        self.core
-            .messages()
-            .dead_letter_messages(cx, index, &spent, Reason::DeliveryLimit);
+        Messages::new(self.core).dead_letter_messages(cx, index, &spent, Reason::DeliveryLimit);
         requeues.write(self.core, cx, index);
         Trimmer::new(self.core).trim_after_requeue(cx, index);
     }
@@ -287,12 +286,11 @@ impl Requeuer<'_> {
                 continue;
             }
             positions.extend(queue.logged_position(lease.slot));
-            core.messages()
-                .requeue(index, lease.slot, LeaseChange::Returned);
+            Messages::new(core).requeue(index, lease.slot, LeaseChange::Returned);
             any_requeued = true;
             core.flow().on_settled(lease.consumer, lease.slot);
         }
-        core.lease_log().write_returned(cx, index, &mut positions);
+        LeaseLog::new(core).write_returned(cx, index, &mut positions);
         if any_requeued {
             Trimmer::new(core).trim_after_requeue(cx, index);
         }

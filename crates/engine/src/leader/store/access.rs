@@ -8,13 +8,9 @@ use tanda_model::{DeadLetterReports, EngineConfig, Lsn, Millis, QueueId, VhostId
 use tanda_routing::Topology;
 
 use super::QueueStore;
-use super::accounting::Accounting;
 use super::atomic::Atomic;
 use super::lease_budget::LeaseBudget;
-use super::lease_log::LeaseLog;
-use super::ledgers::Ledgers;
 use super::lookup::Lookup;
-use super::messages::Messages;
 use super::shared_changes::SharedChanges;
 use crate::leader::agenda::Agenda;
 use crate::leader::context::Space;
@@ -28,7 +24,6 @@ use crate::leader::queue::Queue;
 use crate::leader::queue::browse::overhead::Overheads;
 use crate::leader::queue::incoming::Intake;
 use crate::leader::quota::Quotas;
-use crate::leader::store::recorder::Recorder;
 use crate::state::State;
 use crate::state::api_keys::ApiKeys;
 use crate::state::parameters::Parameters;
@@ -219,10 +214,6 @@ impl QueueStore {
         snapshot.advance(&mut self.state, throttles, budget, out)
     }
 
-    pub(crate) fn accounting(&mut self) -> Accounting<'_> {
-        Accounting::new(self)
-    }
-
     pub(crate) fn intake(&self, index: QueueIndex) -> Intake<'_> {
         Intake {
             queue: self.state.queues.at(index),
@@ -238,21 +229,5 @@ impl QueueStore {
 
     pub(crate) fn lookup(&self) -> Lookup<'_> {
         Lookup::new(self)
-    }
-
-    pub(crate) fn messages(&mut self) -> Messages<'_> {
-        Messages::new(self)
-    }
-
-    pub(crate) fn ledgers(&mut self) -> Ledgers<'_> {
-        Ledgers::new(self)
-    }
-
-    pub(crate) fn history(&mut self, index: QueueIndex) -> Recorder<'_> {
-        Recorder::new(self, index)
-    }
-
-    pub(crate) fn lease_log(&mut self) -> LeaseLog<'_> {
-        LeaseLog::new(self)
     }
 }

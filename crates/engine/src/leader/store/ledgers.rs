@@ -5,6 +5,7 @@ use tanda_model::stats::expired_queues::ExpiredQueue;
 use tanda_model::{DepartureReason, Feature, PublishError, PublishResult};
 
 use super::QueueStore;
+use super::accounting::Accounting;
 use crate::leader::context::Cx;
 use crate::record::ledger;
 use crate::state::messages::MessageChange;
@@ -127,7 +128,7 @@ impl Ledgers<'_> {
         if self.is_enabled() {
             self.apply(index, change);
             self.write_later(index);
-            self.store.accounting().count_queue(index);
+            Accounting::new(self.store).count_queue(index);
         }
     }
 

@@ -11,6 +11,8 @@ use tanda_model::{
 };
 
 use super::QueueStore;
+use super::ledgers::Ledgers;
+use super::recorder::Recorder;
 use crate::leader::context::Cx;
 use crate::leader::paging::prefetch::Prefetcher;
 use crate::leader::queue::leases::retry::RetryRules;
@@ -59,9 +61,9 @@ impl Messages<'_> {
                 self.store
                     .apply(index, MessageChange::Removed(*slot, cx.now));
             }
-            let counted = self.store.ledgers().on_departed(index, reason, slots.len());
+            let counted = Ledgers::new(self.store).on_departed(index, reason, slots.len());
             if positions.len() < slots.len() {
-                self.store.ledgers().write_later(index);
+                Ledgers::new(self.store).write_later(index);
             }
             if has_dedup_key {
                 self.store.on_dedup_keys_changed(index);
@@ -108,7 +110,7 @@ impl Messages<'_> {
         self.store.count(to, Counter::Enqueue, slots.len());
         if reason == MoveReason::Redrive {
             self.store.note_job_step(to, cx.now);
-            self.store.history(from).record(slots, EventKind::Redriven);
+            Recorder::new(self.store, from).record(slots, EventKind::Redriven);
         }
         let expires = self
             .store
@@ -139,13 +141,10 @@ impl Messages<'_> {
                 self.store.queue_mut(to).schedule(slot, cx.now);
                 self.measure(cx, to, slot, &mut bytes_left);
             }
-            let counted = self
-                .store
-                .ledgers()
-                .on_departed(from, departure, slots.len());
+            let counted = Ledgers::new(self.store).on_departed(from, departure, slots.len());
             if old.len() < slots.len() {
-                self.store.ledgers().write_later(from);
-                self.store.ledgers().write_later(to);
+                Ledgers::new(self.store).write_later(from);
+                Ledgers::new(self.store).write_later(to);
             }
             if old.is_empty() {
                 continue;
@@ -252,17 +251,13 @@ impl Messages<'_> {
         let is_wanted = queue.settings().dead_letters_all
             || matches!(reason, Reason::Rejected | Reason::DeliveryLimit);
         if !is_wanted || !queue.settings().has_dead_letter_target() {
-            self.store
-                .history(index)
-                .record(slots, EventKind::Dropped(reason.public()));
+            Recorder::new(self.store, index).record(slots, EventKind::Dropped(reason.public()));
             return self.remove_all(cx, index, slots, DepartureReason::dropped(reason.public()));
         }
         self.store
             .metrics
             .on_dead_letters(queue, reason.public(), slots.len());
-        self.store
-            .history(index)
-            .record(slots, EventKind::DeadLettered(reason.public()));
+        Recorder::new(self.store, index).record(slots, EventKind::DeadLettered(reason.public()));
         self.set_aside(index, slots, reason);
     }
 
@@ -276,10 +271,7 @@ impl Messages<'_> {
             queue.set_dead_lettering(*slot);
             queue.pending_dead_letters.push(*slot, reason);
         }
-        self.store
-            .changing(index)
-            .messages()
-            .schedule_dead_letters(index);
+        Messages::new(&mut self.store.changing(index)).schedule_dead_letters(index);
     }
 
     fn schedule_dead_letters(&mut self, index: QueueIndex) {

@@ -2,7 +2,7 @@
 //! scheduling.
 
 pub(crate) mod access;
-mod accounting;
+pub(crate) mod accounting;
 pub(crate) mod atomic;
 pub(crate) mod guard;
 pub(crate) mod lease_budget;
@@ -20,6 +20,7 @@ use tanda_model::{
 };
 use tanda_routing::TopologyRecord;
 
+use self::accounting::Accounting;
 use self::atomic::{Atomic, AtomicBudget, AtomicStep};
 use self::guard::{ChangedQueues, QueueGuard};
 use self::lease_budget::{LeaseBudget, limit_bytes};
@@ -245,7 +246,7 @@ impl QueueStore {
             self.agenda.handovers.insert(queue.identity().id);
         }
         if !queue.placement().is_here() {
-            return self.accounting().count_queue(index);
+            return Accounting::new(self).count_queue(index);
         }
         if queue.tenants.is_some() {
             TenantGate(queue).catch_up(self.metrics.now);
@@ -264,7 +265,7 @@ impl QueueStore {
         if queue.messages() == 0 {
             self.agenda.emptied.on_empty(index, queue, self.metrics.now);
         }
-        self.accounting().count_queue(index);
+        Accounting::new(self).count_queue(index);
         self.agenda
             .schedule(index, self.state.queues.at_mut(index), wait);
     }
@@ -311,7 +312,7 @@ impl QueueStore {
         record.encode(&mut self.record, id, cx.now);
         self.append(cx);
         self.apply(index, MessageChange::Relay(&record));
-        self.accounting().count_queue(index);
+        Accounting::new(self).count_queue(index);
     }
 
     /// Resets the queue's `x-expires` timer.

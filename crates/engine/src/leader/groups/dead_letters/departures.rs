@@ -17,6 +17,7 @@ use crate::leader::jobs::{Job, Work};
 use crate::leader::queue::dead_letters::outgoing::Outgoing;
 use crate::leader::queue::dead_letters::waiting::{Attempt, Waiting};
 use crate::leader::store::QueueStore;
+use crate::leader::store::messages::Messages;
 
 /// The bytes of all batches in flight, from which no further one starts.
 const IN_FLIGHT_BYTES_MAX: usize = 8 << 20;
@@ -65,7 +66,7 @@ impl DepartureSender<'_> {
         }
         if batch.items.is_empty() {
             self.waiting(index).on_answered(&attempt, cx.now, 1);
-            return self.store.messages().retry_dead_letters(index, cx.now);
+            return Messages::new(self.store).retry_dead_letters(index, cx.now);
         }
         let queue = self.store.queue(index);
         let departure = SentBatch {
@@ -108,7 +109,8 @@ impl DepartureSender<'_> {
             else {
                 return false;
             };
-            is_fetched = is_fetched && self.store.messages().fetch_letter(cx, index, waiter.slot);
+            is_fetched =
+                is_fetched && Messages::new(self.store).fetch_letter(cx, index, waiter.slot);
             if !is_fetched {
                 return false;
             }

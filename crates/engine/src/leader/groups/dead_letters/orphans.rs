@@ -17,6 +17,7 @@ use crate::leader::dead_letter::departures::{BATCH_BYTES, BATCH_LETTERS, stamp};
 use crate::leader::queue::Queue;
 use crate::leader::queue::dead_letters::outgoing::Outgoing;
 use crate::leader::store::QueueStore;
+use crate::leader::store::messages::Messages;
 use crate::record::catalog::CatalogRecord;
 use crate::record::orphan::{Orphan, OrphanRecord};
 use crate::state::orphans::Orphans;
@@ -104,9 +105,7 @@ impl OrphanKeeper<'_> {
             let totals = &mut self.store.metrics_mut().totals;
             totals.add_departures(DepartureReason::DeadLetterDropped, left);
             let problem = DeadLetterProblem::QueueDeleted;
-            self.store
-                .messages()
-                .report(index, problem, DeadLetterFate::Dropped, left);
+            Messages::new(self.store).report(index, problem, DeadLetterFate::Dropped, left);
         }
     }
 

@@ -21,7 +21,7 @@ use crate::leader::groups::calls::{CallPurpose, Calls};
 use crate::leader::groups::catalog_sync::sharing::{Sharer, Sharing};
 use crate::leader::groups::placement::directory::{Directory, Placements};
 use crate::leader::groups::throttle_grants::Grantor;
-use crate::leader::store::QueueStore;
+use crate::leader::store::{QueueStore, messages::Messages};
 use crate::record::catalog::CatalogRecord;
 
 /// How long a `GroupRequest::Hold` lasts.
@@ -340,7 +340,7 @@ impl Mover<'_> {
             self.directory.schedule(cx.now, id);
         }
         if loser.is_meta() {
-            self.store.messages().discard_later(index);
+            Messages::new(self.store).discard_later(index);
         } else {
             self.calls
                 .order(cx, loser, Order::Drop(id), CallPurpose::Notice);

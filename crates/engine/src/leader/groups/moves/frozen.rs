@@ -25,6 +25,7 @@ use crate::leader::queue::scripts::hooks::Hooks;
 use crate::leader::reconfigure::Reconfigurer;
 use crate::leader::script::{ScriptJobs, Scripts};
 use crate::leader::store::QueueStore;
+use crate::leader::store::accounting::Accounting;
 
 /// The most content of a queue that moves, for each message that it may have.
 const BYTES_PER_MESSAGE: u64 = 2 << 10;
@@ -65,12 +66,12 @@ impl Freezer<'_> {
         let mut buckets = Vec::new();
         while !queue.throttled.forget_some(usize::MAX, &mut buckets) {}
         self.core.throttles.forget_waiters(now, index, &buckets);
-        self.core.accounting().on_frozen(index);
+        Accounting::new(self.core).on_frozen(index);
         let queue = self.core.store.queue(index);
         self.inbound
             .key_limits
             .on_queue_deleted(queue.identity().id);
-        self.core.accounting().reset_view(index);
+        Accounting::new(self.core).reset_view(index);
     }
 }
 

@@ -8,6 +8,7 @@ use tanda_model::{Millis, ReplayError};
 
 use crate::leader::context::Cx;
 use crate::leader::store::QueueStore;
+use crate::leader::store::messages::Messages;
 use crate::record::catalog::CatalogRecord;
 use crate::record::control::ControlRecord;
 use crate::record::image::{Image, KeyImage, begin_counted, finish_counted};
@@ -133,7 +134,7 @@ impl Importer<'_> {
             for due in dues {
                 *due = shift_due(*due, ahead_ms);
             }
-            store.messages().store_images(cx, index, &images, own)
+            Messages::new(store).store_images(cx, index, &images, own)
         };
         Ok(slots)
     }

@@ -13,6 +13,7 @@ use super::updates;
 use crate::leader::context::Cx;
 use crate::leader::groups::moves::import::{Importer, decode_queue, shift_due};
 use crate::leader::store::QueueStore;
+use crate::leader::store::accounting::Accounting;
 use crate::record::page::{PageWritten, PagedLane};
 use crate::record::reader::{Header, Reader};
 use crate::record::relay::RelayRecord;
@@ -114,7 +115,7 @@ impl ChunkWriter<'_> {
         }
         for index in self.store.lookup().with_dead_letters(index) {
             // The view depends on the settings, which may have changed.
-            self.store.accounting().reset_view(index);
+            Accounting::new(self.store).reset_view(index);
             self.store.queue_mut(index).active_at = cx.now;
         }
         written?;
