@@ -50,13 +50,10 @@ pub(crate) fn reply_after(cx: &mut Cx<'_>, to: ReplyTo, after: Lsn, reply: Admin
     cx.emit(to.conn, after, event);
 }
 
-/// Answers a request that has waited too long for another group.
+/// Answers a request that another group must serve, or that has waited too long for one.
 pub(crate) fn give_up(cx: &mut Cx<'_>, ReplyTo { conn, token }: ReplyTo, outcome: Outcome) {
-    cx.emit(
-        conn,
-        cx.journal.end(),
-        Event::Unavailable { token, outcome },
-    );
+    let event = Event::Unavailable { token, outcome };
+    cx.emit(conn, cx.journal.end(), event);
 }
 
 /// Slots scanned in one slice.

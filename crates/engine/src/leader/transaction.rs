@@ -358,13 +358,13 @@ impl Transaction<'_> {
                 // Requeued messages count against the maximum length again.
                 self.core.atomic_mut().note_stored(*index);
             }
-            DeadLetterSender {
-                core: self.core,
-                inbound: self.inbound,
-                routes: self.routes,
-                watches: self.watches,
-                departures: self.departures,
-            }
+            DeadLetterSender::new(
+                self.core,
+                self.inbound,
+                self.routes,
+                self.watches,
+                self.departures,
+            )
             .send_dead_letters_in_transaction(cx, *index, room);
             if let Some(dead_letters) = self.core.dead_letters_of(*index) {
                 self.core.atomic_mut().note_touched(dead_letters);

@@ -7,7 +7,7 @@ use tanda_model::settings::{Changes, QueueDefinition, Resolver, Setting, Setting
 use tanda_model::{AdminReply, GroupId, QueueChanges, QueueId, ReplyTo, UpdateQueueError, VhostId};
 
 use super::validate::{check_changes, script_bytes, storable};
-use crate::leader::context::Cx;
+use crate::leader::context::{Cx, give_up};
 use crate::leader::core::LeaderCore;
 use crate::leader::groups::catalog_sync::reports::SettingsReports;
 use crate::leader::policy::Policies;
@@ -95,17 +95,9 @@ impl Updater<'_> {
 
     /// Applies changes whose scripts are valid. The queue may have moved while they were checked.
     pub(crate) fn finish(&mut self, cx: &mut Cx<'_>, to: ReplyTo, it: &ChangeSettings) {
-        if self
-            .core
-            .lookup()
-            .is_elsewhere(self.core.find_in(it.vhost, &it.name))
-        {
-            let (token, outcome) = (to.token, tanda_model::Outcome::Elsewhere);
-            return cx.emit(
-                to.conn,
-                cx.journal.end(),
-                tanda_model::Event::Unavailable { token, outcome },
-            );
+        let index = self.core.find_in(it.vhost, &it.name);
+        if self.core.lookup().is_elsewhere(index) {
+            return give_up(cx, to, tanda_model::Outcome::Elsewhere);
         }
         let checked = self.check(it);
         if let Ok((index, _)) = checked
@@ -147,7 +139,7 @@ impl Updater<'_> {
         }
         for index in self.core.lookup().with_dead_letters(source) {
             if self.core.queue(index).is_fast() {
-                LeaseLog::new(&mut self.core.changing(index)).commit_leases(cx, index);
+                LeaseLog::new(self.core).commit_leases(cx, index);
             }
         }
         !self.is_logging_leases(source)

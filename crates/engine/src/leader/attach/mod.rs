@@ -153,7 +153,7 @@ impl Connections<'_> {
         } else {
             self.core.queue_mut(index).consumers.add_cancelled(consumer);
             self.core.flow().drop_idle_getter(index, consumer);
-            self.core.changing(index).flow().choose_active(index);
+            self.core.flow().choose_active(index);
         }
         Some(())
     }

@@ -7,13 +7,13 @@ use tanda_model::ids::QueueIndex;
 use tanda_model::manage::monitor::Counter;
 use tanda_model::{
     ConnId, ConsumerState, DeliveryBatch, Event, FrameLimit, GetError, GetSpec, Got, LeaseMode,
-    Lsn, QueueEvent, QueueRequest, ReplyTo, Request, SubId, Take, TopologyCode,
+    Lsn, QueueEvent, QueueRequest, ReplyTo, Request, Take, TopologyCode,
 };
 
 use super::batch::{add_item, new_batch};
 use super::empty::EmptyCheck;
 use super::evict::Evictor;
-use super::pop::{Fetching, Pop, Pops};
+use super::pop::{Fetching, Pop, Pops, sub_of};
 use super::turn_log::TurnLog;
 use super::{Delivery, Picked, Scheduler};
 use crate::leader::agenda::gets::WaitingGet;
@@ -25,8 +25,6 @@ use crate::leader::core::LeaderCore;
 use crate::leader::paging::READS_MAX;
 use crate::leader::paging::reads::ReadWait;
 use crate::leader::queue::leases::Holder;
-use crate::leader::store::accounting::Accounting;
-use crate::leader::store::recorder::Recorder;
 use crate::state::queue::entries::{Flags, Location};
 
 /// Waiting gets that one pass answers.
@@ -199,24 +197,18 @@ impl Gets<'_> {
                 &self.core.throttles,
                 &mut get.bucket_waits,
             );
-        match (&batch, spec.take) {
-            (None, _) if must_wait => {}
-            (None, _) => self.core.count(index, Counter::GetEmpty, 1),
-            (Some(batch), Take::NoAck) => {
-                Accounting::new(self.core).on_delivery(index, Counter::GetNoAck, batch)
-            }
-            (Some(batch), _) => Accounting::new(self.core).on_delivery(index, Counter::Get, batch),
+        let counter = match spec.take == Take::NoAck {
+            true => Counter::GetNoAck,
+            false => Counter::Get,
+        };
+        match &batch {
+            None if must_wait => {}
+            None => self.core.count(index, Counter::GetEmpty, 1),
+            Some(batch) => Scheduler::new(self.core).count_delivery(index, counter, batch),
         }
-        let queue = self.core.queue(index);
-        if let Some(batch) = batch.as_ref().filter(|_| Recorder::may_record_all(queue)) {
-            let consumer = self.core.consumers.identify(batch.consumer);
-            Recorder::new(self.core, index).record_deliveries(batch, consumer.as_ref());
-        }
-        let mut core = self.core.changing(index);
         if let Some((consumer, _)) = getter {
-            core.flow().drop_idle_getter(index, consumer);
+            self.core.flow().drop_idle_getter(index, consumer);
         }
-        drop(core);
         let remaining = self.core.queue(index).depth();
         if must_wait {
             return Err(Fetching);
@@ -297,10 +289,6 @@ impl Gets<'_> {
         reply: ReplyTo,
         ack_timeout_ms: Option<u64>,
     ) -> (u32, u64) {
-        let sub = SubId {
-            conn: reply.conn,
-            token: reply.token,
-        };
         for consumer in self.core.queue(index).consumers.cancelled() {
             if let Some(it) = self.core.consumers.at(*consumer)
                 && it.state == ConsumerState::Getter
@@ -316,10 +304,10 @@ impl Gets<'_> {
             default_ack_timeout_ms: Some(ack_timeout_ms),
             ..ConsumerOptions::default()
         };
-        let getter = self
-            .core
-            .consumers
-            .insert(sub, index, options, ConsumerState::Getter);
+        let getter =
+            self.core
+                .consumers
+                .insert(sub_of(reply), index, options, ConsumerState::Getter);
         self.core.queue_mut(index).consumers.add_cancelled(getter.0);
         getter
     }

@@ -17,7 +17,7 @@ pub(crate) mod wake;
 
 use tanda_model::ids::QueueIndex;
 use tanda_model::manage::monitor::Counter;
-use tanda_model::{Event, Got, LeaseMode, Millis, QueueEvent};
+use tanda_model::{DeliveryBatch, Event, Got, LeaseMode, Millis, QueueEvent};
 
 use self::batch::{add_item, new_batch};
 use self::evict::Evictor;
@@ -197,12 +197,7 @@ impl Scheduler<'_> {
                     counter = Counter::DeliverNoAck;
                 }
             }
-            Accounting::new(self.core).on_delivery(index, counter, &batch);
-            let queue = self.core.queue(index);
-            if Recorder::may_record_all(queue) {
-                let consumer = self.core.consumers.identify(batch.consumer);
-                Recorder::new(self.core, index).record_deliveries(&batch, consumer.as_ref());
-            }
+            self.count_delivery(index, counter, &batch);
             let event = if is_one_shot {
                 pass.served.push(open.consumer);
                 let batch = Some(batch);
@@ -219,6 +214,16 @@ impl Scheduler<'_> {
             self.core.subscriptions().end_one_shot(cx, consumer);
         }
         self.core.consumers.pass.served = served;
+    }
+
+    /// Adds a batch to the queue's metrics and history.
+    #[inline]
+    fn count_delivery(&mut self, index: QueueIndex, counter: Counter, batch: &DeliveryBatch) {
+        Accounting::new(self.core).on_delivery(index, counter, batch);
+        if Recorder::may_record_all(self.core.queue(index)) {
+            let consumer = self.core.consumers.identify(batch.consumer);
+            Recorder::new(self.core, index).record_deliveries(batch, consumer.as_ref());
+        }
     }
 
     /// Reads ahead for the next turn, unless reads are fast anyway.

@@ -67,10 +67,7 @@ impl Pops<'_> {
         }: Pop,
         bucket_waits: &mut u32,
     ) -> Result<(), Fetching> {
-        let sub = SubId {
-            conn: reply.conn,
-            token: reply.token,
-        };
+        let sub = sub_of(reply);
         self.core.queue_mut(index).used_at = cx.now;
         if max == 0 || self.core.consumers.find(sub).is_some() {
             self.reply_empty(cx, index, sub);
@@ -138,10 +135,7 @@ impl Pops<'_> {
 
     /// Cancels a blocked pop.
     pub(crate) fn on_cancel_wait(&mut self, cx: &mut Cx<'_>, reply: ReplyTo) {
-        let sub = SubId {
-            conn: reply.conn,
-            token: reply.token,
-        };
+        let sub = sub_of(reply);
         let waits = self.core.consumers.find(sub).filter(|consumer| {
             let it = self.core.consumers.at(*consumer);
             it.is_some_and(|it| it.options.once.is_some())
@@ -166,18 +160,16 @@ impl Pops<'_> {
         index: QueueIndex,
         most: u32,
     ) -> Option<DeliveryBatch> {
-        let mut core = self.core.changing(index);
-        Evictor::new(&mut core).expire_messages(cx, index, cx.now, EXPIRED_MAX);
+        Evictor::new(self.core).expire_messages(cx, index, cx.now, EXPIRED_MAX);
         let mut slots = Vec::new();
         for _ in 0..=READS_MAX {
             slots.clear();
-            let queue = core.queue(index);
+            let queue = self.core.queue(index);
             match queue.lanes.peek(queue, most, &mut slots) {
-                PeekResult::InPage(lane) if core.load_page(cx, index, lane) => {}
+                PeekResult::InPage(lane) if self.core.load_page(cx, index, lane) => {}
                 PeekResult::InPage(_) | PeekResult::Done => break,
             }
         }
-        drop(core);
         self.peek_batch(cx.now, index, &slots)
     }
 
@@ -187,20 +179,18 @@ impl Pops<'_> {
         cx: &mut Cx<'_>,
         index: QueueIndex,
     ) -> Option<DeliveryBatch> {
-        let mut core = self.core.changing(index);
-        Evictor::new(&mut core).expire_messages(cx, index, cx.now, EXPIRED_MAX);
+        Evictor::new(self.core).expire_messages(cx, index, cx.now, EXPIRED_MAX);
         let mut slots = Vec::new();
         for _ in 0..=READS_MAX {
-            match core.queue_mut(index).oldest_ready() {
+            match self.core.queue_mut(index).oldest_ready() {
                 Some((_, Some(slot))) => {
                     slots.push(slot);
                     break;
                 }
-                Some((lane, None)) if core.load_page(cx, index, lane) => {}
+                Some((lane, None)) if self.core.load_page(cx, index, lane) => {}
                 Some(_) | None => break,
             }
         }
-        drop(core);
         self.peek_batch(cx.now, index, &slots)
     }
 
@@ -218,4 +208,9 @@ impl Pops<'_> {
         }
         (!batch.items.is_empty()).then_some(batch)
     }
+}
+
+/// A request's consumer has the token of the request.
+pub(super) const fn sub_of(ReplyTo { conn, token }: ReplyTo) -> SubId {
+    SubId { conn, token }
 }

@@ -8,7 +8,6 @@ use crate::leader::context::Cx;
 use crate::leader::core::LeaderCore;
 use crate::leader::store::lease_log::LeaseLog;
 use crate::leader::store::messages::Messages;
-use crate::record::{Kind, begin, put_positions};
 
 /// Logs what a turn has delivered.
 #[derive(derive_more::Constructor)]
@@ -76,7 +75,6 @@ impl TurnLog<'_> {
         let queue = self.core.queue(index);
         let timed_end = cx.now.after_ms(queue.settings().lease_ms);
         let fast = queue.is_fast();
-        let id = queue.identity().id;
         pass.custom_leases.sort_unstable();
         let mut custom_leases: Vec<(Millis, Vec<u64>)> = Vec::new();
         for (end, position) in pass.custom_leases.drain(..) {
@@ -97,11 +95,7 @@ impl TurnLog<'_> {
                 continue;
             }
             positions.sort_unstable();
-            begin(self.core.record_mut(), Kind::Leased, id, cx.now);
-            self.core
-                .record_mut()
-                .extend_from_slice(&end.0.to_be_bytes());
-            put_positions(self.core.record_mut(), positions);
+            LeaseLog::new(self.core).put_leased(cx, index, end, positions);
             positions.clear();
             let end = self.core.append(cx);
             if fast {

@@ -89,10 +89,22 @@ impl Admitter<'_> {
         index: QueueIndex,
         new: &Incoming<'_>,
     ) -> Result<(), PublishError> {
+        self.plan_room(index, new, None)
+    }
+
+    /// Like [`Self::check_room`], but also counts the messages that are not stored yet.
+    #[inline(always)]
+    fn plan_room(
+        &mut self,
+        index: QueueIndex,
+        new: &Incoming<'_>,
+        planned: Option<&mut Planned>,
+    ) -> Result<(), PublishError> {
+        let (keys, bytes) = planned.map(|it| (&mut it.keys, &mut it.bytes)).unzip();
         self.store.intake(index).check_capacity(new)?;
         let queue = self.store.queue(index);
-        self.inbound.key_limits.check(queue, new, None)?;
-        Accounting::new(self.store).check_bytes(index, new.stored_bytes(), None)
+        self.inbound.key_limits.check(queue, new, keys)?;
+        Accounting::new(self.store).check_bytes(index, new.stored_bytes(), bytes)
     }
 
     /// Adds the text for a message that a limit refused.
@@ -161,7 +173,7 @@ impl Admitter<'_> {
             .remembered(cx, index, target.keys.dedup)
             .is_none()
         {
-            self.plan_room(index, new, planned)?;
+            self.plan_room(index, new, Some(planned))?;
         }
         Ok(target)
     }
@@ -176,7 +188,7 @@ impl Admitter<'_> {
         planned: &mut Planned,
     ) -> Result<Target, PublishError> {
         let mut target = self.keyed_target(index, new)?;
-        self.plan_room(index, new, planned)?;
+        self.plan_room(index, new, Some(planned))?;
         let queues = self.store.queues();
         // A message can return while its letter still waits here, and has the key.
         let may_be_holder = is_return && queues.at(index).pending_dead_letters.waiting.len() > 0;
@@ -205,20 +217,6 @@ impl Admitter<'_> {
             keys,
             parked,
         })
-    }
-
-    fn plan_room(
-        &mut self,
-        index: QueueIndex,
-        new: &Incoming<'_>,
-        planned: &mut Planned,
-    ) -> Result<(), PublishError> {
-        self.store.intake(index).check_capacity(new)?;
-        let (queue, bytes) = (self.store.queue(index), new.stored_bytes());
-        self.inbound
-            .key_limits
-            .check(queue, new, Some(&mut planned.keys))?;
-        Accounting::new(self.store).check_bytes(index, bytes, Some(&mut planned.bytes))
     }
 
     /// Detects a duplicate before running the script, if the script cannot affect the key.

@@ -4,11 +4,11 @@ use tanda_model::manage::consumers::{
     CONSUMERS_MAX, ConsumerInfo, ConsumerSlice, ConsumersOfConnection, Cursor, ListConsumers,
     QueueConsumers, Reply, Request,
 };
-use tanda_model::{ConnId, Event, Origin, QueueNotFound, ReplyTo};
+use tanda_model::{ConnId, Origin, QueueNotFound, ReplyTo};
 
 use super::describe::Describer;
 use crate::leader::consumers::Consumers;
-use crate::leader::context::Cx;
+use crate::leader::context::{Cx, reply_after};
 use crate::leader::store::QueueStore;
 
 /// Queues visited per slice.
@@ -101,11 +101,6 @@ impl ConsumerQueries<'_> {
             }
         };
         // Consumers are not logged, so the reply waits only for the queues that it names.
-        let (token, reply) = (to.token, Box::new(reply.into()));
-        cx.emit(
-            to.conn,
-            self.store.catalog_lsn(),
-            Event::Admin { token, reply },
-        );
+        reply_after(cx, to, self.store.catalog_lsn(), reply.into());
     }
 }

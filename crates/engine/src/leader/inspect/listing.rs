@@ -1,24 +1,25 @@
-//! Lists a virtual host's queues for the management API, in slices.
+//! Lists a virtual host's queues, in slices.
 
 use tanda_model::ids::QueueIndex;
 use tanda_model::settings::QueueType;
-use tanda_model::{AdminReply, QueueInfo, QueueOrigin, VhostId};
+use tanda_model::{AdminReply, QueueInfo, QueueOrigin, QueueSummary, VhostId};
 
 use super::Inspector;
 use crate::leader::queue::Queue;
+use crate::state::queues::Queues;
 
 /// Queues visited per slice; takes well under a millisecond.
 const SLICE_QUEUES: QueueIndex = 1024;
 
 /// Progress of a listing.
 #[derive(Debug)]
-pub(crate) struct VhostWalk {
+pub(crate) struct QueueWalk<T> {
     vhost: VhostId,
     next: QueueIndex,
-    queues: Vec<QueueInfo>,
+    queues: Vec<T>,
 }
 
-impl VhostWalk {
+impl<T> QueueWalk<T> {
     pub(crate) const fn new(vhost: VhostId) -> Self {
         Self {
             vhost,
@@ -26,28 +27,42 @@ impl VhostWalk {
             queues: Vec::new(),
         }
     }
+
+    /// Describes the queues of one slice. Returns true after the last.
+    fn advance(&mut self, all: &Queues<Queue>, describe: impl Fn(&Queue) -> T) -> bool {
+        let stop = self.next.saturating_add(SLICE_QUEUES).min(all.end());
+        let found = (self.next..stop).filter_map(|index| all.get(index));
+        let own = found.filter(|it| it.identity().vhost == self.vhost && it.is_listed());
+        self.queues.extend(own.map(describe));
+        self.next = stop;
+        stop == all.end()
+    }
 }
 
 impl Inspector<'_> {
-    /// Visits one slice of queues; returns the sorted reply when done.
-    pub(crate) fn list_of_slice(&self, walk: &mut VhostWalk) -> Option<AdminReply> {
-        let end = self.queues.end();
-        let stop = walk.next.saturating_add(SLICE_QUEUES).min(end);
-        for index in walk.next..stop {
-            let queue = self.queues.get(index);
-            if let Some(queue) =
-                queue.filter(|it| it.identity().vhost == walk.vhost && it.is_listed())
-            {
-                walk.queues.push(info(queue));
-            }
+    /// Visits one slice of queues, and sorts only that; returns the reply when done.
+    pub(crate) fn list_slice(&self, walk: &mut QueueWalk<QueueSummary>) -> Option<AdminReply> {
+        if walk.next == 0 {
+            walk.queues.reserve(self.queues.len());
         }
-        walk.next = stop;
-        if stop < end {
-            return None;
+        let known = walk.queues.len();
+        let is_done = walk.advance(self.queues, |queue| QueueSummary {
+            group: self.config.group,
+            name: queue.identity().name.to_string(),
+            counts: queue.counts(),
+        });
+        if let Some(found) = walk.queues.get_mut(known..) {
+            found.sort_by(|a, b| a.name.cmp(&b.name));
         }
-        let mut queues = core::mem::take(&mut walk.queues);
-        queues.sort_unstable_by(|a, b| a.name.cmp(&b.name));
-        Some(AdminReply::QueuesOf(Ok(queues)))
+        is_done.then(|| AdminReply::Queues(core::mem::take(&mut walk.queues)))
+    }
+
+    /// Visits one slice of queues for the management API; returns the sorted reply when done.
+    pub(crate) fn list_of_slice(&self, walk: &mut QueueWalk<QueueInfo>) -> Option<AdminReply> {
+        walk.advance(self.queues, info).then(|| {
+            walk.queues.sort_unstable_by(|a, b| a.name.cmp(&b.name));
+            AdminReply::QueuesOf(Ok(core::mem::take(&mut walk.queues)))
+        })
     }
 }
 

@@ -1,10 +1,10 @@
 //! Exchanges and routes.
 
+use tanda_model::ReplyTo;
 use tanda_model::manage::routing::{Reply, Request};
-use tanda_model::{Event, ReplyTo};
 
 use super::exchanges::Lister;
-use crate::leader::context::Cx;
+use crate::leader::context::{Cx, reply_after};
 use crate::leader::routing::{RouteScratch, Router};
 use crate::leader::store::QueueStore;
 use crate::leader::watch::Watches;
@@ -41,11 +41,6 @@ impl RouteQueries<'_> {
             ),
         };
         // A reply must not show what a crash would undo, but need not wait for messages.
-        let (token, reply) = (to.token, Box::new(reply.into()));
-        cx.emit(
-            to.conn,
-            self.store.catalog_lsn(),
-            Event::Admin { token, reply },
-        );
+        reply_after(cx, to, self.store.catalog_lsn(), reply.into());
     }
 }

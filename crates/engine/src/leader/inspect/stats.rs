@@ -3,39 +3,18 @@
 use tanda_model::ids::QueueIndex;
 use tanda_model::manage::settings::{Reply, Request, SettingsReport, ShowSettings};
 use tanda_model::settings::{QueueType, Setting};
-use tanda_model::{
-    AdminReply, KeyStats, QueueDetails, QueueNotFound, QueueStats, QueueSummary, VhostId,
-};
+use tanda_model::{AdminReply, KeyStats, QueueDetails, QueueNotFound, QueueStats, VhostId};
 
 use super::Inspector;
 
 /// Lanes visited per slice; takes well under a millisecond.
 const SLICE_LANES: u32 = 4096;
-/// Queues visited per slice.
-const SLICE_QUEUES: QueueIndex = 1024;
 
 /// Progress of collecting a queue's statistics.
 #[derive(Debug, Default)]
 pub(crate) struct FairnessKeyWalk {
     next: u32,
     keys: Vec<KeyStats>,
-}
-
-/// Progress of a queue listing.
-#[derive(Debug, Default)]
-pub(crate) struct QueueWalk {
-    vhost: VhostId,
-    next: QueueIndex,
-    queues: Vec<QueueSummary>,
-}
-
-impl QueueWalk {
-    pub(crate) fn new(vhost: VhostId) -> Self {
-        Self {
-            vhost,
-            ..Self::default()
-        }
-    }
 }
 
 impl Inspector<'_> {
@@ -138,35 +117,5 @@ impl Inspector<'_> {
             policy: queue.applied_policy(),
             effective: effective.collect(),
         }))
-    }
-
-    /// Visits one slice of queues; returns the reply when done.
-    pub(crate) fn list_slice(&self, walk: &mut QueueWalk) -> Option<AdminReply> {
-        if walk.next == 0 {
-            walk.queues.reserve(self.queues.len());
-        }
-        let known = walk.queues.len();
-        let end = walk
-            .next
-            .saturating_add(SLICE_QUEUES)
-            .min(self.queues.end());
-        for index in walk.next..end {
-            let found = self.queues.get(index);
-            let Some(queue) =
-                found.filter(|it| it.identity().vhost == walk.vhost && it.is_listed())
-            else {
-                continue;
-            };
-            walk.queues.push(QueueSummary {
-                group: self.config.group,
-                name: queue.identity().name.to_string(),
-                counts: queue.counts(),
-            });
-        }
-        if let Some(found) = walk.queues.get_mut(known..) {
-            found.sort_by(|a, b| a.name.cmp(&b.name));
-        }
-        walk.next = end;
-        (end == self.queues.end()).then(|| AdminReply::Queues(core::mem::take(&mut walk.queues)))
     }
 }

@@ -13,7 +13,6 @@ use crate::leader::inspect::Inspector;
 use crate::leader::inspect::details::{cause_in_memory, cause_in_page};
 use crate::leader::queue::browse::found::{Found, PageReader};
 use crate::leader::routing::RouteScratch;
-use crate::leader::store::access::Readable;
 use crate::state::queue::entries::Location;
 
 /// The search for a message to explain.
@@ -116,9 +115,7 @@ impl Explainer<'_> {
         if let Some(slot) = found.slot {
             return self.inspector().status_of(cx, index, slot);
         }
-        let Readable {
-            queues, storage, ..
-        } = self.core.readable();
+        let (queues, storage) = self.core.queues_and_storage();
         let (queue, journal) = (queues.at(index), &mut *cx.journal);
         let page = found.page(queue);
         let others =

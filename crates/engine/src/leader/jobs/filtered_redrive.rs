@@ -27,7 +27,7 @@ use crate::leader::queue::browse::found::Found;
 use crate::leader::queue::dead_letters::outgoing::Outgoing;
 use crate::leader::queue::dead_letters::waiter::{LetterKind, Waiter};
 use crate::leader::store::QueueStore;
-use crate::leader::store::access::{QueueParts, Readable};
+use crate::leader::store::access::QueueParts;
 use crate::leader::x_death::origin::Origins;
 use crate::state::queue::entries::{Flags, Location};
 
@@ -224,9 +224,7 @@ impl Redriving {
         cx: &mut Cx<'_>,
         found: &Found,
     ) -> Result<(), Stay> {
-        let Readable {
-            queues, storage, ..
-        } = parts.core.readable();
+        let (queues, storage) = parts.core.queues_and_storage();
         let filter = &self.request.filter;
         let queue = queues.at(self.from);
         let is_left_for_later =
@@ -417,9 +415,7 @@ impl Redriving {
         cx: &mut Cx<'_>,
         found: &Found,
     ) -> Result<u32, Stay> {
-        let taken = self
-            .taker
-            .take(cx, &mut parts.core.store, &mut parts.core.throttles, found);
+        let taken = self.taker.take(cx, parts.core, found);
         taken.map_err(|why| {
             self.scan.charge(why);
             match why {

@@ -144,7 +144,7 @@ impl MessageActions<'_> {
             .find(found.message.id);
         let slot = match lease.filter(|_| force) {
             Some(lease) => lease.slot,
-            None => taker.take(cx, &mut self.core.store, &mut self.core.throttles, found)?,
+            None => taker.take(cx, self.core, found)?,
         };
         let before = self.copy(cx, found, 0);
         if let Some(lease) = self.core.store.queue_mut(self.index).end_lease(before.id)
@@ -179,7 +179,7 @@ impl MessageActions<'_> {
             Location::Behind | Location::Parked | Location::Stopped
         );
         let slot = if is_delayed {
-            taker.take(cx, &mut self.core.store, &mut self.core.throttles, found)?
+            taker.take(cx, self.core, found)?
         } else if waits && found.due.is_some_and(|due| due > cx.now) {
             taker.load(cx, &mut self.core.store, found)?
         } else {

@@ -20,7 +20,9 @@ use tanda_model::dead_letter::relay::Batch;
 use tanda_model::manage::browse::BrowseError;
 use tanda_model::manage::messages::MessageError;
 use tanda_model::manage::{browse, messages};
-use tanda_model::{AdminReply, QueueId, QueueNotFound, ReplyTo, ThrottleNotFound};
+use tanda_model::{
+    AdminReply, QueueId, QueueInfo, QueueNotFound, QueueSummary, ReplyTo, ThrottleNotFound,
+};
 
 use self::candidates::Candidates;
 use self::explain::{Explainer, Explaining};
@@ -35,8 +37,8 @@ use crate::leader::core::LeaderCore;
 use crate::leader::dead_letter::receiver::Receiver;
 use crate::leader::enqueue::Inbound;
 use crate::leader::inspect::Inspector;
-use crate::leader::inspect::listing::VhostWalk;
-use crate::leader::inspect::stats::{FairnessKeyWalk, QueueWalk};
+use crate::leader::inspect::listing::QueueWalk;
+use crate::leader::inspect::stats::FairnessKeyWalk;
 use crate::leader::inspect::throttles::BucketWalk;
 use crate::leader::paging::reads::PageReads;
 use crate::leader::queue::Queue;
@@ -63,8 +65,8 @@ pub(crate) enum Work {
     Message(Box<MessageJob>),
     Removal(Box<Removing>),
     Stats(FairnessKeyWalk),
-    List(QueueWalk),
-    ListOf(VhostWalk),
+    List(QueueWalk<QueueSummary>),
+    ListOf(QueueWalk<QueueInfo>),
     Buckets(Box<BucketWalk>),
 }
 
@@ -100,39 +102,30 @@ pub(crate) struct JobRunner<'a> {
 
 impl JobRunner<'_> {
     pub(crate) fn job_slice(&mut self, cx: &mut Cx<'_>, job: &mut Job) -> SliceResult {
-        if let Work::List(walk) = &mut job.work {
-            return SliceResult::of(self.inspector().list_slice(walk));
-        }
-        if let Work::ListOf(walk) = &mut job.work {
-            return SliceResult::of(self.inspector().list_of_slice(walk));
-        }
-        if let Work::Buckets(walk) = &mut job.work {
-            return SliceResult::of(self.inspector().bucket_slice(cx.now, walk));
-        }
-        let Some(index) = job.queue.and_then(|id| self.core.store.index_of(id)) else {
-            return SliceResult::done(job.abandoned());
-        };
-        let reply = match &mut job.work {
-            Work::RedriveStep(step) => {
+        let index = job.queue.and_then(|id| self.core.index_of(id));
+        SliceResult::of(match (&mut job.work, index) {
+            (Work::List(walk), _) => self.inspector().list_slice(walk),
+            (Work::ListOf(walk), _) => self.inspector().list_of_slice(walk),
+            (Work::Buckets(walk), _) => self.inspector().bucket_slice(cx.now, walk),
+            (_, None) => Some(job.abandoned()),
+            (Work::RedriveStep(step), Some(_)) => {
                 return step.slice(&mut Receiver::new(self.core, self.inbound), cx);
             }
-            Work::Peek(peek) => peek.slice(cx, &mut self.core.store, index),
-            Work::Purge(work) => {
+            (Work::Peek(peek), Some(index)) => peek.slice(cx, self.core, index),
+            (Work::Purge(work), Some(index)) => {
                 let reads = &mut PageReads::new(Waiter::job(job.reply));
                 Purger::new(self.core).purge_slice(cx, index, work, reads)
             }
-            Work::Explain(work) => {
+            (Work::Explain(work), Some(index)) => {
                 Explainer::new(self.core, self.inbound, self.routes, self.deleted_queues)
                     .slice(cx, job.reply, index, work)
             }
-            Work::Message(work) => MessageActions::new(self.core, index).slice(cx, work),
-            Work::Removal(step) => step.slice(cx, &mut self.core.store, &mut self.core.throttles),
-            Work::Stats(walk) => self.inspector().stats_slice(index, walk),
-            Work::List(walk) => self.inspector().list_slice(walk),
-            Work::ListOf(walk) => self.inspector().list_of_slice(walk),
-            Work::Buckets(walk) => self.inspector().bucket_slice(cx.now, walk),
-        };
-        SliceResult::of(reply)
+            (Work::Message(work), Some(index)) => {
+                MessageActions::new(self.core, index).slice(cx, work)
+            }
+            (Work::Removal(step), Some(_)) => step.slice(cx, self.core),
+            (Work::Stats(walk), Some(index)) => self.inspector().stats_slice(index, walk),
+        })
     }
 
     fn inspector(&self) -> Inspector<'_> {

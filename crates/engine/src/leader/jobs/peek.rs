@@ -10,7 +10,7 @@ use crate::leader::context::Cx;
 use crate::leader::queue::Queue;
 use crate::leader::queue::browse::found::Found;
 use crate::leader::store::QueueStore;
-use crate::leader::store::access::{QueueParts, Readable};
+use crate::leader::store::access::QueueParts;
 use crate::record::put_long;
 use crate::state::queue::entries::Flags;
 use crate::state::queues::Queues;
@@ -74,9 +74,7 @@ impl Peeking {
             if self.scan.is_slice_over() {
                 return self.scan.is_last_slice();
             }
-            let Readable {
-                queues, storage, ..
-            } = store.readable();
+            let (queues, storage) = store.queues_and_storage();
             if !self.scan.fetch(cx, queues.at(index), storage, &found) {
                 return false;
             }

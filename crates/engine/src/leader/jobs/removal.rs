@@ -9,15 +9,15 @@ use super::filter::Matcher;
 use super::scan::{Scan, WINDOW_MESSAGES};
 use super::taker::{NotTaken, Taker};
 use crate::leader::context::Cx;
+use crate::leader::core::LeaderCore;
 use crate::leader::queue::Queue;
 use crate::leader::queue::activity::Activity;
 use crate::leader::queue::browse::found::Found;
 use crate::leader::store::QueueStore;
-use crate::leader::store::access::{QueueParts, Readable};
+use crate::leader::store::access::QueueParts;
 use crate::leader::store::messages::Messages;
 use crate::leader::store::recorder::Recorder;
 use crate::state::queue::entries::{Flags, Location, Slot};
-use crate::throttle::registry::Throttles;
 
 #[derive(Debug)]
 pub(crate) struct Removing {
@@ -50,46 +50,36 @@ impl Removing {
     }
 
     /// Runs one slice, and returns the reply after the last.
-    pub(super) fn slice(
-        &mut self,
-        cx: &mut Cx<'_>,
-        store: &mut QueueStore,
-        throttles: &mut Throttles,
-    ) -> Option<AdminReply> {
+    pub(super) fn slice(&mut self, cx: &mut Cx<'_>, core: &mut LeaderCore) -> Option<AdminReply> {
         if !self.request.dry_run {
-            store.note_job_step(self.index, cx.now);
+            core.note_job_step(self.index, cx.now);
         }
-        let QueueParts { queue, storage, .. } = store.queue_parts(self.index);
+        let QueueParts { queue, storage, .. } = core.queue_parts(self.index);
         // The window holds every message, so that `examined` shows the progress.
         let filled = self
             .scan
             .begin_slice(cx, queue, storage, &Filter::default());
         if filled == Ok(true) && !self.is_over {
-            self.is_over = self.visit_some(cx, store, throttles);
-            cancel(cx, store, self.index, &core::mem::take(&mut self.taken));
+            self.is_over = self.visit_some(cx, core);
+            cancel(cx, core, self.index, &core::mem::take(&mut self.taken));
         }
-        let is_done = filled.is_err() || self.is_over && self.taker.finish(cx, store);
+        let is_done = filled.is_err() || self.is_over && self.taker.finish(cx, core);
         if is_done {
-            self.progress.next = self.scan.close(store.queue_mut(self.index));
+            self.progress.next = self.scan.close(core.queue_mut(self.index));
         }
         is_done.then(|| Reply::RemovalStep(filled.map(|_| self.progress)).into())
     }
 
     /// Returns true at the end of the step.
-    fn visit_some(
-        &mut self,
-        cx: &mut Cx<'_>,
-        store: &mut QueueStore,
-        throttles: &mut Throttles,
-    ) -> bool {
+    fn visit_some(&mut self, cx: &mut Cx<'_>, core: &mut LeaderCore) -> bool {
         while self.progress.removed < self.request.count
-            && let Some(found) = self.scan.current(store.queue_mut(self.index))
+            && let Some(found) = self.scan.current(core.queue_mut(self.index))
         {
             if self.scan.is_slice_over() {
                 return self.scan.is_last_slice();
             }
             match self
-                .visit(cx, store, throttles, &found)
+                .visit(cx, core, &found)
                 .inspect_err(|why| self.scan.charge(*why))
             {
                 Ok(is_removed) => self.progress.removed += u64::from(is_removed),
@@ -100,7 +90,7 @@ impl Removing {
                 Err(NotTaken::Unreadable) => self.progress.unreadable += 1,
             }
             self.progress.examined += 1;
-            self.scan.advance(store.queue_mut(self.index), &found);
+            self.scan.advance(core.queue_mut(self.index), &found);
         }
         true
     }
@@ -109,13 +99,10 @@ impl Removing {
     fn visit(
         &mut self,
         cx: &mut Cx<'_>,
-        store: &mut QueueStore,
-        throttles: &mut Throttles,
+        core: &mut LeaderCore,
         found: &Found,
     ) -> Result<bool, NotTaken> {
-        let Readable {
-            queues, storage, ..
-        } = store.readable();
+        let (queues, storage) = core.queues_and_storage();
         let (queue, matcher) = (queues.at(self.index), Matcher(&self.request.filter));
         if !matcher.matches_found(queue, found) {
             return Ok(false);
@@ -140,8 +127,7 @@ impl Removing {
             return Err(NotTaken::InUse);
         }
         if !self.request.dry_run {
-            self.taken
-                .push(self.taker.take(cx, store, throttles, found)?);
+            self.taken.push(self.taker.take(cx, core, found)?);
         }
         Ok(true)
     }

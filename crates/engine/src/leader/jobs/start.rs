@@ -20,7 +20,7 @@ use super::{Job, Work};
 use crate::leader::context::{Cx, reply_after};
 use crate::leader::core::LeaderCore;
 use crate::leader::delivery::Scheduler;
-use crate::leader::inspect::listing::VhostWalk;
+use crate::leader::inspect::listing::QueueWalk;
 use crate::leader::inspect::stats::FairnessKeyWalk;
 
 /// Checks a request, and creates its job.
@@ -140,7 +140,7 @@ impl JobStarter<'_> {
             cx.answer(reply, AdminReply::QueuesOf(Err(error)));
             return None;
         }
-        let work = Work::ListOf(VhostWalk::new(vhost));
+        let work = Work::ListOf(QueueWalk::new(vhost));
 
         Some(Job::global(reply, work))
     }

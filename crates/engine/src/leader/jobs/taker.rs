@@ -4,17 +4,15 @@ use tanda_model::ReplyTo;
 use tanda_model::ids::QueueIndex;
 
 use crate::leader::context::Cx;
+use crate::leader::core::LeaderCore;
 use crate::leader::paging::READS_MAX;
 use crate::leader::paging::pager::LoadedPage;
 use crate::leader::paging::reads::PageReads;
 use crate::leader::queue::browse::found::Found;
 use crate::leader::queue::lanes::extract::{Extracted, Extractor};
 use crate::leader::store::QueueStore;
-use crate::leader::store::access::Readable;
-use crate::leader::throttle::admit::ThrottleGate;
 use crate::state::queue::entries::{Location, Slot};
 use crate::storage::fetches::Waiter;
-use crate::throttle::registry::Throttles;
 
 const LOADED_PAGES_MAX: usize = 256;
 
@@ -56,27 +54,22 @@ impl Taker {
     pub(super) fn take(
         &mut self,
         cx: &mut Cx<'_>,
-        store: &mut QueueStore,
-        throttles: &mut Throttles,
+        core: &mut LeaderCore,
         found: &Found,
     ) -> Result<Slot, NotTaken> {
-        let slot = self.load(cx, store, found)?;
+        let slot = self.load(cx, core, found)?;
         // A letter that is on its way to another group can no longer be stopped.
-        let waiter = store
-            .queue(self.index)
-            .pending_dead_letters
-            .waiting
-            .at(found.message.position);
+        let (queue, position) = (core.queue_mut(self.index), found.message.position);
+        let waiter = queue.pending_dead_letters.waiting.at(position);
         let is_local =
             waiter.is_some_and(|it| it.is_tried() && !it.is_in_doubt && it.kind.reason().is_some());
-        let queue = store.queue_mut(self.index);
+        let is_letter = is_local && found.location == Location::DeadLettering;
         let extracted = if matches!(found.location, Location::Parked | Location::Stopped)
-            || found.location == Location::DeadLettering
-                && is_local
+            || is_letter
                 && queue
                     .pending_dead_letters
                     .waiting
-                    .remove(found.message.position)
+                    .remove(position)
                     .is_some()
         {
             Extracted::Taken
@@ -85,7 +78,7 @@ impl Taker {
         };
         match extracted {
             Extracted::Taken => {
-                ThrottleGate::new(store, throttles).unwake(cx.now, self.index, slot);
+                core.gate().unwake(cx.now, self.index, slot);
                 Ok(slot)
             }
             Extracted::Later => Err(NotTaken::Walking),
@@ -106,9 +99,7 @@ impl Taker {
         if self.loaded.len() >= LOADED_PAGES_MAX {
             return Err(NotTaken::PageLimit);
         }
-        let Readable {
-            queues, storage, ..
-        } = store.readable();
+        let (queues, storage) = store.queues_and_storage();
         let (queue, fetches) = (queues.at(self.index), &mut storage.fetches);
         let mut reads = PageReads::new(Waiter::job(self.owner));
         if let Some(page) = found.page(queue)

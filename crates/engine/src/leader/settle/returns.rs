@@ -89,7 +89,7 @@ impl Requeuer<'_> {
         if was_live && !once && self.core.queue(index).is_abandoned() {
             return Some(index);
         }
-        self.core.changing(index).flow().choose_active(index);
+        self.core.flow().choose_active(index);
         None
     }
 

@@ -43,7 +43,7 @@ pub(crate) struct QueueParts<'a> {
     pub(crate) histories: &'a mut Histories,
 }
 
-/// The queues, with what reading their pages and contents needs.
+/// The queues, with what sampling them needs.
 pub(crate) struct Readable<'a> {
     pub(crate) queues: &'a Queues<Queue>,
     pub(crate) storage: &'a mut Storage,
@@ -143,6 +143,11 @@ impl QueueStore {
             storage: &mut self.storage,
             histories: &mut self.histories,
         }
+    }
+
+    /// What reading pages and contents needs.
+    pub(crate) const fn queues_and_storage(&mut self) -> (&Queues<Queue>, &mut Storage) {
+        (&self.state.queues, &mut self.storage)
     }
 
     pub(crate) fn readable(&mut self) -> Readable<'_> {

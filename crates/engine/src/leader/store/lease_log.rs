@@ -6,8 +6,8 @@
 
 use std::collections::BTreeMap;
 
+use tanda_model::Millis;
 use tanda_model::ids::QueueIndex;
-use tanda_model::{Millis, QueueId};
 
 use super::QueueStore;
 use crate::leader::context::Cx;
@@ -50,9 +50,7 @@ impl LeaseLog<'_> {
         if timed.positions.is_empty() {
             return;
         }
-        let queue = self.store.queue(index).identity().id;
-        begin(&mut self.store.record, kind, queue, cx.now);
-        put_positions(&mut self.store.record, &timed.positions);
+        self.put(cx, index, kind, &timed.positions);
         for time in &timed.times {
             self.store.record.extend_from_slice(&time.0.to_be_bytes());
         }
@@ -68,15 +66,8 @@ impl LeaseLog<'_> {
         index: QueueIndex,
         positions: &mut Vec<u64>,
     ) {
-        let queue = self.store.state.queues.at(index);
-        if !queue.is_fast() && !positions.is_empty() {
-            begin(
-                &mut self.store.record,
-                Kind::Requeued,
-                queue.identity().id,
-                cx.now,
-            );
-            put_positions(&mut self.store.record, positions);
+        if !self.store.queue(index).is_fast() && !positions.is_empty() {
+            self.put(cx, index, Kind::Requeued, positions);
             self.store.queue_mut(index).last_lsn = self.store.append(cx);
         }
         positions.clear();
@@ -89,15 +80,8 @@ impl LeaseLog<'_> {
         index: QueueIndex,
         positions: &mut Vec<u64>,
     ) {
-        let queue = self.store.state.queues.at(index);
-        if !positions.is_empty() && queue.remembers_deliveries() {
-            begin(
-                &mut self.store.record,
-                Kind::Returned,
-                queue.identity().id,
-                cx.now,
-            );
-            put_positions(&mut self.store.record, positions);
+        if !positions.is_empty() && self.store.queue(index).remembers_deliveries() {
+            self.put(cx, index, Kind::Returned, positions);
             let end = self.store.append(cx);
             let queue = self.store.queue_mut(index);
             if !queue.is_fast() {
@@ -118,8 +102,7 @@ impl LeaseLog<'_> {
             return;
         }
         positions.sort_unstable();
-        let id = queue.identity().id;
-        self.put_delivered(cx, id, &positions);
+        self.put_leased(cx, index, Millis::NEVER, &positions);
         cx.journal.journal_deliveries(&self.store.record);
     }
 
@@ -130,21 +113,25 @@ impl LeaseLog<'_> {
         journaled: BTreeMap<QueueIndex, Vec<u64>>,
     ) {
         for (index, mut positions) in journaled {
-            let id = self.store.queue(index).identity().id;
             positions.sort_unstable();
             for positions in positions.chunks(POSITIONS_MAX) {
-                self.put_delivered(cx, id, positions);
+                self.put_leased(cx, index, Millis::NEVER, positions);
                 self.store.append(cx);
             }
         }
     }
 
-    /// Encodes a record that marks these positions as delivered.
-    fn put_delivered(&mut self, cx: &Cx<'_>, id: QueueId, positions: &[u64]) {
+    /// Encodes the record of leases that end at `end`.
+    pub(crate) fn put_leased(&mut self, cx: &Cx<'_>, index: QueueIndex, end: Millis, all: &[u64]) {
+        let id = self.store.queue(index).identity().id;
         begin(&mut self.store.record, Kind::Leased, id, cx.now);
-        self.store
-            .record
-            .extend_from_slice(&Millis::NEVER.0.to_be_bytes());
+        self.store.record.extend_from_slice(&end.0.to_be_bytes());
+        put_positions(&mut self.store.record, all);
+    }
+
+    fn put(&mut self, cx: &Cx<'_>, index: QueueIndex, kind: Kind, positions: &[u64]) {
+        let id = self.store.queue(index).identity().id;
+        begin(&mut self.store.record, kind, id, cx.now);
         put_positions(&mut self.store.record, positions);
     }
 
@@ -154,19 +141,10 @@ impl LeaseLog<'_> {
         let it = self.store.queue_mut(index);
         it.state.is_committed_by_leader = true;
         let (vhost, queue) = (it.identity().vhost, it.identity().id);
-        self.store
-            .agenda
-            .policies
-            .lease_scans
-            .retain(|it| it.queue != queue);
-        self.scan_slice(
-            cx,
-            LeaseScan {
-                vhost,
-                queue,
-                next: 0,
-            },
-        );
+        let scans = &mut self.store.agenda.policies.lease_scans;
+        scans.retain(|it| it.queue != queue);
+        let next = 0;
+        self.scan_slice(cx, LeaseScan { vhost, queue, next });
     }
 
     pub(crate) fn continue_scans(&mut self, cx: &mut Cx<'_>) {
@@ -186,11 +164,8 @@ impl LeaseLog<'_> {
         let count = self.store.config.slice_messages.max(1);
         let next = scan.next.saturating_add(count);
         if next < queue.entries.slots() {
-            self.store
-                .agenda
-                .policies
-                .lease_scans
-                .push_back(LeaseScan { next, ..scan });
+            let scans = &mut self.store.agenda.policies.lease_scans;
+            scans.push_back(LeaseScan { next, ..scan });
         }
         let slots = queue.entries.live_slots(scan.next, count);
         let leased = slots.filter_map(|slot| {

@@ -6,13 +6,13 @@ use tanda_model::cluster::group::QueuePlacement;
 use tanda_model::ids::{ExchangeId, QueueIndex};
 use tanda_model::policy::arguments::queue_text;
 use tanda_model::{
-    AttachedConsumer, ConnId, Event, Outcome, PublishError, QueueId, QueueKey, ReplyTo, Request,
-    SettleBatch, SettleError, SettleItem, SettleQueue, TopologyCode, TopologyError, VhostId,
+    AttachedConsumer, ConnId, Outcome, PublishError, QueueId, QueueKey, Request, SettleBatch,
+    SettleError, SettleItem, SettleQueue, TopologyCode, TopologyError, VhostId,
 };
 use tanda_routing::Cascade;
 
 use super::QueueStore;
-use crate::leader::context::Cx;
+use crate::leader::context::{Cx, give_up};
 
 /// Read-only searches among the queues.
 #[derive(derive_more::Constructor)]
@@ -178,17 +178,12 @@ impl Lookup<'_> {
 
     /// Refuses a request about a queue of another group. Returns whether it did.
     pub(crate) fn refuse_misdirected(&self, cx: &mut Cx<'_>, request: &Request) -> bool {
-        let Some((key, ReplyTo { conn, token })) = request.queue().zip(request.reply_to()) else {
+        let Some((key, to)) = request.queue().zip(request.reply_to()) else {
             return false;
         };
         let is_elsewhere = self.is_elsewhere(self.find_by_key(&key));
         if is_elsewhere {
-            let outcome = Outcome::Elsewhere;
-            cx.emit(
-                conn,
-                cx.journal.end(),
-                Event::Unavailable { token, outcome },
-            );
+            give_up(cx, to, Outcome::Elsewhere);
         }
         is_elsewhere
     }

@@ -16,7 +16,7 @@ use crate::leader::queue::lanes::picks::Taken;
 use crate::leader::queue::throttled::BucketRef;
 use crate::leader::queue::throttled::waking::Waker;
 use crate::leader::store::QueueStore;
-use crate::leader::store::access::{QueueParts, Readable};
+use crate::leader::store::access::QueueParts;
 use crate::state::queue::entries::Slot;
 use crate::storage::fetches::Waiter;
 use crate::throttle::capacity::Capacity;
@@ -384,9 +384,7 @@ impl ThrottleGate<'_> {
         waiter: Waiter,
         scratch: &mut Scratch,
     ) -> Result<(), Admission> {
-        let Readable {
-            queues, storage, ..
-        } = self.store.readable();
+        let (queues, storage) = self.store.queues_and_storage();
         let (queue, throttles) = (queues.at(index), &*self.throttles);
         let finder = BucketFinder { queue, throttles };
         let (message, lane) = (Subject::in_memory(queue, slot), queue.entries.at(slot).lane);
