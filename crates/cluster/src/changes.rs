@@ -19,10 +19,6 @@ const PENDING_MAX: usize = 16;
 /// How long automatic balancing pauses after an operator has moved a data group.
 const PINNED_MS: u64 = 60_000;
 
-/// The answer to a removal that continues in the background.
-pub const RETIRING: &str = "the node's replicas are still being copied to other nodes; \
-    it is removed once that has finished";
-
 pub(crate) type Answer = (ReplyTo, Result<(), ClusterChangeError>);
 
 #[derive(Default)]
@@ -94,7 +90,7 @@ impl Changes {
             let result = match cluster.step_toward(change) {
                 Ok(Some(Action::Wait)) if cluster.now < deadline => break,
                 Ok(Some(Action::Wait)) if matches!(change, ClusterChange::Remove(_)) => {
-                    Err(refused(RETIRING.to_owned()))
+                    Err(ClusterChangeError::Retiring)
                 }
                 Ok(Some(action)) if cluster.now < deadline => return Some(action),
                 Ok(Some(_)) => Err(refused(

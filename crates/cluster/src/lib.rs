@@ -48,7 +48,6 @@ mod view;
 mod voters;
 
 pub use backup_packet::{BackupPacket, BackupStep};
-pub use changes::RETIRING;
 pub use config::MemberConfig;
 pub use forced::{Survivor, force_recover, recreate_groups};
 pub use groups::{Handoff, ReplicaCommand, ReplicaSpec};
@@ -60,3 +59,4 @@ pub use peers::PeerAlarms;
 pub use probe::Probe;
 pub use relay::RelayRoutes;
 pub use tanda_model::CLUSTER_VERSION;
+pub use tanda_model::RETIRING;

@@ -6,9 +6,11 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tanda_model::manage::browse::{Filter, Peek};
 use tanda_model::manage::monitor::SampleQueues;
+use tanda_model::settings::QueueDefinition;
 use tanda_model::{
-    AdminCall, AdminRequest, Datum, DatumForm, GetSpec, KvInput, KvOp, KvRequest, KvWrite,
-    MessageId, MessageStatus, QueueRequest, QueueSpec, ReplyTo, Request, Take, VhostId,
+    AdminCall, AdminRequest, ClusterChangeError, Datum, DatumForm, GetSpec, KvInput, KvOp,
+    KvRequest, KvWrite, MessageId, MessageStatus, QueueRequest, QueueSpec, RETIRING, ReplyTo,
+    Request, Take, UpdateQueueError, VhostId,
 };
 
 use crate::harness::{CONN, Harness, Msg, batch};
@@ -127,4 +129,32 @@ fn a_deeply_nested_status_is_refused() {
     };
     assert!(decode(9).is_err());
     assert!(decode(8).is_ok());
+}
+
+#[test]
+fn errors_that_release_0_1_2_knows_by_their_text_are_sent_as_that_text() {
+    fn assert_sent_as<T: Serialize + DeserializeOwned + PartialEq + Debug>(
+        error: T,
+        old: impl Serialize,
+    ) {
+        let bytes = postcard::to_allocvec(&error).unwrap();
+        assert_eq!(bytes, postcard::to_allocvec(&old).unwrap());
+        assert_eq!(postcard::from_bytes::<T>(&bytes).unwrap(), error);
+    }
+    assert_sent_as(ClusterChangeError::Retiring, (1_u8, RETIRING));
+    assert_sent_as(ClusterChangeError::Refused("no".to_owned()), (1_u8, "no"));
+    let exclusive = "the queue is exclusive to another connection";
+    assert_sent_as(UpdateQueueError::Exclusive, (2_u8, "exclusive", exclusive));
+    let text = format!("'ordering' {}", QueueDefinition::SOURCE_ONLY);
+    let (setting, problem) = ("ordering".to_owned(), text.clone());
+    assert_sent_as(
+        UpdateQueueError::SourceOnly { setting, problem },
+        (2_u8, "ordering", text),
+    );
+    let (setting, problem) = ("ordering".to_owned(), "no".to_owned());
+    assert_sent_as(
+        UpdateQueueError::InvalidSetting { setting, problem },
+        (2_u8, "ordering", "no"),
+    );
+    assert_sent_as(UpdateQueueError::Storage, 5_u8);
 }

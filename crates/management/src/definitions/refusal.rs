@@ -80,7 +80,9 @@ impl From<UpdateQueueError> for Refusal {
         match error {
             UpdateQueueError::NotFound => Self::Missing("there is no such queue".to_owned()),
             UpdateQueueError::InvalidSetting { problem, .. }
+            | UpdateQueueError::SourceOnly { problem, .. }
             | UpdateQueueError::ScriptRefused { problem } => Self::Invalid(problem),
+            UpdateQueueError::Exclusive => Self::Invalid(UpdateQueueError::EXCLUSIVE.to_owned()),
             UpdateQueueError::ReservedName => CreateQueueError::ReservedName.into(),
             UpdateQueueError::ScriptsUnsupported => CreateQueueError::ScriptsUnsupported.into(),
             UpdateQueueError::Storage => CreateQueueError::Storage.into(),

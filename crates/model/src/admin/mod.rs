@@ -2,9 +2,11 @@
 
 pub mod admin_call;
 pub mod runtime_config;
+mod update_error;
 
 use serde::{Deserialize, Serialize};
 
+pub use self::update_error::UpdateQueueError;
 use crate::{
     AclOf, ApiKeyHash, ApiKeyInfo, ApiKeyNotFound, BindingInfo, BindingSpec, Bootstrapped,
     BucketStats, ClusterChange, ClusterChangeError, ConfigRequest, CreateApiKeyError, DeclareQueue,
@@ -508,46 +510,6 @@ pub enum CreateQueueError {
     OverQuota(crate::QuotaExceeded),
     /// The disk is full.
     Storage,
-}
-
-/// Why a queue was not changed.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum UpdateQueueError {
-    /// The queue does not exist.
-    NotFound,
-    /// Release 0.1.1 refuses to update a dead-letter queue.
-    ReservedName,
-    /// A setting has an invalid value.
-    InvalidSetting {
-        /// The setting's name.
-        setting: String,
-        /// What is wrong and what is allowed.
-        problem: String,
-    },
-    /// The engine has no script host.
-    ScriptsUnsupported,
-    /// A script is invalid.
-    ScriptRefused {
-        /// The script, the location and the error.
-        problem: String,
-    },
-    /// The disk is full.
-    Storage,
-}
-
-impl UpdateQueueError {
-    /// The `setting` of [`Self::exclusive`], which names no real setting.
-    pub const EXCLUSIVE: &str = "exclusive";
-
-    /// The queue is exclusive to another connection. This is not a separate variant, because nodes
-    /// of every release must decode it.
-    #[must_use]
-    pub fn exclusive() -> Self {
-        Self::InvalidSetting {
-            setting: Self::EXCLUSIVE.to_owned(),
-            problem: "the queue is exclusive to another connection".to_owned(),
-        }
-    }
 }
 
 /// Why scripts failed validation.

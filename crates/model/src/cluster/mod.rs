@@ -282,9 +282,34 @@ pub enum ClusterChange {
 
 /// Why a [`ClusterChange`] was rejected.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
 pub enum ClusterChangeError {
     /// No member has this ID, or the broker is a single node.
     NodeNotFound,
     /// The change is not possible now. The text says why, and what to do.
     Refused(String),
+    /// The removal continues in the background. It is sent as `Refused` with [`RETIRING`].
+    #[serde(skip)]
+    Retiring,
+}
+
+/// The text of [`ClusterChangeError::Retiring`]. Release 0.1.2 recognizes it by nothing else.
+pub const RETIRING: &str = "the node's replicas are still being copied to other nodes; \
+    it is removed once that has finished";
+
+impl Serialize for ClusterChangeError {
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        match self {
+            Self::Retiring => Self::serialize(&Self::Refused(RETIRING.to_owned()), serializer),
+            Self::NodeNotFound | Self::Refused(_) => Self::serialize(self, serializer),
+        }
+    }
+}
+
+impl<'de> Deserialize<'de> for ClusterChangeError {
+    fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let error = Self::deserialize(deserializer)?;
+        let is_retiring = matches!(&error, Self::Refused(text) if text == RETIRING);
+        Ok(if is_retiring { Self::Retiring } else { error })
+    }
 }

@@ -150,6 +150,14 @@ pub(super) fn changed(
         Err(ClusterChangeError::Refused(text)) => {
             return out.error(id, ErrorCode::InvalidConfigValue, text, &[]);
         }
+        Err(ClusterChangeError::Retiring) => {
+            return out.error(
+                id,
+                ErrorCode::InvalidConfigValue,
+                tanda_model::RETIRING,
+                &[],
+            );
+        }
     };
     if matches!(entry.kind, RequestKind::MoveLeader(_)) {
         out.body(id, &MoveQueueLeaderResult { error_code });

@@ -1,6 +1,5 @@
 //! Maps engine errors to Fila error codes.
 
-use tanda_model::settings::QueueDefinition;
 use tanda_model::{
     CreateApiKeyError, CreateQueueError, DeleteQueueError, PublishError, RedriveError,
     RuntimeConfigError, SetAclError, SettleError, SubscribeError, UpdateQueueError,
@@ -103,18 +102,11 @@ pub(super) const fn create_queue(error: &CreateQueueError) -> ErrorCode {
 
 /// `UpdateQueueResult`. `UpdateQueue` has no fields for immutable settings, so `ImmutableSetting`
 /// arises only for dead-letter queues.
-pub(super) fn update_queue(error: &UpdateQueueError) -> ErrorCode {
+pub(super) const fn update_queue(error: &UpdateQueueError) -> ErrorCode {
     match error {
-        UpdateQueueError::InvalidSetting { setting, .. }
-            if setting == UpdateQueueError::EXCLUSIVE =>
-        {
-            ErrorCode::Forbidden
-        }
+        UpdateQueueError::Exclusive => ErrorCode::Forbidden,
         UpdateQueueError::NotFound => ErrorCode::QueueNotFound,
-        UpdateQueueError::ReservedName => ErrorCode::ImmutableSetting,
-        UpdateQueueError::InvalidSetting { problem, .. }
-            if problem.ends_with(QueueDefinition::SOURCE_ONLY) =>
-        {
+        UpdateQueueError::ReservedName | UpdateQueueError::SourceOnly { .. } => {
             ErrorCode::ImmutableSetting
         }
         UpdateQueueError::InvalidSetting { .. } => ErrorCode::InvalidConfigValue,

@@ -40,7 +40,7 @@ impl Updater<'_> {
     ) {
         let index = self.core.find_in(vhost, &name);
         if index.is_some_and(|it| self.core.lookup().check_owner(it, to.conn).is_err()) {
-            return cx.answer(to, AdminReply::Updated(Err(UpdateQueueError::exclusive())));
+            return cx.answer(to, AdminReply::Updated(Err(UpdateQueueError::Exclusive)));
         }
         if index.is_some()
             && let Err(error) = check_changes(changes, self.core.config())
@@ -201,7 +201,8 @@ impl Updater<'_> {
         let next = match queue.is_dead_letter() {
             true => record
                 .definition
-                .with_dead_letter_changes(changes, &config.defaults)?,
+                .with_dead_letter_changes(changes, &config.defaults)
+                .map_err(|error| dead_letter_error(error, changes))?,
             false => record.definition.changed(changes, &config.defaults)?,
         };
         let partner = queue.is_dead_letter().then(|| next.of_dead_letter_queue());
@@ -248,4 +249,14 @@ impl Updater<'_> {
     fn put(&mut self, cx: &mut Cx<'_>, record: QueueRecord) {
         Reconfigurer::new(self.core, self.policies).put_queue(cx, record);
     }
+}
+
+/// The error for a change that an automatic dead-letter queue has refused.
+fn dead_letter_error(error: SettingError, changes: &Changes) -> UpdateQueueError {
+    let spec = error.setting.spec();
+    if !changes.has(error.setting) || !spec.is_source_only || spec.is_fixed {
+        return error.into();
+    }
+    let (setting, problem) = (error.setting.into(), error.problem);
+    UpdateQueueError::SourceOnly { setting, problem }
 }

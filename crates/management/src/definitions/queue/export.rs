@@ -40,13 +40,11 @@ impl QueueExport<'_> {
         if own.queue_type != QueueType::Fila || !own.args.is_empty() {
             return None;
         }
-        if !own.is_legacy {
-            QueueDefinition {
-                dead_letter_values: Values::default(),
-                ..own.clone()
-            }
-            .to_legacy(self.defaults)?;
+        QueueDefinition {
+            dead_letter_values: Values::default(),
+            ..own.clone()
         }
+        .to_legacy(self.defaults)?;
         let spec = fila::spec(String::new(), fila::export(own)).ok()?;
         let created = QueueDefinition::of_fila(&spec.resolve(self.defaults));
         Some(Queue {

@@ -161,6 +161,10 @@ impl Creation {
                     "max_attempts",
                     &format!("cannot be set: {problem}"),
                 )),
+                Err(UpdateQueueError::Exclusive) => Err(bad_argument(
+                    "max_attempts",
+                    &format!("cannot be set: {}", UpdateQueueError::EXCLUSIVE),
+                )),
                 Err(_) => Err(bad_argument("max_attempts", "cannot be set on this queue")),
             },
         )

@@ -413,7 +413,9 @@ impl SettingsClient {
             // A policy may override the value.
             let is_invalid = matches!(
                 reply,
-                AdminReply::Updated(Err(UpdateQueueError::InvalidSetting { .. }))
+                AdminReply::Updated(Err(UpdateQueueError::InvalidSetting { .. }
+                    | UpdateQueueError::SourceOnly { .. }
+                    | UpdateQueueError::Exclusive))
             );
             let has_policy = history
                 .writes

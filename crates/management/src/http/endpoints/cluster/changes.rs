@@ -156,10 +156,11 @@ pub(super) fn problem(state: &ApiState, error: ClusterChangeError, id: &str) -> 
             };
             (StatusCode::NOT_FOUND, "node_not_found", message)
         }
-        // This constant is part of the protocol between nodes, which has no variant for it.
-        ClusterChangeError::Refused(text) if text == tanda_cluster::RETIRING => {
-            (StatusCode::CONFLICT, "retiring", text)
-        }
+        ClusterChangeError::Retiring => (
+            StatusCode::CONFLICT,
+            "retiring",
+            tanda_model::RETIRING.to_owned(),
+        ),
         ClusterChangeError::Refused(text) => (StatusCode::CONFLICT, "change_refused", text),
     };
     let hint = "`tanda cluster status` lists the nodes";
