@@ -63,7 +63,7 @@ impl Activator<'_> {
         self.core.store.queue_mut(index).follow_durability();
         self.core.store.queue_mut(index).body_lens = Lazy::default();
         PageRecovery::new(self.core.pager(index)).run(cx)?;
-        let others = self.core.store.queue_bytes();
+        let others = self.core.queue_bytes();
         let QueueParts { queue, config, .. } = self.core.store.queue_parts(index);
         let is_hot = |bytes| config.is_hot(bytes, others + bytes);
         let serves_at = cx.now.after_ms(start_ms);
@@ -81,7 +81,7 @@ impl Activator<'_> {
         {
             agenda.measure_later(queue);
         }
-        if self.core.store.config().is_replicated {
+        if self.core.config().is_replicated {
             KeptThrottles::new(&mut self.core.store, &mut self.core.throttles, index)
                 .inherit(cx.now);
             Graces::new(self.core, self.grace).await_clients(serves_at, index);

@@ -214,10 +214,8 @@ impl Reconfigurer<'_> {
 
     fn find_policies(&mut self, index: QueueIndex, work: &mut usize) -> Option<Arc<Matched>> {
         let queue = self.core.queue(index);
-        let (identity, object) = (
-            queue.identity(),
-            Object::queue(queue.definition().queue_type, queue.is_dead_letter()),
-        );
+        let identity = queue.identity();
+        let object = Object::queue(queue.definition().queue_type, queue.is_dead_letter());
         let vhost = self.core.topology().vhost_name(identity.vhost)?;
         self.policies
             .by_vhost
@@ -243,11 +241,7 @@ impl Reconfigurer<'_> {
             && core::mem::take(&mut self.core.throttles.has_freed_name)
         {
             for vhost in core::mem::take(&mut self.policies.conflicts) {
-                self.core
-                    .store
-                    .agenda_mut()
-                    .policies
-                    .start_walk(vhost, None);
+                self.core.agenda_mut().policies.start_walk(vhost, None);
             }
         }
     }

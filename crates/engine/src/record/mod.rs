@@ -35,10 +35,28 @@ use self::reader::{Header, Reader};
 use crate::Journal;
 use tanda_model::{Millis, QueueId};
 
-/// The type of a record.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[repr(u8)]
-pub(crate) enum Kind {
+/// Defines [`Kind`] and its decoding from one table.
+macro_rules! kinds {
+    ($($(#[$doc:meta])* $name:ident = $byte:expr,)*) => {
+        /// The type of a record.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        #[repr(u8)]
+        pub(crate) enum Kind {
+            $($(#[$doc])* $name = $byte,)*
+        }
+
+        impl Kind {
+            pub(crate) const fn from_byte(byte: u8) -> Option<Self> {
+                match byte {
+                    $(_ if byte == $byte => Some(Self::$name),)*
+                    _ => None,
+                }
+            }
+        }
+    };
+}
+
+kinds! {
     /// A queue and its policies; written at creation, on updates and in snapshots.
     Queue = 1,
     /// A queue and its dead-letter queue were deleted.
@@ -119,54 +137,6 @@ pub(crate) enum Kind {
     Relay = 41,
     /// All counts of a queue's ledger.
     Ledger = 45,
-}
-
-impl Kind {
-    pub(crate) const fn from_byte(byte: u8) -> Option<Self> {
-        Some(match byte {
-            1 => Self::Queue,
-            2 => Self::QueueDeleted,
-            3 => Self::Stored,
-            4 => Self::Leased,
-            5 => Self::Returned,
-            6 => Self::Failed,
-            7 => Self::Extended,
-            8 => Self::Removed,
-            9 => Self::Moved,
-            10 => Self::Config,
-            11 => Self::Shard,
-            12 => Self::Requeued,
-            13 => Self::Image,
-            14 => Self::Pages,
-            15 => Self::PageLoaded,
-            16 => Self::Remembered,
-            17 => Self::Snapshot,
-            18 => Self::Throttle,
-            19 => Self::Classified,
-            20 => Self::ApiKey,
-            21 => Self::Acl,
-            22 => Self::Vhost,
-            23 => Self::Exchange,
-            24 => Self::Binding,
-            25 => Self::User,
-            26 => Self::Permission,
-            27 => Self::Atomic,
-            tanda_kv::RECORD_KIND => Self::Keys,
-            29 => Self::Parameter,
-            30 => Self::PageWritten,
-            31 => Self::MixedPages,
-            32 => Self::Weights,
-            34 => Self::Orphan,
-            35 => Self::OrphansRemoved,
-            36 => Self::Postponed,
-            37 => Self::Control,
-            39 => Self::BoundApiKey,
-            40 => Self::VhostConfig,
-            41 => Self::Relay,
-            45 => Self::Ledger,
-            _ => return None,
-        })
-    }
 }
 
 /// Why messages moved.

@@ -99,10 +99,8 @@ impl ControlAdmin<'_> {
     fn check_new_key(&self, queue: &Queue, key: &str) -> Result<(), String> {
         /// These need no memory check, so that an operator can pause a key during a shortage.
         const KEYS_ALWAYS: usize = 16;
-        let (len, count) = (
-            key.len(),
-            queue.controls.as_ref().map_or(0, |it| it.keys.len()),
-        );
+        let len = key.len();
+        let count = queue.controls.as_ref().map_or(0, |it| it.keys.len());
         if len > CONTROLLED_KEY_BYTES_MAX {
             return Err(format!(
                 "only a fairness key of at most {CONTROLLED_KEY_BYTES_MAX} bytes can be paused or \
@@ -181,10 +179,8 @@ fn leases_of(queue: &Queue, key: &str, counted: u32) -> u64 {
         Some(it) => it.leases_of(key).into(),
         None if all <= max => counted.into(),
         None => {
-            let (held, waiting) = (
-                queue.keys.held_by(key).0,
-                queue.messages().saturating_sub(all),
-            );
+            let held = queue.keys.held_by(key).0;
+            let waiting = queue.messages().saturating_sub(all);
             (u64::from(counted) * all / max).clamp(held.saturating_sub(waiting), held)
         }
     }

@@ -193,10 +193,8 @@ impl Updater<'_> {
             .core
             .find_in(it.vhost, &it.name)
             .ok_or(UpdateQueueError::NotFound)?;
-        let (queue, source) = (
-            self.core.queue(index),
-            self.core.queues().dedup_owner(index),
-        );
+        let queue = self.core.queue(index);
+        let source = self.core.queues().dedup_owner(index);
         let mut record = self.core.queues().record(source);
         let next = match queue.is_dead_letter() {
             true => record

@@ -53,7 +53,7 @@ impl Connections<'_> {
         let outbound_bytes = it.outbound_bytes.min(OUTBOUND_BYTES_MAX);
         (self.core.consumers).charge(conn, outbound_bytes, Body::in_memory(&Bytes::new()));
         for id in self.grace.take_owned(it.origin, Millis::NEVER) {
-            if let Some(index) = self.core.store.index_of(id)
+            if let Some(index) = self.core.index_of(id)
                 && let Some(owner) = self.core.consumers.conn_mut(conn)
             {
                 self.core.store.queue_mut(index).consumers.set_owner(conn);
@@ -71,7 +71,7 @@ impl Connections<'_> {
             if self.attach_watch(SubId { conn, token }, watch).is_none() {
                 cx.emit(
                     conn,
-                    self.core.store.catalog_lsn(),
+                    self.core.catalog_lsn(),
                     Event::Watch(token, WatchEvent::Ended),
                 );
             }
@@ -210,7 +210,7 @@ impl Connections<'_> {
         };
         let origin = it.origin.unwrap_or_default();
         for id in core::mem::take(&mut it.owned) {
-            if let Some(index) = self.core.store.index_of(id) {
+            if let Some(index) = self.core.index_of(id) {
                 let queue = self.core.store.queue_mut(index);
                 self.grace.await_owner(cx.now, origin, queue);
             }
@@ -254,7 +254,7 @@ impl Connections<'_> {
 
     /// Ends a connection's waits and watches. Returns its consumers, which the caller must end.
     pub(crate) fn stop_serving(&mut self, conn: ConnId) -> Vec<u32> {
-        self.core.store.keyspace_parts().keyspaces.forget_conn(conn);
+        self.core.keyspace_parts().keyspaces.forget_conn(conn);
         self.core.store.agenda_mut().gets.on_disconnect(conn);
         self.inbound.blocked.on_disconnect(conn);
         self.watches.on_disconnect(&mut self.core.consumers, conn);

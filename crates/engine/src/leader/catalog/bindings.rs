@@ -25,11 +25,9 @@ impl BindingAdmin<'_> {
         let Some(source) = self.0.topology().find(spec.vhost, &spec.source) else {
             return Err(no_exchange(self.0.topology(), spec.vhost, &spec.source));
         };
-        let (id, kind, durable) = (
-            source.declaration.id,
-            source.routes_as,
-            source.declaration.durable,
-        );
+        let id = source.declaration.id;
+        let kind = source.routes_as;
+        let durable = source.declaration.durable;
         let target = self.destination(spec);
         let target = target.ok_or_else(|| self.no_destination(spec))?;
         let table = args::table(&spec.args)?;

@@ -71,15 +71,11 @@ impl<'a> PairedMove<'a> {
         (id, content): (MessageId, Content<'_>),
         blocked: &BTreeSet<Obstacle>,
     ) -> Option<Outcome> {
-        let (target, waits) = (
-            self.store.queue(self.to),
-            keeps_dead_letters(self.store.queue(self.from).settings()),
-        );
-        let (form, bytes, whole) = (
-            content.form(),
-            content.without_attributes(),
-            Obstacle::Queue(target.identity().id),
-        );
+        let target = self.store.queue(self.to);
+        let waits = keeps_dead_letters(self.store.queue(self.from).settings());
+        let form = content.form();
+        let bytes = content.without_attributes();
+        let whole = Obstacle::Queue(target.identity().id);
         let rejects = target.settings().overflow() == Some(Overflow::Reject);
         let (obstacle, problem) = if rejects
             && target

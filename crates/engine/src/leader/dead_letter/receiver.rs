@@ -180,10 +180,8 @@ impl Receiver<'_> {
         plan: &mut Plan,
     ) {
         let (queue, new) = (self.core.queue(index), &offer.incoming());
-        let (whole, key) = (
-            Obstacle::Queue(queue.identity().id),
-            key_obstacle(queue, new),
-        );
+        let whole = Obstacle::Queue(queue.identity().id);
+        let key = key_obstacle(queue, new);
         let is_redrive = offer.arrival.is_redrive;
         let is_restricted = !self.core.pressure().allows_move(self.core.queues(), index);
         if is_restricted && !is_return && !is_redrive

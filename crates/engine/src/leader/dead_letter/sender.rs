@@ -195,10 +195,8 @@ impl DeadLetterSender<'_> {
             self.departures.list(queue.identity().id);
             return None;
         }
-        let (waiting, mut work) = (
-            &mut self.core.queue_mut(index).pending_dead_letters.waiting,
-            1,
-        );
+        let waiting = &mut self.core.queue_mut(index).pending_dead_letters.waiting;
+        let mut work = 1;
         if let Some(attempt) = waiting.next_attempt(cx.now, 1, Some(version)) {
             let waiter = *waiting.at(*attempt.positions.first()?)?;
             if !Messages::new(self.core).fetch_letter(cx, index, waiter.slot) {
@@ -245,10 +243,8 @@ impl DeadLetterSender<'_> {
         };
         let (queue, steps) = (self.core.queue(index), self.routes.steps);
         let options = Outgoing(queue).options(waiter);
-        let (is_transient, is_queue_transient) = (
-            queue.is_transient_message(waiter.slot),
-            queue.is_transient(),
-        );
+        let is_transient = queue.is_transient_message(waiter.slot);
+        let is_queue_transient = queue.is_transient();
         let routed = match Outgoing(queue).letter(cx, waiter) {
             Ok(letter) => self.router().route(cx, letter, options),
             Err(outcome) => {

@@ -151,7 +151,7 @@ impl ThrottleWaker<'_> {
         let (throttle, waiters) = (it.throttle, it.waiters.len());
         let hold = BucketRef { throttle, bucket };
         let available = self.core.throttles.available(bucket, now);
-        let woken_max = self.core.store.config().throttled_hot as usize;
+        let woken_max = self.core.config().throttled_hot as usize;
         let mut more = false;
         for _ in 0..waiters {
             if available == 0 || *left == 0 {
@@ -197,7 +197,7 @@ impl ThrottleWaker<'_> {
                 self.core.note_clients(index);
             }
             if let Some(queue) = self.core.store.queues().get(index)
-                && current(self.core.store.config(), &self.core.throttles, queue)
+                && current(self.core.config(), &self.core.throttles, queue)
                     != configured(self.core.config(), queue)
             {
                 let consumers = queue

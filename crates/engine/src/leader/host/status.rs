@@ -4,7 +4,7 @@ use tanda_model::cluster::group::QueuePlacement;
 use tanda_model::manage::monitor::BrokerReadings;
 use tanda_model::manage::routing::ExchangeCounts;
 use tanda_model::{
-    AttachedConsumer, ConnId, DeliveryBatch, GroupId, Meter, Millis, PageSlot, QueueKey, Reading,
+    AttachedConsumer, ConnId, DeliveryBatch, GroupId, Meter, Millis, PageSlot, QueueKey,
     Rebalancing, RemainingGraces, Restriction, VhostId,
 };
 
@@ -95,12 +95,6 @@ impl<'a> Status<'a> {
     #[must_use]
     pub fn exchange_totals(self) -> ExchangeCounts {
         self.routes.traffic.meters(None).map(Meter::total)
-    }
-
-    /// [`Self::exchange_totals`] with their rates.
-    #[must_use]
-    pub fn exchange_rates(self, now: Millis) -> ExchangeCounts<Reading> {
-        self.routes.traffic.meters(None).map(|it| it.read(now))
     }
 
     /// Total routing work since startup, in steps of about one hash lookup, covering binding

@@ -16,9 +16,9 @@ use super::Inspector;
 use super::describe::Describer;
 use crate::leader::context::Cx;
 use crate::leader::queue::Queue;
+use crate::leader::queue::browse::found::Found;
 use crate::leader::queue::scripts::hooks::Hooks;
 use crate::state::queue::entries::{Flags, Slot};
-use crate::storage::page::PagedMessage;
 
 /// Entries that one search visits.
 pub(super) const VISITS_MAX: u32 = 16 << 10;
@@ -184,33 +184,17 @@ fn recent_dead_letter(cx: &mut Cx<'_>, queue: &Queue) -> Option<(MessageId, Dead
     let slots = entries.live_slots(0, VISITS_MAX);
     let slots = slots.filter(|slot| entries.at(*slot).flags.has(Flags::ATTRIBUTES));
     let slot = slots.max_by_key(|slot| entries.at(*slot).position)?;
-    Some((entries.at(slot).id, cause_in_memory(cx, queue, slot)?))
+    let found = Found::in_memory(queue, slot);
+    Some((found.message.id, cause_of(cx, queue, &found)?))
 }
 
-/// Why a message in memory was dead-lettered into this queue.
-pub(crate) fn cause_in_memory(
-    cx: &mut Cx<'_>,
-    queue: &Queue,
-    slot: Slot,
-) -> Option<DeadLetterCause> {
-    let flags = queue.entries.at(slot).flags;
-    let bytes = flags
-        .has(Flags::ATTRIBUTES)
-        .then(|| read(cx, queue, slot))?;
-    cause(queue, Content::new(flags.form(), &bytes?))
-}
-
-/// Why a paged message was dead-lettered into this queue.
-pub(crate) fn cause_in_page(
-    cx: &mut Cx<'_>,
-    queue: &Queue,
-    message: &PagedMessage,
-) -> Option<DeadLetterCause> {
-    let (flags, mut bytes) = (Flags::from_bits(message.flags), Vec::new());
-    if !flags.has(Flags::ATTRIBUTES) || message.len > CONTENT_BYTES_MAX {
+/// Why a message was dead-lettered into this queue.
+pub(crate) fn cause_of(cx: &mut Cx<'_>, queue: &Queue, found: &Found) -> Option<DeadLetterCause> {
+    let (flags, mut bytes) = (Flags::from_bits(found.message.flags), Vec::new());
+    if !flags.has(Flags::ATTRIBUTES) || found.message.len > CONTENT_BYTES_MAX {
         return None;
     }
-    let read = cx.journal.read_content(message.at, message.len, &mut bytes);
+    let read = found.read(cx, queue, &mut bytes);
     cause(queue, Content::new(flags.form(), &bytes)).filter(|_| read.is_read())
 }
 

@@ -10,7 +10,7 @@ use crate::leader::context::Cx;
 use crate::leader::core::LeaderCore;
 use crate::leader::enqueue::Inbound;
 use crate::leader::inspect::Inspector;
-use crate::leader::inspect::details::{cause_in_memory, cause_in_page};
+use crate::leader::inspect::details::cause_of;
 use crate::leader::queue::browse::found::{Found, PageReader};
 use crate::leader::routing::RouteScratch;
 use crate::state::queue::entries::Location;
@@ -60,7 +60,8 @@ impl Explainer<'_> {
         let location = leased.map(|lease| self.inspector().status_of(cx, index, lease.slot));
         let mut explanation = self.inspector().explanation(cx, index, location);
         if let Some(lease) = leased {
-            explanation.details.dead_letter = message.zip(cause_in_memory(cx, queue, lease.slot));
+            let cause = cause_of(cx, queue, &Found::in_memory(queue, lease.slot));
+            explanation.details.dead_letter = message.zip(cause);
         }
         cx.answer(reply, AdminReply::Explained(Ok(explanation)));
         None
@@ -97,11 +98,7 @@ impl Explainer<'_> {
         let mut explanation = self.inspector().explanation(cx, index, Some(status));
         if let Some(found) = found {
             let (queue, details) = (self.core.queue(searched), &mut explanation.details);
-            let cause = match found.slot {
-                Some(slot) => cause_in_memory(cx, queue, slot),
-                None => cause_in_page(cx, queue, &found.message),
-            };
-            details.dead_letter = cause.map(|it| (id, it));
+            details.dead_letter = cause_of(cx, queue, &found).map(|it| (id, it));
             let key = found.group.filter(|_| found.location == Location::Behind);
             let group = key.and_then(|it| queue.groups.find(it));
             details

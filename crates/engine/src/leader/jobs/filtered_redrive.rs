@@ -108,10 +108,8 @@ impl Redriving {
         count: u64,
         reclassify: Reclassify,
     ) -> Self {
-        let (queue, parent) = (
-            store.queue(from),
-            store.queue(store.queues().dedup_owner(from)),
-        );
+        let queue = store.queue(from);
+        let parent = store.queue(store.queues().dedup_owner(from));
         let request = RedriveStep {
             queue: queue.identity().id,
             positions: 0..queue.next_position(),

@@ -136,12 +136,7 @@ impl MessageActions<'_> {
         found: &Found,
         force: bool,
     ) -> Result<Peeked, NotTaken> {
-        let lease = self
-            .core
-            .store
-            .queue(self.index)
-            .leases
-            .find(found.message.id);
+        let lease = self.core.queue(self.index).leases.find(found.message.id);
         let slot = match lease.filter(|_| force) {
             Some(lease) => lease.slot,
             None => taker.take(cx, self.core, found)?,
@@ -187,12 +182,8 @@ impl MessageActions<'_> {
         };
         let before = self.copy(cx, found, 0);
         let mut released = Timed::default();
-        released.push(
-            self.core.store.queue(self.index).logged_position(slot),
-            cx.now,
-        );
+        released.push(self.core.queue(self.index).logged_position(slot), cx.now);
         self.core
-            .store
             .change_lease(self.index, slot, LeaseChange::Postponed(cx.now));
         LeaseLog::new(self.core).write_timed(cx, self.index, Kind::Postponed, &mut released);
         Recorder::new(self.core, self.index).record(&[slot], EventKind::Released);

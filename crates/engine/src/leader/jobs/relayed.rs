@@ -89,10 +89,8 @@ impl Relayed {
         }
         self.is_logged = store.config().supports(Feature::Receipts);
         for run in self.held.chunk_by(|a, b| a.destination == b.destination) {
-            let (entries, waiters) = (
-                &store.queue(from).entries,
-                run.iter().filter_map(|it| it.waiter),
-            );
+            let entries = &store.queue(from).entries;
+            let waiters = run.iter().filter_map(|it| it.waiter);
             let positions: Vec<_> = waiters.map(|it| entries.at(it.slot).position).collect();
             if let Some(first) = run
                 .first()

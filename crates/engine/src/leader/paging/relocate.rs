@@ -244,15 +244,11 @@ impl Relocator<'_> {
             first: page.first,
         };
         // An unreadable page keeps its segments alive.
-        let (state, storage, journal) = (
-            &*self.queues.at_mut(index),
-            &mut *self.storage,
-            &mut *self.journal,
-        );
-        let (queue, found) = (
-            state.identity().id,
-            PageReader { storage, journal }.read(state, lane, page),
-        );
+        let state = &*self.queues.at_mut(index);
+        let storage = &mut *self.storage;
+        let journal = &mut *self.journal;
+        let queue = state.identity().id;
+        let found = PageReader { storage, journal }.read(state, lane, page);
         for message in found.into_iter().flatten().map(|it| it.message) {
             if victims.contains(&self.storage.segments.segment_of(message.at)) {
                 out.push(Survivor {
@@ -332,10 +328,8 @@ impl Relocator<'_> {
         moved: &[Moved],
     ) -> Option<()> {
         let queue = self.queues.at_mut(index);
-        let (queue_id, old) = (
-            queue.identity().id,
-            queue.keys.page_of(lane, id, first)?.clone(),
-        );
+        let queue_id = queue.identity().id;
+        let old = queue.keys.page_of(lane, id, first)?.clone();
         let mut messages = self.storage.read_page(self.journal, queue_id, &old)?;
         repoint(
             messages.iter_mut().map(|it| (it.position, &mut it.at)),
@@ -349,11 +343,9 @@ impl Relocator<'_> {
 
     fn relocate_mixed_page(&mut self, index: QueueIndex, id: u64, moved: &[Moved]) -> Option<()> {
         let queue = &*self.queues.at_mut(index);
-        let (queue_id, old, mut bytes) = (
-            queue.identity().id,
-            queue.mixed.get(id)?.clone(),
-            Vec::new(),
-        );
+        let queue_id = queue.identity().id;
+        let old = queue.mixed.get(id)?.clone();
+        let mut bytes = Vec::new();
         let mut images = mixed::read(self.storage, self.journal, queue_id, &old, &mut bytes)?;
         let contents = images
             .iter_mut()

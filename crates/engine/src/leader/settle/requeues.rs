@@ -31,10 +31,8 @@ impl Requeues {
         cause: RequeueCause,
     ) {
         let queue = store.queue(index);
-        let (position, retry) = (
-            queue.logged_position(slot),
-            RetryRules(queue).delayed_retry(),
-        );
+        let position = queue.logged_position(slot);
+        let retry = RetryRules(queue).delayed_retry();
         let delay_ms = retry.and_then(|it| it.delay_ms(cause, queue.entries.at(slot).failures));
         let due = delay_ms.map(|ms| now.after_ms(ms));
         // A failure lengthens the later delays, even if it has none itself.

@@ -77,11 +77,7 @@ impl Requeuer<'_> {
         }
         if stays {
             self.core.consumers.keep(consumer);
-            self.core
-                .store
-                .queue_mut(index)
-                .consumers
-                .add_cancelled(consumer);
+            self.core.queue_mut(index).consumers.add_cancelled(consumer);
         } else {
             self.requeue_held(cx, consumer, cause);
             self.core.flow().drop_consumer(index, consumer);
@@ -239,7 +235,7 @@ impl Requeuer<'_> {
         {
             it.refund_credit(own, u32::try_from(batch.items.len()).unwrap_or(u32::MAX));
         }
-        if let Some(index) = self.core.store.index_of(batch.queue_id) {
+        if let Some(index) = self.core.index_of(batch.queue_id) {
             self.requeue_unsent(cx, index, batch);
         }
         // The subscription may continue (if the content was unreadable), and the connection's other

@@ -182,10 +182,8 @@ impl Messages<'_> {
         }
         *bytes_left = bytes_left.saturating_sub(content.len());
         let entry = queue.entries.at(slot);
-        let (position, len) = (
-            entry.position,
-            queue.limits().measure_body(entry.flags.form(), &content),
-        );
+        let position = entry.position;
+        let len = queue.limits().measure_body(entry.flags.form(), &content);
         queue.note_body_len(position, len.unwrap_or(0), Some(slot));
     }
 

@@ -161,11 +161,9 @@ impl QueueState {
         self.groups.set(slot, fields.group.map(u128::to_ne_bytes));
         let old = *self.entries.at(slot);
         let is_transient = self.is_transient_message(slot);
-        let (key, priority, weight) = (
-            fields.key,
-            self.keys.priority(old.lane),
-            fields.weight.max(1),
-        );
+        let key = fields.key;
+        let priority = self.keys.priority(old.lane);
+        let weight = fields.weight.max(1);
         self.keys.release(old.lane);
         let entry = self.entries.at_mut(slot);
         entry.lane = self.keys.hold(
@@ -272,15 +270,9 @@ impl QueueState {
         mut page: PageRef,
         segments: &mut SegmentRefs,
     ) -> u32 {
-        for (segment, needed) in &page.segments {
-            segments.add_many(*segment, *needed);
-        }
+        self.count_restored(&mut page, segments);
         let lane = self.keys.hold(key, 0, page.count);
         self.keys.at_mut(lane).weight = key.weight.max(1);
-        self.count(LedgerChange::Arrived(page.count.into()));
-        self.bytes += page.bytes;
-        self.next_position = self.next_position.max(page.last.saturating_add(1));
-        page.is_odd = self.generation.is_odd();
         self.keys.add_page(lane, page);
         lane
     }
@@ -290,18 +282,22 @@ impl QueueState {
         mut page: PageRef,
         segments: &mut SegmentRefs,
     ) {
-        for (segment, needed) in &page.segments {
-            segments.add_many(*segment, *needed);
-        }
+        self.count_restored(&mut page, segments);
         if let Some(summary) = page.summary.as_ref().filter(|it| it.spilled.messages > 0) {
             self.spilled.total.messages += summary.spilled.messages;
             self.spilled.total.bytes += summary.spilled.bytes;
+        }
+        self.mixed.insert(page);
+    }
+
+    fn count_restored(&mut self, page: &mut PageRef, segments: &mut SegmentRefs) {
+        for (segment, needed) in &page.segments {
+            segments.add_many(*segment, *needed);
         }
         self.count(LedgerChange::Arrived(page.count.into()));
         self.bytes += page.bytes;
         self.next_position = self.next_position.max(page.last.saturating_add(1));
         page.is_odd = self.generation.is_odd();
-        self.mixed.insert(page);
     }
 
     pub(in crate::state) fn restore_mixed_lane(&mut self, key: PagedLane<'_>, count: u32) {

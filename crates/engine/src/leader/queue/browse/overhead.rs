@@ -85,10 +85,8 @@ impl Overhead {
             sum.bytes += bytes;
         }
         let average = if sum.messages > 0 { Self(sum) } else { *self };
-        let (messages, bytes) = (
-            queue.messages(),
-            average.of(queue.messages()).min(queue.bytes()),
-        );
+        let messages = queue.messages();
+        let bytes = average.of(queue.messages()).min(queue.bytes());
         self.0 = Load { messages, bytes };
         found.len()
     }

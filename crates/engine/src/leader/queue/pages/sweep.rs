@@ -104,10 +104,8 @@ impl Sweep<'_> {
     }
 
     fn sweep(&mut self, kind: PageKind, pageable: u64) -> Option<Choice> {
-        let (least, most) = (
-            self.config.page_messages_min(),
-            self.config.page_messages.max(1),
-        );
+        let least = self.config.page_messages_min();
+        let most = self.config.page_messages.max(1);
         let from = *self.cursor(kind);
         let mut found = self.collect(kind, from);
         let is_short =
