@@ -17,7 +17,7 @@ mod start;
 use std::collections::VecDeque;
 
 use tanda_model::{
-    ConnId, DeliveryBatch, KvInput, Lsn, Millis, Output, PublishBatch, PublishItem, QueueRequest,
+    ConnId, DeliveryBatch, KvInput, Millis, Output, PublishBatch, PublishItem, QueueRequest,
     ReplyTo, Request, SubRequest, WatchRequest,
 };
 
@@ -48,10 +48,8 @@ use crate::leader::groups::placement::directory::Directory;
 use crate::leader::groups::throttle_grants::Grantor;
 use crate::leader::host::pickup::TakenVersions;
 use crate::leader::inspect::Inspector;
-use crate::leader::inspect::consistency::Consistency;
 use crate::leader::jobs::Job;
 use crate::leader::paging::WRITES_MAX;
-use crate::leader::paging::relocate::Relocator;
 use crate::leader::policy::Policies;
 use crate::leader::publish::refuse_overloaded;
 use crate::leader::routing::{RouteScratch, Router};
@@ -309,61 +307,6 @@ impl Engine {
         let throttles = self.core.throttles.memory_bytes() + self.policies.memory_bytes();
         let parts = self.core.queue_bytes() + config + scratch + self.replies.memory_bytes();
         (parts + throttles + statistics + self.orphans.memory_bytes()) as u64
-    }
-
-    /// Frees the scratch buffers, which grow to the largest recent record.
-    pub fn release_buffers(&mut self) {
-        self.core.change().release_buffers();
-        self.inbound.open.record = Vec::new();
-    }
-
-    /// Begins a snapshot of the state at the end of the journal, and returns that position.
-    /// Call [`Self::snapshot_slice`] until the snapshot is complete.
-    ///
-    /// # Panics
-    /// If a snapshot is in progress.
-    pub fn begin_snapshot(&mut self, now: Millis, journal: &dyn Journal) -> Lsn {
-        assert!(self.snapshot.is_none(), "one snapshot at a time");
-        let now = now.max(self.inbound.ids.newest());
-        self.snapshot = Some(SnapshotProgress::begin(
-            self.core.state(),
-            now,
-            journal.order(),
-        ));
-        journal.end()
-    }
-
-    /// Appends the records of about `budget` more messages to `out`. True when no snapshot is in
-    /// progress any more.
-    ///
-    /// Replaying all its records, and then the log from its position, gives the current state.
-    pub fn snapshot_slice(&mut self, budget: usize, out: &mut Vec<Vec<u8>>) -> bool {
-        let (snapshot, core) = (self.snapshot.take(), &mut *self.core.change());
-        self.snapshot = snapshot.and_then(|it| {
-            core.store
-                .advance_snapshot(it, &core.throttles, budget, out)
-        });
-        self.snapshot.is_none()
-    }
-
-    /// Borrows what relocating contents needs.
-    pub fn relocator<'a>(&'a mut self, journal: &'a mut dyn Journal) -> Relocator<'a> {
-        self.core.relocator(journal)
-    }
-
-    /// Checks internal consistency, for tests and the simulator.
-    ///
-    /// # Panics
-    /// If an invariant is violated.
-    pub fn assert_invariants(&self) {
-        Consistency {
-            core: &self.core,
-            inbound: &self.inbound,
-            routes: &self.routes,
-            watches: &self.watches,
-            deleted_queues: &self.deleted_queues,
-        }
-        .assert_all();
     }
 
     #[inline]

@@ -18,7 +18,8 @@ use super::filter::Matcher;
 use super::redrive::{Redriver, Returns};
 use super::relayed::{Relayed, skip_of};
 use super::scan::{Scan, WINDOW_MESSAGES};
-use super::taker::{NotTaken, Taker};
+use super::stay::{Stay, refusal};
+use super::taker::Taker;
 use super::{Candidates, SliceResult};
 use crate::leader::context::Cx;
 use crate::leader::dead_letter::receiver::{Offer, Origin, Receiver};
@@ -56,20 +57,6 @@ pub(crate) struct Redriving {
     is_full: bool,
 }
 
-/// Why a message has not moved.
-enum Stay {
-    Filtered,
-    Skipped(Skip, Option<String>),
-    /// The message is visited again, in this slice or the next.
-    Again,
-    /// The step continues when a background read has completed.
-    Fetching,
-    /// The message is visited again when other groups have answered for those before it.
-    AfterRelay,
-    /// The next step visits the message again.
-    EndOfStep,
-}
-
 impl Redriving {
     pub(crate) fn start(
         store: &mut QueueStore,
@@ -100,29 +87,10 @@ impl Redriving {
         }
     }
 
-    /// `from` must be a dead-letter queue. A `count` of 0 means all.
-    pub(crate) fn start_plain(
-        store: &mut QueueStore,
-        from: QueueIndex,
-        owner: ReplyTo,
-        count: u64,
-        reclassify: Reclassify,
-    ) -> Self {
-        let queue = store.queue(from);
-        let parent = store.queue(store.queues().dedup_owner(from));
-        let request = RedriveStep {
-            queue: queue.identity().id,
-            positions: 0..queue.next_position(),
-            filter: Filter::default(),
-            to: None,
-            count: if count == 0 { u64::MAX } else { count },
-            permitted: [(parent.identity().name.to_string(), true)].into(),
-            reclassify,
-            dry_run: None,
-        };
-        let mut redriving = Self::start(store, from, owner, request);
-        (redriving.is_plain, redriving.scan.skips_unreadable) = (true, true);
-        redriving
+    /// The queue must be a dead-letter queue, and the request must have no filter.
+    pub(super) const fn into_plain(mut self) -> Self {
+        (self.is_plain, self.scan.skips_unreadable) = (true, true);
+        self
     }
 
     pub(crate) fn slice(&mut self, parts: &mut Receiver<'_>, cx: &mut Cx<'_>) -> SliceResult {
@@ -243,10 +211,8 @@ impl Redriving {
                 return Err(Stay::Fetching);
             }
             // A plain redrive reads a content only to measure it.
-            let read = self
-                .scan
-                .read(cx, queue, found)
-                .or_else(|| self.is_plain.then(Vec::new));
+            let read = self.scan.read(cx, queue, found);
+            let read = read.or_else(|| self.is_plain.then(Vec::new));
             bytes = read.ok_or(Stay::Skipped(Skip::Unreadable, None))?;
         }
         let content = Content::new(Flags::from_bits(found.message.flags).form(), &bytes);
@@ -414,25 +380,13 @@ impl Redriving {
         found: &Found,
     ) -> Result<u32, Stay> {
         let taken = self.taker.take(cx, parts.core, found);
-        taken.map_err(|why| {
-            self.scan.charge(why);
-            match why {
-                NotTaken::Loaded | NotTaken::Walking => Stay::Again,
-                NotTaken::Fetching => Stay::Fetching,
-                NotTaken::PageLimit => Stay::EndOfStep,
-                NotTaken::InUse => Stay::Skipped(Skip::InUse, None),
-                NotTaken::Unreadable => Stay::Skipped(Skip::Unreadable, None),
-            }
-        })
+        Ok(taken.inspect_err(|why| self.scan.charge(*why))?)
     }
 
     fn count(&mut self, to: &str, load: Load) {
         self.moved += 1;
-        self.progress
-            .moved
-            .entry(to.to_owned())
-            .or_default()
-            .add(load);
+        let moved = self.progress.moved.entry(to.to_owned());
+        moved.or_default().add(load);
     }
 
     fn finish(&mut self, parts: &mut Receiver<'_>, cx: &mut Cx<'_>) -> SliceResult {
@@ -440,13 +394,8 @@ impl Redriving {
             return SliceResult::More;
         }
         let queue = parts.core.queue_mut(self.from);
-        if self.is_plain
-            && !self.is_full
-            && !self.is_at_count()
-            && self
-                .scan
-                .begin_next_round(queue, self.request.positions.end)
-        {
+        let (continues, end) = (self.is_plain && !self.is_full, self.request.positions.end);
+        if continues && !self.is_at_count() && self.scan.begin_next_round(queue, end) {
             self.is_over = false;
             return SliceResult::More;
         }
@@ -460,7 +409,10 @@ impl Redriving {
         (index, name): (QueueIndex, &str),
         mut added: Load,
     ) -> Result<(), Stay> {
-        let is_permitted = self.is_permitted(name)?;
+        let skipped = |reason| Stay::Skipped(reason, Some(name.to_owned()));
+        if !self.is_permitted(name)? {
+            return Err(skipped(Skip::Forbidden));
+        }
         added.messages += self.batch.len();
         added.bytes += self.batch.body_bytes;
         if let Some(earlier) = &self.request.dry_run {
@@ -468,21 +420,7 @@ impl Redriving {
                 added.add(moved.get(name).copied().unwrap_or_default());
             }
         }
-        let queue = store.queue(index);
-        // A queue and its dead-letter queue are one user of memory.
-        let queues = store.queues();
-        let may_move =
-            queues.dedup_owner(self.from) == index || store.pressure().allows_move(queues, index);
-        let reason = if !is_permitted {
-            Skip::Forbidden
-        } else if index == self.from || queue.is_dead_letter() {
-            Skip::Refused
-        } else if !queue.limits().has_room_for(added) || !may_move {
-            Skip::Full
-        } else {
-            return Ok(());
-        };
-        Err(Stay::Skipped(reason, Some(name.to_owned())))
+        refusal(store, self.from, index, added).map_or(Ok(()), |reason| Err(skipped(reason)))
     }
 }
 

@@ -13,6 +13,7 @@ mod removal;
 mod scan;
 mod search;
 pub(crate) mod start;
+mod stay;
 mod taker;
 
 use tanda_model::cluster::call::Letter;

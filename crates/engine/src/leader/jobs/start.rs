@@ -3,7 +3,9 @@
 use std::collections::VecDeque;
 
 use tanda_model::ids::QueueIndex;
-use tanda_model::manage::browse::{BrowseError, RedriveSource, Reply, Request};
+use tanda_model::manage::browse::{
+    BrowseError, Filter, RedriveSource, RedriveStep, Reply, Request,
+};
 use tanda_model::manage::messages;
 use tanda_model::manage::messages::MessageError;
 use tanda_model::{
@@ -205,7 +207,19 @@ impl JobStarter<'_> {
                 RedriveError::NotDeadLetterQueue
             }
             Some(index) => {
-                let redriving = Redriving::start_plain(self.core, index, reply, count, reclassify);
+                let queue = self.core.queue(index);
+                let source = self.core.queue(self.core.queues().dedup_owner(index));
+                let step = RedriveStep {
+                    queue: queue.identity().id,
+                    positions: 0..queue.next_position(),
+                    filter: Filter::default(),
+                    to: None,
+                    count: if count == 0 { u64::MAX } else { count },
+                    permitted: [(source.identity().name.to_string(), true)].into(),
+                    reclassify,
+                    dry_run: None,
+                };
+                let redriving = Redriving::start(self.core, index, reply, step).into_plain();
                 let work = Work::RedriveStep(Box::new(redriving));
                 return self
                     .jobs
