@@ -86,14 +86,15 @@ impl World {
     }
 
     fn announce(&mut self) {
-        let hint = |it| GroupHint {
-            group: GroupId(it),
-            leader: Some(NodeId(it.into())),
-            is_open: true,
-        };
         let meta = &mut self.groups[0];
-        meta.engine
-            .set_groups(meta.now, vec![hint(1), hint(2)], false);
+        meta.engine.set_groups(meta.now, hints(), false);
+    }
+
+    fn set_version(&mut self, version: u16) {
+        for h in &mut self.groups {
+            h.config.cluster_version = version;
+            h.engine.conditions().set_cluster_version(version);
+        }
     }
 
     fn handle(&mut self, group: usize, request: Request) {
@@ -281,6 +282,15 @@ impl World {
         };
         assert!(text.contains(expected), "{text}");
     }
+}
+
+fn hints() -> Vec<GroupHint> {
+    let hint = |it| GroupHint {
+        group: GroupId(it),
+        leader: Some(NodeId(it.into())),
+        is_open: true,
+    };
+    vec![hint(1), hint(2)]
 }
 
 #[test]
@@ -612,13 +622,54 @@ fn a_copy_waits_for_a_busy_source_and_can_be_cancelled() {
 }
 
 #[test]
-fn cluster_version_1_pauses_the_queue_for_its_copy() {
+fn cluster_version_1_moves_no_queue_until_it_is_finalized() {
     for seed in [1, 2] {
         let mut w = World::new(seed, 1);
-        let count = w.messages()[w.source];
+        let before = w.messages();
+        w.begin_move();
+        w.assert_refused("cluster finalize");
+        w.answers.clear();
+        let meta = &mut w.groups[0];
+        meta.engine.set_groups(meta.now, hints(), true);
+        w.advance(70_000);
+        w.settle();
+        assert_eq!((w.chunks.len(), w.messages()), (0, before));
+        w.announce();
+        w.set_version(2);
         w.begin_move();
         w.settle();
-        assert_eq!((w.chunks.len(), w.messages()), (0, [0, 0, count]));
+        assert_eq!(w.answers, [Ok(())]);
+    }
+}
+
+/// The placements of a paused move are the same in every cluster version.
+#[test]
+fn cluster_version_1_ends_a_move_during_which_all_groups_stopped() {
+    for seed in [1, 2] {
+        for steps in 0.. {
+            let mut w = World::new(seed, 2);
+            w.ask(w.source, build::purge_queue("q"));
+            w.publish(10);
+            w.sub = None;
+            let count = w.messages()[w.source];
+            w.begin_move();
+            if !(0..steps).all(|_| w.step()) {
+                break;
+            }
+            w.set_version(1);
+            w.groups.iter_mut().for_each(|it| it.restart_unchecked(0));
+            w.calls.clear();
+            w.returns.clear();
+            w.announce();
+            w.settle();
+            w.advance(10_000);
+            w.settle();
+            let counts = w.messages();
+            let home = counts.iter().position(|it| *it == count).unwrap();
+            assert_eq!(counts.iter().sum::<usize>(), count, "after {steps} steps");
+            w.groups[home].subscribe(CONN, "q", Some(1));
+            assert_eq!(delivered_ids(&w.groups[home].run()).len(), 1);
+        }
     }
 }
 

@@ -69,7 +69,7 @@ pub struct SettingsReport {
     pub queues: Vec<(QueueId, crate::settings::QueueDefinition)>,
 }
 
-/// A command from the meta group to a data group.
+/// A command from the meta group to a data group. Retired variants keep the numbers of the others.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum Order {
     /// Updates the group's copy of the catalog.
@@ -85,7 +85,7 @@ pub enum Order {
     Check(QueueId),
     /// Creates a queue from its record, unless it exists.
     Create(Bytes),
-    /// Freezes a queue unless it has more than `messages_max`, and reads a chunk of it.
+    /// Retired: read a chunk of a frozen queue in cluster version 1.
     Export {
         /// The queue to read.
         queue: QueueId,
@@ -94,7 +94,7 @@ pub enum Order {
         /// The most messages that the queue may have.
         messages_max: u64,
     },
-    /// Adds a chunk to a frozen queue. The first chunk replaces any earlier copy.
+    /// Retired: stored a chunk in cluster version 1.
     Import(MoveChunk),
     /// Serves a frozen queue.
     Activate {
@@ -105,13 +105,13 @@ pub enum Order {
     },
     /// Deletes a queue if it is frozen or a partial copy.
     Drop(QueueId),
-    /// Gives a frozen queue the graces that it resumes when it is activated.
+    /// Retired: passed on the graces of [`ReturnKind::ExportedWithGraces`].
     KeepGraces(RemainingGraces),
     /// Replaces `Share` from cluster version 2 on.
     ShareWithConfig(Box<Shared>, SharedConfig),
-    /// Replaces `Export` from cluster version 2 on.
+    /// Reads a chunk of a moving queue.
     ReadCopy(CopyRequest),
-    /// Replaces `Import` from cluster version 2 on.
+    /// Stores a chunk of a moving queue.
     StoreCopy(Box<CopyChunk>),
     /// Stops tracking the changes of a queue whose move has failed.
     EndCopy(QueueId),
@@ -132,13 +132,13 @@ pub enum ReturnKind {
     Fenced(u64),
     /// The result of [`Order::Survey`].
     Surveyed(Survey),
-    /// The result of [`Order::Export`].
+    /// Retired: the result of [`Order::Export`].
     Exported(MoveChunk),
     /// One for each letter or arrival.
     Relayed(Vec<Fate>),
     /// One for each ask. The flag says that the grantor lacks the group's declarations.
     Granted(Vec<Grant>, bool),
-    /// The last chunk of a queue that waits for detached consumers.
+    /// Retired: the last such result for a queue that waits for detached consumers.
     ExportedWithGraces(MoveChunk, RemainingGraces),
     /// The result of [`Order::ReadCopy`].
     Copied(Box<CopyChunk>),
@@ -449,12 +449,6 @@ impl Call {
     /// When the source read the chunk of a moving queue that this call carries.
     pub const fn part_read_at(&self) -> Option<Millis> {
         if let CallKind::Order {
-            order: Order::Import(chunk),
-            ..
-        } = &self.0
-        {
-            Some(chunk.read_at)
-        } else if let CallKind::Order {
             order: Order::StoreCopy(chunk),
             ..
         } = &self.0
@@ -483,11 +477,7 @@ impl Return {
 
     /// Approximate memory usage.
     pub fn weight_bytes(&self) -> usize {
-        if let ReturnKind::Exported(chunk) = &self.0 {
-            chunk.bytes()
-        } else if let ReturnKind::ExportedWithGraces(chunk, graces) = &self.0 {
-            chunk.bytes() + graces.weight_bytes()
-        } else if let ReturnKind::Copied(chunk) = &self.0 {
+        if let ReturnKind::Copied(chunk) = &self.0 {
             chunk.bytes()
         } else {
             0

@@ -25,13 +25,7 @@ impl CallProbe<'_> {
 
     /// Removes all records but the first from a part of a moving queue.
     pub fn truncate_part(&mut self) {
-        if let CallKind::Order {
-            order: Order::Import(part),
-            ..
-        } = &mut self.0.0
-        {
-            part.records.truncate(1);
-        } else if let Some(chunk) = self.chunk() {
+        if let Some(chunk) = self.chunk() {
             chunk.records.truncate(1);
         }
     }

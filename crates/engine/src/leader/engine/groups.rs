@@ -1,10 +1,10 @@
 //! Dispatches calls between groups, and their results.
 
 use tanda_model::cluster::call::{Call, CallKind, Letter, Order, Return, ReturnKind};
-use tanda_model::cluster::copy::CopyRequest;
+use tanda_model::cluster::copy::{CopyChunk, CopyRequest};
 use tanda_model::cluster::group::QueuePlacement;
 use tanda_model::dead_letter::relay::Batch;
-use tanda_model::{CALLS, GroupHint, GroupId, GroupReply, GroupRequest, Millis, QueueId, ReplyTo};
+use tanda_model::{CALLS, GroupHint, GroupId, GroupReply, GroupRequest, Millis, ReplyTo};
 
 use super::Engine;
 use crate::leader::admin::vhost_deletion::VhostSlice;
@@ -13,9 +13,8 @@ use crate::leader::groups::calls::CallPurpose;
 use crate::leader::groups::moves::balance::Balancer;
 use crate::leader::groups::moves::coordinator::LocalStep;
 use crate::leader::groups::moves::copy::source::ChunkOrder;
-use crate::leader::groups::moves::export::Exporter;
 use crate::leader::groups::moves::frozen::{FreezeCheck, Freezer};
-use crate::leader::groups::moves::import::{Chunk, Importer};
+use crate::leader::groups::moves::import::Importer;
 
 impl Engine {
     /// Tells the meta group's engine about the data groups. Queues move between them by themselves
@@ -212,17 +211,14 @@ impl Engine {
             }
             Order::Check(id) => index_of(id).map_or(ReturnKind::Missing, |_| ReturnKind::Done),
             Order::Create(record) => self.on_create_order(cx, &record),
-            Order::Export { queue, .. } | Order::ReadCopy(CopyRequest { queue, .. }) => {
-                self.export(cx, queue, &order, QueuePlacement::Frozen, Some(to))?
+            // A meta leader of an earlier release sends these in cluster version 1. Its move fails.
+            Order::Export { .. } | Order::Import(_) | Order::KeepGraces(_) => ReturnKind::Missing,
+            Order::ReadCopy(request) => {
+                self.export(cx, request, QueuePlacement::Frozen, Some(to))?
             }
-            Order::Import(chunk) => self.import(cx, Chunk::Frozen(&chunk)),
-            Order::StoreCopy(chunk) => self.import(cx, Chunk::Copy(&chunk)),
+            Order::StoreCopy(chunk) => self.import(cx, &chunk),
             Order::EndCopy(id) => {
                 copy_source!(self).end(id);
-                ReturnKind::Done
-            }
-            Order::KeepGraces(graces) => {
-                graces!(self).resume_graces(graces, cx.now);
                 ReturnKind::Done
             }
             Order::Activate { queue, since } => match index_of(queue) {
@@ -257,15 +253,11 @@ impl Engine {
         ReturnKind::Done
     }
 
-    fn import(&mut self, cx: &mut Cx<'_>, chunk: Chunk<'_>) -> ReturnKind {
+    fn import(&mut self, cx: &mut Cx<'_>, chunk: &CopyChunk) -> ReturnKind {
         let Some(replaced) = Importer::new(&mut self.core.change()).admit(cx, chunk) else {
             return ReturnKind::Busy;
         };
         self.delete_queues(cx, replaced);
-        let chunk = match chunk {
-            Chunk::Frozen(it) => return Importer::new(&mut self.core.change()).import(cx, it),
-            Chunk::Copy(it) => it,
-        };
         let result = self
             .transfers
             .incoming
@@ -276,22 +268,21 @@ impl Engine {
         result
     }
 
-    /// Reads a chunk of a queue. If the order freezes the queue, it gets the placement `frozen`.
+    /// Reads a chunk of a queue. If the request freezes the queue, it gets the placement `frozen`.
     /// `None` if the answer waits for the disk.
     fn export(
         &mut self,
         cx: &mut Cx<'_>,
-        id: QueueId,
-        order: &Order,
+        request: CopyRequest,
         frozen: QueuePlacement,
         reply: Option<ReplyTo>,
     ) -> Option<ReturnKind> {
-        let Some(index) = self.core.index_of(id) else {
+        let Some(index) = self.core.index_of(request.queue) else {
             return Some(ReturnKind::Missing);
         };
         let check = FreezeCheck::new(&self.core, &self.inbound, &self.jobs, &self.calls);
         let is_busy = check.check_freeze(index, u64::MAX).is_some();
-        let freezes = match check.check_order(index, order, &self.transfers.outgoing) {
+        let freezes = match check.check_request(index, &request, &self.transfers.outgoing) {
             Ok(freezes) => freezes,
             Err(refusal) => return Some(refusal),
         };
@@ -307,14 +298,8 @@ impl Engine {
             }
             .freeze(cx, index, frozen);
         }
-        if let Order::ReadCopy(request) = *order {
-            let order = ChunkOrder::new(request, reply, self.calls.epoch, is_busy);
-            copy_source!(self).read(cx, index, order)
-        } else if let Order::Export { from, .. } = order {
-            Some(Exporter::new(&mut self.core.change()).export_chunk(cx, index, *from))
-        } else {
-            Some(ReturnKind::Missing)
-        }
+        let order = ChunkOrder::new(request, reply, self.calls.epoch, is_busy);
+        copy_source!(self).read(cx, index, order)
     }
 
     fn relay(&mut self, cx: &mut Cx<'_>, reply: ReplyTo, batch: Batch<Letter>) {
@@ -375,9 +360,9 @@ impl Engine {
         while let Some(step) = self.moves.local.pop_front() {
             match step {
                 LocalStep::EndCopy(id) => copy_source!(self).end(id),
-                LocalStep::Read(id, order, frozen) => {
-                    if let Some(result) = self.export(cx, id, &order, frozen, None) {
-                        mover!(self).on_exported(cx, id, Some(result));
+                LocalStep::Read(request, frozen) => {
+                    if let Some(result) = self.export(cx, request, frozen, None) {
+                        mover!(self).on_exported(cx, request.queue, Some(result));
                     }
                 }
                 LocalStep::Thaw(index, graces) => activator!(self).thaw(cx, index, graces),

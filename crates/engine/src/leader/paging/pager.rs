@@ -139,21 +139,6 @@ impl Pager<'_> {
         Some(slots)
     }
 
-    /// Loads all pages of a frozen queue; `None` if one is unreadable.
-    pub(crate) fn load_all(&mut self, cx: &mut Cx<'_>) -> Option<()> {
-        let pages = self.queue().keys.pages();
-        for lane in pages.map(|(lane, _)| lane).collect::<Vec<_>>() {
-            self.page_in(cx, lane, 0)?;
-        }
-        let (id, mut bytes) = (self.queue().identity().id, Vec::new());
-        let pages = self.queue().mixed.after(0).cloned();
-        for page in pages.collect::<Vec<_>>() {
-            let images = mixed::read(self.storage, cx.journal, id, &page, &mut bytes)?;
-            self.page_in_mixed(cx, &page, &images);
-        }
-        Some(())
-    }
-
     /// Loads a page of a queue that has no schedule.
     pub(crate) fn load_unscheduled(
         &mut self,

@@ -296,7 +296,7 @@ impl QueueState {
         }
     }
 
-    pub(crate) fn dedup_record(&self, from: usize, budget: usize) -> Option<Vec<u8>> {
+    fn dedup_record(&self, from: usize, budget: usize) -> Option<Vec<u8>> {
         let mut record = Vec::new();
         begin_counted(&mut record, Kind::Remembered, self.identity.id, Millis(0));
         let mut count = 0;

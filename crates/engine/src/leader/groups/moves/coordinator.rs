@@ -7,10 +7,13 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use tanda_model::cluster::call::{Order, ReturnKind};
+use tanda_model::cluster::copy::CopyRequest;
 use tanda_model::cluster::group::QueuePlacement;
 use tanda_model::ids::QueueIndex;
+use tanda_model::settings::NEEDS_FINALIZE;
 use tanda_model::{
-    AdminReply, GroupId, GroupReply, Millis, NodeId, QueueId, RemainingGraces, ReplyTo, VhostId,
+    AdminReply, Feature, GroupId, GroupReply, Millis, NodeId, QueueId, RemainingGraces, ReplyTo,
+    VhostId,
 };
 
 use super::balance::Balancer;
@@ -131,6 +134,9 @@ impl Mover<'_> {
                 ))
             }
             _ if is_there => AdminReply::ClusterChanged(Ok(())),
+            Some(_) if !self.store.config().supports(Feature::CopyBeforePause) => {
+                refused(format!("moving queue '{name}' {NEEDS_FINALIZE}"))
+            }
             Some(_) if cx.now < self.moves.held_until => {
                 refused("a backup is starting; try again".to_owned())
             }
@@ -154,14 +160,9 @@ impl Mover<'_> {
             self.store.placement(index).group(GroupId::META),
         );
         let it = RunningMove::new(self.store.config(), (from, to), request);
-        let copies_first = it.pace.is_some();
         self.moves.running.insert(id, it);
         self.sharer().share_with(cx, to);
-        if copies_first {
-            self.directory.copying.insert(id, to);
-        } else {
-            self.pause(cx, index, id);
-        }
+        self.directory.copying.insert(id, to);
         self.request_chunk(cx, id);
     }
 
@@ -197,21 +198,9 @@ impl Mover<'_> {
             .map_or(Some(ReturnKind::Missing), |_| result)
         {
             Some(ReturnKind::Copied(chunk)) => {
-                if let Some(pace) = &mut it.pace {
-                    pace.on_chunk(&chunk);
-                }
+                it.pace.on_chunk(&chunk);
                 self.calls
                     .order(cx, to, Order::StoreCopy(chunk), CallPurpose::Import(id));
-            }
-            Some(ReturnKind::Exported(chunk)) => {
-                it.next = chunk.next;
-                self.calls
-                    .order(cx, to, Order::Import(chunk), CallPurpose::Import(id));
-            }
-            Some(ReturnKind::ExportedWithGraces(chunk, graces)) => {
-                self.on_exported(cx, id, Some(ReturnKind::Exported(chunk)));
-                self.calls
-                    .order(cx, to, Order::KeepGraces(graces), CallPurpose::Notice);
             }
             Some(ReturnKind::Busy) if may_retry => {
                 it.retry_at = Some(cx.now.after_ms(BUSY_RETRY_MS));
@@ -234,7 +223,7 @@ impl Mover<'_> {
         let Some(ReturnKind::Done) = result else {
             return self.abort_move(cx, id, &failed(to, result.as_ref()));
         };
-        if it.is_complete() {
+        if it.pace.is_complete {
             it.phase = Phase::Decided;
             return self.decide_move(cx, index, (to, from));
         }
@@ -269,7 +258,7 @@ impl Mover<'_> {
         let Some(it) = self.moves.running.get(&id) else {
             return;
         };
-        let (from, to, is_tracked) = (it.from, it.to, it.pace.is_some());
+        let (from, to) = (it.from, it.to);
         let is_paused =
             |it: &QueueIndex| matches!(self.store.placement(*it), QueuePlacement::Moving { .. });
         match self.store.index_of(id).filter(is_paused) {
@@ -280,7 +269,7 @@ impl Mover<'_> {
         }
         if from.is_meta() {
             self.moves.local.push_back(LocalStep::EndCopy(id));
-        } else if is_tracked {
+        } else {
             self.calls
                 .order(cx, from, Order::EndCopy(id), CallPurpose::Notice);
         }
@@ -385,16 +374,17 @@ impl Mover<'_> {
         let Some(it) = self.moves.running.get(&queue) else {
             return;
         };
-        let (from, to, order) = (it.from, it.to, it.read_order(queue));
+        let (from, to, request) = (it.from, it.to, it.next_request(queue));
         if from.is_meta() {
             let frozen = QueuePlacement::Moving { from, to };
-            return self
-                .moves
-                .local
-                .push_back(LocalStep::Read(queue, order, frozen));
+            return self.moves.local.push_back(LocalStep::Read(request, frozen));
         }
-        self.calls
-            .order(cx, from, order, CallPurpose::Export(queue));
+        self.calls.order(
+            cx,
+            from,
+            Order::ReadCopy(request),
+            CallPurpose::Export(queue),
+        );
     }
 
     /// Sends the orders that are due.
@@ -456,8 +446,8 @@ impl Mover<'_> {
 /// A step of a move that the meta group must take itself, because it holds the queue.
 #[derive(Debug)]
 pub(crate) enum LocalStep {
-    /// The order, and the placement that the queue gets when it is frozen.
-    Read(QueueId, Order, QueuePlacement),
+    /// The request, and the placement that the queue gets when it is frozen.
+    Read(CopyRequest, QueuePlacement),
     EndCopy(QueueId),
     Thaw(QueueIndex, RemainingGraces),
 }

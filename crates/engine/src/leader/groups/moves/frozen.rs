@@ -3,7 +3,8 @@
 
 use std::collections::VecDeque;
 
-use tanda_model::cluster::call::{Order, ReturnKind};
+use tanda_model::cluster::call::ReturnKind;
+use tanda_model::cluster::copy::CopyRequest;
 use tanda_model::cluster::group::QueuePlacement;
 use tanda_model::ids::QueueIndex;
 use tanda_model::{Millis, RemainingGraces};
@@ -85,29 +86,25 @@ pub(crate) struct FreezeCheck<'a> {
 }
 
 impl FreezeCheck<'_> {
-    /// Whether an order for a chunk must freeze the queue first, or the refusal of the order.
-    pub(crate) fn check_order(
+    /// Whether a request for a chunk must freeze the queue first, or the refusal of the request.
+    pub(crate) fn check_request(
         &self,
         index: QueueIndex,
-        order: &Order,
+        request: &CopyRequest,
         copies: &OutgoingCopies,
     ) -> Result<bool, ReturnKind> {
-        let (freezes, messages_max) = if let Order::Export { messages_max, .. } = order {
-            (true, *messages_max)
-        } else if let Order::ReadCopy(it) = order
-            && copies.accepts(it)
-        {
-            // The whole queue would be copied during the pause.
-            if it.freezes && has_overflowed(self.store, index) {
-                return Err(ReturnKind::Busy);
-            }
-            (it.freezes, it.after.map_or(it.messages_max, |_| u64::MAX))
-        } else {
+        let freezes = request.freezes;
+        if !copies.accepts(request) {
             return Err(ReturnKind::Missing);
-        };
+        }
+        // The whole queue would be copied during the pause.
+        if freezes && has_overflowed(self.store, index) {
+            return Err(ReturnKind::Busy);
+        }
         if !self.store.placement(index).is_here() {
             return freezes.then_some(false).ok_or(ReturnKind::Busy);
         }
+        let messages_max = request.after.map_or(request.messages_max, |_| u64::MAX);
         let refusal = self.check_freeze(index, messages_max);
         refusal
             .filter(|it| freezes || *it == ReturnKind::TooLarge)

@@ -1,6 +1,5 @@
 //! Stores the queues that the meta group creates in this group or moves to it.
 
-use tanda_model::cluster::call::{MoveChunk, ReturnKind};
 use tanda_model::cluster::copy::CopyChunk;
 use tanda_model::cluster::group::QueuePlacement;
 use tanda_model::ids::QueueIndex;
@@ -18,14 +17,6 @@ use crate::record::{DEAD_LETTER_MARKER_MAX, Kind};
 use crate::state::messages::MessageChange;
 use crate::state::queue::entries::Slot;
 
-/// A chunk of a moving queue.
-#[derive(Clone, Copy)]
-pub(crate) enum Chunk<'a> {
-    /// In cluster version 1.
-    Frozen(&'a MoveChunk),
-    Copy(&'a CopyChunk),
-}
-
 /// Adds queues to a data group.
 #[derive(derive_more::Constructor)]
 pub(crate) struct Importer<'a> {
@@ -40,16 +31,11 @@ impl Importer<'_> {
     }
 
     /// The queues to delete before a chunk is stored; `None` if it does not fit.
-    pub(crate) fn admit(&self, cx: &Cx<'_>, chunk: Chunk<'_>) -> Option<Vec<QueueIndex>> {
-        let (first, bytes) = match chunk {
-            Chunk::Frozen(it) => (it.records.first(), it.bytes()),
-            // The rest must fit too, or the copy would fill the disk of other queues before it
-            // fails. The log asks for twice a large size.
-            Chunk::Copy(it) => (
-                it.records.first().filter(|_| it.id.sequence == 0),
-                it.bytes() + usize::try_from(it.progress.backlog / 2).ok()?,
-            ),
-        };
+    pub(crate) fn admit(&self, cx: &Cx<'_>, chunk: &CopyChunk) -> Option<Vec<QueueIndex>> {
+        let first = chunk.records.first().filter(|_| chunk.id.sequence == 0);
+        // The rest must fit too, or the copy would fill the disk of other queues before it fails.
+        // The log asks for twice a large size.
+        let bytes = chunk.bytes() + usize::try_from(chunk.progress.backlog / 2).ok()?;
         let has_room = !self.store.space().is_full && cx.journal.has_room_for(bytes);
         has_room.then(|| first.map(|it| self.replaced_by(it)).unwrap_or_default())
     }
@@ -74,17 +60,8 @@ impl Importer<'_> {
         self.add_queue(cx, decode_queue(record)?, QueuePlacement::default())
     }
 
-    pub(crate) fn import(&mut self, cx: &mut Cx<'_>, chunk: &MoveChunk) -> ReturnKind {
-        // A clock that is ahead of the source's must not shorten a delay or a window.
-        let ahead_ms = chunk.read_at.until(cx.now);
-        let mut records = chunk.records.iter();
-        match records.try_for_each(|it| self.import_record(cx, it, ahead_ms).map(drop)) {
-            Ok(()) => ReturnKind::Done,
-            Err(_) => ReturnKind::Busy,
-        }
-    }
-
-    /// Returns the messages that the record adds.
+    /// Returns the messages that the record adds. Its times move by `ahead_ms`, because a clock
+    /// that is ahead of the source's must not shorten a delay or a window.
     pub(super) fn import_record(
         &mut self,
         cx: &mut Cx<'_>,
@@ -93,13 +70,6 @@ impl Importer<'_> {
     ) -> Result<Vec<Slot>, ReplayError> {
         let reader = &mut Reader::new(record);
         let header = Header::decode(reader)?;
-        if header.kind == Kind::Queue {
-            let record = QueueRecord::decode(header.queue, reader)?;
-            let added = self.add_queue(cx, record, QueuePlacement::Frozen);
-            return added
-                .map(|_| Vec::new())
-                .ok_or_else(|| reader.problem("no virtual host"));
-        }
         let index = self.store.index_of(header.queue);
         let index = index.filter(|it| self.store.placement(*it).is_frozen());
         let index = index.ok_or_else(|| reader.problem("the queue is not frozen"))?;

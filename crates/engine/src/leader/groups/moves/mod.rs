@@ -1,13 +1,12 @@
 //! Moves a queue to another group.
 //!
 //! The meta group's [`coordinator`] passes chunks from the source to the target. Their sides are
-//! in [`copy`], or in [`export`] and [`import`] in cluster version 1.
+//! in [`copy`].
 
 pub(crate) mod balance;
 pub(crate) mod coordinator;
 pub(crate) mod copy;
 pub(crate) mod discard;
-pub(crate) mod export;
 pub(crate) mod frozen;
 pub(crate) mod import;
 mod running_move;

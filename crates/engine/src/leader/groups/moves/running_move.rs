@@ -1,16 +1,13 @@
 //! What the meta group knows about one move.
 
-use tanda_model::cluster::call::{ExportCursor, Order, ReturnKind};
+use tanda_model::cluster::call::ReturnKind;
 use tanda_model::cluster::copy::CopyRequest;
 use tanda_model::{
-    AdminReply, ClusterChangeError, EngineConfig, Feature, GroupId, GroupReply, Millis, NodeId,
-    QueueId, ReplyTo,
+    AdminReply, ClusterChangeError, EngineConfig, GroupId, Millis, NodeId, QueueId, ReplyTo,
 };
 
 use super::copy::pace::{NextStep, Pace};
 
-/// The most messages of a queue that an operator moves in cluster version 1.
-const PAUSED_MESSAGES_MAX: u64 = 100_000;
 /// The most messages of a queue whose move only improves the balance.
 const BALANCE_MESSAGES_MAX: u64 = 1_000;
 
@@ -33,10 +30,7 @@ pub(super) struct RunningMove {
     pub(super) phase: Phase,
     /// The move ends once its open call has returned.
     pub(super) is_cancelled: bool,
-    /// `None` in cluster version 1, which pauses the queue first.
-    pub(super) pace: Option<Pace>,
-    /// The next chunk in cluster version 1; `None` once the last has been sent to the target.
-    pub(super) next: Option<ExportCursor>,
+    pub(super) pace: Pace,
     pub(super) retry_at: Option<Millis>,
 }
 
@@ -60,10 +54,7 @@ impl RunningMove {
             requesters: Vec::from_iter(request.map(|it| it.reply)),
             phase: Phase::Copying,
             is_cancelled: false,
-            pace: config
-                .supports(Feature::CopyBeforePause)
-                .then(|| Pace::new(config)),
-            next: Some(ExportCursor::default()),
+            pace: Pace::new(config),
             retry_at: None,
         }
     }
@@ -72,36 +63,23 @@ impl RunningMove {
         self.phase != Phase::Copying
     }
 
-    /// Whether the last chunk has been sent to the target.
-    pub(super) fn is_complete(&self) -> bool {
-        self.next.is_none() || self.pace.as_ref().is_some_and(|it| it.is_complete)
-    }
-
     pub(super) fn next_step(&self) -> NextStep {
-        let pace = self.pace.as_ref().filter(|_| !self.is_paused());
-        match pace.map_or(NextStep::Copy, Pace::next_step) {
+        match self.pace.next_step() {
+            _ if self.is_paused() => NextStep::Copy,
             // A small queue is cheap to copy again, and the balancer waits for its move.
             NextStep::Wait if self.node.is_none() => NextStep::Pause,
             step @ (NextStep::Copy | NextStep::Wait | NextStep::Pause | NextStep::Fail) => step,
         }
     }
 
-    /// The order that has the source read the next chunk.
-    pub(super) fn read_order(&self, queue: QueueId) -> Order {
-        let limit = |of_operator| self.node.map_or(BALANCE_MESSAGES_MAX, |_| of_operator);
-        match &self.pace {
-            Some(pace) => Order::ReadCopy(CopyRequest {
-                queue,
-                after: pace.last,
-                messages_max: limit(u64::MAX),
-                budget: pace.budget(),
-                freezes: self.is_paused(),
-            }),
-            None => Order::Export {
-                queue,
-                from: self.next.unwrap_or_default(),
-                messages_max: limit(PAUSED_MESSAGES_MAX),
-            },
+    /// The request that has the source read the next chunk.
+    pub(super) fn next_request(&self, queue: QueueId) -> CopyRequest {
+        CopyRequest {
+            queue,
+            after: self.pace.last,
+            messages_max: self.node.map_or(BALANCE_MESSAGES_MAX, |_| u64::MAX),
+            budget: self.pace.budget(),
+            freezes: self.is_paused(),
         }
     }
 
@@ -120,9 +98,6 @@ impl RunningMove {
     pub(super) fn source_failure(&self, result: Option<&ReturnKind>) -> AdminReply {
         let from = self.from;
         match result {
-            Some(ReturnKind::TooLarge) => {
-                GroupReply::MoveGroup(from, self.node.unwrap_or_default()).into()
-            }
             Some(ReturnKind::Busy) => refused(
                 "the queue is busy with a purge, a redrive or a script, or cannot be read; try \
                  again"

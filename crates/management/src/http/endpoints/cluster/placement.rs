@@ -96,6 +96,9 @@ async fn move_queue(
         .await?;
     found.map_err(|_not_found| Problem::queue_not_found(&name))?;
     let result = match cluster::view(&state) {
+        Some(_) if !state.client.supports(Feature::CopyBeforePause) => {
+            return Err(Problem::needs_finalize("moving a queue"));
+        }
         Some(_) => {
             let request = GroupRequest::Move {
                 vhost,
