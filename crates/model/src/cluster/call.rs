@@ -72,7 +72,7 @@ pub struct SettingsReport {
 /// A command from the meta group to a data group. Retired variants keep the numbers of the others.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum Order {
-    /// Updates the group's copy of the catalog.
+    /// `ShareWithConfig` as an earlier release sends it in cluster version 1.
     Share(Box<Shared>),
     /// Asks for the use of quotas, and for the ids of all queues if `with_queues`.
     Survey {
@@ -107,7 +107,7 @@ pub enum Order {
     Drop(QueueId),
     /// Retired: passed on the graces of [`ReturnKind::ExportedWithGraces`].
     KeepGraces(RemainingGraces),
-    /// Replaces `Share` from cluster version 2 on.
+    /// Replaces the group's copy of the catalog.
     ShareWithConfig(Box<Shared>, SharedConfig),
     /// Reads a chunk of a moving queue.
     ReadCopy(CopyRequest),
@@ -145,7 +145,6 @@ pub enum ReturnKind {
     /// The source of a copy cannot read a page or a content.
     Unreadable,
     /// A survey, and the publishes that each quota on stored bytes has refused since the last one.
-    /// Needs cluster version 2.
     SurveyedWithRefusals(Survey, Vec<(Subject, u64)>),
     /// One for each item of a stamped batch.
     Outcomes(Vec<Outcome>),
@@ -166,7 +165,7 @@ pub struct Shared {
     pub vhosts: Vec<(VhostId, String)>,
     /// Policies and the metadata of virtual hosts.
     pub parameters: Vec<(ParameterKey, Bytes)>,
-    /// In cluster version 1, the entries of the runtime configuration that have changed.
+    /// In [`Order::Share`], the entries of the runtime configuration that have changed.
     pub config: Vec<(String, String)>,
     /// The quotas on stored bytes.
     pub limits: Vec<ByteLimit>,

@@ -53,8 +53,6 @@ features! {
     PolicyEntries since 2,
     /// A queue has pauses, and limits of single fairness keys.
     QueueControls since 2,
-    /// A data group reports the publishes that a quota has refused.
-    QuotaRefusals since 2,
     /// A third node relays the packets of a failed link.
     RelayedLinks since 2,
     /// A virtual host has its own API keys, runtime configuration and throttles.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use tanda_model::cluster::call::{CallKind, Return, ReturnKind, Shared, SharedConfig, Survey};
-use tanda_model::{ConfigChange, ConfigScope, Feature, GroupId, GroupReply, ParameterKey, ReplyTo};
+use tanda_model::{ConfigChange, ConfigScope, GroupId, GroupReply, ParameterKey, ReplyTo};
 use tanda_routing::TopologyRecord;
 
 use super::sharing::Sharing;
@@ -64,14 +64,9 @@ impl Orders<'_> {
             queues,
             next_id: self.store.queues().next_id().0,
         };
-        let refusals = self
-            .store
-            .config()
-            .supports(Feature::QuotaRefusals)
-            .then(|| self.store.quotas_mut().take_refusals());
-        match refusals.filter(|it| !it.is_empty()) {
-            Some(refusals) => ReturnKind::SurveyedWithRefusals(survey, refusals),
-            None => ReturnKind::Surveyed(survey),
+        match self.store.quotas_mut().take_refusals() {
+            refusals if refusals.is_empty() => ReturnKind::Surveyed(survey),
+            refusals => ReturnKind::SurveyedWithRefusals(survey, refusals),
         }
     }
 

@@ -7,8 +7,7 @@ use tanda_model::cluster::call::{ByteLimit, Order, Return, ReturnKind, Shared, S
 use tanda_model::cluster::group::QueuePlacement;
 use tanda_model::manage::{policy, quotas};
 use tanda_model::{
-    AdminReply, Feature, GroupHint, GroupId, GroupReply, Lsn, Millis, QueueId, ReplyTo, Subject,
-    manage,
+    AdminReply, GroupHint, GroupId, GroupReply, Lsn, Millis, QueueId, ReplyTo, Subject, manage,
 };
 
 use super::confirmations::Confirmations;
@@ -155,7 +154,7 @@ impl Sharer<'_> {
         let vhosts = self.store.topology().vhosts().iter();
         let parameters = self.store.state().parameters.of_vhosts();
         let parameters = parameters.filter(|(key, _)| key.is_reserved() && !key.is_quota());
-        let mut shared = Shared {
+        let shared = Shared {
             vhosts: vhosts.map(|(id, name)| (*id, name.to_string())).collect(),
             parameters: parameters
                 .map(|(key, it)| (key.clone(), it.clone()))
@@ -164,16 +163,11 @@ impl Sharer<'_> {
             limits: self.byte_limits(group),
             throttles: self.grantor.throttles_outside(group),
         };
-        let order = if self.store.config().supports(Feature::VhostScopes) {
-            let config = SharedConfig {
-                changes: changes.collect(),
-                is_complete,
-            };
-            Order::ShareWithConfig(Box::new(shared), config)
-        } else {
-            shared.config = changes.filter_map(|it| Some((it.key, it.value?))).collect();
-            Order::Share(Box::new(shared))
+        let config = SharedConfig {
+            changes: changes.collect(),
+            is_complete,
         };
+        let order = Order::ShareWithConfig(Box::new(shared), config);
         self.calls
             .order(cx, group, order, CallPurpose::Share(version));
     }
