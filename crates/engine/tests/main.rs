@@ -13,6 +13,7 @@ mod declared;
 mod encoding;
 mod harness;
 mod keyspace;
+mod latency;
 mod model;
 mod moves;
 mod paging_changes_nothing;

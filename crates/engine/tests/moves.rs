@@ -184,6 +184,25 @@ impl World {
         while self.chunks.len() == before && self.step() {}
     }
 
+    /// Carries the chunks that the source has read, whose travel time would extend the queue's
+    /// deduplication windows. The target's answers stay in flight.
+    fn store_read_chunks(&mut self) {
+        let mut later = VecDeque::new();
+        loop {
+            match self.returns.front() {
+                _ if !self.calls.is_empty() => {}
+                Some((_, GroupRequest::Return(Some(Return(ReturnKind::Copied(_)))))) => {}
+                Some(_) => {
+                    later.extend(self.returns.pop_front());
+                    continue;
+                }
+                None => break,
+            }
+            self.step();
+        }
+        self.returns = later;
+    }
+
     fn advance(&mut self, ms: u64) {
         for group in 0..3 {
             let out = self.groups[group].advance(ms);
@@ -307,6 +326,7 @@ fn a_copy_equals_a_queue_that_changes_meanwhile() {
         w.begin_move();
         while w.answers.is_empty() {
             w.copy_chunk();
+            w.store_read_chunks();
             w.advance(25);
             (0..=seed % 7).for_each(|_| w.change());
         }
@@ -406,7 +426,7 @@ fn a_deletion_ends_a_copy_that_waits_for_the_disk() {
 fn a_restart_of_any_group_at_any_step_leaves_one_queue() {
     for (seed, group) in [(1, 0), (1, 1), (1, 2), (2, 0), (2, 2)] {
         for steps in 0.. {
-            let mut w = World::new(seed, 2);
+            let mut w = World::new(seed, Feature::CopyWindow.version());
             w.ask(w.source, build::purge_queue("q"));
             w.publish(40);
             w.sub = None;
@@ -469,7 +489,7 @@ fn a_failed_copy_is_explained_and_deleted() {
         .into_iter()
         .flat_map(|seed| faults.map(|it| (seed, it)))
     {
-        let mut w = World::new(seed, 2);
+        let mut w = World::new(seed, Feature::CopyWindow.version());
         w.begin_move();
         (0..3).for_each(|_| w.copy_chunk());
         assert!(w.messages()[TARGET] > 0);
@@ -553,6 +573,20 @@ fn a_copy_begins_again_after_too_many_changes() {
     w.settle();
     w.ask(0, GroupRequest::Hold(false));
     w.advance(100);
+    w.settle();
+    assert_eq!(w.answers, [Ok(())]);
+    assert_eq!(w.chunks.iter().filter(|it| it.id.sequence == 0).count(), 2);
+}
+
+#[test]
+fn a_copy_begins_again_while_requests_are_in_flight() {
+    let mut w = World::new(0, Feature::CopyWindow.version());
+    w.publish(7_000);
+    w.begin_move();
+    while w.chunks.last().is_none_or(|it| it.progress.copied < 4_000) {
+        w.copy_chunk();
+    }
+    w.ask(1, build::purge_queue("q"));
     w.settle();
     assert_eq!(w.answers, [Ok(())]);
     assert_eq!(w.chunks.iter().filter(|it| it.id.sequence == 0).count(), 2);

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{GroupId, Millis, QueueId, RemainingGraces};
 
-/// Identifies a chunk, so that both groups detect one that is lost or repeated.
+/// Identifies a chunk, so that the target detects one that is lost or repeated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChunkId {
     /// The source group.
@@ -34,7 +34,7 @@ impl ChunkId {
 pub struct CopyRequest {
     /// The queue to read.
     pub queue: QueueId,
-    /// The last chunk that the target has stored; `None` begins a copy.
+    /// The last chunk that the meta group has received; `None` begins a copy.
     pub after: Option<ChunkId>,
     /// The most messages that the queue may have when the copy begins.
     pub messages_max: u64,

@@ -58,6 +58,8 @@ features! {
     /// A virtual host has its own API keys, runtime configuration and throttles.
     VhostScopes since 2,
 
+    /// The source of a move accepts several requests for chunks at a time.
+    CopyWindow since 3,
     /// A queue's record includes the declared throttles.
     DeclaredThrottles since 3,
     /// Any text can spell the parts of a key.

@@ -268,8 +268,8 @@ impl Engine {
         result
     }
 
-    /// Reads a chunk of a queue. If the request freezes the queue, it gets the placement `frozen`.
-    /// `None` if the answer waits for the disk.
+    /// Accepts a request for a chunk, or returns its refusal. If the request freezes the queue, it
+    /// gets the placement `frozen`.
     fn export(
         &mut self,
         cx: &mut Cx<'_>,
@@ -299,7 +299,8 @@ impl Engine {
             .freeze(cx, index, frozen);
         }
         let order = ChunkOrder::new(request, reply, self.calls.epoch, is_busy);
-        copy_source!(self).read(cx, index, order)
+        copy_source!(self).enqueue(order);
+        None
     }
 
     fn relay(&mut self, cx: &mut Cx<'_>, reply: ReplyTo, batch: Batch<Letter>) {
@@ -334,8 +335,8 @@ impl Engine {
         }
         departure_sender!(self).run_departures(cx);
         copy_source!(self).end_idle(cx.now);
-        let resumed = copy_source!(self).resume(cx);
-        for (id, result) in resumed {
+        let answers = copy_source!(self).run(cx);
+        for (id, result) in answers {
             mover!(self).on_exported(cx, id, Some(result));
         }
         if self.core.is_data_group() {
@@ -359,7 +360,10 @@ impl Engine {
     pub(super) fn run_local_steps(&mut self, cx: &mut Cx<'_>) {
         while let Some(step) = self.moves.local.pop_front() {
             match step {
-                LocalStep::EndCopy(id) => copy_source!(self).end(id),
+                LocalStep::EndCopy(id) => {
+                    self.transfers.outgoing.cancel(id);
+                    copy_source!(self).end(id);
+                }
                 LocalStep::Read(request, frozen) => {
                     if let Some(result) = self.export(cx, request, frozen, None) {
                         mover!(self).on_exported(cx, request.queue, Some(result));

@@ -189,6 +189,7 @@ impl Engine {
             || !self.closed.is_empty()
             || !self.vhost_deletions.is_empty()
             || !self.deleted_queues.is_empty()
+            || self.transfers.outgoing.has_work()
     }
 
     /// When `run` must next be called if no request arrives.

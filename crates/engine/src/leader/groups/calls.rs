@@ -71,6 +71,15 @@ impl Calls {
         )
     }
 
+    /// Ignores the results of a move's open calls, which the queue's next move must not get.
+    pub(super) fn ignore_chunks_of(&mut self, id: QueueId) {
+        for (_, purpose) in self.open.values_mut() {
+            if matches!(purpose, CallPurpose::Export(it) | CallPurpose::Import(it) if *it == id) {
+                *purpose = CallPurpose::Notice;
+            }
+        }
+    }
+
     pub(crate) fn call(
         &mut self,
         cx: &mut Cx<'_>,

@@ -18,6 +18,7 @@ use tanda_model::{
 
 use super::balance::Balancer;
 use super::copy::pace::NextStep;
+use super::copy::window::WINDOW_MAX;
 use super::running_move::{MoveRequest, Phase, RunningMove, failed, refused};
 use crate::leader::context::Cx;
 use crate::leader::groups::calls::{CallPurpose, Calls};
@@ -38,6 +39,8 @@ const MOVES_MAX: usize = 16;
 const REQUESTERS_MAX: usize = 1024;
 /// The interval of chunks while a backup or a busy source delays the pause.
 const HELD_RETRY_MS: u64 = 20;
+/// The window under `EngineConfig::copy_interval_ms`, whose copies must stay slow.
+const PACED_WINDOW_MAX: u64 = 2;
 /// How long a move waits for a purge, a redrive or a script, and how often it looks.
 const BUSY_MS: u64 = 2_000;
 const BUSY_RETRY_MS: u64 = 2;
@@ -190,6 +193,10 @@ impl Mover<'_> {
             return;
         };
         let to = it.to;
+        // The requests that follow the last chunk find no copy.
+        if it.pace.is_complete {
+            return;
+        }
         let may_retry = matches!(it.phase, Phase::Paused(until) if cx.now < until);
         // A first chunk would replace a new queue that has the name of a deleted one.
         match self
@@ -199,10 +206,12 @@ impl Mover<'_> {
         {
             Some(ReturnKind::Copied(chunk)) => {
                 it.pace.on_chunk(&chunk);
+                it.unconfirmed += 1;
                 self.calls
                     .order(cx, to, Order::StoreCopy(chunk), CallPurpose::Import(id));
             }
-            Some(ReturnKind::Busy) if may_retry => {
+            Some(ReturnKind::Busy) if may_retry && !it.pace.is_frozen => {
+                it.window.on_refused();
                 it.retry_at = Some(cx.now.after_ms(BUSY_RETRY_MS));
             }
             result => {
@@ -218,13 +227,19 @@ impl Mover<'_> {
         };
         let (from, to) = (it.from, it.to);
         let Some(index) = self.store.index_of(id) else {
-            return self.on_exported(cx, id, None);
+            let answer = it.source_failure(Some(&ReturnKind::Missing));
+            return self.abort_move(cx, id, &answer);
         };
         let Some(ReturnKind::Done) = result else {
             return self.abort_move(cx, id, &failed(to, result.as_ref()));
         };
+        it.window.on_stored(cx.now);
+        it.unconfirmed -= 1;
         if it.pace.is_complete {
-            it.phase = Phase::Decided;
+            if it.unconfirmed > 0 {
+                return;
+            }
+            (it.phase, it.retry_at) = (Phase::Decided, None);
             return self.decide_move(cx, index, (to, from));
         }
         let step = it.next_step();
@@ -238,20 +253,43 @@ impl Mover<'_> {
         }
     }
 
-    /// Requests the next chunk, and pauses the queue first if the target has caught up.
+    /// Fills the window. Once it is empty, pauses the queue first if the target has caught up.
     fn advance(&mut self, cx: &mut Cx<'_>, id: QueueId) {
-        let running = self.moves.running.get(&id);
-        if let Some(answer) = running.and_then(RunningMove::copy_failure) {
-            return self.abort_move(cx, id, &answer);
-        }
-        if running.map(RunningMove::next_step) == Some(NextStep::Pause)
-            && self.moves.held_until <= cx.now
-            && let Some(index) = self.store.index_of(id)
-            && self.directory.is_settled(self.store, index)
+        if let Some(it) = self.moves.running.get(&id)
+            && it.window.is_empty()
         {
-            self.pause(cx, index, id);
+            if let Some(answer) = it.copy_failure() {
+                return self.abort_move(cx, id, &answer);
+            }
+            let is_copying = it.next_step() == NextStep::Copy;
+            if it.next_step() == NextStep::Pause
+                && self.moves.held_until <= cx.now
+                && let Some(index) = self.store.index_of(id)
+                && self.directory.is_settled(self.store, index)
+            {
+                self.pause(cx, index, id);
+            }
+            self.request_chunk(cx, id);
+            if !is_copying {
+                return;
+            }
         }
-        self.request_chunk(cx, id);
+        let window_max = self.window_max();
+        while (self.moves.running.get(&id)).is_some_and(|it| it.may_extend(window_max)) {
+            self.request_chunk(cx, id);
+        }
+    }
+
+    /// Each move's part of the chunks that may be in flight.
+    fn window_max(&self) -> u64 {
+        let config = self.store.config();
+        if !config.supports(Feature::CopyWindow) {
+            1
+        } else if config.copy_interval_ms > 0 {
+            PACED_WINDOW_MAX
+        } else {
+            WINDOW_MAX / self.moves.running.len().max(1) as u64
+        }
     }
 
     fn abort_move(&mut self, cx: &mut Cx<'_>, id: QueueId, answer: &AdminReply) {
@@ -268,7 +306,9 @@ impl Mover<'_> {
                 .order(cx, to, Order::Drop(id), CallPurpose::Notice),
         }
         if from.is_meta() {
-            self.moves.local.push_back(LocalStep::EndCopy(id));
+            let local = &mut self.moves.local;
+            local.retain(|it| !matches!(it, LocalStep::Read(request, _) if request.queue == id));
+            local.push_back(LocalStep::EndCopy(id));
         } else {
             self.calls
                 .order(cx, from, Order::EndCopy(id), CallPurpose::Notice);
@@ -278,6 +318,7 @@ impl Mover<'_> {
 
     fn end_move(&mut self, cx: &mut Cx<'_>, id: QueueId, answer: &AdminReply) {
         self.directory.copying.remove(&id);
+        self.calls.ignore_chunks_of(id);
         for reply in self
             .moves
             .running
@@ -371,10 +412,10 @@ impl Mover<'_> {
     }
 
     fn request_chunk(&mut self, cx: &mut Cx<'_>, queue: QueueId) {
-        let Some(it) = self.moves.running.get(&queue) else {
+        let Some(it) = self.moves.running.get_mut(&queue) else {
             return;
         };
-        let (from, to, request) = (it.from, it.to, it.next_request(queue));
+        let (from, to, request) = (it.from, it.to, it.next_request(cx.now, queue));
         if from.is_meta() {
             let frozen = QueuePlacement::Moving { from, to };
             return self.moves.local.push_back(LocalStep::Read(request, frozen));

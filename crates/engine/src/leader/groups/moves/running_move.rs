@@ -7,6 +7,7 @@ use tanda_model::{
 };
 
 use super::copy::pace::{NextStep, Pace};
+use super::copy::window::Window;
 
 /// The most messages of a queue whose move only improves the balance.
 const BALANCE_MESSAGES_MAX: u64 = 1_000;
@@ -28,9 +29,12 @@ pub(super) struct RunningMove {
     pub(super) node: Option<NodeId>,
     pub(super) requesters: Vec<ReplyTo>,
     pub(super) phase: Phase,
-    /// The move ends once its open call has returned.
+    /// The move ends once its open calls have returned.
     pub(super) is_cancelled: bool,
     pub(super) pace: Pace,
+    pub(super) window: Window,
+    /// The chunks that the target has yet to confirm.
+    pub(super) unconfirmed: u32,
     pub(super) retry_at: Option<Millis>,
 }
 
@@ -55,6 +59,8 @@ impl RunningMove {
             phase: Phase::Copying,
             is_cancelled: false,
             pace: Pace::new(config),
+            window: Window::new(),
+            unconfirmed: 0,
             retry_at: None,
         }
     }
@@ -72,8 +78,21 @@ impl RunningMove {
         }
     }
 
+    /// Whether a request may follow those in flight. The first one of a copy and the one that
+    /// freezes the queue travel alone, because the later ones depend on their results.
+    pub(super) fn may_extend(&self, window_max: u64) -> bool {
+        self.pace.last.is_some()
+            && self.pace.is_frozen == self.is_paused()
+            && !self.pace.is_complete
+            && !self.is_cancelled
+            && self.next_step() == NextStep::Copy
+            && self.window.has_room(self.pace.scale, window_max)
+    }
+
     /// The request that has the source read the next chunk.
-    pub(super) fn next_request(&self, queue: QueueId) -> CopyRequest {
+    pub(super) fn next_request(&mut self, now: Millis, queue: QueueId) -> CopyRequest {
+        self.pace.on_request();
+        self.window.on_request(now, self.pace.scale);
         CopyRequest {
             queue,
             after: self.pace.last,

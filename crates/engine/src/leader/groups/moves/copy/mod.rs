@@ -6,6 +6,7 @@ mod reader;
 pub(crate) mod source;
 pub(crate) mod target;
 mod updates;
+pub(crate) mod window;
 
 /// One group's work on the messages of moving queues.
 #[derive(Debug, Default)]

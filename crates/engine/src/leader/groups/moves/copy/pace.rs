@@ -16,7 +16,7 @@ const BUSY_MS: u64 = 60_000;
 /// How often a copy may begin, because its source has dropped changes.
 const STARTS_MAX: u32 = 4;
 
-/// What follows a chunk that the target has stored.
+/// What follows the chunks that the source has sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum NextStep {
     Copy,
@@ -33,8 +33,12 @@ pub(crate) struct Pace {
     pub(crate) progress: CopyProgress,
     /// The last chunk has completed the copy.
     pub(crate) is_complete: bool,
+    /// The source has frozen the queue.
+    pub(crate) is_frozen: bool,
+    /// A chunk since the last request has left nothing to send.
+    has_caught_up: bool,
     base_budget: u64,
-    scale: u64,
+    pub(crate) scale: u64,
     /// The smallest backlog so far, and the chunks since.
     lowest: u64,
     stalls: u64,
@@ -50,6 +54,8 @@ impl Pace {
             last: None,
             progress: CopyProgress::default(),
             is_complete: false,
+            is_frozen: false,
+            has_caught_up: false,
             base_budget: u64::from(config.page_messages.max(1)) * BUDGET_PER_PAGE_MESSAGE,
             scale: 1,
             lowest: u64::MAX,
@@ -62,6 +68,10 @@ impl Pace {
 
     pub(crate) const fn budget(&self) -> u64 {
         self.base_budget * self.scale
+    }
+
+    pub(crate) const fn on_request(&mut self) {
+        self.has_caught_up = false;
     }
 
     pub(crate) fn on_chunk(&mut self, chunk: &CopyChunk) {
@@ -79,7 +89,9 @@ impl Pace {
         if before.saturating_sub(backlog) >= self.base_budget * 3 / 2 {
             self.scale = (self.scale - 1).max(1);
         }
-        self.waits = backlog == 0
+        // Otherwise the changes during the rest of the window could put off the pause forever.
+        self.has_caught_up = backlog == 0 || self.has_caught_up && !is_first;
+        self.waits = self.has_caught_up
             && chunk.is_busy
             && self
                 .busy_since
@@ -87,15 +99,16 @@ impl Pace {
                 .until(chunk.read_at)
                 < BUSY_MS;
         (self.last, self.progress) = (Some(chunk.id), chunk.progress);
+        self.is_frozen = chunk.dedup_window_ms.is_none();
         self.is_complete = chunk.graces.is_some();
     }
 
     pub(crate) const fn next_step(&self) -> NextStep {
         match self.progress.backlog {
-            0 if self.waits => NextStep::Wait,
-            0 => NextStep::Pause,
+            _ if self.waits => NextStep::Wait,
+            _ if self.has_caught_up => NextStep::Pause,
             _ if self.stalls < STALLS_MAX && self.starts <= STARTS_MAX => NextStep::Copy,
-            1..=PAUSED_BACKLOG_MAX => NextStep::Pause,
+            0..=PAUSED_BACKLOG_MAX => NextStep::Pause,
             _ => NextStep::Fail,
         }
     }

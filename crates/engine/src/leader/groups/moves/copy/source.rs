@@ -1,6 +1,6 @@
 //! The source's side of a copy.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 
 use tanda_model::cluster::call::{Return, ReturnKind};
 use tanda_model::cluster::copy::{ChunkId, CopyChunk, CopyProgress, CopyRequest};
@@ -8,6 +8,7 @@ use tanda_model::ids::QueueIndex;
 use tanda_model::{GroupReply, Millis, QueueId, ReplyTo};
 
 use super::reader::{ChunkBuilder, QueueReader, Walk};
+use super::window::WINDOW_MAX;
 use crate::leader::context::Cx;
 use crate::leader::groups::moves::frozen::graces;
 use crate::leader::store::QueueStore;
@@ -19,7 +20,7 @@ use crate::record::ledger;
 const IDLE_MS: u64 = 60_000;
 /// The changes that may wait in one queue, for each message of a page: 524,288 by default.
 const CHANGES_PER_PAGE_MESSAGE: usize = 1024;
-/// On a slow disk, a chunk is sent incomplete after this long, so that its call does not time out.
+/// On a slow disk, a chunk is sent incomplete after this long, so that the move shows progress.
 const READ_MS: u64 = 500;
 const BUDGET_MAX: u64 = 16 << 20;
 
@@ -28,8 +29,8 @@ const BUDGET_MAX: u64 = 16 << 20;
 pub(crate) struct OutgoingCopies {
     running: BTreeMap<QueueId, Outgoing>,
     started: u64,
-    /// The requests that wait for background reads.
-    waiting: Vec<OpenRequest>,
+    /// The unanswered requests of each queue, in order. No list is empty.
+    waiting: BTreeMap<QueueId, VecDeque<OpenRequest>>,
 }
 
 /// A request for a chunk, with its circumstances.
@@ -45,28 +46,49 @@ pub(crate) struct ChunkOrder {
 #[derive(Debug)]
 struct OpenRequest {
     order: ChunkOrder,
-    /// `None` until the copy has begun.
+    /// A chunk of the copy; `None` until the copy has begun.
     id: Option<ChunkId>,
     chunk: ChunkBuilder,
-    send_at: Millis,
+    /// `None` until the earlier requests are answered.
+    send_at: Option<Millis>,
 }
 
 #[derive(Debug)]
 struct Outgoing {
     next: ChunkId,
+    /// The [`ChunkId::copy`] with which the move began. Requests in flight do not know that the
+    /// copy has begun again.
+    first_copy: u64,
     /// The queue, and its dead-letter queue if it has one.
     walks: Vec<(QueueIndex, Walk)>,
     ends_at: Millis,
 }
 
 impl OutgoingCopies {
-    /// Whether a request begins a copy, or continues one without a gap.
+    /// Whether a request begins a copy, or continues one that is running.
     pub(crate) fn accepts(&self, request: &CopyRequest) -> bool {
-        let next = self.running.get(&request.queue).map(|it| it.next);
-        let is_begun = self.waiting.iter().any(|it| it.id == next);
-        request
-            .after
-            .is_none_or(|it| Some(it.next()) == next && !is_begun)
+        let waiting = self.waiting.get(&request.queue).map_or(0, VecDeque::len);
+        // The requests of a failed move may still wait.
+        (waiting as u64) < 2 * WINDOW_MAX && self.is_current(request.queue, request.after)
+    }
+
+    fn is_current(&self, queue: QueueId, id: Option<ChunkId>) -> bool {
+        id.is_none_or(|id| {
+            self.running.get(&queue).is_some_and(|it| {
+                (id.group, id.epoch) == (it.next.group, it.next.epoch) && id.copy >= it.first_copy
+            })
+        })
+    }
+
+    /// Whether a request waits only for the next pass.
+    pub(crate) fn has_work(&self) -> bool {
+        let mut first = self.waiting.values().filter_map(VecDeque::front);
+        first.any(|it| it.chunk.awaited.is_none())
+    }
+
+    /// Forgets the requests that the meta group has made to itself for a move that has failed.
+    pub(crate) fn cancel(&mut self, id: QueueId) {
+        self.waiting.remove(&id);
     }
 
     pub(crate) fn next_time(&self) -> Option<Millis> {
@@ -89,36 +111,30 @@ pub(crate) struct CopySource<'a> {
 }
 
 impl CopySource<'_> {
-    /// Answers a request that [`OutgoingCopies::accepts`], or leaves that to [`Self::resume`].
-    pub(crate) fn read(
-        &mut self,
-        cx: &mut Cx<'_>,
-        index: QueueIndex,
-        order: ChunkOrder,
-    ) -> Option<ReturnKind> {
-        let open = OpenRequest {
+    /// Adds a request that [`OutgoingCopies::accepts`], for [`Self::run`] to answer.
+    pub(crate) fn enqueue(&mut self, order: ChunkOrder) {
+        let waiting = self.copies.waiting.entry(order.request.queue).or_default();
+        waiting.push_back(OpenRequest {
             order,
-            id: order.request.after.map(|it| it.next()),
+            id: order.request.after,
             chunk: ChunkBuilder::new(order.request.budget.min(BUDGET_MAX)),
-            send_at: cx.now.after_ms(READ_MS),
-        };
-        self.step(cx, index, open)
+            send_at: None,
+        });
     }
 
-    /// Continues the requests whose reads have completed. Returns the answers that this group owes
-    /// to itself, and sends the others.
-    pub(crate) fn resume(&mut self, cx: &mut Cx<'_>) -> Vec<(QueueId, ReturnKind)> {
+    /// Reads at most one chunk of each queue, so that a full window does not stall other queues.
+    /// Returns the answers that this group owes to itself, and sends the others.
+    pub(crate) fn run(&mut self, cx: &mut Cx<'_>) -> Vec<(QueueId, ReturnKind)> {
         let mut answers = Vec::new();
-        for mut open in core::mem::take(&mut self.copies.waiting) {
-            let (order, queue) = (open.order, open.order.request.queue);
-            let is_running = self.copies.running.get(&queue).map(|it| it.next) == open.id;
-            let Some(index) = self.store.index_of(queue).filter(|_| is_running) else {
-                answers.push((order, ReturnKind::Missing));
-                continue;
-            };
-            match open.chunk.awaited.take_if(|it| it.fetch(cx.journal)) {
-                Some(_) => answers.extend(self.step(cx, index, open).map(|it| (order, it))),
-                None => self.copies.waiting.push(open),
+        for (queue, mut requests) in core::mem::take(&mut self.copies.waiting) {
+            if let Some(open) = requests.front_mut()
+                && let Some(result) = self.resume(cx, open)
+            {
+                answers.push((open.order, result));
+                requests.pop_front();
+            }
+            if !requests.is_empty() {
+                self.copies.waiting.insert(queue, requests);
             }
         }
         let mut own = Vec::new();
@@ -131,11 +147,24 @@ impl CopySource<'_> {
         own
     }
 
+    /// `None` while the request waits for a background read.
+    fn resume(&mut self, cx: &mut Cx<'_>, open: &mut OpenRequest) -> Option<ReturnKind> {
+        let queue = open.order.request.queue;
+        let is_current = self.copies.is_current(queue, open.id);
+        let Some(index) = self.store.index_of(queue).filter(|_| is_current) else {
+            return Some(ReturnKind::Missing);
+        };
+        if open.chunk.awaited.is_some() {
+            open.chunk.awaited.take_if(|it| it.fetch(cx.journal))?;
+        }
+        self.step(cx, index, open)
+    }
+
     fn step(
         &mut self,
         cx: &mut Cx<'_>,
         index: QueueIndex,
-        mut open: OpenRequest,
+        open: &mut OpenRequest,
     ) -> Option<ReturnKind> {
         let ChunkOrder {
             request,
@@ -143,25 +172,28 @@ impl CopySource<'_> {
             is_busy,
             ..
         } = open.order;
-        let continues = open.id.is_some() && !has_overflowed(self.store, index);
+        let send_at = *open.send_at.get_or_insert(cx.now.after_ms(READ_MS));
         let running = self.copies.running.remove(&request.queue);
-        let mut copy = running.filter(|_| continues).unwrap_or_else(|| {
-            open.chunk = ChunkBuilder::new(request.budget.min(BUDGET_MAX));
-            self.begin(index, epoch)
-        });
+        let mut copy = match running.filter(|_| open.id.is_some()) {
+            Some(copy) if !has_overflowed(self.store, index) => copy,
+            earlier => {
+                open.chunk = ChunkBuilder::new(request.budget.min(BUDGET_MAX));
+                self.begin(index, epoch, earlier.map(|it| it.first_copy))
+            }
+        };
         let Some(progress) = self.fill_chunk(cx, &mut copy, &mut open.chunk) else {
             self.end(request.queue);
             return Some(ReturnKind::Unreadable);
         };
         copy.ends_at = cx.now.after_ms(IDLE_MS);
 
-        if open.chunk.awaited.is_some() && (cx.now < open.send_at || open.chunk.is_empty()) {
+        if open.chunk.awaited.is_some() && (cx.now < send_at || open.chunk.is_empty()) {
             open.id = Some(copy.next);
-            self.copies.waiting.push(open);
             self.copies.running.insert(request.queue, copy);
             return None;
         }
-        let chunk = self.finish_chunk(cx, index, &copy, open.chunk, progress);
+        let chunk = core::mem::take(&mut open.chunk);
+        let chunk = self.finish_chunk(cx, index, &copy, chunk, progress);
         if chunk.graces.is_none() {
             copy.next = copy.next.next();
             self.copies.running.insert(request.queue, copy);
@@ -195,7 +227,7 @@ impl CopySource<'_> {
         }
     }
 
-    fn begin(&mut self, index: QueueIndex, epoch: u64) -> Outgoing {
+    fn begin(&mut self, index: QueueIndex, epoch: u64, first_copy: Option<u64>) -> Outgoing {
         self.copies.started += 1;
         let next = ChunkId {
             group: self.store.config().group,
@@ -211,6 +243,7 @@ impl CopySource<'_> {
         });
         Outgoing {
             next,
+            first_copy: first_copy.unwrap_or(next.copy),
             walks: walks.collect(),
             ends_at: Millis::NEVER,
         }

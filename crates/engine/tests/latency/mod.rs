@@ -1,0 +1,4 @@
+//! The protocols between groups, over links with latency and on a simulated clock.
+
+mod moves;
+mod network;
