@@ -110,7 +110,7 @@ pub(crate) fn is_for_lease(request: &Request) -> bool {
         **request,
         GroupRequest::Return(None | Some(Return(ReturnKind::Lease(_))))
             | GroupRequest::Call(Call(CallKind::Order {
-                order: Order::ShareWithConfig(..),
+                order: Order::ShareWithConfig(..) | Order::ShareChanges(_),
                 ..
             }))
     )

@@ -14,7 +14,7 @@ mod consumer_lists;
 mod consumers;
 mod dead_letter_causes;
 mod dead_letters;
-mod declared;
+pub(crate) mod declared;
 mod deduplication;
 mod delays;
 mod delivery_budgets;

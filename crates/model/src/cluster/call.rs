@@ -115,6 +115,8 @@ pub enum Order {
     StoreCopy(Box<CopyChunk>),
     /// Stops tracking the changes of a queue whose move has failed.
     EndCopy(QueueId),
+    /// Updates a copy of the catalog. Needs [`crate::Feature::CatalogChanges`].
+    ShareChanges(Box<CatalogChanges>),
 }
 
 /// The contents of a [`Return`].
@@ -171,6 +173,21 @@ pub struct Shared {
     pub limits: Vec<ByteLimit>,
     /// The throttles that other groups declare, with their keys.
     pub throttles: Vec<(String, Vec<KeyPart>)>,
+}
+
+/// The present values of everything that has changed since a group last confirmed its copy.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct CatalogChanges {
+    /// The new virtual hosts.
+    pub vhosts: Vec<(VhostId, String)>,
+    /// Policies and the metadata of virtual hosts; `None` for a removed one.
+    pub parameters: Vec<(ParameterKey, Option<Bytes>)>,
+    /// Entries of the runtime configuration.
+    pub config: Vec<ConfigChange>,
+    /// [`Shared::limits`], if a quota has changed.
+    pub limits: Option<Vec<ByteLimit>>,
+    /// [`Shared::throttles`], if a group's declarations have changed.
+    pub throttles: Option<Vec<(String, Vec<KeyPart>)>>,
 }
 
 /// The runtime configuration that a data group may lack.
@@ -416,7 +433,10 @@ impl Call {
         match &self.0 {
             CallKind::Order { order, .. } => match order {
                 Order::Share(it) => it.weight_bytes(),
-                Order::ShareWithConfig(it, config) => it.weight_bytes() + config.weight_bytes(),
+                Order::ShareWithConfig(it, config) => {
+                    it.weight_bytes() + config_bytes(&config.changes)
+                }
+                Order::ShareChanges(it) => it.weight_bytes(),
                 Order::Import(chunk) => chunk.bytes(),
                 Order::StoreCopy(chunk) => chunk.bytes(),
                 Order::KeepGraces(it) => it.weight_bytes(),
@@ -493,11 +513,18 @@ impl Shared {
     }
 }
 
-impl SharedConfig {
+impl CatalogChanges {
     fn weight_bytes(&self) -> usize {
-        let bytes = |it: &ConfigChange| it.key.len() + it.value.as_ref().map_or(0, String::len);
-        self.changes.iter().map(|it| bytes(it) + ENTRY_BYTES).sum()
+        let values = self.parameters.iter().filter_map(|(_, it)| it.as_ref());
+        (self.vhosts.len() + self.parameters.len()) * ENTRY_BYTES
+            + values.map(Bytes::len).sum::<usize>()
+            + config_bytes(&self.config)
     }
+}
+
+fn config_bytes(changes: &[ConfigChange]) -> usize {
+    let bytes = |it: &ConfigChange| it.key.len() + it.value.as_ref().map_or(0, String::len);
+    changes.iter().map(|it| bytes(it) + ENTRY_BYTES).sum()
 }
 
 impl MoveChunk {

@@ -58,6 +58,8 @@ features! {
     /// A virtual host has its own API keys, runtime configuration and throttles.
     VhostScopes since 2,
 
+    /// The meta group sends a data group only the changes of the catalog that it may lack.
+    CatalogChanges since 3,
     /// The source of a move accepts several requests for chunks at a time.
     CopyWindow since 3,
     /// A queue's record includes the declared throttles.

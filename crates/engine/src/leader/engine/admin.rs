@@ -305,7 +305,7 @@ impl Engine {
         if !sharing::is_shared_change(&reply) || self.directory.data_groups().next().is_none() {
             return cx.answer(to, reply);
         }
-        let version = self.core.shared().version;
+        let version = self.core.shared().version();
         self.sharing.confirmations.hold(cx.now, version, to, reply);
     }
 

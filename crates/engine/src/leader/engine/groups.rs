@@ -202,6 +202,11 @@ impl Engine {
                 orders!(self).adopt_config(cx, config);
                 return None;
             }
+            Order::ShareChanges(changes) => {
+                self.orders().adopt_changes(cx, to, *changes);
+                self.vhost_deletions.follow_marks(&self.core);
+                return None;
+            }
             Order::Survey {
                 limits,
                 with_queues,

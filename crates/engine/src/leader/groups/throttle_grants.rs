@@ -11,6 +11,7 @@ use tanda_model::{GroupId, KeyPart, Millis, ThrottleSpec};
 use super::calls::{CallPurpose, Calls};
 use crate::leader::context::Cx;
 use crate::leader::store::QueueStore;
+use crate::leader::store::shared_changes::SharedKey;
 use crate::throttle::buckets::BucketKey;
 use crate::throttle::history::NextAvailable;
 use crate::throttle::permits::Outcome;
@@ -135,7 +136,7 @@ impl Granting<'_> {
             self.throttles.withdraw_remote(spec, now);
         }
         if names(&old.unwrap_or_default()) != new {
-            self.store.shared_mut().version += 1;
+            self.store.shared_mut().add(SharedKey::Throttles);
         }
     }
 

@@ -11,14 +11,13 @@ pub(crate) mod ledgers;
 pub(crate) mod lookup;
 pub(crate) mod messages;
 pub(crate) mod recorder;
-mod shared_changes;
+pub(crate) mod shared_changes;
 
 use tanda_model::ids::QueueIndex;
 use tanda_model::manage::monitor::Counter;
 use tanda_model::{
     ConfigScope, DeadLetterReports, EngineConfig, Feature, Lsn, MessageId, Millis, VhostId,
 };
-use tanda_routing::TopologyRecord;
 
 use self::accounting::Accounting;
 use self::atomic::{Atomic, AtomicBudget, AtomicStep};
@@ -173,24 +172,17 @@ impl QueueStore {
 
     /// Updates the counters that follow the catalog, before `record` is applied.
     fn on_catalog_change(&mut self, record: &CatalogRecord) {
-        use TopologyRecord::{VhostCreated, VhostDeleted};
         self.quotas.on_catalog_change(record, &self.state.topology);
+        if self.config.has_groups && !self.is_data_group() {
+            self.shared.on_catalog_change(record);
+        }
         match record {
-            CatalogRecord::Config(it) if self.config.has_groups && !self.is_data_group() => {
-                self.shared.config_keys.insert((it.scope, it.key.clone()));
-                self.shared.version += 1;
-            }
-            CatalogRecord::Parameter(_)
-            | CatalogRecord::Topology(VhostCreated(..) | VhostDeleted(_)) => {
-                self.shared.version += 1;
-                self.topology_version += 1;
-            }
             CatalogRecord::Queue(queue) => {
                 self.topology_version += u64::from(self.state.queues.index_of(queue.id).is_none());
             }
-            CatalogRecord::QueueDeleted { .. } | CatalogRecord::Topology(_) => {
-                self.topology_version += 1
-            }
+            CatalogRecord::Parameter(_)
+            | CatalogRecord::QueueDeleted { .. }
+            | CatalogRecord::Topology(_) => self.topology_version += 1,
             CatalogRecord::Config(_)
             | CatalogRecord::Shard { .. }
             | CatalogRecord::ApiKey(_)

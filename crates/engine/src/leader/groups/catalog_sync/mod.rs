@@ -4,6 +4,7 @@
 //! ([`confirmations`]). A data group applies it ([`orders`]) and sends its settings ([`reports`]).
 
 pub(crate) mod confirmations;
+mod copies;
 pub(crate) mod orders;
 pub(crate) mod reports;
 pub(crate) mod sharing;

@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use tanda_model::cluster::call::{CallKind, Return, ReturnKind, Shared, SharedConfig, Survey};
+use tanda_model::cluster::call::{
+    CallKind, CatalogChanges, Return, ReturnKind, Shared, SharedConfig, Survey,
+};
 use tanda_model::{ConfigChange, ConfigScope, GroupId, GroupReply, ParameterKey, ReplyTo};
 use tanda_routing::TopologyRecord;
 
@@ -72,12 +74,6 @@ impl Orders<'_> {
 
     /// Makes this group's copy of the catalog equal to the meta group's.
     pub(crate) fn adopt(&mut self, cx: &mut Cx<'_>, to: ReplyTo, shared: Shared) {
-        for (id, name) in shared.vhosts {
-            if self.store.topology().vhost_name(id).is_none() {
-                self.store
-                    .commit(cx, TopologyRecord::VhostCreated(id, name.into()).into());
-            }
-        }
         let wanted: BTreeSet<_> = shared.parameters.iter().map(|(key, _)| key).collect();
         let own = self
             .store
@@ -88,10 +84,38 @@ impl Orders<'_> {
         let gone = own
             .filter(|key| !wanted.contains(key))
             .map(|key| (key.clone(), None));
-        let mut changes: Vec<_> = gone.collect();
-        let differs = |(key, value): &_| self.store.state().parameters.get(key) != Some(value);
-        let changed = shared.parameters.into_iter().filter(differs);
-        changes.extend(changed.map(|(key, value)| (key, Some(value))));
+        let mut parameters: Vec<_> = gone.collect();
+        parameters.extend(
+            shared
+                .parameters
+                .into_iter()
+                .map(|(key, it)| (key, Some(it))),
+        );
+        let config = shared.config.into_iter().map(|(key, value)| ConfigChange {
+            scope: ConfigScope::Default,
+            key,
+            value: Some(value),
+        });
+        let changes = CatalogChanges {
+            vhosts: shared.vhosts,
+            parameters,
+            config: config.collect(),
+            limits: Some(shared.limits),
+            throttles: Some(shared.throttles),
+        };
+        self.adopt_changes(cx, to, changes);
+    }
+
+    /// Applies the changes that this group's copy lacks.
+    pub(crate) fn adopt_changes(&mut self, cx: &mut Cx<'_>, to: ReplyTo, all: CatalogChanges) {
+        for (id, name) in all.vhosts {
+            if self.store.topology().vhost_name(id).is_none() {
+                self.store
+                    .commit(cx, TopologyRecord::VhostCreated(id, name.into()).into());
+            }
+        }
+        let mut changes = all.parameters;
+        changes.retain(|(key, value)| self.store.state().parameters.get(key) != value.as_ref());
         let vhosts: BTreeSet<_> = changes.iter().filter_map(|(key, _)| key.vhost).collect();
         // The next leader must not start with a policy but without the one that overrides it.
         let mut step = self.store.atomic_mut().begin(cx);
@@ -104,12 +128,15 @@ impl Orders<'_> {
             self.policies.reload(vhost, &self.store.state().parameters);
             self.store.agenda_mut().policies.start_walk(vhost, None);
         }
-        for (key, value) in shared.config {
-            let (scope, value) = (ConfigScope::Default, Some(value));
-            self.adopt_entry(cx, ConfigChange { scope, key, value });
+        for change in all.config {
+            self.adopt_entry(cx, change);
         }
-        self.store.quotas_mut().set_byte_limits(&shared.limits);
-        self.throttles.set_foreign(shared.throttles);
+        if let Some(limits) = all.limits {
+            self.store.quotas_mut().set_byte_limits(&limits);
+        }
+        if let Some(throttles) = all.throttles {
+            self.throttles.set_foreign(throttles);
+        }
         self.sharing.unapplied.push(to);
     }
 

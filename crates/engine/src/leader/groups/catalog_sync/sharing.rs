@@ -1,9 +1,9 @@
 //! Copies virtual hosts, policies, runtime configuration and quotas from the meta group to the data
 //! groups, and compares each group's queues with the directory.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use tanda_model::cluster::call::{ByteLimit, Order, Return, ReturnKind, Shared, SharedConfig};
+use tanda_model::cluster::call::{Order, Return, ReturnKind};
 use tanda_model::cluster::group::QueuePlacement;
 use tanda_model::manage::{policy, quotas};
 use tanda_model::{
@@ -11,6 +11,7 @@ use tanda_model::{
 };
 
 use super::confirmations::Confirmations;
+use super::copies::CatalogCopy;
 use super::reports::SettingsReports;
 use crate::leader::context::{Cx, reply_after};
 use crate::leader::groups::calls::{CallPurpose, Calls};
@@ -20,7 +21,6 @@ use crate::leader::groups::throttle_grants::Grantor;
 use crate::leader::policy::lease::PolicyLease;
 use crate::leader::store::QueueStore;
 use crate::record::catalog::CatalogRecord;
-use crate::state::runtime_config::ConfigKey;
 
 const RETRY_MS: u64 = 100;
 /// The interval of comparisons, and of surveys while no quota limits stored bytes.
@@ -42,8 +42,6 @@ struct GroupCopy {
     /// The versions that the group has confirmed, and that it was last sent.
     confirmed: Option<u64>,
     sent: Option<u64>,
-    /// The configuration entries that changed since the last `Share`; `None` stands for all.
-    config: Option<BTreeSet<ConfigKey>>,
     retry_at: Option<Millis>,
     /// `None` while a survey is in flight.
     survey_at: Option<Millis>,
@@ -91,7 +89,7 @@ impl Sharing {
     }
 
     /// The stored bytes of a subject in all data groups but one.
-    fn stored_bytes(&self, subject: &Subject, except: GroupId) -> u64 {
+    pub(super) fn stored_bytes(&self, subject: &Subject, except: GroupId) -> u64 {
         let others = self.copies.iter().filter(|(group, _)| **group != except);
         others
             .filter_map(|(_, it)| it.stored_bytes.get(subject))
@@ -128,46 +126,15 @@ pub(crate) struct Sharer<'a> {
 }
 
 impl Sharer<'_> {
-    /// Sends a group the catalog, unless it has been sent this version.
+    /// Sends a group what it may lack of the catalog, unless it has been sent this version.
     pub(crate) fn share_with(&mut self, cx: &mut Cx<'_>, group: GroupId) {
-        let (version, changed) = (
-            self.store.shared().version,
-            core::mem::take(&mut self.store.shared_mut().config_keys),
-        );
-        for keys in self
-            .sharing
-            .copies
-            .values_mut()
-            .filter_map(|it| it.config.as_mut())
-        {
-            keys.extend(changed.iter().cloned());
-        }
+        let version = self.store.shared().version();
         let copy = self.sharing.copies.entry(group).or_default();
         if copy.sent.replace(version) == Some(version) {
             return;
         }
-        let changed = copy.config.replace(BTreeSet::new());
-        let runtime = &self.store.state().runtime_config;
-        let is_complete = changed.is_none();
-        let keys = changed.unwrap_or_else(|| runtime.keys(None).collect());
-        let changes = keys.into_iter().map(|it| runtime.change_of(it));
-        let vhosts = self.store.topology().vhosts().iter();
-        let parameters = self.store.state().parameters.of_vhosts();
-        let parameters = parameters.filter(|(key, _)| key.is_reserved() && !key.is_quota());
-        let shared = Shared {
-            vhosts: vhosts.map(|(id, name)| (*id, name.to_string())).collect(),
-            parameters: parameters
-                .map(|(key, it)| (key.clone(), it.clone()))
-                .collect(),
-            config: Vec::new(),
-            limits: self.byte_limits(group),
-            throttles: self.grantor.throttles_outside(group),
-        };
-        let config = SharedConfig {
-            changes: changes.collect(),
-            is_complete,
-        };
-        let order = Order::ShareWithConfig(Box::new(shared), config);
+        let confirmed = copy.confirmed;
+        let order = self.catalog_of(group).order(confirmed);
         self.calls
             .order(cx, group, order, CallPurpose::Share(version));
     }
@@ -189,12 +156,13 @@ impl Sharer<'_> {
         reply_after(cx, to, Lsn::ZERO, reply.into());
     }
 
-    fn byte_limits(&self, group: GroupId) -> Vec<ByteLimit> {
-        let mut limits = self.store.quotas().byte_limits();
-        for it in &mut limits {
-            it.elsewhere += self.sharing.stored_bytes(&it.subject, group);
+    fn catalog_of(&self, group: GroupId) -> CatalogCopy<'_> {
+        CatalogCopy {
+            store: self.store,
+            sharing: self.sharing,
+            grantor: self.grantor,
+            group,
         }
-        limits
     }
 
     pub(crate) fn on_shared(
@@ -211,7 +179,8 @@ impl Sharer<'_> {
             // The change may be a new quota.
             copy.survey_at = copy.survey_at.map(|at| at.min(cx.now.after_ms(QUOTA_MS)));
         } else {
-            (copy.sent, copy.config) = (None, None);
+            // The group may have a new leader, which has lost what is not logged.
+            (copy.sent, copy.confirmed) = (None, None);
             copy.retry_at = Some(cx.now.after_ms(RETRY_MS));
         }
     }
@@ -237,7 +206,7 @@ impl Sharer<'_> {
                 self.share_with(cx, hint.group);
             }
             if surveys {
-                let limits = self.byte_limits(hint.group);
+                let limits = self.catalog_of(hint.group).byte_limits();
                 let order = Order::Survey {
                     limits,
                     with_queues,
