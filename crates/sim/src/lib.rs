@@ -23,6 +23,7 @@ mod coverage;
 pub mod differential;
 mod disk;
 mod failure;
+mod faultless;
 mod faults;
 mod history;
 mod host;

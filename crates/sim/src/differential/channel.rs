@@ -1,30 +1,20 @@
 //! An AMQP channel with its session in the broker. Only a session adds the headers by which
 //! the broker recognizes a republished delivery.
 
-use std::sync::Arc;
-
-use bytes::BytesMut;
 use tanda_model::{ConnId, Millis};
-use tanda_session::Session;
-use tanda_session::amqp::AmqpSession;
-use tanda_session::login::Unrestricted;
 use tanda_wire::amqp::{
-    Arguments, ContentHeader, FrameType, LongStr, Method, Properties, ShortStr, Split, Table,
-    basic, channel, confirm, connection, encode, frame, queue, split_frame,
+    Arguments, ContentHeader, FrameType, Method, basic, channel, confirm, queue,
 };
 
-use super::broker::Broker;
 use super::message::Tag;
 use crate::failure::Check;
+use crate::faultless::{AmqpConnection, Broker};
 use crate::invariants::amqp::unexpected;
 
 const CONN: ConnId = ConnId(1);
-const CHANNEL: u16 = 1;
-const FRAME_BYTES_MAX: u32 = 131_072;
 
 pub(super) struct Channel {
-    session: AmqpSession,
-    input: BytesMut,
+    connection: AmqpConnection,
     /// Methods that have no reply yet.
     calls: usize,
     /// The tag of each unconfirmed publish, by its number.
@@ -45,10 +35,9 @@ pub(super) struct Delivery {
 }
 
 impl Channel {
-    pub(super) fn new(now: Millis) -> Self {
+    pub(super) fn new(node: usize, now: Millis) -> Self {
         Self {
-            session: AmqpSession::new(CONN, Arc::default(), None, now),
-            input: BytesMut::from(&frame::PROTOCOL_HEADER[..]),
+            connection: AmqpConnection::new(CONN, node, now),
             calls: 1,
             unconfirmed: Vec::new(),
             published: 0,
@@ -59,7 +48,7 @@ impl Channel {
     }
 
     pub(super) fn is_idle(&self) -> bool {
-        self.calls == 0 && self.unconfirmed.is_empty() && self.input.is_empty()
+        self.calls == 0 && self.unconfirmed.is_empty() && self.connection.is_read()
     }
 
     /// Sends a method that has a reply.
@@ -69,92 +58,45 @@ impl Channel {
     }
 
     pub(super) fn send<'a>(&mut self, method: &impl Arguments<'a>) {
-        self.write(CHANNEL, method);
+        self.connection.send(method);
     }
 
-    fn write<'a>(&mut self, channel: u16, method: &impl Arguments<'a>) {
-        let mut out = Vec::new();
-        encode::write_method(&mut out, channel, method);
-        self.input.extend_from_slice(&out);
-    }
-
-    pub(super) fn publish(&mut self, [exchange, key]: [&str; 2], properties: &[u8], tag: Tag) {
-        let method = basic::Publish {
-            exchange: ShortStr::clip(exchange),
-            routing_key: ShortStr::clip(key),
-            mandatory: false,
-            immediate: false,
-        };
-        let (mut out, properties) = (
-            Vec::new(),
-            Properties::decode(properties).unwrap_or_default(),
-        );
-        encode::write_content(
-            &mut out,
-            CHANNEL,
-            &method,
-            properties,
-            &tag.body(),
-            FRAME_BYTES_MAX,
-        );
-        self.input.extend_from_slice(&out);
+    pub(super) fn publish(&mut self, address: [&str; 2], properties: &[u8], tag: Tag) {
+        self.connection.publish(address, properties, &tag.body());
         self.published += 1;
         self.unconfirmed.push((self.published, tag));
     }
 
     /// Runs the session until it waits for the broker.
     pub(super) fn run(&mut self, broker: &mut Broker) -> Check {
-        let now = broker.now;
-        for (_, event) in broker.events.extract_if(.., |it| it.0 == CONN) {
-            self.session.on_event(now, event);
-        }
-        if self.session.next_deadline().is_some_and(|at| at <= now) {
-            self.session.on_timer(now);
-        }
         loop {
-            let unread = self.input.len();
-            if unread > 0 && self.session.wants_input() {
-                self.session.on_bytes(now, &mut self.input);
-            }
-            if self.session.take_login().is_some() {
-                self.session
-                    .on_login(now, Ok(Arc::new(Unrestricted::new("guest"))));
-            }
-            while let Some(request) = self.session.next_request() {
-                broker.submit(request);
-            }
-            let output = self.session.output().split();
-            if output.is_empty() && self.input.len() == unread {
+            let frames = self.connection.run(broker)?;
+            if frames.is_empty() {
                 return Ok(());
             }
-            self.session.on_written(output.len());
-            self.on_frames(&output)?;
+            for (frame_type, payload) in frames {
+                self.on_frame(frame_type, &payload)?;
+            }
         }
     }
 
-    pub(super) fn has_events(broker: &Broker) -> bool {
-        broker.events.iter().any(|it| it.0 == CONN)
+    pub(super) fn has_events(&self, broker: &Broker) -> bool {
+        self.connection.has_events(broker)
     }
 
-    fn on_frames(&mut self, mut bytes: &[u8]) -> Check {
-        while !bytes.is_empty() {
-            let Ok(Split::Frame(frame)) = split_frame(bytes, FRAME_BYTES_MAX) else {
-                return Err(unexpected::of("an invalid frame".to_owned()));
-            };
-            bytes = bytes.get(frame.consumed()..).unwrap_or_default();
-            match (frame.frame_type, self.deliveries.last_mut()) {
-                (FrameType::Method, _) => {
-                    let method = Method::decode(frame.payload);
-                    self.on_method(&method.map_err(|it| unexpected::of(it.to_string()))?)?;
-                }
-                (FrameType::Header, Some(delivery)) => {
-                    let header = ContentHeader::decode(frame.payload);
-                    let header = header.map_err(|it| unexpected::of(it.to_string()))?;
-                    delivery.properties = header.properties.raw().to_vec();
-                }
-                (FrameType::Body, Some(delivery)) => delivery.tag = Tag::of_body(frame.payload)?,
-                (kind, _) => return Err(unexpected::of(format!("a stray {kind:?} frame"))),
+    fn on_frame(&mut self, frame_type: FrameType, payload: &[u8]) -> Check {
+        match (frame_type, self.deliveries.last_mut()) {
+            (FrameType::Method, _) => {
+                let method = Method::decode(payload);
+                self.on_method(&method.map_err(|it| unexpected::of(it.to_string()))?)?;
             }
+            (FrameType::Header, Some(delivery)) => {
+                let header = ContentHeader::decode(payload);
+                let header = header.map_err(|it| unexpected::of(it.to_string()))?;
+                delivery.properties = header.properties.raw().to_vec();
+            }
+            (FrameType::Body, Some(delivery)) => delivery.tag = Tag::of_body(payload)?,
+            (kind, _) => return Err(unexpected::of(format!("a stray {kind:?} frame"))),
         }
         Ok(())
     }
@@ -165,26 +107,6 @@ impl Channel {
     )]
     fn on_method(&mut self, method: &Method<'_>) -> Check {
         match method {
-            Method::Connection(connection::Method::Start(_)) => {
-                let login = connection::StartOk {
-                    client_properties: Table::default(),
-                    mechanism: ShortStr::clip("PLAIN"),
-                    response: LongStr::new(b"\0guest\0guest").unwrap_or_default(),
-                    locale: ShortStr::clip("en_US"),
-                };
-                self.write(0, &login);
-            }
-            Method::Connection(connection::Method::Tune(_)) => {
-                let limits = connection::TuneOk {
-                    channel_max: CHANNEL,
-                    frame_max: FRAME_BYTES_MAX,
-                    heartbeat: 0,
-                };
-                let virtual_host = ShortStr::clip("/");
-                self.write(0, &limits);
-                self.write(0, &connection::Open { virtual_host });
-            }
-            Method::Connection(connection::Method::OpenOk(_)) => self.send(&channel::Open {}),
             Method::Channel(channel::Method::OpenOk(_)) => {
                 self.send(&confirm::Select { no_wait: false });
             }

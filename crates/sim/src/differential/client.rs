@@ -7,13 +7,15 @@ use tanda_model::{
 };
 use tanda_wire::amqp::basic;
 
-use super::broker::{Broker, TICK_MS};
 use super::channel::Channel;
 use crate::failure::{Check, Violation};
+use crate::faultless::{Broker, TICK_MS};
 use crate::invariants::recovers::stuck;
 
 /// The connection without a session.
 const CONN: ConnId = ConnId(2);
+/// The node of both connections.
+const NODE: usize = 0;
 const WAIT_MS_MAX: u64 = 120_000;
 
 pub(super) struct Client {
@@ -36,9 +38,9 @@ impl Client {
             outbound_bytes_max: u64::MAX,
             subscriptions_max: 0,
         };
-        broker.submit(Request::Conn(CONN, ConnRequest::Connect(limits)));
+        broker.submit(NODE, Request::Conn(CONN, ConnRequest::Connect(limits)));
         let mut client = Self {
-            channel: Channel::new(broker.now),
+            channel: Channel::new(NODE, broker.now),
             broker,
             token: 0,
         };
@@ -72,10 +74,13 @@ impl Client {
     ) -> Result<Event, Violation> {
         self.channel.run(&mut self.broker)?;
         self.token += 1;
-        self.broker.submit(request(ReplyTo {
-            conn: CONN,
-            token: self.token,
-        }));
+        self.broker.submit(
+            NODE,
+            request(ReplyTo {
+                conn: CONN,
+                token: self.token,
+            }),
+        );
         self.wait_for("a request gets no reply", |client| {
             let mut events = client.broker.events.drain(..).map(|it| it.1);
             events.find(|it| {
@@ -154,7 +159,7 @@ impl Client {
         while self.broker.now < deadline {
             self.channel.run(&mut self.broker)?;
             self.broker.run()?;
-            if Channel::has_events(&self.broker) {
+            if self.channel.has_events(&self.broker) {
                 continue;
             }
             if let Some(result) = poll(self) {

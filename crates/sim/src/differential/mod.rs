@@ -2,7 +2,6 @@
 //! compares what happens to each message (`docs/internals/simulator.md`).
 
 mod audit;
-mod broker;
 mod channel;
 mod client;
 mod compare;
@@ -19,12 +18,12 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use tanda_model::Ledger;
 
 use self::audit::Audit;
-use self::broker::{Broker, Layout};
 use self::client::Client;
 use self::script::{Script, Step};
 use self::side::Side;
 use self::topology::Topology;
 use crate::failure::Violation;
+use crate::faultless::{Broker, Layout};
 use crate::random::Random;
 use crate::world::text_of;
 use crate::{Canary, Failure, Options};

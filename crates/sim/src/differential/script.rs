@@ -5,9 +5,9 @@ use core::ops::Range;
 
 use tanda_model::settings::{Changes, Setting, SettingValue, Values};
 
-use super::broker::Layout;
 use super::message::Tag;
 use super::topology::{Name, Queue, ROUTING_KEYS, Route, SINK, Topology};
+use crate::faultless::Layout;
 use crate::random::Random;
 use crate::settings::is_policy_key;
 

@@ -19,23 +19,21 @@ use crate::random::Random;
 use crate::world::EPOCH;
 
 /// The clock advances in steps of this length.
-pub(super) const TICK_MS: u64 = 10;
+pub(crate) const TICK_MS: u64 = 10;
 /// Limit on the turns of each member at one time.
 const TURNS_MAX: usize = 100_000;
-/// The clients connect to this member.
-const ENTRY: (usize, GroupId) = (0, GroupId::META);
 
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Layout {
-    pub(super) nodes: usize,
+pub(crate) struct Layout {
+    pub(crate) nodes: usize,
     /// Data groups per node.
-    pub(super) shards: u8,
+    pub(crate) shards: u8,
 }
 
-pub(super) struct Broker {
-    pub(super) now: Millis,
+pub(crate) struct Broker {
+    pub(crate) now: Millis,
     /// The events that the connections have not read yet.
-    pub(super) events: Vec<(ConnId, Event)>,
+    pub(crate) events: Vec<(ConnId, Event)>,
     layout: Layout,
     /// By node and group.
     shards: BTreeMap<(usize, GroupId), Shard>,
@@ -50,7 +48,7 @@ struct Shard {
 }
 
 impl Broker {
-    pub(super) fn start(seed: u64, layout: Layout, canary: Canary) -> Result<Self, Violation> {
+    pub(crate) fn start(seed: u64, layout: Layout, canary: Canary) -> Result<Self, Violation> {
         let mut broker = Self {
             now: EPOCH,
             events: Vec::new(),
@@ -100,7 +98,7 @@ impl Broker {
     }
 
     /// Whether every node leads its share of the data groups.
-    pub(super) fn is_ready(&self) -> bool {
+    pub(crate) fn is_ready(&self) -> bool {
         let mut members = self.shards.iter().filter(|it| it.0.1.is_meta());
         members.all(|(_, shard)| {
             shard.process.member().map(Member::view).is_none_or(|view| {
@@ -116,7 +114,7 @@ impl Broker {
     }
 
     /// `None` on a single node.
-    pub(super) fn node_id(&self, node: usize) -> Option<NodeId> {
+    pub(crate) fn node_id(&self, node: usize) -> Option<NodeId> {
         self.shards
             .get(&(node, GroupId::META))?
             .process
@@ -126,16 +124,16 @@ impl Broker {
     }
 
     /// The status of each group's leader.
-    pub(super) fn engines(&self) -> impl Iterator<Item = Status<'_>> {
+    pub(crate) fn engines(&self) -> impl Iterator<Item = Status<'_>> {
         self.shards
             .values()
             .filter_map(|it| Some(it.process.node()?.engine().status()))
     }
 
-    pub(super) fn submit(&mut self, mut request: Request) {
+    pub(crate) fn submit(&mut self, node: usize, mut request: Request) {
         canary::strip(self.canary, &mut request);
         let now = self.now;
-        match self.wake(ENTRY) {
+        match self.wake((node, GroupId::META)) {
             Some(Process::Single(node)) => node.handle(now, request),
             Some(Process::Member(member)) => member.on_request(now, request),
             None => {}
@@ -149,7 +147,7 @@ impl Broker {
     }
 
     /// Runs until nothing is left to do at this time.
-    pub(super) fn run(&mut self) -> Check {
+    pub(crate) fn run(&mut self) -> Check {
         for _ in 0..TURNS_MAX {
             let awake = self.shards.iter().filter(|it| it.1.wakes_at <= self.now);
             let awake: Vec<_> = awake.map(|it| *it.0).collect();
@@ -208,7 +206,7 @@ impl Broker {
         Ok(())
     }
 
-    pub(super) fn assert_invariants(&mut self) {
+    pub(crate) fn assert_invariants(&mut self) {
         let leaders = self
             .shards
             .values_mut()

@@ -1,0 +1,7 @@
+//! A broker without faults and a connection to it, for the tests that follow a script.
+
+mod broker;
+mod connection;
+
+pub(crate) use broker::{Broker, Layout, TICK_MS};
+pub(crate) use connection::AmqpConnection;
