@@ -50,7 +50,9 @@ impl RetrySafety {
  // It may wait for the grace of the queue's previous owner.
  || matches!(request, AdminRequest::DeclareQueue(it) if it.exclusive && !it.name.is_empty())
                     || matches!(request, AdminRequest::Group(it)
-                        if matches!(**it, GroupRequest::Move { .. } | GroupRequest::Locate(_))),
+                        if matches!(**it, GroupRequest::Move { .. }
+                            | GroupRequest::Locate(_)
+                            | GroupRequest::AwaitDeletion(..))),
             ),
             Request::Queue(_, QueueRequest::Settle(_)) | Request::Sub(..) | Request::Watch(..) => {
                 (true, false)

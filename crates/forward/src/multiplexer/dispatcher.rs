@@ -12,7 +12,7 @@ use super::flow::ConnectionFlow;
 use super::forwarders::Cx;
 use super::gather;
 use super::locator::Locator;
-use super::operation::{Work, consumer_key, is_deletion};
+use super::operation::{Work, confirms_deletion, consumer_key};
 use super::pipeline::Pipeline;
 use super::subscriptions::Subscriptions;
 use crate::event::batch_of;
@@ -109,14 +109,16 @@ impl Dispatcher {
             && let Work::Deleted(_, reply) = &operation.work
         {
             operation.work = Work::Unbinding(reply.clone());
-            let reply = ReplyTo {
-                conn: cx.conn,
-                token: operation.token,
-            };
-            let request = GroupRequest::AwaitRoutes.into();
+            let token = operation.token;
             self.pipeline.set_waiting(number, false);
-            self.send(cx, GroupId::META, number, Request::Admin { reply, request });
+            self.ask_meta(cx, number, token, GroupRequest::AwaitRoutes);
         }
+    }
+
+    fn ask_meta(&mut self, cx: &mut Cx<'_>, number: u64, token: u32, request: GroupRequest) {
+        let (conn, request) = (cx.conn, request.into());
+        let reply = ReplyTo { conn, token };
+        self.send(cx, GroupId::META, number, Request::Admin { reply, request });
     }
 
     /// Completes an operation that expects no reply. `group` is where a migrating consumer goes.
@@ -336,8 +338,16 @@ impl Dispatcher {
                 }
                 self.answer(cx, number, event);
             }
+            Some(Work::Deleted(..)) if !matches!(event, Event::Admin { .. }) => {
+                self.pipeline.set_waiting(number, true);
+            }
+            Some(Work::Deleted(key, _)) => {
+                // The next request for this name would otherwise need a lookup.
+                self.locator.places.on_expired(key, None);
+                self.finish(cx, number, group);
+            }
             Some(Work::Unbinding(_)) => self.finish(cx, number, group),
-            Some(Work::Change(_) | Work::Adopt(_) | Work::Deleted(..)) | None => {}
+            Some(Work::Change(_) | Work::Adopt(_)) | None => {}
         }
     }
 
@@ -356,14 +366,17 @@ impl Dispatcher {
             if it.dependents.iter().any(is_ended) {
                 self.subscriptions.remove(token);
             }
-        } else if is_deletion(&it.request)
+        } else if confirms_deletion(&event)
             && !group.is_meta()
             && let Event::Admin { reply, .. } = event
         {
             let key = it.key.clone();
             operation.work = Work::Deleted(key.clone(), reply);
-            self.pipeline.set_waiting(number, true);
-            return self.on_gone(group, key);
+            self.on_gone(group, key.clone());
+            return match Feature::AwaitDeletion.is_in(cx.cluster_version) {
+                true => self.ask_meta(cx, number, token, GroupRequest::AwaitDeletion(key, group)),
+                false => self.pipeline.set_waiting(number, true),
+            };
         }
         self.remove(number);
         self.flow.emit(cx, group, event);

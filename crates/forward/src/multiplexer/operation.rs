@@ -36,9 +36,10 @@ pub(super) enum Work {
     Change(SubRequest),
     /// A consumer that must migrate to its queue's new group.
     Adopt(Box<AttachedConsumer>),
-    /// The reply to a deletion, which waits until the meta group has removed the bindings.
+    /// The reply to a deletion, which waits until the meta group has removed the bindings. If
+    /// `AwaitDeletion` fails or the cluster version lacks it, a lookup of the queue proves that.
     Deleted(QueueKey, Box<AdminReply>),
-    /// The same reply, which then waits until no node routes with those bindings.
+    /// After that lookup, the reply waits until no node routes with those bindings.
     Unbinding(Box<AdminReply>),
 }
 
@@ -158,7 +159,7 @@ pub(super) const fn is_declaration(request: &Request) -> bool {
     )
 }
 
-pub(super) const fn is_deletion(request: &Request) -> bool {
+const fn is_deletion(request: &Request) -> bool {
     matches!(
         request,
         Request::Admin {
@@ -166,6 +167,12 @@ pub(super) const fn is_deletion(request: &Request) -> bool {
             ..
         }
     )
+}
+
+/// Whether the event confirms a deletion. A refused deletion has changed nothing.
+pub(super) fn confirms_deletion(event: &Event) -> bool {
+    matches!(event, Event::Admin { reply, .. }
+        if matches!(**reply, AdminReply::Deleted(Ok(())) | AdminReply::QueueRemoved(Ok(_))))
 }
 
 pub(super) fn is_update(request: &Request) -> bool {

@@ -62,6 +62,8 @@ features! {
     CatalogChanges since 3,
     /// The source of a move accepts several requests for chunks at a time.
     CopyWindow since 3,
+    /// One request to the meta group completes the deletion of a queue.
+    AwaitDeletion since 3,
     /// A queue's record includes the declared throttles.
     DeclaredThrottles since 3,
     /// Any text can spell the parts of a key.

@@ -156,6 +156,9 @@ pub enum GroupRequest {
     AwaitRoutes,
     /// Asks the meta group how far its moves are. Needs cluster version 2.
     MoveProgress,
+    /// This group has deleted the queue. The meta leader answers once it has removed the queue's
+    /// bindings, and no node routes with them. Needs cluster version 3.
+    AwaitDeletion(QueueKey, GroupId),
 }
 
 /// The reply to a [`GroupRequest`].
@@ -180,7 +183,7 @@ pub enum GroupReply {
     Served(Vec<QueueId>),
     /// The answer to `CountRouted`.
     Counted,
-    /// The answer to `AwaitRoutes`.
+    /// The answer to `AwaitRoutes` and `AwaitDeletion`.
     RoutesCurrent,
     /// The answer to `MoveProgress`.
     MoveProgress(Vec<crate::cluster::copy::MoveProgress>),
@@ -247,6 +250,7 @@ impl GroupRequest {
     pub fn weight_bytes(&self) -> usize {
         match self {
             Self::Locate(keys) => keys.len() * 128,
+            Self::AwaitDeletion(..) => 128,
             Self::RenewGraces(all) => all.iter().map(|it| 256 + it.held.len() * 32).sum(),
             Self::ResumeGraces(it) => it.weight_bytes(),
             Self::CountRouted(all) => all

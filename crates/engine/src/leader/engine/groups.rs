@@ -66,6 +66,9 @@ impl Engine {
             }
             // The cluster holds the reply.
             GroupRequest::AwaitRoutes => GroupReply::RoutesCurrent,
+            GroupRequest::AwaitDeletion(key, group) => {
+                return self.locator().await_deletion(cx, to, &key, group);
+            }
             GroupRequest::CountRouted(reports) => {
                 for (exchange, report) in &reports {
                     let topology = self.core.topology();

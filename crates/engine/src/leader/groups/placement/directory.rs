@@ -38,7 +38,8 @@ pub(crate) struct Directory {
 #[derive(Debug)]
 pub(super) enum HeldRequest {
     Locate(Vec<QueueKey>),
-    /// The reply to a declaration of this queue, and when it stops waiting for a slow group.
+    /// A reply that waits until this queue has reached its home or is gone, and when it stops
+    /// waiting for a slow group.
     Reply(QueueId, Box<AdminReply>, Millis),
 }
 

@@ -31,13 +31,9 @@ impl Locator<'_> {
         to: ReplyTo,
         keys: Vec<(QueueKey, Option<GroupId>)>,
     ) {
-        // A group deletes a queue before the meta group learns of it.
         for (key, suspect) in &keys {
-            if let Some(index) = self.store.lookup().find_by_key(key)
-                && let QueuePlacement::In(group) = self.store.placement(index)
-                && *suspect == Some(group)
-            {
-                self.check_queue(cx, self.store.lookup().source_id(index), group);
+            if let Some(group) = suspect {
+                self.check_suspect(cx, key, *group);
             }
         }
         let keys: Vec<_> = keys.into_iter().map(|(key, _)| key).collect();
@@ -46,6 +42,38 @@ impl Locator<'_> {
             None => {
                 self.directory.hold(cx.now, to, HeldRequest::Locate(keys));
             }
+        }
+    }
+
+    /// Answers once the entry of a queue that `group` has deleted is gone. The group's notice
+    /// usually precedes this request, but may be lost.
+    pub(crate) fn await_deletion(
+        &mut self,
+        cx: &mut Cx<'_>,
+        to: ReplyTo,
+        key: &QueueKey,
+        group: GroupId,
+    ) {
+        self.check_suspect(cx, key, group);
+        let reply = AdminReply::from(GroupReply::RoutesCurrent);
+        let found = self.store.lookup().find_by_key(key);
+        match found.filter(|it| !self.directory.is_settled(self.store, *it)) {
+            Some(index) => {
+                let id = self.store.queue(index).identity().id;
+                let request = HeldRequest::Reply(id, Box::new(reply), cx.now);
+                self.directory.hold(cx.now, to, request);
+            }
+            None => cx.answer(to, reply),
+        }
+    }
+
+    /// A group deletes a queue before the meta group learns of it, so a node's report that `group`
+    /// lacks the queue may be true. The name may also belong to a newer queue by now.
+    fn check_suspect(&mut self, cx: &mut Cx<'_>, key: &QueueKey, group: GroupId) {
+        if let Some(index) = self.store.lookup().find_by_key(key)
+            && self.store.placement(index) == QueuePlacement::In(group)
+        {
+            self.check_queue(cx, self.store.lookup().source_id(index), group);
         }
     }
 
