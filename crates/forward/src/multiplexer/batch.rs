@@ -392,6 +392,8 @@ impl SplitBatch {
             return self.settlements.sort_unstable();
         }
         let had_effect = self.has_effect;
+        // A group refuses too many settlements with a result that belongs to no message.
+        (self.published).extend(published.get(sub_batch.items.len()));
         self.add_published(sub_batch, published);
         self.add_settled(sub_batch, settled);
         if is_refused {
