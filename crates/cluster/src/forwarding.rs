@@ -73,16 +73,16 @@ impl Forwarding {
         role: &Role<D>,
     ) {
         let replica = role.meta_replica();
-        if let Request::Queue(_, QueueRequest::Publish(_)) = request
+        if let Request::Queue(_, QueueRequest::Publish(_) | QueueRequest::Transaction(..)) = request
             && let Some(it) = membership
             && let Some(routes) = it
                 .route_lease
                 .current(now, it.group().term(), &it.lease, role)
-            && let Request::Queue(reply, QueueRequest::Publish(batch)) = request
+            && let Request::Queue(reply, request) = request
         {
             return self
                 .multiplexer
-                .on_publish(now, reply, batch, routes, replica);
+                .on_publish(now, reply, request, routes, replica);
         }
         self.multiplexer.on_request(now, request, replica);
     }

@@ -1,13 +1,14 @@
 //! Every node routes publishes, and sees each confirmed change. Host 0 leads the meta group.
 
-use tanda_cluster::{Packet, TrafficClass};
+use tanda_cluster::{MemberConfig, Packet, TrafficClass};
 use tanda_model::manage::policy::{ClearPolicy, SetPolicy};
 use tanda_model::manage::routing::SampleExchange;
 use tanda_model::{
-    AdminCall, AdminReply, AdminRequest, ApplyTo, BindingSpec, ClusterChange, ConnId, DeclareQueue,
-    Destination, Event, ExchangeSpec, Form, Policy, PolicyKind, PublishBatch, PublishError,
-    PublishItem, PublishResult, PublishTarget, QueueEvent, QueueRequest, ReplyTo, Request, Span,
-    SubId, VhostId, WatchEvent, WatchRequest, WatchSpec,
+    AdminCall, AdminReply, AdminRequest, ApplyTo, BindingSpec, CLUSTER_VERSION, ClusterChange,
+    ConnId, DeclareQueue, Destination, Event, ExchangeSpec, Form, MessageId, Policy, PolicyKind,
+    PublishBatch, PublishError, PublishItem, PublishResult, PublishTarget, QueueEvent,
+    QueueRequest, ReplyTo, Request, SettleBatch, SettleItem, SettleQueue, Settlement, Span, SubId,
+    VhostId, WatchEvent, WatchRequest, WatchSpec,
 };
 
 use crate::client::QUEUE;
@@ -55,6 +56,10 @@ fn watch(conn: ConnId, token: u32, exchange: &str) -> Request {
 }
 
 fn messages(exchange: &str, keys: &[&str]) -> QueueRequest {
+    QueueRequest::Publish(batch(exchange, keys))
+}
+
+fn batch(exchange: &str, keys: &[&str]) -> PublishBatch {
     let mut data = Vec::new();
     let items = keys.iter().map(|key| {
         let start = u32::try_from(data.len()).unwrap();
@@ -72,11 +77,11 @@ fn messages(exchange: &str, keys: &[&str]) -> QueueRequest {
             ..PublishItem::default()
         }
     });
-    QueueRequest::Publish(PublishBatch {
+    PublishBatch {
         items: items.collect(),
         data: data.into(),
         ..PublishBatch::default()
-    })
+    }
 }
 
 /// A queue that host 1 leads, bound with the key "a", and a connection to each host that knows
@@ -89,6 +94,22 @@ struct Routed {
 impl Routed {
     fn new() -> Self {
         Self::on(Net::with_groups(3))
+    }
+
+    fn at_version(version: u16) -> Self {
+        Self::configured(|it| it.info.version = version)
+    }
+
+    fn configured(change: impl Fn(&mut MemberConfig)) -> Self {
+        let mut net = Net::new(3);
+        for host in &mut net.hosts {
+            host.config.info.shards = 1;
+            host.config.log_retention_bytes = 64 << 20;
+            change(&mut host.config);
+        }
+        net.start_all();
+        net.until_balanced();
+        Self::on(net)
     }
 
     fn on(mut net: Net) -> Self {
@@ -135,6 +156,18 @@ impl Routed {
             is_local,
             matches!(self.results(host)[..], [PublishResult::Stored(_)]),
         )
+    }
+
+    /// Commits on host 2. Returns how many messages that host has routed itself, and the results.
+    fn commit(&mut self, keys: &[&str], settle: SettleBatch) -> (u64, Vec<PublishResult>) {
+        let before = self.net.member(2).probe().routed_messages;
+        let request = QueueRequest::Transaction(batch(TOPIC, keys), settle);
+        self.send(2, |reply| Request::Queue(reply, request));
+        let routed = self.net.member(2).probe().routed_messages - before;
+        match self.net.next_event(2, self.conns[2]) {
+            Event::Queue(_, QueueEvent::Committed(results, _)) => (routed, results),
+            other => panic!("{other:?}"),
+        }
     }
 
     /// Host 2 gets no packets of these classes for its member of the meta group.
@@ -272,6 +305,77 @@ fn every_kind_of_change_applies_on_a_node_that_has_missed_it() {
 }
 
 #[test]
+fn a_transaction_is_routed_in_one_place_and_counted_once() {
+    let mut it = Routed::new();
+    it.change(declare("temporary", false));
+    it.change(AdminRequest::Bind(binding(TOPIC, "temporary", "b")));
+    it.net.pass(500);
+    for (keys, by_node) in [(["a", "nobody"], 2), (["a", "b"], 0)] {
+        let (routed, results) = it.commit(&keys, SettleBatch::default());
+        assert_eq!(routed, by_node, "{keys:?}");
+        for (key, result) in keys.into_iter().zip(results) {
+            let is_stored = matches!(result, PublishResult::Stored(_));
+            assert_eq!(is_stored, key != "nobody", "{key}: {result:?}");
+        }
+    }
+    let request = SampleExchange {
+        vhost: VHOST,
+        name: TOPIC.to_owned(),
+    };
+    let sample = SampleExchange::from_reply(it.net.admin(2, request.into_request()));
+    let counts = sample.unwrap().unwrap().rates.map(|it| it.total);
+    assert_eq!((counts.publish_in, counts.publish_out), (3 + 4, 3 + 3));
+}
+
+#[test]
+fn a_transaction_with_too_many_settlements_is_refused_wherever_its_messages_go() {
+    let mut it = Routed::configured(|it| it.node.engine.limits.atomic_bytes_max = 16 << 10);
+    let ack = SettleItem {
+        queue: SettleQueue::Name(Span {
+            start: 0,
+            len: QUEUE.len().try_into().unwrap(),
+        }),
+        id: MessageId(1),
+        settlement: Settlement::Ack,
+    };
+    for keys in [&[][..], &["nobody"], &["a"], &["nobody", "a"]] {
+        let settle = SettleBatch {
+            data: QUEUE.into(),
+            items: vec![ack; 1_000],
+            ..SettleBatch::default()
+        };
+        let (_, results) = it.commit(keys, settle);
+        let refusal = PublishResult::Refused(PublishError::TooLarge);
+        assert!(results.contains(&refusal), "{keys:?}: {results:?}");
+    }
+}
+
+#[test]
+fn a_deletion_is_answered_without_bindings_although_the_notice_of_its_group_is_lost() {
+    for version in [2, CLUSTER_VERSION] {
+        let mut it = Routed::at_version(version);
+        it.net.drops =
+            Box::new(|from, to, it| (from, to, it.class) == (1, 0, TrafficClass::Forwarding));
+        let request = AdminRequest::RemoveQueue {
+            vhost: VHOST,
+            name: QUEUE.to_owned(),
+            if_unused: true,
+            if_empty: false,
+        };
+        it.send(2, |reply| Request::Admin { reply, request });
+        it.net.pass(200);
+        assert!(!it.net.has_answer(2, it.conns[2]), "version {version}");
+        it.drop_packets(&[]);
+        let Event::Admin { reply, .. } = it.net.next_event(2, it.conns[2]) else {
+            panic!("version {version}");
+        };
+        assert_eq!(*reply, AdminReply::QueueRemoved(Ok(3)));
+        let bindings = it.net.admin(0, AdminRequest::ListBindings { vhost: VHOST });
+        assert_eq!(bindings, AdminReply::Bindings(Ok(Vec::new())));
+    }
+}
+
+#[test]
 fn a_new_leader_waits_for_the_leases_of_the_old_one() {
     let mut it = Routed::new();
 
@@ -369,14 +473,7 @@ fn a_batch_keeps_its_order_if_the_leader_routes_a_part() {
 
 #[test]
 fn only_the_leader_routes_at_cluster_version_1() {
-    let mut net = Net::new(3);
-    for host in &mut net.hosts {
-        (host.config.info.shards, host.config.info.version) = (1, 1);
-        host.config.log_retention_bytes = 64 << 20;
-    }
-    net.start_all();
-    net.until_balanced();
-    let mut it = Routed::on(net);
+    let mut it = Routed::at_version(1);
     assert_eq!(it.net.view(0).version, 1);
     for host in 0..3 {
         assert_eq!(it.publish(host, TOPIC, "a"), (false, true));

@@ -7,15 +7,17 @@ use std::collections::{BTreeMap, VecDeque};
 
 use tanda_model::{
     AdminRequest, AttachedConsumer, ConnId, ConnLimits, ConnRequest, Event, GroupId, Located,
-    QueueKey, QueueRequest, ReplyTo, Request, SubId, SubRequest,
+    PublishBatch, QueueKey, QueueRequest, ReplyTo, Request, SubId, SubRequest,
 };
 
 use super::batch::SplitBatch;
 use super::dispatcher::Dispatcher;
 use super::forwarders::Cx;
 use super::gather;
+use super::item_queues::{copy_key, queue_name};
 use super::local_router::RoutedItems;
 use super::lookups::Scope;
+use super::meta_replica::MetaReplica;
 use super::operation::{Gather, Single, Work, is_declaration};
 use crate::Forwarder;
 use crate::request_kind::RequestKind;
@@ -60,6 +62,21 @@ impl MultiplexedConnection {
         }
         self.may_change_routes = self.may_change_routes && meta.may_change_routes(conn);
         !self.may_change_routes
+    }
+
+    /// Whether an item of the batch is neither routed nor addressed to a known queue.
+    pub(super) fn needs_meta(
+        &mut self,
+        batch: &PublishBatch,
+        routed: &RoutedItems,
+        replica: MetaReplica<'_>,
+    ) -> bool {
+        let mut resolver = self.dispatcher.locator.resolver(replica, u64::MAX);
+        let mut is_known = |it: &str| resolver.is_addressable(&copy_key(batch, Some(it), None));
+        (0..).zip(&batch.items).any(|(at, item)| {
+            routed.items.binary_search(&at).is_err()
+                && !queue_name(batch, item).is_some_and(&mut is_known)
+        })
     }
 
     pub(super) fn migrating(&self) -> impl Iterator<Item = &AttachedConsumer> {

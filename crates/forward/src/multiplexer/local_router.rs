@@ -62,6 +62,8 @@ pub(super) struct LocalRouter {
     route: LastRoute,
     /// The IDs of the queues in `route`.
     queues: Vec<QueueId>,
+    /// For each item that the last [`Self::route`] has routed, its exchange and number of queues.
+    uncounted: Vec<(ExchangeId, usize)>,
     pass_steps: usize,
     unreported: BTreeMap<ExchangeId, RoutedTraffic>,
     report_at: Option<Millis>,
@@ -70,18 +72,15 @@ pub(super) struct LocalRouter {
 }
 
 impl LocalRouter {
-    pub(super) fn route(
-        &mut self,
-        now: Millis,
-        routes: CurrentRoutes<'_>,
-        batch: &PublishBatch,
-    ) -> RoutedItems {
+    /// If the result is used, pass it to [`Self::count`] before the next call.
+    pub(super) fn route(&mut self, routes: CurrentRoutes<'_>, batch: &PublishBatch) -> RoutedItems {
         let (mut routed, mut exchange) = (RoutedItems::default(), None);
         let budget =
             (REQUEST_STEPS + ITEM_STEPS * batch.items.len()).min(PASS_STEPS - self.pass_steps);
         let mut steps_left = budget;
         self.scratch.end_request();
         self.route.clear();
+        self.uncounted.clear();
         for (at, item) in (0..).zip(&batch.items) {
             if item.target != PublishTarget::Route || content(batch, item).exchange().is_empty() {
                 continue;
@@ -99,10 +98,9 @@ impl LocalRouter {
             routed
                 .copies
                 .extend(self.queues.iter().map(|id| (at, Some(*id))));
-            self.count(now, exchange, batch, item);
+            self.uncounted.push((exchange, self.queues.len()));
         }
         self.pass_steps += budget - steps_left;
-        self.total += routed.items.len() as u64;
         routed
     }
 
@@ -145,28 +143,23 @@ impl LocalRouter {
         self.route.exchange
     }
 
-    fn count(
-        &mut self,
-        now: Millis,
-        exchange: ExchangeId,
-        batch: &PublishBatch,
-        item: &PublishItem,
-    ) {
-        self.report_at
-            .get_or_insert_with(|| now.after_ms(REPORT_MS));
-        let traffic = self.unreported.entry(exchange).or_default();
-        traffic.counts.publish_in += 1;
-        traffic.counts.publish_out += self.queues.len() as u64;
-        if self.queues.is_empty() {
-            traffic.counts.returned += u64::from(item.mandatory);
-            traffic.counts.dropped += u64::from(!item.mandatory);
-            traffic.confirmed_unroutable += u64::from(batch.confirm);
-            RecentKey::record(
-                &mut traffic.unroutable_keys,
-                content(batch, item).routing_key(),
-                1,
-                now,
-            );
+    /// Adds the items to the statistics of their exchanges.
+    pub(super) fn count(&mut self, now: Millis, batch: &PublishBatch, routed: &RoutedItems) {
+        let items = (routed.items.iter()).filter_map(|at| batch.items.get(*at as usize));
+        for (item, (exchange, queues)) in items.zip(self.uncounted.drain(..)) {
+            self.total += 1;
+            self.report_at
+                .get_or_insert_with(|| now.after_ms(REPORT_MS));
+            let traffic = self.unreported.entry(exchange).or_default();
+            traffic.counts.publish_in += 1;
+            traffic.counts.publish_out += queues as u64;
+            if queues == 0 {
+                traffic.counts.returned += u64::from(item.mandatory);
+                traffic.counts.dropped += u64::from(!item.mandatory);
+                traffic.confirmed_unroutable += u64::from(batch.confirm);
+                let key = content(batch, item).routing_key();
+                RecentKey::record(&mut traffic.unroutable_keys, key, 1, now);
+            }
         }
     }
 

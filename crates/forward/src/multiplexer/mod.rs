@@ -32,8 +32,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use self::local_router::LocalRouter;
 use tanda_model::{
     AdminReply, AdminRequest, Call, ConnId, ConnRequest, Event, Feature, GroupId, GroupReply,
-    GroupRequest, Millis, NodeId, PublishBatch, QueueRequest, ReplyTo, Request, Return,
-    SettleQueue, Settlement,
+    GroupRequest, Millis, NodeId, QueueRequest, ReplyTo, Request, Return, SettleQueue, Settlement,
 };
 
 use self::connection::MultiplexedConnection;
@@ -138,30 +137,35 @@ impl Multiplexer {
         }
     }
 
-    /// Like [`Self::on_request`] for a publish, which the node routes itself if it can.
+    /// Like [`Self::on_request`] for a publish or a transaction, which the node routes itself if it
+    /// can.
     pub fn on_publish(
         &mut self,
         now: Millis,
         reply: ReplyTo,
-        batch: PublishBatch,
+        request: QueueRequest,
         routes: CurrentRoutes<'_>,
         replica: MetaReplica<'_>,
     ) {
         let connection = self.connections.get_mut(&reply.conn);
         let meta = self.forwarders.existing(GroupId::META);
-        if !connection
-            .zip(meta)
-            .is_some_and(|(it, meta)| it.may_route(reply.conn, meta))
+        let connection = (connection.zip(meta))
+            .and_then(|(it, meta)| it.may_route(reply.conn, meta).then_some(it));
+        let (Some(connection), QueueRequest::Publish(batch) | QueueRequest::Transaction(batch, _)) =
+            (connection, &request)
+        else {
+            return self.on_request(now, Request::Queue(reply, request), replica);
+        };
+        let routed = self.router.route(routes, batch);
+        // A transaction must see one state of the bindings, so it is routed in one place.
+        if matches!(request, QueueRequest::Transaction(..))
+            && connection.needs_meta(batch, &routed, replica)
         {
-            return self.on_request(
-                now,
-                Request::Queue(reply, QueueRequest::Publish(batch)),
-                replica,
-            );
+            return self.on_request(now, Request::Queue(reply, request), replica);
         }
-        let routed = self.router.route(now, routes, &batch);
+        self.router.count(now, batch, &routed);
         self.with_connection((now, replica), reply.conn, |it, cx| {
-            it.accept_batch(cx, reply, QueueRequest::Publish(batch), routed);
+            it.accept_batch(cx, reply, request, routed);
             it.advance(cx);
         });
     }
