@@ -79,8 +79,9 @@ pub(super) struct Tx {
     pub(super) batch: Batch,
     /// Taken from the channel's unacked messages.
     pub(super) settled: Vec<(u64, HeldMessage, Settlement)>,
-    /// The last exchange verified to exist.
-    pub(super) found: Option<Vec<u8>>,
+    /// The latest exchanges verified to exist. A commit keeps them, because in a cluster each check
+    /// costs more round trips than the commit.
+    pub(super) found: VecDeque<Vec<u8>>,
 }
 
 /// The next expected frame of a publish.

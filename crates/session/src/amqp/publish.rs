@@ -303,7 +303,7 @@ impl Open {
             .split_first()
             .and_then(|(len, rest)| rest.get(..usize::from(*len)))
             .unwrap_or_default();
-        let must_find = !exchange.is_empty() && tx.found.as_deref() != Some(exchange);
+        let must_find = !exchange.is_empty() && !tx.found.iter().any(|it| it == exchange);
         let exchange = exchange.to_vec();
         let mut tx_batch = core::mem::take(&mut tx.batch);
         match at {

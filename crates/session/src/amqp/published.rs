@@ -104,6 +104,20 @@ impl Open {
     }
 }
 
+/// The channel error for a commit whose exchange has been deleted since the channel checked it.
+pub(super) fn missing_exchange(
+    link: &Link,
+    published: &Published,
+    results: &[PublishResult],
+) -> Option<Fault> {
+    let error = PublishError::ExchangeNotFound;
+    let envelopes = (published.segments.iter()).flat_map(|it| published.envelopes(it));
+    let (envelope, _) = envelopes
+        .zip(results)
+        .find(|it| *it.1 == PublishResult::Refused(error))?;
+    publish_fault(link, error, &envelope)
+}
+
 /// The channel error for a rejected message without confirms. An uninformed publisher would keep
 /// losing messages.
 fn silent_fault(

@@ -69,7 +69,7 @@ impl Open {
             if let Some(channel) = self.channels.find(number)
                 && let Mode::Tx(tx) = &mut channel.mode
             {
-                tx.found = Some(exchange);
+                tx.on_exchange_found(exchange);
             }
         } else if let (Call::DeclareQueue, Answer::Queue(declared)) = (&call, &answer) {
             self.on_declared(link, number, no_wait, declared);

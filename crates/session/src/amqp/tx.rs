@@ -11,6 +11,7 @@ use super::fault::Fault;
 use super::link::Link;
 use super::open::{CallOrigin, Open};
 use super::pending::{Call, Waiting};
+use super::published::missing_exchange;
 use crate::unacked::HeldMessage;
 
 const LOST_LEASE: &str = "the transaction settles a cancelled message, or a message that the \
@@ -18,6 +19,16 @@ const LOST_LEASE: &str = "the transaction settles a cancelled message, or a mess
 
 /// An uncommitted settlement.
 type Settled = (u64, HeldMessage, Settlement);
+
+/// The most exchanges that a channel remembers as existing.
+const FOUND_MAX: usize = 16;
+
+impl Tx {
+    pub(super) fn on_exchange_found(&mut self, exchange: Vec<u8>) {
+        self.found.truncate(FOUND_MAX - 1);
+        self.found.push_front(exchange);
+    }
+}
 
 impl Channel {
     /// Discards the open transaction; its messages stay unacknowledged.
@@ -77,10 +88,10 @@ impl Open {
         {
             return Err(Fault::precondition(LOST_LEASE));
         }
-        let Tx { batch, settled, .. } = core::mem::take(&mut **tx);
+        let settled = core::mem::take(&mut tx.settled);
         let batch = Batch {
             confirm: true,
-            ..batch
+            ..core::mem::take(&mut tx.batch)
         };
         let (published, publish) = batch.into_request(link.access.vhost, Some(link.conn));
         let items = settled.iter().map(|(_, message, it)| message.settled(*it));
@@ -134,7 +145,9 @@ impl Open {
             | PublishResult::Unroutable => None,
         });
         if let Some(error) = refused {
-            return self.on_commit_failed(link, number, settled, partial_commit(error, reasons));
+            let fault = missing_exchange(link, published, stored)
+                .unwrap_or_else(|| partial_commit(error, reasons));
+            return self.on_commit_failed(link, number, settled, fault);
         }
         if done.contains(&Err(SettleError::Superseded)) {
             return self.on_commit_failed(link, number, settled, Fault::precondition(LOST_LEASE));

@@ -195,6 +195,41 @@ fn a_transaction_detects_a_missing_exchange_on_publish() {
 }
 
 #[test]
+fn later_transactions_check_no_exchange_again_and_report_its_deletion_at_the_commit() {
+    let mut peer = transactional();
+    let messages = ["a", "b"].map(|name| {
+        let publish = basic::Publish {
+            exchange: short(name),
+            ..basic::Publish::default()
+        };
+        message(1, publish, &PropertyValues::default(), b"x")
+    });
+    for one in &messages {
+        peer.send(one);
+        let (token, _) = peer.asked();
+        peer.admin(token, AdminReply::ExchangeDeclared(Ok(())));
+    }
+    let commit = |peer: &mut Peer, last| {
+        peer.say(1, tx::Commit {});
+        let request = peer.request();
+        let Request::Queue(reply, QueueRequest::Transaction(..)) = request else {
+            panic!("{request:?}")
+        };
+        let results = vec![PublishResult::Stored(id(1)), last];
+        peer.queue_event(reply.token, QueueEvent::Committed(results, vec![]));
+    };
+    commit(&mut peer, PublishResult::Stored(id(2)));
+    assert_eq!(peer.lines(), [line(1, tx::CommitOk {})]);
+    peer.send(&messages.concat());
+    commit(
+        &mut peer,
+        PublishResult::Refused(PublishError::ExchangeNotFound),
+    );
+    let text = "NOT_FOUND - no exchange 'b' in vhost '/'";
+    assert_eq!(peer.lines(), [channel_close(1, 404, text, (90, 20))]);
+}
+
+#[test]
 fn a_failed_commit_closes_the_channel_and_requeues() {
     let mut peer = transactional();
     let token = peer.consume_q();
