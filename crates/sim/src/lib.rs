@@ -29,6 +29,7 @@ mod history;
 mod host;
 mod invariants;
 mod random;
+pub mod round_trips;
 mod settings;
 mod trace;
 mod world;

@@ -26,14 +26,6 @@ pub(super) struct Client {
 
 impl Client {
     pub(super) fn connect(mut broker: Broker) -> Result<Self, Violation> {
-        let deadline = broker.now.after_ms(WAIT_MS_MAX);
-        while !broker.is_ready() {
-            broker.now = broker.now.after_ms(TICK_MS);
-            broker.run()?;
-            if broker.now > deadline {
-                return Err(stuck("the cluster does not form"));
-            }
-        }
         let limits = ConnLimits {
             outbound_bytes_max: u64::MAX,
             subscriptions_max: 0,

@@ -37,18 +37,9 @@ pub fn run(seed: u64, options: &Options) -> Result<Ledger, Box<Failure>> {
     let mut random = Random::stream(seed, "differential");
     // The shards of one node are much cheaper to simulate, but a move needs several nodes.
     let layout = match random.below(4) {
-        0 => Layout {
-            nodes: 3,
-            shards: 1,
-        },
-        1 => Layout {
-            nodes: 1,
-            shards: 3,
-        },
-        _ => Layout {
-            nodes: 1,
-            shards: 2,
-        },
+        0 => Layout::new(3, 1),
+        1 => Layout::new(1, 3),
+        _ => Layout::new(1, 2),
     };
     let topology = match random.one_in(4) {
         true => Topology::draw_congested(&mut random),
@@ -111,13 +102,7 @@ impl Scenario {
             let client = Client::connect(Broker::start(self.seed, layout, canary)?)?;
             Side::new(client, &self.topology)
         };
-        let mut single = start(
-            Layout {
-                nodes: 1,
-                shards: 0,
-            },
-            Canary::None,
-        )?;
+        let mut single = start(Layout::new(1, 0), Canary::None)?;
         let mut groups = start(self.layout, self.canary)?;
         let [mut of_single, mut of_groups] = [&self.topology; 2].map(Audit::new);
         let mut have_diverged = false;

@@ -1,12 +1,13 @@
-//! A single node or a cluster without faults. Its disks and links take no time, but its members run
-//! in a random order.
+//! A single node or a cluster without faults. Its disks and links have a fixed latency, and its
+//! members run in a random order.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
+use bytes::Bytes;
 use tanda_cluster::{Member, MemberConfig, Packet, ReplicaCommand};
 use tanda_engine::Status;
-use tanda_model::{ConnId, Event, GroupId, Millis, NodeId, OwnState, Request};
+use tanda_model::{CLUSTER_VERSION, ConnId, Event, GroupId, Millis, NodeId, OwnState, Request};
 use tanda_node::{Node, NodeConfig};
 use tanda_wal::mem_disk::MemDisk;
 
@@ -20,6 +21,7 @@ use crate::world::EPOCH;
 
 /// The clock advances in steps of this length.
 pub(crate) const TICK_MS: u64 = 10;
+const FORMING_MS_MAX: u64 = 120_000;
 /// Limit on the turns of each member at one time.
 const TURNS_MAX: usize = 100_000;
 
@@ -28,12 +30,34 @@ pub(crate) struct Layout {
     pub(crate) nodes: usize,
     /// Data groups per node.
     pub(crate) shards: u8,
+    /// The newest cluster version that the nodes announce.
+    pub(crate) version: u16,
+}
+
+impl Layout {
+    pub(crate) const fn new(nodes: usize, shards: u8) -> Self {
+        Self {
+            nodes,
+            shards,
+            version: CLUSTER_VERSION,
+        }
+    }
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Latency {
+    /// The time that a packet needs from one node to another.
+    pub(crate) link_ms: u64,
+    pub(crate) sync_ms: u64,
 }
 
 pub(crate) struct Broker {
     pub(crate) now: Millis,
     /// The events that the connections have not read yet.
     pub(crate) events: Vec<(ConnId, Event)>,
+    pub(crate) latency: Latency,
+    /// The packets in flight, each with its time of arrival and its node. They keep their order.
+    packets: VecDeque<(Millis, usize, Bytes)>,
     layout: Layout,
     /// By node and group.
     shards: BTreeMap<(usize, GroupId), Shard>,
@@ -48,10 +72,13 @@ struct Shard {
 }
 
 impl Broker {
+    /// Returns once every node leads its share of the data groups.
     pub(crate) fn start(seed: u64, layout: Layout, canary: Canary) -> Result<Self, Violation> {
         let mut broker = Self {
             now: EPOCH,
             events: Vec::new(),
+            latency: Latency::default(),
+            packets: VecDeque::new(),
             layout,
             shards: BTreeMap::new(),
             random: Random::stream(seed, "members"),
@@ -60,6 +87,13 @@ impl Broker {
         for node in 0..layout.nodes {
             let config = broker.member_config(node);
             broker.open(node, config)?;
+        }
+        while !broker.is_ready() {
+            broker.now = broker.now.after_ms(TICK_MS);
+            broker.run()?;
+            if broker.now > EPOCH.after_ms(FORMING_MS_MAX) {
+                return Err(stuck("the cluster does not form"));
+            }
         }
         Ok(broker)
     }
@@ -72,6 +106,7 @@ impl Broker {
         config.node.engine.seed = core::array::from_fn(|_| self.random.draw());
         config.seed = self.random.draw();
         config.info.shards = self.layout.shards;
+        config.info.version = self.layout.version;
         config.node.readers = 4;
         config.init = node == 0;
         config.join.extend((node > 0).then(|| address_of(0)));
@@ -97,8 +132,7 @@ impl Broker {
         Ok(())
     }
 
-    /// Whether every node leads its share of the data groups.
-    pub(crate) fn is_ready(&self) -> bool {
+    fn is_ready(&self) -> bool {
         let mut members = self.shards.iter().filter(|it| it.0.1.is_meta());
         members.all(|(_, shard)| {
             shard.process.member().map(Member::view).is_none_or(|view| {
@@ -121,6 +155,11 @@ impl Broker {
             .member()?
             .view()
             .own_id
+    }
+
+    pub(crate) fn leads(&self, node: usize, group: GroupId) -> bool {
+        let shard = self.shards.get(&(node, group));
+        shard.is_some_and(|it| it.process.node().is_some())
     }
 
     /// The status of each group's leader.
@@ -146,9 +185,17 @@ impl Broker {
         Some(&mut shard.process)
     }
 
+    /// When a member next has something to do.
+    pub(crate) fn next_time(&self) -> Millis {
+        let arrival = self.packets.front().map_or(Millis::NEVER, |it| it.0);
+        let wakeups = self.shards.values().map(|it| it.wakes_at);
+        wakeups.fold(arrival, Millis::min).max(self.now)
+    }
+
     /// Runs until nothing is left to do at this time.
     pub(crate) fn run(&mut self) -> Check {
         for _ in 0..TURNS_MAX {
+            self.deliver_packets();
             let awake = self.shards.iter().filter(|it| it.1.wakes_at <= self.now);
             let awake: Vec<_> = awake.map(|it| *it.0).collect();
             let Some(&key) = self.random.pick(&awake) else {
@@ -159,11 +206,20 @@ impl Broker {
         Err(stuck("the broker does not become idle"))
     }
 
+    fn deliver_packets(&mut self) {
+        let now = self.now;
+        while let Some((_, to, bytes)) = self.packets.pop_front_if(|it| it.0 <= now) {
+            if let Some(Process::Member(member)) = self.wake((to, Packet::group_of(&bytes))) {
+                member.on_packet(now, bytes);
+            }
+        }
+    }
+
     fn turn(&mut self, key @ (node, _): (usize, GroupId)) -> Check {
         let (now, Some(shard)) = (self.now, self.shards.get_mut(&key)) else {
             return Ok(());
         };
-        let mut is_busy = shard.run(now, self.canary);
+        let mut is_busy = shard.run(now, self.latency, self.canary);
         let (mut packets, mut handoffs, mut commands) = (Vec::new(), Vec::new(), Vec::new());
         let deadline = match &mut shard.process {
             Process::Single(node) => {
@@ -180,7 +236,8 @@ impl Broker {
             }
         };
         if !is_busy {
-            shard.wakes_at = deadline.unwrap_or(Millis::NEVER).max(now.after_ms(1));
+            let times = deadline.into_iter().chain(shard.work.flush_end());
+            shard.wakes_at = times.min().unwrap_or(Millis::NEVER).max(now.after_ms(1));
         }
         for command in commands {
             match command {
@@ -196,12 +253,10 @@ impl Broker {
                 member.on_handoff(now, handoff);
             }
         }
+        let arrival = now.after_ms(self.latency.link_ms);
         for Packet { to, bytes, .. } in packets {
-            if let Some(to) = host_of(&to)
-                && let Some(Process::Member(member)) = self.wake((to, Packet::group_of(&bytes)))
-            {
-                member.on_packet(now, bytes);
-            }
+            self.packets
+                .extend(host_of(&to).map(|to| (arrival, to, bytes)));
         }
         Ok(())
     }
@@ -217,7 +272,7 @@ impl Broker {
 
 impl Shard {
     /// Returns whether there may be more work.
-    fn run(&mut self, now: Millis, canary: Canary) -> bool {
+    fn run(&mut self, now: Millis, latency: Latency, canary: Canary) -> bool {
         while let Some(member) = self.process.member_mut()
             && let Some(mut request) = member.next_request()
         {
@@ -227,10 +282,12 @@ impl Shard {
             member.handle(now, request);
         }
         let mut is_busy = self.process.run(now);
+        let pace = Pace {
+            flush_ms: latency.sync_ms,
+            ..Pace::default()
+        };
         for stage in DiskStage::ALL {
-            is_busy |= self
-                .work
-                .run(stage, &mut self.process, now, Pace::default());
+            is_busy |= self.work.run(stage, &mut self.process, now, pace);
         }
         is_busy
     }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
-use tanda_model::{ConnId, Millis};
+use tanda_model::{ConnId, ConnRequest, Millis, Request};
 use tanda_session::Session;
 use tanda_session::amqp::AmqpSession;
 use tanda_session::login::Unrestricted;
@@ -43,6 +43,10 @@ impl AmqpConnection {
 
     pub(crate) fn has_events(&self, broker: &Broker) -> bool {
         broker.events.iter().any(|it| it.0 == self.id)
+    }
+
+    pub(crate) fn disconnect(self, broker: &mut Broker) {
+        broker.submit(self.node, Request::Conn(self.id, ConnRequest::Disconnect));
     }
 
     pub(crate) fn send<'a>(&mut self, method: &impl Arguments<'a>) {

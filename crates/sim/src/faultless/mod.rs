@@ -3,5 +3,5 @@
 mod broker;
 mod connection;
 
-pub(crate) use broker::{Broker, Layout, TICK_MS};
+pub(crate) use broker::{Broker, Latency, Layout, TICK_MS};
 pub(crate) use connection::AmqpConnection;

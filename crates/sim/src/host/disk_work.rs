@@ -80,6 +80,11 @@ impl DiskWork {
         self.flush.is_some()
     }
 
+    /// When the running flush may end.
+    pub(crate) fn flush_end(&self) -> Option<Millis> {
+        self.is_flushing().then_some(self.flush_until)
+    }
+
     /// Runs one stage. Returns `false` if it had nothing to do.
     pub(crate) fn run(
         &mut self,

@@ -1,0 +1,81 @@
+//! Holds each operation to its budget in `docs/internals/round-trips.md`.
+
+#![expect(clippy::unwrap_used, reason = "a test may panic")]
+
+use tanda_model::CLUSTER_VERSION;
+use tanda_sim::round_trips::{Cost, Meter, OPERATIONS};
+
+const PAGE: &str = include_str!("../../../docs/internals/round-trips.md");
+
+/// The rows of the page's table.
+fn budgets() -> Vec<(&'static str, Cost)> {
+    let row = |line: &'static str| {
+        let mut cells = line.strip_prefix('|')?.split('|').map(str::trim);
+        let name = cells.next()?;
+        let mut count = || cells.next()?.parse().ok();
+        let cost = Cost {
+            at_leader: count()?,
+            elsewhere: count()?,
+            syncs: count()?,
+        };
+        Some((name, cost))
+    };
+    PAGE.lines().filter_map(row).collect()
+}
+
+fn budget(name: &str) -> Option<Cost> {
+    budgets().iter().find(|it| it.0 == name).map(|it| it.1)
+}
+
+/// The cost of each of these operations that differs from its budget.
+fn differences(version: u16, names: &[&'static str]) -> Vec<(&'static str, Cost)> {
+    let mut meter = Meter::start(version).unwrap();
+    let chosen = OPERATIONS.iter().filter(|it| names.contains(&it.name));
+    let costs = chosen.map(|it| {
+        let cost = meter.measure(it);
+        let cost = cost.map_err(|error| format!("{}: {error}", it.name));
+        (it.name, cost.unwrap())
+    });
+    costs.filter(|it| budget(it.0) != Some(it.1)).collect()
+}
+
+#[test]
+fn each_operation_costs_exactly_its_budget() {
+    let names: Vec<_> = OPERATIONS.iter().map(|it| it.name).collect();
+    let rows = differences(CLUSTER_VERSION, &names).into_iter();
+    let rows: Vec<_> = rows
+        .map(|(name, it)| {
+            format!(
+                "| {name} | {} | {} | {} |",
+                it.at_leader, it.elsewhere, it.syncs
+            )
+        })
+        .collect();
+    assert!(
+        rows.is_empty(),
+        "these costs differ from docs/internals/round-trips.md; remove the added steps, or lower \
+         the budget of an operation that has become cheaper:\n{}",
+        rows.join("\n")
+    );
+    let listed: Vec<_> = budgets().iter().map(|it| it.0).collect();
+    assert_eq!(listed, names);
+}
+
+/// Older cluster versions lack the features that save these round trips.
+#[test]
+fn an_added_round_trip_exceeds_the_budget() {
+    for (version, name) in [
+        (1, "Transaction through an exchange"),
+        (2, "Delete a queue"),
+    ] {
+        let found = differences(version, &["Confirm", name]);
+        let [(differing, cost)] = found[..] else {
+            panic!("version {version}: {found:?}");
+        };
+        let budget = budget(name).unwrap();
+        assert_eq!(differing, name);
+        assert!(cost.at_leader > budget.at_leader, "{name}: {cost:?}");
+        assert!(cost.elsewhere > budget.elsewhere, "{name}: {cost:?}");
+        assert!(cost.syncs > budget.syncs, "{name}: {cost:?}");
+    }
+}
