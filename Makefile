@@ -84,7 +84,8 @@ sim: ## simulate single nodes and clusters on 100 fresh seeds, or on given ones:
 	$(CARGO) run --release -p tanda-sim -- --cluster --seeds $(SEEDS)
 	$(CARGO) run --release -p tanda-sim -- --differential --seeds $(SEEDS)
 
-DURATION ?= 30m
+SOAK ?= steady
+DURATION ?= $(if $(filter cloud,$(SOAK)),20m,30m)
 # Runs one of the CLI's long tests, with the build of `make test` or the binary that BROKER names.
 long_test = $(if $(BROKER),TANDA_BROKER="$(abspath $(BROKER))") \
 	$(CARGO) test $(WORKSPACE) --test integration $(2) -- --ignored --nocapture $(1)
@@ -92,8 +93,9 @@ long_test = $(if $(BROKER),TANDA_BROKER="$(abspath $(BROKER))") \
 # The soak test requires a rate of messages.
 OPTIMIZED_IO := $(foreach crate,runtime server,--config profile.test.package.tanda-$(crate).opt-level=1)
 
-soak: ## three nodes under load and faults: make soak DURATION=30m; needs Linux
-	TANDA_SOAK_DURATION="$(DURATION)" $(call long_test,cluster::soak::,$(OPTIMIZED_IO))
+soak: ## three nodes under load and faults: make soak SOAK=cloud DURATION=20m; needs Linux
+	$(if $(filter steady cloud,$(SOAK)),,$(error SOAK is "$(SOAK)"; use steady or cloud))
+	TANDA_SOAK_DURATION="$(DURATION)" $(call long_test,cluster::soak::$(SOAK)::,$(OPTIMIZED_IO))
 
 # The commit of release 0.1.2.
 PREVIOUS_COMMIT := 4da516a2

@@ -1,11 +1,15 @@
 //! Three server processes that form a cluster.
 
 use std::fs;
+use std::net::SocketAddr;
+use std::path::Path;
 use std::thread;
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
+use tanda_test_support::cloud::DelayProxy;
 
+use crate::delays::Delays;
 use crate::error::BenchError;
 use crate::http;
 use crate::lab::Lab;
@@ -25,16 +29,34 @@ impl Cluster {
         let leader = start_node(lab, options, None)?;
         let join = || start_node(lab, options, Some(&leader));
         let followers = [join()?, join()?];
-        let cluster = Self { leader, followers };
+        Self { leader, followers }.formed(lab)
+    }
+
+    /// Like [`Self::start`], with delayed links and syncs.
+    pub(crate) fn start_delayed(lab: &Lab, delays: &Delays) -> Result<Self, BenchError> {
+        let [first, second, third] = &delays.proxies;
+        let start = |proxy: &DelayProxy, peer| {
+            let advertise = format!("--cluster-advertise={}", proxy.address);
+            let node = launch(lab, &[&advertise], peer, Some(&delays.library))?;
+            proxy.set_target(node.endpoint("cluster")?);
+            Ok::<_, BenchError>(node)
+        };
+        let leader = start(first, None)?;
+        let join = |proxy| start(proxy, Some(first.address));
+        let followers = [join(second)?, join(third)?];
+        Self { leader, followers }.formed(lab)
+    }
+
+    fn formed(self, lab: &Lab) -> Result<Self, BenchError> {
         // Joining moves no leadership, so the founder leads the meta group and the first queue.
-        let founder = poll(lab, || status(&cluster.leader, "node_id"))?;
-        for node in &cluster.followers {
+        let founder = poll(lab, || status(&self.leader, "node_id"))?;
+        for node in &self.followers {
             poll(lab, || check_formed(node, &founder))?;
         }
-        for node in cluster.followers.iter().chain([&cluster.leader]) {
+        for node in self.followers.iter().chain([&self.leader]) {
             poll(lab, || check_replicas(node, NODES))?;
         }
-        Ok(cluster)
+        Ok(self)
     }
 }
 
@@ -44,13 +66,23 @@ pub(crate) fn start_node(
     options: &[&str],
     peer: Option<&Server>,
 ) -> Result<Server, BenchError> {
-    let dir = lab.fresh_dir("secret");
+    let peer = peer.map(|node| node.endpoint("cluster")).transpose()?;
+    launch(lab, options, peer, None)
+}
+
+fn launch(
+    lab: &Lab,
+    options: &[&str],
+    peer: Option<SocketAddr>,
+    library: Option<&Path>,
+) -> Result<Server, BenchError> {
+    let (binary, dir) = (lab.binary()?, lab.fresh_dir("secret"));
     let secret = dir.join("secret");
     let mut all = vec![
         "--cluster-listen=127.0.0.1:0".to_owned(),
         format!("--cluster-secret-file={}", secret.display()),
         match peer {
-            Some(peer) => format!("--cluster-join={}", peer.endpoint("cluster")?),
+            Some(peer) => format!("--cluster-join={peer}"),
             None => "--cluster-init".to_owned(),
         },
     ];
@@ -58,7 +90,7 @@ pub(crate) fn start_node(
     fs::create_dir_all(&dir)
         .and_then(|()| fs::write(&secret, "the-secret-of-a-cluster-on-loopback"))
         .map_err(BenchError::io("writing the cluster's secret"))?;
-    let started = lab.server_with(&all);
+    let started = Server::start(binary, lab.fresh_dir("server"), &all, library);
     drop(fs::remove_dir_all(&dir));
     started
 }

@@ -120,7 +120,9 @@ impl Lab {
     /// Returns a server for one case. An already running server is assumed to have `options`.
     pub(crate) fn server_with(&self, options: &[String]) -> Result<Server, BenchError> {
         match &self.source {
-            Source::Fresh { binary } => Server::start(binary, self.fresh_dir("server"), options),
+            Source::Fresh { binary } => {
+                Server::start(binary, self.fresh_dir("server"), options, None)
+            }
             Source::Running { addr, process } => Ok(Server::running(*addr, *process)),
         }
     }

@@ -17,6 +17,7 @@ mod bare_log;
 mod cluster;
 mod compare;
 mod counters;
+mod delays;
 mod error;
 mod flood;
 mod frames;

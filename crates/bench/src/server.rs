@@ -56,17 +56,20 @@ impl Server {
         })
     }
 
-    /// Starts `binary` on a new directory at `dir`, with additional `options`.
+    /// Starts `binary` on a new directory at `dir`, with additional `options`, and with a
+    /// preloaded `library`.
     pub(crate) fn start(
         binary: &Path,
         dir: PathBuf,
         options: &[String],
+        library: Option<&Path>,
     ) -> Result<Self, BenchError> {
         fs::create_dir_all(&dir).map_err(BenchError::io("creating the data directory"))?;
         let log = File::create(dir.join(LOG)).map_err(BenchError::io("creating the log file"))?;
         let mut command = Command::new(binary);
         command.args(["serve", "--data-dir"]).arg(dir.join("data"));
         on_free_ports(&mut command).args(options).stderr(log);
+        command.envs(library.map(|path| ("LD_PRELOAD", path)));
         let at = Instant::now();
         let broker = launch(&mut command, &dir).inspect_err(|_| drop(fs::remove_dir_all(&dir)))?;
         let started = Started {

@@ -285,7 +285,7 @@ impl AmqpPeer {
         };
         let mut out = Vec::new();
         encode::write_content(&mut out, 1, &publish, properties, body, FRAME_MAX);
-        self.socket.write_all(&out).unwrap();
+        self.write(&out);
     }
 
     /// Gets a message, which must be available.

@@ -19,9 +19,11 @@
 pub mod amaquet;
 pub mod amqp;
 pub mod certificates;
+pub mod cloud;
 pub mod fila;
 pub mod firemq;
 pub mod http;
+pub mod jobs;
 mod process;
 mod server;
 mod socket;

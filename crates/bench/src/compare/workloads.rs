@@ -88,6 +88,14 @@ impl Workload {
         }
     }
 
+    const fn in_cloud(self) -> Self {
+        Self {
+            deployment: Deployment::Cloud,
+            brokers: &[Tanda, RabbitQuorum],
+            ..self
+        }
+    }
+
     /// Whether a run takes too long to repeat.
     pub(super) const fn runs_once(&self) -> bool {
         matches!(
@@ -148,6 +156,16 @@ const CONCURRENT: Workload = Workload::new(
     &["Confirms, 64 publishers, 1 in flight each"],
     queue(confirm(64, Publisher::SEQUENTIAL)),
 );
+const SEQUENTIAL: Workload = Workload::new(
+    "sequential",
+    &["Confirms, 1 publisher, 1 in flight"],
+    queue(confirm(1, Publisher::SEQUENTIAL)),
+);
+const PREFETCH_ONE: Workload = Workload::new(
+    "prefetch-one",
+    &["Drain, prefetch of 1"],
+    queue(Scenario::Drain { prefetch: 1 }),
+);
 const STREAM: Workload = Workload::new(
     "stream",
     &["Publish and consume"],
@@ -195,11 +213,7 @@ pub(super) const SECTIONS: &[Section] = &[
         workloads: &[
             PIPELINED,
             CONCURRENT,
-            Workload::new(
-                "sequential",
-                &["Confirms, 1 publisher, 1 in flight"],
-                queue(confirm(1, Publisher::SEQUENTIAL)),
-            ),
+            SEQUENTIAL,
             Workload::new(
                 "drain",
                 &["Drain, one ack per message"],
@@ -210,11 +224,7 @@ pub(super) const SECTIONS: &[Section] = &[
                 &["Drain, prefetch of 10"],
                 queue(Scenario::Drain { prefetch: 10 }),
             ),
-            Workload::new(
-                "prefetch-one",
-                &["Drain, prefetch of 1"],
-                queue(Scenario::Drain { prefetch: 1 }),
-            ),
+            PREFETCH_ONE,
             Workload::new(
                 "prefetch-one-transient",
                 &["The same with transient messages"],
@@ -354,6 +364,16 @@ pub(super) const SECTIONS: &[Section] = &[
                 queue(Scenario::Failover),
             )
             .clustered(),
+        ],
+    },
+    Section {
+        name: "cloud",
+        workloads: &[
+            SEQUENTIAL.in_cloud(),
+            CONCURRENT.in_cloud(),
+            PIPELINED.in_cloud(),
+            PREFETCH_ONE.in_cloud(),
+            STREAM.in_cloud(),
         ],
     },
     Section {

@@ -9,7 +9,7 @@ use std::{
     thread,
 };
 
-use tanda_test_support::{TempDir, on_free_ports, wait_for};
+use tanda_test_support::{TempDir, cloud::slow_syncs, on_free_ports, wait_for};
 
 use super::{network::Network, status::get};
 use crate::cli::broker::{Broker, TANDA, clean};
@@ -23,6 +23,8 @@ pub(crate) struct Cluster {
     dir: TempDir,
     nodes: Vec<Option<Broker>>,
     network: Network,
+    /// The nodes preload it.
+    library: Option<PathBuf>,
     /// Further options for every node.
     pub(crate) options: Vec<String>,
     /// The binary of the nodes that start from now on.
@@ -43,11 +45,20 @@ impl Cluster {
             dir: TempDir::new(),
             nodes: (0..nodes).map(|_| None).collect(),
             network: Network::new(nodes),
+            library: None,
             options: Vec::new(),
             program: TANDA.into(),
             log_dir: None,
         };
         cluster.file("secret", &format!("{SECRET}\n"));
+        cluster
+    }
+
+    /// Like [`Self::new`], with the links and disks of a cloud.
+    pub(crate) fn in_cloud(nodes: usize) -> Self {
+        let mut cluster = Self::new(nodes);
+        cluster.network.delay();
+        cluster.library = Some(slow_syncs(cluster.dir.path()).unwrap());
         cluster
     }
 
@@ -103,6 +114,7 @@ impl Cluster {
             .env("TANDA_CLUSTER_SECRET_FILE", self.dir.join("secret"))
             .env("TANDA_CLUSTER_INIT", (index == 0).to_string())
             .env("TANDA_CLUSTER_JOIN", all.join(","))
+            .envs(self.library.iter().map(|path| ("LD_PRELOAD", path)))
             .args(&self.options);
         command
     }

@@ -11,6 +11,8 @@ use std::{
     thread,
 };
 
+use tanda_test_support::cloud::DelayedWriter;
+
 /// The links of a node that a partition cuts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Cut {
@@ -39,6 +41,7 @@ struct State {
     /// The process and real cluster listener of each running node.
     nodes: Vec<Option<(u32, String)>>,
     cut: Option<(usize, Cut)>,
+    is_delayed: bool,
     is_closed: bool,
 }
 
@@ -74,6 +77,11 @@ impl Network {
         self.shared.state.lock().unwrap().nodes[node] = target;
     }
 
+    /// Gives new connections the round trip of a cloud.
+    pub(super) fn delay(&self) {
+        self.shared.state.lock().unwrap().is_delayed = true;
+    }
+
     /// As with TCP, bytes wait during a partition and no connection is reset.
     pub(super) fn set_cut(&self, cut: Option<(usize, Cut)>) {
         self.shared.state.lock().unwrap().cut = cut;
@@ -98,7 +106,7 @@ fn accept(listener: &TcpListener, to: usize, shared: &Arc<Shared>) {
         if state.is_closed {
             return;
         }
-        let target = state.nodes[to].clone();
+        let (target, is_delayed) = (state.nodes[to].clone(), state.is_delayed);
         drop(state);
         let Some(Ok(node)) = target.map(|(_, address)| TcpStream::connect(address)) else {
             continue;
@@ -112,14 +120,21 @@ fn accept(listener: &TcpListener, to: usize, shared: &Arc<Shared>) {
         let (dialer, node) = (Arc::new(dialer), Arc::new(node));
         for ends in [[&dialer, &node], [&node, &dialer]] {
             let (link, [from, to]) = (Arc::clone(&link), ends.map(Arc::clone));
-            thread::spawn(move || link.copy(&from, &to));
+            drop(to.set_nodelay(true));
+            thread::spawn(move || {
+                if is_delayed {
+                    link.copy(&from, DelayedWriter::new(to));
+                } else {
+                    link.copy(&from, to.as_ref());
+                    drop(to.shutdown(Shutdown::Both));
+                }
+            });
         }
     }
 }
 
 impl Link {
-    fn copy(&self, mut from: &TcpStream, mut to: &TcpStream) {
-        drop(to.set_nodelay(true));
+    fn copy(&self, mut from: &TcpStream, mut to: impl Write) {
         let mut buffer = vec![0; 64 << 10];
         loop {
             let count = from.read(&mut buffer).unwrap_or(0);
@@ -127,7 +142,7 @@ impl Link {
             let state = self.shared.state.lock().unwrap();
             drop(self.shared.changed.wait_while(state, |it| self.is_cut(it)));
             if count == 0 || to.write_all(&buffer[..count]).is_err() {
-                return drop(to.shutdown(Shutdown::Both));
+                return;
             }
         }
     }

@@ -9,10 +9,11 @@ mod socket;
 
 pub(super) use socket::{Endpoint, Socket};
 
+use tanda_test_support::jobs::Job;
+
 use crate::error::BenchError;
 
 pub(super) const BODY_BYTES: usize = 100;
-pub(super) const JOB_BODY_BYTES: usize = 1 << 10;
 pub(super) const LARGE_BODY_BYTES: usize = 64 << 10;
 
 /// The durable queues of a workload, which are numbered from 0.
@@ -56,19 +57,6 @@ pub(super) enum Headers {
     Tenant(&'static str),
     /// The stamp is the job's number.
     Job(Job),
-}
-
-/// A job of a backlog. Each client uses the features that its broker has.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Job {
-    pub(super) key_header: &'static str,
-    /// The tenant or the ordering group.
-    pub(super) key: u64,
-    /// From [`BODY_BYTES`] to [`JOB_BODY_BYTES`].
-    pub(super) body_bytes: usize,
-    pub(super) is_idempotent: bool,
-    pub(super) delay_ms: u64,
-    pub(super) fails_once: bool,
 }
 
 /// A message, which is persistent unless the topology is transient.

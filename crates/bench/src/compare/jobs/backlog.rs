@@ -6,7 +6,9 @@ use std::time::{Duration, Instant};
 
 use tokio::task::JoinSet;
 
-use crate::compare::client::{Client, Endpoint, Event, Headers, Job, Message, Topology};
+use tanda_test_support::jobs::Job;
+
+use crate::compare::client::{Client, Endpoint, Event, Headers, Message, Topology};
 use crate::compare::load::{Load, Publisher, per_second};
 use crate::compare::servers::Servers;
 use crate::compare::trial::{retry, within};
@@ -263,7 +265,7 @@ async fn work(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::compare::jobs::plan::PLAIN;
+    use tanda_test_support::jobs::PLAIN;
 
     #[test]
     fn a_duplicate_does_not_replace_a_missing_job() {

@@ -1,7 +1,8 @@
 //! The job queue of an application with 10,000 tenants, from the first publish to the last job.
 
+use tanda_test_support::jobs;
+
 use super::backlog::Backlog;
-use super::plan;
 use crate::compare::broker::Broker;
 use crate::compare::client::amqp::Amqp;
 use crate::compare::client::{Client, Topology};
@@ -72,7 +73,7 @@ async fn measure<C: Client>(
 ) -> Result<CaseResult, BenchError> {
     // The last jobs become due early in the drain, so no worker waits for them.
     let delay_ms_max = u64::try_from(scale.measure.as_millis() * 3 / 2).unwrap_or(u64::MAX);
-    let jobs = plan::saas(JOBS * scale.backlog / Scale::FULL.backlog, delay_ms_max);
+    let jobs = jobs::saas(JOBS * scale.backlog / Scale::FULL.backlog, delay_ms_max);
     let mut backlog =
         Backlog::<C>::store(servers, Topology::Jobs, scale, &jobs, PUBLISHERS).await?;
     if is_cold {

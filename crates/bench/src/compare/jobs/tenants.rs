@@ -1,18 +1,18 @@
 //! What the order, the keys and the size of a backlog cost Tanda.
 
-use std::fs;
-use std::process::Command;
 use std::time::{Duration, Instant};
 
+use tanda_test_support::cloud::build_library;
+use tanda_test_support::jobs::{self, Job, PLAIN, TENANTS};
+
 use super::backlog::Backlog;
-use super::plan::{self, PLAIN, TENANTS};
 use super::saas;
 use crate::compare::broker::Broker;
 use crate::compare::client::amqp::Amqp;
-use crate::compare::client::{Client, Headers, Job, Topology};
+use crate::compare::client::{Client, Headers, Topology};
 use crate::compare::load::{Handler, Load, per_second};
 use crate::compare::method::block_on;
-use crate::compare::servers::{Deployment, Servers, output_of};
+use crate::compare::servers::{Deployment, Servers};
 use crate::compare::trial::{PACE, PREFETCH, Trial};
 use crate::error::BenchError;
 use crate::http;
@@ -47,13 +47,13 @@ async fn shapes(lab: &Lab) -> Result<Vec<CaseResult>, BenchError> {
     const POLICY: &str = r#"{"pattern": "^q", "definition": {"ordering-key": ["header:group"]}}"#;
     let (total, mut results) = (lab.scale.backlog, Vec::new());
     let shapes = [
-        ("plain", plan::at_random(total, 1)),
-        ("bursts", plan::in_bursts(total, PLAIN)),
-        ("random", plan::at_random(total, TENANTS)),
-        ("unequal", plan::unequal(total)),
+        ("plain", jobs::at_random(total, 1)),
+        ("bursts", jobs::in_bursts(total, PLAIN)),
+        ("random", jobs::at_random(total, TENANTS)),
+        ("unequal", jobs::unequal(total)),
         (
             ORDERED,
-            plan::in_bursts(
+            jobs::in_bursts(
                 total,
                 Job {
                     key_header: "group",
@@ -78,7 +78,7 @@ async fn restart(lab: &Lab) -> Result<Vec<CaseResult>, BenchError> {
     let mut results = Vec::new();
     for total in [lab.scale.backlog * 4 / 10, lab.scale.backlog * 4] {
         let mut servers = Servers::start(lab, Broker::Tanda, Deployment::Single)?;
-        let mut backlog = store(lab, &mut servers, &plan::at_random(total, TENANTS)).await?;
+        let mut backlog = store(lab, &mut servers, &jobs::at_random(total, TENANTS)).await?;
         backlog.restart_cold(1).await?;
         add(
             &mut results,
@@ -94,7 +94,7 @@ async fn failover(lab: &Lab) -> Result<Vec<CaseResult>, BenchError> {
     let mut results = Vec::new();
     for total in [lab.scale.backlog / 10, lab.scale.backlog] {
         let mut servers = Servers::start(lab, Broker::Tanda, Deployment::Cluster)?;
-        let mut backlog = store(lab, &mut servers, &plan::delayed(total)).await?;
+        let mut backlog = store(lab, &mut servers, &jobs::delayed(total)).await?;
         let began = Instant::now();
         backlog.servers.kill_first();
         backlog.await_delivery(1, began).await?;
@@ -117,7 +117,7 @@ async fn slow_disk(
     let (scale, topology) = (lab.scale, Topology::Topic(2));
     let mut servers = Servers::start(lab, Broker::Tanda, Deployment::Single)?;
     Trial::<Amqp>::new(&mut servers, topology, scale).await?;
-    let jobs = plan::at_random(scale.backlog, TENANTS);
+    let jobs = jobs::at_random(scale.backlog, TENANTS);
     let mut backlog = Backlog::<Amqp>::store(&mut servers, topology, scale, &jobs, 1).await?;
     backlog.job_time = job_time;
     restart_with_slow_reads(backlog.servers)?;
@@ -150,13 +150,11 @@ async fn slow_disk(
 }
 
 fn restart_with_slow_reads(servers: &mut Servers) -> Result<(), BenchError> {
-    let [source, library] = ["slow_reads.c", "slow_reads.so"].map(|it| servers.dir.join(it));
-    fs::write(&source, include_str!("slow_reads.c")).map_err(BenchError::io("writing C source"))?;
-    output_of(
-        Command::new("cc")
-            .args(["-shared", "-fPIC", "-o"])
-            .args([&library, &source]),
-    )?;
+    let library = build_library(
+        &servers.dir.join("slow_reads"),
+        include_str!("slow_reads.c"),
+    );
+    let library = library.map_err(BenchError::io("compiling the library for slow reads"))?;
     servers.kill_and_evict()?;
     servers.preload(&library);
     servers.kill_and_restart()

@@ -1,18 +1,21 @@
 //! Configures and starts RabbitMQ, NATS and Redis, with every listener on the loopback address.
 
 use std::fs;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use super::certificate::Certificate;
 use super::daemon::{Daemon, free_addr};
+use crate::delays::Delays;
 use crate::error::BenchError;
 
 pub(super) struct Launcher<'a> {
     pub(super) dir: &'a Path,
     pub(super) nodes: usize,
     pub(super) tls: Option<&'a Certificate>,
+    /// Only Tanda and RabbitMQ use them. NATS syncs without the C library.
+    pub(super) delays: Option<&'a Delays>,
 }
 
 impl Launcher<'_> {
@@ -42,6 +45,17 @@ impl Launcher<'_> {
         }
         let dir = self.node_dir(index, &config)?;
         let mut command = Command::new("rabbitmq-server");
+        let mut listener = free_addr()?;
+        if let Some(delays) = self.delays
+            && let Some(proxy) = delays.proxies.get(index)
+        {
+            // An Erlang node cannot advertise another port, so it takes the proxy's port on another
+            // loopback address.
+            listener = (Ipv4Addr::new(127, 0, 0, 2), proxy.address.port()).into();
+            proxy.set_target(listener);
+            command.env("LD_PRELOAD", &delays.library);
+        }
+        let interface = listener.ip().to_string().replace('.', ",");
         command
             // The nodes share the Erlang cookie in this directory.
             .env("HOME", self.dir)
@@ -49,7 +63,7 @@ impl Launcher<'_> {
             .env("RUNNING_UNDER_SYSTEMD", "true")
             .env("ERL_EPMD_PORT", epmd.port().to_string())
             .env("RABBITMQ_NODENAME", format!("n{index}@localhost"))
-            .env("RABBITMQ_DIST_PORT", free_addr()?.port().to_string())
+            .env("RABBITMQ_DIST_PORT", listener.port().to_string())
             .env("RABBITMQ_CONFIG_FILE", dir.join(CONFIG))
             .env("RABBITMQ_CONF_ENV_FILE", dir.join("none"))
             .env("RABBITMQ_ENABLED_PLUGINS_FILE", dir.join("plugins"))
@@ -58,7 +72,7 @@ impl Launcher<'_> {
             // `+Bd` lets Ctrl-C end the server.
             .env(
                 "RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS",
-                "+Bd -kernel inet_dist_use_interface {127,0,0,1}",
+                format!("+Bd -kernel inet_dist_use_interface {{{interface}}}"),
             );
         Daemon::spawn(command, &dir, addr)
     }

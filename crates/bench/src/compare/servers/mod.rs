@@ -18,6 +18,7 @@ use super::broker::Broker;
 use super::client::Endpoint;
 use super::disk;
 use crate::cluster::{self, Cluster};
+use crate::delays::Delays;
 use crate::error::BenchError;
 use crate::lab::Lab;
 use crate::process::Process;
@@ -28,6 +29,8 @@ pub(super) enum Deployment {
     Single,
     Tls,
     Cluster,
+    /// A cluster with delayed links and syncs.
+    Cloud,
 }
 
 /// Dropping it kills the processes and removes their data.
@@ -38,6 +41,7 @@ pub(super) struct Servers {
     killed: Vec<Node>,
     epmd: Option<Daemon>,
     certificate: Option<Certificate>,
+    delays: Option<Delays>,
     pub(super) dir: PathBuf,
 }
 
@@ -74,15 +78,19 @@ impl Servers {
             killed: Vec::new(),
             epmd: None,
             certificate: (deployment == Deployment::Tls).then(Certificate::create),
+            delays: None,
             dir,
         };
+        if deployment == Deployment::Cloud {
+            it.delays = Some(Delays::new(&it.dir, free_addr)?);
+        }
         let launcher = Launcher {
             dir: &it.dir,
-            nodes: if deployment == Deployment::Cluster {
-                cluster::NODES
-            } else {
-                1
+            nodes: match deployment {
+                Deployment::Single | Deployment::Tls => 1,
+                Deployment::Cluster | Deployment::Cloud => cluster::NODES,
             },
+            delays: it.delays.as_ref(),
             tls: it.certificate.as_ref(),
         };
         it.nodes = match broker {
@@ -203,7 +211,10 @@ fn start_each(
 
 fn start_tanda(lab: &Lab, launcher: &Launcher<'_>) -> Result<Vec<Node>, BenchError> {
     if launcher.nodes > 1 {
-        let Cluster { leader, followers } = Cluster::start(lab, &[])?;
+        let Cluster { leader, followers } = match launcher.delays {
+            Some(delays) => Cluster::start_delayed(lab, delays)?,
+            None => Cluster::start(lab, &[])?,
+        };
         return Ok([leader]
             .into_iter()
             .chain(followers)

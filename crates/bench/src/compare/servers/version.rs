@@ -30,6 +30,7 @@ fn ask_rabbit(lab: &Lab) -> Result<String, BenchError> {
         dir,
         nodes: 0,
         tls: None,
+        delays: None,
     };
     let output = launcher.epmd().and_then(|epmd| {
         let port = epmd.addr.port().to_string();

@@ -1,7 +1,9 @@
 //! `make soak`: three nodes under steady load and one fault after another. Nothing confirmed is
-//! lost, every client continues after each fault, and the nodes' use of resources stays level.
+//! lost, and every client continues after each fault. Each profile adds its own load and checks.
 #![expect(clippy::print_stdout, reason = "a long test reports its progress")]
 
+mod cloud;
+mod steady;
 mod usage;
 
 use std::{
@@ -21,11 +23,7 @@ use super::{
     traffic::{self, Traffic},
 };
 
-/// Confirmed messages per second, on average over the run.
-const RATE_MIN: usize = 10_000;
-const RATE: usize = 11_000;
-/// A shorter run compares levels before the nodes have warmed up.
-const LEVEL_SECONDS_MIN: u64 = 600;
+const NODES: usize = 3;
 /// Faults end during an election, after it, and after leases and the retained log have run out.
 const FAULT_SECONDS: [u64; 5] = [6, 1, 12, 3, 8];
 const CALM_SECONDS: u64 = 8;
@@ -64,41 +62,17 @@ struct Soak {
     cluster: Cluster,
     began: Instant,
     duration: Duration,
-    histories: [History; 3],
+    histories: [History; NODES],
     samples: File,
 }
 
-#[test]
-#[ignore = "takes 30 minutes; run `make soak`"]
-fn nothing_confirmed_is_lost_and_resources_stay_level() {
-    let duration = env::var("TANDA_SOAK_DURATION").unwrap_or_else(|_| "30m".to_owned());
-    let duration = humantime::parse_duration(&duration)
-        .unwrap_or_else(|error| panic!("the duration {duration:?}: {error}; use 90s, 30m or 2h"));
-    let mut soak = Soak::start(duration);
-    soak.sample_for(CALM_SECONDS);
-    let mut round = 0;
-    while soak.began.elapsed() < duration {
-        soak.inject(round);
-        soak.cluster.wait_until_formed();
-        soak.sample_for(CALM_SECONDS);
-        soak.traffic.wait_for_progress();
-        round += 1;
-    }
-    let (rate, seconds) = (soak.rate(), soak.seconds());
-    let is_level = soak.report_levels();
-    println!("{round} faults in {seconds} s, at {rate} confirmed messages per second");
-    println!("{}", soak.traffic.check(&soak.cluster));
-    soak.cluster.assert_no_bug_logged();
-    assert!(rate >= RATE_MIN, "the rate {rate} is below {RATE_MIN}");
-    if seconds < LEVEL_SECONDS_MIN {
-        println!("the levels were not checked, which needs a run of {LEVEL_SECONDS_MIN} s");
-    } else {
-        assert!(is_level, "a node's use of a resource grew; see the table");
-    }
-}
-
 impl Soak {
-    fn start(duration: Duration) -> Self {
+    /// Starts the first three nodes of `cluster`, and then the clients.
+    fn start(mut cluster: Cluster, start_traffic: impl FnOnce(&Cluster) -> Traffic) -> Self {
+        let duration = env::var("TANDA_SOAK_DURATION").unwrap_or_else(|_| "30m".to_owned());
+        let duration = humantime::parse_duration(&duration).unwrap_or_else(|error| {
+            panic!("the duration {duration:?}: {error}; use 90s, 30m or 2h")
+        });
         let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join("soak");
         drop(fs::remove_dir_all(&dir));
         fs::create_dir_all(&dir).unwrap();
@@ -109,21 +83,43 @@ impl Soak {
         // The nodes inherit this. Huge pages keep freed memory resident, which hides a small leak.
         #[cfg(target_os = "linux")]
         rustix::thread::disable_transparent_huge_pages(true).unwrap();
-        let mut cluster = Cluster::new(3);
         if let Some(program) = env::var_os("TANDA_BROKER") {
             cluster.program = program.into();
         }
         cluster.log_dir = Some(dir);
         cluster.options = OPTIONS.map(str::to_owned).into();
-        cluster.start_all();
+        (0..NODES).for_each(|index| cluster.start_node(index, &[]));
+        cluster.wait_until_formed();
         Self {
-            traffic: Traffic::start(&cluster, RATE),
+            traffic: start_traffic(&cluster),
             cluster,
             began: Instant::now(),
             duration,
             histories: Default::default(),
             samples,
         }
+    }
+
+    /// Injects faults until the run's time is over, and each kind at least once.
+    fn run_faults(&mut self) {
+        let mut round = 0;
+        while self.began.elapsed() < self.duration || round < FAULTS.len() {
+            self.inject(round);
+            self.cluster.wait_until_formed();
+            self.sample_for(CALM_SECONDS);
+            self.traffic.wait_for_progress();
+            round += 1;
+        }
+        let (rate, seconds) = (self.rate(), self.seconds());
+        println!("{round} faults in {seconds} s, at {rate} confirmed messages per second");
+    }
+
+    /// Ends the run. `rate_min` is the least average of confirmed messages per second.
+    fn check(self, rate_min: usize) {
+        let rate = self.rate();
+        println!("{}", self.traffic.check(&self.cluster));
+        self.cluster.assert_no_bug_logged();
+        assert!(rate >= rate_min, "the rate {rate} is below {rate_min}");
     }
 
     /// Starts a fault, waits, and ends it.
@@ -166,14 +162,14 @@ impl Soak {
     fn victims(&self, fault: Fault, round: usize) -> [usize; 2] {
         let is_late = self.began.elapsed() > self.duration * 2 / 3;
         let first = usize::from(is_late || matches!(fault, Fault::Kill | Fault::Terminate));
-        [round, round + 1].map(|it| first + it % (3 - first))
+        [round, round + 1].map(|it| first + it % (NODES - first))
     }
 
     fn sample_for(&mut self, seconds: u64) {
         for _ in 0..seconds {
             thread::sleep(Duration::from_secs(1));
             let (second, confirmed) = (self.seconds(), self.traffic.counts().confirmed);
-            for index in self.cluster.running() {
+            for index in self.cluster.running().take_while(|index| *index < NODES) {
                 let (pid, dir) = (self.cluster.node(index).pid(), self.cluster.data_dir(index));
                 let usage = usage::measure(pid, &dir)
                     .unwrap_or_else(|| panic!("the node at index {index} has exited"));

@@ -5,7 +5,7 @@ use std::{
     error::Error,
     ops::Range,
     sync::{
-        Arc, Mutex,
+        Arc, Mutex, OnceLock,
         atomic::{AtomicBool, Ordering::Relaxed},
     },
     thread,
@@ -24,6 +24,7 @@ pub(super) type Ended = Result<(), Box<dyn Error>>;
 pub(super) struct Controls {
     /// By node and protocol.
     pub(super) addresses: Mutex<BTreeMap<(usize, &'static str), String>>,
+    pub(super) first_failed_publish: OnceLock<String>,
     pub(super) has_stopped_publishing: AtomicBool,
     pub(super) has_ended: AtomicBool,
 }
@@ -43,6 +44,10 @@ impl Client {
     pub(super) fn run(&self, role: Role) {
         while !self.controls.has_ended.load(Relaxed) {
             if let Err(error) = role(self) {
+                if self.awaits_confirms.load(Relaxed) {
+                    let failure = || format!("{} at index {}: {error}", self.queue, self.node);
+                    self.controls.first_failed_publish.get_or_init(failure);
+                }
                 *self.last_error.lock().unwrap() = error.to_string();
             }
             self.awaits_confirms.store(false, Relaxed);

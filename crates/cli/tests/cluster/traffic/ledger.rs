@@ -9,7 +9,7 @@ const BATCHES_PER_SECOND: u32 = 5;
 /// Publishers wait while this many seconds of messages have not arrived, so that a backlog does not
 /// look like a leak.
 const BACKLOG_SECONDS: usize = 10;
-const BODY_BYTES: usize = 100;
+pub(super) const BODY_BYTES: usize = 100;
 
 pub(super) struct Ledger {
     /// Messages per second.

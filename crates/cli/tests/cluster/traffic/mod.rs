@@ -5,6 +5,7 @@ mod client;
 mod flows;
 mod ledger;
 mod protocols;
+mod saas;
 
 use std::{
     sync::{Arc, Mutex, atomic::Ordering::Relaxed},
@@ -15,18 +16,18 @@ use std::{
 use tanda_test_support::{PATIENCE, wait_for};
 
 use self::{
-    client::{Client, Controls},
+    client::{Client, Controls, Role},
     flows::FLOWS,
     ledger::{Counts, Ledger},
 };
 use super::harness::Cluster;
 
-pub(super) use self::flows::queues;
+pub(super) use self::{flows::queues, saas::QUEUES as SAAS_QUEUES};
 
 pub(super) struct Traffic {
     controls: Arc<Controls>,
-    /// One for each flow.
-    ledgers: Vec<Arc<Mutex<Ledger>>>,
+    /// One for each flow, with its name.
+    ledgers: Vec<(&'static str, Arc<Mutex<Ledger>>)>,
     clients: Vec<(Arc<Client>, JoinHandle<()>)>,
 }
 
@@ -41,27 +42,43 @@ impl Traffic {
         };
         traffic.update_addresses(cluster);
         for flow in FLOWS {
-            let ledger = Arc::new(Mutex::new(Ledger::new(rate * flow.percent / 100)));
-            for node in cluster.running() {
-                for &(role, queue) in flow.clients {
-                    let client = Arc::new(Client {
-                        node,
-                        queue,
-                        ledger: Arc::clone(&ledger),
-                        controls: Arc::clone(&traffic.controls),
-                        has_progressed: false.into(),
-                        awaits_confirms: false.into(),
-                        last_error: Mutex::default(),
-                    });
-                    let running = Arc::clone(&client);
-                    let thread = thread::Builder::new().name(format!("{queue}@{node}"));
-                    let thread = thread.spawn(move || running.run(role)).unwrap();
-                    traffic.clients.push((client, thread));
-                }
-            }
-            traffic.ledgers.push(ledger);
+            traffic.add_flow(cluster, flow.clients, rate * flow.percent / 100);
         }
         traffic
+    }
+
+    /// Adds `rate` jobs per second of many tenants, on many queues.
+    pub(super) fn add_saas(&mut self, cluster: &Cluster, rate: usize) {
+        saas::declare(cluster);
+        let clients = [saas::publish, saas::work].map(|role| (role, "saas"));
+        self.add_flow(cluster, &clients, rate);
+    }
+
+    fn add_flow(&mut self, cluster: &Cluster, clients: &[(Role, &'static str)], rate: usize) {
+        let ledger = Arc::new(Mutex::new(Ledger::new(rate)));
+        for node in cluster.running() {
+            for &(role, queue) in clients {
+                let client = Arc::new(Client {
+                    node,
+                    queue,
+                    ledger: Arc::clone(&ledger),
+                    controls: Arc::clone(&self.controls),
+                    has_progressed: false.into(),
+                    awaits_confirms: false.into(),
+                    last_error: Mutex::default(),
+                });
+                let running = Arc::clone(&client);
+                let thread = thread::Builder::new().name(format!("{queue}@{node}"));
+                let thread = thread.spawn(move || running.run(role)).unwrap();
+                self.clients.push((client, thread));
+            }
+        }
+        self.ledgers.push((clients[0].1, ledger));
+    }
+
+    /// The first nack, or other error that a publisher got in place of a confirm.
+    pub(super) fn first_failed_publish(&self) -> Option<&String> {
+        self.controls.first_failed_publish.get()
     }
 
     /// A dead node has no address, because another program may get its port.
@@ -95,7 +112,10 @@ impl Traffic {
 
     /// The sums of all flows.
     pub(super) fn counts(&self) -> Counts {
-        let all = self.ledgers.iter().map(|it| it.lock().unwrap().counts);
+        let all = self
+            .ledgers
+            .iter()
+            .map(|(_, ledger)| ledger.lock().unwrap().counts);
         all.fold(Counts::default(), |sum, it| Counts {
             confirmed: sum.confirmed + it.confirmed,
             missing: sum.missing + it.missing,
@@ -133,9 +153,9 @@ impl Traffic {
     }
 
     fn summary(&self) -> String {
-        let lines = FLOWS.iter().zip(&self.ledgers).map(|(flow, ledger)| {
+        let lines = self.ledgers.iter().map(|(name, ledger)| {
             let ledger = ledger.lock().unwrap();
-            let (name, counts) = (flow.clients[0].1, ledger.counts);
+            let counts = ledger.counts;
             let first = ledger
                 .missing()
                 .next()

@@ -1,6 +1,6 @@
 //! The publishers and consumers of each protocol. Each has its own thread, and works in batches.
 
-use std::{collections::VecDeque, error::Error, sync::Arc, time::Duration};
+use std::{collections::VecDeque, error::Error, ops::Range, sync::Arc, time::Duration};
 
 use tanda_client::{
     Message, ReconnectPolicy,
@@ -143,12 +143,22 @@ pub(super) fn reject_by_amqp(client: &Client) -> Ended {
 }
 
 fn publish_with_confirms(client: &Client, method: &basic::Publish<'_>) -> Ended {
+    publish_batches(client, |peer, numbers| {
+        peer.publish_all(method, numbers.map(body), None);
+    })
+}
+
+/// Waits for the confirms of each batch that `publish` sends.
+pub(super) fn publish_batches(
+    client: &Client,
+    publish: impl Fn(&mut AmqpPeer, Range<usize>),
+) -> Ended {
     let mut peer = amqp(client)?;
     peer.say(1, confirm::Select::default());
     peer.try_expect("SelectOk")?;
     let mut tags = 1_u64..;
     while let Some(batch) = client.next_batch() {
-        peer.publish_all(method, batch.clone().map(body), None);
+        publish(&mut peer, batch.clone());
         let mut unconfirmed: VecDeque<_> = batch.zip(&mut tags).collect();
         while !unconfirmed.is_empty() {
             let ack = peer.confirm()?;
@@ -170,14 +180,19 @@ fn publish_method(client: &Client, exchange: &'static str) -> basic::Publish<'st
 }
 
 fn amqp_consumer(client: &Client) -> Result<AmqpPeer, String> {
+    let mut peer = amqp_with_prefetch(client, PREFETCH)?;
+    peer.consume(client.queue, false)?;
+    Ok(peer)
+}
+
+pub(super) fn amqp_with_prefetch(client: &Client, prefetch_count: u16) -> Result<AmqpPeer, String> {
     let mut peer = amqp(client)?;
     let qos = basic::Qos {
-        prefetch_count: PREFETCH,
+        prefetch_count,
         ..basic::Qos::default()
     };
     peer.say(1, qos);
     peer.try_expect("QosOk")?;
-    peer.consume(client.queue, false)?;
     Ok(peer)
 }
 

@@ -3,13 +3,25 @@
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::iter;
 
-use crate::compare::client::{JOB_BODY_BYTES, Job};
-
-pub(super) const TENANTS: u64 = 10_000;
+pub const JOB_BODY_BYTES: usize = 1 << 10;
+pub const TENANTS: u64 = 10_000;
 const BURST_JOBS_MAX: u64 = 200;
 
+/// A job of a backlog. Each client uses the features that its broker has.
+#[derive(Clone, Copy, Debug)]
+pub struct Job {
+    pub key_header: &'static str,
+    /// The tenant or the ordering group.
+    pub key: u64,
+    /// From 100 to [`JOB_BODY_BYTES`].
+    pub body_bytes: usize,
+    pub is_idempotent: bool,
+    pub delay_ms: u64,
+    pub fails_once: bool,
+}
+
 /// A small job of tenant 0, which succeeds.
-pub(super) const PLAIN: Job = Job {
+pub const PLAIN: Job = Job {
     key_header: "x-fairness-key",
     key: 0,
     body_bytes: 200,
@@ -19,7 +31,7 @@ pub(super) const PLAIN: Job = Job {
 };
 
 /// Tenant N of 10,000 sends 1/N as many jobs as the first, in bursts whose order is random.
-pub(super) fn saas(total: u64, delay_ms_max: u64) -> Vec<Job> {
+pub fn saas(total: u64, delay_ms_max: u64) -> Vec<Job> {
     let mut bursts = Vec::new();
     for (key, mut left) in (0..).zip(zipf_sizes(total, TENANTS)) {
         while left > 0 {
@@ -45,7 +57,7 @@ pub(super) fn saas(total: u64, delay_ms_max: u64) -> Vec<Job> {
 }
 
 /// A hundred keys, one after another.
-pub(super) fn in_bursts(total: u64, job: Job) -> Vec<Job> {
+pub fn in_bursts(total: u64, job: Job) -> Vec<Job> {
     (0..total)
         .map(|it| Job {
             key: it * 100 / total,
@@ -54,7 +66,7 @@ pub(super) fn in_bursts(total: u64, job: Job) -> Vec<Job> {
         .collect()
 }
 
-pub(super) fn at_random(total: u64, tenants: u64) -> Vec<Job> {
+pub fn at_random(total: u64, tenants: u64) -> Vec<Job> {
     (0..total)
         .map(|it| Job {
             key: random(it) % tenants,
@@ -64,7 +76,7 @@ pub(super) fn at_random(total: u64, tenants: u64) -> Vec<Job> {
 }
 
 /// Tenants of the sizes that [`saas`] has, whose single jobs are in random order.
-pub(super) fn unequal(total: u64) -> Vec<Job> {
+pub fn unequal(total: u64) -> Vec<Job> {
     let sizes = (0..).zip(zipf_sizes(total, TENANTS));
     let keys = sizes.flat_map(|(key, jobs)| (0..jobs).map(move |_| key));
     let mut keys: Vec<_> = (0..).map(random).zip(keys).collect();
@@ -75,7 +87,7 @@ pub(super) fn unequal(total: u64) -> Vec<Job> {
 }
 
 /// One job is ready, and the others are due in one to two hours.
-pub(super) fn delayed(total: u64) -> Vec<Job> {
+pub fn delayed(total: u64) -> Vec<Job> {
     const HOUR_MS: u64 = 3_600_000;
     let later = (0..total).map(|it| Job {
         delay_ms: HOUR_MS + random(it) % HOUR_MS,
