@@ -256,9 +256,8 @@ impl<D: Disk> Member<D> {
         let (mut cx, stage, _) = self.parts(now);
         let (has_work, is_tick) = stage.run(&mut cx, &disk);
         self.publish(is_tick);
-        self.forwarding
-            .multiplexer
-            .run(self.now, self.role.meta_replica());
+        let replica = self.role.meta_replica();
+        self.forwarding.multiplexer.run(self.now, replica);
         self.forwarding.has_requests |= is_tick;
         has_work
     }
