@@ -67,7 +67,7 @@ impl Engine {
             // The cluster holds the reply.
             GroupRequest::AwaitRoutes => GroupReply::RoutesCurrent,
             GroupRequest::AwaitDeletion(key, group) => {
-                return self.locator().await_deletion(cx, to, &key, group);
+                return locator!(self).await_deletion(cx, to, &key, group);
             }
             GroupRequest::CountRouted(reports) => {
                 for (exchange, report) in &reports {
@@ -206,7 +206,7 @@ impl Engine {
                 return None;
             }
             Order::ShareChanges(changes) => {
-                self.orders().adopt_changes(cx, to, *changes);
+                orders!(self).adopt_changes(cx, to, *changes);
                 self.vhost_deletions.follow_marks(&self.core);
                 return None;
             }
