@@ -174,7 +174,10 @@ impl Sharer<'_> {
     ) {
         let copy = self.sharing.copies.entry(group).or_default();
         if result == Some(ReturnKind::Done) {
-            copy.confirmed = copy.confirmed.max(Some(version));
+            // After a failure, the group must still get the whole catalog.
+            if copy.sent.is_some() {
+                copy.confirmed = copy.confirmed.max(Some(version));
+            }
             self.sharing.confirmations.on_applied(group, version);
             // The change may be a new quota.
             copy.survey_at = copy.survey_at.map(|at| at.min(cx.now.after_ms(QUOTA_MS)));
