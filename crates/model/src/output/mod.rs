@@ -84,7 +84,7 @@ impl fmt::Display for Outcome {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::NotExecuted | Self::Elsewhere => {
-                "this node reaches no leader; the request was not executed"
+                "no leader was available in time; the request was not executed"
             }
             Self::Unknown => "this node lost its leader; the outcome of the request is unknown",
             Self::Partial => {
