@@ -33,8 +33,6 @@ features! {
     BackupClock since 2,
     /// A blob keeps the chunks of its upload.
     BlobChunks since 2,
-    /// Every node reports which broker it belongs to.
-    BrokerIdentity since 2,
     /// A move copies a queue before it pauses it.
     CopyBeforePause since 2,
     /// A settlement can postpone or abandon a message, and is refused for a superseded lease.
