@@ -3,7 +3,6 @@
 use std::pin::Pin;
 
 use tanda_api::identity::Identity;
-
 use tokio::sync::OnceCell;
 
 use super::{

@@ -140,18 +140,18 @@ impl Plan {
         let lines = BTreeSet::from_iter(imported.rejected);
         let entries = imported.refused_entries.iter();
         let reasons: BTreeMap<_, _> = entries.map(|it| (&it.entry, &it.reason)).collect();
-        let is_ignored = self.ignored.contains(&Problem::RefusedDefinitions);
-        // Release 0.1.2 names no entries, so messages could move to a queue that it has refused.
-        if let Some(line) = lines.first().filter(|_| reasons.is_empty() && !is_ignored) {
-            return Err(Failure::Refused(format!(
-                "Tanda refused {line}; remove the cause, upgrade Tanda so that the other queues \
-                 can move, or pass --ignore refused-definitions"
-            )));
-        }
+        let reason_of = |label: &String| {
+            if !reasons.is_empty() {
+                return reasons.get(label).map(|reason| reason.as_str());
+            }
+            // Release 0.1.2 reports only the lines.
+            let start = format!("{label}: ");
+            lines.range(start.clone()..).next()?.strip_prefix(&start)
+        };
         let (mut refused, mut queues) = (BTreeSet::new(), BTreeMap::new());
         for (list, entry) in self.document.entries() {
             let label = report_label(list, entry);
-            let Some(&reason) = reasons.get(&label) else {
+            let Some(reason) = reason_of(&label) else {
                 continue;
             };
             if list == "queues" {
@@ -168,7 +168,7 @@ impl Plan {
         for line in lines {
             note(format_args!("warning: Tanda refused {line}"));
         }
-        Ok(match is_ignored {
+        Ok(match self.ignored.contains(&Problem::RefusedDefinitions) {
             true => RefusedDefinitions::default(),
             false => RefusedDefinitions { count, queues },
         })
