@@ -39,7 +39,7 @@ impl<D: Disk> Node<D> {
 
     /// See `Status::restriction_changes`.
     #[must_use]
-    pub const fn restriction_changes(&self) -> u64 {
+    pub fn restriction_changes(&self) -> u64 {
         self.engine.status().restriction_changes()
     }
 

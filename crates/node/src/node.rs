@@ -119,12 +119,12 @@ impl<D: Disk> Node<D> {
     }
 
     /// Sets [`tanda_model::EngineConfig::cluster_version`].
-    pub const fn set_cluster_version(&mut self, version: u16) {
+    pub fn set_cluster_version(&mut self, version: u16) {
         self.engine.conditions().set_cluster_version(version);
     }
 
     /// Reports how far the wall clock is ahead of the caller's clock.
-    pub const fn set_wall_offset(&mut self, offset: WallOffset) {
+    pub fn set_wall_offset(&mut self, offset: WallOffset) {
         let offset_ms = offset.0.saturating_sub(self.store.engine_offset_ms);
         self.engine
             .conditions()
@@ -191,7 +191,7 @@ impl<D: Disk> Node<D> {
     }
 
     /// See `Conditions::flush_ledgers`.
-    pub const fn flush_ledgers(&mut self) {
+    pub fn flush_ledgers(&mut self) {
         self.engine.conditions().flush_ledgers();
     }
 
@@ -209,7 +209,7 @@ impl<D: Disk> Node<D> {
 
     /// See `Status::routing_steps`.
     #[must_use]
-    pub const fn routing_steps(&self) -> u64 {
+    pub fn routing_steps(&self) -> u64 {
         self.engine.status().routing_steps()
     }
 

@@ -85,7 +85,7 @@ impl Dispatcher {
                 // If the queue is not found, the meta group gets the consumer and ends its
                 // subscription.
                 let gives_up = is_overdue && self.flow.is_closed;
-                let found = resolver.resolve(&key).or(gives_up.then_some(None));
+                let found = resolver.resolve(&key).or_else(|| gives_up.then_some(None));
                 let found = found.ok_or_else(|| vec![key])?;
                 self.finish(cx, number, found.map_or(GroupId::META, |it| it.1));
             }

@@ -172,7 +172,7 @@ impl CopySource<'_> {
             is_busy,
             ..
         } = open.order;
-        let send_at = *open.send_at.get_or_insert(cx.now.after_ms(READ_MS));
+        let send_at = *open.send_at.get_or_insert_with(|| cx.now.after_ms(READ_MS));
         let running = self.copies.running.remove(&request.queue);
         let mut copy = match running.filter(|_| open.id.is_some()) {
             Some(copy) if !has_overflowed(self.store, index) => copy,
