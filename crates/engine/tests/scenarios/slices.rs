@@ -333,3 +333,32 @@ fn a_redrive_skips_newer_delayed_dead_letters_in_slices() {
     assert!(matches!(b.answer(token.unwrap()), AdminReply::Redriven(Ok(it)) if it.redriven == 2));
     assert_eq!(b.counts("jobs.dlq").delayed, MANY as u64 - 2);
 }
+
+#[test]
+fn a_redrive_takes_a_dead_letter_whose_delay_ends_meanwhile() {
+    let mut b = Broker::with_max_attempts(1);
+    b.worker("w", "jobs", Some(5_000));
+    b.send(&many("m", MANY));
+    let ids: Vec<_> = (0..MANY).map(|n| b.id(&format!("m{n}"))).collect();
+    let nacks: Vec<_> = ids.iter().map(|id| (*id, NACK)).collect();
+    b.h.settle("jobs", &nacks);
+    let mut spec = build::get_spec("jobs.dlq");
+    spec.take = Take::Leased {
+        max: 1,
+        lease_ms: None,
+        wait_ms: 0,
+    };
+    b.get_with(CLIENT, spec).unwrap();
+    b.h.settle("jobs.dlq", &[(ids[0], build::failure(Some(10)))]);
+    assert_eq!(b.counts("jobs.dlq").delayed, 1);
+    let token = b.ask(build::redrive("jobs.dlq", 0, tanda_model::Reclassify::All));
+    b.pass();
+    assert_eq!(b.seen().1, 0, "one slice moves only a part");
+    b.h.now = b.h.now.after_ms(10);
+    b.run();
+    let reply = b.answer(token);
+    assert!(
+        matches!(reply, AdminReply::Redriven(Ok(it)) if it.redriven == MANY as u64),
+        "{reply:?}"
+    );
+}

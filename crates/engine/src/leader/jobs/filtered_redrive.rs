@@ -193,10 +193,11 @@ impl Redriving {
         let (queues, storage) = parts.core.queues_and_storage();
         let filter = &self.request.filter;
         let queue = queues.at(self.from);
-        let is_left_for_later =
-            self.is_plain && self.scan.is_by_position() && found.location == Location::Delayed;
-        let is_newer = found.message.position >= self.request.positions.end;
-        if is_left_for_later || is_newer || !Matcher(filter).matches_found(queue, found) {
+        if self.is_plain && self.scan.is_by_position() && found.location == Location::Delayed {
+            self.scan.visit_later(found);
+            return Err(Stay::Filtered);
+        }
+        if !Matcher(filter).matches_found(queue, found) {
             return Err(Stay::Filtered);
         }
         let to = self.request.to.as_ref();
@@ -238,10 +239,15 @@ impl Redriving {
         to: (QueueIndex, &str),
         content: Content<'_>,
     ) -> Result<(), Stay> {
-        let load = load_of(content);
-        self.check_destination(parts.core, to, load)?;
         let is_unclassified = Flags::from_bits(found.message.flags).has(Flags::UNCLASSIFIED);
-        if is_unclassified && self.request.reclassify == Reclassify::None {
+        let stays = is_unclassified && self.request.reclassify == Reclassify::None;
+        let mut load = load_of(content);
+        if stays && self.is_plain {
+            // The size of a message that stays must not end the redrive.
+            load.bytes = 0;
+        }
+        self.check_destination(parts.core, to, load)?;
+        if stays {
             return Err(Stay::Skipped(Skip::Unclassified, None));
         }
         if self.request.dry_run.is_some() {

@@ -1,5 +1,6 @@
 //! Fills a window of a queue and reads its messages, in slices. Pages are read but not loaded.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 use tanda_model::ReplyTo;
@@ -43,6 +44,8 @@ pub(super) struct Scan {
     is_interrupted: bool,
     /// An unreadable page is left out instead of failing the request.
     pub(super) skips_unreadable: bool,
+    /// The delayed messages that the last round visits, even if they become ready before it.
+    later: BTreeMap<DueKey, Slot>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -51,8 +54,8 @@ enum Stage {
     Memory(Slot),
     Pages(PageCursor),
     Filled,
-    /// Without a window: the delayed messages in memory after this one, by due time.
-    Delayed(Option<DueKey>),
+    /// Without a window: the messages of `later`, by due time.
+    Delayed,
 }
 
 impl Scan {
@@ -70,6 +73,7 @@ impl Scan {
             spent_bytes: 0,
             is_interrupted: false,
             skips_unreadable: false,
+            later: BTreeMap::new(),
         }
     }
 
@@ -86,7 +90,7 @@ impl Scan {
             return self.current(queue).is_some();
         }
         let next = self.close(queue);
-        self.stage = Stage::Delayed(None);
+        self.stage = Stage::Delayed;
         if next < end {
             queue.windows.open(self.owner, next..end, WINDOW_MESSAGES);
             self.stage = Stage::Memory(0);
@@ -95,7 +99,14 @@ impl Scan {
     }
 
     pub(super) const fn is_by_position(&self) -> bool {
-        !matches!(self.stage, Stage::Delayed(_))
+        !matches!(self.stage, Stage::Delayed)
+    }
+
+    /// Leaves a delayed message for the last round. A dead-letter queue keeps those in memory.
+    pub(super) fn visit_later(&mut self, found: &Found) {
+        if let Some((due, slot)) = found.due.zip(found.slot) {
+            self.later.insert((due, found.message.position), slot);
+        }
     }
 
     /// Begins a slice. Returns true if the window is filled, so that its messages can be visited.
@@ -113,7 +124,7 @@ impl Scan {
         if let Stage::Pages(cursor) = self.stage {
             self.stage = self.fill_from_pages(cx, queue, storage, cursor, filter)?;
         }
-        let is_filled = matches!(self.stage, Stage::Filled | Stage::Delayed(_));
+        let is_filled = matches!(self.stage, Stage::Filled | Stage::Delayed);
         if !core::mem::take(&mut self.is_interrupted) {
             self.slices += u32::from(is_filled);
             self.spent_bytes = 0;
@@ -187,12 +198,12 @@ impl Scan {
 
     /// The message to visit; `None` after the last.
     pub(super) fn current(&self, queue: &mut Queue) -> Option<Found> {
-        if let Stage::Delayed(after) = self.stage {
-            let ((due, _), slot) = queue.delayed.after(after).next()?;
-            // The cursor needs the time in the set, which can differ from the recorded one.
-            let mut found = Found::in_memory(queue, slot);
-            found.due = Some(due);
-            return Some(found);
+        if !self.is_by_position() {
+            let (_, slot) = self.later.iter().find(|((_, position), slot)| {
+                let entry = queue.entries.live(**slot);
+                entry.is_some_and(|entry| entry.position == *position)
+            })?;
+            return Some(Found::in_memory(queue, *slot));
         }
         queue.windows.of(self.owner)?.first(&queue.state)
     }
@@ -200,8 +211,10 @@ impl Scan {
     /// Passes `found`, which [`Self::current`] has returned.
     pub(super) fn advance(&mut self, queue: &mut Queue, found: &Found) {
         self.spent_bytes += MESSAGE_BYTES;
-        if let Stage::Delayed(after) = &mut self.stage {
-            *after = found.due.map(|due| (due, found.message.position));
+        if !self.is_by_position() {
+            while let Some(((_, position), _)) = self.later.pop_first()
+                && position != found.message.position
+            {}
         } else if let Some(window) = queue.windows.of(self.owner) {
             window.advance();
         }
