@@ -4,13 +4,13 @@
 use tanda_cluster::{Packet, TrafficClass};
 use tanda_model::{
     AdminReply, AdminRequest, BindingSpec, CLUSTER_VERSION, ClusterChange, DeclareQueue,
-    Destination, Event, GroupReply, GroupRequest, PublishError, PublishResult, QueueEvent, Request,
-    SubId, SubRequest, SubscribeSpec, VhostId,
+    Destination, Event, GroupReply, GroupRequest, PublishError, PublishResult, QueueEvent,
+    QueueRequest, Request, SettleBatch, SubId, SubRequest, SubscribeSpec, VhostId,
 };
 
 use crate::client::QUEUE;
 use crate::net::Net;
-use crate::publisher::{Publisher, numbers_in};
+use crate::publisher::{Publisher, numbered, numbers_in};
 
 const VHOST: VhostId = VhostId::DEFAULT;
 const DIRECT: &str = "amq.direct";
@@ -138,6 +138,33 @@ fn a_new_connection_to_many_queues_waits_for_a_few_round_trips_at_most() {
             assert!(waited_ms <= round_trips * ROUND_TRIP_MS, "{waited_ms}");
         }
     }
+}
+
+#[test]
+fn a_stale_replica_divides_no_transaction_whose_queues_are_in_one_group() {
+    let mut net = cluster(3, CLUSTER_VERSION);
+    let no_room = DeclareQueue {
+        name: "full".to_owned(),
+        durable: true,
+        args: b"\x0cx-max-lengthI\0\0\0\0\x0ax-overflowS\0\0\0\x0ereject-publish"[..].into(),
+        ..DeclareQueue::default()
+    };
+    let declarations = [
+        declare("open", true),
+        AdminRequest::DeclareQueue(Box::new(no_room)),
+    ];
+    admin_all(&mut net, declarations.into_iter());
+    net.move_queue("open", 1);
+    net.move_queue("full", 0);
+    net.pass(500);
+    stall_replica(&mut net);
+    net.move_queue("full", 1);
+    let messages = numbered(7, "", &["open", "full"]);
+    let request = QueueRequest::Transaction(messages, SettleBatch::default());
+    let conn = net.send(2, |reply| Request::Queue(reply, request));
+    net.until(|net| net.has_answer(2, conn));
+    net.pass(500);
+    assert_eq!(numbers_in(&mut net, "open"), [0; 0]);
 }
 
 #[test]

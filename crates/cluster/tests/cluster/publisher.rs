@@ -52,25 +52,8 @@ impl Publisher {
     }
 
     pub(crate) fn publish(&mut self, net: &mut Net, exchange: &str, key: &str) {
-        let (token, mut data) = (self.count, Vec::new());
-        for name in [exchange, key] {
-            data.push(name.len().try_into().unwrap());
-            data.extend(name.bytes());
-        }
-        // Persistent, with a body of four bytes.
-        data.extend([0, 0, 0, 3, 0x10, 0, 2, 0, 0, 0, 4]);
-        data.extend(token.to_be_bytes());
-        let len = data.len().try_into().unwrap();
-        let request = QueueRequest::Publish(PublishBatch {
-            items: vec![PublishItem {
-                target: PublishTarget::Route,
-                form: Form::Amqp,
-                content: Span { start: 0, len },
-                ..PublishItem::default()
-            }],
-            data: data.into(),
-            ..PublishBatch::default()
-        });
+        let token = self.count;
+        let request = QueueRequest::Publish(numbered(token, exchange, &[key]));
         self.send(net, |to| Request::Queue(ReplyTo { token, ..to }, request));
         self.pending.insert(token, net.now);
         self.count += 1;
@@ -107,6 +90,33 @@ impl Publisher {
             ms
         });
         waits.max().unwrap()
+    }
+}
+
+/// One message with this number for each key.
+pub(crate) fn numbered(number: u32, exchange: &str, keys: &[&str]) -> PublishBatch {
+    let mut data = Vec::new();
+    let items = keys.iter().map(|key| {
+        let start = data.len().try_into().unwrap();
+        for name in [exchange, key] {
+            data.push(name.len().try_into().unwrap());
+            data.extend(name.bytes());
+        }
+        // Persistent, with a body of four bytes.
+        data.extend([0, 0, 0, 3, 0x10, 0, 2, 0, 0, 0, 4]);
+        data.extend(number.to_be_bytes());
+        let len = u32::try_from(data.len()).unwrap() - start;
+        PublishItem {
+            target: PublishTarget::Route,
+            form: Form::Amqp,
+            content: Span { start, len },
+            ..PublishItem::default()
+        }
+    });
+    PublishBatch {
+        items: items.collect(),
+        data: data.into(),
+        ..PublishBatch::default()
     }
 }
 

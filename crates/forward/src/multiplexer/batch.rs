@@ -181,10 +181,13 @@ impl SplitBatch {
             return Err(unknown);
         }
         let is_one_group = sub_batches.len() == 1 && sub_batches.keys().eq(settlements.keys());
-        if !is_one_group
-            && sub_batches.len() + settlements.len() > 1
-            && core::mem::take(&mut self.needs_check)
-        {
+        if !is_one_group && sub_batches.len() + settlements.len() > 1 && self.needs_check {
+            // A stale replica must not divide a transaction whose queues are in one group.
+            let unconfirmed = resolver.unconfirmed(self.unsent_keys());
+            if !unconfirmed.is_empty() {
+                return Err(unconfirmed);
+            }
+            self.needs_check = false;
             let check = |(group, all)| {
                 let check = SubBatch::check(all, &self.settle);
                 (group, self.send(group, check, Some(0)))
@@ -309,14 +312,15 @@ impl SplitBatch {
     }
 
     fn on_checked(&mut self, sub_batch: &SubBatch, event: Event) -> bool {
-        let Event::Queue(_, QueueEvent::Committed(_, settled)) = event else {
+        let Event::Queue(_, QueueEvent::Committed(published, settled)) = event else {
             self.abandon();
             return false;
         };
         let is_elsewhere = settled.contains(&Err(SettleError::Elsewhere));
         self.needs_check |= is_elsewhere;
-        if settled.contains(&Err(SettleError::Superseded)) {
-            self.add_committed(sub_batch, Vec::new(), settled, false);
+        // A check has no messages, so a result for one means that it has too many settlements.
+        if !published.is_empty() || settled.contains(&Err(SettleError::Superseded)) {
+            self.add_committed(sub_batch, published, settled, false);
         }
         is_elsewhere
     }

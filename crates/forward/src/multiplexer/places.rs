@@ -35,6 +35,8 @@ struct Entry {
     state: State,
     /// The sequence number of the last refusal.
     refused_at: u64,
+    /// A lookup or a delivery has named the group, so it is no older than the connection.
+    is_confirmed: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,6 +58,7 @@ impl Entry {
             name: None,
             state: State::Valid,
             refused_at: 0,
+            is_confirmed: false,
         }
     }
 
@@ -141,9 +144,32 @@ impl Places {
             !group.is_meta() || queue.is_some_and(|it| it.is_durable)
         };
         // A temporary queue never moves.
-        if !self.by_id.contains_key(&id) && self.len() < PLACES_MAX && is_durable() {
+        if !self.confirm(id, group) && self.len() < PLACES_MAX && is_durable() {
             self.by_id.insert(id, Entry::new(group, 0));
+            self.confirm(id, group);
         }
+    }
+
+    /// Returns whether the queue has an entry.
+    fn confirm(&mut self, id: QueueId, group: GroupId) -> bool {
+        let Some(entry) = self.by_id.get_mut(&id) else {
+            return false;
+        };
+        entry.is_confirmed |= entry.group == group;
+        true
+    }
+
+    /// Returns true if only the replica has placed the queue. The entry then needs a lookup that is
+    /// sent after the sequence number `since`.
+    pub(super) fn distrust_replica(&mut self, key: &QueueKey, since: u64) -> bool {
+        let entry = self.entry(key).map(|it| it.1);
+        let Some(entry) = entry.filter(|it| !it.is_confirmed && it.state != State::Refused) else {
+            return false;
+        };
+        (entry.state, entry.refused_at) = (State::Refused, since);
+        let group = entry.group;
+        self.in_flight.drain(group);
+        true
     }
 
     /// Handles the refusal of a request for a queue. `as_of` is the request's stamp, or `u64::MAX`
@@ -168,7 +194,9 @@ impl Places {
                 entry.as_of = entry.as_of.max(as_of);
             }
         }
+        let (id, group) = (place.id, place.group);
         self.insert(place, as_of);
+        self.confirm(id, group);
     }
 
     /// Call with a lookup's answer once no request waits for it. Publishes to a name that no data

@@ -42,6 +42,12 @@ impl Resolver<'_> {
             && self.places.last_group(key, self.replica).is_some()
     }
 
+    /// Returns the keys that only the replica has placed, which must now be looked up.
+    pub(super) fn unconfirmed(&mut self, mut keys: Vec<QueueKey>) -> Vec<QueueKey> {
+        keys.retain(|key| self.places.distrust_replica(key, self.since));
+        keys
+    }
+
     /// See [`Places::as_of`].
     pub(super) fn as_of(&self, group: GroupId, queues: &[QueueId]) -> u64 {
         self.places.as_of(group, queues)
