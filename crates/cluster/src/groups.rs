@@ -105,9 +105,7 @@ pub(crate) struct ReplicaReport {
 
 impl ReplicaReport {
     /// The report of a replica that could not be opened.
-    pub(crate) fn failed(problem: String, is_damage: bool) -> Self {
-        // The group may have removed the replica just before the node stopped.
-        let is_useless = is_damage || problem == crate::REMOVED;
+    pub(crate) fn failed(problem: String, is_useless: bool) -> Self {
         Self {
             stopped: Some((problem, is_useless)),
             ..Self::default()

@@ -156,13 +156,13 @@ impl<D: Disk> Member<D> {
         }
     }
 
-    /// Reports that the replica of a [`ReplicaCommand::Start`] could not be opened. A damaged
+    /// Reports that the replica of a [`ReplicaCommand::Start`] could not be opened. A useless
     /// replica is copied again from the group's other nodes; any other failure stops this member.
-    pub fn on_replica_failed(&mut self, group: GroupId, problem: String, is_damage: bool) {
+    pub fn on_replica_failed(&mut self, group: GroupId, problem: String, is_useless: bool) {
         self.out.note(format!(
             "the replica of group {group} cannot start: {problem}"
         ));
-        self.on_report(group, ReplicaReport::failed(problem, is_damage));
+        self.on_report(group, ReplicaReport::failed(problem, is_useless));
     }
 
     /// Takes the commands to start and discard replicas. The caller must execute them in order
@@ -175,7 +175,7 @@ impl<D: Disk> Member<D> {
     /// [`Self::drain_packets`].
     pub fn drain_handoffs(&mut self, out: &mut Vec<Handoff>) {
         out.append(&mut self.out.handoffs);
-        let stopped = self.stage.problem();
+        let stopped = self.stage.stop();
         if let Some(it) = &mut self.forwarding.meta_link {
             out.extend(it.report(
                 &self.published.view,
@@ -268,8 +268,7 @@ impl<D: Disk> Member<D> {
         let (now, role) = (self.now, &mut self.role);
         self.published.update_damage(role);
         let Some(it) = self.stage.membership_mut() else {
-            self.published
-                .set_outside(self.stage.own_state(&self.config));
+            self.published.set_outside(&self.stage, &self.config);
             return self
                 .forwarding
                 .set_leaders(now, Some(None), &self.published);
@@ -296,7 +295,7 @@ impl<D: Disk> Member<D> {
             let is_impaired = self.published.is_disk_impaired;
             let result = hosting.reconcile((view, &it.configuration), offset_ms, is_impaired, out);
             let (mut cx, stage, _) = self.parts(now);
-            stage.stop_on(&mut cx, result);
+            stage.stop_on(&mut cx, result.map_err(Into::into));
         }
     }
 
@@ -515,7 +514,7 @@ impl<D: Disk> Member<D> {
     /// Why the member has stopped taking part, if it has.
     #[must_use]
     pub fn failed(&self) -> Option<&str> {
-        self.stage.problem()
+        Some(self.stage.stop()?.text())
     }
 
     /// The node's statistics. Those of the engine are zero unless it leads.

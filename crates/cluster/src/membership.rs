@@ -26,14 +26,12 @@ use crate::relay::Reachability;
 use crate::replication::Replication;
 use crate::role::Role;
 use crate::route_lease::RouteLease;
+use crate::stop::Stop;
 use crate::transfer::{CatchUp, SnapshotSender};
 use crate::{MemberConfig, view};
 
 /// A follower drops new entries while its unsynced bytes exceed this.
 const UNDURABLE_BYTES_MAX: usize = 64 << 20;
-/// The error with which a removed member stops.
-pub const REMOVED: &str =
-    "this node was removed from its cluster; to add it again, delete its data directory first";
 
 /// The state of a member that has joined its group. If a method returns an error, the member must
 /// stop.
@@ -67,13 +65,11 @@ pub(crate) struct GroupMembership<D: Disk> {
 }
 
 impl<D: Disk> GroupMembership<D> {
-    pub(crate) fn new(
-        now: Millis,
-        config: &MemberConfig,
-        entries: &Entries,
-    ) -> Result<Self, String> {
+    pub(crate) fn new(now: Millis, config: &MemberConfig, entries: &Entries) -> Result<Self, Stop> {
         let configuration = ClusterConfiguration::of(entries, &config.info)?;
-        let id = configuration.id_of(config.instance()).ok_or(REMOVED)?;
+        let id = configuration
+            .id_of(config.instance())
+            .ok_or(Stop::Removed)?;
         let mut peers = Peers::default();
         peers.on_configuration(now, &configuration, id);
         Ok(Self {
@@ -107,8 +103,11 @@ impl<D: Disk> GroupMembership<D> {
     }
 
     /// Rebuilds the group from a log that was reopened or replaced.
-    pub(crate) fn restart(&mut self, cx: &Cx<'_, D>) -> Result<(), String> {
-        let entries = cx.role.entries().ok_or("the log has lost its entries")?;
+    pub(crate) fn restart(&mut self, cx: &Cx<'_, D>) -> Result<(), Stop> {
+        let entries = cx
+            .role
+            .entries()
+            .ok_or_else(|| "the log has lost its entries".to_owned())?;
         self.set_configuration(cx, entries)?;
         self.sender = SnapshotSender::new(cx.config.transfer_bytes_per_second);
         self.reporter.earlier_elections += self.group().elections();
@@ -123,13 +122,16 @@ impl<D: Disk> GroupMembership<D> {
         Ok(())
     }
 
-    fn set_configuration(&mut self, cx: &Cx<'_, D>, entries: &Entries) -> Result<(), String> {
+    fn set_configuration(&mut self, cx: &Cx<'_, D>, entries: &Entries) -> Result<(), Stop> {
         self.configuration = ClusterConfiguration::of(entries, &cx.config.info)?;
         self.configuration_index = entries.configuration().0;
         self.peers
             .on_configuration(cx.now, &self.configuration, self.id);
         self.is_view_outdated = true;
-        self.configuration.nodes.get(&self.id).ok_or(REMOVED)?;
+        self.configuration
+            .nodes
+            .get(&self.id)
+            .ok_or(Stop::Removed)?;
         Ok(())
     }
 
@@ -222,7 +224,7 @@ impl<D: Disk> GroupMembership<D> {
         transfer: Transfer,
         rest: Bytes,
         may_send: bool,
-    ) -> Result<(), String> {
+    ) -> Result<(), Stop> {
         let is_deposed = cx.role.is_deposed();
         // A new leader sends snapshots before its engine starts, because its first commit may need
         // the receiver.
@@ -249,7 +251,7 @@ impl<D: Disk> GroupMembership<D> {
 
     /// Exchanges new entries, the commit index and membership between Raft and the node. Call it
     /// after either has changed.
-    pub(crate) fn synchronize(&mut self, cx: &mut Cx<'_, D>) -> Result<(), String> {
+    pub(crate) fn synchronize(&mut self, cx: &mut Cx<'_, D>) -> Result<(), Stop> {
         self.with_group(cx, |_| ());
         let group = &self.replication.group;
         match cx.role {
@@ -281,7 +283,7 @@ impl<D: Disk> GroupMembership<D> {
         if is_stable {
             self.lease.on_applied(applied);
         }
-        changed
+        Ok(changed?)
     }
 
     fn depose(&mut self, cx: &mut Cx<'_, D>) {
@@ -294,7 +296,7 @@ impl<D: Disk> GroupMembership<D> {
     }
 
     /// Runs one pass. Returns whether it has more work at once, and whether it was a tick.
-    pub(crate) fn run(&mut self, cx: &mut Cx<'_, D>) -> Result<(bool, bool), String> {
+    pub(crate) fn run(&mut self, cx: &mut Cx<'_, D>) -> Result<(bool, bool), Stop> {
         let is_tick = self.tick_at <= cx.now;
         if is_tick {
             self.tick(cx);
@@ -357,7 +359,7 @@ impl<D: Disk> GroupMembership<D> {
 
     /// Fetches a snapshot if one is needed, and starts the engine after an election. Returns
     /// whether there is more work.
-    fn follow(&mut self, cx: &mut Cx<'_, D>) -> Result<bool, String> {
+    fn follow(&mut self, cx: &mut Cx<'_, D>) -> Result<bool, Stop> {
         let Some(follower) = cx.role.follower().filter(|it| !it.is_deposed()) else {
             return Ok(false);
         };
@@ -386,7 +388,7 @@ impl<D: Disk> GroupMembership<D> {
         Ok(true)
     }
 
-    fn promote(&mut self, cx: &mut Cx<'_, D>, offset_ms: i64) -> Result<(), String> {
+    fn promote(&mut self, cx: &mut Cx<'_, D>, offset_ms: i64) -> Result<(), Stop> {
         let term = self.group().term();
         if let Role::Follower(mut follower) = cx.role.take() {
             follower.set_cluster_version(self.configuration.version);

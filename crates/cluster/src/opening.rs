@@ -14,6 +14,7 @@ use crate::packet::Outbox;
 use crate::published::PublishedState;
 use crate::role::Role;
 use crate::stage::Stage;
+use crate::stop::{REMOVED, Stop};
 
 /// Why a member cannot start.
 #[derive(Debug, thiserror::Error)]
@@ -25,6 +26,22 @@ pub enum OpenError {
     /// and what to do.
     #[error("{0}")]
     Refused(String),
+    /// The member's group has removed it.
+    #[error("{REMOVED}")]
+    Removed,
+}
+
+impl OpenError {
+    /// Whether a replica's data is of no further use. Its group may have removed it just before the
+    /// node stopped.
+    #[must_use]
+    pub fn is_useless(&self) -> bool {
+        match self {
+            Self::Node(error) => error.is_damage(),
+            Self::Refused(_) => false,
+            Self::Removed => true,
+        }
+    }
 }
 
 /// The state in which a member starts.
@@ -73,8 +90,11 @@ impl<D: Disk> Opened<D> {
             published: &published,
             plan: None,
         });
-        if let Stage::Stopped(problem) = stage {
-            return Err(OpenError::Refused(problem));
+        if let Stage::Stopped(stop) = stage {
+            return Err(match stop {
+                Stop::Removed => OpenError::Removed,
+                Stop::Failed(problem) => OpenError::Refused(problem),
+            });
         }
         Ok(Self {
             role,

@@ -16,6 +16,7 @@ use crate::membership::GroupMembership;
 use crate::progress::GroupProgress;
 use crate::readiness::Readiness;
 use crate::role::Role;
+use crate::stage::Stage;
 use crate::{MemberConfig, view};
 
 #[derive(Default)]
@@ -121,9 +122,10 @@ impl PublishedState {
     }
 
     /// Publishes the view of a node that has not joined a cluster, or has stopped.
-    pub(crate) fn set_outside(&mut self, own_state: OwnState) {
+    pub(crate) fn set_outside<D: Disk>(&mut self, stage: &Stage<D>, config: &MemberConfig) {
         self.set_view(ClusterView {
-            own_state,
+            own_state: stage.own_state(config),
+            is_removed: stage.is_removed(),
             damage: self.damage.clone(),
             leader: None,
             ..ClusterView::clone(&self.view)

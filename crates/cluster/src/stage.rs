@@ -13,10 +13,11 @@ use crate::MemberConfig;
 use crate::configuration::{is_plain, is_valid_info};
 use crate::groups::MetaLink;
 use crate::joining::{Joined, Joining};
-use crate::membership::{Cx, GroupMembership, REMOVED};
+use crate::membership::{Cx, GroupMembership};
 use crate::packet::{Applicant, Body, Envelope};
 use crate::role::Role;
 use crate::route_lease::RouteNotice;
+use crate::stop::Stop;
 
 /// A member stops if only nodes of another cluster have answered it for this long after its start.
 const OTHER_CLUSTER_MS: u64 = 3_000;
@@ -25,7 +26,7 @@ pub(crate) enum Stage<D: Disk> {
     Joining(Joining),
     Member(Box<GroupMembership<D>>),
     /// The member has stopped for this reason.
-    Stopped(String),
+    Stopped(Stop),
 }
 
 /// The other state of the member that handling a packet needs.
@@ -72,12 +73,16 @@ impl<D: Disk> Stage<D> {
     }
 
     /// Why the member has stopped, if it has.
-    pub(crate) fn problem(&self) -> Option<&str> {
-        if let Self::Stopped(problem) = self {
-            Some(problem)
+    pub(crate) const fn stop(&self) -> Option<&Stop> {
+        if let Self::Stopped(stop) = self {
+            Some(stop)
         } else {
             None
         }
+    }
+
+    pub(crate) const fn is_removed(&self) -> bool {
+        matches!(self, Self::Stopped(Stop::Removed))
     }
 
     /// The state to publish while the node is joining or has stopped.
@@ -85,7 +90,7 @@ impl<D: Disk> Stage<D> {
         match self {
             Self::Joining(it) => OwnState::Joining(it.describe(config)),
             Self::Member(_) => OwnState::CatchingUp,
-            Self::Stopped(problem) => OwnState::Stopped(problem.clone()),
+            Self::Stopped(stop) => OwnState::Stopped(stop.text().to_owned()),
         }
     }
 
@@ -123,7 +128,9 @@ impl<D: Disk> Stage<D> {
                 *cx.role = Role::Follower(Box::new(follower));
                 it.restart(cx)
             }
-            (Some(Err(error)), Some(_)) => Err(format!("this node cannot reopen its log: {error}")),
+            (Some(Err(error)), Some(_)) => {
+                Err(format!("this node cannot reopen its log: {error}").into())
+            }
             (None, _) | (_, None) => Ok(()),
         };
         self.stop_on(cx, result);
@@ -166,7 +173,7 @@ impl<D: Disk> Stage<D> {
                 ..Base::default()
             }),
             Joined::Refused(problem) => {
-                *self = Self::Stopped(problem);
+                *self = Self::Stopped(problem.into());
                 return true;
             }
         }
@@ -174,11 +181,7 @@ impl<D: Disk> Stage<D> {
         true
     }
 
-    pub(crate) fn stop_on<T>(
-        &mut self,
-        cx: &mut Cx<'_, D>,
-        result: Result<T, String>,
-    ) -> Option<T> {
+    pub(crate) fn stop_on<T>(&mut self, cx: &mut Cx<'_, D>, result: Result<T, Stop>) -> Option<T> {
         let problem = match result {
             Ok(value) => return Some(value),
             Err(problem) => problem,
@@ -230,7 +233,7 @@ fn receive<D: Disk>(
     envelope: Envelope,
     rest: Bytes,
     context: PacketContext<'_>,
-) -> Result<(), String> {
+) -> Result<(), Stop> {
     let (cluster_id, from, to) = (envelope.cluster_id, envelope.from, envelope.to);
     let is_own_cluster = cluster_id == it.configuration.cluster_id;
     let is_for_us =
@@ -260,7 +263,7 @@ fn receive<D: Disk>(
         Body::OtherCluster(address) if !is_own_cluster && is_plain(&address) => {
             on_other_cluster(it, cx, (&address, cluster_id), context.started_at)?;
         }
-        Body::Removed if is_for_us && to == it.id => return Err(REMOVED.to_owned()),
+        Body::Removed if is_for_us && to == it.id => return Err(Stop::Removed),
         Body::Raft(message) if is_member => it.on_raft(cx, from, &message, rest),
         Body::Digest(id, digest) if is_member && it.group().leader() == Some(from.0) => {
             it.lease.on_digest(id, digest);

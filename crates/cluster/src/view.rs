@@ -137,6 +137,7 @@ pub(crate) fn describe<D: Disk>(
         version: it.configuration.version,
         own_id: Some(it.id),
         own_state: own_state(now, it, role, published),
+        is_removed: false,
         has_caught_up: published.view.has_caught_up,
         damage: published.damage.clone(),
         leader,

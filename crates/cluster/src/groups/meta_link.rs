@@ -6,8 +6,9 @@ use tanda_forward::Downstream;
 use tanda_model::{ClusterView, GroupId, NodeId, NodeView, OwnState, ReplicaView};
 
 use super::{Assignment, Handoff, HandoffBody, LedGroup, ReplicaReport};
+use crate::PeerAlarms;
 use crate::packet::{self, Envelope, Outbox};
-use crate::{PeerAlarms, REMOVED};
+use crate::stop::Stop;
 
 #[derive(Debug)]
 pub(crate) struct MetaLink {
@@ -67,7 +68,7 @@ impl MetaLink {
         &mut self,
         view: &Arc<ClusterView>,
         alarms: PeerAlarms,
-        stopped: Option<&str>,
+        stopped: Option<&Stop>,
     ) -> Option<Handoff> {
         if (self.reported.as_ref()).is_some_and(|it| Arc::ptr_eq(&it.0, view) && it.1 == alarms) {
             return None;
@@ -88,7 +89,10 @@ impl MetaLink {
             is_suspended: view.is_leader() && view.suspended_groups.contains(&self.group),
             is_current: view.own_state == OwnState::Current,
             alarms,
-            stopped: stopped.map(|it| (it.to_owned(), it == REMOVED || view.damage.is_some())),
+            stopped: stopped.map(|stop| {
+                let is_useless = matches!(stop, Stop::Removed) || view.damage.is_some();
+                (stop.text().to_owned(), is_useless)
+            }),
         };
         Some(Handoff {
             to: GroupId::META,

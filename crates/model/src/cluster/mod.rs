@@ -96,6 +96,8 @@ pub struct ClusterView {
     pub own_id: Option<NodeId>,
     /// Whether this node can serve requests.
     pub own_state: OwnState,
+    /// This node has stopped because it is no longer a member.
+    pub is_removed: bool,
     /// Every replica of this node has caught up since the start. It then stays set.
     pub has_caught_up: bool,
     /// The damage that this node has found in its own data.

@@ -33,7 +33,7 @@ const BACKUP_POLL: Duration = Duration::from_millis(50);
 pub(crate) struct ReplicaFailure {
     pub(crate) problem: String,
     /// The replica's data is of no further use.
-    pub(crate) is_damage: bool,
+    pub(crate) is_useless: bool,
 }
 
 /// Opens and deletes the directories of this node's replicas.
@@ -161,20 +161,20 @@ fn failed(data_dir: &Path, source: io::Error) -> DataDirError {
 
 impl From<DataDirError> for ReplicaFailure {
     fn from(error: DataDirError) -> Self {
-        let is_damage = matches!(error, DataDirError::Identity { .. });
+        let is_useless = matches!(error, DataDirError::Identity { .. });
         Self {
             problem: error.to_string(),
-            is_damage,
+            is_useless,
         }
     }
 }
 
 impl From<OpenError> for ReplicaFailure {
     fn from(error: OpenError) -> Self {
-        let is_damage = matches!(&error, OpenError::Node(it) if it.is_damage());
+        let is_useless = error.is_useless();
         Self {
             problem: error.to_string(),
-            is_damage,
+            is_useless,
         }
     }
 }

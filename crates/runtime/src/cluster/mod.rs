@@ -9,15 +9,9 @@ pub mod rpc;
 pub mod secrets;
 
 use bytes::Bytes;
-use tanda_model::{ClusterView, OwnState};
 
 pub use self::{changes::log_changes, cluster_file::ClusterFile};
 use crate::shard::Shard;
-
-/// Whether this node has stopped because it is no longer a member.
-pub fn is_removed(view: &ClusterView) -> bool {
-    matches!(&view.own_state, OwnState::Stopped(it) if it == tanda_cluster::REMOVED)
-}
 
 impl link::Receiver for Shard {
     fn on_packet(&self, packet: Bytes) -> impl Future<Output = ()> + Send {

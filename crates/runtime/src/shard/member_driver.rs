@@ -247,7 +247,7 @@ impl MemberDriver {
                     .for_each(|it| self.member.on_handoff(now, it)),
                 Finished::ReplicaFailed(group, it) => {
                     self.member
-                        .on_replica_failed(group, it.problem, it.is_damage)
+                        .on_replica_failed(group, it.problem, it.is_useless)
                 }
             }
         }

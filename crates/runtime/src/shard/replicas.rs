@@ -109,7 +109,7 @@ fn run(
 fn no_thread(error: &io::Error) -> ReplicaFailure {
     ReplicaFailure {
         problem: format!("cannot start a thread: {error}"),
-        is_damage: false,
+        is_useless: false,
     }
 }
 

@@ -16,7 +16,6 @@ use tanda_runtime::{
     cluster::{
         ClusterFile,
         group_dirs::{self, GroupDirs},
-        is_removed,
         link::{LinkSettings, Links},
     },
     config::{Config, ConfiguredSecret},
@@ -102,7 +101,7 @@ impl ClusterNode {
     pub(super) async fn stopped(&self) -> String {
         let is_stopped = |view: &ClusterView| matches!(view.own_state, OwnState::Stopped(_));
         let view = self.wait_for(is_stopped).await;
-        if is_removed(&view) && view.has_caught_up && view.damage.is_none() {
+        if view.is_removed && view.has_caught_up && view.damage.is_none() {
             sleep(REMOVED_GRACE).await;
         }
         match &view.own_state {

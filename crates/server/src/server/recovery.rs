@@ -55,10 +55,12 @@ impl Recovery<'_> {
                 data_dir: self.config.data_dir.display().to_string(),
                 source: Box::new(source),
             },
-            OpenError::Refused(problem) => StartError::DataDir(DataDirError::Identity {
-                path: self.config.data_dir.clone(),
-                problem,
-            }),
+            OpenError::Refused(_) | OpenError::Removed => {
+                StartError::DataDir(DataDirError::Identity {
+                    path: self.config.data_dir.clone(),
+                    problem: error.to_string(),
+                })
+            }
         })
     }
 }

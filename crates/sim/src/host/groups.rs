@@ -110,8 +110,7 @@ impl Host {
         replica.clock = self.clock;
         let opened = replica.open(config, now, random);
         if let (Err(error), Some(member)) = (&opened, self.member_mut()) {
-            let is_damage = matches!(error, OpenError::Node(it) if it.is_damage());
-            member.on_replica_failed(spec.group, error.to_string(), is_damage);
+            member.on_replica_failed(spec.group, error.to_string(), error.is_useless());
         }
         opened
     }

@@ -21,7 +21,9 @@ pub(crate) fn on_start_failed(
         StartError::Open(error) | StartError::Member(tanda_cluster::OpenError::Node(error)) => {
             matches!(error, OpenError::Log(tanda_wal::OpenError::Disk(_)))
         }
-        StartError::Member(tanda_cluster::OpenError::Refused(_)) => is_converting,
+        StartError::Member(
+            tanda_cluster::OpenError::Refused(_) | tanda_cluster::OpenError::Removed,
+        ) => is_converting,
         StartError::Keys => true,
     };
     if is_disk && !disk_is_sound {

@@ -1,6 +1,6 @@
 //! Injects faults, and ends and restarts processes.
 
-use tanda_cluster::{OpenError, REMOVED};
+use tanda_cluster::OpenError;
 use tanda_model::Millis;
 
 use super::World;
@@ -84,7 +84,8 @@ impl World {
             return Ok(());
         };
         let has_damage = host.member().is_some_and(|it| it.view().damage.is_some());
-        if (process.has_failed()).is_some_and(|it| it == REMOVED || has_damage && host.is_damaged) {
+        let is_removed = host.member().is_some_and(|it| it.view().is_removed);
+        if process.has_failed().is_some() && (is_removed || has_damage && host.is_damaged) {
             self.replace(index)?;
         } else if process.has_failed().is_some() && !self.is_healed && self.process.one_in(60) {
             let death = self.draw_death();
@@ -168,7 +169,8 @@ impl World {
         };
         self.trace.note(self.now, || format!("  {error}"));
         let is_lost = match &error {
-            StartError::Member(OpenError::Refused(problem)) => problem == REMOVED,
+            StartError::Member(OpenError::Refused(_)) => false,
+            StartError::Member(OpenError::Removed) => true,
             StartError::Member(OpenError::Node(it)) => {
                 it.is_damage() && self.hosts[index].is_damaged
             }

@@ -1,8 +1,6 @@
 //! Runs the replicas of data groups.
 
-use tanda_cluster::{
-    Member, OpenError, Packet, REMOVED, RelayRoutes, ReplicaCommand, TrafficClass,
-};
+use tanda_cluster::{Member, OpenError, Packet, RelayRoutes, ReplicaCommand, TrafficClass};
 use tanda_model::GroupId;
 
 use super::World;
@@ -57,7 +55,8 @@ impl World {
             };
             let is_explained = match &error {
                 OpenError::Node(it) => it.is_damage() && (host.is_damaged || self.plan.has_rot()),
-                OpenError::Refused(problem) => problem == REMOVED,
+                OpenError::Refused(_) => false,
+                OpenError::Removed => true,
             };
             if !is_explained {
                 let is_sound = self.is_healed || !self.plan.has_disk_faults();

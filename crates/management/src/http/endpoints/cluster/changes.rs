@@ -9,7 +9,7 @@ use axum::{
 use tanda_model::{
     ClusterChange, ClusterChangeError, ClusterView, NodeId, admin::admin_call::ChangeCluster,
 };
-use tanda_runtime::{client::ClientError, cluster::is_removed};
+use tanda_runtime::client::ClientError;
 use tokio::time::timeout;
 
 use crate::http::auth::AuthContext;
@@ -90,7 +90,7 @@ async fn submit(state: &ApiState, change: ClusterChange, id: &str) -> Result<(),
     // The leader does not answer a node that it has removed.
     let has_left = async {
         let has_left = |it: &Arc<ClusterView>| {
-            is_removed(it) && it.own_id.map(ClusterChange::Remove) == Some(change)
+            it.is_removed && it.own_id.map(ClusterChange::Remove) == Some(change)
         };
         views.wait_for(has_left).await.is_ok()
     };
@@ -138,7 +138,7 @@ fn shows(view: &ClusterView, change: ClusterChange) -> bool {
 /// the replicas move, and the removal may happen between two attempts.
 pub(crate) fn is_completed_removal(view: &ClusterView, request: &Request) -> bool {
     let is_named = |id| request.uri().path() == format!("{CLUSTER}/nodes/{id}");
-    is_removed(view) && request.method() == Method::DELETE && view.own_id.is_some_and(is_named)
+    view.is_removed && request.method() == Method::DELETE && view.own_id.is_some_and(is_named)
 }
 
 pub(super) fn node_id(id: &str) -> Result<NodeId, Problem> {
