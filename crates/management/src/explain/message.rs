@@ -73,12 +73,16 @@ fn key_pause(facts: &Facts<'_>) -> Option<Finding> {
     controls::key_pause(facts, &message.fairness_key).filter(|_| waits)
 }
 
+const STOPPED: &str =
+    "is waiting for order after a parked message, whose ordering group is unknown";
+
 /// Where a message is.
 pub(super) fn state(facts: &Facts<'_>, id: MessageId, status: &MessageStatus) -> Finding {
     let draft = |code: &str, state: &str| {
         let cause = format!("Message {id} {state}.");
         Draft::new(code, Severity::Info, cause).object(ObjectKind::Message, id)
     };
+    let holder = || facts.state().holder(status);
     match status {
         MessageStatus::Unknown => {
             draft("message_not_found", "is not in this queue").ends(history::departure(facts))
@@ -108,13 +112,7 @@ pub(super) fn state(facts: &Facts<'_>, id: MessageId, status: &MessageStatus) ->
             expires_at,
             attempts,
             ..
-        } => leased(
-            facts,
-            id,
-            *expires_at,
-            *attempts,
-            facts.state().holder(status),
-        ),
+        } => leased(facts, id, *expires_at, *attempts, holder()),
         MessageStatus::Parked {
             tries,
             error,
@@ -130,9 +128,7 @@ pub(super) fn state(facts: &Facts<'_>, id: MessageId, status: &MessageStatus) ->
             place,
         } => {
             let mut first = state(facts, *first_unclassified, place);
-            let own =
-                "is waiting for order after a parked message, whose ordering group is unknown";
-            first.cause = format!("Message {id} {own}. {}", first.cause);
+            first.cause = format!("Message {id} {STOPPED}. {}", first.cause);
             first
         }
         MessageStatus::Deciding { attempts } => {
