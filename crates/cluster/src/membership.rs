@@ -104,10 +104,8 @@ impl<D: Disk> GroupMembership<D> {
 
     /// Rebuilds the group from a log that was reopened or replaced.
     pub(crate) fn restart(&mut self, cx: &Cx<'_, D>) -> Result<(), Stop> {
-        let entries = cx
-            .role
-            .entries()
-            .ok_or_else(|| "the log has lost its entries".to_owned())?;
+        let entries = cx.role.entries();
+        let entries = entries.ok_or_else(|| "the log has lost its entries".to_owned())?;
         self.set_configuration(cx, entries)?;
         self.sender = SnapshotSender::new(cx.config.transfer_bytes_per_second);
         self.reporter.earlier_elections += self.group().elections();

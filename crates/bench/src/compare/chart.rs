@@ -2,7 +2,7 @@
 
 use super::broker::Broker;
 use super::results::{Row, rounded};
-use super::workloads::Quantity;
+use super::workload::Quantity;
 
 const COLUMNS: usize = 2;
 const PANEL_WIDTH: usize = 420;

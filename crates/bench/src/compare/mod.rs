@@ -14,6 +14,7 @@ mod servers;
 mod timer;
 mod trial;
 mod worker_time;
+mod workload;
 mod workloads;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,7 +24,8 @@ use std::time::{Duration, Instant};
 use self::broker::Broker;
 use self::results::{Results, Runs};
 use self::servers::{Servers, version};
-use self::workloads::{SECTIONS, Section, Workload};
+use self::workload::{Section, Workload};
+use self::workloads::SECTIONS;
 use crate::error::BenchError;
 use crate::lab::Lab;
 use crate::report::Machine;

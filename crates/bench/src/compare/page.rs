@@ -6,7 +6,8 @@ use std::path::Path;
 
 use super::chart;
 use super::results::{Results, Row, rounded};
-use super::workloads::{SECTIONS, Section};
+use super::workload::Section;
+use super::workloads::SECTIONS;
 use crate::error::BenchError;
 
 /// Each chart shows the first row of these workloads.

@@ -8,7 +8,7 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 
 use super::broker::Broker;
-use super::workloads::{Quantity, Section, Workload};
+use super::workload::{Quantity, Section, Workload};
 use crate::error::BenchError;
 use crate::report::median;
 

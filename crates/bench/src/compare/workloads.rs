@@ -1,131 +1,12 @@
 //! The table of workloads.
 
-use super::broker::Broker::{self, Nats, NatsFsync, RabbitClassic, RabbitQuorum, Redis, Tanda};
 use super::client::{Headers, Topology};
 use super::load::Publisher;
 use super::method::Method;
-use super::servers::Deployment;
 use super::trial::{PREFETCH, Scenario};
 use super::worker_time::WorkerTime;
+use super::workload::{Section, Workload};
 use crate::keyed::Op;
-
-/// A table of the page.
-#[derive(Debug)]
-pub(super) struct Section {
-    /// The first part of its workloads' names.
-    pub(super) name: &'static str,
-    pub(super) workloads: &'static [Workload],
-}
-
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Workload {
-    pub(super) name: &'static str,
-    /// One title for each value of a measurement.
-    pub(super) rows: &'static [&'static str],
-    pub(super) method: Method,
-    pub(super) brokers: &'static [Broker],
-    pub(super) deployment: Deployment,
-}
-
-/// What the values of a row are.
-#[derive(Clone, Copy, Debug)]
-pub(super) enum Quantity {
-    /// More is better.
-    Rate,
-    /// A time or a size, where less is better.
-    Cost,
-    /// A percentage or a reference value, where neither is better.
-    Share,
-}
-
-impl Workload {
-    const fn new(name: &'static str, rows: &'static [&'static str], method: Method) -> Self {
-        let brokers: &[Broker] = match method {
-            // At one sync per message, storing the backlog would take minutes.
-            Method::Queues(_, Scenario::Backlog) => {
-                &[Tanda, RabbitQuorum, RabbitClassic, Nats, Redis]
-            }
-            Method::Queues(_, Scenario::WorkerTime(it)) if it.policy.is_some() => &[Tanda],
-            Method::Queues(
-                _,
-                Scenario::WorkerTime(_)
-                | Scenario::Workers(_)
-                | Scenario::Saas { .. }
-                | Scenario::Large
-                | Scenario::Deletion
-                | Scenario::Sustained,
-            ) => &[Tanda, RabbitQuorum, Nats, Redis],
-            Method::Queues(Topology::Transient, _) => &[Tanda, RabbitClassic, Nats],
-            Method::Queues(Topology::Topic(_), _) => {
-                &[Tanda, RabbitQuorum, RabbitClassic, Nats, NatsFsync]
-            }
-            Method::Queues(..) => &[Tanda, RabbitQuorum, RabbitClassic, Nats, NatsFsync, Redis],
-            Method::ExclusiveQueues => &[Tanda, RabbitClassic],
-            Method::Keys { .. } => &[Tanda, Redis],
-            Method::PerfTest(_) => &[Tanda, RabbitQuorum],
-        };
-        Self {
-            name,
-            rows,
-            method,
-            brokers,
-            deployment: Deployment::Single,
-        }
-    }
-
-    const fn with_tls(self) -> Self {
-        Self {
-            deployment: Deployment::Tls,
-            ..self
-        }
-    }
-
-    const fn clustered(self) -> Self {
-        Self {
-            deployment: Deployment::Cluster,
-            brokers: &[Tanda, RabbitQuorum, Nats],
-            ..self
-        }
-    }
-
-    const fn in_cloud(self) -> Self {
-        Self {
-            deployment: Deployment::Cloud,
-            brokers: &[Tanda, RabbitQuorum],
-            ..self
-        }
-    }
-
-    /// Whether a run takes too long to repeat.
-    pub(super) const fn runs_once(&self) -> bool {
-        matches!(
-            self.method,
-            Method::Queues(
-                _,
-                Scenario::Backlog | Scenario::Sustained | Scenario::Saas { .. }
-            ) | Method::PerfTest(_)
-        )
-    }
-
-    /// Whether `--rate-ms` applies.
-    pub(super) const fn is_short_rate(&self) -> bool {
-        matches!(self.quantity(0), Quantity::Rate) && !self.runs_once()
-    }
-
-    pub(super) const fn quantity(&self, row: usize) -> Quantity {
-        use Scenario::{Backlog, Deletion, Exchange, Failover, Large, Latency, Saas, Tenants};
-        let Method::Queues(_, scenario) = self.method else {
-            return Quantity::Rate;
-        };
-        match (scenario, row) {
-            (Latency | Deletion | Tenants | Backlog | Failover, _)
-            | (Saas { is_cold: false }, 2..)
-            | (Saas { is_cold: true }, 1..) => Quantity::Cost,
-            (Scenario::WorkerTime(_), 0) | (Large, 1..) | (Exchange { .. }, 2) => Quantity::Share,
-            _ => Quantity::Rate,
-        }
-    }
-}
 
 const fn worker_time(topology: Topology, policy: Option<&'static str>) -> Method {
     Method::Queues(topology, Scenario::WorkerTime(WorkerTime { policy }))
@@ -435,12 +316,3 @@ pub(super) const SECTIONS: &[Section] = &[
         ],
     },
 ];
-
-impl Section {
-    /// Its workloads with their full names.
-    pub(super) fn named(&self) -> impl Iterator<Item = (String, &'static Workload)> {
-        self.workloads
-            .iter()
-            .map(|it| (format!("{}/{}", self.name, it.name), it))
-    }
-}

@@ -183,10 +183,7 @@ impl SplitBatch {
         let is_one_group = sub_batches.len() == 1 && sub_batches.keys().eq(settlements.keys());
         if !is_one_group && sub_batches.len() + settlements.len() > 1 && self.needs_check {
             // A stale replica must not divide a transaction whose queues are in one group.
-            let unconfirmed = resolver.unconfirmed(self.unsent_keys());
-            if !unconfirmed.is_empty() {
-                return Err(unconfirmed);
-            }
+            resolver.confirm(self.unsent_keys())?;
             self.needs_check = false;
             let check = |(group, all)| {
                 let check = SubBatch::check(all, &self.settle);

@@ -42,10 +42,10 @@ impl Resolver<'_> {
             && self.places.last_group(key, self.replica).is_some()
     }
 
-    /// Returns the keys that only the replica has placed, which must now be looked up.
-    pub(super) fn unconfirmed(&mut self, mut keys: Vec<QueueKey>) -> Vec<QueueKey> {
+    /// Fails with the keys that only the replica has placed, which must now be looked up.
+    pub(super) fn confirm(&mut self, mut keys: Vec<QueueKey>) -> Result<(), Vec<QueueKey>> {
         keys.retain(|key| self.places.distrust_replica(key, self.since));
-        keys
+        if keys.is_empty() { Ok(()) } else { Err(keys) }
     }
 
     /// See [`Places::as_of`].

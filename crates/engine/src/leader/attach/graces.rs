@@ -64,7 +64,8 @@ impl Graces<'_> {
         let queue = self.core.store.queue_mut(index);
         if queue.consumers.end_grace(cx.now) {
             queue.used_at = cx.now;
-            if self.core.store.queue(index).is_abandoned() {
+            let queue = self.core.store.queue(index);
+            if queue.consumers.has_abandoned(queue.definition()) {
                 return Some(index);
             }
         }

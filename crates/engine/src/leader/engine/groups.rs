@@ -11,10 +11,10 @@ use crate::leader::admin::vhost_deletion::VhostSlice;
 use crate::leader::context::Cx;
 use crate::leader::groups::calls::CallPurpose;
 use crate::leader::groups::moves::balance::Balancer;
-use crate::leader::groups::moves::coordinator::LocalStep;
 use crate::leader::groups::moves::copy::source::ChunkOrder;
 use crate::leader::groups::moves::frozen::{FreezeCheck, Freezer};
 use crate::leader::groups::moves::import::Importer;
+use crate::leader::groups::moves::table::LocalStep;
 
 impl Engine {
     /// Tells the meta group's engine about the data groups. Queues move between them by themselves

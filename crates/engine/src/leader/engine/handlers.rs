@@ -11,7 +11,7 @@ macro_rules! handlers {
         macro_rules! $name {
             ($engine:expr) => {
                 match &mut *$engine.core.change() {
-                    core => $crate::leader::$($path)::+::new(
+                    core => $($path)::+::new(
                         $(&mut (*core)$(.$part)?,)+
                         $(&mut $engine.$($field).+,)*
                     ),
@@ -22,54 +22,66 @@ macro_rules! handlers {
 }
 
 handlers! {
-    activator = activate::Activator(core; policies, scripts, grace);
-    admitter = enqueue::admission::Admitter(core; inbound);
-    arrivals = groups::dead_letters::arrivals::Arrivals(core; inbound, policies);
-    batch_router = groups::dead_letters::batch_router::BatchRouter(
+    activator = crate::leader::activate::Activator(core; policies, scripts, grace);
+    admitter = crate::leader::enqueue::admission::Admitter(core; inbound);
+    arrivals = crate::leader::groups::dead_letters::arrivals::Arrivals(core; inbound, policies);
+    batch_router = crate::leader::groups::dead_letters::batch_router::BatchRouter(
         core; inbound, routes, watches, policies
     );
-    catalog = catalog::Catalog(core; routes, watches, policies);
-    client_log = attach::client_log::ClientLog(core.store, core.consumers;);
-    connections = attach::Connections(core; inbound, watches, grace);
-    copy_source = groups::moves::copy::source::CopySource(core; transfers.outgoing);
-    creator = admin::create::Creator(core; policies, scripts, directory);
-    dead_letters = dead_letter::sender::DeadLetterSender(
+    catalog = crate::leader::catalog::Catalog(core; routes, watches, policies);
+    client_log = crate::leader::attach::client_log::ClientLog(core.store, core.consumers;);
+    connections = crate::leader::attach::Connections(core; inbound, watches, grace);
+    copy_source = crate::leader::groups::moves::copy::source::CopySource(core; transfers.outgoing);
+    creator = crate::leader::admin::create::Creator(core; policies, scripts, directory);
+    dead_letters = crate::leader::dead_letter::sender::DeadLetterSender(
         core; inbound, routes, watches, departures
     );
-    declarer = admin::declare::Declarer(
+    declarer = crate::leader::admin::declare::Declarer(
         core; policies, names_generated, scripts, directory, declarations
     );
-    departure_sender = groups::dead_letters::departures::DepartureSender(core; calls, departures);
-    explainer = jobs::explain::Explainer(core; inbound, routes, deleted_queues);
-    graces = attach::graces::Graces(core; grace);
-    granting = groups::throttle_grants::Granting(core.store, core.throttles; calls, grantor);
-    job_runner = jobs::JobRunner(core; inbound, routes, deleted_queues);
-    job_starter = jobs::start::JobStarter(core; jobs);
-    kv = kv::Kv(core; routes, watches);
-    locator = groups::placement::locate::Locator(core; calls, directory);
-    message_importer = enqueue::import::MessageImporter(core; inbound);
-    metric_queries = inspect::metrics::MetricQueries(core.store, core.consumers;);
-    mover = groups::moves::coordinator::Mover(core; calls, directory, moves, sharing, grantor);
-    orders = groups::catalog_sync::orders::Orders(
+    departure_sender = crate::leader::groups::dead_letters::departures::DepartureSender(
+        core; calls, departures
+    );
+    explainer = crate::leader::jobs::explain::Explainer(core; inbound, routes, deleted_queues);
+    graces = crate::leader::attach::graces::Graces(core; grace);
+    granting = crate::leader::groups::throttle_grants::Granting(
+        core.store, core.throttles; calls, grantor
+    );
+    job_runner = crate::leader::jobs::JobRunner(core; inbound, routes, deleted_queues);
+    job_starter = crate::leader::jobs::start::JobStarter(core; jobs);
+    kv = crate::leader::kv::Kv(core; routes, watches);
+    locator = crate::leader::groups::placement::locate::Locator(core; calls, directory);
+    message_importer = crate::leader::enqueue::import::MessageImporter(core; inbound);
+    metric_queries = crate::leader::inspect::metrics::MetricQueries(core.store, core.consumers;);
+    mover = crate::leader::groups::moves::coordinator::Mover(
+        core; calls, directory, moves, sharing, grantor
+    );
+    orders = crate::leader::groups::catalog_sync::orders::Orders(
         core.store, core.throttles; policies, sharing, calls
     );
-    orphan_keeper = groups::dead_letters::orphans::OrphanKeeper(core; orphans);
-    placements = groups::placement::directory::Placements(core; directory);
-    policy_admin = admin::policies::PolicyAdmin(core; routes, watches, policies);
-    publisher = publish::Publisher(core; inbound, routes, watches, policies, replies);
-    receipt_checker = groups::dead_letters::receipts::ReceiptChecker(
+    orphan_keeper = crate::leader::groups::dead_letters::orphans::OrphanKeeper(core; orphans);
+    placements = crate::leader::groups::placement::directory::Placements(core; directory);
+    policy_admin = crate::leader::admin::policies::PolicyAdmin(core; routes, watches, policies);
+    publisher = crate::leader::publish::Publisher(
+        core; inbound, routes, watches, policies, replies
+    );
+    receipt_checker = crate::leader::groups::dead_letters::receipts::ReceiptChecker(
         core; calls, orphans, directory.hints
     );
-    reconfigurer = reconfigure::Reconfigurer(core; policies);
-    remover = admin::remove::Remover(core; inbound, deleted_queues);
-    script_jobs = script::ScriptJobs(core; scripts);
-    script_runner = script::runner::ScriptRunner(core; inbound, scripts, replies);
-    settlements = settle::Settlements(core; replies, settle_scratch);
-    sharer = groups::catalog_sync::sharing::Sharer(core; calls, directory, sharing, grantor);
-    timers = timers::Timers(core; replies, settle_scratch, is_preparing);
-    transaction = transaction::Transaction(core; inbound, routes, watches, departures);
-    updater = admin::update::Updater(core; policies, scripts, sharing.reports);
-    watch_admin = catalog::watches::WatchAdmin(
+    reconfigurer = crate::leader::reconfigure::Reconfigurer(core; policies);
+    remover = crate::leader::admin::remove::Remover(core; inbound, deleted_queues);
+    script_jobs = crate::leader::script::ScriptJobs(core; scripts);
+    script_runner = crate::leader::script::runner::ScriptRunner(core; inbound, scripts, replies);
+    settlements = crate::leader::settle::Settlements(core; replies, settle_scratch);
+    sharer = crate::leader::groups::catalog_sync::sharing::Sharer(
+        core; calls, directory, sharing, grantor
+    );
+    timers = crate::leader::timers::Timers(core; replies, settle_scratch, is_preparing);
+    transaction = crate::leader::transaction::Transaction(
+        core; inbound, routes, watches, departures
+    );
+    updater = crate::leader::admin::update::Updater(core; policies, scripts, sharing.reports);
+    watch_admin = crate::leader::catalog::watches::WatchAdmin(
         core.store, core.consumers; routes, watches, policies
     );
 }

@@ -228,11 +228,6 @@ impl Queue {
         !self.is_fast() || self.settings().reclaim_grace_ms == 0
     }
 
-    /// Whether this is an auto-delete queue without consumers whose deletion has not begun.
-    pub(crate) fn is_abandoned(&self) -> bool {
-        !self.consumers.has_any() && self.definition().auto_delete && !self.consumers.is_closed()
-    }
-
     /// Whether new messages must wait for a script, or behind others that do.
     pub(crate) fn holds_publishes(&self) -> bool {
         let hooks = self.hooks.as_ref();

@@ -82,7 +82,8 @@ impl Requeuer<'_> {
             self.requeue_held(cx, consumer, cause);
             self.core.flow().drop_consumer(index, consumer);
         }
-        if was_live && !once && self.core.queue(index).is_abandoned() {
+        let queue = self.core.queue(index);
+        if was_live && !once && queue.consumers.has_abandoned(queue.definition()) {
             return Some(index);
         }
         self.core.flow().choose_active(index);

@@ -7,8 +7,8 @@ use tanda_model::cluster::group::QueuePlacement;
 use tanda_model::ids::QueueIndex;
 use tanda_model::{Feature, GroupId, Millis, QueueId, QueueMove, QueuesByGroup};
 
-use super::coordinator::Moves;
 use super::running_move::RunningMove;
+use super::table::Moves;
 use crate::leader::groups::placement::directory::Directory;
 use crate::leader::store::QueueStore;
 

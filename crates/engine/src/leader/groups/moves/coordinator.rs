@@ -4,22 +4,19 @@
 //! is logged, and the source freezes the queue and sends the rest. Logging `Activating` then
 //! decides the move. After any failure before that, the source keeps the queue.
 
-use std::collections::{BTreeMap, VecDeque};
-
 use tanda_model::cluster::call::{Order, ReturnKind};
-use tanda_model::cluster::copy::CopyRequest;
 use tanda_model::cluster::group::QueuePlacement;
 use tanda_model::ids::QueueIndex;
 use tanda_model::settings::NEEDS_FINALIZE;
 use tanda_model::{
-    AdminReply, Feature, GroupId, GroupReply, Millis, NodeId, QueueId, RemainingGraces, ReplyTo,
-    VhostId,
+    AdminReply, Feature, GroupId, GroupReply, Millis, NodeId, QueueId, ReplyTo, VhostId,
 };
 
 use super::balance::Balancer;
 use super::copy::pace::NextStep;
 use super::copy::window::WINDOW_MAX;
 use super::running_move::{MoveRequest, Phase, RunningMove, failed, refused};
+use super::table::{LocalStep, Moves};
 use crate::leader::context::Cx;
 use crate::leader::groups::calls::{CallPurpose, Calls};
 use crate::leader::groups::catalog_sync::sharing::{Sharer, Sharing};
@@ -44,43 +41,8 @@ const PACED_WINDOW_MAX: u64 = 2;
 /// How long a move waits for a purge, a redrive or a script, and how often it looks.
 const BUSY_MS: u64 = 2_000;
 const BUSY_RETRY_MS: u64 = 2;
-/// Balancing starts once the groups' leaders have stayed in place for this long.
-const CALM_MS: u64 = 5_000;
 /// How long the result of an operator's move is left alone.
 const PINNED_MS: u64 = 60_000;
-
-#[derive(Debug, Default)]
-pub(crate) struct Moves {
-    pub(super) running: BTreeMap<QueueId, RunningMove>,
-    /// The number of moves that have paused their queue.
-    pauses: u64,
-    /// `None` while balancing is off.
-    pub(super) balance_at: Option<Millis>,
-    pub(super) pinned_until: Millis,
-    /// Where the search for a queue to move continues.
-    pub(super) cursor: QueueIndex,
-    /// Nothing moves between groups until then, because a backup is starting.
-    pub(crate) held_until: Millis,
-    /// The number of holds that have begun.
-    holds: u64,
-    /// The engine takes these after each call of the [`Mover`].
-    pub(crate) local: VecDeque<LocalStep>,
-}
-
-impl Moves {
-    pub(crate) fn on_hints(&mut self, now: Millis, may_balance: bool, has_changed: bool) {
-        if !may_balance {
-            self.balance_at = None;
-        } else if has_changed || self.balance_at.is_none() {
-            self.balance_at = Some(now.after_ms(CALM_MS));
-        }
-    }
-
-    pub(crate) fn next_time(&self) -> Option<Millis> {
-        let retries = self.running.values().filter_map(|it| it.retry_at);
-        retries.chain(self.balance_at).min()
-    }
-}
 
 /// Orders the steps of each move.
 #[derive(derive_more::Constructor)]
@@ -482,13 +444,4 @@ impl Mover<'_> {
             self.grantor,
         )
     }
-}
-
-/// A step of a move that the meta group must take itself, because it holds the queue.
-#[derive(Debug)]
-pub(crate) enum LocalStep {
-    /// The request, and the placement that the queue gets when it is frozen.
-    Read(CopyRequest, QueuePlacement),
-    EndCopy(QueueId),
-    Thaw(QueueIndex, RemainingGraces),
 }

@@ -10,3 +10,4 @@ pub(crate) mod discard;
 pub(crate) mod frozen;
 pub(crate) mod import;
 mod running_move;
+pub(crate) mod table;

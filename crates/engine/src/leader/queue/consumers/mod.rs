@@ -4,6 +4,7 @@ pub(crate) mod awaited;
 pub(crate) mod turns;
 
 use tanda_model::cluster::attach::RemainingGrace;
+use tanda_model::settings::QueueDefinition;
 use tanda_model::settings::QueueSettings;
 use tanda_model::{ConnId, Millis, SubscribeSpec, ThrottleSpec};
 
@@ -67,6 +68,12 @@ impl QueueConsumers {
     /// Whether the queue has a subscription or a blocked pop, or waits for a subscription.
     pub(crate) fn has_any(&self) -> bool {
         !self.live.is_empty() || self.awaited_subscriptions() > 0
+    }
+
+    /// Whether an auto-delete queue must be deleted: it has no consumers, and its deletion has not
+    /// begun.
+    pub(crate) fn has_abandoned(&self, queue: &QueueDefinition) -> bool {
+        !self.has_any() && queue.auto_delete && !self.is_closed()
     }
 
     /// Whether the consumer is eligible under the single active consumer rule.
