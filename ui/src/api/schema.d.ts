@@ -6900,6 +6900,7 @@ export interface components {
             losses?: components["schemas"]["Loss"][] | null;
             reason?: string | null;
             refused: string[];
+            refused_entries?: components["schemas"]["RefusedEntry"][];
             skipped: string[];
         };
         Job: {
@@ -7572,6 +7573,10 @@ export interface components {
             live_bytes: number;
             oldest_kept_segment: number | null;
             pinned_bytes: number;
+        };
+        RefusedEntry: {
+            entry: string;
+            reason: string;
         };
         Removal: {
             dry_run: boolean;
