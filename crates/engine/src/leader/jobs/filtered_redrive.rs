@@ -150,9 +150,20 @@ impl Redriving {
 
     /// Returns true at the end of the step.
     fn visit_some(&mut self, parts: &mut Receiver<'_>, cx: &mut Cx<'_>) -> bool {
-        while !self.is_at_count()
-            && let Some(found) = self.scan.current(parts.core.queue_mut(self.from))
-        {
+        while !self.is_at_count() {
+            let queue = parts.core.queue_mut(self.from);
+            let Some(found) = self.scan.current(queue) else {
+                if !self.is_plain || !self.scan.is_by_position() {
+                    return true;
+                }
+                // The delayed messages follow in the same slice, but a new window must be filled.
+                self.scan
+                    .begin_next_round(queue, self.request.positions.end);
+                if self.scan.is_by_position() {
+                    return false;
+                }
+                continue;
+            };
             if self.scan.is_slice_over() || self.batch.is_full() || self.relayed.is_full() {
                 return self.scan.is_last_slice();
             }
@@ -160,7 +171,7 @@ impl Redriving {
                 Ok(()) | Err(Stay::Filtered) => {}
                 Err(Stay::Skipped(Skip::Full, _)) if self.is_plain => {
                     // The script may yet refuse a message of the batch, which leaves room.
-                    self.is_full = self.batch.len() == 0;
+                    self.is_full = self.batch.calls == 0;
                     return self.is_full;
                 }
                 Err(Stay::Skipped(reason, to)) => {
