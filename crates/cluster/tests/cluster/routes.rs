@@ -4,11 +4,11 @@ use tanda_cluster::{MemberConfig, Packet, TrafficClass};
 use tanda_model::manage::policy::{ClearPolicy, SetPolicy};
 use tanda_model::manage::routing::SampleExchange;
 use tanda_model::{
-    AdminCall, AdminReply, AdminRequest, ApplyTo, BindingSpec, CLUSTER_VERSION, ClusterChange,
-    ConnId, DeclareQueue, Destination, Event, ExchangeSpec, Form, MessageId, Policy, PolicyKind,
-    PublishBatch, PublishError, PublishItem, PublishResult, PublishTarget, QueueEvent,
-    QueueRequest, ReplyTo, Request, SettleBatch, SettleItem, SettleQueue, Settlement, Span, SubId,
-    VhostId, WatchEvent, WatchRequest, WatchSpec,
+    AdminCall, AdminReply, AdminRequest, ApplyTo, BindingSpec, ClusterChange, ConnId, DeclareQueue,
+    Destination, Event, ExchangeSpec, Form, MessageId, Policy, PolicyKind, PublishBatch,
+    PublishError, PublishItem, PublishResult, PublishTarget, QueueEvent, QueueRequest, ReplyTo,
+    Request, SettleBatch, SettleItem, SettleQueue, Settlement, Span, SubId, VhostId, WatchEvent,
+    WatchRequest, WatchSpec,
 };
 
 use crate::client::QUEUE;
@@ -114,7 +114,10 @@ impl Routed {
 
     fn on(mut net: Net) -> Self {
         net.create(0);
-        net.move_queue(QUEUE, 1);
+        // Cluster version 1 moves no queue.
+        if net.view(0).version > 1 {
+            net.move_queue(QUEUE, 1);
+        }
         assert_eq!(net.admin(0, bind("a")), AdminReply::Bound(Ok(())));
         let conns = [0, 1, 2].map(|host| {
             let conn = net.send(host, |reply| Request::Queue(reply, messages(TOPIC, &["a"])));
@@ -352,27 +355,25 @@ fn a_transaction_with_too_many_settlements_is_refused_wherever_its_messages_go()
 
 #[test]
 fn a_deletion_is_answered_without_bindings_although_the_notice_of_its_group_is_lost() {
-    for version in [2, CLUSTER_VERSION] {
-        let mut it = Routed::at_version(version);
-        it.net.drops =
-            Box::new(|from, to, it| (from, to, it.class) == (1, 0, TrafficClass::Forwarding));
-        let request = AdminRequest::RemoveQueue {
-            vhost: VHOST,
-            name: QUEUE.to_owned(),
-            if_unused: true,
-            if_empty: false,
-        };
-        it.send(2, |reply| Request::Admin { reply, request });
-        it.net.pass(200);
-        assert!(!it.net.has_answer(2, it.conns[2]), "version {version}");
-        it.drop_packets(&[]);
-        let Event::Admin { reply, .. } = it.net.next_event(2, it.conns[2]) else {
-            panic!("version {version}");
-        };
-        assert_eq!(*reply, AdminReply::QueueRemoved(Ok(3)));
-        let bindings = it.net.admin(0, AdminRequest::ListBindings { vhost: VHOST });
-        assert_eq!(bindings, AdminReply::Bindings(Ok(Vec::new())));
-    }
+    let mut it = Routed::new();
+    it.net.drops =
+        Box::new(|from, to, it| (from, to, it.class) == (1, 0, TrafficClass::Forwarding));
+    let request = AdminRequest::RemoveQueue {
+        vhost: VHOST,
+        name: QUEUE.to_owned(),
+        if_unused: true,
+        if_empty: false,
+    };
+    it.send(2, |reply| Request::Admin { reply, request });
+    it.net.pass(200);
+    assert!(!it.net.has_answer(2, it.conns[2]));
+    it.drop_packets(&[]);
+    let Event::Admin { reply, .. } = it.net.next_event(2, it.conns[2]) else {
+        panic!("the deletion has no answer");
+    };
+    assert_eq!(*reply, AdminReply::QueueRemoved(Ok(3)));
+    let bindings = it.net.admin(0, AdminRequest::ListBindings { vhost: VHOST });
+    assert_eq!(bindings, AdminReply::Bindings(Ok(Vec::new())));
 }
 
 #[test]

@@ -423,6 +423,11 @@ impl Mover<'_> {
             QueuePlacement::Moving { from, to } => {
                 self.resolve_orphaned_move(cx, index, (from, to))
             }
+            // The check has failed, and the queue's bindings must be gone before the reply.
+            QueuePlacement::In(group) if self.directory.awaits_deletion(id) => {
+                self.calls
+                    .order(cx, group, Order::Check(id), CallPurpose::Check(id));
+            }
             QueuePlacement::In(_) => self.directory.end_check(id),
             QueuePlacement::Here { .. } | QueuePlacement::Frozen | QueuePlacement::Copying => {}
         }

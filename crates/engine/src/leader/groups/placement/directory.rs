@@ -38,9 +38,10 @@ pub(crate) struct Directory {
 #[derive(Debug)]
 pub(super) enum HeldRequest {
     Locate(Vec<QueueKey>),
-    /// A reply that waits until this queue has reached its home or is gone, and when it stops
-    /// waiting for a slow group.
+    /// The reply to a declaration of this queue, and when it stops waiting for a slow group.
     Reply(QueueId, Box<AdminReply>, Millis),
+    /// A node waits until the entry of this deleted queue is gone.
+    Deletion(QueueId),
 }
 
 #[derive(Debug)]
@@ -126,6 +127,11 @@ impl Directory {
 
     pub(in crate::leader::groups) fn end_check(&mut self, id: QueueId) {
         self.has_changed |= self.checking.remove(&id);
+    }
+
+    pub(in crate::leader::groups) fn awaits_deletion(&self, id: QueueId) -> bool {
+        let mut requests = self.waiting.iter().map(|waiter| &waiter.request);
+        requests.any(|request| matches!(request, HeldRequest::Deletion(queue) if *queue == id))
     }
 
     pub(in crate::leader::groups) fn has_due(&self) -> bool {

@@ -55,15 +55,13 @@ impl Locator<'_> {
         group: GroupId,
     ) {
         self.check_suspect(cx, key, group);
-        let reply = AdminReply::from(GroupReply::RoutesCurrent);
         let found = self.store.lookup().find_by_key(key);
         match found.filter(|it| !self.directory.is_settled(self.store, *it)) {
             Some(index) => {
                 let id = self.store.queue(index).identity().id;
-                let request = HeldRequest::Reply(id, Box::new(reply), cx.now);
-                self.directory.hold(cx.now, to, request);
+                self.directory.hold(cx.now, to, HeldRequest::Deletion(id));
             }
-            None => cx.answer(to, reply),
+            None => cx.answer(to, AdminReply::from(GroupReply::RoutesCurrent)),
         }
     }
 
@@ -200,7 +198,9 @@ impl Locator<'_> {
                 HeldRequest::Reply(id, _, until) if cx.now < until && self.has_leader(id) => {
                     self.directory.hold(cx.now, overdue.to, overdue.request);
                 }
-                HeldRequest::Reply(..) => give_up(cx, overdue.to, Outcome::Unknown),
+                HeldRequest::Reply(..) | HeldRequest::Deletion(_) => {
+                    give_up(cx, overdue.to, Outcome::Unknown)
+                }
             }
         }
         if core::mem::take(&mut self.directory.has_changed) {
@@ -222,13 +222,14 @@ impl Locator<'_> {
     }
 
     fn reply_for(&self, cx: &Cx<'_>, waiter: &HeldRequest) -> Option<AdminReply> {
+        let is_final = |id: &QueueId| {
+            let index = self.store.index_of(*id);
+            index.is_none_or(|it| self.directory.is_settled(self.store, it))
+        };
         match waiter {
             HeldRequest::Locate(keys) => self.located(cx, keys),
-            HeldRequest::Reply(id, reply, _) => {
-                let index = self.store.index_of(*id);
-                (index.is_none_or(|it| self.directory.is_settled(self.store, it)))
-                    .then(|| AdminReply::clone(reply))
-            }
+            HeldRequest::Reply(id, reply, _) => is_final(id).then(|| AdminReply::clone(reply)),
+            HeldRequest::Deletion(id) => is_final(id).then(|| GroupReply::RoutesCurrent.into()),
         }
     }
 
