@@ -95,6 +95,10 @@ fn a_node_with_a_bad_disk_leads_nothing_until_the_disk_has_recovered() {
         let before = terms(&net);
         for number in 1..15 {
             net.publish(1, number..number + 1);
+            // A publish writes nothing to the meta group, whose replica must notice the full disk.
+            let (key, value) = (format!("later{number}"), "v".repeat(900));
+            let request = AdminRequest::SetConfig { key, value };
+            net.send(1, |reply| Request::Admin { reply, request });
             net.pass(1_000);
         }
         assert_eq!((leads(&mut net), terms(&net)), (false, before));
