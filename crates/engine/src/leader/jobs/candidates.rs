@@ -1,6 +1,7 @@
 //! The dead letters that one slice of a redrive holds.
 
-use tanda_model::{MessageId, Reclassify};
+use tanda_model::manage::browse::Load;
+use tanda_model::{Content, MessageId, Reclassify};
 
 use crate::leader::queue::Queue;
 use crate::leader::queue::scripts::hooks::{Hooks, JOB_BYTES, JOB_CALLS};
@@ -55,5 +56,13 @@ impl Candidates {
     /// Whether they fill a script job.
     pub(crate) const fn is_full(&self) -> bool {
         self.calls >= JOB_CALLS || self.bytes >= JOB_BYTES || self.body_bytes >= JOB_BYTES as u64
+    }
+}
+
+/// What one message adds to its destination.
+pub(super) fn load_of(content: Content<'_>) -> Load {
+    Load {
+        messages: 1,
+        bytes: content.payload().map_or(0, |it| it.len() as u64),
     }
 }

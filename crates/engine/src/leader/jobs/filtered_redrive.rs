@@ -440,10 +440,3 @@ impl Redriving {
         refusal(store, self.from, index, added).map_or(Ok(()), |reason| Err(skipped(reason)))
     }
 }
-
-fn load_of(content: Content<'_>) -> Load {
-    Load {
-        messages: 1,
-        bytes: content.payload().map_or(0, |it| it.len() as u64),
-    }
-}
