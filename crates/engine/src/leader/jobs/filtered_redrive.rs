@@ -14,6 +14,7 @@ use tanda_model::manage::browse::{
 };
 use tanda_model::{AdminReply, Content, Reclassify, ReplyTo};
 
+use super::candidates::load_of;
 use super::filter::Matcher;
 use super::redrive::{Redriver, Returns};
 use super::relayed::{Relayed, skip_of};
