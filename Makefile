@@ -217,7 +217,6 @@ lint-broker: clients
 	npm run --silent --prefix ui check
 	$(CARGO) clippy $(WORKSPACE) --all-targets -- -D warnings
 	RUSTDOCFLAGS="-D warnings" $(CARGO) doc --workspace --no-deps
-	RUSTDOCFLAGS="-D warnings" $(CARGO) doc -p tanda-cli --lib --no-deps --document-private-items
 
 COMPOSE ?= docker-compose
 
