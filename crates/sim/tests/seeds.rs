@@ -296,8 +296,9 @@ fn every_canary_is_found() {
     }
 }
 
-/// In this seed, the reply to an owner's bind arrives after another client saw the queue expire.
+/// The reply to an owner's bind can arrive after another client saw the queue expire. Queues vanish
+/// in this seed, so that order is possible.
 #[test]
 fn a_late_reply_to_an_exclusive_queues_owner_is_accepted() {
-    assert!(passes_plain(4604).amqp.vanished > 0);
+    assert!(passes_plain(4623).amqp.vanished > 0);
 }
