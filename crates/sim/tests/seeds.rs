@@ -8,6 +8,8 @@ use tanda_sim::{AmaquetCounts, AmqpCounts, Canary, Counts, Coverage, Options, Re
 const SEEDS: u64 = 90;
 /// Few seeds overflow the buffer of an Amaquet subscription.
 const DROPS_EVENTS: u64 = 119;
+/// Few seeds refuse AMQP publishes.
+const REFUSES_PUBLISHES: u64 = 137;
 
 fn passes(seed: u64) -> Report {
     passes_with(seed, &Options::default())
@@ -99,7 +101,8 @@ fn the_fixed_seeds_hold_every_invariant() {
     let mut amaquet = AmaquetCounts::default();
     let (mut starts, mut backups, mut pages) = (0, 0, [0; 4]);
     let (mut blocks, mut coverage) = (0, Coverage::default());
-    for report in (0..SEEDS).map(passes).chain([passes_plain(DROPS_EVENTS)]) {
+    let chosen = [DROPS_EVENTS, REFUSES_PUBLISHES].map(passes_plain);
+    for report in (0..SEEDS).map(passes).chain(chosen) {
         let counts = report.counts;
         starts += report.starts;
         backups += report.backups;
