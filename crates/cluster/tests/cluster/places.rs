@@ -214,7 +214,11 @@ fn publishes_keep_their_order_while_their_queues_move_away_and_back() {
             let mover = net.send(0, |reply| Request::Admin { reply, request });
             while !net.has_answer(0, mover) {
                 for name in &names {
-                    let exchange = if it.count.is_multiple_of(3) { DIRECT } else { "" };
+                    let exchange = if it.count.is_multiple_of(3) {
+                        DIRECT
+                    } else {
+                        ""
+                    };
                     it.publish(&mut net, exchange, name);
                 }
                 it.step(&mut net);
