@@ -1,86 +1,155 @@
 //! Lists the contents of virtual hosts, and formats them with the JSON field names of RabbitMQ's
 //! management API.
 
-use std::{cmp::Ordering, sync::Arc};
+use std::{cmp::Ordering, collections::BTreeMap};
 
 use tanda_api::{
     topology::{Binding, DestinationType, Exchange},
     user::{Permission, TopicPermission},
 };
 use tanda_model::{
-    BindingInfo, Destination, ExchangeInfo, Feature, GroupId, GroupReply, GroupRequest, Outcome,
-    PolicyKind, QueueInfo, User, VhostId, VhostInfo,
+    AdminCall, BindingInfo, Destination, ExchangeInfo, Feature, GroupId, GroupReply, GroupRequest,
+    Outcome, PolicyKind, QueueInfo, User, VhostId, VhostInfo,
     admin::admin_call,
     manage::{
+        catalog::{NamedQueue, SliceHomes, SlicePolicies},
+        monitor::Slice,
         policy::{ListPolicies, ListPolicyEntries, PolicyEntry},
         routing::{BindingCursor, BindingFilter, ReadBindings, SampleExchanges},
     },
 };
 use tanda_runtime::client::{ClientError, LocalClient};
 
-use crate::{admin::Admin, arguments, blocking};
+use crate::{admin::Admin, arguments, blocking, collections};
+
+/// A virtual host without items may have no entry.
+pub(crate) type ByVhost<T> = BTreeMap<VhostId, Vec<T>>;
 
 /// All virtual hosts, sorted by name.
 pub(crate) async fn vhosts(client: &LocalClient) -> Result<Vec<VhostInfo>, ClientError> {
     client.ask(admin_call::ListVhosts {}).await
 }
 
-/// A virtual host's exchanges, sorted by name; empty if it has been deleted.
+/// The exchanges of at least these virtual hosts, sorted by name.
 pub(crate) async fn exchanges(
     client: &LocalClient,
-    vhost: VhostId,
-) -> Result<Vec<ExchangeInfo>, ClientError> {
-    let (vhost, mut all, mut next) = (Some(vhost), Vec::new(), Some(0));
+    vhosts: &[VhostInfo],
+) -> Result<ByVhost<ExchangeInfo>, ClientError> {
+    let (vhost, mut all, mut next) = (only(vhosts), Vec::new(), Some(0));
     while let Some(from) = next {
         let slice = client.ask(SampleExchanges { vhost, from }).await?;
-        all.extend(slice.items.into_iter().map(|it| it.info));
+        all.extend(slice.items.into_iter().map(|it| (it.vhost, it.info)));
         next = slice.next;
     }
-    // An exchange that was replaced between two slices appears twice, and the later one counts.
-    all.reverse();
-    sorted(all, |a, b| a.name.cmp(&b.name)).await
+    grouped(all, |a, b| a.name.cmp(&b.name)).await
 }
 
-/// A virtual host's sorted bindings, without the default exchange's; empty if it has been deleted.
+/// The sorted bindings of at least these virtual hosts, without the default exchanges'.
 pub(crate) async fn bindings(
     client: &LocalClient,
-    vhost: VhostId,
-) -> Result<Vec<BindingInfo>, ClientError> {
+    vhosts: &[VhostInfo],
+) -> Result<ByVhost<BindingInfo>, ClientError> {
     let (mut all, mut next) = (Vec::new(), Some(BindingCursor::default()));
     while let Some(cursor) = next.take() {
         let filter = BindingFilter {
-            vhost: Some(vhost),
+            vhost: only(vhosts),
             ..BindingFilter::default()
         };
         if let Some(slice) = client.ask(ReadBindings { filter, cursor }).await? {
             let explicit = slice.items.into_iter().filter(|it| !it.source.is_empty());
-            all.extend(explicit.map(|it| BindingInfo {
-                source: it.source.to_string(),
-                destination: match it.is_to_exchange {
-                    true => Destination::Exchange(it.destination.to_string()),
-                    false => Destination::Queue(it.destination.to_string()),
-                },
-                key: it.key.to_string(),
-                args: it.args,
+            all.extend(explicit.map(|it| {
+                let binding = BindingInfo {
+                    source: it.source.to_string(),
+                    destination: match it.is_to_exchange {
+                        true => Destination::Exchange(it.destination.to_string()),
+                        false => Destination::Queue(it.destination.to_string()),
+                    },
+                    key: it.key.to_string(),
+                    args: it.args,
+                };
+                (it.vhost, binding)
             }));
             next = slice.next;
         }
     }
-    sorted(all, |a, b| {
+    grouped(all, |a, b| {
         let order = (&a.source, &a.destination, &a.key, &a.args);
         order.cmp(&(&b.source, &b.destination, &b.key, &b.args))
     })
     .await
 }
 
-/// Sorts on a blocking thread, and keeps the first of equal items.
-async fn sorted<T: Send + 'static>(
-    mut all: Vec<T>,
-    order: fn(&T, &T) -> Ordering,
+/// The policies of at least these virtual hosts, sorted by kind and name.
+pub(crate) async fn policies_by_vhost(
+    client: &LocalClient,
+    vhosts: &[VhostInfo],
+) -> Result<ByVhost<PolicyEntry>, ClientError> {
+    let mut all = ByVhost::new();
+    if vhosts.len() > 1 && client.supports(Feature::CatalogSlices) {
+        for (vhost, entry) in slices(client, |from| SlicePolicies { from }).await? {
+            all.entry(vhost).or_default().push(entry);
+        }
+        return Ok(all);
+    }
+    for vhost in vhosts {
+        all.insert(vhost.id, policies(&mut client.clone(), vhost.id).await?);
+    }
+    Ok(all)
+}
+
+/// Like [`homes`], for at least these virtual hosts.
+pub(crate) async fn homes_by_vhost(
+    client: &LocalClient,
+    vhosts: &[VhostInfo],
+) -> Result<ByVhost<NamedQueue<GroupId>>, ClientError> {
+    if vhosts.len() > 1 && client.supports(Feature::CatalogSlices) {
+        let all = slices(client, |from| SliceHomes { from }).await?;
+        return grouped(all, |a, b| a.0.cmp(&b.0)).await;
+    }
+    let mut all = ByVhost::new();
+    for vhost in vhosts {
+        all.insert(vhost.id, homes(client, vhost.id).await?);
+    }
+    Ok(all)
+}
+
+/// The filter of a request that covers these virtual hosts.
+pub(crate) const fn only(vhosts: &[VhostInfo]) -> Option<VhostId> {
+    match vhosts {
+        [vhost] => Some(vhost.id),
+        _ => None,
+    }
+}
+
+/// The items of all slices of a list.
+pub(crate) async fn slices<T, C: AdminCall<Reply = Slice<Vec<T>>>>(
+    client: &LocalClient,
+    request: impl Fn(u32) -> C,
 ) -> Result<Vec<T>, ClientError> {
+    let (mut all, mut next) = (Vec::new(), Some(0));
+    while let Some(from) = next {
+        let slice = client.ask(request(from)).await?;
+        all.extend(slice.part);
+        next = slice.next;
+    }
+    Ok(all)
+}
+
+/// Groups and sorts on a blocking thread. An object that was replaced between two slices appears
+/// twice, so the last of equal items counts.
+pub(crate) async fn grouped<T: Send + 'static>(
+    items: Vec<(VhostId, T)>,
+    order: fn(&T, &T) -> Ordering,
+) -> Result<ByVhost<T>, ClientError> {
     let sorting = blocking::run(move || {
-        all.sort_by(order);
-        all.dedup_by(|a, b| order(a, b).is_eq());
+        let mut all = ByVhost::new();
+        for (vhost, item) in items.into_iter().rev() {
+            all.entry(vhost).or_default().push(item);
+        }
+        for items in all.values_mut() {
+            collections::sort_by(items, order);
+            items.dedup_by(|a, b| order(a, b).is_eq());
+        }
         all
     });
     sorting.await
@@ -123,10 +192,10 @@ pub(crate) async fn queues(
 }
 
 /// The name and the group of each queue of a virtual host. Only the meta group must answer.
-pub(crate) async fn homes(
+async fn homes(
     client: &LocalClient,
     vhost: VhostId,
-) -> Result<Vec<(Arc<str>, GroupId)>, ClientError> {
+) -> Result<Vec<NamedQueue<GroupId>>, ClientError> {
     let GroupReply::Homes(homes) = client.ask(GroupRequest::ListHomes(vhost)).await? else {
         return Err(ClientError::Stopped);
     };

@@ -1,6 +1,7 @@
 //! Clusters of real processes.
 
 mod across_nodes;
+mod attention;
 mod backup;
 mod chaos;
 mod compatibility;

@@ -46,6 +46,12 @@ pub(super) fn assert_unavailable(node: &Broker, queue: &str, count: usize) {
         );
     }
     assert_eq!(get(node, "/api/definitions"), None);
+    let list = get_json(node, "/api/tanda/queues");
+    for it in list["queues"].as_array().unwrap() {
+        assert_ne!(it["unavailable"] == true, it["counts"].is_object(), "{it}");
+    }
+    let throttles = node.run("throttle list");
+    assert!(throttles.err.contains("has no leader"), "{throttles:?}");
 }
 
 /// The newest value of each counter, by node and series.

@@ -40,6 +40,7 @@ mod protocol_features;
 mod quotas;
 mod requeue_overflow;
 mod retry;
+mod sample_changes;
 mod script_enqueue;
 mod script_failures;
 mod script_parking;

@@ -206,7 +206,8 @@ const fn is_read(request: &manage::Request) -> bool {
         manage::Request::Messages(messages::Request::RemovalStep(it)) => it.dry_run,
         manage::Request::Import(it) => matches!(it, manage::import::Request::CheckImport(_)),
         manage::Request::DefineQueue(_) | manage::Request::ChangeSettings(_) => false,
-        manage::Request::Consumers(_)
+        manage::Request::Catalog(_)
+        | manage::Request::Consumers(_)
         | manage::Request::Settings(_)
         | manage::Request::Monitor(_)
         | manage::Request::Routing(_)

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use tanda_model::manage::monitor::GROUP_SHIFT;
-use tanda_model::manage::{self, consumers, monitor, throttles};
+use tanda_model::manage::{self, catalog, consumers, monitor, throttles};
 use tanda_model::{AdminReply, AdminRequest, BucketStats, GroupId, ThrottleStats, ThrottleSummary};
 
 /// `None` if only the meta group gets the request. Otherwise all groups get it, and the flag says
@@ -146,11 +146,14 @@ fn add_bucket(sum: &mut BucketStats, more: &BucketStats) {
 }
 
 fn cursor(request: &mut AdminRequest) -> Option<&mut u32> {
-    use manage::Request::{Consumers, Monitor};
+    use manage::Request::{Catalog, Consumers, Monitor};
     let AdminRequest::Manage(request) = request else {
         return None;
     };
     if let Monitor(monitor::Request::SumQueues(monitor::SumQueues { from }))
+    | Catalog(catalog::Request::SliceCounts(catalog::SliceCounts { from, .. }))
+    | Catalog(catalog::Request::SliceDefinitions(catalog::SliceDefinitions { from, .. }))
+    | Monitor(monitor::Request::SampleChanges(monitor::SampleChanges { from, .. }))
     | Monitor(monitor::Request::SampleControls(monitor::SampleControls { from, .. }))
     | Monitor(monitor::Request::SampleLedgers(monitor::SampleLedgers { from, .. }))
     | Monitor(monitor::Request::SampleTemporary(monitor::SampleTemporary { from }))
@@ -176,13 +179,16 @@ pub(super) fn take_group(request: &mut AdminRequest) -> Option<GroupId> {
 /// Adds the group number to the cursor in a reply from `group`. If that group has no more items,
 /// the cursor points to the start of the group `next`.
 pub(super) fn continue_list(reply: &mut AdminReply, group: GroupId, next: Option<GroupId>) {
-    use manage::Reply::{Consumers, Monitor};
+    use manage::Reply::{Catalog, Consumers, Monitor};
     let start = |group: GroupId| u32::from(group.0) << GROUP_SHIFT;
     let advance = |from: Option<u32>| from.map(|it| it | start(group)).or_else(|| next.map(start));
     let AdminReply::Manage(reply) = reply else {
         return;
     };
     if let Monitor(monitor::Reply::SumQueues(monitor::Slice { next, .. }))
+    | Catalog(catalog::Reply::SliceCounts(monitor::Slice { next, .. }))
+    | Catalog(catalog::Reply::SliceDefinitions(monitor::Slice { next, .. }))
+    | Monitor(monitor::Reply::SampleChanges(monitor::Slice { next, .. }))
     | Monitor(monitor::Reply::SampleControls(monitor::Slice { next, .. }))
     | Monitor(monitor::Reply::SampleLedgers(monitor::Slice { next, .. }))
     | Monitor(monitor::Reply::SampleTemporary(monitor::Slice { next, .. }))

@@ -1,23 +1,21 @@
 //! Exports the broker's definitions.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-};
+use std::{collections::BTreeSet, slice, sync::Arc};
 
 use tanda_api::definitions::{Export, Queue, User, Vhost};
 use tanda_model::{
-    Destination, Feature, PolicyKind, QueueInfo, QueueOrigin, Subject, VhostInfo, VhostMetadata,
-    manage::{policy::ListVhostMetadata, quotas::ListQuotas},
+    Destination, Feature, PolicyKind, Subject, VhostInfo, VhostMetadata,
+    manage::policy::ListVhostMetadata, settings::QueueDefinition,
 };
 use tanda_runtime::{
     client::{ClientError, LocalClient},
     config::Config,
     users::{Principals, password},
 };
+use tokio::task::coop::consume_budget;
 
-use super::{global, limits, metadata, policy, queue::export::QueueExport};
-use crate::{collections::CollectTree, listing, settings};
+use super::{contents::Contents, global, limits, metadata, policy, queue::export::QueueExport};
+use crate::{collections::CollectTree, listing};
 
 /// Exports the whole broker, with password hashes, in the format that [`super::read()`] reads.
 ///
@@ -28,10 +26,12 @@ pub(crate) async fn export(
     newest: &Principals,
     config: &Config,
 ) -> Result<Export, ClientError> {
-    let mut document = empty(config);
-    let mut vhosts = Vec::new();
-    for (vhost, metadata) in client.ask(ListVhostMetadata {}).await? {
-        add_vhost(client, &vhost, &metadata, config, &mut document).await?;
+    let all = client.ask(ListVhostMetadata {}).await?;
+    let infos: Vec<_> = all.iter().map(|(vhost, _)| vhost.clone()).collect();
+    let mut exporter = Exporter::read(client, &infos, config).await?;
+    let (mut document, mut vhosts) = (empty(config), Vec::new());
+    for (vhost, metadata) in all {
+        exporter.add_vhost(&vhost, &metadata, &mut document).await;
         let (name, metadata) = (vhost.name, metadata::to_json(&metadata));
         vhosts.push(Vhost { name, metadata });
     }
@@ -46,7 +46,7 @@ pub(crate) async fn export(
     Ok(Export {
         vhosts: Some(vhosts),
         global_parameters: Some(global::list(client).await?),
-        users: Some(users(client, newest).await?),
+        users: Some(exporter.users(newest)),
         permissions: Some(permissions.collect()),
         topic_permissions: Some(topics.collect()),
         ..document
@@ -71,7 +71,8 @@ pub(crate) async fn export_vhost(
         original_vhost_name: Some(vhost.name.clone()),
         ..empty(config)
     };
-    add_vhost(client, vhost, &metadata, config, &mut document).await?;
+    let mut exporter = Exporter::read(client, slice::from_ref(vhost), config).await?;
+    exporter.add_vhost(vhost, &metadata, &mut document).await;
     Ok(document)
 }
 
@@ -86,122 +87,126 @@ fn empty(config: &Config) -> Export {
     }
 }
 
-/// Adds the limits, the policies, the durable exchanges and queues, and the bindings between them,
-/// so that everything in the document can be imported again.
-async fn add_vhost(
-    client: &LocalClient,
-    vhost: &VhostInfo,
-    metadata: &VhostMetadata,
-    config: &Config,
-    document: &mut Export,
-) -> Result<(), ClientError> {
-    let is_single_vhost = document.original_vhost_name.is_some();
-    let name = (!is_single_vhost).then_some(vhost.name.as_str());
-    for entry in listing::policies(&mut client.clone(), vhost.id).await? {
-        let json = policy::to_export(name, &entry);
-        let is_tandas = entry.policy.needs_settings_version();
-        match entry.kind {
-            PolicyKind::Regular if is_tandas => document.tanda_policies.push(json),
-            PolicyKind::Operator if is_tandas => document.tanda_operator_policies.push(json),
-            PolicyKind::Regular => document.policies.push(json),
-            PolicyKind::Operator => document.parameters.push(policy::to_parameter(json)),
-        }
-    }
-    let subject = Some(Subject::Vhost(vhost.name.as_str().into()));
-    for status in client.ask(ListQuotas { subject }).await? {
-        let parameter =
-            (!status.quota.0.is_empty()).then(|| limits::to_parameter(name, &status.quota));
-        document.parameters.extend(parameter);
-    }
-    let mut ends = BTreeSet::new();
-    for exchange in listing::exchanges(client, vhost.id).await? {
-        let is_built_in = exchange.name.is_empty() || exchange.name.starts_with("amq.");
-        if exchange.durable && !is_built_in {
-            document
-                .exchanges
-                .push(listing::exchange_json(name, &exchange));
-        }
-        if exchange.durable {
-            ends.insert(Destination::Exchange(exchange.name));
-        }
-    }
-    let mut bindings = listing::bindings(client, vhost.id).await?;
-    bindings.retain(|it| {
-        !it.source.is_empty() && ends.contains(&Destination::Exchange(it.source.clone()))
-    });
-    let bound: BTreeSet<_> = bindings.iter().map(|it| &it.destination).collect_tree();
-    for info in listing::queues(client, vhost.id).await? {
-        let end = Destination::Queue(info.name.clone());
-        // RabbitMQ needs an entry for the destination of each binding.
-        let is_needed = info.origin != QueueOrigin::DeadLetters || bound.contains(&end);
-        if info.durable
-            && !info.exclusive
-            && is_needed
-            && let Some(entry) = queue(client, vhost, metadata, config, &info).await?
-        {
-            document.queues.push(Queue {
-                name: info.name,
-                vhost: name.map(str::to_owned),
-                ..entry
-            });
-            ends.insert(end);
-        }
-    }
-    let bindings = bindings.iter().filter(|it| ends.contains(&it.destination));
-    document
-        .bindings
-        .extend(bindings.map(|it| listing::binding_json(name, it)));
-    Ok(())
+/// Turns the contents of virtual hosts into entries.
+struct Exporter<'a> {
+    contents: Contents,
+    config: &'a Config,
+    has_all_settings: bool,
 }
 
-/// `None` if the queue has just been deleted.
-async fn queue(
-    client: &LocalClient,
-    vhost: &VhostInfo,
-    metadata: &VhostMetadata,
-    config: &Config,
-    info: &QueueInfo,
-) -> Result<Option<Queue>, ClientError> {
-    if info.origin == QueueOrigin::DeadLetters {
-        return Ok(Some(Queue {
-            durable: true,
-            arguments: serde_json::json!({}),
-            automatic: true,
-            ..Queue::default()
-        }));
+impl<'a> Exporter<'a> {
+    async fn read(
+        client: &LocalClient,
+        vhosts: &[VhostInfo],
+        config: &'a Config,
+    ) -> Result<Self, ClientError> {
+        Ok(Self {
+            contents: Contents::read(client, vhosts).await?,
+            config,
+            has_all_settings: client.supports(Feature::AllSettings),
+        })
     }
-    let Some(own) = &settings::definition(&mut client.clone(), vhost.id, &info.name).await? else {
-        return Ok(None);
-    };
-    let needs_type = metadata.default_queue_type.is_some();
-    let mut entry = QueueExport {
-        own,
-        defaults: &tanda_runtime::settings::defaults(config),
-        presets: &config.compatibility.behaviour().presets,
-        needs_type,
-    }
-    .entry();
-    // Such a cluster must be able to import its own export.
-    if !client.supports(Feature::AllSettings) {
-        entry.settings.clear();
-    }
-    Ok(Some(entry))
-}
 
-async fn users(client: &LocalClient, newest: &Principals) -> Result<Vec<User>, ClientError> {
-    let quotas = client.ask(ListQuotas { subject: None }).await?.into_iter();
-    let quotas: BTreeMap<_, _> = quotas.map(|it| (it.subject, it.quota)).collect_tree();
-    let users = newest.users.iter().map(|user| {
-        let hash = user.password.as_ref().map_or("", |hash| hash.reveal());
-        let (algorithm, hash) = password::export(hash);
-        let quota = quotas.get(&Subject::User(Arc::clone(&user.name)));
-        User {
-            limits: quota.map(limits::to_json).unwrap_or_default(),
-            name: user.name.to_string(),
-            password_hash: hash.to_owned(),
-            hashing_algorithm: algorithm.to_owned(),
-            tags: user.tags.iter().map(ToString::to_string).collect(),
+    /// Adds the limits, the policies, the durable exchanges and queues, and the bindings between
+    /// them, so that everything in the document can be imported again. It yields now and then, so
+    /// that a large export does not delay this thread's connections.
+    async fn add_vhost(
+        &mut self,
+        vhost: &VhostInfo,
+        metadata: &VhostMetadata,
+        document: &mut Export,
+    ) {
+        let is_single_vhost = document.original_vhost_name.is_some();
+        let name = (!is_single_vhost).then_some(vhost.name.as_str());
+        let (id, contents) = (&vhost.id, &mut self.contents);
+        for entry in contents.policies.remove(id).unwrap_or_default() {
+            consume_budget().await;
+            let json = policy::to_export(name, &entry);
+            let is_tandas = entry.policy.needs_settings_version();
+            match entry.kind {
+                PolicyKind::Regular if is_tandas => document.tanda_policies.push(json),
+                PolicyKind::Operator if is_tandas => document.tanda_operator_policies.push(json),
+                PolicyKind::Regular => document.policies.push(json),
+                PolicyKind::Operator => document.parameters.push(policy::to_parameter(json)),
+            }
         }
-    });
-    Ok(users.collect())
+        let subject = Subject::Vhost(vhost.name.as_str().into());
+        if let Some(quota) = contents.quotas.get(&subject).filter(|it| !it.0.is_empty()) {
+            document.parameters.push(limits::to_parameter(name, quota));
+        }
+        let mut ends = BTreeSet::new();
+        for exchange in contents.exchanges.remove(id).unwrap_or_default() {
+            consume_budget().await;
+            let is_built_in = exchange.name.is_empty() || exchange.name.starts_with("amq.");
+            if exchange.durable && !is_built_in {
+                document
+                    .exchanges
+                    .push(listing::exchange_json(name, &exchange));
+            }
+            if exchange.durable {
+                ends.insert(Destination::Exchange(exchange.name));
+            }
+        }
+        let mut bindings = contents.bindings.remove(id).unwrap_or_default();
+        bindings.retain(|it| ends.contains(&Destination::Exchange(it.source.clone())));
+        let bound: BTreeSet<_> = bindings.iter().map(|it| &it.destination).collect_tree();
+        for (queue, own) in contents.queues.remove(id).unwrap_or_default() {
+            consume_budget().await;
+            let end = Destination::Queue(queue.to_string());
+            // RabbitMQ needs an entry for the destination of each binding.
+            let is_needed = !own.is_dead_letter_queue || bound.contains(&end);
+            if own.durable && !own.exclusive && is_needed {
+                document.queues.push(Queue {
+                    name: queue.to_string(),
+                    vhost: name.map(str::to_owned),
+                    ..self.queue(&own, metadata)
+                });
+                ends.insert(end);
+            }
+        }
+        let bindings = bindings.iter().filter(|it| ends.contains(&it.destination));
+        document
+            .bindings
+            .extend(bindings.map(|it| listing::binding_json(name, it)));
+    }
+
+    fn queue(&self, own: &QueueDefinition, metadata: &VhostMetadata) -> Queue {
+        if own.is_dead_letter_queue {
+            return Queue {
+                durable: true,
+                arguments: serde_json::json!({}),
+                automatic: true,
+                ..Queue::default()
+            };
+        }
+        let mut entry = QueueExport {
+            own,
+            defaults: &tanda_runtime::settings::defaults(self.config),
+            presets: &self.config.compatibility.behaviour().presets,
+            needs_type: metadata.default_queue_type.is_some(),
+        }
+        .entry();
+        // Such a cluster must be able to import its own export.
+        if !self.has_all_settings {
+            entry.settings.clear();
+        }
+        entry
+    }
+
+    fn users(&self, newest: &Principals) -> Vec<User> {
+        let users = newest.users.iter().map(|user| {
+            let hash = user.password.as_ref().map_or("", |hash| hash.reveal());
+            let (algorithm, hash) = password::export(hash);
+            let subject = Subject::User(Arc::clone(&user.name));
+            let quota = self.contents.quotas.get(&subject);
+            User {
+                limits: quota.map(limits::to_json).unwrap_or_default(),
+                name: user.name.to_string(),
+                password_hash: hash.to_owned(),
+                hashing_algorithm: algorithm.to_owned(),
+                tags: user.tags.iter().map(ToString::to_string).collect(),
+            }
+        });
+        users.collect()
+    }
 }

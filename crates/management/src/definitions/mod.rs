@@ -6,6 +6,7 @@
 //! and everything that is not applied is named in the `Report`.
 
 mod configured;
+mod contents;
 mod document;
 mod dry_run;
 mod entry;

@@ -62,6 +62,8 @@ features! {
     CopyWindow since 3,
     /// One request to the meta group completes the deletion of a queue.
     AwaitDeletion since 3,
+    /// One list covers the policies, placements, settings or counts of all virtual hosts.
+    CatalogSlices since 3,
     /// A queue's record includes the declared throttles.
     DeclaredThrottles since 3,
     /// Any text can spell the parts of a key.
@@ -76,6 +78,8 @@ features! {
     QueueCreator since 3,
     /// Groups exchange letters in stamped batches, and targets keep receipts.
     Receipts since 3,
+    /// A node can ask for only the samples that have changed.
+    SampleChanges since 3,
     /// A data group reports the settings of its queues in batches.
     SettingsReports since 3,
     /// Records have the time from which a message's TTL counts.

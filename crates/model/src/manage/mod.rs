@@ -54,6 +54,7 @@ macro_rules! family {
 }
 
 pub mod browse;
+pub mod catalog;
 pub mod consumers;
 pub mod controls;
 pub mod import;
@@ -62,6 +63,7 @@ pub mod monitor;
 pub mod policy;
 pub mod quotas;
 pub mod routing;
+pub mod sample_changes;
 pub mod settings;
 pub mod throttles;
 
@@ -94,6 +96,8 @@ pub enum Request {
     Messages(messages::Request),
     /// Stores another broker's messages.
     Import(import::Request),
+    /// Lists the contents of all virtual hosts.
+    Catalog(catalog::Request),
 }
 
 /// The reply to a [`Request`] of the same family.
@@ -121,6 +125,8 @@ pub enum Reply {
     Messages(messages::Reply),
     /// See [`Request::Import`].
     Import(import::Reply),
+    /// See [`Request::Catalog`].
+    Catalog(catalog::Reply),
 }
 
 impl Reply {
@@ -138,6 +144,7 @@ impl Reply {
             Self::Messages(reply) => reply.weight_bytes(),
             Self::Controls(reply) => reply.weight_bytes(),
             Self::Settings(reply) => reply.weight_bytes(),
+            Self::Catalog(reply) => reply.weight_bytes(),
             Self::Import(_) => 0,
         }
     }

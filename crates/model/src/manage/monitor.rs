@@ -7,6 +7,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::browse::Load;
+use super::sample_changes::{ChangedSamples, SampleRevision};
 use crate::{
     DeadLetterReason, Ledger, Millis, QueueCounts, QueueId, QueueKind, QueueLedger, Reading,
     VhostId,
@@ -80,6 +81,15 @@ family! { Monitor:
     /// Reads the broker's counts since its start, which include deleted queues. Needs
     /// [`crate::Feature::Ledger`].
     ReadLedgerTotals {} -> Ledger;
+    /// Like [`SampleQueues`], for the samples that have changed since a revision. A queue with
+    /// messages also counts as changed with its settings and pauses. Needs
+    /// [`crate::Feature::SampleChanges`].
+    SampleChanges {
+        /// 0, or the `next` of the previous slice.
+        from: u32,
+        /// With `None` or a revision of another epoch, every sample counts as changed.
+        known: Option<SampleRevision>,
+    } -> Slice<ChangedSamples>;
 }
 
 /// A queue's virtual host and name, with its controls.
@@ -107,6 +117,7 @@ impl Reply {
             }
             Self::ServedKeys(queues) => queues.iter().map(|it| it.keys.len() * 64).sum(),
             Self::SampleLedgers(slice) => size_of_val(slice.part.as_slice()),
+            Self::SampleChanges(slice) => slice.part.weight_bytes(),
             Self::ReadLedger(_)
             | Self::ReadLedgerTotals(_)
             | Self::ReadBroker(_)

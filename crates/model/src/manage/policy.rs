@@ -90,7 +90,7 @@ impl Reply {
         let weight = |it: &Policy| it.name.len() + it.pattern.len() + it.definition.len();
         match self {
             Self::ListPolicies(all) => all.iter().map(|(_, it)| weight(it)).sum(),
-            Self::ListPolicyEntries(all) => all.iter().map(|it| weight(&it.policy)).sum(),
+            Self::ListPolicyEntries(all) => all.iter().map(PolicyEntry::weight_bytes).sum(),
             Self::ListVhostMetadata(all) => all
                 .iter()
                 .map(|(vhost, it)| vhost.name.len() + it.description.len())

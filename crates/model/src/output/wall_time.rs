@@ -2,7 +2,7 @@
 //!
 //! The engine itself uses wall time for API keys, `x-death` headers and typed values.
 
-use crate::manage::{self, browse, consumers, monitor, routing};
+use crate::manage::{self, browse, catalog, consumers, monitor, routing};
 use crate::{
     AdminReply, BucketStats, DeliveryBatch, Event, KvReply, MessageStatus, Millis, QueueCounts,
     QueueEvent, QueueExplanation, WallOffset, WatchEvent,
@@ -128,6 +128,11 @@ impl Times for manage::Reply {
     fn convert(&mut self, by: WallOffset) {
         match self {
             Self::Browse(browse::Reply::Peek(Ok(it))) => it.messages.convert(by),
+            Self::Catalog(catalog::Reply::SliceCounts(it)) => {
+                for (_, (_, counts)) in &mut it.part {
+                    counts.convert(by);
+                }
+            }
             Self::Messages(manage::messages::Reply::OnMessage(Ok(it))) => {
                 it.message.iter_mut().for_each(|it| it.convert(by));
                 it.history.convert(by);

@@ -117,6 +117,13 @@ pub struct PolicyEntry {
 }
 
 impl PolicyEntry {
+    /// Approximate memory usage.
+    #[must_use]
+    pub fn weight_bytes(&self) -> usize {
+        let it = &self.policy;
+        size_of::<Self>() + it.name.len() + it.pattern.len() + it.definition.len()
+    }
+
     /// An entry with the default queue types.
     #[must_use]
     pub const fn new(kind: PolicyKind, policy: Policy) -> Self {

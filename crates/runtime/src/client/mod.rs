@@ -73,6 +73,7 @@ pub struct LocalClient {
 #[derive(Debug, Default)]
 struct Pending {
     next_token: u32,
+    requests: u64,
     answers: HashMap<u32, oneshot::Sender<Event>>,
 }
 
@@ -111,6 +112,11 @@ impl LocalClient {
     /// Watches this node's view of its cluster; `None` on a single node with one shard.
     pub fn cluster(&self) -> Option<watch::Receiver<Arc<ClusterView>>> {
         self.shard.cluster()
+    }
+
+    /// The admin and key-value requests that this client and its clones have sent.
+    pub fn requests(&self) -> u64 {
+        self.pending.lock().requests
     }
 
     /// Routes replies to their callers. Never returns.
@@ -262,6 +268,7 @@ impl LocalClient {
         }
         let token = pending.next_token;
         pending.next_token = token.wrapping_add(1);
+        pending.requests += 1;
         pending.answers.insert(token, answer);
         Some(token)
     }

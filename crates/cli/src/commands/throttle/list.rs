@@ -23,7 +23,7 @@ pub(super) async fn run(selection: Selection, mut target: Target) -> Result<(), 
     );
     let mut next = Some(PATH.to_owned());
     while let Some(path) = next {
-        let mut page: ThrottleList = decode(&api.read(&path).await?)?;
+        let mut page: ThrottleList = decode(&api.read_and_warn(&path).await?)?;
         page.throttles
             .retain(|it| vhost.is_none() || it.vhost.is_none() || it.vhost == vhost);
         for throttle in page.throttles {

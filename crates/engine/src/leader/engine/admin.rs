@@ -18,6 +18,7 @@ use crate::leader::catalog::vhosts::VhostAdmin;
 use crate::leader::context::{Cx, reply_after};
 use crate::leader::groups::catalog_sync::sharing;
 use crate::leader::groups::moves::balance::Balancer;
+use crate::leader::inspect::catalog::CatalogQueries;
 use crate::leader::inspect::consumers::ConsumerQueries;
 use crate::leader::inspect::listing::QueueWalk;
 use crate::leader::inspect::routes::RouteQueries;
@@ -257,6 +258,9 @@ impl Engine {
             Request::Consumers(it) => ConsumerQueries::new(&self.core, &self.core.consumers)
                 .on_consumer_request(cx, to, it),
             Request::Monitor(it) => metric_queries!(self).on_metrics_request(cx, to, it),
+            Request::Catalog(it) => {
+                cx.answer(to, CatalogQueries(&self.core).on_request(&it).into());
+            }
             Request::Routing(it) => RouteQueries::new(&self.core, &mut self.routes, &self.watches)
                 .on_route_request(cx, to, it),
             Request::Policy(it) => {

@@ -48,6 +48,7 @@ use crate::leader::groups::placement::directory::Directory;
 use crate::leader::groups::throttle_grants::Grantor;
 use crate::leader::host::pickup::TakenVersions;
 use crate::leader::inspect::Inspector;
+use crate::leader::inspect::sample_changes::SampleDigests;
 use crate::leader::jobs::Job;
 use crate::leader::paging::WRITES_MAX;
 use crate::leader::policy::Policies;
@@ -80,6 +81,7 @@ pub struct Engine {
     grace: Grace,
     declarations: WaitingDeclarations,
     jobs: VecDeque<Job>,
+    sample_digests: SampleDigests,
     closed: ClosedQueues,
     vhost_deletions: VhostDeletions,
     deleted_queues: DeletedQueues,

@@ -27,6 +27,7 @@ use crate::leader::groups::moves::table::Moves;
 use crate::leader::groups::placement::directory::{Directory, Placements};
 use crate::leader::groups::throttle_grants::Grantor;
 use crate::leader::host::pickup::TakenVersions;
+use crate::leader::inspect::sample_changes::SampleDigests;
 use crate::leader::policy::Policies;
 use crate::leader::routing::RouteScratch;
 use crate::leader::script::Scripts;
@@ -76,6 +77,7 @@ impl Engine {
             grace: Grace::default(),
             declarations: WaitingDeclarations::default(),
             jobs: VecDeque::default(),
+            sample_digests: SampleDigests::default(),
             deleted_queues: DeletedQueues::default(),
             closed: ClosedQueues::default(),
             vhost_deletions: VhostDeletions::default(),

@@ -3,6 +3,7 @@
 use tanda_model::manage::monitor::{Reply, Request, SERVED_QUEUES_MAX, Served, ServedKeys};
 use tanda_model::{Event, Lsn, ReplyTo};
 
+use super::sample_changes::SampleDigests;
 use super::sampler::{Sampler, Scope, ledger_of};
 use crate::leader::consumers::Consumers;
 use crate::leader::context::Cx;
@@ -14,6 +15,7 @@ use crate::leader::store::access::Readable;
 pub(crate) struct MetricQueries<'a> {
     store: &'a mut QueueStore,
     consumers: &'a Consumers,
+    digests: &'a mut SampleDigests,
 }
 
 impl MetricQueries<'_> {
@@ -28,7 +30,7 @@ impl MetricQueries<'_> {
     }
 
     pub(crate) fn on_metrics_request(&mut self, cx: &mut Cx<'_>, to: ReplyTo, request: Request) {
-        let group = self.store.config().group;
+        let (group, hasher) = (self.store.config().group, self.store.config().hasher());
         let Readable {
             queues,
             storage,
@@ -54,6 +56,10 @@ impl MetricQueries<'_> {
                 let slice = sampler.slice(Scope::Held, it.vhost, it.from);
                 let is_last = slice.next.is_none();
                 (Reply::SampleQueues(slice), is_last)
+            }
+            Request::SampleChanges(it) => {
+                let slice = self.digests.changes(&mut sampler, &hasher, &it);
+                (Reply::SampleChanges(slice), false)
             }
             Request::SampleDirectory(it) => {
                 let slice = sampler.slice(Scope::Directory, it.vhost, it.from);

@@ -1,5 +1,6 @@
 //! Read-only views of the leader: statistics, listings, explanations and invariant checks.
 
+pub(crate) mod catalog;
 pub(crate) mod consistency;
 pub(crate) mod consumers;
 mod describe;
@@ -10,6 +11,7 @@ mod invariants;
 pub(crate) mod listing;
 pub(crate) mod metrics;
 pub(crate) mod routes;
+pub(crate) mod sample_changes;
 mod sampler;
 pub(crate) mod stats;
 pub(crate) mod throttles;

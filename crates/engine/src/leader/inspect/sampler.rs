@@ -22,8 +22,8 @@ use crate::storage::Storage;
 use crate::storage::page_ref::PageRef;
 
 /// The work of one slice, about a millisecond, in the units of the costs below.
-const SLICE_BUDGET: usize = 16 * 1024;
-const QUEUE_COST: usize = 16;
+pub(super) const SLICE_BUDGET: usize = 16 * 1024;
+pub(super) const QUEUE_COST: usize = 16;
 const PAGE_COST: usize = 2048;
 const READ_COST: usize = 512;
 /// Lanes, and heads of wait lists, searched for a queue's oldest message; each costs 1.

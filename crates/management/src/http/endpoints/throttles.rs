@@ -10,7 +10,8 @@ use tanda_model::{
 
 use crate::http::auth::AuthContext;
 use crate::http::cluster;
-use crate::http::protocol::{Answer, Json, Problem, Query, no_vhost};
+use crate::http::peers::Missing;
+use crate::http::protocol::{Json, Problem, Query, no_vhost};
 use crate::http::route_table::Routes;
 use crate::http::state::Api;
 use crate::http::views::throttles;
@@ -35,12 +36,17 @@ pub(super) fn routes(routes: &mut Routes) {
         )]);
 }
 
-async fn list(state: Api, auth: AuthContext, RawQuery(query): RawQuery) -> Answer<ThrottleList> {
+async fn list(
+    state: Api,
+    auth: AuthContext,
+    RawQuery(query): RawQuery,
+) -> Result<(Missing, Json<ThrottleList>), Problem> {
     auth.require_scoped_monitoring("ListThrottles")?;
     let only = auth.principal.bound_vhost().map(|it| it.id);
     let mut after = Query::read(query.as_deref())?
         .text("cursor")
         .map(str::to_owned);
+    let missing = Missing::leaderless_groups(&state);
     // Each request visits all throttles, so a filtered list reads larger parts.
     let limit = only.map_or(PAGE_SIZE + 1, |_| 10 * PAGE_SIZE);
     let (mut throttles, mut is_last) = (Vec::new(), false);
@@ -55,10 +61,11 @@ async fn list(state: Api, auth: AuthContext, RawQuery(query): RawQuery) -> Answe
     let has_more = throttles.len() > PAGE_SIZE;
     throttles.truncate(PAGE_SIZE);
     let last = throttles.last().filter(|_| has_more);
-    Ok(Json(ThrottleList {
+    let list = ThrottleList {
         next_cursor: last.map(|it| it.name.clone()),
         throttles: throttles.iter().map(|it| scoped(it, &vhosts)).collect(),
-    }))
+    };
+    Ok((missing, Json(list)))
 }
 
 async fn show(
@@ -66,7 +73,7 @@ async fn show(
     auth: AuthContext,
     Path(name): Path<String>,
     RawQuery(query): RawQuery,
-) -> Answer<ThrottleState> {
+) -> Result<(Missing, Json<ThrottleState>), Problem> {
     auth.require_scoped_monitoring("ThrottleStats")?;
     let mut vhosts = listing::vhosts(&state.client).await?;
     vhosts.retain(|it| auth.principal.can_see_vhost(&it.name));
@@ -86,6 +93,7 @@ async fn show(
         },
         top_buckets: BUCKETS_MAX,
     };
+    let missing = Missing::leaderless_groups(&state);
     let stats = state
         .client
         .ask(request)
@@ -93,7 +101,7 @@ async fn show(
         .map_err(|ThrottleNotFound| {
             Problem::not_found(format!("there is no throttle named {name:?}"))
         })?;
-    Ok(Json(ThrottleState {
+    let throttle = ThrottleState {
         throttle: scoped(&stats.summary, &vhosts),
         queue_count: stats.queues.len(),
         queues: stats.queues.into_iter().take(PAGE_SIZE).collect(),
@@ -101,7 +109,8 @@ async fn show(
         buckets_at_limit: stats.buckets_at_limit,
         waiting: stats.waiting,
         buckets: stats.buckets.into_iter().map(bucket).collect(),
-    }))
+    };
+    Ok((missing, Json(throttle)))
 }
 
 fn scoped(summary: &ThrottleSummary, vhosts: &[VhostInfo]) -> ScopedThrottle {

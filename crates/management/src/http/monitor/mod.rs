@@ -3,6 +3,7 @@
 pub(crate) mod attention;
 pub(crate) mod broker_history;
 pub(crate) mod queue_history;
+mod sample_copy;
 mod sampler;
 
 use std::sync::Arc;

@@ -1,19 +1,24 @@
 //! Samples the broker's totals and each queue, for the [`Monitor`].
 //!
-//! Every node samples every group, so what the monitor has learnt outlasts a change of leader.
+//! Every node samples every group, so what the monitor has learnt outlasts a change of leader. In a
+//! cluster, a [`SampleCopy`] supplies the unchanged samples, so each round still has every queue.
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
 
 use serde::{Deserialize, Serialize};
 use tanda_api::overview::Sample;
 use tanda_model::{
-    GroupId, Millis, NodeId, QueueId, VhostId,
+    Feature, GroupId, Millis, NodeId, QueueId, VhostId,
     manage::monitor::{Counter, QueueSample, ReadBroker, SampleQueues},
 };
 use tanda_runtime::client::{ClientError, LocalClient};
 use tokio::time::{MissedTickBehavior, interval, sleep, sleep_until};
 
-use super::{Monitor, broker_history};
+use super::{Monitor, broker_history, sample_copy::SampleCopy};
 use crate::blocking;
 use crate::http::cluster;
 use crate::http::queries::scan::QueueScan;
@@ -58,6 +63,8 @@ pub(super) struct SampledSlice {
     /// Counters restart with each leader; `None` on a single node.
     pub(super) leader: Option<NodeId>,
     pub(super) queues: Vec<QueueSample>,
+    /// The queues that are known to be as in their last sample.
+    pub(super) unchanged: BTreeSet<QueueId>,
 }
 
 impl Round {
@@ -79,6 +86,7 @@ impl Round {
 pub(super) struct Sampler {
     monitor: Arc<Monitor>,
     round: Round,
+    copies: BTreeMap<GroupId, SampleCopy>,
 }
 
 impl Sampler {
@@ -86,6 +94,7 @@ impl Sampler {
         Self {
             monitor,
             round: Round::default(),
+            copies: BTreeMap::new(),
         }
     }
 
@@ -122,27 +131,49 @@ impl Sampler {
         group: GroupId,
     ) -> Result<(), ClientError> {
         let mut from = QueueScan::start_of(group);
+        self.copies.entry(group).or_default().begin_round();
         loop {
-            let reply = scan
-                .slice(group, SampleQueues { vhost: None, from })
-                .await?;
-            self.round.queues += reply.part.len();
-            let slice = SampledSlice {
-                at: self.monitor.deps.clock.now(),
-                leader: cluster::view(&self.monitor.deps).and_then(|it| it.leader_of(group)),
-                queues: reply.part,
-            };
+            let (slice, next) = self.read_slice(scan, group, from).await?;
+            self.round.queues += slice.queues.len();
             self.notify(move |monitor, round| {
                 monitor.queue_history.on_slice(round, &slice);
                 monitor.attention.on_slice(round, &slice);
             })
             .await;
-            let Some(next) = reply.next else {
+            let Some(next) = next else {
                 return Ok(());
             };
             from = next;
             sleep(SLICE_PAUSE).await;
         }
+    }
+
+    /// Returns a slice, and the start of the group's next one.
+    async fn read_slice(
+        &mut self,
+        scan: &QueueScan<'_>,
+        group: GroupId,
+        from: u32,
+    ) -> Result<(SampledSlice, Option<u32>), ClientError> {
+        let (deps, view) = (&self.monitor.deps, scan.view.as_deref());
+        let has_changes = view.is_some_and(|it| it.supports(Feature::SampleChanges));
+        let (next, (queues, unchanged)) = if has_changes {
+            let copy = self.copies.entry(group).or_default();
+            let reply = scan.slice(group, copy.request(from)).await?;
+            let (next, samples) = (reply.next, copy.on_reply(from, reply));
+            (next, samples.ok().ok_or(ClientError::Stopped)?)
+        } else {
+            let request = SampleQueues { vhost: None, from };
+            let reply = scan.slice(group, request).await?;
+            (reply.next, (reply.part, BTreeSet::new()))
+        };
+        let slice = SampledSlice {
+            at: deps.clock.now(),
+            leader: cluster::view(deps).and_then(|it| it.leader_of(group)),
+            queues,
+            unchanged,
+        };
+        Ok((slice, next))
     }
 
     async fn notify(&self, call: impl FnOnce(&Monitor, &Round) + Send + 'static) {

@@ -1,4 +1,4 @@
-//! The nodes that an answer does not cover.
+//! The nodes and groups that an answer does not cover.
 
 use std::convert::Infallible;
 
@@ -7,7 +7,7 @@ use axum::{
     response::{IntoResponseParts, ResponseParts},
 };
 use tanda_api::partial::{HEADER, MissingNode, MissingReason};
-use tanda_model::NodeId;
+use tanda_model::{GroupId, NodeId};
 use tanda_runtime::cluster::rpc::{CallError, Rpc};
 
 use crate::collections;
@@ -20,7 +20,10 @@ const HEADER_CHARS_MAX: usize = 2048;
 
 /// As a part of a response, it sets [`HEADER`] unless it is empty.
 #[derive(Debug, Default)]
-pub(crate) struct Missing(Vec<MissingNode>);
+pub(crate) struct Missing {
+    nodes: Vec<MissingNode>,
+    groups: Vec<GroupId>,
+}
 
 impl Missing {
     /// All other nodes if the cluster's version has no calls, and otherwise none.
@@ -34,6 +37,16 @@ impl Missing {
         missing
     }
 
+    /// The data groups that have no leader, which a request to all groups leaves out.
+    pub(crate) fn leaderless_groups(state: &ApiState) -> Self {
+        let view = cluster::view(state).unwrap_or_default();
+        let groups = view.groups.iter().filter(|it| it.leader.is_none());
+        Self {
+            nodes: Vec::new(),
+            groups: groups.map(|it| it.id).collect(),
+        }
+    }
+
     pub(super) fn add(&mut self, node: NodeId, error: &CallError) {
         let (reason, message) = match error {
             CallError::Unreachable => (MissingReason::Unreachable, "did not answer".to_owned()),
@@ -43,7 +56,7 @@ impl Missing {
             ),
             CallError::Failed(text) => (MissingReason::Failed, format!("could not answer: {text}")),
         };
-        self.0.push(MissingNode {
+        self.nodes.push(MissingNode {
             node: cluster::name(Some(node)),
             reason,
             message,
@@ -51,23 +64,24 @@ impl Missing {
     }
 
     pub(crate) fn extend(&mut self, other: Self) {
-        self.0.extend(other.0);
-        collections::sort_by(&mut self.0, |a, b| a.node.cmp(&b.node));
-        self.0.dedup_by(|a, b| a.node == b.node);
+        self.groups.extend(other.groups);
+        self.nodes.extend(other.nodes);
+        collections::sort_by(&mut self.nodes, |a, b| a.node.cmp(&b.node));
+        self.nodes.dedup_by(|a, b| a.node == b.node);
     }
 
     pub(crate) const fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.nodes.is_empty() && self.groups.is_empty()
     }
 
     /// The value of the field `missing_nodes`.
     pub(crate) fn nodes(&self) -> Vec<MissingNode> {
-        self.0.clone()
+        self.nodes.clone()
     }
 
     /// Fails with 503 if a node is missing. The error starts with `consequence`.
     pub(crate) fn check(&self, consequence: &str) -> Result<(), Problem> {
-        let Some(first) = self.0.first() else {
+        let Some(first) = self.nodes.first() else {
             return Ok(());
         };
         let (code, hint) = match first.reason == MissingReason::NotFinalized {
@@ -84,12 +98,14 @@ impl Missing {
 
     /// For example, `tanda@2, tanda@3 did not answer`.
     fn text(&self) -> String {
-        let groups = self.0.chunk_by(|a, b| a.message == b.message);
-        let clauses = groups.filter_map(|group| {
-            let nodes: Vec<_> = group.iter().map(|it| it.node.as_str()).collect();
-            Some(format!("{} {}", nodes.join(", "), group.first()?.message))
+        let chunks = self.nodes.chunk_by(|a, b| a.message == b.message);
+        let of_nodes = chunks.filter_map(|chunk| {
+            let nodes: Vec<_> = chunk.iter().map(|it| it.node.as_str()).collect();
+            Some(format!("{} {}", nodes.join(", "), chunk.first()?.message))
         });
-        clauses.collect::<Vec<_>>().join("; ")
+        let groups = self.groups.iter();
+        let of_groups = groups.map(|it| format!("group {it} has no leader"));
+        of_nodes.chain(of_groups).collect::<Vec<_>>().join("; ")
     }
 }
 

@@ -7,8 +7,10 @@ use std::{
 };
 
 use tanda_model::{
-    AdminCall, ClusterView, Feature, GroupId, GroupReply, GroupRequest, QueueLedger, VhostId,
+    AdminCall, ClusterView, Feature, GroupId, GroupReply, GroupRequest, QueueCounts, QueueLedger,
+    VhostId,
     manage::{
+        catalog::SliceCounts,
         controls::ControlSummary,
         monitor::{
             Depths, GROUP_SHIFT, QueueSample, SampleControls, SampleDirectory, SampleLedgers,
@@ -120,6 +122,20 @@ impl<'a> QueueScan<'a> {
         Ok(Some(slices.await?.into_iter().flatten().collect_tree()))
     }
 
+    /// The counts of one virtual host's available queues, by name. It may lack moving queues, and
+    /// is empty before the cluster is finalized.
+    pub(crate) async fn counts(
+        &mut self,
+        vhost: VhostId,
+    ) -> Result<BTreeMap<Arc<str>, QueueCounts>, ClientError> {
+        if !self.client.supports(Feature::CatalogSlices) {
+            return Ok(BTreeMap::new());
+        }
+        let vhost = Some(vhost);
+        let slices = self.visit(move |from| SliceCounts { vhost, from }).await?;
+        Ok(slices.into_iter().flatten().map(|it| it.1).collect_tree())
+    }
+
     /// The available queues that would lose messages if connections closed.
     pub(crate) async fn temporary(&mut self) -> Result<Vec<TemporaryQueue>, ClientError> {
         let slices = self.visit_despite_moves(|from| SampleTemporary { from });
@@ -167,9 +183,9 @@ impl<'a> QueueScan<'a> {
         } else {
             let mut vhosts = listing::vhosts(self.client).await?;
             vhosts.retain(|it| vhost.is_none_or(|id| id == it.id));
-            for info in vhosts {
-                let homes = listing::homes(self.client, info.id).await?.into_iter();
-                all.extend(homes.map(|(name, group)| QueueSample::named(group, info.id, name)));
+            for (vhost, homes) in listing::homes_by_vhost(self.client, &vhosts).await? {
+                let homes = homes.into_iter();
+                all.extend(homes.map(|(name, group)| QueueSample::named(group, vhost, name)));
             }
         }
         all.retain(|it| self.unavailable.contains(&it.group));

@@ -16,7 +16,7 @@ use crate::http::principal::{Principal, sees_all_queues};
 use crate::http::protocol::Problem;
 use crate::http::queries::scan::QueueScan;
 use crate::http::state::ApiState;
-use crate::{blocking, collections::CollectTree};
+use crate::{blocking, collections::CollectTree, listing};
 
 const WAIT_MAX: Duration = Duration::from_secs(10);
 
@@ -90,7 +90,7 @@ async fn start(
     let permit = timeout(WAIT_MAX, Arc::clone(scans).acquire_owned()).await;
     let permit = permit.ok().and_then(Result::ok).ok_or_else(Problem::busy)?;
     let mut scan = QueueScan::begin(&state.client).await;
-    let only = vhosts.first().filter(|_| vhosts.len() == 1).map(|it| it.id);
+    let only = listing::only(&vhosts);
     let ledgers = match depth == Depth::Ledgers && !vhosts.is_empty() {
         true => scan.ledgers(only).await?,
         false => None,

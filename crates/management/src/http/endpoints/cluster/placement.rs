@@ -39,8 +39,10 @@ async fn show(state: Api, auth: AuthContext) -> Answer<Placement> {
     };
     let copies = copies(&state).await?;
     let (mut queues, principal) = (Vec::new(), &auth.principal);
-    for vhost in listing::vhosts(&state.client).await? {
-        for (name, group) in listing::homes(&state.client, vhost.id).await? {
+    let vhosts = listing::vhosts(&state.client).await?;
+    let mut homes = listing::homes_by_vhost(&state.client, &vhosts).await?;
+    for vhost in vhosts {
+        for (name, group) in homes.remove(&vhost.id).unwrap_or_default() {
             if sees_all_queues(principal) || principal.has_any_permission(&vhost.name, &name) {
                 let moving = scan
                     .moves

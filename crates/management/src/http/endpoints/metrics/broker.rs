@@ -28,6 +28,11 @@ pub(super) fn build(out: &mut Families, rabbitmq_version: &str) {
         .add(labels, 1.0);
 }
 
+pub(super) fn requests(out: &mut Families, count: u64) {
+    let help = "Requests of the HTTP API and its sampler to the shards";
+    out.one("tanda_management_requests_total", help, count);
+}
+
 pub(super) fn node(out: &mut Families, node: &Node) {
     out.one(
         "tanda_uptime_seconds",

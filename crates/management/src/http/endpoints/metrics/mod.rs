@@ -69,6 +69,7 @@ async fn standard_text(
         broker::memory_parts(&mut families, &status);
         broker::restrictions(&mut families, &status, &auth.principal);
         broker::connections(&mut families, &state.registry.totals());
+        broker::requests(&mut families, state.client.requests());
     }
     broker::build(&mut families, state.behaviour.rabbitmq_version);
     let view = cluster_view(state);

@@ -98,7 +98,7 @@ impl ObjectScrape {
             vhosts: vhosts.iter().map(|it| (it.id, it.name.clone())).collect(),
             ..Topology::default()
         };
-        let vhost = vhosts.first().filter(|_| vhosts.len() == 1).map(|it| it.id);
+        let vhost = listing::only(vhosts);
         let needs_bindings = selection.names(catalog::EXCHANGE_BINDINGS);
         let needs_exchanges = needs_bindings
             || selection.names(catalog::EXCHANGE_NAMES)

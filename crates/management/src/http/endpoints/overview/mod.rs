@@ -87,15 +87,13 @@ async fn count_exchanges(
     principal: &Principal,
     vhosts: &[VhostInfo],
 ) -> Result<u64, Problem> {
-    let mut count = 0;
-    for vhost in vhosts {
-        let all = listing::exchanges(&state.client, vhost.id).await?;
-        let visible = all
-            .iter()
-            .filter(|it| principal.has_any_permission(&vhost.name, &it.name));
-        count += visible.count() as u64;
-    }
-    Ok(count)
+    let all = listing::exchanges(&state.client, vhosts).await?;
+    let count = |vhost: &VhostInfo| {
+        let own = all.get(&vhost.id).into_iter().flatten();
+        own.filter(|it| principal.has_any_permission(&vhost.name, &it.name))
+            .count() as u64
+    };
+    Ok(vhosts.iter().map(count).sum())
 }
 
 /// Sums over the queues that the caller can access, with the number of unavailable ones.

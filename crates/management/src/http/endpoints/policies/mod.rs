@@ -105,11 +105,13 @@ impl Policies {
     /// The policies of one virtual host, or of all that the client may see.
     pub(super) async fn list(&self, vhost: Option<Path<String>>) -> Result<Vec<Policy>, Problem> {
         let (state, kind) = (&self.state, self.kind);
-        let vhosts = tenants::visible_vhosts(state, &self.auth, vhost, "ListPolicies").await?;
+        let mut vhosts = tenants::visible_vhosts(state, &self.auth, vhost, "ListPolicies").await?;
+        vhosts.retain(|it| self.can_read(&it.name));
+        let stored = listing::policies_by_vhost(&state.client, &vhosts).await?;
         let mut all = Vec::new();
-        for info in vhosts.iter().filter(|it| self.can_read(&it.name)) {
-            let found = listing::policies(&mut state.client.clone(), info.id).await?;
-            let found = found.iter().filter(|one| one.kind == kind);
+        for info in &vhosts {
+            let found = stored.get(&info.id).into_iter().flatten();
+            let found = found.filter(|one| one.kind == kind);
             all.extend(found.map(|one| self.visible(&info.name, one)));
         }
         Ok(all)

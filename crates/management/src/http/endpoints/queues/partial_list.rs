@@ -8,6 +8,7 @@ use tokio::task::JoinSet;
 use super::{controls, json};
 use crate::http::principal::Principal;
 use crate::http::protocol::Problem;
+use crate::http::queries::scan::QueueScan;
 use crate::http::state::ApiState;
 use crate::http::views::queue_rows;
 use crate::listing;
@@ -15,7 +16,8 @@ use crate::listing;
 /// A small part of the requests that the API may have in flight.
 const REQUESTS_MAX: usize = 8;
 
-/// The engines' own list needs every group, so this asks for the counts of each available queue.
+/// The engines' own list needs every group, so this reads the counts of the available groups, and
+/// asks singly for the queues that they lack.
 pub(super) async fn of(
     state: &ApiState,
     principal: &Principal,
@@ -23,26 +25,29 @@ pub(super) async fn of(
 ) -> Result<List, Problem> {
     let mut vhosts = listing::vhosts(&state.client).await?;
     vhosts.retain(|it| it.id == vhost);
-    let all: Vec<_> = queue_rows::with_queues(state, principal, vhosts, |rows| {
+    let counts = QueueScan::begin(&state.client).await.counts(vhost).await?;
+    let all: Vec<_> = queue_rows::with_queues(state, principal, vhosts, move |rows| {
         rows.iter()
             .map(|row| Summary {
                 name: row.sample.name.to_string(),
-                counts: None,
+                counts: counts
+                    .get(&row.sample.name)
+                    .filter(|_| !row.is_unavailable)
+                    .map(json::counts),
                 controls: controls::summary_json(row.controls),
                 unavailable: row.is_unavailable,
             })
             .collect()
     })
     .await?;
-    let (mut queues, mut rest) = (Vec::new(), all.into_iter().peekable());
+    let is_complete = |it: &Summary| it.unavailable || it.counts.is_some();
+    let (mut queues, rest): (Vec<_>, Vec<_>) = all.into_iter().partition(is_complete);
+    let mut rest = rest.into_iter().peekable();
     while rest.peek().is_some() {
         let mut requests = JoinSet::new();
         for summary in rest.by_ref().take(REQUESTS_MAX) {
             let client = state.client.clone();
             requests.spawn(async move {
-                if summary.unavailable {
-                    return Ok(Some(summary));
-                }
                 let name = summary.name;
                 let found = client.ask(InspectQueue { vhost, name }).await?;
                 Ok::<_, ClientError>(found.ok().map(|it| Summary {

@@ -22,6 +22,8 @@ pub(super) struct Trend {
     pub(super) totals: Totals,
     pub(super) occupied_since: Millis,
     pub(super) seen_at: Millis,
+    /// The last sample that may have differed from the one before it.
+    pub(super) changed_at: Millis,
     /// The arguments or the policy have a TTL and a dead-letter exchange.
     pub(super) forwards_expired: bool,
     /// It has had a consumer, possibly under an earlier leader, so it is no delay queue.
@@ -95,6 +97,7 @@ impl Trend {
             totals: Totals::of(sample),
             occupied_since: Millis(now.0.saturating_sub(idle_ms)),
             seen_at: now,
+            changed_at: now,
             forwards_expired: [Setting::MessageTtl, Setting::DeadLetterExchange]
                 .into_iter()
                 .all(|it| mentions(sample, it)),
@@ -119,6 +122,10 @@ impl Trend {
             || totals.delivered < self.totals.delivered
         {
             self.totals = Totals::default();
+        }
+        // The sample of a move's target may have been ignored when it changed.
+        if self.group != sample.group || !slice.unchanged.contains(&sample.id) {
+            self.changed_at = now;
         }
         let completed = totals.completed.saturating_sub(self.totals.completed);
         let leases = self.depths.unacked + totals.delivered - self.totals.delivered;

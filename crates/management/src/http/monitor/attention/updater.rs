@@ -27,6 +27,9 @@ const INSPECTIONS_MAX: usize = 200;
 const INSPECTIONS_TIME_MAX: Duration = Duration::from_secs(4);
 /// An inspection takes a shard up to a millisecond.
 const INSPECTION_PAUSE: Duration = Duration::from_millis(5);
+/// An unattended queue that does not change is inspected this rarely, in case it has changed and
+/// changed back between two samples.
+const UNCHANGED_THRESHOLDS: u64 = 60;
 const STALE_INTERVALS: u64 = 3;
 const STALE_MS_MIN: u64 = 15_000;
 
@@ -118,6 +121,9 @@ fn due_inspections(monitor: &AttentionMonitor, round_at: Millis) -> Vec<(QueueKe
         let is_inert = trend.is_unattended() && depths.behind == 0 && !has_condition;
         let due_at = match last {
             None => trend.occupied_since.after_ms(threshold_ms / 4),
+            Some(last) if is_inert && trend.changed_at <= last.at => {
+                last.at.after_ms(UNCHANGED_THRESHOLDS * threshold_ms)
+            }
             Some(last) if is_inert => last.at.after_ms(threshold_ms),
             Some(last) => last.at,
         };

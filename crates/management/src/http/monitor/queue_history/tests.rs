@@ -41,8 +41,15 @@ impl Rounds {
         self.now = round.started_at;
         if let Some(queues) = queues {
             let (at, leader) = (self.now, Some(self.leader));
-            self.history
-                .on_slice(&round, &SampledSlice { at, leader, queues });
+            self.history.on_slice(
+                &round,
+                &SampledSlice {
+                    at,
+                    leader,
+                    queues,
+                    unchanged: [].into(),
+                },
+            );
             round.complete_groups = [GroupId(1), GroupId(2)].into();
         }
         self.history.on_round_end(&round);
