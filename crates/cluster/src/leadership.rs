@@ -2,14 +2,14 @@
 
 use std::collections::VecDeque;
 
-use tanda_consensus::Group;
+use tanda_consensus::{Group, ReadId};
 use tanda_forward::Gateway;
 use tanda_model::manage::{self, quotas};
 use tanda_model::{
     AdminReply, AdminRequest, ConnId, Event, Feature, Millis, NodeId, PublishError, PublishResult,
     QueueEvent, ReplyTo, Request, ScriptJob,
 };
-use tanda_node::Node;
+use tanda_node::{Node, is_read_reply};
 use tanda_wal::Disk;
 
 use crate::MemberConfig;
@@ -19,6 +19,7 @@ use crate::groups::GroupPlan;
 use crate::lease::LEASE_MS;
 use crate::packet::{Body, Outbox, TrafficClass};
 use crate::peers::{Peer, Peers};
+use crate::pending_reads::PendingReads;
 use crate::route_notifier::RouteNotifier;
 use crate::suspension::{SuspendedRequests, is_for_lease};
 use tanda_model::{
@@ -42,6 +43,7 @@ pub(crate) struct Leadership<D: Disk> {
     pub(crate) gateway: Gateway,
     pub(crate) changes: Changes,
     pub(crate) routes: RouteNotifier,
+    pub(crate) reads: PendingReads,
     pub(crate) suspended: SuspendedRequests,
     since: Millis,
     backlog_bytes_max: usize,
@@ -117,6 +119,7 @@ impl<D: Disk> Leadership<D> {
             gateway: Gateway::new(term.into()),
             changes: Changes::default(),
             routes: RouteNotifier::default(),
+            reads: PendingReads::default(),
             suspended: SuspendedRequests::default(),
             since: now,
             backlog_bytes_max: config.backlog_bytes_max,
@@ -142,7 +145,7 @@ impl<D: Disk> Leadership<D> {
         let unapplied = entries.map_or(0, |it| it.bytes_from(it.applied() + 1));
         self.is_running()
             && unapplied <= BACKLOG_BYTES_MAX
-            && self.node.backlog_bytes() <= self.backlog_bytes_max
+            && self.node.backlog_bytes() + self.reads.bytes() <= self.backlog_bytes_max
             && !store.is_log_behind()
     }
 
@@ -250,6 +253,7 @@ impl<D: Disk> Leadership<D> {
             }
             match self.table_change.filter(|_| may_change_tables(&event)) {
                 Some(change) => self.held.push_back((change, conn, event)),
+                None if is_read_reply(&event) => self.reads.hold(now, conn, event),
                 None => self.gateway.on_event(conn, event),
             }
         }
@@ -262,6 +266,13 @@ impl<D: Disk> Leadership<D> {
                     reply: answer,
                 },
             );
+        }
+    }
+
+    /// Passes the replies that Raft has confirmed to the gateway.
+    pub(crate) fn on_read_answer(&mut self, id: ReadId) {
+        for (conn, event) in self.reads.on_answer(id) {
+            self.gateway.on_event(conn, event);
         }
     }
 
@@ -426,10 +437,14 @@ impl<D: Disk> Leadership<D> {
 
     pub(crate) fn next_deadline(&self) -> Option<Millis> {
         let node = self.node.next_deadline().filter(|_| self.is_running());
-        [node, self.gateway.next_deadline()]
-            .into_iter()
-            .flatten()
-            .min()
+        [
+            node,
+            self.gateway.next_deadline(),
+            self.reads.next_deadline(),
+        ]
+        .into_iter()
+        .flatten()
+        .min()
     }
 }
 

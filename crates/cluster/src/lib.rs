@@ -30,6 +30,7 @@ mod membership;
 mod opening;
 mod packet;
 mod peers;
+mod pending_reads;
 mod probe;
 mod progress;
 mod published;

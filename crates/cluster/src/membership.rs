@@ -22,6 +22,7 @@ use crate::leadership::{Leadership, MemberStates};
 use crate::lease::NodeLease;
 use crate::packet::{Body, Transfer};
 use crate::peers::{Peers, Status};
+use crate::pending_reads::PendingReads;
 use crate::relay::Reachability;
 use crate::replication::Replication;
 use crate::role::Role;
@@ -263,6 +264,9 @@ impl<D: Disk> GroupMembership<D> {
         cx.check_log()?;
         while let Some((id, index)) = self.replication.group.take_read() {
             self.lease.on_answer(cx.now, id, index, cx.published);
+            if let Some(it) = cx.role.leadership_mut() {
+                it.on_read_answer(id);
+            }
         }
         let Some(entries) = cx.role.entries() else {
             return Ok(());
@@ -321,6 +325,10 @@ impl<D: Disk> GroupMembership<D> {
         if self.group().leader().is_some()
             && let Some(id) = self.lease.take_request(cx.now)
         {
+            self.with_group(cx, |group| group.request_read(id));
+        }
+        let reads = cx.role.leadership_mut().map(|it| &mut it.reads);
+        if let Some(id) = reads.and_then(PendingReads::take_request) {
             self.with_group(cx, |group| group.request_read(id));
         }
         self.synchronize(cx)?;

@@ -3,6 +3,7 @@
 mod blocked;
 mod per_object;
 mod rabbitmq_fields;
+mod read_cost;
 mod restricted;
 mod statistics;
 

@@ -15,7 +15,7 @@ use tanda_model::cluster::call::{Call, CallKind, Return, ReturnKind};
 use hashbrown::HashMap;
 use tanda_model::{
     AdminReply, ConnId, DeliveryBatch, DeliveryItem, Event, KvReply, Lsn, Output, QueueEvent,
-    SubId, VhostId, WatchEvent,
+    SubId, VhostId, WatchEvent, manage,
 };
 
 /// Fixed seeds: the map is never iterated, its keys are the broker's own numbers.
@@ -233,9 +233,55 @@ pub(crate) const fn is_ordered(event: &Event) -> bool {
     }
 }
 
-/// Whether the event is a response that a leader must not send once it has a successor. Monitoring
-/// may be out of date, which keeps it off the disk.
+/// Whether the event answers an administrative read. No log entry proves that a replicated node
+/// still led when it answered, so the caller must confirm that before it sends the event.
+#[must_use]
+pub fn is_read_reply(event: &Event) -> bool {
+    use AdminReply::{
+        Acl, ApiKeys, Bindings, Channels, ClusterStatus, Config, ConfigList, Exchanges, Explained,
+        Inspected, Queues, QueuesOf, Stats, Throttle, ThrottleBucket, Vhost, VhostCounts, Vhosts,
+    };
+    let Event::Admin { reply, .. } = event else {
+        return false;
+    };
+    if let AdminReply::Group(reply) = &**reply {
+        use GroupReply::{Homes, MoveProgress, QueuesByGroup};
+        return matches!(**reply, Homes(_) | MoveProgress(_) | QueuesByGroup(_));
+    }
+    if let AdminReply::Manage(reply) = &**reply {
+        use manage::Reply::{Catalog, Policy};
+        use manage::policy::Reply::ListVhostMetadata;
+        return matches!(**reply, Catalog(_) | Policy(ListVhostMetadata(_)));
+    }
+    matches!(
+        **reply,
+        Acl(_)
+            | ApiKeys(_)
+            | Bindings(_)
+            | Channels(_)
+            | ClusterStatus(_)
+            | Config(_)
+            | ConfigList(_)
+            | Exchanges(_)
+            | Explained(_)
+            | Inspected(_)
+            | Queues(_)
+            | QueuesOf(_)
+            | Stats(_)
+            | Throttle(_)
+            | ThrottleBucket(_)
+            | Vhost(_)
+            | VhostCounts(_)
+            | Vhosts(_)
+    )
+}
+
+/// Whether the event is a response that waits for a log entry, because a leader must not send it
+/// once it has a successor. Monitoring may be out of date, which keeps it off the disk.
 pub(crate) fn needs_barrier(event: &Event) -> bool {
+    if is_read_reply(event) {
+        return false;
+    }
     let is_monitoring =
         matches!(event, Event::Admin { reply, .. } if matches!(**reply, AdminReply::Manage(_)));
     let is_plain_call = matches!(event, Event::Admin { reply, .. }
@@ -350,7 +396,9 @@ pub(crate) const fn failed_answer(conn: ConnId, event: &Event) -> Option<(ConnId
 }
 
 /// Approximate memory held by the event, excluding contents stored in the log.
-fn event_bytes(event: &Event) -> usize {
+/// Estimates the memory that a waiting event holds.
+#[must_use]
+pub fn event_bytes(event: &Event) -> usize {
     let held = match event {
         Event::Queue(_, event) => match event {
             QueueEvent::Published(results) => size_of_val(results.as_slice()),

@@ -60,6 +60,7 @@ pub use background::{BackgroundJob, BackgroundOutcome, Exported};
 pub use backup::{BackupError, BackupRefused, BackupSource, SnapshotPart};
 pub use clock_anchor::{Boot, ClockAnchor, MachineTime};
 pub use config::{NodeConfig, ReclaimThresholds};
+pub use effects::{event_bytes, is_read_reply};
 pub use entries::{Base, Entries, Entry};
 pub use fetch::{FetchJob, FetchOutcome, ReadCounts, ReadFailure};
 pub use follower::Follower;

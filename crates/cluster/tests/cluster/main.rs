@@ -21,6 +21,7 @@ mod net;
 mod partial_failures;
 mod places;
 mod publisher;
+mod reads;
 mod recovery;
 mod routes;
 mod settings;
