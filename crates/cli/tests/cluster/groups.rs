@@ -17,8 +17,11 @@ use super::{across_nodes::amqp, harness::Cluster, status::get};
 use crate::cli::broker::{Broker, run};
 
 fn group_of(node: &Broker, queue: &str) -> u64 {
-    // The status omits the queues if the meta group is slow to answer.
-    let list = || node.json("cluster status").get("queues").cloned();
+    // The status lacks the queues during an election.
+    let list = || {
+        let status: Value = serde_json::from_str(&node.run("cluster status --json").out).ok()?;
+        status.get("queues").cloned()
+    };
     let queues = wait_for("the groups of the queues", list);
     let mut queues = queues.as_array().unwrap().iter();
     queues.find(|it| it["name"] == queue).unwrap()["group"]

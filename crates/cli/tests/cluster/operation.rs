@@ -125,7 +125,12 @@ fn a_node_without_a_quorum_is_alive_and_names_the_missing_nodes() {
         let ran = node.run(command);
         assert!(ran.code == 1 && ran.err.contains(&missing), "{ran:?}");
     }
-    assert!(node.ok("cluster status").contains(&missing));
+    let status = node.run("cluster status");
+    assert!(
+        status.code == 0 && status.out.contains(&missing),
+        "{status:?}"
+    );
+    assert!(status.err.contains("lacks the queues"), "{status:?}");
     assert!(get(node, "/healthz").is_some() && get(node, "/readyz").is_none());
     assert!(
         get(node, "/metrics")

@@ -1,25 +1,25 @@
 //! `tanda cluster status`.
 
-use std::time::Duration;
-
-use serde::de::DeserializeOwned;
 use serde_json::json;
 use tanda_api::cluster::{Cluster, Member, Placement, Rebalancing, RebalancingMode};
 use tanda_text::escape_controls;
-use tokio::time::timeout;
 
 use crate::{
     connect::{HttpClient, Target, decode},
     failure::Failure,
     output::Output,
-    text::{Table, grouped},
+    text::{Table, grouped, note},
 };
+
+const PARTIAL: &str = "the status lacks the queues and the rebalancing mode";
 
 pub(super) async fn run(target: &Target, all_queues: bool) -> Result<(), Failure> {
     let api = target.http()?;
     let mut response = api.read(super::PATH).await?;
     let cluster: Cluster = decode(&response)?;
-    let placement: Option<Placement> = from_leader(&api, &cluster, "queues").await;
+    let details = Details::read(&api, &cluster).await;
+    let known = details.as_ref().ok().and_then(Option::as_ref);
+    let placement = known.map(|it| &it.placement);
     let mut out = Output::new();
     if target.json {
         if let Some((fields, placement)) = response.as_object_mut().zip(placement) {
@@ -45,11 +45,10 @@ pub(super) async fn run(target: &Target, all_queues: bool) -> Result<(), Failure
         );
         cluster.nodes.iter().for_each(|it| table.row(row(it)));
         out.table(&table)?;
-        super::placement::print(&mut out, &cluster, placement.as_ref(), all_queues)?;
-        let rebalancing: Option<Rebalancing> = from_leader(&api, &cluster, "rebalancing").await;
-        if let Some(mode) = rebalancing
-            .map(|it| it.mode)
-            .filter(|it| *it != RebalancingMode::Enabled)
+        super::placement::print(&mut out, &cluster, placement, all_queues)?;
+        if let Some(mode) = known
+            .map(|it| &it.rebalancing.mode)
+            .filter(|it| **it != RebalancingMode::Enabled)
         {
             out.line(format!(
                 "rebalancing is {mode}, so nothing moves; `tanda cluster rebalance on` resumes it"
@@ -61,19 +60,35 @@ pub(super) async fn run(target: &Target, all_queues: bool) -> Result<(), Failure
     } else {
         out.line("this broker is a single node, not a cluster")?;
     }
-    out.flush()
+    out.flush()?;
+    let details = details.map_err(|cause| Failure::Refused(format!("{PARTIAL}: {cause}")))?;
+    if details.is_none() && cluster.clustered {
+        note(format_args!(
+            "warning: {PARTIAL}, which need a quorum and a leader"
+        ));
+    }
+    Ok(())
 }
 
-/// What only the leader knows. The status must not wait for one.
-async fn from_leader<T: DeserializeOwned>(
-    api: &HttpClient,
-    cluster: &Cluster,
-    name: &str,
-) -> Option<T> {
-    cluster.leader.filter(|_| cluster.problem.is_none())?;
-    let path = format!("{}/{name}", super::PATH);
-    let response = timeout(Duration::from_secs(2), api.read(&path)).await;
-    decode(&response.ok()?.ok()?).ok()
+/// What only the meta group's leader knows.
+struct Details {
+    placement: Placement,
+    rebalancing: Rebalancing,
+}
+
+impl Details {
+    /// `None` if the node cannot reach a leader, because the status must not wait for one.
+    async fn read(api: &HttpClient, cluster: &Cluster) -> Result<Option<Self>, Failure> {
+        if cluster.leader.is_none() || cluster.problem.is_some() {
+            return Ok(None);
+        }
+        let [queues, mode] = ["queues", "rebalancing"].map(|it| format!("{}/{it}", super::PATH));
+        let (queues, mode) = tokio::try_join!(api.read(&queues), api.read(&mode))?;
+        Ok(Some(Self {
+            placement: decode(&queues)?,
+            rebalancing: decode(&mode)?,
+        }))
+    }
 }
 
 fn summary(cluster: &Cluster) -> String {
