@@ -223,7 +223,7 @@ impl<D: Disk> GroupMembership<D> {
         transfer: Transfer,
         rest: Bytes,
         may_send: bool,
-    ) -> Result<(), Stop> {
+    ) {
         let is_deposed = cx.role.is_deposed();
         // A new leader sends snapshots before its engine starts, because its first commit may need
         // the receiver.
@@ -232,20 +232,8 @@ impl<D: Disk> GroupMembership<D> {
             self.sender
                 .on_fetch(&mut io, from, (*id, *number), may_begin);
         }
-        let (group, Some(follower)) = (&self.replication.group, cx.role.follower_mut()) else {
-            return Ok(());
-        };
-        let received = self
-            .catch_up
-            .on_packet(from, transfer, rest, group, follower);
-        if received.ended {
-            self.reporter.report_soon();
-        }
-        self.reporter.snapshots_received += u64::from(received.is_complete);
-        if received.began {
-            self.restart(cx)?;
-        }
-        Ok(())
+        let source = (from, self.group().term());
+        self.catch_up.on_packet(source, transfer, rest);
     }
 
     /// Exchanges new entries, the commit index and membership between Raft and the node. Call it
@@ -314,10 +302,12 @@ impl<D: Disk> GroupMembership<D> {
             Role::Closed(_) => false,
         };
         self.synchronize(cx)?;
-        has_work |= self.follow(cx)?;
+        has_work |= self.receive_snapshot(cx)?;
+        has_work |= self.start_engine(cx)?;
         self.lead(cx);
-        if let Some(mut io) = cx.io(&self.peers) {
-            self.sender.run(&mut io, self.replication.group.commit());
+        match cx.io(&self.peers) {
+            Some(mut io) => self.sender.run(&mut io, self.replication.group.commit()),
+            None => self.sender.stop(),
         }
         if self.reporter.on_leader(&self.replication.group) {
             self.lease.ask_at(cx.now);
@@ -363,16 +353,35 @@ impl<D: Disk> GroupMembership<D> {
         !self.is_leaving && self.candidacy.is_allowed(cx, is_drained)
     }
 
-    /// Fetches a snapshot if one is needed, and starts the engine after an election. Returns
-    /// whether there is more work.
-    fn follow(&mut self, cx: &mut Cx<'_, D>) -> Result<bool, Stop> {
+    /// Fetches and installs a snapshot if one is needed. Returns whether there is more work.
+    fn receive_snapshot(&mut self, cx: &mut Cx<'_, D>) -> Result<bool, Stop> {
+        let Some(follower) = cx.role.follower_mut().filter(|it| !it.is_deposed()) else {
+            return Ok(false);
+        };
+        let received = self.catch_up.run(cx.now, &self.replication.group, follower);
+        if let Some((to, fetch)) = self.catch_up.take_fetch(cx.now, follower) {
+            self.peers.send(cx.out, to, Body::Transfer(fetch));
+        }
+        let Some(received) = received else {
+            return Ok(false);
+        };
+        if received.ended {
+            self.reporter.report_soon();
+        }
+        self.reporter.snapshots_received += u64::from(received.is_complete);
+        if received.began {
+            self.restart(cx)?;
+        }
+        self.synchronize(cx)?;
+        Ok(true)
+    }
+
+    /// Starts the engine after an election. Returns whether there is more work.
+    fn start_engine(&mut self, cx: &mut Cx<'_, D>) -> Result<bool, Stop> {
         let Some(follower) = cx.role.follower().filter(|it| !it.is_deposed()) else {
             return Ok(false);
         };
         let group = &self.replication.group;
-        if let Some((to, fetch)) = self.catch_up.take_fetch(cx.now, group, follower) {
-            self.peers.send(cx.out, to, Body::Transfer(fetch));
-        }
         // An elected member starts its engine only after it has applied its whole log, including
         // all entries of earlier leaders.
         let applied = cx.role.entries().map_or(0, Entries::applied);

@@ -273,7 +273,7 @@ fn receive<D: Disk>(
         Body::Routes(id, notice) if is_member => on_routes(it, cx, from, id, notice),
         Body::RoutesSeen(revision) if is_member => it.peers.on_routes_seen(from, revision),
         Body::Transfer(transfer) if is_member => {
-            it.on_transfer(cx, from, transfer, rest, !context.has_backup)?
+            it.on_transfer(cx, from, transfer, rest, !context.has_backup);
         }
         Body::Upstream(upstream) if may_forward => {
             if let Some(leadership) = cx.role.leadership_mut() {

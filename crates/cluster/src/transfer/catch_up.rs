@@ -35,13 +35,13 @@ impl CatchUp {
         }
     }
 
-    /// Starts or abandons a transfer, and returns its next request with the recipient.
-    pub(crate) fn take_fetch<D: Disk>(
+    /// Starts or abandons a transfer, and installs its next part if it can.
+    pub(crate) fn run<D: Disk>(
         &mut self,
         now: Millis,
         group: &Group,
-        follower: &Follower<D>,
-    ) -> Option<(NodeId, Transfer)> {
+        follower: &mut Follower<D>,
+    ) -> Option<Received> {
         let is_needed = self.needs_snapshot || follower.replica().is_none();
         // Raft forgets its leader when the first part replaces the log, so keep the current source
         // until the term changes.
@@ -54,24 +54,25 @@ impl CatchUp {
         let receiver = self
             .receiver
             .get_or_insert_with(|| SnapshotReceiver::new(source, id));
-        Some((source.0, receiver.take_fetch(now, follower)?))
-    }
-
-    pub(crate) fn on_packet<D: Disk>(
-        &mut self,
-        from: NodeId,
-        transfer: Transfer,
-        rest: Bytes,
-        group: &Group,
-        follower: &mut Follower<D>,
-    ) -> Received {
-        let source = (from, group.term());
-        let Some(receiver) = self.receiver.as_mut().filter(|it| it.source == source) else {
-            return Received::default();
-        };
-        let received = receiver.on_packet(transfer, rest, group.last(), follower);
+        let received = receiver.install(group.last(), follower)?;
         self.receiver.take_if(|_| received.ended);
         self.needs_snapshot &= !received.began;
-        received
+        Some(received)
+    }
+
+    /// The transfer's next request, with the recipient.
+    pub(crate) fn take_fetch<D: Disk>(
+        &mut self,
+        now: Millis,
+        follower: &Follower<D>,
+    ) -> Option<(NodeId, Transfer)> {
+        let receiver = self.receiver.as_mut()?;
+        Some((receiver.source.0, receiver.take_fetch(now, follower)?))
+    }
+
+    /// `source` is the sender and this member's term.
+    pub(crate) fn on_packet(&mut self, source: (NodeId, u32), transfer: Transfer, rest: Bytes) {
+        self.receiver
+            .take_if(|it| it.source == source && !it.on_packet(transfer, rest));
     }
 }

@@ -6,15 +6,12 @@ use tanda_model::{Millis, NodeId};
 use tanda_node::{BackupRefused, BackupSource, SnapshotPart};
 use tanda_wal::Disk;
 
+use super::window::{Part, SendWindow};
 use crate::packet::{Body, PartHead, Transfer};
 use crate::replication::Io;
 
 /// A transfer ends when its receiver has been silent for this long.
 const SILENCE_MS: u64 = 5_000;
-/// A part is sent again after this time, and a further millisecond for each
-/// [`RESEND_BYTES_PER_MS`].
-const RESEND_MS: u64 = 500;
-const RESEND_BYTES_PER_MS: u64 = 2 << 10;
 
 pub(crate) struct SnapshotSender<D: Disk> {
     bytes_per_second: u64,
@@ -31,13 +28,8 @@ struct Sending<D: Disk> {
     retained: u64,
     stable_from: u64,
     source: Source<D>,
-    /// The number of parts read, and the number that the receiver has asked for.
-    read: u64,
-    wanted: u64,
+    window: SendWindow,
     fetched_at: Millis,
-    read_at: Millis,
-    /// The last part sent, and the time after which another request for it causes a resend.
-    sent: Option<(PartHead, Vec<Bytes>, Millis)>,
 }
 
 enum Source<D: Disk> {
@@ -46,6 +38,7 @@ enum Source<D: Disk> {
     Idle(Box<BackupSource<D>>),
     /// A background job has the source.
     Reading,
+    /// The last part was read.
     Finished,
 }
 
@@ -78,8 +71,12 @@ impl<D: Disk> SnapshotSender<D> {
     }
 
     pub(crate) fn next_deadline(&self) -> Option<Millis> {
-        let is_due = |it: &&Sending<D>| matches!(it.source, Source::Idle(_)) && it.wanted > it.read;
-        self.current.as_ref().filter(is_due).map(|it| it.read_at)
+        self.current.as_ref()?.window.next_deadline()
+    }
+
+    /// Abandons the transfer.
+    pub(crate) fn stop(&mut self) {
+        self.current = None;
     }
 
     /// Handles a request for a part. A new transfer starts only if `may_begin`.
@@ -97,14 +94,7 @@ impl<D: Disk> SnapshotSender<D> {
             .filter(|it| (it.to, it.id) == (from, id))
         {
             it.fetched_at = io.now;
-            if number == it.read {
-                it.wanted = number + 1;
-            } else if number == it.read.wrapping_sub(1)
-                && it.sent.as_ref().is_some_and(|sent| sent.2 <= io.now)
-            {
-                it.send(io);
-            }
-            return;
+            return it.window.on_fetch(io.now, number);
         }
         if number > 0 {
             return io
@@ -114,7 +104,7 @@ impl<D: Disk> SnapshotSender<D> {
         // A receiver that starts again has given up its earlier transfer.
         self.current.take_if(|it| match it.source {
             Source::Idle(_) => it.to == from,
-            Source::Finished => true,
+            Source::Finished => it.to == from || it.window.is_finished(),
             Source::Awaited | Source::Reading => false,
         });
         if self.current.is_some() || !may_begin {
@@ -123,7 +113,8 @@ impl<D: Disk> SnapshotSender<D> {
         match io.store.begin_backup() {
             Ok(()) => {
                 let applied = io.store.entries().map_or(0, tanda_node::Entries::applied);
-                self.current = Some(Sending::new(io.now, from, id, applied));
+                let window = SendWindow::new(io.now, self.bytes_per_second);
+                self.current = Some(Sending::new(io.now, from, id, applied, window));
             }
             Err(BackupRefused::Busy) => {}
             Err(refused) => note_failure(io, from, &refused),
@@ -135,7 +126,7 @@ impl<D: Disk> SnapshotSender<D> {
         let Some(it) = &mut self.current else {
             return;
         };
-        if let Err(problem) = it.advance(io, commit, self.bytes_per_second) {
+        if let Err(problem) = it.advance(io, commit) {
             note_failure(io, it.to, &problem);
             io.peers.send(
                 io.out,
@@ -152,22 +143,19 @@ impl<D: Disk> SnapshotSender<D> {
 }
 
 impl<D: Disk> Sending<D> {
-    const fn new(now: Millis, to: NodeId, id: u64, retained: u64) -> Self {
+    const fn new(now: Millis, to: NodeId, id: u64, retained: u64, window: SendWindow) -> Self {
         Self {
             to,
             id,
             retained,
             stable_from: 0,
             source: Source::Awaited,
-            read: 0,
-            wanted: 1,
+            window,
             fetched_at: now,
-            read_at: now,
-            sent: None,
         }
     }
 
-    fn advance(&mut self, io: &mut Io<'_, D>, commit: u64, rate: u64) -> Result<(), String> {
+    fn advance(&mut self, io: &mut Io<'_, D>, commit: u64) -> Result<(), String> {
         if matches!(self.source, Source::Awaited)
             && let Some(source) = io.store.take_backup()
         {
@@ -198,17 +186,13 @@ impl<D: Disk> Sending<D> {
                     .collect(),
                 is_last,
             };
-            self.read += 1;
-            self.sent = Some((head, records.into_iter().map(Bytes::from).collect(), io.now));
-            let bytes = self.send(io);
-            self.read_at = self.read_at.after_ms(bytes * 1000 / rate.max(1));
+            let records = records.into_iter().map(Bytes::from).collect();
+            self.window.push(Part { head, records });
         }
-        if self.wanted > self.read && self.read_at <= io.now {
+        self.send(io);
+        if self.window.has_room() {
             match core::mem::replace(&mut self.source, Source::Reading) {
-                Source::Idle(source) => {
-                    self.read_at = io.now;
-                    io.store.begin_export(source);
-                }
+                Source::Idle(source) => io.store.begin_export(source),
                 other @ (Source::Awaited | Source::Reading | Source::Finished) => {
                     self.source = other
                 }
@@ -217,21 +201,13 @@ impl<D: Disk> Sending<D> {
         Ok(())
     }
 
-    /// Sends the newest part, and returns its size.
-    fn send(&mut self, io: &mut Io<'_, D>) -> u64 {
-        let Some((head, records, resend_at)) = &mut self.sent else {
-            return 0;
-        };
-        let bytes: u64 = head.lens.iter().map(|len| u64::from(*len)).sum();
-        *resend_at = io.now.after_ms(RESEND_MS + bytes / RESEND_BYTES_PER_MS);
-        let part = Transfer::Part {
-            id: self.id,
-            number: self.read - 1,
-            head: head.clone(),
-        };
-        io.peers
-            .send_records(io.out, self.to, Body::Transfer(part), records);
-        bytes
+    /// Sends at most one part, so that a pass stays short.
+    fn send(&mut self, io: &mut Io<'_, D>) {
+        if let Some((number, part)) = self.window.take(io.now) {
+            let (id, head) = (self.id, part.head.clone());
+            let body = Body::Transfer(Transfer::Part { id, number, head });
+            io.peers.send_records(io.out, self.to, body, &part.records);
+        }
     }
 }
 
