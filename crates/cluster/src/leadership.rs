@@ -14,6 +14,7 @@ use tanda_wal::Disk;
 
 use crate::MemberConfig;
 use crate::changes::{Action, Changes, LeaderView};
+use crate::commit_watch::CommitWatch;
 use crate::configuration::ClusterConfiguration;
 use crate::groups::GroupPlan;
 use crate::lease::LEASE_MS;
@@ -49,6 +50,7 @@ pub(crate) struct Leadership<D: Disk> {
     backlog_bytes_max: usize,
     /// The commit index, and the time when it last advanced or covered the whole log.
     progress: (u64, Millis),
+    commits: CommitWatch,
     handover: Option<Handover>,
     /// The commit index and time of the last change to users, keys or quotas, until every node has
     /// applied it or lost its lease.
@@ -124,6 +126,7 @@ impl<D: Disk> Leadership<D> {
             since: now,
             backlog_bytes_max: config.backlog_bytes_max,
             progress: (0, now),
+            commits: CommitWatch::new(),
             handover: None,
             table_change: None,
             held: VecDeque::new(),
@@ -139,11 +142,19 @@ impl<D: Disk> Leadership<D> {
         self.progress.1.after_ms(STALL_MS) <= now
     }
 
+    /// False while the group cannot commit. The node then does not report itself as the leader, but
+    /// it keeps its engine: stepping down would restart the snapshot that the group may wait for.
+    pub(crate) const fn is_serving(&self) -> bool {
+        !self.commits.is_overdue()
+    }
+
     /// Whether the engine may take more requests.
     pub(crate) fn has_capacity(&self) -> bool {
         let (store, entries) = (self.node.store(), self.node.store().entries());
         let unapplied = entries.map_or(0, |it| it.bytes_from(it.applied() + 1));
+        // The ends of sessions wait too, so that no grace period runs while no node can attach.
         self.is_running()
+            && self.is_serving()
             && unapplied <= BACKLOG_BYTES_MAX
             && self.node.backlog_bytes() + self.reads.bytes() <= self.backlog_bytes_max
             && !store.is_log_behind()
@@ -289,6 +300,7 @@ impl<D: Disk> Leadership<D> {
         if commit != self.progress.0 || commit == members.group.last().index {
             self.progress = (commit, now);
         }
+        self.watch_commits(now, out);
         self.gateway.run(now);
         self.node
             .note_followers_full(members.are_followers_full(now));
@@ -346,6 +358,22 @@ impl<D: Disk> Leadership<D> {
             Action::Wait => {}
         }
         None
+    }
+
+    fn watch_commits(&mut self, now: Millis, out: &mut Outbox) {
+        let entries = self.node.store().entries();
+        if !entries.is_some_and(|it| self.commits.update(now, it)) {
+            return;
+        }
+        self.gateway.set_accepting(self.is_serving());
+        if !self.is_serving() {
+            self.gateway.end_all_sessions();
+            out.note(format!(
+                "the group cannot commit in term {}, and refuses requests until this node and a \
+                 majority store its entries; `tanda cluster status` shows the replicas",
+                self.term
+            ));
+        }
     }
 
     /// Running out of file descriptors does not count: the node must keep leading then, because it

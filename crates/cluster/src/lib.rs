@@ -15,6 +15,7 @@
 mod backup;
 mod backup_packet;
 mod changes;
+mod commit_watch;
 mod config;
 mod configuration;
 mod disk_health;

@@ -46,7 +46,7 @@ pub(crate) struct Status {
     pub(crate) incarnation: u64,
     pub(crate) sequence: u64,
     pub(crate) info: NodeInfo,
-    /// A leader reports its role only while its engine runs.
+    /// A leader reports its role only while its engine runs and the group can commit.
     pub(crate) role: NodeRole,
     pub(crate) term: u32,
     pub(crate) commit: u64,

@@ -5,6 +5,7 @@ use tanda_node::{Entries, Store};
 use tanda_wal::Disk;
 
 use crate::MemberConfig;
+use crate::leadership::Leadership;
 use crate::membership::GroupMembership;
 use crate::peers::{PeerAlarms, Status};
 use crate::published::PublishedState;
@@ -24,12 +25,12 @@ pub(crate) fn own_state<D: Disk>(
     }
 }
 
-/// The leader, once its engine runs.
+/// The leader, while its engine runs and the group can commit.
 pub(crate) fn leader<D: Disk>(it: &GroupMembership<D>, role: &Role<D>) -> Option<NodeId> {
     let (id, term) = (NodeId(it.group().leader()?), it.group().term());
     let status = it.peers.status(id);
     let serves = status.is_some_and(|it| (it.role, it.term) == (NodeRole::Leader, term));
-    (serves || role.leadership().is_some()).then_some(id)
+    (serves || role.leadership().is_some_and(Leadership::is_serving)).then_some(id)
 }
 
 pub(crate) fn alarms<D: Disk>(role: &Role<D>) -> PeerAlarms {
@@ -59,7 +60,8 @@ pub(crate) fn status<D: Disk>(
         sequence: it.reporter.sequence,
         info: config.info.clone(),
         role: match role {
-            Role::Leader(_) => NodeRole::Leader,
+            Role::Leader(it) if it.is_serving() => NodeRole::Leader,
+            Role::Leader(_) => NodeRole::Follower,
             // A follower with a stalled disk stores no entries, so it must not count as up.
             Role::Follower(_) if it.disk.is_stalled() => NodeRole::CatchingUp,
             Role::Follower(_) if is_stable && !it.catch_up.needs_snapshot => NodeRole::Follower,

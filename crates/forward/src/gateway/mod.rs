@@ -35,6 +35,7 @@ pub struct Gateway {
     cleanup: VecDeque<Request>,
     prefixes: Prefixes,
     is_paused: bool,
+    is_accepting: bool,
 }
 
 impl Gateway {
@@ -50,6 +51,7 @@ impl Gateway {
             cleanup: VecDeque::new(),
             prefixes: Prefixes::default(),
             is_paused: false,
+            is_accepting: true,
         }
     }
 
@@ -75,7 +77,7 @@ impl Gateway {
     }
 
     fn on_open(&mut self, node: NodeId, id: SessionId, is_local: bool) {
-        if self.is_paused {
+        if self.is_paused || !self.is_accepting {
             return;
         }
         let is_same = |it: &(NodeId, SessionId)| it.0 == node && it.1.incarnation == id.incarnation;
@@ -213,6 +215,11 @@ impl Gateway {
             session.push(GatewayMessage::Closed);
             session.stream.flush();
         }
+    }
+
+    /// Whether forwarders may open sessions. Those without one refuse their requests after a while.
+    pub const fn set_accepting(&mut self, is_accepting: bool) {
+        self.is_accepting = is_accepting;
     }
 
     /// Ends every session. The forwarders then open new ones.
