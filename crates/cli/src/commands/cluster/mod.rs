@@ -3,6 +3,7 @@
 
 mod force_recover;
 mod placement;
+mod removal;
 mod status;
 
 use std::{
@@ -21,6 +22,7 @@ use crate::{
     failure::Failure,
     input::ConfirmArgs,
     output::{Progress, done},
+    text::note,
 };
 
 const PATH: &str = "/api/tanda/cluster";
@@ -201,15 +203,17 @@ async fn remove(args: RemoveArgs, target: Target) -> Result<(), Failure> {
         &format!("Permanently remove node {node} from the cluster?"),
     )?;
     // Each request waits some seconds for the node's replicas to move.
-    let mut is_announced = false;
+    let mut announced = String::new();
     let path = format!("{PATH}/nodes/{node}");
     let request = || api.call_unless("retiring", Method::DELETE, &path, None);
     while request().await?.is_none() {
-        if !std::mem::replace(&mut is_announced, true) {
-            eprintln!(
-                "waiting until the replicas of node {node} are copied to other nodes, and every \
-                 group has a leader; `tanda cluster status` shows the groups"
-            );
+        // The node that answers may be the one that was just removed.
+        let cluster = api.read(PATH).await.and_then(|it| decode(&it));
+        if let Some(obstacle) = cluster.ok().and_then(|it| removal::obstacle(&it, node))
+            && announced != obstacle
+        {
+            note(&obstacle);
+            announced = obstacle;
         }
     }
     let document = json!({"node": node, "removed": true});
