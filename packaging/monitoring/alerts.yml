@@ -23,6 +23,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: A member of the cluster is missing. Start it, or remove it.
+      - alert: TandaSlowDisk
+        expr: tanda_cluster_node_disk_slow == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: A node syncs much more slowly than the others. Check its disk.
       - alert: TandaGroupWithoutLeader
         expr: tanda_cluster_group_leader_id == 0
         for: 1m

@@ -194,6 +194,18 @@ tests:
               summary: A member of the cluster is missing. Start it, or remove it.
   - interval: 1m
     input_series:
+      - series: 'tanda_cluster_node_disk_slow{node="2"}'
+        values: 0x20 1x40
+    alert_rule_test:
+      - {eval_time: 20m, alertname: TandaSlowDisk}
+      - eval_time: 60m
+        alertname: TandaSlowDisk
+        exp_alerts:
+          - exp_labels: {severity: warning, node: "2"}
+            exp_annotations:
+              summary: A node syncs much more slowly than the others. Check its disk.
+  - interval: 1m
+    input_series:
       - series: 'tanda_cluster_group_leader_id{group="2"}'
         values: 3x20 0x40
     alert_rule_test:

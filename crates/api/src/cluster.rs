@@ -98,6 +98,12 @@ pub struct Member {
     pub lag_entries: u64,
     /// How far the node's clock is ahead of the answering node's.
     pub clock_skew_ms: i64,
+    /// The round trip from the answering node; null for that node itself, and if it is unknown.
+    pub round_trip_ms: Option<u32>,
+    /// The median duration of the node's latest syncs, if it is known.
+    pub sync_ms: Option<u32>,
+    /// Whether the node's syncs take much longer than a majority's, so that it leads no group.
+    pub slow_disk: bool,
 }
 
 string_enum! {

@@ -21,8 +21,19 @@ pub struct Health {
     /// The queues that need attention, which `status` does not cover. Absent without a login.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub attention: Option<crate::attention::AttentionCounts>,
+    /// The links to the other nodes of a cluster whose round trip is known.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub links: Vec<Link>,
     pub uptime_ms: u64,
     pub version: String,
+}
+
+/// The link from the answering node to another node.
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct Link {
+    pub node: u64,
+    pub round_trip_ms: u32,
 }
 
 /// The texts are sentences, with options and commands between backticks.
@@ -31,7 +42,7 @@ pub struct Health {
 pub struct Alert {
     /// `log`, `disk`, `memory` or `file_descriptors`; `memory_share` for a restricted queue or
     /// virtual host; `cluster` if the node cannot serve requests, `group` if a group has no leader
-    /// or no quorum, and `peer` if the node misses others.
+    /// or no quorum, and `peer` if the node misses others or a node's disk is slow.
     pub resource: String,
     pub cause: String,
     pub advice: String,

@@ -2,6 +2,8 @@
 
 use tanda_consensus::TICK_MS;
 
+use crate::slow_disk::SyncSample;
+
 /// A flush that takes this long has stalled. The time is counted in ticks, so that a pause of the
 /// whole process does not look like a stall.
 const STALL_TICKS: u64 = 5_000 / TICK_MS;
@@ -17,6 +19,9 @@ const DOUBLINGS_MAX: u32 = 5;
 pub(crate) struct DiskHealth {
     /// The age of the flush in flight.
     flush_ticks: Option<u64>,
+    flush_bytes: usize,
+    /// The last flush that was timed since the previous tick.
+    pub(crate) sample: Option<SyncSample>,
     /// The time until the disk counts as healthy again.
     impaired_ticks: u64,
     /// The time until the last stall is forgotten.
@@ -27,8 +32,22 @@ pub(crate) struct DiskHealth {
 }
 
 impl DiskHealth {
-    pub(crate) fn set_flushing(&mut self, is_flushing: bool) {
-        self.flush_ticks = is_flushing.then_some(0);
+    pub(crate) const fn on_flush_begun(&mut self, bytes: usize) {
+        (self.flush_ticks, self.flush_bytes) = (Some(0), bytes);
+    }
+
+    pub(crate) const fn on_flushed(&mut self) {
+        self.flush_ticks = None;
+    }
+
+    pub(crate) fn on_flush_timed(&mut self, took_ms: u64) {
+        // A flush without bytes only maintains files.
+        if self.flush_bytes > 0 {
+            self.sample = Some(SyncSample {
+                took_ms: u32::try_from(took_ms).unwrap_or(u32::MAX),
+                bytes: self.flush_bytes,
+            });
+        }
     }
 
     pub(crate) fn on_tick(&mut self, is_full: bool) {
@@ -69,9 +88,9 @@ mod tests {
         let mut disk = DiskHealth::default();
         let seconds = [0, 0, 0, 0, 0, 0, 0, RELAPSE_TICKS].map(|healthy_ticks| {
             (0..healthy_ticks).for_each(|_| disk.on_tick(false));
-            disk.set_flushing(true);
+            disk.on_flush_begun(1);
             (0..STALL_TICKS).for_each(|_| disk.on_tick(false));
-            disk.set_flushing(false);
+            disk.on_flushed();
             let mut ms = 0;
             while disk.is_impaired() {
                 disk.on_tick(false);

@@ -18,6 +18,7 @@ use tanda_model::{Call, GroupId, NodeId, ReplicaView, Return};
 pub(crate) use self::hosting::Hosting;
 pub(crate) use self::meta_link::MetaLink;
 pub(crate) use self::plan::{GroupPlan, Host, Planner};
+use crate::slow_disk::SyncSample;
 use crate::{MemberConfig, PeerAlarms};
 
 /// A message between two members of one node. None may be lost or reordered while both run.
@@ -38,6 +39,8 @@ pub(crate) enum HandoffBody {
     Report(GroupId, Box<ReplicaReport>),
     /// Whether a replica finds the disk full or stalled.
     DiskImpaired(GroupId, bool),
+    /// One of a replica's flushes.
+    Synced(SyncSample),
 }
 
 /// An instruction to the caller to start or discard a replica of a data group.
@@ -88,6 +91,8 @@ pub(crate) struct Assignment {
     pub(crate) plan: Option<GroupPlan>,
     /// One of the node's members finds the disk full or stalled.
     pub(crate) is_disk_impaired: bool,
+    /// The nodes whose disks are slow.
+    pub(crate) slow_disks: Vec<NodeId>,
 }
 
 /// The state that a data group's member reports to the meta group's member on the same node.

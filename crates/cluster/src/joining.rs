@@ -121,6 +121,7 @@ impl Joining {
             | Body::Graces(..)
             | Body::Routes(..)
             | Body::RoutesSeen(_)
+            | Body::Timings(_)
             | Body::OtherCluster(_) => {}
         }
         None

@@ -31,6 +31,8 @@ use tanda_model::{
 const BACKLOG_BYTES_MAX: u64 = 32 << 20;
 /// How long a handover waits for the requests in flight, and then for their commit.
 const HANDOVER_STEP_MS: u64 = 1_000;
+/// The same with a slow disk. Both steps must end before the forwarders refuse their requests.
+const SLOW_HANDOVER_STEP_MS: u64 = 2_000;
 
 /// A leader that commits nothing for this long is stalled.
 const STALL_MS: u64 = 3_000;
@@ -71,6 +73,8 @@ pub(crate) struct MemberStates<'a> {
     pub(crate) is_flush_stalled: bool,
     /// The disk is full or stalled for any member of this node.
     pub(crate) is_disk_impaired: bool,
+    /// The nodes whose disks are slow, by their IDs in the meta group.
+    pub(crate) slow_disks: &'a [NodeId],
     /// In the meta group, the data groups.
     pub(crate) groups: &'a [GroupView],
     /// In a data group, its plan.
@@ -94,6 +98,7 @@ struct Handover {
     to: NodeId,
     /// The engine has stopped, and its last records are being committed.
     is_committing: bool,
+    step_ms: u64,
     step_ends_at: Millis,
 }
 
@@ -319,6 +324,7 @@ impl<D: Disk> Leadership<D> {
             is_rebalancing: self.node.is_rebalancing(),
             is_intact: !members.is_leaving && !members.is_damaged && !members.is_disk_impaired,
             has_bad_disk: members.is_disk_impaired || self.is_short_of_space(),
+            slow_disks: members.slow_disks,
             configuration: members.configuration,
             peers: members.peers,
             group: members.group,
@@ -335,18 +341,8 @@ impl<D: Disk> Leadership<D> {
         let may_change = cluster.group.can_change_members()
             && cluster.entries.is_configuration_recoverable()
             && self.changes.is_due(now);
-        // A damaged node may fail to reopen its log, so it steps down only if the others have a
-        // majority without it. A learner can lead if it was elected before it applied its demotion.
-        let must_leave = members.is_leaving
-            || members.is_damaged && cluster.has_intact_majority()
-            || cluster.has_healthier_successor()
-            || cluster.configuration.is_draining(cluster.own_id)
-            || cluster
-                .configuration
-                .voters()
-                .all(|id| id != cluster.own_id);
-        // Wait for an uncommitted membership change, which may demote the successor.
-        let must_leave = must_leave && cluster.group.can_change_members();
+        let must_leave = must_leave(members, &cluster);
+        let step_ms = handover_step_ms(&cluster);
         let change = may_change.then(|| self.changes.next(cluster, config, out));
         let leave = || must_leave.then(|| cluster.successor().map(Action::HandOver));
         match change.flatten().or_else(|| leave().flatten())? {
@@ -354,7 +350,7 @@ impl<D: Disk> Leadership<D> {
                 let mut log = self.node.store_mut().replicated_log();
                 log.append_configuration(&configuration.encode());
             }
-            Action::HandOver(to) => self.begin_handover(now, to),
+            Action::HandOver(to) => self.begin_handover(now, to, step_ms),
             Action::Wait => {}
         }
         None
@@ -408,14 +404,14 @@ impl<D: Disk> Leadership<D> {
             .set_groups(members.groups.iter().map(hint).collect(), may_balance);
     }
 
-    fn begin_handover(&mut self, now: Millis, to: NodeId) {
+    fn begin_handover(&mut self, now: Millis, to: NodeId, step_ms: u64) {
         self.gateway.pause(now);
         self.node.flush_ledgers();
-        let step_ends_at = now.after_ms(HANDOVER_STEP_MS);
         self.handover = Some(Handover {
             to,
             is_committing: false,
-            step_ends_at,
+            step_ms,
+            step_ends_at: now.after_ms(step_ms),
         });
     }
 
@@ -427,7 +423,7 @@ impl<D: Disk> Leadership<D> {
     ) -> Option<NodeId> {
         let it = self.handover.as_mut()?;
         if !it.is_committing && (self.gateway.is_quiet() || it.step_ends_at <= now) {
-            (it.is_committing, it.step_ends_at) = (true, now.after_ms(HANDOVER_STEP_MS));
+            (it.is_committing, it.step_ends_at) = (true, now.after_ms(it.step_ms));
         }
         let entries = self.node.store().entries();
         let is_committed = entries.is_some_and(|it| it.applied() == it.last());
@@ -473,6 +469,29 @@ impl<D: Disk> Leadership<D> {
         .into_iter()
         .flatten()
         .min()
+    }
+}
+
+/// Whether this node should hand over its leadership now.
+fn must_leave(members: &MemberStates<'_>, cluster: &LeaderView<'_>) -> bool {
+    let (configuration, own_id) = (cluster.configuration, cluster.own_id);
+    // A damaged node may fail to reopen its log, so it steps down only if the others have a
+    // majority without it. A learner can lead if it was elected before it applied its demotion.
+    let is_unfit = members.is_leaving
+        || members.is_damaged && cluster.has_intact_majority()
+        || cluster.has_healthier_successor()
+        || cluster.has_faster_successor()
+        || configuration.is_draining(own_id)
+        || configuration.voters().all(|id| id != own_id);
+    // Wait for an uncommitted membership change, which may demote the successor.
+    is_unfit && cluster.group.can_change_members()
+}
+
+fn handover_step_ms(cluster: &LeaderView<'_>) -> u64 {
+    if cluster.is_slow(cluster.own_id) {
+        SLOW_HANDOVER_STEP_MS
+    } else {
+        HANDOVER_STEP_MS
     }
 }
 

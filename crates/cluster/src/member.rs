@@ -137,10 +137,17 @@ impl<D: Disk> Member<D> {
         if let HandoffBody::DiskImpaired(group, is_impaired) = handoff.body {
             return self.published.hosting.on_disk_impaired(group, is_impaired);
         }
+        if let HandoffBody::Synced(sample) = handoff.body {
+            if let Some(it) = self.stage.membership_mut() {
+                it.timings.disk.on_sample(self.now, sample);
+            }
+            return;
+        }
         if let HandoffBody::Assign(it) = &handoff.body {
             self.config.implied_version = Some(it.version);
             self.config.meta_offset_ms = it.meta_offset_ms;
             self.published.is_disk_impaired = it.is_disk_impaired;
+            self.published.slow_disks.clone_from(&it.slow_disks);
         }
         let (own_id, leadership) = (self.out.from, self.role.leadership_mut());
         self.forwarding
@@ -350,7 +357,7 @@ impl<D: Disk> Member<D> {
     pub fn take_flush(&mut self) -> Option<FlushJob<D>> {
         let job = self.role.store_mut()?.take_flush()?;
         if let Some(it) = self.stage.membership_mut() {
-            it.disk.set_flushing(true);
+            it.disk.on_flush_begun(job.bytes());
         }
         Some(job)
     }
@@ -360,9 +367,17 @@ impl<D: Disk> Member<D> {
         let (mut cx, stage, _) = self.parts(now);
         cx.role.on_flushed(now, outcome);
         if let Some(it) = stage.membership_mut() {
-            it.disk.set_flushing(false);
+            it.disk.on_flushed();
         }
         stage.synchronize(&mut cx);
+    }
+
+    /// Reports how long the last flush took on its own thread. The member cannot measure that,
+    /// because a busy leader handles the outcome late.
+    pub fn on_flush_timed(&mut self, took_ms: u64) {
+        if let Some(it) = self.stage.membership_mut() {
+            it.disk.on_flush_timed(took_ms);
+        }
     }
 
     /// See [`Node::on_fetched`].

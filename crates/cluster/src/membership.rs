@@ -28,6 +28,7 @@ use crate::replication::Replication;
 use crate::role::Role;
 use crate::route_lease::RouteLease;
 use crate::stop::Stop;
+use crate::timings::Timings;
 use crate::transfer::{CatchUp, SnapshotSender};
 use crate::{MemberConfig, view};
 
@@ -52,6 +53,7 @@ pub(crate) struct GroupMembership<D: Disk> {
     candidacy: Candidacy,
     pub(crate) disk: DiskHealth,
     pub(crate) reachability: Reachability,
+    pub(crate) timings: Timings,
     /// A term, and the remaining grace periods that its leader handed over to this node.
     pub(crate) graces: Option<(u32, RemainingGraces)>,
     pub(crate) is_leaving: bool,
@@ -91,6 +93,7 @@ impl<D: Disk> GroupMembership<D> {
 
             disk: DiskHealth::default(),
             reachability: Reachability::default(),
+            timings: Timings::default(),
             graces: None,
             is_leaving: false,
             engine_epoch: 0,
@@ -332,6 +335,10 @@ impl<D: Disk> GroupMembership<D> {
         self.reporter.on_tick(self.tick_at);
         self.candidacy.on_tick(cx.now, &self.replication.group);
         cx.check_disk(&mut self.disk);
+        cx.sample_disk(&mut self.disk, &mut self.timings.disk);
+        if host.is_none() && Feature::Timings.is_in(self.configuration.version) {
+            self.timings.on_tick(cx.now, &self.peers, cx.out);
+        }
         if host.is_none() && Feature::RelayedLinks.is_in(self.configuration.version) {
             self.reachability.on_tick(cx.now, &self.peers, cx.out);
         }
@@ -432,6 +439,7 @@ impl<D: Disk> GroupMembership<D> {
             is_damaged: cx.published.damage.is_some(),
             is_flush_stalled: self.disk.is_stalled(),
             is_disk_impaired: cx.published.is_disk_impaired,
+            slow_disks: &cx.published.slow_disks,
             groups: &cx.published.view.groups,
             plan: cx.plan,
         };

@@ -12,6 +12,7 @@ use crate::configuration::ClusterConfiguration;
 use crate::groups::{Handoff, HandoffBody};
 use crate::peers::Status;
 use crate::route_lease::{RouteNotice, RouteRevision};
+use crate::timings::TimingReport;
 use tanda_model::GroupId;
 
 /// The version of the link protocol. Links reject a peer with another version, so adjacent releases
@@ -115,6 +116,8 @@ pub(crate) enum Body {
     Routes(Option<ReadId>, RouteNotice),
     /// Acknowledges a `Routes` that answered no request.
     RoutesSeen(RouteRevision),
+    /// Needs cluster version 3.
+    Timings(TimingReport),
 }
 
 /// A node without a cluster.
@@ -238,6 +241,7 @@ impl Outbox {
             | Body::Graces(..)
             | Body::Routes(..)
             | Body::RoutesSeen(_)
+            | Body::Timings(_)
             | Body::OtherCluster(_) => TrafficClass::Control,
         };
 

@@ -2,12 +2,15 @@
 //! available during a change of role, when the member has neither an engine nor a replica.
 
 use std::cell::OnceCell;
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
 use ahash::RandomState;
 use tanda_forward::Leader;
-use tanda_model::{ApiKeyTable, ClusterView, Millis, OwnState, QuotaTable, UserTable, VhostId};
+use tanda_model::{
+    ApiKeyTable, ClusterView, Millis, NodeId, OwnState, QuotaTable, UserTable, VhostId,
+};
 use tanda_node::{Entries, Store, Tables};
 use tanda_wal::Disk;
 
@@ -30,6 +33,8 @@ pub(crate) struct PublishedState {
     pub(crate) damage: Option<String>,
     /// One of the node's members finds the disk full or stalled.
     pub(crate) is_disk_impaired: bool,
+    /// The nodes whose disks are slow, by their IDs in the meta group.
+    pub(crate) slow_disks: Vec<NodeId>,
     /// See [`crate::Member::lease`].
     pub(crate) lease: Range<Millis>,
     pub(crate) view: Arc<ClusterView>,
@@ -94,6 +99,9 @@ impl PublishedState {
             self.progress.update(now, it.id, &own, &it.peers);
             let mut view = view::describe(now, it, role, &own, config, self);
             view.has_caught_up = self.readiness.update(now, &view);
+            if config.group().is_meta() {
+                self.slow_disks = view.slow_disks().map(|it| it.id).collect();
+            }
             self.set_view(view);
             self.update_vhosts(role.vhosts(), role.entries().map_or(0, Entries::applied));
         }
@@ -128,6 +136,7 @@ impl PublishedState {
             is_removed: stage.is_removed(),
             damage: self.damage.clone(),
             leader: None,
+            timings: BTreeMap::new(),
             ..ClusterView::clone(&self.view)
         });
     }

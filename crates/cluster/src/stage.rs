@@ -269,6 +269,9 @@ fn receive<D: Disk>(
             it.lease.on_digest(id, digest);
         }
         Body::Heard(nodes) if is_member => it.reachability.on_report(cx.now, from, nodes),
+        Body::Timings(report) if is_member && it.peers.get(from).is_some() => {
+            it.timings.on_report(cx.now, from, report);
+        }
         Body::Graces(term, graces) if is_member => it.graces = Some((term, graces)),
         Body::Routes(id, notice) if is_member => on_routes(it, cx, from, id, notice),
         Body::RoutesSeen(revision) if is_member => it.peers.on_routes_seen(from, revision),
@@ -301,6 +304,7 @@ fn receive<D: Disk>(
         | Body::Graces(..)
         | Body::Routes(..)
         | Body::RoutesSeen(_)
+        | Body::Timings(_)
         | Body::OtherCluster(_) => {}
     }
     Ok(())

@@ -152,6 +152,7 @@ pub(crate) fn describe<D: Disk>(
         groups: groups(now, it, published),
         suspended_groups: suspended_groups(now, role, config, published),
         relays: it.reachability.relays(),
+        timings: it.timings.describe(it.id),
         is_disk_stalled: is_disk_stalled(role, published),
     }
 }

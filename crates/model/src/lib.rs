@@ -65,7 +65,7 @@ pub use cluster::group::{
 };
 pub use cluster::{
     ClusterChange, ClusterChangeError, ClusterView, GroupView, Membership, NODE_LEASE_MS, NodeId,
-    NodeInfo, NodeRole, NodeView, OwnState, RETIRING, ReplicaView,
+    NodeInfo, NodeRole, NodeTimings, NodeView, OwnState, RETIRING, ReplicaView,
 };
 pub use config::{Defaults, EngineConfig, Limits};
 pub use content::{Content, ContentError, Envelope, Form, Headers};

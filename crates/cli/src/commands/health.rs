@@ -13,7 +13,7 @@ use crate::{
     connect::{Target, decode},
     failure::Failure,
     output::{done, json_or_text},
-    resources::health::{alarms, note_warnings, summary},
+    resources::health::{alarms, note_warnings, round_trips, summary},
     text::note,
 };
 
@@ -56,7 +56,7 @@ pub(crate) async fn run(args: HealthArgs, target: Target) -> Result<(), Failure>
         for alert in &health.alerts {
             out.line(format_args!("{} {}", alert.cause, alert.advice))?;
         }
-        Ok(())
+        round_trips(&health).map_or(Ok(()), |it| out.line(it))
     })?;
     note_warnings(&health);
     match status {

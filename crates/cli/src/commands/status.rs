@@ -14,7 +14,10 @@ use crate::{
     connect::{Target, decode, segment},
     failure::Failure,
     output::Output,
-    resources::{health::summary, lists::name_missing_vhost},
+    resources::{
+        health::{round_trips, summary},
+        lists::name_missing_vhost,
+    },
 };
 
 const EXIT_DEGRADED: u8 = 4;
@@ -91,6 +94,7 @@ fn print(out: &mut Output, list: &Attention, health: &Health) -> Result<(), Fail
         out.line(format_args!("{} {}", alert.cause, alert.advice))?;
     }
     list.warnings.iter().try_for_each(|it| out.line(it))?;
+    round_trips(health).map_or(Ok(()), |it| out.line(it))?;
     for item in &list.items {
         let (state, since_ms) = (&item.summary.state, item.summary.since_ms);
         let age = rough(

@@ -1,6 +1,9 @@
 //! Describes the broker's health.
 
-use tanda_api::{attention::AttentionCounts, health::Health};
+use tanda_api::{
+    attention::AttentionCounts,
+    health::{Health, Link},
+};
 use tanda_text::{counted, grouped};
 
 use crate::text::note;
@@ -15,6 +18,13 @@ pub(crate) fn note_warnings(health: &Health) {
     for warning in &health.warnings {
         note(format_args!("warning: {warning}"));
     }
+}
+
+/// "Round trips: 2 ms to node 2, 41 ms to node 3.", unless the node knows none.
+pub(crate) fn round_trips(health: &Health) -> Option<String> {
+    let describe = |it: &Link| format!("{} ms to node {}", it.round_trip_ms, it.node);
+    let links: Vec<_> = health.links.iter().map(describe).collect();
+    (!links.is_empty()).then(|| format!("Round trips: {}.", links.join(", ")))
 }
 
 /// "3 queues need attention: 2 stuck, 1 failing", unless none does.

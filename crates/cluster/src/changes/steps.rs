@@ -30,6 +30,8 @@ pub(crate) struct LeaderView<'a> {
     pub(crate) is_intact: bool,
     /// This node's disk is short of space or stalled.
     pub(crate) has_bad_disk: bool,
+    /// The nodes whose disks are slow, by their IDs in the meta group.
+    pub(crate) slow_disks: &'a [NodeId],
     pub(crate) configuration: &'a ClusterConfiguration,
     pub(crate) peers: &'a Peers,
     pub(crate) group: &'a Group,
@@ -57,6 +59,7 @@ impl LeaderView<'_> {
         able.max_by_key(|id| {
             (
                 has_space(*id),
+                !self.is_slow(*id),
                 self.group.matched(id.0),
                 core::cmp::Reverse(*id),
             )
@@ -68,6 +71,24 @@ impl LeaderView<'_> {
         self.has_bad_disk
             && self.has_intact_majority()
             && self.successor().is_some_and(|id| self.is_up(id))
+    }
+
+    /// Whether this node's disk is slow, and the group could commit without any slow disk.
+    pub(crate) fn has_faster_successor(&self) -> bool {
+        let is_fast = |id: &NodeId| self.can_lead(*id) && !self.is_slow(*id);
+        let voters = || self.configuration.voters();
+        self.is_slow(self.own_id)
+            && 2 * voters().filter(is_fast).count() > voters().count()
+            && self
+                .successor()
+                .filter(is_fast)
+                .is_some_and(|id| self.is_up(id))
+    }
+
+    pub(crate) fn is_slow(&self, id: NodeId) -> bool {
+        let host = self.configuration.nodes.get(&id).map(|it| it.info.host);
+        let host = host.filter(|it| *it != NodeId(0));
+        self.slow_disks.contains(&host.unwrap_or(id))
     }
 
     /// Whether a node would keep the leadership if it got it. A node that is short of disk space
@@ -144,6 +165,7 @@ impl LeaderView<'_> {
                     "node {id} is drained; cancel its drain first"
                 )));
             }
+            MoveLeader(_) if self.is_slow(id) => return Err(slow_disk(id)),
             MoveLeader(_) if self.would_keep_leading(id) => return Ok(Some(Action::HandOver(id))),
             MoveLeader(_) => {
                 return Err(refused(format!(
@@ -174,6 +196,9 @@ impl LeaderView<'_> {
         let (plan, seen) = found
             .filter(|it| it.0.replicas.contains(&id))
             .ok_or(ClusterChangeError::NodeNotFound)?;
+        if self.is_slow(id) && seen.leader != Some(id) {
+            return Err(slow_disk(id));
+        }
         // The planner would undo a move to a node that is not up.
         let is_up = self.is_up(id) && seen.replicas.iter().any(|it| it.node == id && it.is_up);
         if self.configuration.is_draining(id) || !is_up {
@@ -244,6 +269,7 @@ impl LeaderView<'_> {
             zone: &node.info.zone,
             shards: node.info.shards,
             is_draining: node.is_draining,
+            is_disk_slow: self.is_slow(*id),
             health: self.health(*id, config),
         });
         // The view lags behind the configuration, so plan only once it shows the current plans.
@@ -274,10 +300,12 @@ impl LeaderView<'_> {
     pub(super) fn toward_plan(&self) -> Option<Action> {
         let (plan, nodes) = (self.plan?, &self.configuration.nodes);
         let voter_on = |host| self.configuration.voter_on(host);
-
-        if let Some(id) =
-            voter_on(plan.leader).filter(|id| *id != self.own_id && self.would_keep_leading(*id))
-        {
+        // The plan names a node with a slow disk until the meta leader sees its successor.
+        let may_stay = nodes
+            .get(&self.own_id)
+            .is_some_and(|it| self.is_planned(&it.info));
+        let is_fit = |id| self.would_keep_leading(id) && !(may_stay && self.is_slow(id));
+        if let Some(id) = voter_on(plan.leader).filter(|id| *id != self.own_id && is_fit(*id)) {
             return Some(Action::HandOver(id));
         }
         let is_complete = plan.replicas.iter().all(|host| voter_on(*host).is_some());
@@ -462,4 +490,10 @@ impl LeaderView<'_> {
             Health::Down
         }
     }
+}
+
+fn slow_disk(id: NodeId) -> ClusterChangeError {
+    refused(format!(
+        "node {id} has a slow disk, and would hand the leadership over again; choose another node"
+    ))
 }

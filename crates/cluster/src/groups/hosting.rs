@@ -196,6 +196,7 @@ impl Hosting {
                 addresses: addresses.clone(),
                 plan: is_current.then(|| plan.clone()),
                 is_disk_impaired,
+                slow_disks: view.slow_disks().map(|it| it.id).collect(),
             };
             if it.assignment.as_deref() != Some(&assignment) {
                 let body =

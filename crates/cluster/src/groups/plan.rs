@@ -23,6 +23,7 @@ pub(crate) struct Host<'a> {
     pub(crate) zone: &'a str,
     pub(crate) shards: u8,
     pub(crate) is_draining: bool,
+    pub(crate) is_disk_slow: bool,
     pub(crate) health: Health,
 }
 
@@ -68,7 +69,8 @@ impl Planner<'_> {
     }
 
     fn can_lead(&self, id: NodeId) -> bool {
-        self.up().any(|it| it.id == id && !it.is_draining)
+        self.up()
+            .any(|it| it.id == id && !it.is_draining && !it.is_disk_slow)
     }
 
     fn replicas_on(&self, id: NodeId) -> usize {

@@ -1,6 +1,7 @@
 //! The context of one step of a member.
 
 use tanda_model::Millis;
+use tanda_node::Entries;
 use tanda_wal::Disk;
 
 use crate::MemberConfig;
@@ -11,6 +12,7 @@ use crate::peers::{Peers, Status};
 use crate::published::PublishedState;
 use crate::replication::Io;
 use crate::role::Role;
+use crate::slow_disk::SlowDiskDetector;
 
 /// The member's state that exists in every stage, borrowed for one step.
 pub(crate) struct Cx<'a, D: Disk> {
@@ -60,6 +62,25 @@ impl<D: Disk> Cx<'_, D> {
         if !self.out.group.is_meta() {
             self.out
                 .hand_to_meta(HandoffBody::DiskImpaired(self.out.group, is_impaired));
+        }
+    }
+
+    /// Passes this tick's flush to the meta group's member, which judges the disk for the node.
+    pub(super) fn sample_disk(&mut self, disk: &mut DiskHealth, detector: &mut SlowDiskDetector) {
+        match disk.sample.take() {
+            Some(sample) if self.out.group.is_meta() => detector.on_sample(self.now, sample),
+            Some(sample) => self.out.hand_to_meta(HandoffBody::Synced(sample)),
+            None => {}
+        }
+        if detector.take_probe(self.now)
+            && !self.role.is_deposed()
+            && let Some(store) = self.role.store_mut()
+            && store.undurable_bytes() == 0
+            && !store.is_disk_short()
+            && let Some(vote) = store.entries().map(Entries::vote)
+        {
+            // Repeating the vote changes no state.
+            store.replicated_log().append_vote(vote);
         }
     }
 

@@ -82,6 +82,8 @@ features! {
     SampleChanges since 3,
     /// A data group reports the settings of its queues in batches.
     SettingsReports since 3,
+    /// Nodes exchange their sync times, and measure their round trips.
+    Timings since 3,
     /// Records have the time from which a message's TTL counts.
     TtlStart since 3,
     /// Every leader completes the deletion of a marked virtual host.

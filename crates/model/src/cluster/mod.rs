@@ -10,6 +10,7 @@ pub mod local_routes;
 
 use crate::{Feature, GroupId};
 use core::fmt;
+use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
@@ -124,6 +125,19 @@ pub struct ClusterView {
     pub suspended_groups: Vec<GroupId>,
     /// The nodes to which the direct link is down, each with the node that relays its packets.
     pub relays: Vec<(NodeId, NodeId)>,
+    /// The timings of this node, and of those that have reported in the last seconds.
+    pub timings: BTreeMap<NodeId, NodeTimings>,
+}
+
+/// The speed of a node's disk, and of the link to that node.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct NodeTimings {
+    /// The round trip from this node; `None` for this node itself.
+    pub round_trip_ms: Option<u32>,
+    /// The median duration of the node's latest syncs.
+    pub sync_ms: Option<u32>,
+    /// The node's syncs take much longer than those of a majority, so it hands over its groups.
+    pub is_disk_slow: bool,
 }
 
 /// One data group of a [`ClusterView`].
@@ -190,6 +204,17 @@ impl ClusterView {
     #[must_use]
     pub fn node(&self, id: NodeId) -> Option<&NodeView> {
         self.nodes.iter().find(|node| node.id == id)
+    }
+
+    /// A node's timings, which are empty if they are unknown.
+    #[must_use]
+    pub fn timings_of(&self, id: NodeId) -> NodeTimings {
+        self.timings.get(&id).copied().unwrap_or_default()
+    }
+
+    /// The members whose disks are [slow](NodeTimings::is_disk_slow).
+    pub fn slow_disks(&self) -> impl Iterator<Item = &NodeView> {
+        (self.nodes.iter()).filter(|node| self.timings_of(node.id).is_disk_slow)
     }
 
     /// The node that leads a group, if this node knows one.

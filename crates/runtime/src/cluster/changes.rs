@@ -24,6 +24,7 @@ struct Logged {
     /// A member counts as unreachable only once it has been heard, because none has at startup.
     heard: BTreeSet<NodeId>,
     unreachable: BTreeSet<NodeId>,
+    slow_disks: BTreeSet<NodeId>,
 }
 
 /// Runs until the shard ends.
@@ -44,6 +45,7 @@ pub async fn log_changes(mut view: watch::Receiver<Arc<ClusterView>>) {
 impl Logged {
     fn update(&mut self, view: &ClusterView) -> Vec<Line> {
         let mut lines = self.update_members(view);
+        lines.extend(self.update_disks(view));
         for node in view.nodes.iter().filter(|it| Some(it.id) != view.own_id) {
             let name = || format!("node {} ({})", node.id, node.info.address);
             if node.is_reachable {
@@ -73,6 +75,24 @@ impl Logged {
         if self.own_state.as_ref() != Some(&view.own_state) {
             lines.extend(describe(view, self.own_state.as_ref()));
             self.own_state = Some(view.own_state.clone());
+        }
+        lines
+    }
+
+    fn update_disks(&mut self, view: &ClusterView) -> Vec<Line> {
+        let mut lines = Vec::new();
+        for (id, it) in &view.timings {
+            if it.is_disk_slow && self.slow_disks.insert(*id) {
+                let ms = it.sync_ms.unwrap_or(0);
+                lines.push(Line::Warning(format!(
+                    "the disk of node {id} is slow: a sync takes {ms} ms, so that node hands over \
+                     its groups; check the disk"
+                )));
+            } else if !it.is_disk_slow && self.slow_disks.remove(id) {
+                lines.push(Line::Info(format!(
+                    "the disk of node {id} no longer counts as slow"
+                )));
+            }
         }
         lines
     }
@@ -114,7 +134,7 @@ fn describe(view: &ClusterView, before: Option<&OwnState>) -> Option<Line> {
 
 #[cfg(test)]
 mod tests {
-    use tanda_model::{NodeInfo, NodeRole, NodeView};
+    use tanda_model::{NodeInfo, NodeRole, NodeTimings, NodeView};
 
     use super::*;
 
@@ -163,6 +183,14 @@ mod tests {
         expect(|it| it.nodes[0].is_reachable = false, "is unreachable");
         expect(|it| it.own_state = OwnState::Stale, "Warning");
         expect(|it| it.nodes[0].is_reachable = true, "reachable again");
+        let slow_down = |it: &mut ClusterView| {
+            let timings = it.timings.entry(NodeId(2)).or_default();
+            (timings.sync_ms, timings.is_disk_slow) = (Some(300), true);
+        };
+        expect(slow_down, "node 2 is slow: a sync takes 300 ms");
+        let recover =
+            |it: &mut ClusterView| _ = it.timings.insert(NodeId(2), NodeTimings::default());
+        expect(recover, "no longer counts as slow");
         expect(|it| it.nodes.clear(), "no longer a member");
     }
 }

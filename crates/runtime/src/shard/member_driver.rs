@@ -234,6 +234,8 @@ impl MemberDriver {
                     self.node.commits.observe(took.as_secs_f64());
                     self.flushing = false;
                     self.member.on_flushed(now, outcome);
+                    let took_ms = u64::try_from(took.as_millis()).unwrap_or(u64::MAX);
+                    self.member.on_flush_timed(took_ms);
                 }
                 Finished::Background(outcome) => self.member.on_background(now, outcome),
                 Finished::Fetch(completion) => {

@@ -41,7 +41,7 @@ pub(super) async fn run(target: &Target, all_queues: bool) -> Result<(), Failure
                 "MEMBERSHIP",
                 "STATE",
             ],
-            &["LAG", "CLOCK SKEW"],
+            &["LAG", "CLOCK SKEW", "ROUND TRIP", "SYNC"],
         );
         cluster.nodes.iter().for_each(|it| table.row(row(it)));
         out.table(&table)?;
@@ -102,13 +102,16 @@ fn summary(cluster: &Cluster) -> String {
     )
 }
 
-fn row(node: &Member) -> [String; 9] {
+fn row(node: &Member) -> [String; 11] {
     // What an unreachable node reported last may be long outdated.
     let reported = |text| if node.reachable { text } else { "-".to_owned() };
+    let measured =
+        |ms: Option<u32>| reported(ms.map_or_else(|| "-".to_owned(), |ms| format!("{ms} ms")));
     let states = [
         (!node.reachable, "unreachable"),
         (node.reachable && node.damaged, "damaged"),
         (node.reachable && node.disk_alarm, "disk alarm"),
+        (node.reachable && node.slow_disk, "slow disk"),
         (node.reachable && node.memory_alarm, "memory alarm"),
         (node.draining, "drained"),
     ];
@@ -136,5 +139,7 @@ fn row(node: &Member) -> [String; 9] {
         state,
         reported(grouped(node.lag_entries)),
         reported(format!("{} ms", node.clock_skew_ms)),
+        measured(node.round_trip_ms),
+        measured(node.sync_ms),
     ]
 }

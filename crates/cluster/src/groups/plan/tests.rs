@@ -6,6 +6,7 @@ const ZONES: [&str; 3] = ["a", "b", "c"];
 
 fn host(id: u64, zones: usize) -> Host<'static> {
     Host {
+        is_disk_slow: false,
         id: NodeId(id),
         zone: ZONES[usize::try_from(id).unwrap() % zones],
         shards: 1,

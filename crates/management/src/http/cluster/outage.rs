@@ -123,6 +123,22 @@ pub(crate) fn alert(view: &ClusterView) -> Option<Alert> {
     })
 }
 
+/// An alert for each node whose disk is slow.
+pub(crate) fn slow_disks(view: &ClusterView) -> impl Iterator<Item = Alert> {
+    view.slow_disks().map(|node| Alert {
+        resource: "peer".to_owned(),
+        cause: format!(
+            "The disk of node {} counts as slow; a sync now takes {} ms.",
+            node.id,
+            view.timings_of(node.id).sync_ms.unwrap_or(0)
+        ),
+        advice: "Check the disk; the node hands over its groups until its syncs have been fast \
+                 for at least 30 seconds."
+            .to_owned(),
+        ..Alert::default()
+    })
+}
+
 /// Each alarm of another node, with its resource.
 pub(crate) fn peer_alarms(view: &ClusterView) -> impl Iterator<Item = (&NodeView, &str)> {
     let others = view

@@ -1,5 +1,6 @@
 use tanda_model::{
-    GroupId, GroupView, Membership, Millis, NodeInfo, NodeRole, NodeView, OwnState, ReplicaView,
+    GroupId, GroupView, Membership, Millis, NodeInfo, NodeRole, NodeTimings, NodeView, OwnState,
+    ReplicaView,
 };
 
 use super::{outage::*, quorum::*, *};
@@ -61,6 +62,27 @@ fn alerts_name_the_missing_nodes() {
     let lost =
         "The quorum is lost: this node needs 2 of the 3 voters, and does not reach nodes 2, 3.";
     assert_eq!(cause(OwnState::Stale, &[2, 3, 4]).unwrap(), lost);
+}
+
+/// Node 2 is 40 ms away, and has a slow disk.
+pub(crate) fn with_slow_disk(mut view: ClusterView) -> ClusterView {
+    let timings = NodeTimings {
+        round_trip_ms: Some(40),
+        sync_ms: Some(300),
+        is_disk_slow: true,
+    };
+    view.timings.insert(NodeId(2), timings);
+    view
+}
+
+#[test]
+fn an_alert_names_a_slow_disk() {
+    let view = view(OwnState::Current, Some(1), &[]);
+    assert_eq!(slow_disks(&view).count(), 0);
+    let view = with_slow_disk(view);
+    let causes: Vec<_> = slow_disks(&view).map(|it| it.cause).collect();
+    let expected = "The disk of node 2 counts as slow; a sync now takes 300 ms.";
+    assert_eq!(causes, [expected]);
 }
 
 #[test]

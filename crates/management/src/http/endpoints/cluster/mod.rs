@@ -52,7 +52,7 @@ fn describe(view: &ClusterView) -> Cluster {
         term: view.term,
         has_quorum: view.has_quorum(),
         commit_index: view.commit_index,
-        nodes: view.nodes.iter().map(member).collect(),
+        nodes: view.nodes.iter().map(|it| member(view, it)).collect(),
         groups: view.groups.iter().map(|it| group(view, it)).collect(),
     }
 }
@@ -87,7 +87,8 @@ const fn membership(membership: Membership) -> api::Membership {
     }
 }
 
-fn member(node: &NodeView) -> Member {
+fn member(view: &ClusterView, node: &NodeView) -> Member {
+    let timings = view.timings_of(node.id);
     Member {
         id: node.id.0,
         name: name(Some(node.id)),
@@ -110,5 +111,8 @@ fn member(node: &NodeView) -> Member {
         damaged: node.is_damaged,
         lag_entries: node.lag_entries,
         clock_skew_ms: node.clock_skew_ms,
+        round_trip_ms: timings.round_trip_ms,
+        sync_ms: timings.sync_ms,
+        slow_disk: timings.is_disk_slow,
     }
 }

@@ -70,6 +70,7 @@ pub(super) fn of(status: &ShardStatus, view: Option<&ClusterView>) -> Vec<Alert>
         let is_outage = alert.resource != "peer" && status.failed.is_none();
         alerts.insert(if is_outage { 0 } else { alerts.len() }, alert);
     }
+    alerts.extend(view.into_iter().flat_map(outage::slow_disks));
     alerts
 }
 

@@ -5,7 +5,7 @@ pub(super) mod checks;
 pub(crate) mod probe;
 
 use axum::{extract::Extension, http::HeaderMap};
-use tanda_api::health::{Health, Status};
+use tanda_api::health::{Health, Link, Status};
 use tanda_model::{Caller, ClusterView};
 use tanda_runtime::{alarms::Alarms, shard::ShardStatus, users::open_listeners_warning};
 use tanda_session::fila::Authentication;
@@ -112,7 +112,18 @@ fn describe(
             .or(snapshot.node.storage_problem.as_ref())
             .cloned(),
         attention: None,
+        links: view.map(links).unwrap_or_default(),
         uptime_ms: state.clock.uptime_ms(),
         version: env!("CARGO_PKG_VERSION").to_owned(),
     }
+}
+
+fn links(view: &ClusterView) -> Vec<Link> {
+    let links = view.timings.iter().filter_map(|(id, it)| {
+        Some(Link {
+            node: id.0,
+            round_trip_ms: it.round_trip_ms?,
+        })
+    });
+    links.collect()
 }

@@ -1,6 +1,6 @@
 //! Metrics of the cluster, as this node sees it.
 
-use tanda_model::{ClusterView, GroupView, Membership, NodeView, OwnState};
+use tanda_model::{ClusterView, GroupView, Membership, NodeTimings, NodeView, OwnState};
 
 use crate::http::prometheus::families::Families;
 
@@ -31,6 +31,26 @@ const PER_NODE: [(&str, &str, Value); 5] = [
         "tanda_cluster_node_clock_skew_seconds",
         "How far the node's clock is ahead of this node's",
         |it| it.clock_skew_ms as f64 / 1000.0,
+    ),
+];
+
+type TimingValue = fn(&NodeTimings) -> Option<f64>;
+
+const TIMINGS: [(&str, &str, TimingValue); 3] = [
+    (
+        "tanda_cluster_node_round_trip_seconds",
+        "The round trip from this node to the node",
+        |it| it.round_trip_ms.map(|ms| f64::from(ms) / 1000.0),
+    ),
+    (
+        "tanda_cluster_node_sync_seconds",
+        "The median duration of the node's latest syncs",
+        |it| it.sync_ms.map(|ms| f64::from(ms) / 1000.0),
+    ),
+    (
+        "tanda_cluster_node_disk_slow",
+        "1 if the node hands over its groups because its syncs are slow",
+        |it| Some(u8::from(it.is_disk_slow).into()),
     ),
 ];
 
@@ -121,6 +141,18 @@ pub(super) fn add(out: &mut Families, view: &ClusterView, snapshots_received: u6
             family.add(vec![("group", group.id.to_string())], value(group) as f64);
         }
     }
+    add_nodes(out, view);
+}
+
+fn add_nodes(out: &mut Families, view: &ClusterView) {
+    for (name, help, value) in TIMINGS {
+        let family = out.family(name, help);
+        for (id, timings) in &view.timings {
+            if let Some(value) = value(timings) {
+                family.add(vec![("node", id.to_string())], value);
+            }
+        }
+    }
     for (name, help, value) in PER_NODE {
         let family = out.family(name, help);
         for node in &view.nodes {
@@ -136,7 +168,7 @@ mod tests {
     use prometheus_client::{encoding::prometheus_text, registry::Registry};
 
     use super::*;
-    use crate::http::cluster::tests::view;
+    use crate::http::cluster::tests::{view, with_slow_disk};
 
     fn names(text: &str) -> BTreeSet<&str> {
         let words = text.split(|it: char| !it.is_ascii_lowercase() && it != '_');
@@ -148,7 +180,8 @@ mod tests {
     #[test]
     fn the_view_is_exported_and_documented() {
         let mut families = Families::default();
-        add(&mut families, &view(OwnState::Stale, None, &[2, 3]), 0);
+        let view = with_slow_disk(view(OwnState::Stale, None, &[2, 3]));
+        add(&mut families, &view, 0);
         let (mut registry, mut text) = (Registry::default(), String::new());
         registry.register_collector(Box::new(families));
         prometheus_text::encode(&mut text, &registry).unwrap();
@@ -157,6 +190,9 @@ mod tests {
             "tanda_cluster_node_reachable{node=\"3\"} 0",
             "tanda_cluster_node_lag_entries{node=\"4\"} 4",
             "tanda_cluster_node_clock_skew_seconds{node=\"2\"} -1.5",
+            "tanda_cluster_node_round_trip_seconds{node=\"2\"} 0.04",
+            "tanda_cluster_node_sync_seconds{node=\"2\"} 0.3",
+            "tanda_cluster_node_disk_slow{node=\"2\"} 1",
         ] {
             assert!(text.contains(line), "{line} in {text}");
         }
