@@ -162,9 +162,15 @@ impl Plan {
                     flush_ms: random.below(1_500),
                     read_ms: random.below(20),
                     background_ms: random.below(3_000),
+                    ..host.pace
                 };
             }
-            FaultKind::Quick => host.pace = Pace::default(),
+            FaultKind::Quick => {
+                host.pace = Pace {
+                    lasting_flush_ms: host.pace.lasting_flush_ms,
+                    ..Pace::default()
+                };
+            }
             FaultKind::Rot => rot(random, disk),
             FaultKind::Mend => host.disks().for_each(MemDisk::mend),
             FaultKind::PowerLoss

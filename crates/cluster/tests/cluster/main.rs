@@ -25,5 +25,8 @@ mod reads;
 mod recovery;
 mod routes;
 mod settings;
+mod slow_disks;
+mod stalled_commits;
+mod transfers;
 mod upgrade;
 mod votes;

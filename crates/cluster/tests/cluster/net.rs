@@ -20,7 +20,10 @@ pub(crate) struct Host {
     pub(crate) member: Option<Member<MemDisk>>,
     /// The members of data groups. They do not survive a crash.
     pub(crate) replicas: BTreeMap<GroupId, Member<MemDisk>>,
-    flushes: BTreeMap<GroupId, FlushJob<MemDisk>>,
+    /// The flushes in flight, with their starts and the times that they take.
+    flushes: BTreeMap<GroupId, (FlushJob<MemDisk>, Millis, u64)>,
+    /// How long a flush of so many bytes takes.
+    pub(crate) flush_ms: fn(usize) -> u64,
     pub(crate) is_disk_low: bool,
     pub(crate) events: Vec<(ConnId, Event)>,
     pub(crate) notices: Vec<String>,
@@ -54,9 +57,19 @@ impl Host {
             member.handle(now, request);
         }
         let _more = member.run(now);
-        match self.flushes.remove(&group).or_else(|| member.take_flush()) {
-            Some(job) if self.is_stalled => drop(self.flushes.insert(group, job)),
-            Some(job) => member.on_flushed(now, job.run()),
+        let begin = || {
+            let job = member.take_flush()?;
+            let ms = (self.flush_ms)(job.bytes());
+            Some((job, now, ms))
+        };
+        match self.flushes.remove(&group).or_else(begin) {
+            Some(it) if self.is_stalled || it.1.until(now) < it.2 => {
+                drop(self.flushes.insert(group, it))
+            }
+            Some((job, began, _)) => {
+                member.on_flushed(now, job.run());
+                member.on_flush_timed(began.until(now));
+            }
             None => {}
         }
         if let Some(job) = (!self.is_busy).then(|| member.take_background()).flatten() {
@@ -148,6 +161,7 @@ impl Net {
                 member: None,
                 replicas: BTreeMap::new(),
                 flushes: BTreeMap::new(),
+                flush_ms: |_| 0,
                 is_disk_low: false,
                 events: Vec::new(),
                 notices: Vec::new(),

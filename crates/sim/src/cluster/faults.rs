@@ -36,6 +36,8 @@ pub(crate) enum ClusterFault {
     Resize,
     /// The operator has another node lead a queue.
     MoveQueue,
+    /// One disk syncs slowly until this fault hits its node again.
+    SlowDisk,
 }
 
 /// Each fault with the range of steps between two of its kind.
@@ -55,6 +57,7 @@ const RATES: &[(ClusterFault, u64, u64)] = &[
     (ClusterFault::Wipe, 800, 4_000),
     (ClusterFault::Damage, 200, 1_500),
     (ClusterFault::Resize, 1_000, 4_000),
+    (ClusterFault::SlowDisk, 1_000, 4_000),
 ];
 
 /// The largest error of a clock.

@@ -57,6 +57,8 @@ pub struct ClusterCounts {
     pub discards: u64,
     /// Packets that passed through a third node.
     pub relayed_packets: u64,
+    /// Steps in which a member counted a disk as slow.
+    pub slow_disk_steps: u64,
 }
 
 /// The leader with the highest term that has started an engine. No other can commit.

@@ -14,6 +14,8 @@ use crate::disk::SimDisk;
 pub(crate) struct Pace {
     /// Minimum duration of a flush.
     pub(crate) flush_ms: u64,
+    /// A further minimum, which the faults of a single node leave as it is.
+    pub(crate) lasting_flush_ms: u64,
     /// Duration of each read, which blocks the reader.
     pub(crate) read_ms: u64,
     /// Minimum duration of a background job.
@@ -58,6 +60,7 @@ pub(crate) struct DiskWork {
     flushed: Option<FlushOutcome<SimDisk>>,
     /// The earliest end of the flush.
     flush_until: Millis,
+    flush_ms: u64,
     background: Option<BackgroundJob<SimDisk>>,
     done: Option<BackgroundOutcome<SimDisk>>,
     /// The earliest end of the background job.
@@ -96,7 +99,8 @@ impl DiskWork {
         match stage {
             DiskStage::TakeFlush if self.flush.is_none() && self.flushed.is_none() => {
                 self.flush = process.take_flush();
-                self.flush_until = now.after_ms(pace.flush_ms);
+                self.flush_ms = pace.flush_ms.max(pace.lasting_flush_ms);
+                self.flush_until = now.after_ms(self.flush_ms);
                 self.flush.is_some()
             }
             DiskStage::RunFlush if self.flush_until <= now && self.flush.is_some() => {
@@ -105,7 +109,9 @@ impl DiskWork {
             }
             DiskStage::FinishFlush => {
                 let outcome = self.flushed.take();
-                outcome.map(|it| process.on_flushed(now, it)).is_some()
+                outcome
+                    .map(|it| process.on_flushed(now, it, self.flush_ms))
+                    .is_some()
             }
             DiskStage::TakeBackground if self.background.is_none() && self.done.is_none() => {
                 self.background = process.take_background();

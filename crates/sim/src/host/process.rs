@@ -76,8 +76,11 @@ impl Process {
         either!(self, it => it.take_flush())
     }
 
-    pub(super) fn on_flushed(&mut self, now: Millis, outcome: FlushOutcome<SimDisk>) {
+    pub(super) fn on_flushed(&mut self, now: Millis, outcome: FlushOutcome<SimDisk>, took_ms: u64) {
         either!(self, it => it.on_flushed(now, outcome));
+        if let Some(member) = self.member_mut() {
+            member.on_flush_timed(took_ms);
+        }
     }
 
     pub(super) fn take_background(&mut self) -> Option<BackgroundJob<SimDisk>> {

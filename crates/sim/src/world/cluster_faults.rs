@@ -64,6 +64,9 @@ impl World {
 
     /// Injects the fault of this step, if any. Half of the faults hit the leader.
     pub(super) fn strike_cluster(&mut self) -> Check {
+        let mut members = self.hosts.iter().filter_map(|it| it.member());
+        let has_slow_disk = members.any(|it| it.view().slow_disks().next().is_some());
+        self.cluster.counts.slow_disk_steps += u64::from(has_slow_disk);
         let Some(fault) = self.cluster.plan.next() else {
             return Ok(());
         };
@@ -110,6 +113,10 @@ impl World {
             }
             (ClusterFault::Pause, Some(_)) => {
                 self.hosts[target].paused_until = Some(local.after_ms(ms))
+            }
+            (ClusterFault::SlowDisk, _) => {
+                let pace = &mut self.hosts[target].pace;
+                pace.lasting_flush_ms = u64::from(pace.lasting_flush_ms == 0) * (100 + ms % 600);
             }
             (ClusterFault::Crash, _) => {
                 let death = self.draw_death();

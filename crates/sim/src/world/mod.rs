@@ -87,7 +87,7 @@ pub struct Report {
 impl Report {
     /// The counters that show whether a set of runs has exercised a cluster, with their names.
     #[must_use]
-    pub const fn cluster_totals(&self) -> [(&'static str, u64); 23] {
+    pub const fn cluster_totals(&self) -> [(&'static str, u64); 24] {
         let cluster = &self.cluster;
         [
             ("Fila messages confirmed", self.counts.confirmed),
@@ -104,6 +104,7 @@ impl Report {
             ("leader changes during faults", cluster.leader_changes),
             ("snapshot transfers", cluster.snapshots),
             ("interrupted transfers", cluster.interrupted_transfers),
+            ("steps with a slow disk", cluster.slow_disk_steps),
             ("wiped disks", cluster.wipes),
             ("removals", cluster.removals),
             ("rebuilds after damage", cluster.rebuilds),
