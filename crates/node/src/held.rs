@@ -1,4 +1,4 @@
-//! Holds durable outputs while the contents of deliveries are fetched.
+//! Holds durable outputs while deliveries wait for their contents or their throttles.
 //!
 //! - The deliveries from one queue to one connection keep their order. They pass those of other
 //!   queues and connections.
@@ -18,7 +18,7 @@ pub(crate) struct HeldOutputs(BTreeMap<ConnId, ConnOutputs>);
 
 #[derive(Default)]
 struct ConnOutputs {
-    /// The first delivery of each queue waits for its contents.
+    /// The first delivery of each queue waits for its contents or its throttles.
     deliveries: BTreeMap<QueueId, VecDeque<Event>>,
     /// An event that waits for all those deliveries, and the events after it.
     behind: Vec<Event>,

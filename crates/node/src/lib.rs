@@ -24,6 +24,7 @@ mod config;
 mod copying;
 mod delivery;
 mod delivery_journal;
+mod early;
 mod effects;
 mod entries;
 mod entry_fetch;

@@ -11,6 +11,7 @@ use tanda_wal::{Disk, FlushJob, FlushOutcome};
 
 use crate::buffers::Buffers;
 use crate::delivery::{batch_of, logged_contents};
+use crate::early::EarlyDeliveries;
 use crate::effects::{EffectQueue, failed_answer, is_lease_traffic, is_ordered, needs_barrier};
 use crate::held::HeldOutputs;
 use crate::keys::PublishedTables;
@@ -37,6 +38,7 @@ pub struct Node<D: Disk> {
     pub(crate) store: Store<D>,
     pub(crate) effects: EffectQueue,
     pub(crate) held: HeldOutputs,
+    early: EarlyDeliveries,
     pub(crate) held_scripts: HeldScripts,
     /// An unused segment was kept for a held delivery or script job.
     must_sweep_again: bool,
@@ -74,6 +76,7 @@ impl<D: Disk> Node<D> {
             undelivered: Vec::new(),
             unreadable: VecDeque::new(),
             held: HeldOutputs::default(),
+            early: EarlyDeliveries::default(),
             held_scripts: HeldScripts::default(),
             must_sweep_again: false,
             buffers: Buffers::default(),
@@ -224,6 +227,9 @@ impl<D: Disk> Node<D> {
             return false;
         }
         self.return_unreadable();
+        while let Some((conn, queue)) = self.early.pop_due(self.store.now) {
+            self.releaser().resume(conn, queue);
+        }
         let now = self.store.engine_now();
         // Dead letters are stored in this pass.
         let more = self.with_room_for(0, |engine, journal, out| engine.run(now, journal, out));
@@ -352,6 +358,7 @@ impl<D: Disk> Node<D> {
             self.store.next_deadline(),
             self.memory_deadline(),
             unreadable,
+            self.early.next_time(),
         ];
         deadlines.into_iter().flatten().min()
     }
@@ -401,7 +408,7 @@ impl<D: Disk> Node<D> {
                 waits || is_holding || self.failed().is_some(),
                 "a claim has no claimant"
             );
-        } else {
+        } else if self.early.next_time().is_none() {
             assert!(self.held.is_empty(), "outputs are held without a read");
         }
         assert!(
@@ -479,6 +486,7 @@ impl<D: Disk> Node<D> {
             engine: &mut self.engine,
             store: &mut self.store,
             held: &mut self.held,
+            early: &mut self.early,
             released: &mut self.released,
             unreadable: &mut self.unreadable,
             counters: &mut self.counters,

@@ -8,6 +8,7 @@ use tanda_wal::Disk;
 
 use crate::Store;
 use crate::delivery::{batch_of, resolve};
+use crate::early::EarlyDeliveries;
 use crate::fetch::Claimant;
 use crate::held::HeldOutputs;
 use crate::returns::Unreadable;
@@ -22,18 +23,18 @@ pub(crate) struct Releaser<'a, D: Disk> {
     pub(crate) engine: &'a mut Engine,
     pub(crate) store: &'a mut Store<D>,
     pub(crate) held: &'a mut HeldOutputs,
+    pub(crate) early: &'a mut EarlyDeliveries,
     pub(crate) released: &'a mut Vec<(ConnId, Event)>,
     pub(crate) unreadable: &'a mut VecDeque<Unreadable>,
     pub(crate) counters: &'a mut Counters,
 }
 
 impl<D: Disk> Releaser<'_, D> {
-    /// Releases what has waited for the contents of a delivery from `queue` to `conn`.
+    /// Releases what has waited for a delivery from `queue` to `conn`.
     pub(crate) fn resume(&mut self, conn: ConnId, queue: QueueId) {
-        while let Some(event) = self
-            .held
-            .pop_if(conn, queue, |it| self.store.claim_contents(conn, it))
-        {
+        while let Some(event) = self.held.pop_if(conn, queue, |it| {
+            self.early.is_ready(self.engine, self.store, conn, it)
+        }) {
             self.release(conn, event);
         }
         for event in self.held.take_unblocked(conn) {
@@ -41,9 +42,10 @@ impl<D: Disk> Releaser<'_, D> {
         }
     }
 
-    /// Releases an event whose log position is durable, unless it must wait for a read.
+    /// Releases an event whose log position is durable, unless it waits for a read or a throttle.
     pub(crate) fn release_or_hold(&mut self, conn: ConnId, event: Event) {
-        let is_ready = batch_of(&event).is_none_or(|it| self.store.claim_contents(conn, it));
+        let is_ready = batch_of(&event)
+            .is_none_or(|it| self.early.is_ready(self.engine, self.store, conn, it));
         if is_ready && !self.held.blocks(conn, &event) {
             self.release(conn, event);
         } else {

@@ -67,27 +67,30 @@ impl History {
 
     /// When all limits allow another delivery.
     pub(crate) fn next_available(&self, rules: &Rules, now: Millis) -> NextAvailable {
-        let next = rules.limits().iter().map(|limit| {
-            let max = limit.max_deliveries;
-            let Some(left) = max.checked_sub(self.reserved).filter(|left| *left > 0) else {
-                return NextAvailable::OnRelease;
-            };
-            // Find the delivery whose expiry leaves `left - 1` in the window.
-            let end = match self.coarse_of(*limit) {
-                Some(coarse) => coarse.end_of_last_but(left),
-                None => {
-                    let before = usize::try_from(left).ok();
-                    let at = before.and_then(|left| self.instants.len().checked_sub(left));
-                    let at = at.and_then(|at| self.instants.get(at));
-                    at.map(|at| at.after_ms(limit.window_ms))
-                }
-            };
-            match end.filter(|end| *end > now) {
-                Some(end) => NextAvailable::At(end),
-                None => NextAvailable::Now,
-            }
-        });
+        let limits = rules.limits().iter();
+        let next = limits.map(|it| self.next_below(*it, it.max_deliveries, now));
         next.max().unwrap_or(NextAvailable::Now)
+    }
+
+    /// When fewer than `max` count inside a limit's window. `max` must not exceed the limit.
+    pub(crate) fn next_below(&self, limit: ThrottleLimit, max: u64, now: Millis) -> NextAvailable {
+        let Some(left) = max.checked_sub(self.reserved).filter(|left| *left > 0) else {
+            return NextAvailable::OnRelease;
+        };
+        // Find the delivery whose expiry leaves `left - 1` in the window.
+        let end = match self.coarse_of(limit) {
+            Some(coarse) => coarse.end_of_last_but(left),
+            None => {
+                let before = usize::try_from(left).ok();
+                let at = before.and_then(|left| self.instants.len().checked_sub(left));
+                let at = at.and_then(|at| self.instants.get(at));
+                at.map(|at| at.after_ms(limit.window_ms))
+            }
+        };
+        match end.filter(|end| *end > now) {
+            Some(end) => NextAvailable::At(end),
+            None => NextAvailable::Now,
+        }
     }
 
     /// Grants a delivery.

@@ -10,10 +10,12 @@
 //!            └─► block the message, lane or queue ◄── wake ◄── capacity
 //! ```
 
+pub(crate) mod allotments;
 pub(crate) mod buckets;
 pub(crate) mod capacity;
 pub(crate) mod history;
 mod invariants;
+pub(crate) mod lead;
 pub(crate) mod log;
 pub(crate) mod permits;
 pub(crate) mod registry;

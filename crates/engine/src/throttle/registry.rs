@@ -8,8 +8,11 @@ use std::sync::Arc;
 
 use ahash::RandomState;
 use tanda_model::ids::{NIL, QueueIndex};
-use tanda_model::{KeyKind, KeyPart, Millis, SubscribeError, ThrottleName, ThrottleSpec, VhostId};
+use tanda_model::{
+    KeyKind, KeyPart, Millis, SubscribeError, ThrottleLimit, ThrottleName, ThrottleSpec, VhostId,
+};
 
+use super::allotments::AllottedCapacity;
 use super::buckets::Buckets;
 use super::capacity::Capacity;
 use super::history::NextAvailable;
@@ -75,6 +78,15 @@ impl Throttle {
 
     pub(crate) const fn is_declared(&self) -> bool {
         self.subscribers > 0 || self.remote > 0
+    }
+
+    /// The limit, if no other one counts this throttle's deliveries. An allotment needs that,
+    /// because the grantor does not learn how often its tokens are used.
+    pub(crate) fn sole_limit(&self) -> Option<ThrottleLimit> {
+        match self.rules.limits() {
+            [limit] if self.overlapping.is_empty() => Some(*limit),
+            _ => None,
+        }
     }
 }
 
@@ -320,7 +332,18 @@ impl Throttles {
         self.at(self.buckets.at(bucket).throttle)
     }
 
+    /// `None` unless the bucket has an allotment and its throttle is still declared.
+    fn allotted(&self, bucket: u32, now: Millis) -> Option<AllottedCapacity<'_>> {
+        let allotments = &self.tokens.as_ref()?.allotments;
+        let throttle = self.of_bucket(bucket).filter(|it| it.is_declared())?;
+        let history = &self.buckets.at(bucket).history;
+        allotments.capacity(now, bucket, history, throttle.sole_limit())
+    }
+
     pub(crate) fn available(&self, bucket: u32, now: Millis) -> u64 {
+        if let Some(it) = self.allotted(bucket, now) {
+            return it.available();
+        }
         let own = Capacity::of_bucket(self, bucket).map_or(u64::MAX, |it| it.available(now));
         match &self.tokens {
             Some(tokens) if own != u64::MAX => own.min(tokens.available(bucket, now)),
@@ -329,6 +352,9 @@ impl Throttles {
     }
 
     pub(crate) fn next_available(&self, bucket: u32, now: Millis) -> NextAvailable {
+        if let Some(it) = self.allotted(bucket, now) {
+            return it.next_available();
+        }
         Capacity::of_bucket(self, bucket).map_or(NextAvailable::Now, |it| it.next_available(now))
     }
 
@@ -359,6 +385,8 @@ impl Throttles {
         if let Some(tokens) = &mut self.tokens {
             let own = self.buckets.at(bucket);
             let need = Need {
+                throttle,
+                sole_limit: it.sole_limit(),
                 has_waiters: has_waiters && it.subscribers > 0,
                 has_capacity: next == Some(NextAvailable::Now),
                 has_unsent: own.history.reserved() > 0,
@@ -376,7 +404,7 @@ impl Throttles {
     /// Grants one delivery from a bucket.
     pub(crate) fn reserve(&mut self, bucket: u32, now: Millis) {
         if let Some(tokens) = &mut self.tokens {
-            tokens.on_used(bucket);
+            tokens.on_used(now, bucket);
         }
         let throttle = self.buckets.at(bucket).throttle;
         let slot = self.slots.get(throttle as usize);

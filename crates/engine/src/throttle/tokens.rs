@@ -4,9 +4,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use tanda_model::cluster::allotment::AllotmentAsk;
 use tanda_model::cluster::call::{Ask, Grant, TokenRequest};
-use tanda_model::{GroupId, KeyPart, Millis, ThrottleSpec};
+use tanda_model::{GroupId, KeyPart, Millis, ThrottleLimit, ThrottleSpec};
 
+use super::allotments::{Allotments, Renewal};
 use super::registry::Throttles;
 
 /// A token may be used for this long after it was asked for.
@@ -19,11 +21,12 @@ const KEEP_MS: u64 = 50;
 const WAIT_MS_MAX: u64 = 1_000;
 const RETRY_MS: u64 = 50;
 const ASK_TOKENS_MAX: u32 = 8192;
-const ASKS_MAX: usize = 4096;
+pub(super) const ASKS_MAX: usize = 4096;
 
 #[derive(Debug, Default)]
 pub(crate) struct Tokens {
-    /// The buckets that have tokens or want some. Such a bucket is never dropped.
+    pub(crate) allotments: Allotments,
+    /// The other buckets that have tokens or want some. Such a bucket is never dropped.
     supplies: BTreeMap<u32, Supply>,
     /// When to look at a bucket again.
     timers: BTreeSet<(Millis, u32)>,
@@ -43,6 +46,8 @@ pub(crate) struct Tokens {
 struct Supply {
     /// The size of the next ask. It doubles while the bucket uses all that it gets.
     demand: u32,
+    /// The last ask got less than it wanted.
+    is_short: bool,
     state: State,
 }
 
@@ -70,7 +75,8 @@ impl Tokens {
         }
     }
 
-    pub(super) fn on_used(&mut self, bucket: u32) {
+    pub(super) fn on_used(&mut self, now: Millis, bucket: u32) {
+        self.allotments.on_used(now, bucket);
         if let Some(State::Holding { count, used, .. }) =
             self.supplies.get_mut(&bucket).map(|it| &mut it.state)
         {
@@ -88,13 +94,23 @@ impl Tokens {
 
     /// Moves a bucket on to its next state, and returns whether it must be kept.
     pub(super) fn follow(&mut self, now: Millis, bucket: u32, need: Need) -> bool {
-        let (mut demand, state) = self
-            .supplies
-            .get(&bucket)
-            .map_or((1, None), |it| (it.demand, Some(it.state)));
-        match state {
+        if self.allotments.follow(now, bucket, need) {
+            return true;
+        }
+        let supply = self.supplies.get(&bucket).copied();
+        let mut demand = supply.map_or(1, |it| it.demand);
+        // Renewals cost calls, so only a bucket that has reached its limit gets an allotment.
+        let is_at_limit = !need.has_capacity || supply.is_some_and(|it| it.is_short);
+        let allotted = (need.has_waiters && is_at_limit)
+            .then(|| self.allotments.possible_limit(now, need))
+            .flatten();
+        match supply.map(|it| it.state) {
             Some(State::Asking) => return true,
-            Some(State::Waiting { until }) if now < until && need.has_waiters => return true,
+            Some(State::Waiting { until })
+                if now < until && need.has_waiters && allotted.is_none() =>
+            {
+                return true;
+            }
             Some(State::Holding {
                 count, used, until, ..
             }) if need.has_unsent || used < count && now < until => {
@@ -112,14 +128,20 @@ impl Tokens {
             }
             Some(State::Waiting { .. }) | None => {}
         }
-        if need.has_waiters && need.has_capacity {
-            let (demand, state) = (demand.min(ASK_TOKENS_MAX), State::Asking);
-            self.supplies.insert(bucket, Supply { demand, state });
+        if let Some(limit) = allotted {
+            self.allotments.begin(now, bucket, limit, demand);
+        } else if need.has_waiters && need.has_capacity {
+            let supply = Supply {
+                demand: demand.min(ASK_TOKENS_MAX),
+                is_short: false,
+                state: State::Asking,
+            };
+            self.supplies.insert(bucket, supply);
             self.wanted.insert(bucket);
             return true;
         }
         self.supplies.remove(&bucket);
-        false
+        allotted.is_some()
     }
 
     /// Whether a request for tokens is in flight or about to be sent.
@@ -128,11 +150,13 @@ impl Tokens {
             .as_ref()
             .is_some_and(|(buckets, _)| !buckets.is_empty())
             || !self.wanted.is_empty() && self.retry_at.is_none()
+            || self.allotments.is_growing()
     }
 
     pub(crate) fn next_time(&self) -> Option<Millis> {
         let timer = self.timers.first().map(|it| it.0);
-        timer.into_iter().chain(self.retry_at).min()
+        let times = [timer, self.retry_at, self.allotments.next_time()];
+        times.into_iter().flatten().min()
     }
 
     pub(super) const fn on_declarations_changed(&mut self) {
@@ -140,13 +164,16 @@ impl Tokens {
     }
 
     pub(super) fn memory_bytes(&self) -> usize {
-        self.supplies.len() * 96
+        self.supplies.len() * 96 + self.allotments.memory_bytes()
     }
 }
 
 /// What a bucket needs of its tokens.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Need {
+    pub(super) throttle: u32,
+    /// See `Throttle::sole_limit`.
+    pub(super) sole_limit: Option<ThrottleLimit>,
     pub(super) has_waiters: bool,
     /// This group's own deliveries leave room in the windows.
     pub(super) has_capacity: bool,
@@ -220,6 +247,17 @@ impl Throttles {
         })
     }
 
+    /// The asks of the next request for allotments; none if no request is due.
+    pub(crate) fn take_allotment_asks(&mut self, now: Millis) -> Vec<AllotmentAsk> {
+        let due = (self.tokens.as_mut()).map(|it| it.allotments.take_due(now, &self.buckets));
+        let ask = |(bucket, it): (u32, Renewal)| AllotmentAsk {
+            ask: self.ask(bucket, it.wanted),
+            limit: it.limit,
+            held: it.held,
+        };
+        due.into_iter().flatten().map(ask).collect()
+    }
+
     fn declarations(&self) -> Vec<ThrottleSpec> {
         let declared = self.iter().filter(|(_, it)| it.subscribers > 0);
         let specs = declared.map(|(_, it)| ThrottleSpec {
@@ -278,7 +316,11 @@ impl Throttles {
                 }
             };
             it.timers.insert((until, *bucket));
-            it.supplies.entry(*bucket).and_modify(|it| it.state = state);
+            if let Some(supply) = it.supplies.get_mut(bucket) {
+                supply.is_short =
+                    !matches!(grant, Grant::Tokens { count, .. } if count >= supply.demand);
+                supply.state = state;
+            }
         }
         for bucket in buckets {
             self.follow(bucket, now);

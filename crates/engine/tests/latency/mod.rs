@@ -3,3 +3,4 @@
 mod moves;
 mod network;
 mod policies;
+mod throttles;

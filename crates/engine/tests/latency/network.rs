@@ -31,6 +31,13 @@ struct Link {
     busy_until_us: u64,
 }
 
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Delivery {
+    pub(super) group: usize,
+    pub(super) leased_at: Millis,
+    pub(super) sent_at: Millis,
+}
+
 pub(super) struct Network {
     pub(super) groups: Vec<Harness>,
     pub(super) round_trip_ms: u64,
@@ -41,6 +48,7 @@ pub(super) struct Network {
     pub(super) link_wait_ms: u64,
     /// The calls for this group fail.
     pub(super) unreachable: Option<usize>,
+    pub(super) deliveries: Vec<Delivery>,
     /// Every call, with its destination.
     pub(super) calls: Vec<(usize, Call)>,
     /// By time and number, each with the group that takes it.
@@ -73,6 +81,7 @@ impl Network {
             bytes_per_s: u64::MAX,
             link_wait_ms: 0,
             unreachable: None,
+            deliveries: Vec::new(),
             calls: Vec::new(),
             steps: BTreeMap::new(),
             links: BTreeMap::new(),
@@ -232,8 +241,19 @@ impl Network {
     }
 
     fn release(&mut self, group: usize, event: Event) {
-        if let Event::Queue(_, QueueEvent::Delivery(mut batch)) = event {
+        if let Event::Queue(token, QueueEvent::Delivery(mut batch)) = event {
             let h = &mut self.groups[group];
+            let wait_ms = h.engine.conditions().on_delivery_committed(h.now, &batch);
+            if wait_ms > 0 {
+                let step = Step::Committed(Event::Queue(token, QueueEvent::Delivery(batch)));
+                return self.schedule(self.now().after_ms(wait_ms), group, step);
+            }
+            let delivery = Delivery {
+                group,
+                leased_at: batch.leased_at,
+                sent_at: h.now,
+            };
+            self.deliveries.extend(batch.items.iter().map(|_| delivery));
             h.engine.released(h.now, &mut batch);
             let out = h.run();
             return self.commit(group, out);

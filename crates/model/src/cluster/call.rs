@@ -6,6 +6,7 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use crate::cluster::allotment::{Allotment, AllotmentAsk};
 use crate::cluster::copy::{CopyChunk, CopyRequest};
 use crate::dead_letter::relay::{Batch, BatchStamp, LetterOptions, Outcome};
 use crate::{
@@ -56,6 +57,8 @@ pub enum CallKind {
     },
     /// To the meta group: replaces `Updated` from [`crate::Feature::SettingsReports`] on.
     Settings(SettingsReport),
+    /// To the meta group, from this group. Needs [`crate::Feature::Allotments`].
+    Allot(GroupId, Vec<AllotmentAsk>),
 }
 
 /// The current settings of some queues of a data group.
@@ -158,6 +161,8 @@ pub enum ReturnKind {
     SourceDeleted(Vec<GroupId>),
     /// Whether [`CallKind::RenewLease`] was granted.
     Lease(bool),
+    /// One for each ask of [`CallKind::Allot`].
+    Allotted(Vec<Allotment>),
 }
 
 /// The part of the catalog that data groups need.
@@ -455,6 +460,7 @@ impl Call {
             CallKind::RelayBatch(all) => all.items.iter().map(|it| of(&it.message)).sum(),
             CallKind::CheckReceipts(_, positions) => size_of_val(positions.as_slice()),
             CallKind::Tokens(it) => it.asks.len() * ENTRY_BYTES,
+            CallKind::Allot(_, asks) => asks.len() * ENTRY_BYTES,
             CallKind::Deleted(_) | CallKind::RenewLease { .. } => 0,
             CallKind::Settings(it) => it
                 .queues

@@ -58,6 +58,8 @@ features! {
 
     /// The meta group sends a data group only the changes of the catalog that it may lack.
     CatalogChanges since 3,
+    /// A data group can get throttle tokens that it uses once in every window.
+    Allotments since 3,
     /// The source of a move accepts several requests for chunks at a time.
     CopyWindow since 3,
     /// One request to the meta group completes the deletion of a queue.

@@ -1,5 +1,6 @@
 //! A cluster as clients and operators see it.
 
+pub mod allotment;
 pub mod attach;
 pub mod call;
 pub mod call_probe;

@@ -15,6 +15,7 @@ use crate::leader::groups::moves::copy::source::ChunkOrder;
 use crate::leader::groups::moves::frozen::{FreezeCheck, Freezer};
 use crate::leader::groups::moves::import::Importer;
 use crate::leader::groups::moves::table::LocalStep;
+use crate::leader::groups::throttle_grants::allotter::Allotter;
 
 impl Engine {
     /// Tells the meta group's engine about the data groups. Queues move between them by themselves
@@ -126,6 +127,9 @@ impl Engine {
                 None
             }
             CallKind::Tokens(request) => Some(granting!(self).grant_tokens(cx, request)),
+            CallKind::Allot(group, asks) => {
+                Some(Allotter(granting!(self)).allot_all(cx, group, &asks))
+            }
         }
     }
 
@@ -172,6 +176,7 @@ impl Engine {
                 self.jobs.push_back(job);
             }
             CallPurpose::Tokens => granting!(self).on_granted(cx.now, result),
+            CallPurpose::Allotments => granting!(self).on_allotted(cx.now, result),
         }
     }
 

@@ -52,7 +52,9 @@ handlers! {
     kv = crate::leader::kv::Kv(core; routes, watches);
     locator = crate::leader::groups::placement::locate::Locator(core; calls, directory);
     message_importer = crate::leader::enqueue::import::MessageImporter(core; inbound);
-    metric_queries = crate::leader::inspect::metrics::MetricQueries(core.store, core.consumers;);
+    metric_queries = crate::leader::inspect::metrics::MetricQueries(
+        core.store, core.consumers; sample_digests
+    );
     mover = crate::leader::groups::moves::coordinator::Mover(
         core; calls, directory, moves, sharing, grantor
     );

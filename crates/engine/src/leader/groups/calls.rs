@@ -35,6 +35,7 @@ pub(crate) enum CallPurpose {
     Orphans(QueueId, Vec<Orphan>),
     Redrive(Box<Job>),
     Tokens,
+    Allotments,
 }
 
 /// The calls that this engine has sent.

@@ -1,6 +1,6 @@
 //! What a node reports between steps.
 
-use tanda_model::Millis;
+use tanda_model::{DeliveryBatch, Millis};
 
 use crate::leader::core::LeaderCore;
 use crate::leader::store::guard::Guarded;
@@ -18,6 +18,16 @@ impl Conditions<'_> {
             self.core.change().throttles.migrate_from = Some(0);
         }
         self.core.change().config_mut().cluster_version = version;
+    }
+
+    /// Reports that the leases of a delivery are committed. Returns the milliseconds for which its
+    /// throttles still hold it back; call this again after them.
+    #[must_use]
+    pub fn on_delivery_committed(&mut self, now: Millis, batch: &DeliveryBatch) -> u64 {
+        let tokens = self.throttles.tokens.as_mut().filter(|_| batch.throttled);
+        tokens.map_or(0, |it| {
+            now.until(it.allotments.lead.on_committed(now, batch.leased_at))
+        })
     }
 
     /// Sets [`tanda_model::EngineConfig::wall_offset`] from a measurement.

@@ -3,11 +3,14 @@
 //! A token is a permit that stays open until its group reports whether it was used. It counts from
 //! the grant until one window after the report, so no window can hold too many deliveries.
 
+pub(crate) mod allotter;
+
 use std::collections::{BTreeMap, VecDeque};
 
 use tanda_model::cluster::call::{Ask, CallKind, Grant, ReturnKind, TokenRequest};
-use tanda_model::{GroupId, KeyPart, Millis, ThrottleSpec};
+use tanda_model::{Feature, GroupId, KeyPart, Millis, ThrottleSpec};
 
+use self::allotter::Demands;
 use super::calls::{CallPurpose, Calls};
 use crate::leader::context::Cx;
 use crate::leader::store::QueueStore;
@@ -35,11 +38,13 @@ pub(crate) struct Grantor {
     next_id: u64,
     /// The groups that wait for a bucket, in order.
     lines: BTreeMap<u32, VecDeque<Turn>>,
+    demands: Demands,
     sweep_at: Millis,
 }
 
 #[derive(Debug)]
 struct OpenGrant {
+    bucket: u32,
     ends_at: Millis,
     permits: Vec<u32>,
 }
@@ -141,17 +146,10 @@ impl Granting<'_> {
     }
 
     fn grant(&mut self, cx: &mut Cx<'_>, group: GroupId, ask: &Ask, left: &mut u32) -> Grant {
-        let (now, throttles) = (cx.now, &mut self.throttles);
-        let is_declared = |at: &u32| throttles.at(*at).is_some_and(|it| it.remote > 0);
-        let throttle = throttles.find(&ask.name, &ask.key).filter(is_declared);
-        let Some(throttle) = throttle.filter(|_| *left > 0) else {
+        let Some(bucket) = (*left > 0).then(|| self.bucket_of(ask)).flatten() else {
             return Grant::Wait { ms: RETRY_MS };
         };
-        let bucket = throttles.bucket(BucketKey {
-            throttle,
-            shared: ask.shared,
-            values: &ask.values,
-        });
+        let (now, throttles) = (cx.now, &mut self.throttles);
         let wait_ms = match throttles.next_available(bucket, now) {
             NextAvailable::Now => 0,
             NextAvailable::At(at) => now.until(at),
@@ -167,6 +165,18 @@ impl Granting<'_> {
         *left -= count;
         let id = self.open_grant(cx, bucket, count);
         Grant::Tokens { id, count }
+    }
+
+    /// Finds or creates the bucket; `None` if no data group is known to declare its throttle.
+    fn bucket_of(&mut self, ask: &Ask) -> Option<u32> {
+        let throttles = &mut self.throttles;
+        let is_declared = |at: &u32| throttles.at(*at).is_some_and(|it| it.remote > 0);
+        let throttle = throttles.find(&ask.name, &ask.key).filter(is_declared)?;
+        Some(throttles.bucket(BucketKey {
+            throttle,
+            shared: ask.shared,
+            values: &ask.values,
+        }))
     }
 
     /// Logs tokens as charged, and returns the id of their grant.
@@ -187,7 +197,14 @@ impl Granting<'_> {
         grantor.next_id += 1;
         let id = (self.calls.epoch << 32).wrapping_add(grantor.next_id);
         let ends_at = cx.now.after_ms(OPEN_MS);
-        grantor.open.insert(id, OpenGrant { ends_at, permits });
+        grantor.open.insert(
+            id,
+            OpenGrant {
+                bucket,
+                ends_at,
+                permits,
+            },
+        );
         id
     }
 
@@ -214,6 +231,7 @@ impl Granting<'_> {
         if grantor.sweep_at <= cx.now {
             grantor.sweep_at = cx.now.after_ms(OPEN_MS);
             (grantor.lines).retain(|_, line| line.iter().any(|it| cx.now < it.until));
+            grantor.demands.expire(cx.now);
         }
     }
 
@@ -229,6 +247,32 @@ impl Granting<'_> {
                 CallPurpose::Tokens,
             );
         }
+        let config = self.store.config();
+        if let Some(tokens) = &mut self.throttles.tokens {
+            tokens.allotments.are_supported = config.supports(Feature::Allotments);
+        }
+        let asks = self.throttles.take_allotment_asks(cx.now);
+        if !asks.is_empty() {
+            let call = CallKind::Allot(config.group, asks);
+            self.calls
+                .call(cx, GroupId::META, call, CallPurpose::Allotments);
+        }
+    }
+
+    pub(crate) fn on_allotted(&mut self, now: Millis, result: Option<ReturnKind>) {
+        let answers = if let Some(ReturnKind::Allotted(answers)) = result {
+            answers
+        } else {
+            Vec::new()
+        };
+        let throttles = &mut *self.throttles;
+        if let Some(tokens) = &mut throttles.tokens {
+            let buckets = tokens
+                .allotments
+                .on_answers(now, answers, &throttles.buckets);
+            throttles.follow_buckets(now, buckets);
+        }
+        self.store.agenda_mut().gets.on_tokens();
     }
 
     pub(crate) fn on_granted(&mut self, now: Millis, result: Option<ReturnKind>) {

@@ -1,0 +1,183 @@
+//! Throttles come close to their limits over long links, and never exceed them.
+
+use rand_xoshiro::SplitMix64;
+use rand_xoshiro::rand_core::SeedableRng;
+use tanda_model::cluster::call::CallKind;
+use tanda_model::{
+    EngineConfig, LeaseMode, Millis, QueueRequest, Request, SubId, SubRequest, ThrottleSpec,
+};
+
+use super::network::{Delivery, Network};
+use crate::harness::random::Random;
+use crate::harness::{CONN, Msg, batch, build};
+use crate::scenarios::throttles::{and, per};
+
+const QUEUES: [&str; 3] = ["a", "b", "c"];
+const SUB: SubId = SubId {
+    conn: CONN,
+    token: 7,
+};
+
+/// The data groups have one queue each.
+fn network(cluster_version: u16) -> Network {
+    let config = EngineConfig {
+        cluster_version,
+        ..EngineConfig::default()
+    };
+    let mut net = Network::new(40, &config);
+    assert_eq!(QUEUES.map(|it| net.create(it)), [1, 2, 3]);
+    net
+}
+
+fn publish(net: &mut Network, group: usize, count: u64) {
+    let messages = vec![Msg::to(QUEUES[group - 1]); count.try_into().unwrap()];
+    let request = QueueRequest::Publish(batch(&messages));
+    net.handle(group, Request::Queue(build::reply_to(CONN, 0), request));
+}
+
+fn subscribe(net: &mut Network, group: usize, throttle: &ThrottleSpec) {
+    let throttles = vec![throttle.clone()];
+    let spec = build::subscribe_spec(QUEUES[group - 1], None, LeaseMode::Timed, throttles);
+    net.handle(group, Request::Sub(SUB, SubRequest::Subscribe(spec)));
+}
+
+/// Checks the times at which the messages were leased, and those at which they were sent.
+fn assert_within_limits(deliveries: &[Delivery], throttle: &ThrottleSpec) {
+    let clocks: [fn(&Delivery) -> Millis; 2] = [|it| it.leased_at, |it| it.sent_at];
+    for clock in clocks {
+        let mut times: Vec<_> = deliveries.iter().map(clock).collect();
+        times.sort_unstable();
+        for limit in &throttle.limits {
+            let max = usize::try_from(limit.max_deliveries).unwrap();
+            for it in times.windows(max + 1) {
+                assert!(it[0].until(it[max]) >= limit.window_ms, "{limit:?}: {it:?}");
+            }
+        }
+    }
+}
+
+/// The deliveries of the next `ms`.
+fn measure(net: &mut Network, ms: u64) -> Vec<Delivery> {
+    let start = net.deliveries.len();
+    net.advance(ms);
+    net.deliveries[start..].to_vec()
+}
+
+#[test]
+fn a_throttle_reaches_nine_tenths_of_its_limit() {
+    let cases = [
+        (10, 100, 1, 3_000),
+        (10, 100, 3, 5_000),
+        (1, 100, 2, 10_000),
+        (5, 1_000, 2, 20_000),
+        (2, 4_000, 1, 80_000),
+    ];
+    for (max, window_ms, groups, ms) in cases {
+        let (mut net, throttle) = (network(3), per("api", max, window_ms));
+        let (allowed, warm_up_ms) = (max * ms / window_ms, 2_000 + 2 * window_ms);
+        for group in 1..=groups {
+            publish(&mut net, group, allowed + max * warm_up_ms / window_ms);
+            subscribe(&mut net, group, &throttle);
+        }
+        net.advance(warm_up_ms);
+        let sent = measure(&mut net, ms);
+        let case = format!("{} of {allowed} in {groups} groups", sent.len());
+        assert!(sent.len() as u64 * 10 >= allowed * 9, "{case}");
+        for group in 1..=groups {
+            let own = sent.iter().filter(|it| it.group == group).count();
+            assert!(own * 2 * groups >= sent.len(), "{own} in {group}, {case}");
+        }
+        assert_within_limits(&net.deliveries, &throttle);
+    }
+}
+
+#[test]
+fn a_throttle_holds_across_failovers_and_changing_commit_times() {
+    for seed in 0..8 {
+        println!("seed {seed}");
+        let mut random = Random(SplitMix64::seed_from_u64(seed));
+        let throttle = per(
+            "api",
+            random.pick(&[1, 3, 10]),
+            random.pick(&[30, 100, 700]),
+        );
+        let mut net = network(3);
+        (1..=3).for_each(|it| subscribe(&mut net, it, &throttle));
+        for _ in 0..100 {
+            let (group, data_group) = (random.index(4), 1 + random.index(3));
+            match random.below(40) {
+                0 => {
+                    net.restart(group);
+                    if group > 0 {
+                        subscribe(&mut net, group, &throttle);
+                    }
+                }
+                1..4 => net.unreachable = random.chance(20).then_some(0),
+                4..20 => net.extra_commit_ms[group] = random.pick(&[0, 0, 20, 150]),
+                _ => publish(&mut net, data_group, random.below(30)),
+            }
+            net.advance(random.below(300));
+        }
+        net.unreachable = None;
+        publish(&mut net, 1, 1);
+        assert!(!measure(&mut net, 5_000).is_empty());
+        assert_within_limits(&net.deliveries, &throttle);
+    }
+}
+
+#[test]
+fn a_delivery_waits_if_its_commit_is_faster_than_the_earlier_ones() {
+    let (mut net, throttle) = (network(3), per("api", 2, 400));
+    net.extra_commit_ms[1] = 150;
+    publish(&mut net, 1, 100);
+    subscribe(&mut net, 1, &throttle);
+    net.advance(5_000);
+    net.extra_commit_ms[1] = 0;
+    assert_eq!(measure(&mut net, 2_000).len(), 10);
+    assert_within_limits(&net.deliveries, &throttle);
+}
+
+#[test]
+fn a_second_limit_ends_the_allotments_of_other_groups() {
+    let (mut net, short) = (network(3), per("api", 10, 100));
+    publish(&mut net, 1, 400);
+    subscribe(&mut net, 1, &short);
+    net.advance(2_000);
+    let both = and(short, 15, 2_000);
+    subscribe(&mut net, 2, &both);
+    net.advance(1_000);
+    let sent = measure(&mut net, 6_000);
+    assert!(sent.len() >= 30, "{}", sent.len());
+    assert_within_limits(&sent, &both);
+}
+
+#[test]
+fn an_idle_group_returns_its_allotment_and_stops_renewing_it() {
+    let (mut net, throttle) = (network(3), per("api", 10, 100));
+    publish(&mut net, 1, 100);
+    subscribe(&mut net, 1, &throttle);
+    net.advance(5_000);
+    let asks = |net: &Network| {
+        let calls = net.calls.iter();
+        calls
+            .filter(|(_, it)| matches!(it.0, CallKind::Allot(..)))
+            .count()
+    };
+    let before = asks(&net);
+    net.advance(5_000);
+    assert!(before > 0 && net.deliveries.len() == 100);
+    assert_eq!(asks(&net), before);
+}
+
+#[test]
+fn cluster_version_2_has_no_allotments() {
+    let (mut net, throttle) = (network(2), per("api", 10, 100));
+    publish(&mut net, 1, 50);
+    subscribe(&mut net, 1, &throttle);
+    assert_eq!(measure(&mut net, 5_000).len(), 50);
+    assert!(
+        !net.calls
+            .iter()
+            .any(|(_, it)| matches!(it.0, CallKind::Allot(..)))
+    );
+}
