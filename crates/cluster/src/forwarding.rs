@@ -3,8 +3,8 @@
 
 use tanda_forward::{CallOrigin, Leader, Multiplexer};
 use tanda_model::{
-    AdminReply, CALLS, ConnId, Event, Feature, GroupId, GroupReply, GroupRequest, Millis, NodeId,
-    OwnState, QueueRequest, ReplyTo, Request, Return,
+    AdminReply, AdminRequest, CALLS, ConnId, Event, Feature, GroupId, GroupReply, GroupRequest,
+    Millis, NodeId, OwnState, QueueRequest, ReplyTo, Request, Return,
 };
 use tanda_wal::Disk;
 
@@ -72,19 +72,32 @@ impl Forwarding {
         membership: Option<&GroupMembership<D>>,
         role: &Role<D>,
     ) {
-        let replica = role.meta_replica();
-        if let Request::Queue(_, QueueRequest::Publish(_) | QueueRequest::Transaction(..)) = request
-            && let Some(it) = membership
-            && let Some(routes) = it
-                .route_lease
-                .current(now, it.group().term(), &it.lease, role)
-            && let Request::Queue(reply, request) = request
-        {
-            return self
-                .multiplexer
-                .on_publish(now, reply, request, routes, replica);
+        let (multiplexer, replica) = (&mut self.multiplexer, role.meta_replica());
+        let routes = || {
+            let it = membership?;
+            (it.route_lease).current(now, it.group().term(), &it.lease, role)
+        };
+        let is_check = matches!(
+            &request,
+            Request::Admin { request: AdminRequest::DeclareExchange(spec), .. } if spec.passive
+        );
+        let is_publish = matches!(
+            request,
+            Request::Queue(_, QueueRequest::Publish(_) | QueueRequest::Transaction(..))
+        );
+        match ((is_check || is_publish).then(routes).flatten(), request) {
+            (Some(routes), Request::Queue(reply, request)) => {
+                multiplexer.on_publish(now, reply, request, routes, replica);
+            }
+            (
+                Some(routes),
+                Request::Admin {
+                    reply,
+                    request: AdminRequest::DeclareExchange(spec),
+                },
+            ) => multiplexer.on_exchange_check(now, reply, spec, routes, replica),
+            (_, request) => multiplexer.on_request(now, request, replica),
         }
-        self.multiplexer.on_request(now, request, replica);
     }
 
     pub(crate) fn on_handoff<D: Disk>(

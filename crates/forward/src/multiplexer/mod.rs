@@ -31,8 +31,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use self::local_router::LocalRouter;
 use tanda_model::{
-    AdminReply, AdminRequest, Call, ConnId, ConnRequest, Event, Feature, GroupId, GroupReply,
-    GroupRequest, Millis, NodeId, QueueRequest, ReplyTo, Request, Return, SettleQueue, Settlement,
+    AdminReply, AdminRequest, Call, ConnId, ConnRequest, Event, ExchangeSpec, Feature, GroupId,
+    GroupReply, GroupRequest, Millis, NodeId, QueueRequest, ReplyTo, Request, Return, SettleQueue,
+    Settlement,
 };
 
 use self::connection::MultiplexedConnection;
@@ -168,6 +169,30 @@ impl Multiplexer {
             it.accept_batch(cx, reply, request, routed);
             it.advance(cx);
         });
+    }
+
+    /// Like [`Self::on_request`] for a passive declaration. The node answers it itself if the
+    /// exchange exists, and if no earlier request of the connection is unanswered.
+    pub fn on_exchange_check(
+        &mut self,
+        now: Millis,
+        reply: ReplyTo,
+        spec: Box<ExchangeSpec>,
+        routes: CurrentRoutes<'_>,
+        replica: MetaReplica<'_>,
+    ) {
+        let exchange = routes.tables.topology().find(spec.vhost, &spec.name);
+        let exists = exchange.is_some() && !spec.name.is_empty();
+        let connection = self.connections.get_mut(&reply.conn);
+        let is_current = (connection.zip(self.forwarders.existing(GroupId::META)))
+            .is_some_and(|(it, meta)| it.is_idle() && it.may_route(reply.conn, meta));
+        if exists && is_current {
+            let (conn, token) = (reply.conn, reply.token);
+            let reply = Box::new(AdminReply::ExchangeDeclared(Ok(())));
+            return self.events.push((conn, Event::Admin { token, reply }));
+        }
+        let request = AdminRequest::DeclareExchange(spec);
+        self.on_request(now, Request::Admin { reply, request }, replica);
     }
 
     /// The number of messages that this node has routed itself.

@@ -79,8 +79,8 @@ pub(super) struct Tx {
     pub(super) batch: Batch,
     /// Taken from the channel's unacked messages.
     pub(super) settled: Vec<(u64, HeldMessage, Settlement)>,
-    /// The latest exchanges verified to exist. A commit keeps them, because in a cluster each check
-    /// costs more round trips than the commit.
+    /// The latest exchanges verified to exist. A commit keeps them, because in a cluster a check
+    /// can cost more round trips than the commit.
     pub(super) found: VecDeque<Vec<u8>>,
 }
 
