@@ -19,6 +19,24 @@ pub(crate) enum BackupState {
 }
 
 impl BackupState {
+    pub(crate) fn begin<D: Disk>(
+        &mut self,
+        now: Millis,
+        membership: Option<&mut GroupMembership<D>>,
+    ) -> Result<(), BackupRefused> {
+        let is_sending = (membership.as_ref()).is_some_and(|it| it.sender.uses_backup());
+        if is_sending || *self != Self::None {
+            return Err(BackupRefused::Busy);
+        }
+        // Start at the next millisecond: a lease request from this one may predate the backup.
+        let since = now.after_ms(1);
+        *self = Self::Waiting(since);
+        if let Some(it) = membership {
+            it.lease.ask_at(since);
+        }
+        Ok(())
+    }
+
     pub(crate) fn take<D: Disk>(
         &mut self,
         now: Millis,

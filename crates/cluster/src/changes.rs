@@ -2,6 +2,7 @@
 //!
 //! A change describes a target state, so the next leader can continue it when it is resent.
 
+mod requested;
 mod steps;
 
 use std::collections::VecDeque;
@@ -9,6 +10,7 @@ use std::collections::VecDeque;
 use tanda_consensus::TICK_MS;
 use tanda_model::{ClusterChange, ClusterChangeError, Millis, ReplyTo};
 
+use self::requested::RequestedSteps;
 pub(crate) use self::steps::{Action, LeaderView};
 use crate::MemberConfig;
 use crate::packet::{Applicant, Outbox};
@@ -87,7 +89,7 @@ impl Changes {
             return Some(Action::Commit(configuration));
         }
         while let Some((reply, change, deadline)) = self.pending.front().copied() {
-            let result = match cluster.step_toward(change) {
+            let result = match RequestedSteps(cluster).step_toward(change) {
                 Ok(Some(Action::Wait)) if cluster.now < deadline => break,
                 Ok(Some(Action::Wait)) if matches!(change, ClusterChange::Remove(_)) => {
                     Err(ClusterChangeError::Retiring)
@@ -117,7 +119,7 @@ impl Changes {
         self.check_at = cluster.now.after_ms(TICK_MS);
         cluster
             .toward_plan()
-            .or_else(|| cluster.retire())
+            .or_else(|| RequestedSteps(cluster).retire())
             .or_else(|| {
                 let configuration = cluster.without_damaged(out);
                 configuration

@@ -1,8 +1,10 @@
 //! The state of a leading member: the engine, and the gateway through which requests reach it.
 
+mod members;
+
 use std::collections::VecDeque;
 
-use tanda_consensus::{Group, ReadId};
+use tanda_consensus::ReadId;
 use tanda_forward::Gateway;
 use tanda_model::manage::{self, quotas};
 use tanda_model::{
@@ -12,20 +14,17 @@ use tanda_model::{
 use tanda_node::{Node, is_read_reply};
 use tanda_wal::Disk;
 
+pub(crate) use self::members::MemberStates;
 use crate::MemberConfig;
 use crate::changes::{Action, Changes, LeaderView};
 use crate::commit_watch::CommitWatch;
-use crate::configuration::ClusterConfiguration;
-use crate::groups::GroupPlan;
 use crate::lease::LEASE_MS;
 use crate::packet::{Body, Outbox, TrafficClass};
 use crate::peers::{Peer, Peers};
 use crate::pending_reads::PendingReads;
 use crate::route_notifier::RouteNotifier;
 use crate::suspension::{SuspendedRequests, is_for_lease};
-use tanda_model::{
-    CALLS, ClusterChange, GroupHint, GroupReply, GroupRequest, GroupView, RemainingGraces,
-};
+use tanda_model::{CALLS, ClusterChange, GroupReply, GroupRequest, GroupView, RemainingGraces};
 
 /// The engine gets no requests while more of the log than this is uncommitted or unsynced.
 const BACKLOG_BYTES_MAX: u64 = 32 << 20;
@@ -59,37 +58,6 @@ pub(crate) struct Leadership<D: Disk> {
     table_change: Option<(u64, Millis)>,
     /// Responses that wait for such a change to reach all nodes.
     held: VecDeque<((u64, Millis), ConnId, Event)>,
-}
-
-/// What the leader's node knows about the members, including itself.
-pub(crate) struct MemberStates<'a> {
-    pub(crate) own_id: NodeId,
-    pub(crate) configuration: &'a ClusterConfiguration,
-    pub(crate) peers: &'a Peers,
-    pub(crate) group: &'a Group,
-    pub(crate) is_leaving: bool,
-    pub(crate) is_damaged: bool,
-    /// This member's flush makes no progress.
-    pub(crate) is_flush_stalled: bool,
-    /// The disk is full or stalled for any member of this node.
-    pub(crate) is_disk_impaired: bool,
-    /// The nodes whose disks are slow, by their IDs in the meta group.
-    pub(crate) slow_disks: &'a [NodeId],
-    /// In the meta group, the data groups.
-    pub(crate) groups: &'a [GroupView],
-    /// In a data group, its plan.
-    pub(crate) plan: Option<&'a GroupPlan>,
-}
-
-impl MemberStates<'_> {
-    /// Whether full disks leave too few voters that can store entries.
-    fn are_followers_full(&self, now: Millis) -> bool {
-        let is_full = |id| self.peers.live_status(now, id).map(|it| it.is_disk_full);
-        let followers = self.configuration.voters().filter(|id| *id != self.own_id);
-        let lacking = followers.filter(|id| is_full(*id) != Some(false)).count();
-        self.peers.ids().any(|id| is_full(id) == Some(true))
-            && 2 * lacking >= self.configuration.voters().count()
-    }
 }
 
 /// A planned transfer of the leadership.
@@ -341,7 +309,7 @@ impl<D: Disk> Leadership<D> {
         let may_change = cluster.group.can_change_members()
             && cluster.entries.is_configuration_recoverable()
             && self.changes.is_due(now);
-        let must_leave = must_leave(members, &cluster);
+        let must_leave = members.must_leave(&cluster);
         let step_ms = handover_step_ms(&cluster);
         let change = may_change.then(|| self.changes.next(cluster, config, out));
         let leave = || must_leave.then(|| cluster.successor().map(Action::HandOver));
@@ -384,24 +352,9 @@ impl<D: Disk> Leadership<D> {
 
     /// Tells the engine which groups may get queues.
     fn hint_groups(&mut self, members: &MemberStates<'_>) {
-        let hint = |it: &GroupView| GroupHint {
-            group: it.id,
-            leader: it.leader,
-            // Until the plan records the founding, the group could be founded again and lose its
-            // queues.
-            is_open: members
-                .configuration
-                .plans()
-                .any(|(id, plan)| id == it.id && plan.is_founded)
-                && has_majority_of_plan(it)
-                && it
-                    .leader
-                    .is_some_and(|id| !members.configuration.is_draining(id)),
-        };
         let is_calm = members.groups.iter().all(GroupView::is_settled);
         let may_balance = is_calm && self.node.is_rebalancing();
-        self.node
-            .set_groups(members.groups.iter().map(hint).collect(), may_balance);
+        self.node.set_groups(members.hints(), may_balance);
     }
 
     fn begin_handover(&mut self, now: Millis, to: NodeId, step_ms: u64) {
@@ -472,34 +425,12 @@ impl<D: Disk> Leadership<D> {
     }
 }
 
-/// Whether this node should hand over its leadership now.
-fn must_leave(members: &MemberStates<'_>, cluster: &LeaderView<'_>) -> bool {
-    let (configuration, own_id) = (cluster.configuration, cluster.own_id);
-    // A damaged node may fail to reopen its log, so it steps down only if the others have a
-    // majority without it. A learner can lead if it was elected before it applied its demotion.
-    let is_unfit = members.is_leaving
-        || members.is_damaged && cluster.has_intact_majority()
-        || cluster.has_healthier_successor()
-        || cluster.has_faster_successor()
-        || configuration.is_draining(own_id)
-        || configuration.voters().all(|id| id != own_id);
-    // Wait for an uncommitted membership change, which may demote the successor.
-    is_unfit && cluster.group.can_change_members()
-}
-
 fn handover_step_ms(cluster: &LeaderView<'_>) -> u64 {
     if cluster.is_slow(cluster.own_id) {
         SLOW_HANDOVER_STEP_MS
     } else {
         HANDOVER_STEP_MS
     }
-}
-
-/// Whether most planned replicas are voters. A new group starts with one voter, and would confirm
-/// messages without replicating them.
-fn has_majority_of_plan(group: &GroupView) -> bool {
-    let votes = |it: &&tanda_model::ReplicaView| it.membership == tanda_model::Membership::Voter;
-    2 * group.replicas.iter().filter(votes).count() > group.planned.len()
 }
 
 /// The leader change that the engine requests in place of a queue move, with the request's token.

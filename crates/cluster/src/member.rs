@@ -44,7 +44,6 @@ pub struct Member<D: Disk> {
     published: PublishedState,
     started_at: Millis,
     now: Millis,
-
     backup: BackupState,
 }
 
@@ -276,9 +275,7 @@ impl<D: Disk> Member<D> {
         self.published.update_damage(role);
         let Some(it) = self.stage.membership_mut() else {
             self.published.set_outside(&self.stage, &self.config);
-            return self
-                .forwarding
-                .set_leaders(now, Some(None), &self.published);
+            return (self.forwarding).set_leaders(now, Some(None), &self.published);
         };
         in_full |= core::mem::take(&mut it.is_view_outdated);
         if self.published.update_tables(now, it, role) {
@@ -346,10 +343,8 @@ impl<D: Disk> Member<D> {
             Stage::Member(it) => (Some(it.next_deadline()), self.role.next_deadline()),
             Stage::Stopped(_) => (None, None),
         };
-        [stage, node, self.forwarding.multiplexer.next_deadline()]
-            .into_iter()
-            .flatten()
-            .min()
+        let deadlines = [stage, node, self.forwarding.multiplexer.next_deadline()];
+        deadlines.into_iter().flatten().min()
     }
 
     /// See [`Node::take_flush`].
@@ -414,18 +409,7 @@ impl<D: Disk> Member<D> {
     /// # Errors
     /// Another backup, or a snapshot for another node, is in progress.
     pub fn begin_backup(&mut self) -> Result<(), BackupRefused> {
-        let membership = self.stage.membership();
-        let is_sending = membership.is_some_and(|it| it.sender.uses_backup());
-        if is_sending || self.backup != BackupState::None {
-            return Err(BackupRefused::Busy);
-        }
-        // Start at the next millisecond: a lease request from this one may predate the backup.
-        let since = self.now.after_ms(1);
-        self.backup = BackupState::Waiting(since);
-        if let Some(it) = self.stage.membership_mut() {
-            it.lease.ask_at(since);
-        }
-        Ok(())
+        self.backup.begin(self.now, self.stage.membership_mut())
     }
 
     /// See [`Store::take_backup`]. Poll it after each pass.

@@ -32,9 +32,6 @@ use crate::timings::Timings;
 use crate::transfer::{CatchUp, SnapshotSender};
 use crate::{MemberConfig, view};
 
-/// A follower drops new entries while its unsynced bytes exceed this.
-const UNDURABLE_BYTES_MAX: usize = 64 << 20;
-
 /// The state of a member that has joined its group. If a method returns an error, the member must
 /// stop.
 pub(crate) struct GroupMembership<D: Disk> {
@@ -90,7 +87,6 @@ impl<D: Disk> GroupMembership<D> {
             sender: SnapshotSender::new(config.transfer_bytes_per_second),
             tick_at: now,
             candidacy: Candidacy::new(now),
-
             disk: DiskHealth::default(),
             reachability: Reachability::default(),
             timings: Timings::default(),
@@ -130,11 +126,8 @@ impl<D: Disk> GroupMembership<D> {
         self.peers
             .on_configuration(cx.now, &self.configuration, self.id);
         self.is_view_outdated = true;
-        self.configuration
-            .nodes
-            .get(&self.id)
-            .ok_or(Stop::Removed)?;
-        Ok(())
+        let is_member = self.configuration.nodes.contains_key(&self.id);
+        is_member.then_some(()).ok_or(Stop::Removed)
     }
 
     fn with_group(&mut self, cx: &mut Cx<'_, D>, change: impl FnOnce(&mut Group)) {
@@ -164,7 +157,7 @@ impl<D: Disk> GroupMembership<D> {
                 self.peers.send(cx.out, from, digest);
             }
         }
-        let is_deposed = cx.role.is_deposed();
+        let takes_entries = cx.takes_entries();
         let Some(mut io) = cx.io(&self.peers) else {
             // Handle heartbeats and lease answers even while the log is being reopened, so that the
             // node keeps its leader and its lease.
@@ -178,11 +171,7 @@ impl<D: Disk> GroupMembership<D> {
             }
             return;
         };
-        // Dropping an append is safe, because the leader resends it. A deposed node must reopen its
-        // log before it accepts entries.
-        let takes_entries = io.store.entries().is_some_and(Entries::is_complete)
-            && io.store.undurable_bytes() <= UNDURABLE_BYTES_MAX
-            && !is_deposed;
+        // Dropping an append is safe, because the leader resends it.
         let is_newer = message.term > self.replication.group.term();
         let is_append = matches!(message.body, Raft::Append { .. } | Raft::Compacted(_));
         if is_append && (!takes_entries || is_newer && self.replication.group.is_leader()) {
@@ -347,9 +336,8 @@ impl<D: Disk> GroupMembership<D> {
             group.set_may_campaign(may_campaign);
             group.tick();
         });
-        let pinned = self.sender.retained();
         if let Some(store) = cx.role.store_mut() {
-            let limit = cx.config.log_retention_bytes;
+            let (limit, pinned) = (cx.config.log_retention_bytes, self.sender.retained());
             let base = retention::compact(cx.now, store, &self.peers, limit, pinned, cx.out);
             self.replication.group.compact(base);
         }
@@ -372,10 +360,7 @@ impl<D: Disk> GroupMembership<D> {
         let Some(received) = received else {
             return Ok(false);
         };
-        if received.ended {
-            self.reporter.report_soon();
-        }
-        self.reporter.snapshots_received += u64::from(received.is_complete);
+        self.reporter.on_snapshot_part(received);
         if received.began {
             self.restart(cx)?;
         }
@@ -388,10 +373,9 @@ impl<D: Disk> GroupMembership<D> {
         let Some(follower) = cx.role.follower().filter(|it| !it.is_deposed()) else {
             return Ok(false);
         };
-        let group = &self.replication.group;
         // An elected member starts its engine only after it has applied its whole log, including
         // all entries of earlier leaders.
-        let applied = cx.role.entries().map_or(0, Entries::applied);
+        let (group, applied) = (self.group(), cx.role.entries().map_or(0, Entries::applied));
         if !group.can_propose() || applied < group.last().index {
             return Ok(false);
         }
@@ -401,10 +385,8 @@ impl<D: Disk> GroupMembership<D> {
             return Ok(false);
         };
         // Starting the engine blocks this thread, so first send the status that announces it.
-        if !self
-            .reporter
-            .announce_start(group.term(), &follower.stats())
-        {
+        let (term, stats) = (group.term(), follower.stats());
+        if !self.reporter.announce_start(term, &stats) {
             self.promote(cx, offset_ms)?;
         }
         Ok(true)
@@ -430,19 +412,7 @@ impl<D: Disk> GroupMembership<D> {
         let Some(it) = cx.role.leadership_mut() else {
             return;
         };
-        let members = MemberStates {
-            own_id: self.id,
-            configuration: &self.configuration,
-            peers: &self.peers,
-            group: &self.replication.group,
-            is_leaving: self.is_leaving,
-            is_damaged: cx.published.damage.is_some(),
-            is_flush_stalled: self.disk.is_stalled(),
-            is_disk_impaired: cx.published.is_disk_impaired,
-            slow_disks: &cx.published.slow_disks,
-            groups: &cx.published.view.groups,
-            plan: cx.plan,
-        };
+        let members = MemberStates::new(self, cx.published, cx.plan);
         let successor = it.run(cx.now, &members, cx.config, cx.out);
         if let Some(to) = successor {
             self.with_group(cx, |group| group.transfer(to.0));

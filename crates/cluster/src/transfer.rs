@@ -10,6 +10,7 @@ mod sender;
 mod window;
 
 pub(crate) use catch_up::CatchUp;
+pub(crate) use receiver::Received;
 pub(crate) use sender::SnapshotSender;
 
 /// Enough for the default rate at a round trip of 200 ms, and half of what a link queues. The last

@@ -1,15 +1,11 @@
-//! Computes the next step of a membership change from the state of the cluster.
+//! The cluster as its leader sees it, and the membership changes that follow from that view.
 
 use tanda_consensus::Group;
-use tanda_model::{
-    ClusterChange, ClusterChangeError, GroupId, GroupView, Membership, Millis, NodeId, NodeInfo,
-    NodeRole,
-};
+use tanda_model::{GroupView, Membership, Millis, NodeId, NodeInfo, NodeRole};
 use tanda_node::Entries;
 
-use super::refused;
 use crate::MemberConfig;
-use crate::configuration::{ClusterConfiguration, ConfiguredNode, NODES_MAX};
+use crate::configuration::{ClusterConfiguration, NODES_MAX};
 use crate::groups::{GroupPlan, Host, Planner};
 use crate::packet::{Applicant, Outbox};
 use crate::peers::{Peers, Status};
@@ -93,7 +89,7 @@ impl LeaderView<'_> {
 
     /// Whether a node would keep the leadership if it got it. A node that is short of disk space
     /// hands it over again unless all others are short too.
-    fn would_keep_leading(&self, id: NodeId) -> bool {
+    pub(super) fn would_keep_leading(&self, id: NodeId) -> bool {
         self.is_up(id) || self.can_lead(id) && self.has_bad_disk && !self.has_healthier_successor()
     }
 
@@ -117,139 +113,6 @@ impl LeaderView<'_> {
         status.is_some_and(|it| it.role == NodeRole::Follower)
             && matched >= self.entries.base().1
             && self.entries.bytes_from(matched + 1) <= LAG_BYTES_MAX
-    }
-
-    /// The next step of a change; `None` if it has taken effect.
-    pub(super) fn step_toward(
-        &self,
-        change: ClusterChange,
-    ) -> Result<Option<Action>, ClusterChangeError> {
-        use ClusterChange::{CancelDrain, Drain, Finalize, MoveGroup, MoveLeader, Remove};
-        let (Drain(id) | CancelDrain(id) | MoveLeader(id) | MoveGroup(_, id) | Remove(id)) = change
-        else {
-            return Ok(self.finalized().map_err(refused)?.map(Action::Commit));
-        };
-        let mut configuration = self.configuration.clone();
-        let Some(node) = configuration.nodes.get_mut(&id) else {
-            let is_done = change == Remove(id) && self.configuration.was_removed(id);
-            return is_done
-                .then_some(None)
-                .ok_or(ClusterChangeError::NodeNotFound);
-        };
-        let hand_over = || {
-            let problem = format!(
-                "no other node can lead in place of node {id}; start another voter, or \
-                 cancel its drain"
-            );
-            self.successor()
-                .map(Action::HandOver)
-                .ok_or_else(|| refused(problem))
-        };
-        match change {
-            Drain(_) if id == self.own_id && node.is_draining => return hand_over().map(Some),
-            Drain(_) if id == self.own_id => node.is_draining = hand_over().map(|_| true)?,
-            Drain(_) if node.is_draining && self.groups.iter().any(|it| it.leader == Some(id)) => {
-                return Ok(Some(Action::Wait));
-            }
-            Drain(_) => node.is_draining = true,
-            CancelDrain(_) => (node.is_draining, node.is_retiring) = (false, false),
-            MoveGroup(group, _) => return self.move_group(group, id),
-            MoveLeader(_) if id == self.own_id => {}
-            Finalize => {}
-            // Fila reports `NodeNotFound` for a node outside the queue's group.
-            MoveLeader(_) if node.membership == Membership::Learner => {
-                return Err(ClusterChangeError::NodeNotFound);
-            }
-            MoveLeader(_) if node.is_draining => {
-                return Err(refused(format!(
-                    "node {id} is drained; cancel its drain first"
-                )));
-            }
-            MoveLeader(_) if self.is_slow(id) => return Err(slow_disk(id)),
-            MoveLeader(_) if self.would_keep_leading(id) => return Ok(Some(Action::HandOver(id))),
-            MoveLeader(_) => {
-                return Err(refused(format!(
-                    "node {id} is unreachable, catching up or short of disk space; try again later"
-                )));
-            }
-            Remove(_) if self.must_retire(id)? => {
-                self.without(id).map_err(refused)?;
-                if core::mem::replace(&mut node.is_retiring, true) {
-                    return Ok(Some(Action::Wait));
-                }
-            }
-            Remove(_) => {
-                configuration = self.without(id).map_err(refused)?;
-                if id == self.own_id {
-                    return hand_over().map(Some);
-                }
-            }
-        }
-        Ok((configuration != *self.configuration).then_some(Action::Commit(configuration)))
-    }
-
-    fn move_group(&self, group: GroupId, id: NodeId) -> Result<Option<Action>, ClusterChangeError> {
-        let mut configuration = self.configuration.clone();
-        let at = usize::from(group.0).wrapping_sub(1);
-        let found = configuration.groups.get_mut(at).zip(self.groups.get(at));
-        // Fila reports `NodeNotFound` for a node outside the queue's group.
-        let (plan, seen) = found
-            .filter(|it| it.0.replicas.contains(&id))
-            .ok_or(ClusterChangeError::NodeNotFound)?;
-        if self.is_slow(id) && seen.leader != Some(id) {
-            return Err(slow_disk(id));
-        }
-        // The planner would undo a move to a node that is not up.
-        let is_up = self.is_up(id) && seen.replicas.iter().any(|it| it.node == id && it.is_up);
-        if self.configuration.is_draining(id) || !is_up {
-            return Err(refused(format!(
-                "node {id} is drained, unreachable or catching up; try again once it is up"
-            )));
-        }
-        Ok(match core::mem::replace(&mut plan.leader, id) == id {
-            true => (seen.leader != Some(id)).then_some(Action::Wait),
-            false => Some(Action::Commit(configuration)),
-        })
-    }
-
-    /// Whether data groups must move their replicas off a node before it is removed.
-    fn must_retire(&self, id: NodeId) -> Result<bool, ClusterChangeError> {
-        // The plans omit a retiring node, and only a group's leader reports where its replicas are.
-        let may_need_node = |it: &GroupView| it.leader.is_none() || !it.can_spare(id);
-        let node = self.configuration.nodes.get(&id);
-        if node.is_some_and(|it| it.is_retiring)
-            && self.configuration.replication() > 1
-            && self.groups.iter().any(may_need_node)
-        {
-            return Ok(true);
-        }
-        let has_replica = |it: &&GroupView| {
-            it.planned.contains(&id) || it.replicas.iter().any(|it| it.node == id)
-        };
-        let mut groups = self.groups.iter().filter(has_replica);
-        if id == self.own_id || self.peers.is_reachable(self.now, id) {
-            return Ok(groups.next().is_some());
-        }
-        groups
-            .find(|it| it.leader.is_none_or(|leader| leader == id) && it.planned.len() > 1)
-            .map_or(Ok(false), |it| {
-                let group = it.id;
-                Err(refused(format!(
-                    "group {group} has no leader, and may need the replica on node {id}; \
-                     start its nodes, or try again after its election"
-                )))
-            })
-    }
-
-    /// The next step in the removal of a node whose replicas have moved.
-    pub(super) fn retire(&self) -> Option<Action> {
-        let (id, _) = self
-            .configuration
-            .nodes
-            .iter()
-            .find(|(_, it)| it.is_retiring)?;
-        let action = self.step_toward(ClusterChange::Remove(*id)).ok()?;
-        action.filter(|it| !matches!(it, Action::Wait))
     }
 
     /// In the meta group, the configuration with updated plans for the data groups, if any plan
@@ -322,31 +185,8 @@ impl LeaderView<'_> {
         self.plan.is_none_or(|it| it.replicas.contains(&info.host))
     }
 
-    /// The configuration raised to the newest cluster version; `None` if it has that version.
-    fn finalized(&self) -> Result<Option<ClusterConfiguration>, String> {
-        let versions = self.configuration.nodes.values().map(|it| it.info.version);
-        let Some(version) = versions.max().filter(|it| *it > self.configuration.version) else {
-            return Ok(None);
-        };
-        for (id, ConfiguredNode { info, .. }) in &self.configuration.nodes {
-            if *id != self.own_id && self.peers.live_status(self.now, *id).is_none() {
-                return Err(format!(
-                    "node {id} is unreachable; start or remove it first"
-                ));
-            }
-            if !info.supports(version) {
-                return Err(format!(
-                    "node {id} runs release {}, which lacks cluster version {version}; upgrade it \
-                     first",
-                    info.release
-                ));
-            }
-        }
-        Ok(Some(self.configuration.with_version(version)))
-    }
-
     /// The configuration without a node, unless the rest would have no quorum.
-    fn without(&self, id: NodeId) -> Result<ClusterConfiguration, String> {
+    pub(super) fn without(&self, id: NodeId) -> Result<ClusterConfiguration, String> {
         let mut configuration = self.configuration.clone();
         configuration.nodes.remove(&id);
         let is_up = |id: &NodeId| *id == self.own_id || self.is_caught_up(*id);
@@ -473,7 +313,7 @@ impl LeaderView<'_> {
         Some(configuration)
     }
 
-    fn is_up(&self, id: NodeId) -> bool {
+    pub(super) fn is_up(&self, id: NodeId) -> bool {
         // A voter that cannot store entries would raise the quorum without counting toward it.
         let has_space = |it: &Status| !it.is_disk_full && !it.alarms.disk;
         id == self.own_id || self.can_lead(id) && self.peers.status(id).is_some_and(has_space)
@@ -490,10 +330,4 @@ impl LeaderView<'_> {
             Health::Down
         }
     }
-}
-
-fn slow_disk(id: NodeId) -> ClusterChangeError {
-    refused(format!(
-        "node {id} has a slow disk, and would hand the leadership over again; choose another node"
-    ))
 }

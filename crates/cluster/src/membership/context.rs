@@ -14,6 +14,9 @@ use crate::replication::Io;
 use crate::role::Role;
 use crate::slow_disk::SlowDiskDetector;
 
+/// A follower drops new entries while its unsynced bytes exceed this.
+const UNDURABLE_BYTES_MAX: usize = 64 << 20;
+
 /// The member's state that exists in every stage, borrowed for one step.
 pub(crate) struct Cx<'a, D: Disk> {
     pub(crate) now: Millis,
@@ -33,6 +36,15 @@ impl<D: Disk> Cx<'_, D> {
             store: self.role.store_mut()?,
             peers,
             out: self.out,
+        })
+    }
+
+    /// A deposed node must reopen its log before it accepts entries.
+    pub(super) fn takes_entries(&self) -> bool {
+        let store = self.role.store().filter(|_| !self.role.is_deposed());
+        store.is_some_and(|it| {
+            it.entries().is_some_and(Entries::is_complete)
+                && it.undurable_bytes() <= UNDURABLE_BYTES_MAX
         })
     }
 

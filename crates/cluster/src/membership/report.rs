@@ -5,6 +5,7 @@ use tanda_model::{Millis, NodeId};
 use tanda_node::NodeStats;
 
 use crate::peers::Status;
+use crate::transfer::Received;
 
 const STATUS_TICKS: u64 = 2;
 /// An unchanged status is sent once in each period of this length.
@@ -35,6 +36,13 @@ pub(crate) struct StatusReporter {
 impl StatusReporter {
     pub(crate) fn report_soon(&mut self) {
         (self.due_at, self.last) = (Millis(0), None);
+    }
+
+    pub(super) fn on_snapshot_part(&mut self, received: Received) {
+        if received.ended {
+            self.report_soon();
+        }
+        self.snapshots_received += u64::from(received.is_complete);
     }
 
     /// Schedules the regular status. All members of a node send theirs at the same ticks.

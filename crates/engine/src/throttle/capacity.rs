@@ -7,8 +7,9 @@
 use tanda_model::{Millis, ThrottleLimit};
 
 use super::buckets::BucketKey;
+use super::entry::Throttle;
 use super::history::{History, NextAvailable};
-use super::registry::{Throttle, Throttles};
+use super::registry::Throttles;
 
 /// A release wakes only its own bucket, so the overlapping buckets poll for it.
 const POLL_MS: u64 = 50;

@@ -13,6 +13,7 @@
 pub(crate) mod allotments;
 pub(crate) mod buckets;
 pub(crate) mod capacity;
+pub(crate) mod entry;
 pub(crate) mod history;
 mod invariants;
 pub(crate) mod lead;

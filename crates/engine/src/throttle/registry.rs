@@ -8,47 +8,16 @@ use std::sync::Arc;
 
 use ahash::RandomState;
 use tanda_model::ids::{NIL, QueueIndex};
-use tanda_model::{
-    KeyKind, KeyPart, Millis, SubscribeError, ThrottleLimit, ThrottleName, ThrottleSpec, VhostId,
-};
+use tanda_model::{KeyPart, Millis, SubscribeError, ThrottleName, ThrottleSpec, VhostId};
 
 use super::allotments::AllottedCapacity;
 use super::buckets::Buckets;
 use super::capacity::Capacity;
+use super::entry::{Scope, Throttle};
 use super::history::NextAvailable;
 use super::permits::Permits;
 use super::rules::Rules;
 use super::tokens::{Need, Tokens};
-
-/// The granularity of a throttle's key.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Scope {
-    /// No key: a queue's messages wait together.
-    Queue,
-    /// The fairness key: a lane's messages wait together.
-    Lane,
-    /// Headers or attributes: each message waits individually.
-    Message,
-}
-
-/// One throttle.
-#[derive(Debug)]
-pub(crate) struct Throttle {
-    /// The [qualified name](ThrottleName).
-    pub(crate) name: Arc<str>,
-    pub(crate) vhost: Option<VhostId>,
-    /// The throttles whose deliveries count here too ([`super::capacity`]).
-    pub(crate) overlapping: Vec<u32>,
-    pub(crate) key: Arc<[KeyPart]>,
-    pub(crate) scope: Scope,
-    pub(crate) rules: Rules,
-    /// Declaring subscribers per queue.
-    pub(crate) queues: BTreeMap<QueueIndex, u32>,
-    pub(crate) subscribers: u32,
-    /// The data groups that declare it.
-    pub(crate) remote: u32,
-    pub(crate) buckets: u32,
-}
 
 /// All throttles of the shard.
 #[derive(Debug)]
@@ -69,25 +38,6 @@ pub(crate) struct Throttles {
     pub(crate) migrate_from: Option<QueueIndex>,
     /// Only in a data group.
     pub(crate) tokens: Option<Box<Tokens>>,
-}
-
-impl Throttle {
-    pub(crate) fn declared_name(&self) -> &str {
-        ThrottleName::parse(&self.name).name
-    }
-
-    pub(crate) const fn is_declared(&self) -> bool {
-        self.subscribers > 0 || self.remote > 0
-    }
-
-    /// The limit, if no other one counts this throttle's deliveries. An allotment needs that,
-    /// because the grantor does not learn how often its tokens are used.
-    pub(crate) fn sole_limit(&self) -> Option<ThrottleLimit> {
-        match self.rules.limits() {
-            [limit] if self.overlapping.is_empty() => Some(*limit),
-            _ => None,
-        }
-    }
 }
 
 impl Throttles {
@@ -477,18 +427,5 @@ impl Throttles {
         self.buckets.memory_bytes()
             + self.permits.memory_bytes()
             + self.tokens.as_ref().map_or(0, |it| it.memory_bytes())
-    }
-}
-
-impl Scope {
-    fn of(key: &[KeyPart]) -> Self {
-        let by_lane = |part: &KeyPart| part.kind == KeyKind::FairnessKey && part.name.is_empty();
-        if key.is_empty() {
-            Self::Queue
-        } else if key.iter().all(by_lane) {
-            Self::Lane
-        } else {
-            Self::Message
-        }
     }
 }

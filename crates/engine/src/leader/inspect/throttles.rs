@@ -13,8 +13,8 @@ use super::Inspector;
 use crate::leader::queue::throttled::BucketRef;
 use crate::throttle::buckets::{Bucket, BucketKey};
 use crate::throttle::capacity::Capacity;
+use crate::throttle::entry::Throttle;
 use crate::throttle::history::NextAvailable;
-use crate::throttle::registry::Throttle;
 use crate::throttle::values;
 
 /// Progress of collecting a throttle's statistics.

@@ -20,7 +20,8 @@ use crate::leader::store::access::QueueParts;
 use crate::state::queue::entries::Slot;
 use crate::storage::fetches::Waiter;
 use crate::throttle::capacity::Capacity;
-use crate::throttle::registry::{Scope, Throttles};
+use crate::throttle::entry::Scope;
+use crate::throttle::registry::Throttles;
 
 /// The result of checking the next message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -13,8 +13,9 @@ use crate::leader::queue::browse::found::Found;
 use crate::leader::queue::throttled::BucketRef;
 use crate::state::queue::entries::{Entry, Flags, Slot};
 use crate::throttle::buckets::{BucketKey, Buckets};
+use crate::throttle::entry::Scope;
 use crate::throttle::history::NextAvailable;
-use crate::throttle::registry::{Scope, Throttles};
+use crate::throttle::registry::Throttles;
 use crate::throttle::values;
 
 /// Size of the content prefix read first to find the headers.

@@ -12,8 +12,8 @@ use tanda_model::{GroupId, Millis, ThrottleLimit};
 use super::{Granting, RETRY_MS};
 use crate::leader::context::Cx;
 use crate::throttle::allotments::ALLOTTED_MAX;
+use crate::throttle::entry::Throttle;
 use crate::throttle::history::NextAvailable;
-use crate::throttle::registry::Throttle;
 use crate::throttle::tokens::USE_MS;
 
 /// The interval of renewals. It leaves two of them time to complete within `USE_MS`.

@@ -18,7 +18,7 @@ use self::wait_lists::{ListKey, WaitLists};
 use super::lanes::Lanes;
 use super::pages::bookmarks::ListPosition;
 use crate::state::queue::entries::{NIL, Slot};
-use crate::throttle::registry::Scope;
+use crate::throttle::entry::Scope;
 
 /// A bucket and the throttle it belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

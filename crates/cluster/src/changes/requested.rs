@@ -1,0 +1,186 @@
+//! The steps toward a change that an operator has requested.
+
+use tanda_model::{ClusterChange, ClusterChangeError, GroupId, GroupView, Membership, NodeId};
+
+use super::{Action, LeaderView, refused};
+use crate::configuration::{ClusterConfiguration, ConfiguredNode};
+
+pub(super) struct RequestedSteps<'a>(pub(super) LeaderView<'a>);
+
+impl RequestedSteps<'_> {
+    /// The next step of a change; `None` if it has taken effect.
+    pub(super) fn step_toward(
+        &self,
+        change: ClusterChange,
+    ) -> Result<Option<Action>, ClusterChangeError> {
+        use ClusterChange::{CancelDrain, Drain, Finalize, MoveGroup, MoveLeader, Remove};
+        let (Drain(id) | CancelDrain(id) | MoveLeader(id) | MoveGroup(_, id) | Remove(id)) = change
+        else {
+            return Ok(self.finalized().map_err(refused)?.map(Action::Commit));
+        };
+        let mut configuration = self.0.configuration.clone();
+        let Some(node) = configuration.nodes.get_mut(&id) else {
+            let is_done = change == Remove(id) && self.0.configuration.was_removed(id);
+            return is_done
+                .then_some(None)
+                .ok_or(ClusterChangeError::NodeNotFound);
+        };
+        let hand_over = || {
+            let problem = format!(
+                "no other node can lead in place of node {id}; start another voter, or \
+                 cancel its drain"
+            );
+            self.0
+                .successor()
+                .map(Action::HandOver)
+                .ok_or_else(|| refused(problem))
+        };
+        match change {
+            Drain(_) if id == self.0.own_id && node.is_draining => return hand_over().map(Some),
+            Drain(_) if id == self.0.own_id => node.is_draining = hand_over().map(|_| true)?,
+            Drain(_)
+                if node.is_draining && self.0.groups.iter().any(|it| it.leader == Some(id)) =>
+            {
+                return Ok(Some(Action::Wait));
+            }
+            Drain(_) => node.is_draining = true,
+            CancelDrain(_) => (node.is_draining, node.is_retiring) = (false, false),
+            MoveGroup(group, _) => return self.move_group(group, id),
+            MoveLeader(_) if id == self.0.own_id => {}
+            Finalize => {}
+            // Fila reports `NodeNotFound` for a node outside the queue's group.
+            MoveLeader(_) if node.membership == Membership::Learner => {
+                return Err(ClusterChangeError::NodeNotFound);
+            }
+            MoveLeader(_) if node.is_draining => {
+                return Err(refused(format!(
+                    "node {id} is drained; cancel its drain first"
+                )));
+            }
+            MoveLeader(_) if self.0.is_slow(id) => return Err(slow_disk(id)),
+            MoveLeader(_) if self.0.would_keep_leading(id) => {
+                return Ok(Some(Action::HandOver(id)));
+            }
+            MoveLeader(_) => {
+                return Err(refused(format!(
+                    "node {id} is unreachable, catching up or short of disk space; try again later"
+                )));
+            }
+            Remove(_) if self.must_retire(id)? => {
+                self.0.without(id).map_err(refused)?;
+                if core::mem::replace(&mut node.is_retiring, true) {
+                    return Ok(Some(Action::Wait));
+                }
+            }
+            Remove(_) => {
+                configuration = self.0.without(id).map_err(refused)?;
+                if id == self.0.own_id {
+                    return hand_over().map(Some);
+                }
+            }
+        }
+        Ok((configuration != *self.0.configuration).then_some(Action::Commit(configuration)))
+    }
+
+    fn move_group(&self, group: GroupId, id: NodeId) -> Result<Option<Action>, ClusterChangeError> {
+        let mut configuration = self.0.configuration.clone();
+        let at = usize::from(group.0).wrapping_sub(1);
+        let found = configuration.groups.get_mut(at).zip(self.0.groups.get(at));
+        // Fila reports `NodeNotFound` for a node outside the queue's group.
+        let (plan, seen) = found
+            .filter(|it| it.0.replicas.contains(&id))
+            .ok_or(ClusterChangeError::NodeNotFound)?;
+        if self.0.is_slow(id) && seen.leader != Some(id) {
+            return Err(slow_disk(id));
+        }
+        // The planner would undo a move to a node that is not up.
+        let is_up = self.0.is_up(id) && seen.replicas.iter().any(|it| it.node == id && it.is_up);
+        if self.0.configuration.is_draining(id) || !is_up {
+            return Err(refused(format!(
+                "node {id} is drained, unreachable or catching up; try again once it is up"
+            )));
+        }
+        Ok(match core::mem::replace(&mut plan.leader, id) == id {
+            true => (seen.leader != Some(id)).then_some(Action::Wait),
+            false => Some(Action::Commit(configuration)),
+        })
+    }
+
+    /// Whether data groups must move their replicas off a node before it is removed.
+    fn must_retire(&self, id: NodeId) -> Result<bool, ClusterChangeError> {
+        // The plans omit a retiring node, and only a group's leader reports where its replicas are.
+        let may_need_node = |it: &GroupView| it.leader.is_none() || !it.can_spare(id);
+        let node = self.0.configuration.nodes.get(&id);
+        if node.is_some_and(|it| it.is_retiring)
+            && self.0.configuration.replication() > 1
+            && self.0.groups.iter().any(may_need_node)
+        {
+            return Ok(true);
+        }
+        let has_replica = |it: &&GroupView| {
+            it.planned.contains(&id) || it.replicas.iter().any(|it| it.node == id)
+        };
+        let mut groups = self.0.groups.iter().filter(has_replica);
+        if id == self.0.own_id || self.0.peers.is_reachable(self.0.now, id) {
+            return Ok(groups.next().is_some());
+        }
+        groups
+            .find(|it| it.leader.is_none_or(|leader| leader == id) && it.planned.len() > 1)
+            .map_or(Ok(false), |it| {
+                let group = it.id;
+                Err(refused(format!(
+                    "group {group} has no leader, and may need the replica on node {id}; \
+                     start its nodes, or try again after its election"
+                )))
+            })
+    }
+
+    /// The next step in the removal of a node whose replicas have moved.
+    pub(super) fn retire(&self) -> Option<Action> {
+        let (id, _) = self
+            .0
+            .configuration
+            .nodes
+            .iter()
+            .find(|(_, it)| it.is_retiring)?;
+        let action = self.step_toward(ClusterChange::Remove(*id)).ok()?;
+        action.filter(|it| !matches!(it, Action::Wait))
+    }
+
+    /// The configuration raised to the newest cluster version; `None` if it has that version.
+    fn finalized(&self) -> Result<Option<ClusterConfiguration>, String> {
+        let versions = self
+            .0
+            .configuration
+            .nodes
+            .values()
+            .map(|it| it.info.version);
+        let Some(version) = versions
+            .max()
+            .filter(|it| *it > self.0.configuration.version)
+        else {
+            return Ok(None);
+        };
+        for (id, ConfiguredNode { info, .. }) in &self.0.configuration.nodes {
+            if *id != self.0.own_id && self.0.peers.live_status(self.0.now, *id).is_none() {
+                return Err(format!(
+                    "node {id} is unreachable; start or remove it first"
+                ));
+            }
+            if !info.supports(version) {
+                return Err(format!(
+                    "node {id} runs release {}, which lacks cluster version {version}; upgrade it \
+                     first",
+                    info.release
+                ));
+            }
+        }
+        Ok(Some(self.0.configuration.with_version(version)))
+    }
+}
+
+fn slow_disk(id: NodeId) -> ClusterChangeError {
+    refused(format!(
+        "node {id} has a slow disk, and would hand the leadership over again; choose another node"
+    ))
+}

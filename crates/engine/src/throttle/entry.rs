@@ -1,0 +1,71 @@
+//! One throttle of the registry: its key, its limits and its subscribers.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use tanda_model::ids::QueueIndex;
+use tanda_model::{KeyKind, KeyPart, ThrottleLimit, ThrottleName, VhostId};
+
+use super::rules::Rules;
+
+/// The granularity of a throttle's key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Scope {
+    /// No key: a queue's messages wait together.
+    Queue,
+    /// The fairness key: a lane's messages wait together.
+    Lane,
+    /// Headers or attributes: each message waits individually.
+    Message,
+}
+
+/// One throttle.
+#[derive(Debug)]
+pub(crate) struct Throttle {
+    /// The [qualified name](ThrottleName).
+    pub(crate) name: Arc<str>,
+    pub(crate) vhost: Option<VhostId>,
+    /// The throttles whose deliveries count here too ([`super::capacity`]).
+    pub(crate) overlapping: Vec<u32>,
+    pub(crate) key: Arc<[KeyPart]>,
+    pub(crate) scope: Scope,
+    pub(crate) rules: Rules,
+    /// Declaring subscribers per queue.
+    pub(crate) queues: BTreeMap<QueueIndex, u32>,
+    pub(crate) subscribers: u32,
+    /// The data groups that declare it.
+    pub(crate) remote: u32,
+    pub(crate) buckets: u32,
+}
+
+impl Throttle {
+    pub(crate) fn declared_name(&self) -> &str {
+        ThrottleName::parse(&self.name).name
+    }
+
+    pub(crate) const fn is_declared(&self) -> bool {
+        self.subscribers > 0 || self.remote > 0
+    }
+
+    /// The limit, if no other one counts this throttle's deliveries. An allotment needs that,
+    /// because the grantor does not learn how often its tokens are used.
+    pub(crate) fn sole_limit(&self) -> Option<ThrottleLimit> {
+        match self.rules.limits() {
+            [limit] if self.overlapping.is_empty() => Some(*limit),
+            _ => None,
+        }
+    }
+}
+
+impl Scope {
+    pub(super) fn of(key: &[KeyPart]) -> Self {
+        let by_lane = |part: &KeyPart| part.kind == KeyKind::FairnessKey && part.name.is_empty();
+        if key.is_empty() {
+            Self::Queue
+        } else if key.iter().all(by_lane) {
+            Self::Lane
+        } else {
+            Self::Message
+        }
+    }
+}
