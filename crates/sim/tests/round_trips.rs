@@ -3,7 +3,7 @@
 #![expect(clippy::unwrap_used, reason = "a test may panic")]
 
 use tanda_model::CLUSTER_VERSION;
-use tanda_sim::round_trips::{Cost, Meter, OPERATIONS};
+use tanda_sim::round_trips::{Cost, Meter, OPERATIONS, ThrottledRun};
 
 const PAGE: &str = include_str!("../../../docs/internals/round-trips.md");
 
@@ -78,4 +78,32 @@ fn an_added_round_trip_exceeds_the_budget() {
         assert!(cost.elsewhere > budget.elsewhere, "{name}: {cost:?}");
         assert!(cost.syncs > budget.syncs, "{name}: {cost:?}");
     }
+}
+
+/// Checks every window of a throttle of 10 in 100 ms, and returns the time of each delivery.
+fn throttled(phases: &[(u64, usize)]) -> Vec<u64> {
+    let run = ThrottledRun {
+        max_deliveries: 10,
+        window_ms: 100,
+        phases,
+    };
+    let times = Meter::start(CLUSTER_VERSION).unwrap().consume(run).unwrap();
+    let times: Vec<_> = times.iter().map(|it| it.0).collect();
+    for eleven in times.windows(11) {
+        assert!(eleven[10] - eleven[0] >= 100, "{eleven:?}");
+    }
+    times
+}
+
+#[test]
+fn a_throttle_reaches_nine_tenths_of_its_limit_between_distant_nodes() {
+    let times = throttled(&[(40, 501)]);
+    let took_ms = times[500] - times[200];
+    assert!(took_ms * 9 <= 3_000 * 10, "{times:?}");
+}
+
+/// A group leases messages ahead by its recent commit time, so the node must hold them back.
+#[test]
+fn a_throttle_holds_when_commits_become_faster() {
+    throttled(&[(80, 650), (2, 100), (40, 100)]);
 }

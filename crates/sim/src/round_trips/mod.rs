@@ -7,6 +7,9 @@
 mod client;
 mod cluster;
 mod operations;
+mod throttled;
+
+use tanda_model::Millis;
 
 use self::client::Client;
 use self::cluster::{Cluster, OTHER_NODE, QUEUE_LEADER};
@@ -14,6 +17,7 @@ use crate::failure::Violation;
 use crate::faultless::Latency;
 
 pub use self::operations::OPERATIONS;
+pub use self::throttled::ThrottledRun;
 
 /// The duration of a round trip or a sync. It is much shorter than the period of any background
 /// work, so an operation seldom waits for such work, and a wait for a timer exceeds any budget.
@@ -83,6 +87,14 @@ impl Meter {
             elsewhere: count(OTHER_NODE, SLOW_LINKS)?,
             syncs: count(QUEUE_LEADER, SLOW_SYNCS)?.max(count(OTHER_NODE, SLOW_SYNCS)?),
         })
+    }
+
+    /// Consumes at the queue's leader, and returns the time of each delivery.
+    ///
+    /// # Errors
+    /// A request fails, or a message does not arrive.
+    pub fn consume(&mut self, run: ThrottledRun<'_>) -> Result<Vec<Millis>, MeasureError> {
+        Ok(run.run(&mut Client::connect(&mut self.cluster, QUEUE_LEADER)?)?)
     }
 
     fn count(

@@ -15,7 +15,7 @@ use crate::invariants::recovers::stuck;
 const EXCHANGE: &str = "jobs";
 const DEFAULT_EXCHANGE: &str = "";
 /// The classic and the quorum queue of [`QUEUE_LEADER`], and a queue of [`OTHER_NODE`].
-const CLASSIC: &str = "classic";
+pub(super) const CLASSIC: &str = "classic";
 const QUORUM: &str = "quorum";
 const REMOTE: &str = "remote";
 /// The meta group spreads new queues evenly, so one of this many goes to each node.
@@ -270,7 +270,7 @@ fn select_confirms(client: &mut Client<'_>) -> Check {
     client.call::<confirm::SelectOk>(&confirm::Select { no_wait: false })
 }
 
-fn fill(client: &mut Client<'_>, queue: &str, messages: usize) -> Check {
+pub(super) fn fill(client: &mut Client<'_>, queue: &str, messages: usize) -> Check {
     select_confirms(client)?;
     (0..messages).try_for_each(|_| confirm(client, DEFAULT_EXCHANGE, queue))
 }

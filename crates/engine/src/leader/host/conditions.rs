@@ -24,8 +24,11 @@ impl Conditions<'_> {
     /// throttles still hold it back; call this again after them.
     #[must_use]
     pub fn on_delivery_committed(&mut self, now: Millis, batch: &DeliveryBatch) -> u64 {
-        let tokens = self.throttles.tokens.as_mut().filter(|_| batch.throttled);
-        tokens.map_or(0, |it| {
+        if !batch.throttled {
+            return 0;
+        }
+        let mut core = self.core.change();
+        core.throttles.tokens.as_mut().map_or(0, |it| {
             now.until(it.allotments.lead.on_committed(now, batch.leased_at))
         })
     }
