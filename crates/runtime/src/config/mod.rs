@@ -17,6 +17,7 @@ mod nearest;
 mod networks;
 mod oauth;
 mod options;
+mod released;
 mod setting;
 mod users;
 
