@@ -209,6 +209,8 @@ lint-sdks:
 	cd $(WORKERS) && "$(CURDIR)/target/sdk/python/venv/bin/mypy"
 	cd $(ATTENTION) && "$(CURDIR)/target/sdk/python/venv/bin/mypy"
 
+# Rustdoc omits a library's private items by default. With tanda-bench, the CLI's dependencies have the
+# workspace's features, and are not compiled again.
 lint-broker: clients
 	$(CARGO) fmt --all --check
 	shellcheck $(SCRIPTS)
@@ -217,6 +219,7 @@ lint-broker: clients
 	npm run --silent --prefix ui check
 	$(CARGO) clippy $(WORKSPACE) --all-targets -- -D warnings
 	RUSTDOCFLAGS="-D warnings" $(CARGO) doc --workspace --no-deps
+	RUSTDOCFLAGS="-D warnings" $(CARGO) doc -p tanda-cli -p tanda-bench --no-deps --document-private-items
 
 COMPOSE ?= docker-compose
 
