@@ -40,6 +40,8 @@ function Members({ cluster }: { cluster: Schemas["Cluster"] }) {
     id !== cluster.leader || reachable.some((it) => it.id !== id && !it.draining);
   // What an unreachable node reported last may be long outdated.
   const reported = <T,>(node: Member, value: T) => (node.reachable ? value : "–");
+  const measured = (node: Member, ms?: number | null) =>
+    reported(node, ms == null ? "–" : `${ms} ms`);
   return (
     <>
       <div class="card stats">
@@ -87,6 +89,13 @@ function Members({ cluster }: { cluster: Schemas["Cluster"] }) {
               minor: true,
               cell: (it) => reported(it, `${it.clock_skew_ms} ms`),
             },
+            {
+              label: "Round trip",
+              numeric: true,
+              minor: true,
+              cell: (it) => measured(it, it.round_trip_ms),
+            },
+            { label: "Sync", numeric: true, minor: true, cell: (it) => measured(it, it.sync_ms) },
             account().is_administrator &&
               !cluster.problem && {
                 label: "",
@@ -111,6 +120,7 @@ function State({ node }: { node: Member }) {
   if (node.damaged) return <Badge tone="critical">damaged</Badge>;
   if (node.disk_alarm) return <Badge tone="critical">disk alarm</Badge>;
   if (node.memory_alarm) return <Badge tone="critical">memory alarm</Badge>;
+  if (node.slow_disk) return <Badge tone="warning">slow disk</Badge>;
   return node.draining ? <Badge tone="warning">drained</Badge> : <Badge tone="ok">up</Badge>;
 }
 
