@@ -91,7 +91,7 @@ pub(crate) struct Assignment {
     pub(crate) plan: Option<GroupPlan>,
     /// One of the node's members finds the disk full or stalled.
     pub(crate) is_disk_impaired: bool,
-    /// The nodes whose disks are slow.
+    /// The nodes that should not lead the group, because their disks are slow.
     pub(crate) slow_disks: Vec<NodeId>,
 }
 

@@ -196,7 +196,7 @@ impl Hosting {
                 addresses: addresses.clone(),
                 plan: is_current.then(|| plan.clone()),
                 is_disk_impaired,
-                slow_disks: view.slow_disks().map(|it| it.id).collect(),
+                slow_disks: avoidable_slow_disks(view, plan),
             };
             if it.assignment.as_deref() != Some(&assignment) {
                 let body =
@@ -205,6 +205,21 @@ impl Hosting {
             }
         }
         Ok(())
+    }
+}
+
+/// The nodes with slow disks, unless no other node of the plan may lead. A data group does not know
+/// which nodes are drained.
+fn avoidable_slow_disks(view: &ClusterView, plan: &GroupPlan) -> Vec<NodeId> {
+    let slow: Vec<_> = view.slow_disks().map(|it| it.id).collect();
+    let mut fast = plan.replicas.iter().filter(|id| !slow.contains(id));
+    let may_lead = |id: &NodeId| {
+        view.node(*id)
+            .is_some_and(|it| it.is_reachable && !it.is_draining)
+    };
+    match !slow.is_empty() && fast.any(may_lead) {
+        true => slow,
+        false => Vec::new(),
     }
 }
 

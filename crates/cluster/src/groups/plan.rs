@@ -179,10 +179,15 @@ impl Planner<'_> {
         if is_fit(&plan.leader) || !must_change && actual.is_none_or(|it| it == plan.leader) {
             return;
         }
-        let others = plan.replicas.iter().copied().filter(is_fit);
-        let best = actual
-            .filter(is_fit)
-            .or_else(|| others.min_by_key(|id| (self.surplus(*id), *id)));
+        let best_of = |is_eligible: &dyn Fn(&NodeId) -> bool| {
+            let all = plan.replicas.iter().copied().filter(is_eligible);
+            (actual.filter(is_eligible)).or_else(|| all.min_by_key(|id| (self.surplus(*id), *id)))
+        };
+        // A node with a slow disk is a better leader than a drained or missing one.
+        let is_able = |id: &NodeId| {
+            plan.replicas.contains(id) && self.up().any(|it| it.id == *id && !it.is_draining)
+        };
+        let best = best_of(&is_fit).or_else(|| best_of(&is_able));
         let kept = Some(plan.leader).filter(|it| plan.replicas.contains(it));
         plan.leader = best
             .or(kept)

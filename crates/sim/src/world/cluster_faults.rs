@@ -64,8 +64,8 @@ impl World {
 
     /// Injects the fault of this step, if any. Half of the faults hit the leader.
     pub(super) fn strike_cluster(&mut self) -> Check {
-        let mut members = self.hosts.iter().filter_map(|it| it.member());
-        let has_slow_disk = members.any(|it| it.view().slow_disks().next().is_some());
+        let has_slow_disk = (self.hosts.iter().filter_map(|it| it.member()))
+            .any(|it| it.view().slow_disks().next().is_some());
         self.cluster.counts.slow_disk_steps += u64::from(has_slow_disk);
         let Some(fault) = self.cluster.plan.next() else {
             return Ok(());
