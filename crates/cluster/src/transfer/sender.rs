@@ -12,6 +12,8 @@ use crate::replication::Io;
 
 /// A transfer ends when its receiver has been silent for this long.
 const SILENCE_MS: u64 = 5_000;
+/// After its last part, a transfer yields to another once its receiver has been silent this long.
+const FINISHED_MS: u64 = 1_000;
 
 pub(crate) struct SnapshotSender<D: Disk> {
     bytes_per_second: u64,
@@ -104,7 +106,11 @@ impl<D: Disk> SnapshotSender<D> {
         // A receiver that starts again has given up its earlier transfer.
         self.current.take_if(|it| match it.source {
             Source::Idle(_) => it.to == from,
-            Source::Finished => it.to == from || it.window.is_finished(),
+            // A receiver that still repeats its request has not got the last part.
+            Source::Finished => {
+                let is_silent = it.fetched_at.after_ms(FINISHED_MS) <= io.now;
+                it.to == from || it.window.is_finished() && is_silent
+            }
             Source::Awaited | Source::Reading => false,
         });
         if self.current.is_some() || !may_begin {
