@@ -227,9 +227,7 @@ impl<D: Disk> Node<D> {
             return false;
         }
         self.return_unreadable();
-        while let Some((conn, queue)) = self.early.pop_due(self.store.now) {
-            self.releaser().resume(conn, queue);
-        }
+        self.release_early();
         let now = self.store.engine_now();
         // Dead letters are stored in this pass.
         let more = self.with_room_for(0, |engine, journal, out| engine.run(now, journal, out));
@@ -296,7 +294,15 @@ impl<D: Disk> Node<D> {
             entries.on_committed(commit);
             entries.on_applied(synced);
         }
+        // The last step of a handover waits for these deliveries, and does not call `run`.
+        self.release_early();
         self.release_settled();
+    }
+
+    fn release_early(&mut self) {
+        while let Some((conn, queue)) = self.early.pop_due(self.store.now) {
+            self.releaser().resume(conn, queue);
+        }
     }
 
     fn release_settled(&mut self) {

@@ -9,12 +9,15 @@ use tanda_model::{Millis, ThrottleLimit};
 use super::buckets::Buckets;
 use super::history::{History, NextAvailable};
 use super::lead::Lead;
-use super::tokens::{ASKS_MAX, Need, USE_MS};
+use super::tokens::{Need, USE_MS};
 
 /// With a longer window, the calls for single-use tokens cost less than a tenth of the rate.
 pub(super) const WINDOW_MS_MAX: u64 = 3_000;
 /// The most that the limits of one group's allotments add up to.
 pub(crate) const ALLOTTED_MAX: u64 = 64 << 10;
+/// The most allotments of one group. Each renewal is two records, for each of which a replica
+/// searches all open charges.
+const HELD_MAX: usize = 256;
 /// An unused allotment keeps one token for this long, for a polling client and for a message that
 /// waits for another bucket.
 const LINGER_MS: u64 = 1_000;
@@ -108,7 +111,7 @@ impl Allotments {
             self.are_supported
                 && it.window_ms <= WINDOW_MS_MAX
                 && it.max_deliveries <= ALLOTTED_MAX - self.limits_total
-                && self.held.len() < ASKS_MAX
+                && self.held.len() < HELD_MAX
                 && refused_until.is_none_or(|at| *at <= now)
         })
     }

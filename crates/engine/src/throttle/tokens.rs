@@ -21,7 +21,7 @@ const KEEP_MS: u64 = 50;
 const WAIT_MS_MAX: u64 = 1_000;
 const RETRY_MS: u64 = 50;
 const ASK_TOKENS_MAX: u32 = 8192;
-pub(super) const ASKS_MAX: usize = 4096;
+const ASKS_MAX: usize = 4096;
 
 #[derive(Debug, Default)]
 pub(crate) struct Tokens {

@@ -122,7 +122,9 @@ impl Allotter<'_> {
         demands.insert(group, Demand { tokens, until });
         // The groups that wait for single-use tokens, and this group's own queues, need a part too.
         let line = grantor.lines.get(&bucket).into_iter().flatten();
-        let has_waiters = !self.0.throttles.buckets.at(bucket).waiters.is_empty();
+        // Messages that leave capacity unused wait for a consumer, and not for a token.
+        let has_waiters = !self.0.throttles.buckets.at(bucket).waiters.is_empty()
+            && self.0.throttles.available(bucket, now) == 0;
         let others = (line.filter(|it| now < it.until).map(|it| it.group))
             .chain(has_waiters.then_some(GroupId::META));
         let mut wanted: BTreeMap<_, _> = others.map(|it| (it, limit.max_deliveries)).collect();
