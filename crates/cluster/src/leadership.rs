@@ -384,6 +384,7 @@ impl<D: Disk> Leadership<D> {
             && is_committed
             && self.node.is_drained()
             && self.held.is_empty()
+            && self.reads.bytes() == 0
             && self.routes.is_idle()
         {
             self.gateway.close(now);

@@ -12,7 +12,9 @@ use tanda_wal::{Disk, FlushJob, FlushOutcome};
 use crate::buffers::Buffers;
 use crate::delivery::{batch_of, logged_contents};
 use crate::early::EarlyDeliveries;
-use crate::effects::{EffectQueue, failed_answer, is_lease_traffic, is_ordered, needs_barrier};
+use crate::effects::{
+    EffectQueue, failed_answer, is_lease_traffic, is_ordered, is_read_reply, needs_barrier,
+};
 use crate::held::HeldOutputs;
 use crate::keys::PublishedTables;
 use crate::log_journal::LogJournal;
@@ -464,6 +466,7 @@ impl<D: Disk> Node<D> {
             Some(_) => (end, end),
             None => (Lsn::ZERO, self.store.delivery_journal.write(settled, end)),
         };
+        let is_applied = (self.store.entries.as_ref()).is_some_and(|it| it.applied() == it.last());
         let mut outputs = core::mem::take(&mut self.outputs);
         for mut output in outputs.drain(..) {
             let floor = if is_ordered(&output.event) {
@@ -473,7 +476,11 @@ impl<D: Disk> Node<D> {
             } else {
                 for_all
             };
-            output.after = output.after.max(floor);
+            // A read depends only on entries, and not on the log's other records.
+            output.after = match is_applied && is_read_reply(&output.event) {
+                true => Lsn::ZERO,
+                false => output.after.max(floor),
+            };
             if let Some(batch) = batch_of(&output.event).filter(|_| output.after > settled) {
                 // The reads overlap the sync.
                 self.store.claim_contents(output.conn, batch);

@@ -2,9 +2,11 @@
 
 use std::sync::Arc;
 
+use postcard::ser_flavors::Size;
 use tanda_model::manage::catalog::{NamedQueue, Reply, Request};
 use tanda_model::manage::monitor::Slice;
 use tanda_model::manage::policy::PolicyEntry;
+use tanda_model::settings::QueueDefinition;
 use tanda_model::{GroupId, QueueCounts, VhostId};
 
 use crate::leader::queue::Queue;
@@ -27,7 +29,7 @@ impl CatalogQueries<'_> {
             Request::SliceDefinitions(it) => {
                 Reply::SliceDefinitions(self.queues(it.from, |queue| {
                     let own = queue.definition();
-                    is_served(queue, it.vhost).then(|| (own.clone(), own.memory_bytes()))
+                    is_served(queue, it.vhost).then(|| (own.clone(), encoded_bytes(own)))
                 }))
             }
             Request::SliceCounts(it) => Reply::SliceCounts(self.queues(it.from, |queue| {
@@ -75,6 +77,11 @@ impl CatalogQueries<'_> {
         let next = indexes.next();
         Slice { part, next }
     }
+}
+
+/// A reply to another node has a copy of each script, which `memory_bytes` does not count.
+fn encoded_bytes(definition: &QueueDefinition) -> usize {
+    postcard::serialize_with_flavor(definition, Size::default()).unwrap_or(SLICE_BYTES)
 }
 
 /// A frozen queue is left out, because the target of its move may already have changed it.

@@ -46,7 +46,7 @@ async fn list(
     let mut after = Query::read(query.as_deref())?
         .text("cursor")
         .map(str::to_owned);
-    let missing = Missing::leaderless_groups(&state);
+    let mut missing = Missing::leaderless_groups(&state);
     // Each request visits all throttles, so a filtered list reads larger parts.
     let limit = only.map_or(PAGE_SIZE + 1, |_| 10 * PAGE_SIZE);
     let (mut throttles, mut is_last) = (Vec::new(), false);
@@ -65,6 +65,7 @@ async fn list(
         next_cursor: last.map(|it| it.name.clone()),
         throttles: throttles.iter().map(|it| scoped(it, &vhosts)).collect(),
     };
+    missing.extend(Missing::leaderless_groups(&state));
     Ok((missing, Json(list)))
 }
 
@@ -93,7 +94,7 @@ async fn show(
         },
         top_buckets: BUCKETS_MAX,
     };
-    let missing = Missing::leaderless_groups(&state);
+    let mut missing = Missing::leaderless_groups(&state);
     let stats = state
         .client
         .ask(request)
@@ -110,6 +111,7 @@ async fn show(
         waiting: stats.waiting,
         buckets: stats.buckets.into_iter().map(bucket).collect(),
     };
+    missing.extend(Missing::leaderless_groups(&state));
     Ok((missing, Json(throttle)))
 }
 

@@ -37,7 +37,8 @@ impl Missing {
         missing
     }
 
-    /// The data groups that have no leader, which a request to all groups leaves out.
+    /// The data groups that have no leader, which a request to all groups leaves out. Call it
+    /// before and after that request.
     pub(crate) fn leaderless_groups(state: &ApiState) -> Self {
         let view = cluster::view(state).unwrap_or_default();
         let groups = view.groups.iter().filter(|it| it.leader.is_none());
@@ -64,6 +65,7 @@ impl Missing {
     }
 
     pub(crate) fn extend(&mut self, other: Self) {
+        self.groups.retain(|it| !other.groups.contains(it));
         self.groups.extend(other.groups);
         self.nodes.extend(other.nodes);
         collections::sort_by(&mut self.nodes, |a, b| a.node.cmp(&b.node));
