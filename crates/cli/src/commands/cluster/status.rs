@@ -1,8 +1,11 @@
 //! `tanda cluster status`.
 
+use std::time::Duration;
+
 use serde_json::json;
 use tanda_api::cluster::{Cluster, Member, Placement, Rebalancing, RebalancingMode};
 use tanda_text::escape_controls;
+use tokio::time::timeout;
 
 use crate::{
     connect::{HttpClient, Target, decode},
@@ -11,14 +14,14 @@ use crate::{
     text::{Table, grouped, note},
 };
 
-const PARTIAL: &str = "the status lacks the queues and the rebalancing mode";
+const LEADER_WAIT: Duration = Duration::from_secs(5);
 
 pub(super) async fn run(target: &Target, all_queues: bool) -> Result<(), Failure> {
     let api = target.http()?;
     let mut response = api.read(super::PATH).await?;
     let cluster: Cluster = decode(&response)?;
     let details = Details::read(&api, &cluster).await;
-    let known = details.as_ref().ok().and_then(Option::as_ref);
+    let known = details.as_ref().ok();
     let placement = known.map(|it| &it.placement);
     let mut out = Output::new();
     if target.json {
@@ -61,10 +64,9 @@ pub(super) async fn run(target: &Target, all_queues: bool) -> Result<(), Failure
         out.line("this broker is a single node, not a cluster")?;
     }
     out.flush()?;
-    let details = details.map_err(|cause| Failure::Refused(format!("{PARTIAL}: {cause}")))?;
-    if details.is_none() && cluster.clustered {
+    if let Some(cause) = details.err().filter(|_| cluster.clustered) {
         note(format_args!(
-            "warning: {PARTIAL}, which need a quorum and a leader"
+            "warning: the status lacks the queues and the rebalancing mode: {cause}"
         ));
     }
     Ok(())
@@ -77,17 +79,23 @@ struct Details {
 }
 
 impl Details {
-    /// `None` if the node cannot reach a leader, because the status must not wait for one.
-    async fn read(api: &HttpClient, cluster: &Cluster) -> Result<Option<Self>, Failure> {
+    /// The status must not wait long for a leader. The error is the cause.
+    async fn read(api: &HttpClient, cluster: &Cluster) -> Result<Self, String> {
         if cluster.leader.is_none() || cluster.problem.is_some() {
-            return Ok(None);
+            return Err("they need a quorum and a leader".to_owned());
         }
+        let late = || format!("the leader did not answer in {} s", LEADER_WAIT.as_secs());
+        let details = timeout(LEADER_WAIT, Self::ask(api)).await;
+        details.ok().ok_or_else(late)?.map_err(|it| it.to_string())
+    }
+
+    async fn ask(api: &HttpClient) -> Result<Self, Failure> {
         let [queues, mode] = ["queues", "rebalancing"].map(|it| format!("{}/{it}", super::PATH));
         let (queues, mode) = tokio::try_join!(api.read(&queues), api.read(&mode))?;
-        Ok(Some(Self {
+        Ok(Self {
             placement: decode(&queues)?,
             rebalancing: decode(&mode)?,
-        }))
+        })
     }
 }
 
