@@ -172,7 +172,7 @@ impl Multiplexer {
     }
 
     /// Like [`Self::on_request`] for a passive declaration. The node answers it itself if the
-    /// exchange exists, and if no earlier request of the connection is unanswered.
+    /// exchange exists, and if it could also route the connection's next publish.
     pub fn on_exchange_check(
         &mut self,
         now: Millis,
@@ -182,7 +182,9 @@ impl Multiplexer {
         replica: MetaReplica<'_>,
     ) {
         let exchange = routes.tables.topology().find(spec.vhost, &spec.name);
-        let exists = exchange.is_some() && !spec.name.is_empty();
+        // The leader may first delete an auto-delete exchange whose queues are closing.
+        let exists =
+            exchange.is_some_and(|it| !it.declaration.auto_delete) && !spec.name.is_empty();
         let connection = self.connections.get_mut(&reply.conn);
         let is_current = (connection.zip(self.forwarders.existing(GroupId::META)))
             .is_some_and(|(it, meta)| it.is_idle() && it.may_route(reply.conn, meta));
