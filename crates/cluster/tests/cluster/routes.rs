@@ -576,3 +576,39 @@ fn a_late_answer_that_a_queue_is_missing_drops_no_message_for_its_successor() {
     assert_eq!(it.results(2), [PublishResult::Unroutable]);
     assert!(matches!(it.results(2)[..], [PublishResult::Stored(_)]));
 }
+
+#[test]
+fn a_node_confirms_an_exchange_itself_but_never_after_its_confirmed_deletion() {
+    let spec = |passive| {
+        AdminRequest::DeclareExchange(Box::new(ExchangeSpec {
+            name: "x".to_owned(),
+            kind: "direct".to_owned(),
+            passive,
+            ..ExchangeSpec::default()
+        }))
+    };
+    let lags: [&[TrafficClass]; 2] = [&[], &[TrafficClass::Replication]];
+    for lost in lags {
+        let mut it = Routed::new();
+        it.change(spec(false));
+        it.net.pass(1_000);
+        let last = it.net.member(0).probe().last_index();
+        assert_eq!(
+            it.net.admin(2, spec(true)),
+            AdminReply::ExchangeDeclared(Ok(()))
+        );
+        assert_eq!(it.net.member(0).probe().last_index(), last);
+
+        it.drop_packets(lost);
+        it.change(AdminRequest::DeleteExchange {
+            vhost: VHOST,
+            name: "x".to_owned(),
+            if_unused: false,
+        });
+        let reply = it.net.admin(2, spec(true));
+        assert!(
+            matches!(reply, AdminReply::ExchangeDeclared(Err(_))),
+            "{reply:?}"
+        );
+    }
+}

@@ -130,6 +130,22 @@ fn a_node_with_a_slow_disk_still_leads_if_no_other_may() {
 }
 
 #[test]
+fn all_other_nodes_can_be_drained() {
+    let mut net = with_queue(3);
+    net.hosts[0].flush_ms = |_| 300;
+    publish_for(&mut net, 10_000);
+    for host in [1, 2] {
+        let id = net.id(host);
+        // A drain that takes too long is refused, and continues.
+        net.until(|net| net.change(0, ClusterChange::Drain(id)).is_ok());
+    }
+    net.until(|net| net.led_by(0).len() == 3 && net.leader() == Some(0));
+    let before = terms(&net);
+    publish_for(&mut net, 10_000);
+    assert_eq!(terms(&net), before);
+}
+
+#[test]
 fn each_node_knows_the_round_trip_of_its_links() {
     let mut net = Net::new(3);
     net.hosts[1].clock_ahead_ms = 3_600_000;

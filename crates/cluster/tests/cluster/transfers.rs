@@ -104,6 +104,12 @@ fn a_receiver_whose_disk_falls_behind_stops_the_sender() {
 
 #[test]
 fn a_second_receiver_does_not_end_a_transfer_whose_last_parts_are_in_flight() {
+    assert_two_receivers_get_one_snapshot_each(|_| 400);
+    // The last part arrives long after the others.
+    assert_two_receivers_get_one_snapshot_each(|count| if count % 6 == 0 { 700 } else { 50 });
+}
+
+fn assert_two_receivers_get_one_snapshot_each(part_ms: fn(u64) -> u64) {
     let mut net = Net::new(5);
     for host in &mut net.hosts {
         host.config.node = NodeConfig::new(host.config.node.log.log_id);
@@ -115,7 +121,7 @@ fn a_second_receiver_does_not_end_a_transfer_whose_last_parts_are_in_flight() {
     let conn = net.send(0, |reply| Request::Queue(reply, publish));
     net.answer(0, conn);
     net.pass(500);
-    let sent = delay(&mut net, |_| 400);
+    let sent = delay(&mut net, part_ms);
     (3..5).for_each(|host| net.start(host));
     net.until(|net| (3..5).all(|host| net.view(host).snapshots_received == 1));
     assert_eq!(sent.get() / MIB, 12);
