@@ -1,8 +1,8 @@
 use std::sync::Arc;
 
 use tanda_model::{
-    DeliveryBatch, MessageId, Millis, PublishResult, QueueEvent, QueueId, SubscriptionEnd,
-    WatchEvent,
+    DeliveryBatch, DeliveryItem, MessageId, Millis, PublishResult, QueueEvent, QueueId,
+    SubscriptionEnd, WatchEvent,
 };
 
 use super::*;
