@@ -237,7 +237,7 @@ impl<D: Disk> Leadership<D> {
             }
             match self.table_change.filter(|_| may_change_tables(&event)) {
                 Some(change) => self.held.push_back((change, conn, event)),
-                None if is_read_reply(&event) => self.reads.hold(now, conn, event),
+                None if is_read_reply(&event) => self.reads.hold(conn, event),
                 None => self.gateway.on_event(conn, event),
             }
         }
@@ -415,14 +415,7 @@ impl<D: Disk> Leadership<D> {
 
     pub(crate) fn next_deadline(&self) -> Option<Millis> {
         let node = self.node.next_deadline().filter(|_| self.is_running());
-        [
-            node,
-            self.gateway.next_deadline(),
-            self.reads.next_deadline(),
-        ]
-        .into_iter()
-        .flatten()
-        .min()
+        node.into_iter().chain(self.gateway.next_deadline()).min()
     }
 }
 

@@ -211,10 +211,12 @@ impl<D: Disk> Member<D> {
         self.forwarding.multiplexer.is_idle()
     }
 
-    /// Whether [`Self::next_request`] may return a request.
+    /// Whether [`Self::next_request`] may return a request, or [`Self::run`] must confirm a read.
     #[must_use]
     pub fn has_requests(&self) -> bool {
-        self.forwarding.has_requests && self.role.leadership().is_some_and(|it| it.has_capacity())
+        (self.role.leadership()).is_some_and(|it| {
+            it.reads.is_due() || self.forwarding.has_requests && it.has_capacity()
+        })
     }
 
     /// While this node leads, the next request of any node's connections. The caller may defer it,

@@ -5,7 +5,7 @@
 //! read. Raft repeats a lost heartbeat, and a leader that is deposed drops its replies.
 
 use tanda_consensus::ReadId;
-use tanda_model::{ConnId, Event, Millis};
+use tanda_model::{ConnId, Event};
 
 /// One confirmation runs at a time, and covers all replies that were held when it began.
 #[derive(Debug, Default)]
@@ -20,26 +20,24 @@ pub(crate) struct PendingReads {
 struct Batch {
     replies: Vec<(ConnId, Event)>,
     bytes: usize,
-    /// When the first reply was added.
-    since: Option<Millis>,
 }
 
 impl PendingReads {
-    pub(crate) fn hold(&mut self, now: Millis, conn: ConnId, reply: Event) {
-        self.waiting.since.get_or_insert(now);
+    pub(crate) fn hold(&mut self, conn: ConnId, reply: Event) {
         self.waiting.bytes += tanda_node::event_bytes(&reply);
         self.waiting.replies.push((conn, reply));
     }
 
-    /// When [`Self::take_request`] returns a request.
-    pub(crate) fn next_deadline(&self) -> Option<Millis> {
-        let is_idle = self.confirming.replies.is_empty();
-        self.waiting.since.filter(|_| is_idle)
+    /// Whether [`Self::take_request`] returns a request.
+    pub(crate) const fn is_due(&self) -> bool {
+        self.confirming.replies.is_empty() && !self.waiting.replies.is_empty()
     }
 
     /// Begins a confirmation, if one is due.
     pub(crate) fn take_request(&mut self) -> Option<ReadId> {
-        self.next_deadline()?;
+        if !self.is_due() {
+            return None;
+        }
         self.confirming = core::mem::take(&mut self.waiting);
         self.count += 1;
         Some(self.id())
