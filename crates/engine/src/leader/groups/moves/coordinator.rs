@@ -20,7 +20,7 @@ use super::table::{LocalStep, Moves};
 use crate::leader::context::Cx;
 use crate::leader::groups::calls::{CallPurpose, Calls};
 use crate::leader::groups::catalog_sync::sharing::{Sharer, Sharing};
-use crate::leader::groups::placement::directory::{Directory, Placements};
+use crate::leader::groups::placement::directory::{Directory, Placements, has_home};
 use crate::leader::groups::throttle_grants::Grantor;
 use crate::leader::store::{QueueStore, messages::Messages};
 use crate::record::catalog::CatalogRecord;
@@ -90,7 +90,8 @@ impl Mover<'_> {
         }
         let to = self.directory.emptiest(hints, Some(node));
         let answer = match to.filter(|_| !self.store.queue(index).is_transient()) {
-            _ if !self.directory.is_settled(self.store, index)
+            // A check of the queue, which any lookup can start, delays only the pause.
+            _ if !has_home(self.store.placement(index))
                 || self.moves.running.contains_key(&id)
                 || self.moves.running.len() >= MOVES_MAX =>
             {

@@ -62,7 +62,7 @@ impl Directory {
 
     pub(super) fn on_added(&mut self, id: QueueId, home: QueuePlacement) {
         self.count(home);
-        if !matches!(home, QueuePlacement::Here { .. } | QueuePlacement::In(_)) {
+        if !has_home(home) {
             self.due.insert((Millis(0), id));
         }
     }
@@ -163,11 +163,17 @@ impl Directory {
         store: &QueueStore,
         index: QueueIndex,
     ) -> bool {
-        matches!(
-            store.placement(index),
-            QueuePlacement::Here { .. } | QueuePlacement::In(_)
-        ) && !(self.checking).contains(&store.lookup().source_id(index))
+        has_home(store.placement(index))
+            && !(self.checking).contains(&store.lookup().source_id(index))
     }
+}
+
+/// Whether the queue is neither being created nor being moved.
+pub(in crate::leader::groups) const fn has_home(placement: QueuePlacement) -> bool {
+    matches!(
+        placement,
+        QueuePlacement::Here { .. } | QueuePlacement::In(_)
+    )
 }
 
 /// Changes a queue's placement in the log and in the directory.
