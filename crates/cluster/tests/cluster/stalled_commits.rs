@@ -65,6 +65,7 @@ fn publishes_are_refused_while_the_only_other_replica_receives_a_snapshot() {
     assert_eq!((net.view(0).leader, net.view(2).leader), (None, None));
 
     until_confirms(&mut net, 0);
+    until_confirms(&mut net, 2);
     // The transfer has continued.
     assert_eq!(
         (net.view(0).term, net.member(0).engine_epoch()),

@@ -5,7 +5,7 @@ use tanda_wire::amqp::{Array, ShortStr, Table, TableWriter, Value, basic};
 
 use super::client::Client;
 use super::operations::{CLASSIC, fill};
-use crate::failure::Violation;
+use crate::failure::{Check, Violation};
 use crate::faultless::Latency;
 
 /// A backlog, and the throttle of its consumer.
@@ -23,18 +23,15 @@ impl ThrottledRun<'_> {
     /// Returns the times at which the client receives the messages.
     pub(super) fn run(self, client: &mut Client<'_>) -> Result<Vec<Millis>, Violation> {
         fill(client, CLASSIC, self.phases.iter().map(|it| it.1).sum())?;
-        let arguments = self.arguments();
-        client.call::<basic::ConsumeOk<'_>>(&basic::Consume {
-            queue: ShortStr::clip(CLASSIC),
-            arguments: Table::new(&arguments).unwrap_or_default(),
-            ..basic::Consume::default()
-        })?;
         let mut arrivals = Vec::new();
         for &(round_trip_ms, messages) in self.phases {
             client.cluster.broker.latency = Latency {
                 link_ms: round_trip_ms / 2,
                 sync_ms: 3,
             };
+            if arrivals.is_empty() {
+                self.subscribe(client)?;
+            }
             for _ in 0..messages {
                 client.receive::<basic::Deliver<'_>>()?;
                 arrivals.push(client.cluster.broker.now);
@@ -42,6 +39,15 @@ impl ThrottledRun<'_> {
             }
         }
         Ok(arrivals)
+    }
+
+    fn subscribe(self, client: &mut Client<'_>) -> Check {
+        let arguments = self.arguments();
+        client.call::<basic::ConsumeOk<'_>>(&basic::Consume {
+            queue: ShortStr::clip(CLASSIC),
+            arguments: Table::new(&arguments).unwrap_or_default(),
+            ..basic::Consume::default()
+        })
     }
 
     fn arguments(self) -> Vec<u8> {
