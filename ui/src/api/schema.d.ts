@@ -4418,6 +4418,7 @@ export interface paths {
             responses: {
                 "2XX": {
                     headers: {
+                        "x-tanda-partial"?: string;
                         [name: string]: unknown;
                     };
                     content: {
@@ -4464,6 +4465,7 @@ export interface paths {
             responses: {
                 "2XX": {
                     headers: {
+                        "x-tanda-partial"?: string;
                         [name: string]: unknown;
                     };
                     content: {
@@ -6880,6 +6882,7 @@ export interface components {
             alerts: components["schemas"]["Alert"][];
             attention?: components["schemas"]["AttentionCounts"] | null;
             cause: string | null;
+            links?: components["schemas"]["Link"][];
             ready: boolean;
             status: components["schemas"]["Status"];
             uptime_ms: number;
@@ -6970,6 +6973,10 @@ export interface components {
             name: string;
             refusals: number;
             used: number | null;
+        };
+        Link: {
+            node: number;
+            round_trip_ms: number;
         };
         List: {
             missing_nodes?: components["schemas"]["MissingNode"][];
@@ -7063,7 +7070,10 @@ export interface components {
             reachable: boolean;
             release: string;
             role: components["schemas"]["Role"];
+            round_trip_ms: number | null;
             shards: number;
+            slow_disk: boolean;
+            sync_ms: number | null;
             version: number;
             zone: string;
         };
