@@ -4,9 +4,7 @@ import json
 
 import pytest
 
-from suite.checks import has, until
-
-LONG_MS = 600_000
+from suite.checks import LONG_MS, has, until
 
 
 def dead_letters(broker, queue, count):
@@ -25,6 +23,24 @@ def test_only_a_permanent_failure_skips_the_retries(connect, fila, broker, name)
     [letter] = dead_letters(broker, name, 1)
     has(letter, reason="rejected")
     assert "no such user" in letter["error"]
+
+
+def test_the_error_text_has_the_cause(connect, fila, broker, name):
+    fila.fill(fila.create(name, max_attempts=1), [b"x"])
+    worker = connect.worker(fila, name, concurrency=1)
+    worker.finish(worker.next(), error="fetch failed", cause="connection refused")
+    text = dead_letters(broker, name, 1)[0]["error"]
+    assert text.count("fetch failed") == text.count("connection refused") == 1, text
+
+
+@pytest.mark.except_sdk("rust")  # The language has no group of errors.
+def test_the_error_text_has_the_members_of_a_group(connect, fila, broker, name):
+    fila.fill(fila.create(name, max_attempts=1), [b"x"])
+    worker = connect.worker(fila, name, concurrency=1)
+    members = ["no such user", "mailbox full"]
+    worker.finish(worker.next(), error="two sends failed", members=members)
+    text = dead_letters(broker, name, 1)[0]["error"]
+    assert all(it in text for it in ["two sends failed", *members]), text
 
 
 def test_only_reject_skips_the_retries(fila, broker, name):

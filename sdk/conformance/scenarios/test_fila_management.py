@@ -42,6 +42,30 @@ def test_ensure_queue_changes_settings_only_on_request(fila, manage, broker, nam
     has(settings_of(broker, name), **{"max-attempts": 5, "visibility-timeout": 7000})
 
 
+def test_ensure_queue_keeps_the_changes_of_an_operator(manage, broker, name):
+    settings = {"max-attempts": 5, "max-length": 100}
+    manage("ensure_queue", name, settings=settings).ok()
+    declared = settings_of(broker, name)
+    changes = {"max-attempts": 7, "max-length": None, "priority-header": None, "ttl-header": "life"}
+    for change in (changes, {"max-attempts": 9}):
+        broker.api(f"tanda/queues/{name}/settings", "PATCH", change)
+    changed = settings_of(broker, name)
+    for attempts in (5, 7, 9):
+        has(manage("ensure_queue", name, settings=settings | {"max-attempts": attempts}).ok(), created=False)
+    error = manage("ensure_queue", name, settings=settings | {"max-attempts": 6}).error("http", "settings_differ")
+    assert "max-attempts is 9, not 6" in error["message"]
+    assert "max-length" not in error["message"]
+    assert settings_of(broker, name) == changed
+    manage("ensure_queue", name, settings=settings, update=True).ok()
+    assert settings_of(broker, name) == declared
+
+
+def test_ensure_queue_adds_the_headers_without_undoing_a_change(fila, manage, broker, name):
+    broker.api(f"tanda/queues/{fila.create(name, max_attempts=5)}/settings", "PATCH", {"max-attempts": 9})
+    manage("ensure_queue", name, settings={"max-attempts": 5}).ok()
+    has(settings_of(broker, name), **{"max-attempts": 9, "priority-header": "tanda-priority"})
+
+
 def test_pause_and_resume(fila, manage, broker, name):
     manage("pause", fila.create(name), duration_ms=600_000).ok()
     pause = broker.api(f"tanda/queues/{name}/controls")["pause"]

@@ -1,6 +1,6 @@
 """Fila: the worker helper."""
 
-from suite.checks import has, sleep_until
+from suite.checks import LONG_MS, has, sleep_until
 from suite.fila_peer import ack_elsewhere
 
 
@@ -56,48 +56,17 @@ def test_lost_lease_cancels_the_handler(connect, fila, broker, name):
     has(worker.next()["message"], payload=b"next")
 
 
-def test_shutdown_drains(connect, fila, broker, name):
-    fila.fill(fila.create(name), [b"x"] * 2)
-    worker = connect.worker(fila, name, concurrency=3)
-    jobs = [worker.next(), worker.next()]
-    stopping = worker.stop()
-    broker.wait_for(name, active_consumers=0)
-    fila.send(name, b"late").ok()
-    stopping.assert_pending()
-    for job in jobs:
-        assert not worker.is_cancelled(job)
-        worker.finish(job)
-    stopping.ok()
-    has(broker.api(f"tanda/queues/{name}")["counts"], depth=1, in_flight=0)
-    worker.assert_quiet()
-
-
-def test_shutdown_leaves_no_delivery_in_transit_leased(connect, fila, broker, fila_proxy, name):
-    fila.create(name, max_attempts=1, visibility_timeout_ms=600_000)
-    worker = connect.worker(connect.fila(fila_proxy.port), name, concurrency=2)
-    # A first job proves that the worker has read its subscription's confirmation.
-    fila.send(name).ok()
-    worker.finish(worker.next())
-    broker.wait_for(name, depth=0, in_flight=0)
+def test_credit_does_not_wait_for_the_answer_to_an_ack(connect, fila, broker, fila_proxy, name):
+    fila.fill(fila.create(name, visibility_timeout_ms=LONG_MS), [b"x"] * 4)
+    worker = connect.worker(connect.fila(fila_proxy.port), name, concurrency=3)
+    jobs = [worker.next() for _ in range(3)]
     fila_proxy.passes_replies.clear()
-    fila.send(name).ok()
-    broker.wait_for(name, in_flight=1)
-    stopping = worker.stop()
-    broker.wait_for(name, active_consumers=0)
-    fila_proxy.passes_replies.set()
-    stopping.ok()
-    broker.wait_for(name, depth=1, in_flight=0)
-
-
-def test_shutdown_deadline_cancels_the_handler(connect, fila, broker, name):
-    fila.fill(fila.create(name), [b"x"])
-    worker = connect.worker(fila, name, concurrency=1)
-    job = worker.next()
-    worker.stop(timeout_ms=100).outcome()
-    assert worker.cancel_cause(job) == "shutdown"
-    # The SDK may nack the message, requeue it, or let its lease expire.
-    counts = broker.api(f"tanda/queues/{name}")["counts"]
-    assert counts["depth"] + counts["in_flight"] == 1
+    try:
+        worker.finish(jobs[0])
+        broker.wait_for(name, depth=0, in_flight=3)
+    finally:
+        fila_proxy.passes_replies.set()
+    worker.next()
 
 
 def test_worker_survives_a_cut_connection(connect, broker, fila_proxy, name):

@@ -11,6 +11,8 @@ Json = dict[str, Any]
 TIMEOUT_S = 20.0
 # How long the runner watches for something that must not happen.
 QUIET_S = 0.15
+# A lease or a delay that outlasts every scenario.
+LONG_MS = 600_000
 
 
 def until(condition: Callable[[], T | None], what: str, timeout_s: float = TIMEOUT_S) -> T:

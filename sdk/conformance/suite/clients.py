@@ -147,8 +147,8 @@ class Worker:
         time.sleep(QUIET_S)
         assert self._jobs()[self._taken :] == [], "another handler started"
 
-    def finish(self, job: Json, error: str | None = None, permanent: bool | None = None) -> None:
-        self._driver.call("worker.finish", job=job["job"], error=error, permanent=permanent).ok()
+    def finish(self, job: Json, **failure: Any) -> None:
+        self._driver.call("worker.finish", job=job["job"], **failure).ok()
 
     def is_cancelled(self, job: Json) -> bool:
         return bool(self._driver.select("cancelled", job=job["job"]))
