@@ -52,7 +52,9 @@ def test_ensure_queue_keeps_the_changes_of_an_operator(manage, broker, name):
     changed = settings_of(broker, name)
     for attempts in (5, 7, 9):
         has(manage("ensure_queue", name, settings=settings | {"max-attempts": attempts}).ok(), created=False)
-    error = manage("ensure_queue", name, settings=settings | {"max-attempts": 6}).error("http", "settings_differ")
+    error = manage("ensure_queue", name, settings=settings | {"max-attempts": 6}).error(
+        "http", "settings_differ"
+    )
     assert "max-attempts is 9, not 6" in error["message"]
     assert "max-length" not in error["message"]
     assert settings_of(broker, name) == changed

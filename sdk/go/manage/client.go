@@ -50,14 +50,15 @@ func New(baseURL string, opts *Options) (*Client, error) {
 	return &Client{api, opts.VHost}, nil
 }
 
-// EnsureQueue creates a queue unless it exists. If the queue has other values for these settings,
-// EnsureQueue changes nothing and fails with [SettingsDiffer]. The settings priority-header and
-// ttl-header default to [fila.PriorityHeader] and [fila.TTLHeader].
+// EnsureQueue creates a queue unless it exists. It accepts a value that the queue has, or had before
+// an update, and keeps the current one. For any other value it changes nothing and fails with
+// [SettingsDiffer]. The settings priority-header and ttl-header default to [fila.PriorityHeader] and
+// [fila.TTLHeader].
 func (c *Client) EnsureQueue(ctx context.Context, queue string, settings Settings) (created bool, err error) {
 	return c.ensure(ctx, queue, settings, false)
 }
 
-// ApplyQueue is EnsureQueue, but updates the settings that differ.
+// ApplyQueue is EnsureQueue, but updates the settings that differ, which undoes an operator's changes.
 func (c *Client) ApplyQueue(ctx context.Context, queue string, settings Settings) (created bool, err error) {
 	return c.ensure(ctx, queue, settings, true)
 }
@@ -168,6 +169,9 @@ func (c *Client) ensure(ctx context.Context, queue string, named Settings, updat
 	}
 	if err := call(http.MethodGet, nil); err != nil {
 		return false, err
+	}
+	if !update {
+		wanted = wanted.withoutReplaced(current.Settings)
 	}
 	switch changes, conflicts := wanted.compare(current.Settings, named); {
 	case len(conflicts) > 0 && !update:

@@ -24,7 +24,8 @@ type Settings map[string]any
 type setting struct {
 	Value      any
 	Source     string
-	QueueValue any `json:"queue_value"` // The queue's own value, if a policy overrides it.
+	QueueValue any   `json:"queue_value"` // The queue's own value, if a policy overrides it.
+	Replaced   []any // The queue's earlier own values.
 }
 
 // complete adds the default headers, and gives the values the types of decoded JSON.
@@ -62,6 +63,16 @@ func withMilliseconds(value any) any {
 		return items
 	}
 	return value
+}
+
+// withoutReplaced omits the values that the queue once had, so that an unchanged application does
+// not undo an operator's change.
+func (s Settings) withoutReplaced(current map[string]setting) Settings {
+	rest := maps.Clone(s)
+	maps.DeleteFunc(rest, func(name string, want any) bool {
+		return slices.ContainsFunc(current[name].Replaced, func(old any) bool { return reflect.DeepEqual(want, old) })
+	})
+	return rest
 }
 
 // compare returns the changes that a queue needs to have the completed settings s, and describes
