@@ -103,7 +103,7 @@ func (d *Delivery) extend(ctx context.Context, by time.Duration) (expires time.T
 	start := time.Now()
 	r, err := d.request(filawire.Extend, by)
 	if err == nil {
-		err = d.sub.client.requests.call(ctx, r, &expires)
+		err = d.sub.requests.call(ctx, r, &expires)
 	}
 	if err == nil {
 		d.lease.extended(start, by, expires.Sub(d.LeasedAt))
@@ -138,7 +138,7 @@ func (d *Delivery) submit(ctx context.Context, abandoned <-chan struct{}, op fil
 	}
 	r.abandoned = abandoned
 	d.settled.Store(true)
-	if err := d.sub.client.requests.submit(ctx, r); err != nil {
+	if err := d.sub.requests.submit(ctx, r); err != nil {
 		d.settled.Store(false)
 		return nil, err
 	}

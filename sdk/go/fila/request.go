@@ -29,6 +29,12 @@ type request struct {
 	err   error
 }
 
+// requester answers requests. It is a [dispatcher] or a [Recorder].
+type requester interface {
+	submit(ctx context.Context, r *request) error
+	call(ctx context.Context, r *request, results ...any) error
+}
+
 // add appends a batch item, or the fields of another request, to the body.
 func (r *request) add(values ...any) error {
 	body, err := filawire.Append(r.body, values...)

@@ -27,6 +27,7 @@ type SubscribeOptions struct {
 // Subscription receives a queue's messages. It survives reconnects and changes of leader.
 type Subscription struct {
 	client    *Client
+	requests  requester
 	queue     string
 	throttles []byte // Encoded.
 	inbox     *link.Inbox[*Delivery]
@@ -48,6 +49,7 @@ func (c Consumer) Subscribe(ctx context.Context, queue string, opts *SubscribeOp
 	}
 	s := &Subscription{
 		client:    c.client,
+		requests:  c.client.requests,
 		queue:     queue,
 		throttles: throttles,
 		inbox:     link.NewInbox[*Delivery](opts.Prefetch),
@@ -136,7 +138,7 @@ func (s *Subscription) open() (*stream, error) {
 		return nil, err
 	}
 	r.body = append(r.body, s.throttles...)
-	if err := s.client.requests.submit(s.ctx, r); err != nil {
+	if err := s.requests.submit(s.ctx, r); err != nil {
 		return nil, err
 	}
 	// Even a closed subscription awaits the reply, so that it can cancel what the broker accepts.

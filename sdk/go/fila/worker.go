@@ -81,7 +81,8 @@ func (c Consumer) StartWorker(ctx context.Context, queue string, opts *WorkOptio
 }
 
 // Shutdown takes no more messages and waits for the running handlers, which it cancels when ctx
-// ends. It returns the error that ended the subscription earlier, if any.
+// ends. It returns the error that ended the subscription earlier, if any. Of concurrent calls, the
+// one whose ctx ends first cancels the handlers.
 func (w *Worker) Shutdown(ctx context.Context) error { return w.loop.Shutdown(ctx) }
 
 // Done returns a channel that is closed once the worker has stopped, after Shutdown or an error.

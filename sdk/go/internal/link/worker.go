@@ -18,12 +18,16 @@ var ErrShutdown = errors.New("the worker's shutdown timeout has passed")
 // ErrNilHandler refuses a handler that would fail every message.
 var ErrNilHandler = Invalid(errors.New("the handler is nil; pass a function"))
 
+// ShutdownTimeout is the default time that running handlers get after a stop.
+const ShutdownTimeout = 30 * time.Second
+
 // Worker runs a goroutine for each delivery of a subscription.
 type Worker struct {
-	stop  context.CancelFunc
-	abort context.CancelCauseFunc
-	done  chan struct{}
-	err   error
+	stop     context.CancelFunc
+	abort    context.CancelCauseFunc
+	stopping <-chan struct{}
+	done     chan struct{}
+	err      error
 }
 
 // Subscription is the part of a subscription that a worker uses.
@@ -37,14 +41,14 @@ type Subscription[T any] interface {
 func StartWorker[T any](ctx context.Context, log *slog.Logger, sub Subscription[T], handle func(context.Context, <-chan struct{}, T)) *Worker {
 	handlers, abort := context.WithCancelCause(context.WithoutCancel(ctx))
 	receiving, stop := context.WithCancel(handlers)
-	w := &Worker{stop: stop, abort: abort, done: make(chan struct{})}
+	w := &Worker{stop: stop, abort: abort, stopping: receiving.Done(), done: make(chan struct{})}
 	go func() {
 		defer close(w.done)
 		defer abort(nil)
 		var running Group
 		for receiving.Err() == nil && w.err == nil {
 			if item, err := sub.Next(receiving); err == nil {
-				running.Go(func() { handle(handlers, receiving.Done(), item) })
+				running.Go(func() { handle(handlers, w.stopping, item) })
 			} else if receiving.Err() == nil {
 				w.err = err
 				if err != tanda.ErrClosed {
@@ -58,6 +62,9 @@ func StartWorker[T any](ctx context.Context, log *slog.Logger, sub Subscription[
 	}()
 	return w
 }
+
+// Stopping returns a channel that is closed when the worker takes no more deliveries.
+func (w *Worker) Stopping() <-chan struct{} { return w.stopping }
 
 // Done returns a channel that is closed when the last handler has returned.
 func (w *Worker) Done() <-chan struct{} { return w.done }
@@ -75,7 +82,7 @@ func (w *Worker) Shutdown(ctx context.Context) error {
 // Run waits until ctx or the subscription ends, and then shuts the worker down.
 func (w *Worker) Run(ctx context.Context, timeout time.Duration) error {
 	Await(ctx, w.done)
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), Default(timeout, 30*time.Second))
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), Default(timeout, ShutdownTimeout))
 	defer cancel()
 	return w.Shutdown(ctx)
 }

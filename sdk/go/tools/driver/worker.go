@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 
 	"go.opentelemetry.io/otel/trace"
 
@@ -23,6 +24,12 @@ var workerCommands = map[string]command{
 		var err error
 		if a["error"] != nil {
 			err = errors.New(a.string("error"))
+		}
+		if a["cause"] != nil {
+			err = fmt.Errorf("%w: %w", err, errors.New(a.string("cause")))
+		}
+		for _, member := range a.strings("members") {
+			err = errors.Join(err, errors.New(member))
 		}
 		if a.bool("permanent") {
 			err = fila.Permanent(err)
