@@ -76,13 +76,18 @@ const workers = (driver) => ({
         const span_id = recorders.get(client)?.activeSpanId();
         driver.emit({ event: "job", worker, job, message: present(delivery), json, span_id });
       });
-    const running = consumer.work(queue, handler, input(args));
+    const { concurrency, timeoutMs, renewIntervalMs } = input(args);
+    const running = consumer.work(queue, handler, { concurrency, timeoutMs, renewIntervalMs });
     driver.handles.set(worker, running);
     await running;
   },
-  "worker.finish": ({ job, error, permanent }) => {
+  "worker.finish": ({ job, error, permanent, cause, members }) => {
     const { resolve, reject } = driver.handles.get(job);
-    return error == null ? resolve() : reject(new (permanent ? PermanentError : Error)(error));
+    if (error == null) return resolve();
+    const Failure = permanent ? PermanentError : Error;
+    const options = cause == null ? {} : { cause: new Error(cause) };
+    const errors = members?.map((text) => new Failure(text));
+    reject(errors ? new AggregateError(errors, error, options) : new Failure(error, options));
   },
   "worker.stop": async ({ worker, timeout_ms }) =>
     (await driver.handles.get(worker)).stop({ timeoutMs: timeout_ms }),

@@ -30,6 +30,8 @@ const tsc = resolve("node_modules/.bin/tsc");
 const USAGE = `
 import { connect, type Sent } from "tanda-client";
 import { connect as connectFire } from "tanda-client/firemq";
+import { TestDelivery } from "tanda-client/testing";
+export const settlement = new TestDelivery({ json: 1, fairnessKey: 7 }).run((job) => job.ack());
 export async function use(): Promise<Sent> {
   for await (const delivery of await (await connectFire()).subscribe("q")) delivery.ack();
   // @ts-expect-error The payload is missing.

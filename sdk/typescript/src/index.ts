@@ -11,10 +11,12 @@ export type { Consumer, SubscribeOptions, WorkOptions } from "./fila/consumer.js
 export type { Delivery } from "./fila/delivery.js";
 export { FilaError, type FilaErrorCode } from "./fila/errors.js";
 export { type CancelCause, PermanentError } from "./fila/failure.js";
+export type { Handler } from "./fila/handler.js";
 export type * from "./fila/model.js";
 export type { Producer } from "./fila/producer.js";
+export { type RunOptions, runWorkers } from "./fila/run.js";
 export type { Tracer } from "./fila/tracer.js";
-export type { Handler, Worker } from "./fila/worker.js";
+export type { StopOptions, Worker } from "./fila/worker.js";
 export { Management } from "./management/client.js";
 export { ManagementError } from "./management/errors.js";
 export type * from "./management/model.js";

@@ -85,3 +85,39 @@ test("a signal aborts a request", async (t) => {
   const { management } = await serve(t, [() => controller.abort(new Error("enough"))]);
   await assert.rejects(management.pause("q", { signal: controller.signal }), /enough/);
 });
+
+test("a key may be a number, as in a send", async (t) => {
+  const { requests, management } = await serve(t, [
+    {},
+    {},
+    { state: "done" },
+    { history: { events: [] } },
+  ]);
+  await management.pause("q", { fairnessKey: 0 });
+  await management.limitKey("q", 0n, { limit: 1 });
+  await management.remove("q", { fairnessKey: 0 });
+  await management.cancel("q", 0, { by: "idempotency_key" });
+  assert.match(requests.pop(), /messages\/0\?/);
+  for (const request of requests) assert.match(request, /"fairness_key":"0"/);
+});
+
+test("ensureQueue accepts a replaced value, and applies it only with update", async (t) => {
+  const exists = (it) => it.writeHead(409).end('{"error":{"code":"queue_exists"}}');
+  const settings = {
+    "ordering-key": {
+      value: ["header:c"],
+      source: "queue",
+      replaced: [["header:a"], ["header:b"]],
+    },
+    "priority-header": { value: null, replaced: ["tanda-priority"] },
+    "ttl-header": { value: "tanda-ttl-ms", source: "queue" },
+  };
+  const changes = async (key, options) => {
+    const { requests, management } = await serve(t, [exists, { settings }, {}]);
+    await management.ensureQueue("q", { "ordering-key": [`header:${key}`] }, options);
+    return requests.slice(2).join();
+  };
+  for (const key of "abc") assert.equal(await changes(key), "");
+  await assert.rejects(changes("d"), { code: "settings_differ" });
+  assert.match(await changes("a", { update: true }), /^PATCH .*"ordering-key":\["header:a"\]/);
+});

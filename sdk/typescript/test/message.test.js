@@ -26,3 +26,22 @@ test("values that a message cannot carry are refused", () => {
     assert.throws(() => prepare(message, {}), RangeError);
   }
 });
+
+test("a key may be a number, unless it is not exact", () => {
+  for (const name of ["fairnessKey", "idempotencyKey"]) {
+    for (const key of [0, -7, 2n ** 70n, "007"]) {
+      assert.equal(prepare(Object.freeze({ [name]: key }), {})[name], String(key));
+    }
+    for (const key of [NaN, Infinity, 2 ** 53]) {
+      assert.throws(() => prepare({ [name]: key }, {}), RangeError);
+    }
+  }
+});
+
+test("a computed delay may be negative or have a fraction", () => {
+  const delayOf = (delayMs) => prepare({ delayMs }, {}).delayMs;
+  assert.deepEqual([-60_000, -0.5, 0, 0.5, undefined].map(delayOf), [0, 0, 0, 1, undefined]);
+  for (const delayMs of [NaN, Infinity, -Infinity, "5"]) {
+    assert.throws(() => delayOf(delayMs), RangeError);
+  }
+});

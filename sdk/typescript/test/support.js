@@ -6,6 +6,34 @@ export const unhex = (text) => new Uint8Array(Buffer.from(text, "hex"));
 /** Lets pending promises and writes finish. */
 export const turn = () => new Promise((resolve) => setImmediate(resolve));
 
+/** Takes turns of the event loop until `condition` holds. */
+export async function until(condition) {
+  const deadline = Date.now() + 60_000;
+  while (!condition()) {
+    if (Date.now() > deadline) throw new Error(`this never held: ${condition}`);
+    await turn();
+  }
+}
+
+/** Stops the timers and the clock of leases. Returns a function that advances them, step by step. */
+export function pauseClock(t) {
+  let now = 0;
+  t.mock.timers.enable({ apis: ["setInterval", "setTimeout"] });
+  t.mock.method(performance, "now", () => now);
+  // An in-memory exchange takes a fixed number of turns, however busy the machine is.
+  const settle = async () => {
+    for (let count = 0; count < 10; count++) await turn();
+  };
+  return async (...stepsMs) => {
+    for (const ms of stepsMs) {
+      await settle();
+      now += ms;
+      t.mock.timers.tick(ms);
+    }
+    await settle();
+  };
+}
+
 export function vectors(protocol) {
   const text = readFileSync(
     new URL(`../../../test-vectors/${protocol}/frames.json`, import.meta.url),

@@ -5,25 +5,14 @@ import { Inbox } from "../dist/esm/core/subscription.js";
 import { Delivery } from "../dist/esm/fila/delivery.js";
 import { FilaError } from "../dist/esm/fila/errors.js";
 import { PermanentError } from "../dist/esm/fila/failure.js";
-import { checkHandler, Worker } from "../dist/esm/fila/worker.js";
-import { turn } from "./support.js";
+import { checkHandler } from "../dist/esm/fila/handler.js";
+import { Pacer } from "../dist/esm/fila/pacer.js";
+import { Renewals } from "../dist/esm/fila/renewal.js";
+import { Slots } from "../dist/esm/fila/slots.js";
+import { Worker } from "../dist/esm/fila/worker.js";
+import { pauseClock, turn, until } from "./support.js";
 
 const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
-
-/** Stops the timers and the clock of leases. Returns a function that advances them, step by step. */
-function pauseClock(t) {
-  let now = 0;
-  t.mock.timers.enable({ apis: ["setInterval", "setTimeout"] });
-  t.mock.method(performance, "now", () => now);
-  return async (...stepsMs) => {
-    for (const ms of stepsMs) {
-      await turn();
-      now += ms;
-      t.mock.timers.tick(ms);
-    }
-    await turn();
-  };
-}
 
 /** Starts a worker with one slot. The broker answers settlements, and by default no renewal. */
 function start(handler, ids, leaseMs = 60_000, extend = () => new Promise(() => {}), options = {}) {
@@ -47,12 +36,15 @@ function start(handler, ids, leaseMs = 60_000, extend = () => new Promise(() => 
     inbox.push(new Delivery(message, leases, () => credits.push(log.join())));
   }
   const settings = {
-    concurrency: 1,
+    handler,
+    slots: new Slots(1, new Pacer()),
+    renewals: new Renewals(),
+    report() {},
     renewIntervalMs: 5000,
     closed: new AbortController().signal,
     ...options,
   };
-  return { log, credits, inbox, worker: new Worker(inbox.subscription, handler, settings) };
+  return { log, credits, inbox, worker: new Worker(inbox.subscription, settings) };
 }
 
 test("returning acks, throwing nacks, and the handler's own settlement stands", async () => {
@@ -60,7 +52,7 @@ test("returning acks, throwing nacks, and the handler's own settlement stands", 
     if (job.id === "b") throw new Error("broken");
     if (job.id === "c") await job.nack("later");
   }, "abc");
-  await turn();
+  await until(() => log.length === 3);
   await worker.stop();
   assert.deepEqual(log.sort(), ["ack a", "nack b: broken", "nack c: later"]);
 });
@@ -68,7 +60,7 @@ test("returning acks, throwing nacks, and the handler's own settlement stands", 
 test("stopping requeues a message that waits for a slot", async (t) => {
   const advance = pauseClock(t);
   const { log, worker } = start(() => sleep(20), "ab");
-  await turn();
+  await advance();
   await Promise.all([worker.stop(), advance(20)]);
   assert.deepEqual(log, ["nack b: tanda:requeue", "ack a"]);
 });
@@ -95,8 +87,9 @@ test("an ended subscription rejects done, also for a late listener", async () =>
 });
 
 test("a timeout beyond the range of timers does not expire at once", async () => {
-  const { log, worker } = start(() => sleep(50), "a");
-  await turn();
+  let running;
+  const { log, worker } = start(() => (running = sleep(50)), "a");
+  await until(() => running);
   await worker.stop({ timeoutMs: Infinity });
   assert.deepEqual(log, ["ack a"]);
 });
@@ -141,7 +134,7 @@ test("a generator is refused as a handler, and nacked as a result", async () => 
   for (const generator of [function* () {}, async function* () {}]) {
     assert.throws(() => checkHandler(generator), TypeError);
     const { log, worker } = start(async () => generator(), "a");
-    await turn();
+    await until(() => log.length > 0);
     await worker.stop();
     assert.match(log.join(), /^nack a: the handler returned a generator/);
   }
@@ -149,8 +142,8 @@ test("a generator is refused as a handler, and nacked as a result", async () => 
 
 test("no handler starts for a lease that has expired", async () => {
   let calls = 0;
-  const { log, worker } = start(() => calls++, "a", 0);
-  await turn();
+  const { log, credits, worker } = start(() => calls++, "a", 0);
+  await until(() => credits.length > 0);
   await worker.stop();
   assert.deepEqual([calls, log], [0, []]);
 });
@@ -166,7 +159,7 @@ test("only a permanent failure is sent as a rejection", async () => {
     [() => Promise.reject(null), "null"],
   ]) {
     const { log, worker } = start(handler, ['"\xff"']);
-    await turn();
+    await until(() => log.length > 0);
     await worker.stop();
     assert.deepEqual(log, [`nack "\xff": ${reason}`]);
   }
@@ -174,7 +167,7 @@ test("only a permanent failure is sent as a rejection", async () => {
 
 test("an invalid payload is retried unless the handler asks otherwise", async () => {
   const { log, worker } = start((job) => job.json(), "a");
-  await turn();
+  await until(() => log.length > 0);
   await worker.stop();
   assert.match(log[0], /^nack a: (?!tanda:reject:)/);
 });
@@ -197,7 +190,7 @@ test("the time limit nacks at once, and the credit waits for the handler", async
 
 test("credit follows the settlement", async () => {
   const { credits, worker } = start(() => {}, "a");
-  await turn();
+  await until(() => credits.length > 0);
   await worker.stop();
   assert.deepEqual(credits, ["ack a"]);
 });

@@ -11,12 +11,14 @@ import {
 import { Log } from "./log.js";
 import { TokenLogin } from "./login.js";
 import type { ClientOptions, Status } from "./options.js";
+import { UnknownOptions } from "./unknown-options.js";
 
 const FAILURES_PER_REMINDER = 8;
 
 /** Keeps one connection open: reconnects with backoff, and lets calls wait for the result. */
 export class Link<C extends Connection> {
   readonly log: Log;
+  readonly unknownOptions: UnknownOptions;
   readonly waitMs: number;
   readonly connectTimeoutMs: number;
   readonly maxInFlight: number;
@@ -35,6 +37,7 @@ export class Link<C extends Connection> {
     this.#open = open;
     this.#options = options;
     this.log = new Log(options.log);
+    this.unknownOptions = new UnknownOptions(this.log);
     this.#login = options.token === undefined ? undefined : new TokenLogin(options.token, this);
     this.waitMs = integer("waitMs", options.waitMs ?? 10_000, 0);
     this.connectTimeoutMs = integer("connectTimeoutMs", options.connectTimeoutMs ?? 10_000, 1);

@@ -1,3 +1,4 @@
+import { errorText } from "./error-text.js";
 import { messageOf, TandaError } from "./errors.js";
 
 const BURST = 10;
@@ -30,17 +31,27 @@ export class Log {
     }
     if (++window.count > BURST) return;
     if (window.count === BURST) note = " (similar lines are omitted for up to a minute)";
-    const line = printable([event, ...details.map(describe)].join(": ")) + note;
+    const line = printable([event, ...details.map(describeSafely)].join(": ")) + note;
     // The application's callback must not run, or throw, in the middle of a state change.
     queueMicrotask(() => sink(line));
   }
 }
 
+/** A handler may throw an error whose getters throw. */
+function describeSafely(detail: unknown): string {
+  try {
+    return describe(detail);
+  } catch {
+    return errorText(detail);
+  }
+}
+
 /** Omits an error's other properties, which may hold credentials, as those of HTTP clients do. */
 function describe(detail: unknown): string {
-  if (!(detail instanceof Error) || detail instanceof TandaError) return messageOf(detail);
+  if (detail instanceof TandaError) return messageOf(detail);
+  if (!(detail instanceof Error)) return errorText(detail);
   const frames = messageOf(detail.stack).match(/(?<=^ {4})at .*/gm) ?? [];
-  return [`${messageOf(detail.name)}: ${messageOf(detail)}`, ...frames.slice(0, 3)].join(" ");
+  return [`${messageOf(detail.name)}: ${errorText(detail)}`, ...frames.slice(0, 3)].join(" ");
 }
 
 /** An error may quote a payload, which must not control a terminal or forge a line. */

@@ -61,14 +61,14 @@ export interface ClientOptions extends Abortable {
   /** Receives each change of state. */
   onStatus?: (status: Status) => void;
   /**
-   * Receives a line for each outage, and for each failure that no `onError` receives. `false`
-   * discards the lines. Default: `console.warn`.
+   * Receives a line for each outage, unknown option, and failure that no `onError` receives.
+   * `false` discards the lines. Default: `console.warn`.
    */
   log?: ((line: string) => void) | false;
 }
 
 /** The options of `close`. */
 export interface CloseOptions {
-  /** How long to wait for pending confirms and settlements. Default: 5,000. */
+  /** How long to wait for running handlers, confirms and settlements. Default: 5,000. */
   timeoutMs?: number;
 }

@@ -2,6 +2,7 @@ import { toBytes } from "../core/bytes.js";
 import { integer } from "../core/errors.js";
 import type { ClientOptions, CloseOptions, TlsOptions } from "../core/options.js";
 import { dialSocket } from "../core/socket.js";
+import { CLIENT_OPTIONS, type Known } from "../core/unknown-options.js";
 import { Admin } from "./admin.js";
 import { Batcher } from "./batcher.js";
 import { Cluster, type Open } from "./cluster.js";
@@ -26,6 +27,17 @@ export interface FilaOptions extends ClientOptions, HeaderNames {
   /** Creates spans: pass `openTelemetry()` from `tanda-client/opentelemetry`. */
   tracer?: Tracer;
 }
+
+const FILA_OPTIONS: Known<FilaOptions> = {
+  ...CLIENT_OPTIONS,
+  apiKey: true,
+  tls: true,
+  keepaliveMs: true,
+  name: true,
+  tracer: true,
+  priorityHeader: true,
+  ttlHeader: true,
+};
 
 /**
  * Connects to a broker's Fila listener. For a cluster, pass the `host:port` of each node, as an
@@ -66,6 +78,7 @@ export async function connect(
     return connection;
   };
   const cluster = new Cluster(seeds, open, options);
+  cluster.link.unknownOptions.checkClient("connect", options, FILA_OPTIONS);
   await cluster.link.start();
   return new FilaClient(cluster, options);
 }
@@ -84,22 +97,25 @@ export class FilaClient {
     const { resend = false, tracer } = options;
     this.#cluster = cluster;
     this.#enqueues = new Batcher(cluster, enqueue, (message) => resend && !!message.idempotencyKey);
-    this.producer = new Producer(this.#enqueues, options);
+    this.producer = new Producer(this.#enqueues, options, cluster.link.unknownOptions);
     this.consumer = new Consumer(cluster, tracer);
     this.admin = new Admin(cluster);
   }
 
   /**
-   * Cancels subscriptions, waits for running handlers, confirms and settlements, and disconnects.
-   * It does not wait while the client is reconnecting.
+   * Cancels subscriptions, stops the workers as `Worker.stop` does, waits for confirms and
+   * settlements, and disconnects. Only the workers wait for a reconnect. If a cancelled handler has
+   * not returned after 5 s, its message stays leased until the lease expires.
    */
   async close({ timeoutMs = 5000 }: CloseOptions = {}): Promise<void> {
     const { link } = this.#cluster;
-    const { working } = this.consumer;
-    const consumed = this.consumer.drain();
+    const deadline = performance.now() + timeoutMs;
+    const cancelled = this.consumer.cancelSubscriptions();
     // A handler that is still running may need to send.
-    const sent = working ? consumed.then(() => this.#enqueues.drain()) : this.#enqueues.drain();
-    await link.whileConnected(timeoutMs, Promise.all([consumed, sent]));
+    if (this.consumer.working) await this.consumer.stopWorkers(timeoutMs);
+    const settled = cancelled.then(() => this.consumer.drain());
+    const leftMs = Math.max(0, deadline - performance.now());
+    await link.whileConnected(leftMs, Promise.all([settled, this.#enqueues.drain()]));
     link.close();
   }
 }

@@ -1,13 +1,18 @@
 import { noop } from "../core/async.js";
 import { ClosedError, integer } from "../core/errors.js";
 import type { Subscription } from "../core/subscription.js";
+import type { Known } from "../core/unknown-options.js";
 import type { Cluster } from "./cluster.js";
 import type { Delivery } from "./delivery.js";
+import { checkHandler, type Handler } from "./handler.js";
 import { Leases } from "./leases.js";
 import type { Throttle } from "./model.js";
+import { Pacer } from "./pacer.js";
+import { Renewals } from "./renewal.js";
+import { Slots } from "./slots.js";
 import { Subscriber } from "./subscriber.js";
 import type { Tracer } from "./tracer.js";
-import { checkHandler, type Handler, Worker } from "./worker.js";
+import { Worker } from "./worker.js";
 
 /** The options of `subscribe`. */
 export interface SubscribeOptions {
@@ -37,13 +42,29 @@ export interface WorkOptions extends Omit<SubscribeOptions, "prefetch"> {
   onError?: (error: unknown, delivery?: Delivery) => void;
 }
 
+const SUBSCRIBE_OPTIONS: Known<SubscribeOptions> = {
+  prefetch: true,
+  throttles: true,
+  signal: true,
+};
+const WORK_OPTIONS: Known<WorkOptions> = {
+  concurrency: true,
+  timeoutMs: true,
+  renewIntervalMs: true,
+  onError: true,
+  throttles: true,
+  signal: true,
+};
+
 /** Receives messages. It needs the `consume` permission. */
 export class Consumer {
   readonly #cluster: Cluster;
   readonly #leases: Leases;
   readonly #tracer: Tracer | undefined;
   readonly #subscribers = new Set<Subscriber>();
-  readonly #workers = new Set<Promise<void>>();
+  readonly #workers = new Set<Worker>();
+  readonly #pacer = new Pacer();
+  readonly #renewals = new Renewals();
   #closing = false;
 
   /** @internal */
@@ -56,6 +77,7 @@ export class Consumer {
   /** Subscribes to a queue. The application must settle each delivery. */
   async subscribe(queue: string, options: SubscribeOptions = {}): Promise<Subscription<Delivery>> {
     if (this.#closing) throw new ClosedError();
+    this.#cluster.link.unknownOptions.check("subscribe", options, SUBSCRIBE_OPTIONS);
     options.signal?.throwIfAborted();
     const subscriber = new Subscriber(this.#cluster, this.#leases, queue, options);
     this.#subscribers.add(subscriber);
@@ -68,38 +90,50 @@ export class Consumer {
     checkHandler(handler);
     const concurrency = integer("concurrency", options.concurrency ?? 1, 1);
     const renewIntervalMs = integer("renewIntervalMs", options.renewIntervalMs ?? 5000, 1);
-    const { timeoutMs } = options;
+    const { timeoutMs, throttles, signal, onError } = options;
     if (timeoutMs !== undefined) integer("timeoutMs", timeoutMs, 1);
-    const subscription = await this.subscribe(queue, { ...options, prefetch: concurrency });
-    const { log, signal: closed } = this.#cluster.link;
+    const { log, unknownOptions, signal: closed } = this.#cluster.link;
+    unknownOptions.check("work", options, WORK_OPTIONS);
+    const subscription = await this.subscribe(queue, { throttles, signal, prefetch: concurrency });
     const report = (event: string, error: unknown, delivery?: Delivery) => {
-      if (options.onError) return options.onError(error, delivery);
+      // The application's callback must not run, or throw, in the middle of a state change.
+      if (onError) return queueMicrotask(() => onError(error, delivery));
       const message = delivery ? `, message ${delivery.id}, attempt ${delivery.attempt}` : "";
       log.write(event, `queue "${queue}"${message}`, error);
     };
-    const worker = new Worker(subscription, handler, {
-      concurrency,
+    const worker = new Worker(subscription, {
+      handler,
+      slots: new Slots(concurrency, this.#pacer),
+      renewals: this.#renewals,
       timeoutMs,
       renewIntervalMs,
       tracer: this.#tracer,
       report,
       closed,
     });
-    this.#workers.add(worker.done);
-    void worker.done.catch(noop).then(() => this.#workers.delete(worker.done));
+    this.#workers.add(worker);
+    void worker.done.catch(noop).then(() => this.#workers.delete(worker));
     return worker;
   }
 
-  /** @internal Whether `drain` has handlers to wait for. */
+  /** @internal Whether there are workers to stop. */
   get working(): boolean {
     return this.#workers.size > 0;
   }
 
-  /** @internal Cancels all subscriptions, and waits for workers and settlements. */
-  async drain(): Promise<void> {
+  /** @internal Cancels all subscriptions, and refuses new ones. */
+  async cancelSubscriptions(): Promise<void> {
     this.#closing = true;
-    const cancels = Array.from(this.#subscribers, ({ inbox }) => inbox.cancel());
-    await Promise.allSettled([...cancels, ...this.#workers]);
-    await this.#leases.drain();
+    await Promise.allSettled(Array.from(this.#subscribers, ({ inbox }) => inbox.cancel()));
+  }
+
+  /** @internal */
+  async stopWorkers(timeoutMs: number): Promise<void> {
+    await Promise.all(Array.from(this.#workers, (worker) => worker.stop({ timeoutMs })));
+  }
+
+  /** @internal Refuses new settlements, and waits for the others. */
+  drain(): Promise<void> {
+    return this.#leases.drain();
   }
 }

@@ -1,17 +1,22 @@
 import { toText } from "../core/bytes.js";
-import { integer, messageOf, TandaError } from "../core/errors.js";
+import { errorText } from "../core/error-text.js";
+import { TandaError } from "../core/errors.js";
 import { hasCode, leaseLost } from "./errors.js";
 import { type CancelCause, permanent } from "./failure.js";
 import { Lease } from "./lease.js";
 import type { Leases } from "./leases.js";
+import { toDelayMs } from "./message.js";
 import type { Leased } from "./protocol.js";
 
 const REASON_LENGTH_MAX = 4096;
 // Tanda gives these reasons a meaning if the retry delay is 0.
-const REQUEUE = "tanda:requeue";
-const REJECT_PREFIX = "tanda:reject:";
+export const REQUEUE = "tanda:requeue";
+export const REJECT_PREFIX = "tanda:reject:";
 
 const strictDecoder = new TextDecoder("utf-8", { fatal: true });
+
+/** @internal The requests that a delivery sends. */
+export type LeaseRequests = { [Name in "ack" | "nack" | "extend"]: Pick<Leases[Name], "add"> };
 
 /**
  * A leased message. It counts against the subscription's prefetch until `ack`, `nack`, `reject` or
@@ -43,14 +48,14 @@ export class Delivery {
   /** @internal Whether the lease ended before the application settled the delivery. */
   lost = false;
 
-  readonly #leases: Leases;
+  readonly #leases: LeaseRequests;
   #returnCredit: (() => void) | undefined;
   #settled = false;
   #released = false;
   #handling = false;
 
   /** @internal */
-  constructor(message: Leased, leases: Leases, returnCredit: () => void) {
+  constructor(message: Leased, leases: LeaseRequests, returnCredit: () => void) {
     this.id = message.id;
     this.queue = message.queue;
     this.payload = message.payload;
@@ -98,21 +103,22 @@ export class Delivery {
 
   /**
    * Reports a failed attempt, so that the queue retries or dead-letters the message. The queue's
-   * `on_failure` script receives `reason`. `retryAfterMs` replaces the queue's backoff.
+   * `on_failure` script receives `reason`, which for an error includes its causes. `retryAfterMs`
+   * replaces the queue's backoff.
    */
   async nack(
     reason: unknown = "",
     { retryAfterMs }: { retryAfterMs?: number } = {},
   ): Promise<void> {
-    integer("retryAfterMs", retryAfterMs ?? 0, 0, Number.MAX_SAFE_INTEGER);
-    const text = messageOf(reason);
-    const isReserved = retryAfterMs === 0 && text.startsWith(REJECT_PREFIX);
-    await this.#nack(isReserved ? ` ${text}` : text, retryAfterMs);
+    const delayMs = toDelayMs("retryAfterMs", retryAfterMs);
+    const text = errorText(reason);
+    const isReserved = delayMs === 0 && text.startsWith(REJECT_PREFIX);
+    await this.#nack(isReserved ? ` ${text}` : text, delayMs);
   }
 
   /** Dead-letters the message without a retry. Broker 0.1.1 treats this as a nack. */
   reject(reason: unknown = ""): Promise<void> {
-    return this.#nack(REJECT_PREFIX + messageOf(reason), 0);
+    return this.#nack(REJECT_PREFIX + errorText(reason), 0);
   }
 
   /** Returns the message to its queue at once, without using an attempt. */
@@ -134,7 +140,9 @@ export class Delivery {
 
   /** @internal Like `extendLease`, but keeps a later end that the application has asked for. */
   renew(byMs: number): Promise<number> {
-    return this.#extend(Math.max(byMs, Math.ceil(this.lease.requested - performance.now())));
+    const now = performance.now();
+    const lengthMs = Math.max(byMs, Math.ceil(this.lease.requested - now));
+    return this.#extend(lengthMs, () => this.lease.onRenewalSent(now + lengthMs));
   }
 
   /** @internal Frees the delivery's share of the prefetch, once no handler runs for it. */
@@ -152,12 +160,12 @@ export class Delivery {
     if (this.#released) this.release();
   }
 
-  async #extend(byMs: number): Promise<number> {
+  async #extend(byMs: number, onSent?: () => void): Promise<number> {
     const sentAt = performance.now();
     try {
       if (!this.#hasLease()) throw leaseLost();
       const item = { queue: this.queue, id: this.id, byMs };
-      const result = await this.#leases.extend.add(item, undefined, this.lease);
+      const result = await this.#leases.extend.add(item, undefined, this.lease, onSent);
       this.leaseExpiresAt = result.leaseExpiresAt;
       this.lease.onExtended(sentAt, byMs, result.leaseExpiresAt);
       return result.leaseExpiresAt;

@@ -1,9 +1,14 @@
 // The failures of a handler that a worker treats specially.
 
+import { membersOf } from "../core/error-text.js";
+
 // A registered symbol also works in a process that loads both the ESM and the CommonJS build.
 const PERMANENT = Symbol.for("tanda.permanent");
 
-/** A handler throws this error to dead-letter its message without a retry. */
+/**
+ * A handler throws this error to dead-letter its message without a retry. An `AggregateError` whose
+ * members are all permanent has the same effect.
+ */
 export class PermanentError extends Error {
   override name = "PermanentError";
 
@@ -18,7 +23,7 @@ export class PermanentError extends Error {
  *
  * - `timeout`: the handler exceeded `timeoutMs`, and the worker nacks the message.
  * - `lease_lost`: the lease expired, or the message was cancelled with `force`.
- * - `shutdown`: `stop` or `close` ran out of time.
+ * - `shutdown`: the grace period has ended. The worker requeues the message once the handler returns.
  */
 export type CancelCause = "timeout" | "lease_lost" | "shutdown";
 
@@ -27,5 +32,22 @@ export function permanent(error: Error): Error {
 }
 
 export function isPermanent(error: unknown): boolean {
-  return PERMANENT in Object(error);
+  // The iteration also visits the members that it adds, each once.
+  const errors = new Set([error]);
+  let found = false;
+  try {
+    for (const each of errors) {
+      if (PERMANENT in Object(each)) {
+        found = true;
+        continue;
+      }
+      const members = membersOf(each);
+      if (members.length === 0) return false;
+      for (const member of members) errors.add(member);
+    }
+  } catch {
+    // A proxy's trap has thrown.
+    return false;
+  }
+  return found;
 }

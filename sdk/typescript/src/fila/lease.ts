@@ -1,6 +1,8 @@
 // Tells the deliveries of one message apart. A settlement names only the message, so the broker
 // could apply a late one to a later delivery.
 
+import { setImmediate } from "node:timers";
+
 const SWEEP_SIZE_MIN = 1024;
 
 /** What the client knows about the lease of one delivery. */
@@ -14,6 +16,8 @@ export class Lease {
   nacked = false;
 
   readonly #offset: number;
+  /** The end that the latest renewal asked for, until the client could have read the reply. */
+  #assumedDeadline = 0;
 
   constructor(leasedAt: number, expiresAt: number) {
     this.#offset = performance.now() - leasedAt;
@@ -21,7 +25,19 @@ export class Lease {
   }
 
   get held(): boolean {
-    return !this.ended && performance.now() < this.deadline;
+    return !this.ended && performance.now() < Math.max(this.deadline, this.#assumedDeadline);
+  }
+
+  /**
+   * Assumes that a renewal succeeds, until the event loop has polled its sockets. Handlers that run
+   * one after another can delay that poll beyond the lease, although the reply has arrived.
+   */
+  onRenewalSent(deadline: number): void {
+    this.#assumedDeadline = deadline;
+    // The first callback may run before the next poll, but the second cannot.
+    setImmediate(setImmediate, () => {
+      if (this.#assumedDeadline === deadline) this.#assumedDeadline = 0;
+    });
   }
 
   onExtended(startedAt: number, byMs: number, expiresAt: number): void {

@@ -1,7 +1,7 @@
-// Puts what Fila's frames have no field for into a message's payload and headers.
+// Converts what the application passes to the fields of Fila's frames.
 
 import { integer } from "../core/errors.js";
-import type { JsonMessage, Message } from "./model.js";
+import type { JsonMessage, Key, Message, MessageInput } from "./model.js";
 
 export const PRIORITY_HEADER = "tanda-priority";
 export const TTL_HEADER = "tanda-ttl-ms";
@@ -14,7 +14,8 @@ export interface HeaderNames {
 }
 
 /** Returns the message to encode, and leaves the application's objects unchanged. */
-export function prepare(given: Message | JsonMessage, names: HeaderNames): Message {
+export function prepare(input: MessageInput, names: HeaderNames): Message {
+  const given = withWireValues(input);
   const message = "json" in given ? withJsonPayload(given) : given;
   const { priority, ttlMs } = message;
   if (priority === undefined && ttlMs === undefined) return message;
@@ -26,6 +27,34 @@ export function prepare(given: Message | JsonMessage, names: HeaderNames): Messa
     headers[ttlHeader] = `${integer("ttlMs", rounded, 0, Number.MAX_SAFE_INTEGER)}`;
   }
   return { ...message, headers };
+}
+
+/** Returns the text of a numeric key, and any other value unchanged. */
+export function toKey<T>(name: string, key: Key | T): string | T {
+  // Distinct IDs beyond this range round to the same number, so their messages would share a key.
+  if (typeof key === "number" && !(Math.abs(key) <= Number.MAX_SAFE_INTEGER)) {
+    throw new RangeError(`${name} is ${key}, which is not exact; pass a string or a bigint`);
+  }
+  return typeof key === "number" || typeof key === "bigint" ? `${key}` : key;
+}
+
+/** Accepts a delay that was computed from a time, which may have passed or have a fraction. */
+export function toDelayMs(name: string, ms: number | undefined): number | undefined {
+  if (ms == null) return undefined;
+  const rounded = Number.isFinite(ms) ? Math.max(0, Math.ceil(ms)) : ms;
+  return integer(name, rounded, 0, Number.MAX_SAFE_INTEGER);
+}
+
+function withWireValues(input: MessageInput): Message | JsonMessage {
+  const fairnessKey = toKey<undefined>("fairnessKey", input.fairnessKey);
+  const idempotencyKey = toKey<undefined>("idempotencyKey", input.idempotencyKey);
+  const delayMs = toDelayMs("delayMs", input.delayMs);
+  const isUnchanged =
+    fairnessKey === input.fairnessKey &&
+    idempotencyKey === input.idempotencyKey &&
+    delayMs === input.delayMs;
+  if (isUnchanged) return input as Message | JsonMessage;
+  return { ...input, fairnessKey, idempotencyKey, delayMs };
 }
 
 function withJsonPayload(message: JsonMessage): Message {

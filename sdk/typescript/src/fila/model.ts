@@ -11,7 +11,7 @@ export interface Message {
   fairnessKey?: string;
   /** The size of the fairness key's share. Default: 1. */
   weight?: number;
-  /** The broker does not deliver the message before this delay ends. */
+  /** The broker does not deliver the message before this delay ends. A negative one is none. */
   delayMs?: number;
   /** The queue drops a later message with the same key. */
   idempotencyKey?: string;
@@ -33,6 +33,16 @@ export interface JsonMessage extends Omit<Message, "payload"> {
   json: unknown;
   payload?: undefined;
 }
+
+/** A fairness key or an idempotency key. A number stands for its decimal text. */
+export type Key = string | number | bigint;
+
+type KeyName = "fairnessKey" | "idempotencyKey";
+
+/** What `send` takes: a message whose keys may also be numbers. */
+export type MessageInput = (Omit<Message, KeyName> | Omit<JsonMessage, KeyName>) & {
+  [Name in keyof Pick<Message, KeyName>]: Key;
+};
 
 /** A message that the broker has stored. */
 export interface Sent {

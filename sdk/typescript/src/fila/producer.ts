@@ -1,30 +1,52 @@
 import type { Abortable } from "../core/options.js";
+import type { Known, UnknownOptions } from "../core/unknown-options.js";
 import type { Batcher } from "./batcher.js";
 import { type HeaderNames, prepare } from "./message.js";
-import type { JsonMessage, Message, Sent } from "./model.js";
+import type { JsonMessage, Message, MessageInput, Sent } from "./model.js";
 import type { Tracer } from "./tracer.js";
 
 type Settings = HeaderNames & { tracer?: Tracer };
+
+const MESSAGE_FIELDS: Known<JsonMessage> = {
+  queue: true,
+  payload: true,
+  json: true,
+  headers: true,
+  fairnessKey: true,
+  weight: true,
+  delayMs: true,
+  idempotencyKey: true,
+  priority: true,
+  ttlMs: true,
+};
+const SEND_OPTIONS: Known<Abortable> = { signal: true };
 
 /** Enqueues messages. It needs the `produce` permission. */
 export class Producer {
   readonly #batcher: Batcher<Message, Sent>;
   readonly #settings: Settings;
+  readonly #unknownOptions: UnknownOptions;
 
   /** @internal */
-  constructor(batcher: Batcher<Message, Sent>, settings: Settings) {
+  constructor(batcher: Batcher<Message, Sent>, settings: Settings, unknownOptions: UnknownOptions) {
     this.#batcher = batcher;
     this.#settings = settings;
+    this.#unknownOptions = unknownOptions;
   }
 
   /**
    * Enqueues a message and resolves once it is on disk. Concurrent calls share requests and keep
    * their order, unless the broker makes the client retry one.
    */
-  send(message: Message | JsonMessage, options?: Abortable): Promise<Sent> {
+  send(message: MessageInput, options?: Abortable): Promise<Sent> {
     // An async function would take more CPU time for each message.
     try {
       const prepared = prepare(message, this.#settings);
+      // A delivery that is sent on, or a copy of one, has further fields.
+      if (!("leaseExpiresAt" in message))
+        this.#unknownOptions.check("a message", message, MESSAGE_FIELDS);
+      if (options)
+        this.#unknownOptions.check("send", options, SEND_OPTIONS, ["the message", MESSAGE_FIELDS]);
       const next = (it: Message) => this.#batcher.add(it, options?.signal);
       const sent = this.#settings.tracer?.send(prepared, next) ?? next(prepared);
       return sent.then(({ id, duplicate }) => ({ id, duplicate }));
@@ -35,7 +57,7 @@ export class Producer {
 
   /** Enqueues messages, to any queues. Each has its own result, in the order of `messages`. */
   sendBatch(
-    messages: Iterable<Message | JsonMessage>,
+    messages: Iterable<MessageInput>,
     options?: Abortable,
   ): Promise<PromiseSettledResult<Sent>[]> {
     return Promise.allSettled(Array.from(messages, (message) => this.send(message, options)));

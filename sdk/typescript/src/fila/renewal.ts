@@ -4,52 +4,92 @@ import type { Delivery } from "./delivery.js";
 import { leaseLost } from "./errors.js";
 
 const LEASE_MS_MIN = 30;
+const SWEEP_INTERVAL_MS = 10;
 
-/**
- * Extends a lease after each `intervalMs`, or each third of its duration if that is shorter.
- * Returns a function that stops this.
- */
-export function renewLease(
-  delivery: Delivery,
-  intervalMs: number,
-  onLost: (error: unknown) => void,
-): () => void {
-  // Both times are from the broker's clock, so an offset of the local clock does not matter.
-  const grantedMs = delivery.leaseExpiresAt - delivery.leasedAt;
-  const leaseMs = Math.min(Math.max(grantedMs, LEASE_MS_MIN), TIMER_MS_MAX);
-  const periodMs = Math.min(intervalMs, leaseMs / 3);
-  let renewing = false;
-  let stopped = false;
+/** Renews the leases of all workers of a client. */
+export class Renewals {
+  readonly #active = new Set<Renewal>();
+  #sweptAt = 0;
 
-  const timer = setInterval(() => {
-    const leftMs = delivery.lease.deadline - performance.now();
-    if (delivery.settled && !delivery.lost) stop();
-    else if (delivery.lease.ended) lose(leaseLost());
-    else if (leftMs <= 0) lose(new TandaError("the lease expired before it was renewed"));
-    else if (!renewing) void renew();
-  }, periodMs);
+  /**
+   * Extends a lease after each `intervalMs`, or each third of its duration if that is shorter.
+   * Returns a function that stops this.
+   */
+  start(delivery: Delivery, intervalMs: number, onLost: (error: unknown) => void): () => void {
+    const renewal = new Renewal(delivery, intervalMs, onLost);
+    this.#active.add(renewal);
+    return () => {
+      renewal.stop();
+      this.#active.delete(renewal);
+    };
+  }
 
-  async function renew(): Promise<void> {
-    renewing = true;
+  /** Sends the renewals whose timers cannot fire, because handlers resume one after another. */
+  sendOverdue(): void {
+    const now = performance.now();
+    if (now - this.#sweptAt < SWEEP_INTERVAL_MS) return;
+    this.#sweptAt = now;
+    for (const renewal of this.#active) renewal.sendIfOverdue(now);
+  }
+}
+
+class Renewal {
+  readonly #delivery: Delivery;
+  readonly #onLost: (error: unknown) => void;
+  readonly #leaseMs: number;
+  readonly #periodMs: number;
+  readonly #timer: ReturnType<typeof setInterval>;
+  #checkedAt = performance.now();
+  #unanswered = 0;
+  #stopped = false;
+
+  constructor(delivery: Delivery, intervalMs: number, onLost: (error: unknown) => void) {
+    this.#delivery = delivery;
+    this.#onLost = onLost;
+    // Both times are from the broker's clock, so an offset of the local clock does not matter.
+    const grantedMs = delivery.leaseExpiresAt - delivery.leasedAt;
+    this.#leaseMs = Math.min(Math.max(grantedMs, LEASE_MS_MIN), TIMER_MS_MAX);
+    this.#periodMs = Math.min(intervalMs, this.#leaseMs / 3);
+    this.#timer = setInterval(() => {
+      if (this.#check() && this.#unanswered === 0) void this.#renew();
+    }, this.#periodMs);
+  }
+
+  /** Does not wait for earlier renewals, because a blocked event loop reads no replies. */
+  sendIfOverdue(now: number): void {
+    if (this.#stopped || now - this.#checkedAt < this.#periodMs) return;
+    if (this.#check()) void this.#renew();
+  }
+
+  stop(): void {
+    this.#stopped = true;
+    clearInterval(this.#timer);
+  }
+
+  /** Returns whether the lease is still to be renewed. */
+  #check(): boolean {
+    const { settled, lost, lease } = this.#delivery;
+    this.#checkedAt = performance.now();
+    if (settled && !lost) this.stop();
+    else if (lease.ended) this.#lose(leaseLost());
+    else if (!lease.held) this.#lose(new TandaError("the lease expired before it was renewed"));
+    return !this.#stopped;
+  }
+
+  async #renew(): Promise<void> {
+    this.#unanswered++;
     try {
-      await delivery.renew(leaseMs);
+      await this.#delivery.renew(this.#leaseMs);
     } catch (error) {
       // The handler's own settlement may have overtaken the renewal.
-      if (delivery.settled && !delivery.lost) stop();
-      else if (!(error instanceof TandaError && error.retryable)) lose(error);
+      if (this.#delivery.settled && !this.#delivery.lost) this.stop();
+      else if (!(error instanceof TandaError && error.retryable)) this.#lose(error);
     }
-    renewing = false;
+    this.#unanswered--;
   }
 
-  function lose(error: unknown): void {
-    if (!stopped) onLost(error);
-    stop();
+  #lose(error: unknown): void {
+    if (!this.#stopped) this.#onLost(error);
+    this.stop();
   }
-
-  function stop(): void {
-    stopped = true;
-    clearInterval(timer);
-  }
-
-  return stop;
 }

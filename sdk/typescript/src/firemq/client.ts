@@ -5,6 +5,7 @@ import { ClosedError, integer } from "../core/errors.js";
 import { Link } from "../core/link.js";
 import type { ClientOptions, CloseOptions, TlsOptions } from "../core/options.js";
 import type { Subscription } from "../core/subscription.js";
+import { CLIENT_OPTIONS, type Known } from "../core/unknown-options.js";
 import { FireConnection } from "./connection.js";
 import { Delivery } from "./delivery.js";
 import { FireError } from "./errors.js";
@@ -33,6 +34,17 @@ export interface FireOptions extends ClientOptions {
   /** Receives errors that answer no call, such as the refusal of a message without a confirm. */
   onError?: (error: FireError) => void;
 }
+
+const FIRE_OPTIONS: Known<FireOptions> = {
+  ...CLIENT_OPTIONS,
+  username: true,
+  password: true,
+  mechanism: true,
+  tls: true,
+  heartbeatSeconds: true,
+  name: true,
+  onError: true,
+};
 
 /**
  * A FireMQ client. `connect` creates it.
@@ -83,6 +95,7 @@ export class FireClient {
       const settings = { hello, connectTimeoutMs, maxInFlight, onFlow, onError };
       return this.#open(new FireConnection(`${endpoint.host}:${endpoint.port}`, settings), dial);
     }, options);
+    link.unknownOptions.checkClient("connect", options, FIRE_OPTIONS);
     this.#link = link;
     this.#publisher = new Publisher(link, this.#topology, options.resend ?? false);
     onAbort(link.signal, () => {

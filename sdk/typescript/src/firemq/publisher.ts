@@ -2,6 +2,7 @@ import { abortable } from "../core/async.js";
 import { type Body, toBytes } from "../core/bytes.js";
 import { ClosedError, ConnectionError, withUnknownOutcome } from "../core/errors.js";
 import type { Link } from "../core/link.js";
+import type { Known } from "../core/unknown-options.js";
 import type { FireConnection, Outgoing } from "./connection.js";
 import type { PublishOptions } from "./model.js";
 import { widened } from "./msgpack.js";
@@ -13,6 +14,15 @@ interface Entry extends Outgoing {
   key: string;
   options: PublishOptions;
 }
+
+const PUBLISH_OPTIONS: Known<PublishOptions> = {
+  properties: true,
+  headers: true,
+  mandatory: true,
+  persistent: true,
+  confirm: true,
+  signal: true,
+};
 
 /** Sends messages in order. They wait for a connection, for room, and while the broker pauses. */
 export class Publisher {
@@ -35,6 +45,7 @@ export class Publisher {
     const confirmed = new Promise<void>((resolve, reject) => {
       const { confirm = true, persistent = true, mandatory, headers } = options;
       if (this.#closing) throw new ClosedError();
+      this.#link.unknownOptions.check("publish", options, PUBLISH_OPTIONS);
       if (mandatory && !confirm) throw new TypeError("mandatory requires confirm; omit one option");
       const header = {
         seq: undefined,

@@ -1,11 +1,26 @@
 import { backoff, sleep } from "../core/async.js";
 import { withUnknownOutcome } from "../core/errors.js";
+import { Log } from "../core/log.js";
 import type { Abortable } from "../core/options.js";
+import { type Known, UnknownOptions } from "../core/unknown-options.js";
+import { toKey } from "../fila/message.js";
+import type { Key } from "../fila/model.js";
 import { ManagementError } from "./errors.js";
 import { toMessageInfo, toRequest } from "./fields.js";
 import { Http, segment, stringify } from "./http.js";
 import type * as model from "./model.js";
 import { compare, DEFAULTS, type Setting } from "./settings.js";
+
+const OPTIONS: Known<model.ManagementOptions> = {
+  apiKey: true,
+  token: true,
+  username: true,
+  password: true,
+  vhost: true,
+  tls: true,
+  timeoutMs: true,
+  log: true,
+};
 
 interface RemovalJob extends model.Removal {
   id: string;
@@ -23,13 +38,15 @@ export class Management {
 
   /** `url` is the broker's HTTP listener, such as `http://127.0.0.1:15672`. */
   constructor(url: string, options: model.ManagementOptions = {}) {
+    new UnknownOptions(new Log(options.log)).checkClient("Management", options, OPTIONS);
     this.#http = new Http(url, options);
     this.#vhost = options.vhost === undefined ? undefined : segment("vhost", options.vhost);
   }
 
   /**
    * Creates a queue unless it exists, and returns whether it did. If the queue has other values for
-   * these settings, `update` changes them; without it, the call fails with `settings_differ`.
+   * these settings, `update` changes them. Without it, the call accepts a value that an update has
+   * replaced and keeps the newer one, and fails with `settings_differ` for any other value.
    * `priority-header` and `ttl-header` default to the headers that `send` uses.
    */
   async ensureQueue(
@@ -50,7 +67,7 @@ export class Management {
       path,
       signal,
     );
-    const { changes, conflicts } = compare(wanted, current.settings);
+    const { changes, conflicts } = compare(wanted, current.settings, update);
     if (conflicts.length > 0 && !update) {
       const problem = `the queue "${queue}" has other settings: ${conflicts.join("; ")}`;
       throw new ManagementError(409, "settings_differ", `${problem}; pass update to change them`);
@@ -70,12 +87,12 @@ export class Management {
   }
 
   /** Gives one fairness key its own concurrency limit or weight. */
-  limitKey(queue: string, fairnessKey: string, limits: model.KeyLimits & Abortable): Promise<void> {
+  limitKey(queue: string, fairnessKey: Key, limits: model.KeyLimits & Abortable): Promise<void> {
     return this.#control(queue, "limit", { ...limits, fairnessKey });
   }
 
   /** Returns a message of the queue or its dead-letter queue, with its failed attempts. */
-  show(queue: string, id: string, options: model.LookupOptions = {}): Promise<model.MessageInfo> {
+  show(queue: string, id: Key, options: model.LookupOptions = {}): Promise<model.MessageInfo> {
     return this.#message("GET", queue, id, options);
   }
 
@@ -85,18 +102,14 @@ export class Management {
    */
   cancel(
     queue: string,
-    id: string,
+    id: Key,
     options: model.LookupOptions & { force?: boolean } = {},
   ): Promise<model.MessageInfo> {
     return this.#message("DELETE", queue, id, options);
   }
 
   /** Ends a message's delay or backoff. */
-  release(
-    queue: string,
-    id: string,
-    options: model.LookupOptions = {},
-  ): Promise<model.MessageInfo> {
+  release(queue: string, id: Key, options: model.LookupOptions = {}): Promise<model.MessageInfo> {
     return this.#message("POST", queue, id, options, "/release");
   }
 
@@ -143,12 +156,12 @@ export class Management {
   async #message(
     method: string,
     queue: string,
-    id: string,
+    id: Key,
     { by = "id", force, signal }: model.LookupOptions & { force?: boolean },
     suffix = "",
   ) {
     const query = new URLSearchParams(force ? { by, force: `${force}` } : { by });
-    const path = `${this.#path(queue)}/messages/${segment("the ID", id)}${suffix}?${query}`;
+    const path = `${this.#path(queue)}/messages/${segment("the ID", toKey<never>("the ID", id))}${suffix}?${query}`;
     return toMessageInfo(await this.#http.request(method, path, signal));
   }
 

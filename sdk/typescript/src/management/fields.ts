@@ -1,6 +1,7 @@
 // Converts between the field names of the HTTP API and those of this package.
 
 import { Buffer } from "node:buffer";
+import { toKey } from "../fila/message.js";
 import type { MessageInfo } from "./model.js";
 
 /**
@@ -13,7 +14,10 @@ export function toRequest(fields: object, nullable: string[] = []): object {
       throw new TypeError(`${name} is ${value}; pass a value, or omit the field`);
     }
   }
-  return renamed(fields, (name) => name.replace(/[A-Z]/g, (it) => `_${it.toLowerCase()}`));
+  const key = "fairnessKey" in fields && { fairnessKey: toKey("fairnessKey", fields.fairnessKey) };
+  return renamed({ ...fields, ...key }, (name) =>
+    name.replace(/[A-Z]/g, (it) => `_${it.toLowerCase()}`),
+  );
 }
 
 export interface MessageResponse {

@@ -1,6 +1,7 @@
 // The values that `Management` takes and returns. Times are milliseconds since the Unix epoch.
 
 import type { Abortable, TlsOptions, TokenCallback } from "../core/options.js";
+import type { Key } from "../fila/model.js";
 
 /** The options of `Management`. Pass `apiKey`, `token`, or `username` and `password`. */
 export interface ManagementOptions {
@@ -14,6 +15,8 @@ export interface ManagementOptions {
   tls?: TlsOptions;
   /** The time limit for each request. Default: 30,000. */
   timeoutMs?: number;
+  /** Receives a line for each unknown option. `false` discards the lines. Default: `console.warn`. */
+  log?: ((line: string) => void) | false;
 }
 
 /**
@@ -25,7 +28,7 @@ export type Settings = Record<string, unknown>;
 /** What `pause` and `resume` act on. */
 export interface PauseScope extends Abortable {
   /** `""` is the key of messages without one. Default: the whole queue. */
-  fairnessKey?: string;
+  fairnessKey?: Key;
 }
 
 /** The overrides of one fairness key. `null` removes one, and an absent one is kept. */
@@ -96,7 +99,7 @@ export interface HistoryEvent {
 export interface Filter {
   /** Such as `ready` or `delayed`. */
   state?: string;
-  fairnessKey?: string;
+  fairnessKey?: Key;
   /** Headers, each as `NAME:VALUE`. */
   header?: string[];
   /** Text in the payload. */

@@ -11,16 +11,22 @@ export interface Setting {
   source?: string;
   /** The queue's own value, if a policy overrides it. */
   queue_value?: unknown;
+  /** The queue's earlier own values, which updates have replaced. */
+  replaced?: unknown[];
 }
 
-/** Returns the changes that the queue needs, and describes those that would replace a value. */
-export function compare(wanted: Settings, current: Record<string, Setting>) {
+/**
+ * Returns the changes that the queue needs, and describes those that would replace a value. Without
+ * `update`, an earlier value also matches, so that an application can restart after an update.
+ */
+export function compare(wanted: Settings, current: Record<string, Setting>, update: boolean) {
   const changes: Settings = {};
   const conflicts: string[] = [];
   for (const [name, want] of Object.entries({ ...DEFAULTS, ...wanted })) {
-    const { value = null, source, queue_value } = current[name] ?? {};
+    const { value = null, source, queue_value, replaced = [] } = current[name] ?? {};
     const own = queue_value ?? (source === "queue" ? value : null);
-    if (isDeepStrictEqual(want, value) || isDeepStrictEqual(want, own)) continue;
+    const matching = [value, own, ...(update ? [] : replaced)];
+    if (matching.some((it) => isDeepStrictEqual(want, it))) continue;
     changes[name] = want;
     if (!(name in wanted) && value === null) continue;
     // A script may be long, or contain a secret.

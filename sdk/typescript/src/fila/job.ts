@@ -1,0 +1,144 @@
+import { abortable, deferred, noop, onAbort, sleep } from "../core/async.js";
+import { TandaError } from "../core/errors.js";
+import { isFailover } from "./cluster.js";
+import type { Delivery } from "./delivery.js";
+import { leaseLost } from "./errors.js";
+import type { CancelCause } from "./failure.js";
+import { checkResult, type Handler, settleFailure } from "./handler.js";
+import type { Renewals } from "./renewal.js";
+import type { Slots } from "./slots.js";
+import type { Tracer } from "./tracer.js";
+
+const SETTLE_RETRY_MS = 100;
+
+/** What the jobs of one worker share. */
+export interface JobContext {
+  handler: Handler;
+  slots: Slots;
+  renewals: Renewals;
+  timeoutMs?: number;
+  renewIntervalMs: number;
+  tracer?: Tracer;
+  report(event: string, error: unknown, delivery?: Delivery): void;
+  /** Aborted when the client has closed, after which no lease can be renewed. */
+  closed: AbortSignal;
+}
+
+type Settle = () => Promise<void>;
+
+/** One delivery in a worker: it keeps the lease, runs the handler, and settles the message. */
+export class Job {
+  readonly #delivery: Delivery;
+  readonly #context: JobContext;
+  readonly #cancellation = new AbortController();
+  /** Resolves when the handler has returned, or the settlement must not wait for it any longer. */
+  readonly #handlerAwaited = deferred();
+  /** Whether a settlement is impossible, or could apply to the next consumer's delivery. */
+  #abandoned = false;
+  #settling = false;
+
+  constructor(delivery: Delivery, context: JobContext) {
+    this.#delivery = delivery;
+    this.#context = context;
+  }
+
+  async run(): Promise<void> {
+    const { renewals, renewIntervalMs, closed } = this.#context;
+    const delivery = this.#delivery;
+    const onLost = (error: unknown) => this.#abandon("lease_lost", error);
+    const stopRenewing = renewals.start(delivery, renewIntervalMs, onLost);
+    const unregister = onAbort(closed, () => this.#abandon("shutdown", closed.reason));
+    const settle = await this.#process();
+    this.#settling = true;
+    unregister();
+    stopRenewing();
+    renewals.sendOverdue();
+    if (this.#abandoned) delivery.release();
+    if (!delivery.settled) await this.#settle(settle);
+  }
+
+  /** Aborts the handler's signal. The first cause decides how the message is settled. */
+  cancel(cause: CancelCause, reason: unknown): void {
+    if (this.#settling) return;
+    this.#delivery.cancelCause ??= cause;
+    this.#cancellation.abort(reason);
+  }
+
+  async #process(): Promise<Settle> {
+    const { slots, report } = this.#context;
+    const { signal } = this.#cancellation;
+    const hasSlot = await slots.acquire(signal);
+    if (!this.#delivery.lease.held) this.#abandon("lease_lost", leaseLost());
+    if (hasSlot && !signal.aborted) return this.#handleInTime();
+    if (hasSlot) slots.release();
+    if (this.#abandoned) report("the handler was cancelled", signal.reason, this.#delivery);
+    return () => this.#delivery.requeue();
+  }
+
+  async #handleInTime(): Promise<Settle> {
+    const { timeoutMs, tracer, report } = this.#context;
+    const { signal } = this.#cancellation;
+    const delivery = this.#delivery;
+    const timer = timeoutMs && setTimeout(() => this.#timeOut(), timeoutMs);
+    let started = false;
+    const next = () => {
+      started = true;
+      return abortable(this.#handle(), signal);
+    };
+    try {
+      await (tracer ? tracer.process(delivery, next) : next());
+      return () => delivery.ack();
+    } catch (error) {
+      report(signal.aborted ? "the handler was cancelled" : "the handler failed", error, delivery);
+      if (delivery.cancelCause !== "shutdown") return () => settleFailure(delivery, error);
+      // An earlier requeue would let the job run twice at once.
+      if (started) await this.#handlerAwaited.promise;
+      return () => delivery.requeue();
+    } finally {
+      clearTimeout(timer);
+      // A faulty tracer must not use up the slots.
+      if (!started) this.#context.slots.release();
+    }
+  }
+
+  /** Holds the slot and its credit for as long as the handler runs, even if it ignores its signal. */
+  async #handle(): Promise<void> {
+    const { handler, slots } = this.#context;
+    this.#delivery.setHandling(true);
+    try {
+      checkResult(await handler(this.#delivery, this.#cancellation.signal));
+    } finally {
+      this.#delivery.setHandling(false);
+      slots.release();
+      this.#handlerAwaited.resolve();
+    }
+  }
+
+  /** Outlasts the client's `waitMs`, because a lease that expires uses an attempt. */
+  async #settle(settle: Settle): Promise<void> {
+    const { closed, report } = this.#context;
+    const { lease } = this.#delivery;
+    for (;;) {
+      try {
+        return await settle();
+      } catch (error) {
+        if (!isFailover(error) || !lease.held || lease.nacked || closed.aborted) {
+          return report("cannot settle a message", error, this.#delivery);
+        }
+      }
+      await sleep(SETTLE_RETRY_MS, closed).catch(noop);
+    }
+  }
+
+  #timeOut(): void {
+    const problem = `the handler exceeded its time limit of ${this.#context.timeoutMs} ms`;
+    this.cancel("timeout", new TandaError(problem));
+    this.#handlerAwaited.resolve();
+  }
+
+  #abandon(cause: CancelCause, reason: unknown): void {
+    this.#abandoned = true;
+    this.cancel(cause, reason);
+    this.#handlerAwaited.resolve();
+  }
+}

@@ -1,0 +1,40 @@
+import { abortable, Condition, noop } from "../core/async.js";
+import type { Pacer } from "./pacer.js";
+
+/** Limits a worker's running handlers. The prefetch cannot, because a reconnect may exceed it. */
+export class Slots {
+  readonly #pacer: Pacer;
+  readonly #changed = new Condition();
+  #free: number;
+  #closed = false;
+
+  constructor(count: number, pacer: Pacer) {
+    this.#free = count;
+    this.#pacer = pacer;
+  }
+
+  /** Waits until a handler may start. Returns `false` after `close`, or once `signal` is aborted. */
+  async acquire(signal: AbortSignal): Promise<boolean> {
+    while (!this.#closed && !signal.aborted) {
+      if (this.#free === 0) {
+        await abortable(this.#changed.wait(), signal).catch(noop);
+        continue;
+      }
+      this.#free--;
+      await this.#pacer.wait();
+      if (!this.#closed) return true;
+      this.release();
+    }
+    return false;
+  }
+
+  release(): void {
+    this.#free++;
+    this.#changed.notify();
+  }
+
+  close(): void {
+    this.#closed = true;
+    this.#changed.notify();
+  }
+}

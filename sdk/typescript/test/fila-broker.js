@@ -1,0 +1,141 @@
+// An in-memory broker with one queue, for the real client. It reads each write at once, like
+// another process, and its replies wait for the next turn of the event loop.
+
+import { randomUUID } from "node:crypto";
+import { Reader, Writer } from "../dist/esm/core/bytes.js";
+import { ConnectionError } from "../dist/esm/core/errors.js";
+import { FilaClient } from "../dist/esm/fila/client.js";
+import { Cluster } from "../dist/esm/fila/cluster.js";
+import { FilaConnection } from "../dist/esm/fila/connection.js";
+import * as wire from "../dist/esm/fila/protocol.js";
+
+const CALLS = { ...wire };
+const MESSAGE_NOT_FOUND = 2;
+
+export class Broker {
+  /** The settlements, such as `ack a`. */
+  settled = [];
+  /** The operations of each write. */
+  writes = [];
+  enqueued = [];
+  isUp = true;
+  #ready;
+  #leases = new Map();
+  #leaseMs;
+  #connection;
+  #consumer;
+
+  constructor(payloads = [], leaseMs = 600_000) {
+    this.#ready = [...payloads];
+    this.#leaseMs = leaseMs;
+  }
+
+  /** Returns a client that is closed after the test `t`. */
+  async connect(t, given = {}) {
+    const options = { log: false, reconnect: { initialDelayMs: 1, maxDelayMs: 1 }, ...given };
+    const cluster = new Cluster(["peer"], (_, link) => this.#open(link), options);
+    t.after(() => cluster.link.close());
+    await cluster.link.start();
+    return new FilaClient(cluster, options);
+  }
+
+  takeDown() {
+    this.isUp = false;
+    this.#connection.destroy(new ConnectionError("cut"));
+    this.#consumer = undefined;
+  }
+
+  deleteQueue() {
+    const error = { errno: 1, message: "deleted", metadata: {} };
+    this.#send(wire.Op.error, this.#consumer.id, wire.error, error);
+  }
+
+  async #open(link) {
+    if (!this.isUp) throw new ConnectionError("down");
+    const dial = (_, onOpen) => {
+      onOpen();
+      return { buffered: 0, write: (frames) => this.#receive(Buffer.from(frames)), close() {} };
+    };
+    this.#connection = new FilaConnection("peer");
+    await this.#connection.open(dial, { connectTimeoutMs: 60_000, keepaliveMs: 0 }, link.signal);
+    return this.#connection;
+  }
+
+  #receive(frames) {
+    const names = [];
+    for (let rest = frames; rest.length > 0; rest = rest.subarray(4 + rest.readUInt32BE())) {
+      const body = new Reader(rest.subarray(10, 4 + rest.readUInt32BE()));
+      names.push(this.#handle(rest[4], rest.readUInt32BE(6), body));
+    }
+    this.writes.push(names.join("+"));
+    while (this.#consumer?.credit > 0 && this.#ready.length > 0) this.#deliver(this.#ready.shift());
+  }
+
+  #handle(op, id, body) {
+    if (op === wire.Op.cancelConsume) this.#consumer = undefined;
+    if (op === wire.Op.credit) {
+      this.#consumer.credit += wire.credit.read(body);
+      return "credit";
+    }
+    const name = Object.keys(this.#calls).find((it) => CALLS[it].op === op);
+    if (!name) return "other";
+    const { request, reply, replyOp } = CALLS[name];
+    this.#send(replyOp, id, reply, this.#calls[name](request.read(body), id));
+    return name;
+  }
+
+  #calls = {
+    handshake: () => ({ version: 1 }),
+    ping: () => ({}),
+    consume: ({ credit }, id) => {
+      this.#consumer = { id, credit };
+      return {};
+    },
+    enqueue: (messages) => {
+      this.enqueued.push(...messages);
+      return { results: messages.map(() => ({ id: randomUUID() })), hints: [] };
+    },
+    ack: (items) => this.#forLeases(items, (lease) => this.#settle(lease, `ack ${lease.text}`)),
+    nack: (items) =>
+      this.#forLeases(items, (lease, { error }) =>
+        this.#settle(lease, `nack ${lease.text}: ${error}`),
+      ),
+    extendLease: (items) =>
+      this.#forLeases(items, (lease, { byMs }) => {
+        lease.endsAt = now() + byMs;
+        return { leaseExpiresAt: lease.endsAt };
+      }),
+  };
+
+  #forLeases(items, apply) {
+    const results = items.map((item) => {
+      const lease = this.#leases.get(item.id);
+      return lease.endsAt > now() ? apply(lease, item) : { errno: MESSAGE_NOT_FOUND };
+    });
+    return { results };
+  }
+
+  #settle(lease, line) {
+    lease.endsAt = 0;
+    this.settled.push(line);
+    return {};
+  }
+
+  #deliver(text) {
+    const [id, leasedAt] = [randomUUID(), now()];
+    const leaseExpiresAt = leasedAt + this.#leaseMs;
+    this.#leases.set(id, { text, endsAt: leaseExpiresAt });
+    this.#consumer.credit--;
+    const message = { id, queue: "q", payload: text, attempt: 1, leasedAt, leaseExpiresAt };
+    this.#send(wire.Op.delivery, this.#consumer.id, wire.delivery, [message]);
+  }
+
+  #send(op, id, codec, value) {
+    const output = new Writer();
+    wire.writeFrames(output, 2 ** 24, op, id, wire.encode(codec, value));
+    const connection = this.#connection;
+    setImmediate(() => connection.receiveBytes(output.take()));
+  }
+}
+
+const now = () => Math.floor(performance.now());
