@@ -249,7 +249,7 @@ def test_deliveries(vector):
 def test_settlements(vector):
     sent = []
 
-    async def submit(item, future, _lease):
+    async def submit(item, future, *_):
         sent.append(item[1])
         future.set_result(0)
 
@@ -258,7 +258,7 @@ def test_settlements(vector):
         leases = SimpleNamespace(
             acks=batcher, nacks=batcher, extensions=batcher, table=LeaseTable()
         )
-        data = bytes.fromhex(message_id) + wire.string(queue) + bytes(36) + wire.millis(600)
+        data = bytes.fromhex(message_id) + wire.string(queue) + bytes(36) + wire.u64(600_000)
         delivery = fila.AsyncDelivery(Reader(data), leases, lambda _: None)
         if extend_by_ms:
             await delivery.extend(seconds(extend_by_ms))
@@ -367,7 +367,7 @@ def test_broken_framing_is_refused(data):
     [
         {"weight": -1},
         {"weight": 2**32},
-        {"delay": -1},
+        {"ttl": -1},
         {"delay": float("nan")},
         {"fairness_key": "x" * 65536},
     ],

@@ -2,9 +2,10 @@
 
 `tanda.fila` has work queues with leases, fairness and throttles. `tanda.firemq` has exchanges and
 bindings. Each offers a blocking `Client` and an `AsyncClient`. `tanda.management` creates queues
-and controls jobs. Durations are in seconds.
+and controls jobs. A duration is a number of seconds or a `timedelta`.
 """
 
+from ._arguments import Duration
 from ._errors import (
     ClosedError,
     ConnectionLostError,
@@ -26,6 +27,7 @@ __version__ = "0.1.3"
 __all__ = [
     "ClosedError",
     "ConnectionLostError",
+    "Duration",
     "Future",
     "InvalidArgumentError",
     "LeaseLostError",

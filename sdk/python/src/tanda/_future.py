@@ -6,6 +6,7 @@ import threading
 from collections.abc import Callable
 from typing import Any, Generic, TypeAlias, TypeVar
 
+from ._arguments import Duration, to_delay
 from ._errors import TandaError
 
 T = TypeVar("T")
@@ -31,17 +32,18 @@ class Future(Generic[T]):
         """Return whether the result or the error is known."""
         return self._done
 
-    def result(self, timeout: float | None = None) -> T:
+    def result(self, timeout: Duration | None = None) -> T:
         """Wait for the result. Raise the message's error, or `TimeoutError` after `timeout`."""
         if error := self.exception(timeout):
             raise error
         return self._value
 
-    def exception(self, timeout: float | None = None) -> TandaError | None:
+    def exception(self, timeout: Duration | None = None) -> TandaError | None:
         """Wait like `result`, and return the message's error, or None if it succeeded."""
         if not self._done:
-            if not self._pending.acquire(timeout=-1 if timeout is None else max(timeout, 0)):
-                raise TimeoutError(f"the message is still unconfirmed after {timeout} s")
+            seconds = -1 if timeout is None else to_delay("timeout", timeout)
+            if not self._pending.acquire(timeout=seconds):
+                raise TimeoutError(f"the message is still unconfirmed after {seconds} s")
             self._pending.release()
         return self._error
 

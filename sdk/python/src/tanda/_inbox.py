@@ -6,7 +6,9 @@ from collections import deque
 from collections.abc import Iterator
 from typing import Generic, Self, TypeVar
 
+from ._arguments import Duration, to_seconds
 from ._errors import TandaError
+from ._fork import inherited_error, watch_forks
 
 D = TypeVar("D")
 
@@ -21,8 +23,9 @@ class Inbox(ABC, Generic[D]):
         self._ended = False
         self._error: TandaError | None = None
         self._readers = 0
+        watch_forks(self)
 
-    async def receive(self, timeout: float | None = None) -> D | None:
+    async def receive(self, timeout: Duration | None = None) -> D | None:
         """Return the next delivery, or None after `timeout`, a cancel or a close.
 
         The subscription survives reconnects. If it ends otherwise, this method raises the reason.
@@ -51,6 +54,10 @@ class Inbox(ABC, Generic[D]):
     async def __aexit__(self, *_: object) -> None:
         await self.cancel()
 
+    def _on_fork(self) -> None:
+        self._buffer.clear()
+        self._ended, self._error = True, inherited_error()
+
     @abstractmethod
     def _on_taken(self, delivery: D) -> None: ...
 
@@ -70,11 +77,12 @@ class Inbox(ABC, Generic[D]):
     def _pop_all(self) -> Iterator[D]:
         return iter(self._pop, None)
 
-    async def _wait(self, timeout: float | None) -> bool:
+    async def _wait(self, timeout: Duration | None) -> bool:
         """Return whether a delivery has arrived."""
+        seconds = None if timeout is None else to_seconds("timeout", timeout)
         self._readers += 1
         try:
-            async with asyncio.timeout(timeout):
+            async with asyncio.timeout(seconds):
                 while not self._buffer:
                     if self._error:
                         raise self._error._copy()

@@ -1,6 +1,8 @@
 """A TCP or TLS connection with its timers. It carries a `Session`, which does no I/O."""
 
 import asyncio
+import os
+import socket
 import ssl
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
@@ -8,6 +10,7 @@ from typing import Protocol, cast
 
 from ._dial import dial
 from ._errors import ConnectionLostError, TandaError
+from ._fork import inherited_error, watch_forks
 
 _TICKS_PER_TIMEOUT = 8
 _CLOSE_TIMEOUT = 1
@@ -24,6 +27,7 @@ class Link(asyncio.Protocol):
 
     _transport: asyncio.Transport
     _receiver: Receiver
+    _socket: socket.socket
 
     def __init__(self, address: str) -> None:
         self.address = address
@@ -44,9 +48,10 @@ class Link(asyncio.Protocol):
         self._receiver = receiver
         try:
             async with asyncio.timeout(timeout):
-                sock, name = await dial(host, port), host if tls else None
+                self._socket, name = await dial(host, port), host if tls else None
+                watch_forks(self)
                 await self._loop.create_connection(
-                    lambda: self, sock=sock, ssl=tls, server_hostname=name
+                    lambda: self, sock=self._socket, ssl=tls, server_hostname=name
                 )
                 await self._upgrade()
                 yield
@@ -104,6 +109,14 @@ class Link(asyncio.Protocol):
         finally:
             if not self._closed.is_set():
                 self._transport.abort()
+
+    def _on_fork(self) -> None:
+        """Drop the child's copy of the socket, which would keep a dead parent's connection open."""
+        self.error = self.error or inherited_error()
+        if (descriptor := self._socket.fileno()) >= 0:
+            # The socket object still owns its descriptor, so that number must stay in use.
+            with socket.socket() as unconnected:
+                os.dup2(unconnected.fileno(), descriptor, inheritable=False)
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = cast(asyncio.Transport, transport)

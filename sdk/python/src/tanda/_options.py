@@ -2,10 +2,11 @@
 
 import enum
 import ssl
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
-from typing import TypedDict
+from typing import Any, Self, TypedDict
 
+from ._arguments import Duration, invalid, require_count, to_seconds, to_timeout
 from ._errors import InvalidArgumentError
 from ._token import TokenCallback
 
@@ -36,19 +37,19 @@ class Options(TypedDict, total=False):
     tls: ssl.SSLContext | None
     """The CAs and the client certificate. For Fila, a context turns TLS on."""
 
-    connect_timeout: float
+    connect_timeout: Duration
     """The limit for connecting to one address, with the handshake. Default 10."""
 
-    request_timeout: float
+    request_timeout: Duration
     """The limit for a reply, except a FireMQ confirm, which a paused broker delays. Default 60."""
 
     reconnect: bool
     """Whether to restore a lost connection. Default true."""
 
-    reconnect_delay: tuple[float, float]
+    reconnect_delay: tuple[Duration, Duration]
     """The first and the longest delay between attempts. Default (0.1, 5)."""
 
-    reconnect_wait: float
+    reconnect_wait: Duration
     """How long a call waits for a connection, a leader or an overloaded broker. Default 10."""
 
     resend: bool
@@ -85,20 +86,20 @@ class Settings:
     on_state: Callable[[State], object] | None = None
 
     def __post_init__(self) -> None:
-        for name in ("connect_timeout", "request_timeout", "max_in_flight", "max_receive_size"):
-            require_positive(name, getattr(self, name))
-        require_positive("reconnect_delay", min(self.reconnect_delay))
+        require_count("max_in_flight", self.max_in_flight)
+        require_count("max_receive_size", self.max_receive_size)
         if self.name and (size := len(self.name.encode())) > 255:
             raise InvalidArgumentError(f"name has {size} bytes; the limit is 255")
 
-
-def require_positive(name: str, value: float) -> None:
-    if not value > 0:
-        raise InvalidArgumentError(f"{name} is {value!r}; it must be above 0")
-
-
-def to_millis(seconds: float) -> int:
-    if not 0 <= seconds < 2**64 / 1000:
-        raise InvalidArgumentError(f"the duration {seconds!r} must be finite and not negative")
-    # To the broker, 0 often means "the default", so a tiny duration must not round down to it.
-    return max(round(seconds * 1000), int(seconds > 0))
+    @classmethod
+    def of(cls, options: Options) -> Self:
+        values: dict[str, Any] = dict(options)
+        for name in values.keys() & {"connect_timeout", "request_timeout"}:
+            values[name] = to_timeout(name, values[name])
+        if "reconnect_wait" in values:
+            values["reconnect_wait"] = to_seconds("reconnect_wait", values["reconnect_wait"])
+        if "reconnect_delay" in values:
+            if not isinstance(delays := values["reconnect_delay"], Sequence) or len(delays) != 2:
+                raise invalid("reconnect_delay", delays, "pass the first and the longest delay")
+            values["reconnect_delay"] = tuple(to_timeout("reconnect_delay", it) for it in delays)
+        return cls(**values)

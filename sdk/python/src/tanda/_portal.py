@@ -3,6 +3,7 @@
 import asyncio
 import concurrent.futures
 import functools
+import os
 import threading
 from collections import deque
 from collections.abc import Awaitable, Callable, Coroutine
@@ -10,13 +11,17 @@ from contextlib import suppress
 from time import monotonic
 from typing import Any, Concatenate, Generic, ParamSpec, Protocol, TypeVar
 
+from ._arguments import Duration
 from ._errors import ClosedError, ConnectionLostError, TandaError
+from ._fork import inherited_error
 from ._future import Future
+from ._gevent import confined_to_greenlet
 from ._inbox import Inbox
 from ._options import State
 
 P = ParamSpec("P")
 A = TypeVar("A")
+A_co = TypeVar("A_co", covariant=True)
 R = TypeVar("R")
 T = TypeVar("T")
 
@@ -29,11 +34,17 @@ class Portal:
 
     def __init__(self) -> None:
         self.closed = False
+        self._pid = os.getpid()
         self._lock = threading.RLock()  # Reentrant, because a signal handler may call the client.
         self._stop = asyncio.Event()
         self._loop = asyncio.new_event_loop()
         self._thread = threading.Thread(target=self._serve, name="tanda", daemon=True)
         self._thread.start()
+
+    @property
+    def inherited(self) -> bool:
+        """Whether the thread runs in a parent of this process."""
+        return self._pid != os.getpid()
 
     def run(self, coroutine: Coroutine[Any, Any, T]) -> T:
         """Wait for the coroutine's result. KeyboardInterrupt cancels the coroutine."""
@@ -47,6 +58,9 @@ class Portal:
             future.cancel()
 
     def spawn(self, coroutine: Coroutine[Any, Any, T]) -> concurrent.futures.Future[T]:
+        if self.inherited:
+            coroutine.close()
+            raise inherited_error()
         with self._lock:
             if self.closed:
                 coroutine.close()
@@ -54,7 +68,9 @@ class Portal:
             return asyncio.run_coroutine_threadsafe(coroutine, self._loop)
 
     def post(self, callback: Callable[..., object], *args: object) -> None:
-        """Call `callback` on the loop without waiting, unless the portal is closed."""
+        """Call `callback` on the loop without waiting, unless the portal is closed or inherited."""
+        if self.inherited:
+            return
         with self._lock:
             if not self.closed:
                 self._loop.call_soon_threadsafe(callback, *args)
@@ -77,7 +93,10 @@ class Portal:
             raise RuntimeError("a callback must not call the blocking client; use another thread")
 
     def _serve(self) -> None:
-        with asyncio.Runner(loop_factory=lambda: self._loop) as runner:
+        with (
+            confined_to_greenlet(self._loop),
+            asyncio.Runner(loop_factory=lambda: self._loop) as runner,
+        ):
             runner.run(self._stop.wait())
             # An interrupted `close` still has to release its sockets.
             if tasks := asyncio.all_tasks(self._loop):
@@ -92,20 +111,29 @@ class Facade(Generic[A]):
         self._inner = inner
 
 
+class _View(Protocol[A_co]):
+    @property
+    def _portal(self) -> Portal: ...
+    @property
+    def _inner(self) -> A_co: ...
+
+
 def blocking(
     method: Callable[Concatenate[A, P], Coroutine[Any, Any, T]],
-) -> Callable[Concatenate[Facade[A], P], T]:
+) -> Callable[Concatenate[_View[A], P], T]:
     """Derive a facade's method, with its signature and documentation, from an async method."""
 
     @functools.wraps(method)
-    def call(self: Facade[A], /, *args: P.args, **kwargs: P.kwargs) -> T:
+    def call(self: _View[A], /, *args: P.args, **kwargs: P.kwargs) -> T:
         return self._portal.run(method(self._inner, *args, **kwargs))
 
     return call
 
 
-def receive(portal: Portal, inbox: Inbox[T], timeout: float | None) -> T | None:
+def receive(portal: Portal, inbox: Inbox[T], timeout: Duration | None) -> T | None:
     """Take a delivery on the caller's thread, which waits for the loop only if there is none."""
+    if portal.inherited:
+        raise inherited_error()
     while (delivery := inbox._pop()) is None:
         try:
             if not portal.run(inbox._wait(timeout)):

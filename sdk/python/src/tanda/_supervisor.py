@@ -7,6 +7,7 @@ from time import monotonic
 from typing import Any, Generic, TypeVar
 
 from ._errors import ClosedError, ConnectionLostError, ServerError, TandaError
+from ._fork import inherited_error, watch_forks
 from ._log import Log
 from ._options import Settings, State
 from ._session import Session
@@ -35,6 +36,8 @@ class Supervisor(Generic[S]):
         self.session: S | None = None
         self.error: TandaError | None = None
         """Why the client is closed for good."""
+        self.inherited = False
+        """Whether the client has connected in a parent of this process."""
         self.log = Log()
         self._dial = dial
         self._on_closed = on_closed
@@ -51,6 +54,7 @@ class Supervisor(Generic[S]):
                 if self.error:  # The client was closed meanwhile.
                     await session.link.close(self.error)
                 else:
+                    watch_forks(self)
                     self.session = session
                     self._task = asyncio.create_task(self._run(session), name="tanda-reconnect")
                     self._announce(State.CONNECTED)
@@ -81,6 +85,10 @@ class Supervisor(Generic[S]):
     async def stop(self) -> None:
         self._give_up(ClosedError("the client is closed"))
         await cancel_all([self._task])
+
+    def _on_fork(self) -> None:
+        self.inherited, self.state = True, State.CLOSED
+        self.error = self.error or inherited_error()
 
     async def _run(self, session: S) -> None:
         try:

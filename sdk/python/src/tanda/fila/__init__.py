@@ -4,7 +4,8 @@ from ._admin import AsyncAdmin
 from ._blocking import Admin, Client, Consumer, Delivery, Producer, Subscription, Worker
 from ._client import AsyncClient
 from ._consumer import AsyncConsumer
-from ._delivery import AsyncDelivery, CancelCause, PermanentError
+from ._delivery import AsyncDelivery, CancelCause
+from ._failure import PermanentError
 from ._message import Message
 from ._producer import AsyncProducer, Receipt
 from ._records import (
@@ -27,6 +28,7 @@ from ._records import (
     Throttle,
     ThrottleStats,
 )
+from ._run import run_async_workers, run_workers
 from ._subscription import AsyncSubscription
 from ._wire import ErrorCode
 from ._worker import AsyncWorker
@@ -69,4 +71,6 @@ __all__ = [
     "Throttle",
     "ThrottleStats",
     "Worker",
+    "run_async_workers",
+    "run_workers",
 ]

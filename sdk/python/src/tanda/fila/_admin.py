@@ -4,6 +4,7 @@ from collections.abc import Callable, Sequence
 from datetime import datetime
 from typing import Literal, TypeVar
 
+from .._arguments import Duration
 from .._errors import InvalidArgumentError, ProtocolError, ServerError
 from . import _records as records
 from . import _wire as wire
@@ -58,19 +59,19 @@ class AsyncAdmin:
         exist_ok: bool = False,
         on_enqueue: str | None = None,
         on_failure: str | None = None,
-        visibility_timeout: float | None = None,
+        visibility_timeout: Duration | None = None,
         ordering: bool | Sequence[KeyPart] = False,
         when_ordering_key_missing: MissingOrderingKey = "reject",
         dedup_key: Sequence[KeyPart] = (),
-        dedup_window: float | None = None,
+        dedup_window: Duration | None = None,
         script_failure: ScriptFailure = "reject",
         park_dead_letter_after: int = 0,
         max_attempts: int | None = None,
         backoff: Backoff | None = None,
-        backoff_initial: float | None = None,
-        backoff_max: float | None = None,
+        backoff_initial: Duration | None = None,
+        backoff_max: Duration | None = None,
         delivery_durability: Durability = "committed",
-        reclaim_grace: float | None = None,
+        reclaim_grace: Duration | None = None,
     ) -> str | None:
         """Create a queue and its dead-letter queue, `NAME.dlq`, and return the queue's ID.
 
@@ -83,20 +84,20 @@ class AsyncAdmin:
             string(name)
             + optional(wire.blob, on_enqueue)
             + optional(wire.blob, on_failure)
-            + millis(visibility_timeout or 0)
+            + millis("visibility_timeout", visibility_timeout or 0)
             + u8(ordering if isinstance(ordering, bool) else 2)
             + records.encode_key(() if isinstance(ordering, bool) else ordering)
             + choice(MissingOrderingKey, when_ordering_key_missing)
             + records.encode_key(dedup_key)
-            + millis(dedup_window or 0)
+            + millis("dedup_window", dedup_window or 0)
             + choice(ScriptFailure, script_failure)
             + u32(park_dead_letter_after)
             + u32(max_attempts or 0)
             + choice(Backoff, backoff, first=1)
-            + millis(backoff_initial or 0)
-            + millis(backoff_max or 0)
+            + millis("backoff_initial", backoff_initial or 0)
+            + millis("backoff_max", backoff_max or 0)
             + choice(Durability, delivery_durability)
-            + millis(reclaim_grace or 0)
+            + millis("reclaim_grace", reclaim_grace or 0)
         )
         try:
             return await self._call(Op.CREATE_QUEUE, name, body, Reader.string)
@@ -111,14 +112,14 @@ class AsyncAdmin:
         *,
         on_enqueue: str | None = None,
         on_failure: str | None = None,
-        visibility_timeout: float | None = None,
-        dedup_window: float | None = None,
+        visibility_timeout: Duration | None = None,
+        dedup_window: Duration | None = None,
         max_attempts: int | None = None,
         backoff: Backoff | None = None,
-        backoff_initial: float | None = None,
-        backoff_max: float | None = None,
+        backoff_initial: Duration | None = None,
+        backoff_max: Duration | None = None,
         delivery_durability: Durability | None = None,
-        reclaim_grace: float | None = None,
+        reclaim_grace: Duration | None = None,
         park_dead_letter_after: int | None = None,
     ) -> None:
         """Change the settings that are not None. An empty script removes its hook."""
@@ -126,14 +127,14 @@ class AsyncAdmin:
             string(name)
             + _script_change(on_enqueue)
             + _script_change(on_failure)
-            + optional(millis, visibility_timeout)
-            + optional(millis, dedup_window)
+            + wire.optional_millis("visibility_timeout", visibility_timeout)
+            + wire.optional_millis("dedup_window", dedup_window)
             + optional(u32, max_attempts)
             + optional(lambda it: choice(Backoff, it, first=1), backoff)
-            + optional(millis, backoff_initial)
-            + optional(millis, backoff_max)
+            + wire.optional_millis("backoff_initial", backoff_initial)
+            + wire.optional_millis("backoff_max", backoff_max)
             + optional(lambda it: choice(Durability, it), delivery_durability)
-            + optional(millis, reclaim_grace)
+            + wire.optional_millis("reclaim_grace", reclaim_grace)
             + optional(u32, park_dead_letter_after)
         )
         await self._call(Op.UPDATE_QUEUE, name, body, _nothing)
@@ -192,7 +193,11 @@ class AsyncAdmin:
         self, name: str, *, expires_at: datetime | None = None, superadmin: bool = False
     ) -> records.NewApiKey:
         """Create an API key. Unless it is a superadmin, it has no permissions until `set_acl`."""
-        body = string(name) + millis(expires_at.timestamp() if expires_at else 0) + u8(superadmin)
+        body = (
+            string(name)
+            + millis("expires_at", expires_at.timestamp() if expires_at else 0)
+            + u8(superadmin)
+        )
         return await self._call(Op.CREATE_API_KEY, name, body, _one(records.NewApiKey))
 
     async def revoke_api_key(self, key_id: str) -> None:
@@ -241,9 +246,9 @@ class AsyncAdmin:
         """Move a queue's leadership to another member of its group."""
         await self._call(Op.MOVE_QUEUE_LEADER, queue, string(queue) + u64(node_id), _nothing)
 
-    async def set_rebalancing(self, mode: Rebalancing, *, pause: float = 0) -> None:
+    async def set_rebalancing(self, mode: Rebalancing, *, pause: Duration = 0) -> None:
         """Enable or disable the rebalancing of leaders, or pause it for `pause` seconds."""
-        body = choice(Rebalancing, mode) + millis(pause)
+        body = choice(Rebalancing, mode) + millis("pause", pause)
         await self._call(Op.SET_REBALANCING, mode, body, _nothing)
 
     async def _call(self, op: Op, subject: object, body: bytes, read: Callable[[Reader], T]) -> T:

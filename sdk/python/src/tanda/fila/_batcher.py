@@ -39,6 +39,7 @@ class _Call(Generic[T]):
     future: AnyFuture[T]
     deadline: float
     lease: Lease | None
+    on_sent: Callable[[], None] | None
     retry: Retry | None = None
 
 
@@ -60,7 +61,14 @@ class Batcher(Generic[T]):
         self._task: asyncio.Task[None] | None = None
         self.window = Window(router.settings.max_in_flight)
 
-    async def submit(self, item: Item, future: AnyFuture[T], lease: Lease | None = None) -> None:
+    async def submit(
+        self,
+        item: Item,
+        future: AnyFuture[T],
+        lease: Lease | None = None,
+        on_sent: Callable[[], None] | None = None,
+    ) -> None:
+        """Queue an item. A task that `on_sent` wakes can add frames to the item's write."""
         queue, data, idempotent = item
         if not self.window.try_acquire(len(data)):
             await self.window.acquire(len(data))
@@ -69,7 +77,7 @@ class Batcher(Generic[T]):
             raise error._copy()
         deadline = monotonic() + self._router.settings.reconnect_wait
         self._waiting.append(
-            _Call(next(self._numbers), queue, data, idempotent, future, deadline, lease)
+            _Call(next(self._numbers), queue, data, idempotent, future, deadline, lease, on_sent)
         )
         self._wake()
 
@@ -148,6 +156,9 @@ class Batcher(Generic[T]):
 
     async def _send(self, session: FilaSession, batch: list[_Call[T]]) -> None:
         body = wire.u32(len(batch)) + b"".join([call.data for call in batch])
+        for call in batch:
+            if call.on_sent:
+                call.on_sent()
         try:
             results = self._decode(await session.request(self._op, body), len(batch))
         except TandaError as error:

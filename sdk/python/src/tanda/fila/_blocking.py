@@ -9,31 +9,38 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING, Self, Unpack
 
+from .._arguments import Duration, require_count, to_seconds
+from .._backend import Backend, Backends
 from .._errors import ClosedError, InvalidArgumentError, TandaError
+from .._fork import inherited_error
 from .._future import Future
-from .._options import PRIORITY_HEADER, TTL_HEADER, Options, State, require_positive
-from .._portal import Facade, Pipeline, Portal, blocking, receive
+from .._options import PRIORITY_HEADER, TTL_HEADER, Options, State
+from .._portal import Facade, Portal, blocking, receive
 from ._admin import AsyncAdmin
+from ._batcher import Item
 from ._client import DEFAULT_ADDRESS, AsyncClient
 from ._consumer import AsyncConsumer
 from ._delivery import AsyncDelivery, Envelope
 from ._handler import check_handler, run_blocking
 from ._message import Message
-from ._producer import AsyncProducer, Receipt
+from ._producer import Receipt
 from ._records import Throttle
 from ._subscription import AsyncSubscription
-from ._threads import HandlerThreads
+from ._threads import HandlerThreads, Outcome
 from ._worker import AsyncWorker
 
 if TYPE_CHECKING:
     from opentelemetry.trace import TracerProvider
+
+_Backend = Backend[AsyncClient, Item, Receipt]
 
 
 class Client:
     """A connected, thread-safe Fila client. Leaving its `with` block closes it.
 
     A background thread does the I/O, so keepalives and lease renewals continue while the
-    application is busy. The arguments are those of `AsyncClient`.
+    application is busy. In a forked child, the first call opens another connection. The arguments
+    are those of `AsyncClient`.
     """
 
     def __init__(
@@ -41,38 +48,37 @@ class Client:
         addresses: str | Sequence[str] = DEFAULT_ADDRESS,
         *,
         api_key: str | None = None,
-        keepalive: float = 5,
+        keepalive: Duration = 5,
         priority_header: str = PRIORITY_HEADER,
         ttl_header: str = TTL_HEADER,
         tracer_provider: "TracerProvider | None" = None,
         **options: Unpack[Options],
     ) -> None:
-        self._inner = AsyncClient(
-            addresses,
-            api_key=api_key,
-            keepalive=keepalive,
-            priority_header=priority_header,
-            ttl_header=ttl_header,
-            tracer_provider=tracer_provider,
-            **options,
-        )
-        self._portal = Portal()
-        self.producer = Producer(self._portal, self._inner.producer)
-        self.consumer = Consumer(self._portal, self._inner.consumer)
-        self.admin = Admin(self._portal, self._inner.admin)
-        try:
-            self._portal.run(self._inner.connect())
-        except BaseException:
-            self.close()
-            raise
+        def create() -> _Backend:
+            client = AsyncClient(
+                addresses,
+                api_key=api_key,
+                keepalive=keepalive,
+                priority_header=priority_header,
+                ttl_header=ttl_header,
+                tracer_provider=tracer_provider,
+                **options,
+            )
+            return Backend(client, client.producer._batcher.submit)
+
+        self._backends = Backends(create)
+        self.producer = Producer(self._backends)
+        self.consumer = Consumer(self._backends)
+        self.admin = Admin(self._backends)
 
     @property
     def state(self) -> State:
-        return self._inner.state
+        return self._backends.state
 
-    def close(self, timeout: float = 10) -> None:
+    def close(self, timeout: Duration = 10) -> None:
         """Stop the workers, wait up to `timeout` for pending sends and settlements, and close."""
-        self._portal.close(self.producer._pipeline.close(self._inner, timeout))
+        self.consumer._on_closing()
+        self._backends.close(timeout)
         atexit.unregister(self.consumer._stop_workers)
         self.consumer._stop_workers()
 
@@ -83,31 +89,34 @@ class Client:
         self.close()
 
 
-class Producer(Facade[AsyncProducer]):
+class Producer:
     """Sends messages. Concurrent calls share requests."""
 
-    def __init__(self, portal: Portal, inner: AsyncProducer) -> None:
-        super().__init__(portal, inner)
-        self._pipeline = Pipeline(portal, inner._batcher.submit)
+    def __init__(self, backends: Backends[_Backend]) -> None:
+        self._backends = backends
 
     def send(self, message: Message) -> Receipt:
         """Send a message, and return once it is on disk."""
-        return self._pipeline.after(lambda: self._inner.send(message))
+        backend = self._backends.current()
+        return backend.pipeline.after(lambda: backend.client.producer.send(message))
 
     def submit(self, message: Message) -> Future[Receipt]:
         """Start sending a message, and return a future of its receipt.
 
         The call waits only while too many messages are unconfirmed.
         """
-        if tracing := self._inner._tracing:
+        backend = self._backends.current()
+        producer = backend.client.producer
+        if tracing := producer._tracing:
             with tracing.send(message) as span:
-                return span.end_with(self._pipeline.submit(self._inner._encode(span.message)))
-        return self._pipeline.submit(self._inner._encode(message))
+                return span.end_with(backend.pipeline.submit(producer._encode(span.message)))
+        return backend.pipeline.submit(producer._encode(message))
 
     def send_batch(self, messages: Iterable[Message]) -> list[Receipt | TandaError]:
         """Send the messages in order, and return the receipt or the error of each."""
         batch = list(messages)  # A slow generator must not run on the event loop.
-        return self._pipeline.after(lambda: self._inner.send_batch(batch))
+        backend = self._backends.current()
+        return backend.pipeline.after(lambda: backend.client.producer.send_batch(batch))
 
 
 class Delivery(Envelope, Facade[AsyncDelivery]):
@@ -143,7 +152,7 @@ class Delivery(Envelope, Facade[AsyncDelivery]):
 class Subscription(Facade[AsyncSubscription]):
     """An iterator of deliveries. Leaving its `with` block cancels it."""
 
-    def receive(self, timeout: float | None = None) -> Delivery | None:
+    def receive(self, timeout: Duration | None = None) -> Delivery | None:
         """Return the next delivery, or None after `timeout`, a cancel or a close.
 
         The subscription survives reconnects. If it ends otherwise, this method raises the reason.
@@ -169,30 +178,50 @@ class Subscription(Facade[AsyncSubscription]):
 class Worker(Facade[AsyncWorker]):
     """A running worker; see `Consumer.work`."""
 
-    def stop(self, grace: float | None = None) -> None:
+    def stop(self, grace: Duration | None = None) -> None:
         """Begin a graceful shutdown; `wait` returns when it is complete.
 
         Running handlers get `grace` seconds, by default the worker's. Then `Delivery.cancelled` is
-        set. This method does not block, so a handler or a signal handler may call it.
+        set, and each message is requeued once its handler has returned. A later call with `grace`
+        can shorten this period, but not extend it.
+
+        This method does not block, so a handler or a signal handler may call it.
         """
-        self._portal.post(self._inner.stop, grace)
+        self._portal.post(self._inner.stop, None if grace is None else to_seconds("grace", grace))
 
     def wait(self) -> None:
         """Wait until the worker has stopped. Raise any error that ended its subscription."""
+        if self._portal.inherited:
+            raise inherited_error()
         with suppress(ClosedError):
             self._portal.run(self._inner.wait())
         if self._inner._error:
             raise self._inner._error._copy()
 
+    def _on_failure(self, callback: Callable[[], None]) -> None:
+        if self._portal.inherited or self._inner._error:
+            callback()
+        else:
+            self._portal.post(self._inner._on_failure, callback)
 
-class Consumer(Facade[AsyncConsumer]):
+
+class Consumer:
     """Receives messages."""
 
-    def __init__(self, portal: Portal, inner: AsyncConsumer) -> None:
-        super().__init__(portal, inner)
+    def __init__(self, backends: Backends[_Backend]) -> None:
+        self._backends = backends
+        self._closing_calls: set[Outcome | None] = set()
         self._workers: list[tuple[Worker, HandlerThreads]] = []
         # The exit would otherwise end the daemon threads in the middle of their handlers.
         atexit.register(self._stop_workers)
+
+    @property
+    def _portal(self) -> Portal:
+        return self._backends.current().portal
+
+    @property
+    def _inner(self) -> AsyncConsumer:
+        return self._backends.current().client.consumer
 
     def subscribe(
         self, queue: str, *, prefetch: int = 100, throttles: Sequence[Throttle] = ()
@@ -212,41 +241,45 @@ class Consumer(Facade[AsyncConsumer]):
         *,
         concurrency: int = 1,
         throttles: Sequence[Throttle] = (),
-        grace: float = 30,
-        timeout: float | None = None,
-        renew_interval: float = 5,
+        grace: Duration = 30,
+        timeout: Duration | None = None,
+        renew_interval: Duration = 5,
     ) -> Worker:
         """Start a worker that runs `handler` on `concurrency` threads.
 
         The worker behaves as that of `AsyncConsumer.work`, but cancels a handler by setting
         `Delivery.cancelled`. Python cannot interrupt a thread, so a handler that ignores this
-        event keeps its thread, and `Client.close` waits for it.
+        event keeps its thread, and delays a shutdown.
 
         The worker waits for a returned future. A returned coroutine or generator is a failure.
         """
-        require_positive("concurrency", concurrency)
+        require_count("concurrency", concurrency)
         check_handler(handler)
         if any(map(inspect.iscoroutinefunction, (handler, type(handler).__call__))):
             raise InvalidArgumentError("the handler is a coroutine function; use AsyncClient")
+        portal, consumer = self._portal, self._inner
         threads = HandlerThreads(concurrency)
 
         async def handle(inner: AsyncDelivery) -> None:
-            delivery = Delivery(self._portal, inner)
+            delivery = Delivery(portal, inner)
             call = functools.partial(run_blocking, handler, delivery)
-            tracing = self._inner._tracing
+            tracing = consumer._tracing
             running = threads.submit(tracing.bind(call) if tracing else call)
             try:
-                await asyncio.wrap_future(running)
+                error = await asyncio.wrap_future(running)
             except asyncio.CancelledError:
                 delivery.cancel_cause = inner.cancel_cause
                 delivery.cancelled.set()
-                if inner.cancel_cause != "shutdown":
+                # A handler that closes the client waits for this task.
+                if running not in self._closing_calls:
                     await asyncio.wrap_future(running)  # The thread is not free before then.
                 raise
+            if error is not None:
+                raise error
 
         async def start() -> Worker:
             try:
-                inner = await self._inner.work(
+                inner = await consumer.work(
                     queue,
                     handle,
                     concurrency=concurrency,
@@ -259,16 +292,19 @@ class Consumer(Facade[AsyncConsumer]):
                 threads.stop()
                 raise
             inner._task.add_done_callback(lambda _: threads.stop())
-            worker = Worker(self._portal, inner)
+            worker = Worker(portal, inner)
             self._workers.append((worker, threads))
             return worker
 
         try:
-            return self._portal.run(start())
+            return portal.run(start())
         except Exception:  # `start` may not have run.
             threads.stop()
             threads.join()
             raise
+
+    def _on_closing(self) -> None:
+        self._closing_calls.update(threads.current_call() for _, threads in self._workers)
 
     def _stop_workers(self) -> None:
         for worker, _ in self._workers:
@@ -277,8 +313,19 @@ class Consumer(Facade[AsyncConsumer]):
             threads.join()
 
 
-class Admin(Facade[AsyncAdmin]):
+class Admin:
     """Manages queues, runtime configuration, API keys and the cluster."""
+
+    def __init__(self, backends: Backends[_Backend]) -> None:
+        self._backends = backends
+
+    @property
+    def _portal(self) -> Portal:
+        return self._backends.current().portal
+
+    @property
+    def _inner(self) -> AsyncAdmin:
+        return self._backends.current().client.admin
 
     create_queue = blocking(AsyncAdmin.create_queue)
     update_queue = blocking(AsyncAdmin.update_queue)

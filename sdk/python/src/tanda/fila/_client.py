@@ -5,7 +5,8 @@ from collections.abc import Sequence
 from contextlib import suppress
 from typing import TYPE_CHECKING, Self, Unpack
 
-from .._options import PRIORITY_HEADER, TTL_HEADER, Options, Settings, State, require_positive
+from .._arguments import Duration, to_seconds, to_timeout
+from .._options import PRIORITY_HEADER, TTL_HEADER, Options, Settings, State
 from ._admin import AsyncAdmin
 from ._consumer import AsyncConsumer
 from ._producer import AsyncProducer
@@ -35,16 +36,16 @@ class AsyncClient:
         addresses: str | Sequence[str] = DEFAULT_ADDRESS,
         *,
         api_key: str | None = None,
-        keepalive: float = 5,
+        keepalive: Duration = 5,
         priority_header: str = PRIORITY_HEADER,
         ttl_header: str = TTL_HEADER,
         tracer_provider: "TracerProvider | None" = None,
         **options: Unpack[Options],
     ) -> None:
-        require_positive("keepalive", keepalive)
+        keepalive = to_timeout("keepalive", keepalive)
         if isinstance(addresses, str):
             addresses = [address.strip() for address in addresses.split(",")]
-        self._router = Router(addresses, api_key, keepalive, Settings(**options))
+        self._router = Router(addresses, api_key, keepalive, Settings.of(options))
         tracing = None
         if tracer_provider is not None:
             from ._tracing import Tracing
@@ -67,8 +68,11 @@ class AsyncClient:
             raise
         return self
 
-    async def close(self, timeout: float = 10) -> None:
+    async def close(self, timeout: Duration = 10) -> None:
         """Stop the workers, wait up to `timeout` for pending sends and settlements, and close."""
+        timeout = to_seconds("timeout", timeout)
+        if self._router.supervisor.inherited:
+            return
         leases = self.consumer._leases
         batchers = self.producer._batcher, leases.acks, leases.nacks, leases.extensions
         try:

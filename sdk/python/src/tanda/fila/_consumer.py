@@ -4,11 +4,12 @@ import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from typing import TYPE_CHECKING
 
-from .._options import require_positive
+from .._arguments import Duration, require_count, to_seconds, to_timeout
 from .._supervisor import cancel_all
 from ._delivery import AsyncDelivery, Leases
 from ._handler import check_handler
 from ._job import JobContext
+from ._pacer import Pacer
 from ._records import Throttle
 from ._router import Router
 from ._subscription import AsyncSubscription
@@ -25,6 +26,7 @@ class AsyncConsumer:
         self._tracing = tracing
         self._router = router
         self._leases = Leases(router)
+        self._pacer = Pacer()
         self._subscriptions: set[AsyncSubscription] = set()
         self._workers: set[AsyncWorker] = set()
 
@@ -48,32 +50,34 @@ class AsyncConsumer:
         *,
         concurrency: int = 1,
         throttles: Sequence[Throttle] = (),
-        grace: float = 30,
-        timeout: float | None = None,
-        renew_interval: float = 5,
+        grace: Duration = 30,
+        timeout: Duration | None = None,
+        renew_interval: Duration = 5,
     ) -> AsyncWorker:
         """Start a worker that runs `handler` for at most `concurrency` messages at a time.
 
         Returning acks the message and raising nacks it, unless the handler has settled it.
-        `PermanentError` skips the retries. The worker cancels the handler's task, and sets the
-        delivery's `cancel_cause`, in these cases:
+        `PermanentError`, or a group of only such errors, skips the retries. The worker cancels the
+        handler's task, and sets the delivery's `cancel_cause`, in these cases:
 
         - `timeout`: The handler has run for `timeout` seconds. The worker nacks the message.
         - `lease_lost`: A renewal, at most `renew_interval` after the last, found the lease ended
           or the message cancelled.
-        - `shutdown`: The worker or the client began to stop `grace` seconds ago.
+        - `shutdown`: The worker or the client began to stop `grace` seconds ago. The worker renews
+          the lease until the handler has ended, and then requeues the message.
 
         A cancelled handler counts against `concurrency` until it ends.
 
         The worker also awaits an awaitable result. A returned generator is a failure.
         """
-        require_positive("concurrency", concurrency)
-        require_positive("renew_interval", renew_interval)
+        require_count("concurrency", concurrency)
+        grace = to_seconds("grace", grace)
+        renew_interval = to_timeout("renew_interval", renew_interval)
         if timeout is not None:
-            require_positive("timeout", timeout)
+            timeout = to_timeout("timeout", timeout)
         check_handler(handler)
         slots = asyncio.Semaphore(concurrency)
-        context = JobContext(handler, slots, timeout, renew_interval, self._tracing)
+        context = JobContext(handler, slots, self._pacer, timeout, renew_interval, self._tracing)
         subscription = await self.subscribe(queue, prefetch=concurrency, throttles=throttles)
         worker = AsyncWorker(subscription, context, concurrency, grace)
         self._workers.add(worker)

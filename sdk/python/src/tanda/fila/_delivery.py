@@ -3,17 +3,19 @@
 import asyncio
 import json
 import struct
-import traceback
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 from datetime import datetime
+from functools import partial
 from time import monotonic
 from typing import Any, Literal, TypeVar
 from uuid import UUID
 
+from .._arguments import Duration, invalid, to_delay, to_millis
 from .._errors import LeaseLostError, TandaError
 from . import _wire as wire
 from ._batcher import Batcher
+from ._failure import MAX_ERROR_LENGTH, PermanentError, describe, is_permanent
 from ._lease import Lease, LeaseTable, lease_lost
 from ._router import Router
 from ._wire import Op, Reader
@@ -23,12 +25,8 @@ T = TypeVar("T")
 CancelCause = Literal["timeout", "lease_lost", "shutdown"]
 
 _TAIL = struct.Struct(">IIIQQQ")
-_MAX_ERROR_LENGTH = 4096
-_REJECT_PREFIX = "tanda:reject:"
-
-
-class PermanentError(Exception):
-    """A handler raises this error to dead-letter its message without a retry."""
+REQUEUE = "tanda:requeue"
+REJECT_PREFIX = "tanda:reject:"
 
 
 class Leases:
@@ -116,34 +114,32 @@ class AsyncDelivery(Envelope):
 
     async def ack(self) -> None:
         """Remove the message from its queue."""
-        await self._settle(self._leases.acks, b"")
+        await self._ack()
 
-    async def nack(self, error: str = "", *, retry_after: float | None = None) -> None:
+    async def nack(self, error: str = "", *, retry_after: Duration | None = None) -> None:
         """Fail this attempt. The queue's policy retries or dead-letters the message.
 
         `error` goes to the queue's `on_failure` script. `retry_after` replaces the policy's delay.
         """
+        _check_text(error)
+        millis = None
+        if retry_after is not None:
+            millis = to_millis("retry_after", to_delay("retry_after", retry_after))
         # The broker must not mistake an ordinary error for a rejection.
-        await self._nack(f" {error}" if error.startswith(_REJECT_PREFIX) else error, retry_after)
+        await self._nack(f" {error}" if error.startswith(REJECT_PREFIX) else error, millis)
 
     async def reject(self, error: str = "") -> None:
         """Dead-letter the message without a retry."""
-        await self._nack(_REJECT_PREFIX + error, 0)
+        _check_text(error)
+        await self._nack(REJECT_PREFIX + error, 0)
 
     async def requeue(self) -> None:
         """Return the message to its queue without using an attempt."""
-        await self.nack("tanda:requeue", retry_after=0)
+        await self._nack(REQUEUE, 0)
 
-    async def extend(self, seconds: float) -> datetime:
+    async def extend(self, seconds: Duration) -> datetime:
         """Let the lease end `seconds` from now, and return that time by the broker's clock."""
-        start = monotonic()
-        self._extending += 1
-        try:
-            expires_ms = await self._call(self._leases.extensions, wire.millis(seconds))
-        finally:
-            self._extending -= 1
-        self._lease.on_extended(start, seconds, expires_ms)
-        return wire.timestamp(expires_ms)
+        return await self._extend(to_millis("seconds", seconds))
 
     @asynccontextmanager
     async def process(self) -> AsyncIterator[None]:
@@ -158,14 +154,24 @@ class AsyncDelivery(Envelope):
             await self.ack()
 
     async def _fail(self, error: BaseException) -> None:
-        if isinstance(error, PermanentError):
-            await self.reject(str(error) or type(error).__name__)
-        else:
-            await self.nack(_describe(error))
+        await (self.reject if is_permanent(error) else self.nack)(describe(error))
 
-    async def _nack(self, error: str, retry_after: float | None) -> None:
-        reason = wire.string(error[:_MAX_ERROR_LENGTH].encode(errors="replace").decode())
-        await self._settle(self._leases.nacks, reason + wire.optional(wire.millis, retry_after))
+    async def _ack(self) -> None:
+        await self._settle(self._leases.acks, b"")
+
+    async def _nack(self, error: str, retry_after_ms: int | None) -> None:
+        reason = wire.string(error[:MAX_ERROR_LENGTH].encode(errors="replace").decode())
+        await self._settle(self._leases.nacks, reason + wire.optional(wire.u64, retry_after_ms))
+
+    async def _extend(self, millis: int) -> datetime:
+        start = monotonic()
+        self._extending += 1
+        try:
+            expires_ms = await self._call(self._leases.extensions, wire.u64(millis))
+        finally:
+            self._extending -= 1
+        self._lease.on_extended(start, millis / 1000, expires_ms)
+        return wire.timestamp(expires_ms)
 
     async def _settle(self, batcher: Batcher[None], fields: bytes) -> None:
         self._settled = True
@@ -182,8 +188,10 @@ class AsyncDelivery(Envelope):
             raise lease_lost()
         lease.nacked = is_nack = batcher is self._leases.nacks
         future: asyncio.Future[T] = asyncio.Future()
+        # The broker commits an ack and the next lease together if the credit follows at once.
+        on_sent = partial(self._release, self) if batcher is self._leases.acks else None
         try:
-            await batcher.submit((self.queue, self._key + fields, True), future, lease)
+            await batcher.submit((self.queue, self._key + fields, True), future, lease, on_sent)
             return await future
         except LeaseLostError:
             lease.ended = True
@@ -195,6 +203,6 @@ class AsyncDelivery(Envelope):
             raise
 
 
-def _describe(error: BaseException) -> str:
-    """Return the type and the text of an error, as in the last line of a traceback."""
-    return "".join(traceback.format_exception_only(error)).strip()
+def _check_text(error: object) -> None:
+    if not isinstance(error, str):
+        raise invalid("error", error, "use a string")

@@ -12,6 +12,7 @@ from .._future import resolve
 from .._log import Log
 from ._delivery import AsyncDelivery, CancelCause
 from ._handler import run_async
+from ._pacer import Pacer
 
 if TYPE_CHECKING:
     from ._tracing import Tracing
@@ -25,6 +26,7 @@ class JobContext:
 
     handler: Callable[[AsyncDelivery], Awaitable[object]]
     slots: asyncio.Semaphore
+    pacer: Pacer
     timeout: float | None
     renew_interval: float
     tracing: "Tracing | None"
@@ -63,13 +65,14 @@ class Job:
         """Return whether the handler has run."""
         context, delivery = self._context, self._delivery
         async with context.slots:
+            await context.pacer.turn()
             if context.stopping.is_set() or not delivery._lease.held:
                 return False
             if context.timeout is not None:
                 timer = asyncio.get_running_loop().call_later(context.timeout, self._on_timeout)
                 self._decided.add_done_callback(lambda _: timer.cancel())
             with context.tracing.process(delivery) if context.tracing else nullcontext():
-                await run_async(context.handler, delivery)
+                await context.pacer.run(run_async(context.handler, delivery))
             return True
 
     def _on_timeout(self) -> None:
@@ -100,7 +103,7 @@ class Job:
             try:
                 # A reconnect can take longer than the rest of the lease.
                 async with asyncio.timeout(remaining):
-                    await delivery.extend(max(lease.duration, remaining))
+                    await self._extend(max(lease.duration, remaining))
             except TimeoutError:
                 if monotonic() > lease.deadline and not delivery._settled:
                     raise TandaError("the lease expired before it was renewed") from None
@@ -108,6 +111,15 @@ class Job:
                 lost = not error.retryable or monotonic() > lease.deadline
                 if lost and not delivery._settled:
                     raise
+
+    async def _extend(self, seconds: float) -> None:
+        """Give up once the outcome is decided, so that the settlement waits for no reply."""
+        extending = asyncio.create_task(self._delivery.extend(seconds), name="tanda-renewal")
+        try:
+            await asyncio.wait([extending, self._decided], return_when=asyncio.FIRST_COMPLETED)
+        finally:
+            if not extending.cancel():
+                extending.result()
 
     async def _settle(self) -> None:
         context, delivery, error = self._context, self._delivery, self._error

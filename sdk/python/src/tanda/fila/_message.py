@@ -5,19 +5,20 @@ from collections.abc import Mapping
 from dataclasses import KW_ONLY, dataclass, field
 from typing import Self, TypedDict, Unpack
 
+from .._arguments import Duration, Key, invalid, to_delay, to_key, to_millis
 from .._errors import InvalidArgumentError
-from .._options import PRIORITY_HEADER, TTL_HEADER, to_millis
+from .._options import PRIORITY_HEADER, TTL_HEADER
 from . import _wire as wire
 
 
 class _Fields(TypedDict, total=False):
     headers: Mapping[str, str] | None
-    fairness_key: str | None
+    fairness_key: Key | None
     weight: int | None
-    delay: float | None
-    idempotency_key: str | None
+    delay: Duration | None
+    idempotency_key: Key | None
     priority: int | None
-    ttl: float | None
+    ttl: Duration | None
 
 
 @dataclass(slots=True)
@@ -32,17 +33,17 @@ class Message:
     payload: bytes | str = field(repr=False)
     _: KW_ONLY
     headers: Mapping[str, str] | None = field(default=None, repr=False)
-    fairness_key: str | None = None
+    fairness_key: Key | None = None
     """The group, such as a tenant, that shares deliveries fairly with the other groups."""
     weight: int | None = None
     """The fairness key's share of the deliveries."""
-    delay: float | None = None
-    """The seconds before the message can be delivered."""
-    idempotency_key: str | None = None
+    delay: Duration | None = None
+    """The seconds before the message can be delivered. A negative delay means none."""
+    idempotency_key: Key | None = None
     """The queue stores only the first message with this key."""
     priority: int | None = None
     """From 0 to 255. The queue delivers higher priorities first."""
-    ttl: float | None = None
+    ttl: Duration | None = None
     """The seconds after which a waiting message expires."""
 
     @classmethod
@@ -60,25 +61,44 @@ def encode_message(
     message: Message, priority_header: str = PRIORITY_HEADER, ttl_header: str = TTL_HEADER
 ) -> bytes:
     headers = message.headers or {}
+    _check_types(message)
     if (priority := message.priority) is not None:
         if priority not in range(256):
-            raise InvalidArgumentError(f"the priority is {priority!r}; use an integer of 0 to 255")
+            raise invalid("priority", priority, "use an integer of 0 to 255")
         headers = {**headers, priority_header: str(int(priority))}
     if message.ttl is not None:
-        headers = {**headers, ttl_header: str(to_millis(message.ttl))}
+        headers = {**headers, ttl_header: str(to_millis("ttl", message.ttl))}
     try:
         payload = wire.blob(message.payload)
     except TypeError:
         kind = type(message.payload).__name__
         raise TypeError(f"the payload's type is {kind}; use bytes, str or Message.json") from None
+    delay = None if message.delay is None else to_delay("delay", message.delay)
     return b"".join(
         (
             wire.string(message.queue),
             wire.string_map(headers) if headers else b"\0\0",
             payload,
-            wire.optional(wire.string, message.fairness_key),
+            _key("fairness_key", message.fairness_key),
             wire.optional(wire.u32, message.weight),
-            wire.optional(wire.millis, message.delay),
-            wire.optional(wire.string, message.idempotency_key),
+            wire.optional_millis("delay", delay),
+            _key("idempotency_key", message.idempotency_key),
         )
     )
+
+
+def _key(name: str, value: Key | None) -> bytes:
+    return wire.optional(wire.string, None if value is None else to_key(name, value))
+
+
+def _check_types(message: Message) -> None:
+    if not isinstance(message.queue, str):
+        raise invalid("queue", message.queue, "use a string")
+    if message.weight is not None and not isinstance(message.weight, int):
+        raise invalid("weight", message.weight, "use an integer")
+    if headers := message.headers:
+        if not hasattr(headers, "items"):
+            raise invalid("headers", headers, "use a mapping of strings")
+        for name, value in headers.items():
+            if not isinstance(name, str) or not isinstance(value, str):
+                raise invalid(f"the header {name!r}", value, "use strings as names and values")

@@ -76,5 +76,5 @@ class AsyncProducer:
         return (
             message.queue,
             encode_message(message, self._priority_header, self._ttl_header),
-            self._resend and bool(message.idempotency_key),
+            self._resend and message.idempotency_key not in (None, ""),
         )

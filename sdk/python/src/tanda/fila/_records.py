@@ -10,6 +10,7 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Annotated, Literal
 
+from .._arguments import Duration, to_seconds
 from . import _wire as wire
 from ._wire import Reader
 
@@ -33,12 +34,15 @@ class KeyPart:
     """The name of the header or attribute."""
 
 
-@dataclass(frozen=True)
+@dataclass(frozen=True, init=False)
 class Limit:
     """At most `max_deliveries` in any `per` seconds."""
 
     max_deliveries: U64
     per: Annotated[float, Reader.seconds]
+
+    def __init__(self, max_deliveries: int, per: Duration) -> None:
+        vars(self).update(max_deliveries=max_deliveries, per=to_seconds("per", per))
 
 
 @dataclass(frozen=True)
@@ -216,7 +220,7 @@ def encode_key(key: Sequence[KeyPart]) -> bytes:
 
 def encode_throttle(throttle: Throttle) -> bytes:
     def limit(it: Limit) -> bytes:
-        return wire.u64(it.max_deliveries) + wire.millis(it.per)
+        return wire.u64(it.max_deliveries) + wire.millis("per", it.per)
 
     return (
         wire.string(throttle.name)

@@ -5,9 +5,9 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from time import monotonic
 
+from .._arguments import require_count
 from .._errors import ProtocolError, ServerError, TandaError
 from .._inbox import Inbox
-from .._options import require_positive
 from .._supervisor import cancel_all
 from . import _wire as wire
 from ._delivery import AsyncDelivery, Leases
@@ -32,7 +32,7 @@ class AsyncSubscription(Inbox[AsyncDelivery]):
         throttles: Sequence[Throttle],
     ) -> None:
         super().__init__()
-        require_positive("prefetch", prefetch)
+        require_count("prefetch", prefetch)
         self.queue = queue
         self._router = router
         self._leases = leases
@@ -44,8 +44,8 @@ class AsyncSubscription(Inbox[AsyncDelivery]):
         """What the broker may still send. `_credit + _untaken + len(_taken) <= _prefetch`."""
         self._untaken = 0
         self._taken: set[AsyncDelivery] = set()
-        self._jobs = 0
-        """A worker's unfinished jobs. Each withholds a credit, even after its lease has ended."""
+        self._handling: set[AsyncDelivery] = set()
+        """The deliveries of a worker's unfinished handlers."""
         self._late: list[AsyncDelivery] = []
         self._changed = asyncio.Event()
         self._interruption: TandaError | None = None
@@ -53,6 +53,8 @@ class AsyncSubscription(Inbox[AsyncDelivery]):
 
     async def cancel(self) -> None:
         """Stop the deliveries, and requeue those not yet taken. The others keep their leases."""
+        if self._router.supervisor.inherited:
+            return
         self._end()
         self._late += self._pop_all()
         await cancel_all([self._task])
@@ -144,7 +146,7 @@ class AsyncSubscription(Inbox[AsyncDelivery]):
                 )
 
     async def _consume(self, session: FilaSession) -> None:
-        self._credit = max(self._prefetch - self._untaken - self._jobs, 1)
+        self._credit = max(self._prefetch - self._untaken - len(self._handling), 1)
         body = wire.string(self.queue) + wire.u32(self._credit) + self._throttles
         self._id, self._interruption = session.next_id(), None
         session.sinks[self._id] = self
@@ -159,11 +161,18 @@ class AsyncSubscription(Inbox[AsyncDelivery]):
         self._router.learn(self.queue, session.link.address)
 
     def _room(self) -> int:
-        return self._prefetch - self._credit - self._untaken - max(len(self._taken), self._jobs)
+        occupied = len(self._taken) + len(self._handling - self._taken)
+        return self._prefetch - self._credit - self._untaken - occupied
 
-    def _on_jobs(self, count: int) -> None:
-        self._jobs = count
-        self._changed.set()
+    def _withhold_credit(self, delivery: AsyncDelivery, handler: asyncio.Task[bool]) -> None:
+        """Count a delivery until its handler has ended, even if its lease ends earlier."""
+
+        def on_done(_: object) -> None:
+            self._handling.discard(delivery)
+            self._changed.set()
+
+        self._handling.add(delivery)
+        handler.add_done_callback(on_done)
 
     def _on_deliveries(self, body: Reader) -> None:
         count = body.u32()

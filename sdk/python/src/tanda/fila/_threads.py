@@ -1,9 +1,12 @@
 """The threads of a blocking worker."""
 
+import os
+import queue
 import threading
 from collections.abc import Callable
 from concurrent.futures import Future
-from queue import SimpleQueue
+
+Outcome = Future[Exception | None]
 
 
 class HandlerThreads:
@@ -13,7 +16,11 @@ class HandlerThreads:
     """
 
     def __init__(self, count: int) -> None:
-        self._calls: SimpleQueue[tuple[Callable[[], None], Future[None]] | None] = SimpleQueue()
+        self._pid = os.getpid()
+        # gevent may replace this class after the import.
+        self._calls: queue.SimpleQueue[tuple[Callable[[], None], Outcome] | None]
+        self._calls = queue.SimpleQueue()
+        self._running: dict[threading.Thread, Outcome] = {}
         self._threads: list[threading.Thread] = []
         try:
             for number in range(count):
@@ -26,8 +33,13 @@ class HandlerThreads:
             self.join()
             raise
 
-    def submit(self, call: Callable[[], None]) -> Future[None]:
-        future: Future[None] = Future()
+    def current_call(self) -> Outcome | None:
+        """Return the future of the call that runs on the caller's thread."""
+        return self._running.get(threading.current_thread())
+
+    def submit(self, call: Callable[[], None]) -> Outcome:
+        """The future's result is the call's error, because asyncio would replace some errors."""
+        future: Outcome = Future()
         self._calls.put((call, future))
         return future
 
@@ -38,26 +50,30 @@ class HandlerThreads:
 
     def join(self) -> None:
         for thread in self._threads:
-            if thread is not threading.current_thread():
+            if thread is not threading.current_thread() and self._pid == os.getpid():
                 thread.join()
 
     def _serve(self) -> None:
-        while item := self._calls.get():
+        thread = threading.current_thread()
+        # Under gevent, these threads survive a fork.
+        while (item := self._calls.get()) and self._pid == os.getpid():
+            self._running[thread] = item[1]
             _run(*item)
-            del item  # An idle thread must not retain a payload.
+            del item, self._running[thread]  # An idle thread must not retain a payload.
 
 
-def _run(call: Callable[[], None], future: Future[None]) -> None:
+def _run(call: Callable[[], None], future: Outcome) -> None:
     if not future.set_running_or_notify_cancel():
         return
     try:
         call()
     except BaseException as error:  # noqa: BLE001
-        failure = error
-        # An asyncio future refuses StopIteration, and SystemExit would stop the client's loop.
+        # A coroutine cannot raise StopIteration, and SystemExit would stop the client's loop.
         if isinstance(error, StopIteration) or not isinstance(error, Exception):
             failure = RuntimeError(f"the handler raised {error!r}")
             failure.__cause__ = error
-        future.set_exception(failure)
+            future.set_result(failure)
+        else:
+            future.set_result(error)
     else:
         future.set_result(None)

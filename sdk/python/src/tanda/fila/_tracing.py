@@ -19,6 +19,7 @@ from opentelemetry.trace import (
 from opentelemetry.trace.propagation.tracecontext import TraceContextTextMapPropagator
 
 from .. import __version__
+from .._arguments import to_key
 from .._future import AnyFuture
 from ._delivery import Envelope
 from ._message import Message
@@ -71,8 +72,10 @@ class Tracing:
             "messaging.operation.name": operation,
             "messaging.operation.type": operation,
         }
-        if message.fairness_key:
-            attributes["messaging.tanda.fairness_key"] = message.fairness_key
+        if message.fairness_key not in (None, ""):
+            attributes["messaging.tanda.fairness_key"] = to_key(
+                "fairness_key", message.fairness_key
+            )
         return self._tracer.start_span(f"{operation} {message.queue}", parent, kind, attributes)
 
 

@@ -7,8 +7,8 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from datetime import UTC, datetime, timedelta
 from typing import Any, Literal, TypeVar, cast, get_args, get_origin, get_type_hints
 
+from .._arguments import Duration, invalid, to_millis
 from .._errors import InvalidArgumentError, LeaseLostError, ProtocolError, ServerError
-from .._options import to_millis
 
 T = TypeVar("T")
 
@@ -132,6 +132,8 @@ def _unsigned(size: int, value: int) -> bytes:
         return value.to_bytes(size)
     except OverflowError:
         raise InvalidArgumentError(f"{value} is outside 0 to {256**size - 1}") from None
+    except AttributeError:
+        raise invalid("an argument", value, "use an integer") from None
 
 
 u8 = functools.partial(_unsigned, 1)
@@ -140,12 +142,19 @@ u32 = functools.partial(_unsigned, 4)
 u64 = functools.partial(_unsigned, 8)
 
 
-def millis(seconds: float) -> bytes:
-    return u64(to_millis(seconds))
+def millis(name: str, value: Duration) -> bytes:
+    return u64(to_millis(name, value))
+
+
+def optional_millis(name: str, value: Duration | None) -> bytes:
+    return optional(u64, None if value is None else to_millis(name, value))
 
 
 def string(value: str) -> bytes:
-    data = value.encode()
+    try:
+        data = value.encode()
+    except AttributeError:
+        raise invalid("an argument", value, "use a string") from None
     if len(data) > 0xFFFF:
         raise InvalidArgumentError(f"a string has {len(data)} bytes; the limit is 65535")
     return len(data).to_bytes(2) + data

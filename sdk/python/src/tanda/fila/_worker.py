@@ -1,14 +1,17 @@
 """Runs a handler for each message of a queue."""
 
 import asyncio
-from time import monotonic
+from collections.abc import Callable
 
+from .._arguments import Duration, to_seconds
 from .._errors import TandaError
+from .._fork import inherited_error
 from .._supervisor import cancel_all
+from ._delivery import AsyncDelivery
 from ._job import Job, JobContext
 from ._subscription import AsyncSubscription
 
-_SETTLE_TIMEOUT = 1
+_SHORTEST_SETTLE_TIMEOUT = 1
 
 
 class AsyncWorker:
@@ -25,66 +28,91 @@ class AsyncWorker:
         self._context = context
         self._concurrency = concurrency
         self._grace = grace
+        self._grace_timer: asyncio.TimerHandle | None = None
         self._jobs: dict[asyncio.Task[None], Job] = {}
+        self._handlers: set[asyncio.Task[bool]] = set()
         self._stopping = context.stopping
         self._error: TandaError | None = None
+        self._failure_callbacks: list[Callable[[], None]] = []
         self._task = asyncio.create_task(self._run(), name="tanda-worker")
 
-    def stop(self, grace: float | None = None) -> None:
+    def stop(self, grace: Duration | None = None) -> None:
         """Begin a graceful shutdown; `wait` returns when it is complete.
 
-        Running handlers get `grace` seconds, by default the worker's. Then they are cancelled.
+        Running handlers get `grace` seconds, by default the worker's. Then they are cancelled, and
+        each message is requeued once its handler has ended. A later call with `grace` can shorten
+        this period, but not extend it.
         """
-        if grace is not None:
-            self._grace = grace
+        seconds = self._grace if grace is None else to_seconds("grace", grace)
+        loop, timer = self._task.get_loop(), self._grace_timer
+        deadline = loop.time() + max(seconds, 0)
+        if self._task.done() or (timer and (grace is None or timer.when() <= deadline)):
+            return
+        if timer:
+            timer.cancel()
+        self._grace_timer = loop.call_at(deadline, self._cancel_handlers)
         self._stopping.set()
 
     async def wait(self) -> None:
         """Wait until the worker has stopped. Raise any error that ended its subscription."""
+        if self._subscription._router.supervisor.inherited:
+            raise inherited_error()
         await asyncio.wait([self._task])
         if self._error:
             raise self._error._copy()
+
+    def _on_failure(self, callback: Callable[[], None]) -> None:
+        """Call `callback` when the subscription fails, without waiting for the handlers."""
+        if self._error:
+            callback()
+        else:
+            self._failure_callbacks.append(callback)
 
     async def _run(self) -> None:
         receiving = asyncio.create_task(self._receive(), name="tanda-worker-receive")
         try:
             await self._stopping.wait()
-            deadline = monotonic() + self._grace
             await cancel_all([receiving])
             await self._subscription.cancel()
-            if self._jobs:
-                await asyncio.wait(self._jobs, timeout=deadline - monotonic())
-            await self._cancel_handlers()
-            if self._jobs:
-                await asyncio.wait(self._jobs, timeout=_SETTLE_TIMEOUT)
+            if self._handlers:
+                await asyncio.wait(self._handlers)
+            if self._jobs:  # An abandoned settlement would cost its message an attempt.
+                reconnect_wait = self._subscription._router.settings.reconnect_wait
+                timeout = max(reconnect_wait, _SHORTEST_SETTLE_TIMEOUT)
+                await asyncio.wait(self._jobs, timeout=timeout)
         finally:
             await cancel_all([receiving])
-            await self._cancel_handlers()
+            if self._grace_timer:
+                self._grace_timer.cancel()
+            self._cancel_handlers()
             await cancel_all(self._jobs)
+            if self._handlers:
+                await asyncio.wait(self._handlers)
 
     async def _receive(self) -> None:
         try:
             async for delivery in self._subscription:
-                job = Job(self._context, delivery)
-                task = asyncio.create_task(job.run(), name="tanda-job")
-                self._jobs[task] = job
-                self._subscription._on_jobs(len(self._jobs))
-                task.add_done_callback(self._on_job_done)
+                self._start(delivery)
                 # A subscription needs some credit after a reconnect, even if all slots are busy.
-                while len(self._jobs) >= 2 * self._concurrency:
-                    await asyncio.wait(self._jobs, return_when=asyncio.FIRST_COMPLETED)
+                while len(self._handlers) >= 2 * self._concurrency:
+                    await asyncio.wait(self._handlers, return_when=asyncio.FIRST_COMPLETED)
         except TandaError as error:
             self._error = error
             queue = self._subscription.queue
             self._context.log.error("the worker of %s has stopped: %s", queue, error)
-        self._stopping.set()
+            for callback in self._failure_callbacks:
+                callback()
+        self.stop()
 
-    def _on_job_done(self, task: asyncio.Task[None]) -> None:
-        del self._jobs[task]
-        self._subscription._on_jobs(len(self._jobs))
+    def _start(self, delivery: AsyncDelivery) -> None:
+        job = Job(self._context, delivery)
+        task = asyncio.create_task(job.run(), name="tanda-job")
+        self._jobs[task] = job
+        task.add_done_callback(self._jobs.pop)
+        self._handlers.add(job.handler)
+        job.handler.add_done_callback(self._handlers.discard)
+        self._subscription._withhold_credit(delivery, job.handler)
 
-    async def _cancel_handlers(self) -> None:
+    def _cancel_handlers(self) -> None:
         for job in self._jobs.values():
             job.cancel("shutdown")
-        if self._jobs:
-            await asyncio.wait([job.handler for job in self._jobs.values()])

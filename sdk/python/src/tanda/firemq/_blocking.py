@@ -2,12 +2,15 @@
 
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
+from datetime import timedelta
 from typing import Self, Unpack
 
+from .._arguments import Duration
+from .._backend import Backend, Backends
 from .._errors import ClosedError, TandaError
 from .._future import Future
 from .._options import Options, State
-from .._portal import Facade, Pipeline, Portal, blocking, receive
+from .._portal import Facade, Portal, blocking, receive
 from ._client import DEFAULT_URL, Arguments, AsyncClient
 from ._message import Delivery, Message
 from ._subscription import AsyncSubscription
@@ -16,7 +19,7 @@ from ._subscription import AsyncSubscription
 class Subscription(Facade[AsyncSubscription]):
     """An iterator of deliveries. Leaving its `with` block cancels it."""
 
-    def receive(self, timeout: float | None = None) -> Delivery | None:
+    def receive(self, timeout: Duration | None = None) -> Delivery | None:
         """Return the next delivery, or None after `timeout`, a cancel or a close.
 
         The subscription survives reconnects. If it ends otherwise, this method raises the reason.
@@ -38,37 +41,43 @@ class Subscription(Facade[AsyncSubscription]):
         self.cancel()
 
 
-class Client(Facade[AsyncClient]):
+class Client:
     """A connected, thread-safe FireMQ client. Leaving its `with` block closes it.
 
     A background thread does the I/O, so heartbeats continue while the application is busy. The
-    arguments and the behaviour after a reconnect are those of `AsyncClient`.
+    arguments and the behaviour after a reconnect are those of `AsyncClient`. In a forked child,
+    the first call opens another connection, without the parent's exclusive queues.
     """
 
     def __init__(
         self,
         url: str = DEFAULT_URL,
         *,
-        heartbeat: int = 30,
+        heartbeat: int | timedelta = 30,
         external_auth: bool = False,
         **options: Unpack[Options],
     ) -> None:
-        inner = AsyncClient(url, heartbeat=heartbeat, external_auth=external_auth, **options)
-        super().__init__(Portal(), inner)
-        self._pipeline = Pipeline(self._portal, inner._publisher.submit)
-        try:
-            self._portal.run(inner.connect())
-        except BaseException:
-            self.close()
-            raise
+        def create() -> Backend[AsyncClient, bytearray, None]:
+            client = AsyncClient(url, heartbeat=heartbeat, external_auth=external_auth, **options)
+            return Backend(client, client._publisher.submit)
+
+        self._backends = Backends(create)
 
     @property
     def state(self) -> State:
-        return self._inner.state
+        return self._backends.state
 
-    def close(self, timeout: float = 10) -> None:
+    @property
+    def _portal(self) -> Portal:
+        return self._backends.current().portal
+
+    @property
+    def _inner(self) -> AsyncClient:
+        return self._backends.current().client
+
+    def close(self, timeout: Duration = 10) -> None:
         """Wait up to `timeout` for pending confirms, and close. Unsettled messages are requeued."""
-        self._portal.close(self._pipeline.close(self._inner, timeout))
+        self._backends.close(timeout)
 
     def __enter__(self) -> Self:
         return self
@@ -93,19 +102,22 @@ class Client(Facade[AsyncClient]):
 
         Raises `NackedError` or `UnroutableError`. Publishers wait while the broker has an alarm.
         """
-        self._pipeline.after(lambda: self._inner.publish(message, confirm=confirm))
+        backend = self._backends.current()
+        backend.pipeline.after(lambda: backend.client.publish(message, confirm=confirm))
 
     def submit(self, message: Message) -> Future[None]:
         """Start publishing a message, and return a future of its confirm.
 
         The call waits only while too many messages are unconfirmed.
         """
-        return self._pipeline.submit(self._inner._publisher.encode(message))
+        backend = self._backends.current()
+        return backend.pipeline.submit(backend.client._publisher.encode(message))
 
     def publish_batch(self, messages: Iterable[Message]) -> list[TandaError | None]:
         """Publish the messages in order, and return the error of each, or None for a confirm."""
         batch = list(messages)  # A slow generator must not run on the event loop.
-        return self._pipeline.after(lambda: self._inner.publish_batch(batch))
+        backend = self._backends.current()
+        return backend.pipeline.after(lambda: backend.client.publish_batch(batch))
 
     def subscribe(
         self,

@@ -2,12 +2,15 @@
 
 import asyncio
 import itertools
+import math
 import ssl
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from dataclasses import replace
+from datetime import timedelta
 from typing import Any, NamedTuple, Self, Unpack
 
+from .._arguments import Duration, require_count, to_seconds
 from .._errors import (
     ClosedError,
     ConnectionLostError,
@@ -17,7 +20,7 @@ from .._errors import (
 )
 from .._link import Link
 from .._login import TokenLogin
-from .._options import Options, Settings, State, require_positive
+from .._options import Options, Settings, State
 from .._supervisor import Supervisor
 from .._window import submit_all
 from ._endpoint import Endpoint, parse_url
@@ -60,12 +63,12 @@ class AsyncClient:
         self,
         url: str = DEFAULT_URL,
         *,
-        heartbeat: int = 30,
+        heartbeat: int | timedelta = 30,
         external_auth: bool = False,
         **options: Unpack[Options],
     ) -> None:
         self._endpoint = parse_url(url)
-        settings = Settings(**options)
+        settings = Settings.of(options)
         if settings.tls and not self._endpoint.secure:
             raise InvalidArgumentError("tls is set, but the URL's scheme is not fires or wss")
         if self._endpoint.secure and not settings.tls:
@@ -76,7 +79,7 @@ class AsyncClient:
             )
         self._login = TokenLogin(settings.token, _ACCESS_REFUSED)
         self._settings = settings
-        self._heartbeat = heartbeat
+        self._heartbeat = math.ceil(to_seconds("heartbeat", heartbeat))
         self._external_auth = external_auth
         self._supervisor = Supervisor(self._dial, settings, self._on_closed)
         self._topology = Topology()
@@ -93,8 +96,11 @@ class AsyncClient:
         await self._supervisor.start()
         return self
 
-    async def close(self, timeout: float = 10) -> None:
+    async def close(self, timeout: Duration = 10) -> None:
         """Wait up to `timeout` for pending confirms, and close. Unsettled messages are requeued."""
+        timeout = to_seconds("timeout", timeout)
+        if self._supervisor.inherited:
+            return
         error = ClosedError("the client is closed")
         for subscription in list(self._subscriptions):
             subscription._end()
@@ -248,7 +254,7 @@ class AsyncClient:
 
         With `auto_ack`, the broker removes each message as it sends it.
         """
-        require_positive("prefetch", prefetch)
+        require_count("prefetch", prefetch)
         request = {
             "sub": next(self._subscription_ids),
             "queue": self._topology.original(queue),

@@ -4,6 +4,7 @@ import json
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
 from dataclasses import KW_ONLY, dataclass, field, fields
+from datetime import timedelta
 from typing import TYPE_CHECKING, Any, Self
 
 from .._errors import ProtocolError, StaleDeliveryError
@@ -21,8 +22,8 @@ class Properties:
     content_encoding: str | None = None
     correlation_id: str | None = None
     reply_to: str | None = None
-    expiration: int | None = None
-    """The time to live, in milliseconds."""
+    expiration: int | timedelta | None = None
+    """The time to live, in milliseconds. A delivery never has a `timedelta`."""
     message_id: str | None = None
     timestamp: int | None = None
     """Unix time, in seconds."""
@@ -33,7 +34,7 @@ class Properties:
 
 
 _PROPERTY_TYPES: dict[str, type] = {
-    it.name: int if it.type == int | None else str for it in fields(Properties)
+    it.name: str if it.type == str | None else int for it in fields(Properties)
 }
 
 

@@ -3,10 +3,12 @@
 import enum
 import struct
 from contextlib import suppress
+from datetime import timedelta
 from typing import Any
 
 import msgpack
 
+from .._arguments import to_millis
 from .._errors import InvalidArgumentError, ProtocolError, ServerError
 
 Header = dict[str, Any]
@@ -71,13 +73,20 @@ _FROM_BROKER = {
 def encode(op: int, header: Header, payload: bytes = b"") -> bytearray:
     """Return a frame with its length prefix."""
     try:
-        packed = msgpack.packb(header, datetime=True)
+        packed = msgpack.packb(header, datetime=True, default=_pack_other)
     except (TypeError, ValueError, OverflowError) as error:
         raise InvalidArgumentError(f"MessagePack cannot encode a header: {error}") from None
     size = 5 + len(packed) + len(payload)
     if size >= 2**32:
         raise InvalidArgumentError(f"a frame of {size} bytes exceeds the protocol's 4 GiB")
     return bytearray().join((_HEAD.pack(size, op, len(packed)), packed, payload))
+
+
+def _pack_other(value: object) -> int:
+    """Expirations, TTLs and delays are in milliseconds."""
+    if isinstance(value, timedelta):
+        return to_millis("a duration", value)
+    raise TypeError(f"it has no form for {value!r:.100}")
 
 
 def decode(frame: bytes) -> tuple[int, Header, bytes]:

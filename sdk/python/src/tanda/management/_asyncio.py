@@ -7,6 +7,7 @@ import ssl
 from collections.abc import Callable, Coroutine
 from typing import Any, Concatenate, ParamSpec, TypeVar
 
+from .._arguments import Duration
 from .._token import CALLBACK_TIMEOUT, TokenCallback
 from ._client import Management, poll_delays
 from ._records import Filter, Removal
@@ -42,7 +43,7 @@ class AsyncManagement:
         password: str | None = None,
         vhost: str | None = None,
         tls: ssl.SSLContext | None = None,
-        timeout: float = 30,
+        timeout: Duration = 30,
     ) -> None:
         self._inner = Management(
             url,

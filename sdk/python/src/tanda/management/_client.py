@@ -6,13 +6,12 @@ from collections.abc import Callable, Iterator, Mapping
 from types import EllipsisType
 from typing import Literal
 from urllib.parse import urlencode
-from uuid import UUID
 
+from .._arguments import Duration, Key, to_key, to_millis
 from .._errors import InvalidArgumentError, ManagementError
-from .._options import to_millis
 from ._http import Http, login, segment
 from ._records import Filter, MessageInfo, Removal, decode_message_info, decode_removal
-from ._settings import DEFAULTS, changes
+from ._settings import DEFAULTS, changes, normalize
 
 By = Literal["id", "idempotency_key", "message_id"]
 
@@ -39,7 +38,7 @@ class Management:
         password: str | None = None,
         vhost: str | None = None,
         tls: ssl.SSLContext | None = None,
-        timeout: float = 30,
+        timeout: Duration = 30,
     ) -> None:
         self._http = Http(url, login(api_key, username, password), token, tls, timeout)
         self._vhost = None if vhost is None else segment(vhost)
@@ -49,12 +48,15 @@ class Management:
     ) -> bool:
         """Create a queue unless it exists, and return whether this call created it.
 
-        `settings` has the broker's names and units, so its durations are in milliseconds:
-        `{"fairness": "time", "message-ttl": 60_000}`. If an existing queue has another value for
-        one of them, the call fails with the code `settings_differ`, or with `update` changes it.
-        The queue also gets the settings that `Message.priority` and `Message.ttl` need.
+        `settings` has the broker's names and units, so a duration is a number of milliseconds or
+        a `timedelta`: `{"fairness": "time", "message-ttl": 60_000}`. The queue also gets the
+        settings that `Message.priority` and `Message.ttl` need.
+
+        An existing queue stays as it is if each value is its current one, or one that an update
+        has replaced. Any other value fails with the code `settings_differ`. With `update`, the
+        call applies all values instead.
         """
-        path, wanted = f"{self._path(name)}/settings", settings or {}
+        path, wanted = f"{self._path(name)}/settings", normalize(settings or {})
         try:
             self._http.request("POST", path, {**DEFAULTS, **wanted})
             return True
@@ -66,41 +68,47 @@ class Management:
         return False
 
     def pause(
-        self, queue: str, *, fairness_key: str | EllipsisType = ..., duration: float | None = None
+        self,
+        queue: str,
+        *,
+        fairness_key: Key | EllipsisType = ...,
+        duration: Duration | None = None,
     ) -> None:
         """Stop the deliveries of a queue or of one key, for `duration` or until `resume`."""
-        duration_ms = None if duration is None else to_millis(duration)
+        duration_ms = None if duration is None else to_millis("duration", duration)
         self._control(
             queue, "pause", _selection(fairness_key=fairness_key) | _given(duration_ms=duration_ms)
         )
 
-    def resume(self, queue: str, *, fairness_key: str | EllipsisType = ...) -> None:
+    def resume(self, queue: str, *, fairness_key: Key | EllipsisType = ...) -> None:
         """End a pause. Resuming a queue leaves its keys paused."""
         self._control(queue, "resume", _selection(fairness_key=fairness_key))
 
     def limit_key(
         self,
         queue: str,
-        fairness_key: str,
+        fairness_key: Key,
         *,
         limit: int | EllipsisType | None = ...,
         weight: int | EllipsisType | None = ...,
     ) -> None:
         """Set a key's limit of messages in flight, or its weight. None removes a value."""
-        body = {"fairness_key": fairness_key, "limit": limit, "weight": weight}
+        body = {
+            "fairness_key": to_key("fairness_key", fairness_key),
+            "limit": limit,
+            "weight": weight,
+        }
         self._control(queue, "limit", {name: it for name, it in body.items() if it is not ...})
 
-    def show(self, queue: str, id: UUID | str, *, by: By = "id") -> MessageInfo:
+    def show(self, queue: str, id: Key, *, by: By = "id") -> MessageInfo:
         """Return a message of the queue or of its dead-letter queue, with its history."""
         return self._on_message("GET", queue, id, by=by)
 
-    def cancel(
-        self, queue: str, id: UUID | str, *, by: By = "id", force: bool = False
-    ) -> MessageInfo:
+    def cancel(self, queue: str, id: Key, *, by: By = "id", force: bool = False) -> MessageInfo:
         """Remove a message. One in flight needs `force`, which also cancels its handler."""
         return self._on_message("DELETE", queue, id, by=by, force="true" if force else "false")
 
-    def release(self, queue: str, id: UUID | str, *, by: By = "id") -> MessageInfo:
+    def release(self, queue: str, id: Key, *, by: By = "id") -> MessageInfo:
         """End a message's delay or backoff."""
         return self._on_message("POST", queue, id, "/release", by=by)
 
@@ -133,9 +141,10 @@ class Management:
         return self._http.fetch("GET", path, decode_removal)
 
     def _on_message(
-        self, method: str, queue: str, id: UUID | str, action: str = "", /, **query: str
+        self, method: str, queue: str, id: Key, action: str = "", /, **query: str
     ) -> MessageInfo:
-        path = f"{self._path(queue)}/messages/{segment(str(id))}{action}?{urlencode(query)}"
+        message = segment(to_key("id", id))
+        path = f"{self._path(queue)}/messages/{message}{action}?{urlencode(query)}"
         return self._http.fetch(method, path, decode_message_info)
 
     def _control(self, queue: str, action: str, body: object) -> None:
@@ -161,7 +170,10 @@ def _selection(**fields: object) -> dict[str, object]:
     for name, value in fields.items():
         if value is None:
             raise InvalidArgumentError(f"{name} is None; give it a value, or omit it to select all")
-    return {name: value for name, value in fields.items() if value is not ...}
+    given = {name: value for name, value in fields.items() if value is not ...}
+    if "fairness_key" in given:
+        given["fairness_key"] = to_key("fairness_key", given["fairness_key"])
+    return given
 
 
 def _given(**fields: object) -> dict[str, object]:

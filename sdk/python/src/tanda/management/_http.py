@@ -10,8 +10,8 @@ from http.client import HTTPConnection, HTTPException, HTTPSConnection, Incomple
 from typing import Any, TypeVar
 from urllib.parse import quote, urlsplit
 
+from .._arguments import Duration, to_timeout
 from .._errors import ConnectionLostError, InvalidArgumentError, ManagementError, ProtocolError
-from .._options import require_positive
 from .._token import TokenCache
 
 T = TypeVar("T")
@@ -30,9 +30,8 @@ class Http:
         login: dict[str, str],
         token: Callable[[], str] | None,
         tls: ssl.SSLContext | None,
-        timeout: float,
+        timeout: Duration,
     ) -> None:
-        require_positive("timeout", timeout)
         try:
             self._url = urlsplit(url)
             default_port = {"http": 80, "https": 443}[self._url.scheme]
@@ -50,7 +49,7 @@ class Http:
         self._host = self._url.hostname
         self._tls = (tls or ssl.create_default_context()) if secure else None
         self._headers = {"Content-Type": "application/json", **login}
-        self._timeout = timeout
+        self._timeout = to_timeout("timeout", timeout)
         if login and token:
             raise InvalidArgumentError(
                 "the credentials are ambiguous; pass token without api_key or a user"

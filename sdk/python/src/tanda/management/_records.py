@@ -5,6 +5,7 @@ from dataclasses import dataclass, fields
 from typing import Any, TypedDict
 from uuid import UUID
 
+from .._arguments import Key
 from .._errors import ManagementError
 
 
@@ -12,7 +13,7 @@ class Filter(TypedDict, total=False):
     """Selects the messages that match all of the given fields."""
 
     state: str
-    fairness_key: str
+    fairness_key: Key
     header: list[str]
     """Each as `NAME:VALUE`."""
     contains: str

@@ -1,8 +1,10 @@
 """Compares the settings of an existing queue with the requested ones."""
 
 from collections.abc import Mapping
+from datetime import timedelta
 from typing import Any
 
+from .._arguments import to_millis
 from .._errors import ManagementError
 from .._options import PRIORITY_HEADER, TTL_HEADER
 from ._http import encode
@@ -11,12 +13,18 @@ DEFAULTS = {"priority-header": PRIORITY_HEADER, "ttl-header": TTL_HEADER}
 _SCRIPTS = ("on-enqueue", "on-failure")
 
 
+def normalize(settings: Mapping[str, object]) -> dict[str, object]:
+    """Write durations and whole numbers as the broker does, so that equal values encode equally."""
+    return {name: _normal(name, value) for name, value in settings.items()}
+
+
 def changes(queue: Any, settings: Mapping[str, object], update: bool) -> dict[str, object]:
     """Return what the queue lacks. Without `update`, that may only be an unset default."""
     patch, conflicts = {}, []
     for name, wanted in {**DEFAULTS, **settings}.items():
         found = queue["settings"].get(name, {})
-        if _matches(found, wanted):
+        # An application that restarts must not undo an operator's update.
+        if _among(wanted, _current(found) + ([] if update else found.get("replaced", []))):
             continue
         patch[name] = wanted
         if name in _SCRIPTS:
@@ -29,7 +37,25 @@ def changes(queue: Any, settings: Mapping[str, object], update: bool) -> dict[st
     return patch
 
 
-def _matches(found: Any, wanted: object) -> bool:
+def _current(found: Any) -> list[object]:
     # `queue_value` is the queue's own value, where a policy overrides it.
     own = found.get("queue_value", found["value"] if found.get("source") == "queue" else None)
-    return encode(wanted) in (encode(own), encode(found.get("value")))
+    return [own, found.get("value")]
+
+
+def _among(wanted: object, values: list[object]) -> bool:
+    # Python's `==` would take True for 1.
+    return any(encode(wanted) == encode(_normal("", it)) for it in values)
+
+
+def _normal(name: str, value: object) -> object:
+    match value:
+        case timedelta():
+            return to_millis(name, value)
+        case float() if value.is_integer():
+            return int(value)
+        case Mapping():
+            return normalize(value)
+        case list() | tuple():
+            return [_normal(name, it) for it in value]
+    return value

@@ -1,0 +1,151 @@
+"""Uses clients across a fork. The arguments are the scenario, the address and the thread model."""
+
+import sys
+
+if sys.argv[3] == "gevent":
+    from gevent import monkey
+
+    monkey.patch_all()
+
+import asyncio
+import gc
+import multiprocessing
+import os
+import threading
+from collections.abc import Callable
+from concurrent.futures import ProcessPoolExecutor
+
+import tanda
+from tanda import fila, firemq
+
+ADDRESS = sys.argv[2]
+
+
+def message(text: str) -> fila.Message:
+    return fila.Message("jobs", text)
+
+
+def in_child(run: Callable[[], object]) -> None:
+    """The child exits normally, so that its finalizers and exit handlers run."""
+    if (pid := os.fork()) == 0:
+        run()
+        gc.collect()
+        sys.exit(0)
+    assert os.waitpid(pid, 0)[1] == 0
+
+
+def is_refused(call: Callable[[], object]) -> bool:
+    try:
+        call()
+    except tanda.ClosedError:
+        return True
+    return False
+
+
+def send() -> None:
+    def child() -> None:
+        assert client.state == tanda.State.RECONNECTING
+        threads = [threading.Thread(target=send, args=[message("child")]) for _ in range(3)]
+        for thread in threads:
+            thread.start()
+        for thread in threads:
+            thread.join()
+        assert client.state == tanda.State.CONNECTED
+        in_child(lambda: client.producer.submit(message("grandchild")).result())
+        client.producer.send_batch([message("child")])
+
+    with fila.Client(ADDRESS) as client:
+        send = client.producer.send
+        send(message("parent"))
+        in_child(child)
+        in_child(lambda: None)
+        send(message("parent"))
+    in_child(lambda: is_refused(lambda: send(message("closed"))) or sys.exit(1))
+
+
+def consume() -> None:
+    def child() -> None:
+        assert all(map(is_refused, (subscription.receive, delivery.ack, worker.wait)))
+        subscription.cancel()
+        worker.stop(0)
+        handled = threading.Event()
+        client.consumer.work("jobs", lambda _: handled.set())
+        handled.wait()
+
+    def handle(_: fila.Delivery) -> None:
+        started.set()
+        release.wait()
+
+    started, release = threading.Event(), threading.Event()
+    with fila.Client(ADDRESS) as client:
+        subscription = client.consumer.subscribe("jobs", prefetch=2)
+        delivery = subscription.receive()
+        worker = client.consumer.work("jobs", handle, renew_interval=0.001)
+        started.wait()
+        in_child(child)
+        worker.stop()
+        release.set()
+        worker.wait()
+        delivery.ack()
+
+
+def outlive_parent() -> None:
+    client = fila.Client(ADDRESS)
+    if os.fork() == 0:
+        sys.stdin.read()
+        client.producer.send(message("child"))
+    os._exit(0)
+
+
+def publish() -> None:
+    with firemq.Client(f"fire://{ADDRESS}") as client:
+        in_child(lambda: client.publish(firemq.Message("jobs", "child")))
+        client.publish(firemq.Message("jobs", "parent"))
+
+
+def send_async() -> None:
+    async def child() -> None:
+        async with unconnected:
+            await unconnected.producer.send(message("child"))
+        try:
+            await connected.producer.send(message("inherited"))
+        except tanda.ClosedError:
+            await connected.close()
+        else:
+            sys.exit(1)
+
+    async def parent() -> None:
+        async with connected:
+            process = multiprocessing.get_context("fork").Process(
+                target=lambda: asyncio.run(child())
+            )
+            process.start()
+            await asyncio.to_thread(process.join)
+            assert process.exitcode == 0
+            await connected.producer.send(message("parent"))
+
+    connected, unconnected = fila.AsyncClient(ADDRESS), fila.AsyncClient(ADDRESS)
+    asyncio.run(parent())
+
+
+def send_from_pool(text: str) -> None:
+    shared.producer.send(message(text))
+    raise fila.PermanentError(text)
+
+
+def pool() -> None:
+    global shared
+    context, done = multiprocessing.get_context("fork"), threading.Semaphore(0)
+
+    def handle(_: fila.Delivery) -> object:
+        future = processes.submit(send_from_pool, "child")
+        done.release()
+        return future
+
+    with ProcessPoolExecutor(2, context) as processes, fila.Client(ADDRESS) as shared:
+        shared.consumer.work("jobs", handle, concurrency=2)
+        for _ in range(4):
+            done.acquire()
+
+
+globals()[sys.argv[1]]()
