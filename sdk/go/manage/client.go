@@ -51,9 +51,9 @@ func New(baseURL string, opts *Options) (*Client, error) {
 }
 
 // EnsureQueue creates a queue unless it exists. It accepts a value that the queue has, or had before
-// an update, and keeps the current one. For any other value it changes nothing and fails with
-// [SettingsDiffer]. The settings priority-header and ttl-header default to [fila.PriorityHeader] and
-// [fila.TTLHeader].
+// an update, and keeps the current one; only a script must be the current one. For any other value it
+// changes nothing and fails with [SettingsDiffer]. The settings priority-header and ttl-header
+// default to [fila.PriorityHeader] and [fila.TTLHeader].
 func (c *Client) EnsureQueue(ctx context.Context, queue string, settings Settings) (created bool, err error) {
 	return c.ensure(ctx, queue, settings, false)
 }
