@@ -80,6 +80,9 @@ pub struct EffectiveSetting {
     /// The queue's own value, if a policy overrides or extends it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub queue_value: Option<Value>,
+    /// Earlier values of the queue, which an application may still declare.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub replaced: Vec<Value>,
 }
 
 string_enum! {

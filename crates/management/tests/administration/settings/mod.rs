@@ -74,10 +74,9 @@ fn each_value_has_its_source() {
         })
     };
     let settings = &changed["settings"];
-    assert_eq!(
-        settings["message-ttl"],
-        entry(Value::Null, "default", false)
-    );
+    let mut removed = entry(Value::Null, "default", false);
+    removed["replaced"] = json!([6_000_000]);
+    assert_eq!(settings["message-ttl"], removed);
     assert_eq!(settings["ordering"], entry(json!("queue"), "queue", true));
     assert_eq!(settings["fairness-key"], entry(json!("t"), "policy", false));
     let mut capped = entry(json!(5), "operator_policy", false);

@@ -104,6 +104,7 @@ pub(super) async fn of_queue(state: &ApiState, vhost: String, name: String) -> A
         let written = |it: Option<&SettingValue>| {
             json::value(it.map(|it| KeyValue(*setting, it).written()).as_ref())
         };
+        let replaced = (report.definition.replaced.iter()).filter(|(own, _)| own == setting);
         let effective = EffectiveSetting {
             value: written(value.as_ref()),
             meaning: value
@@ -117,6 +118,7 @@ pub(super) async fn of_queue(state: &ApiState, vhost: String, name: String) -> A
             },
             pending: is_pending(&report, *setting, value.as_ref()),
             queue_value: is_overridden.then(|| written(own.get(*setting).as_ref())),
+            replaced: replaced.map(|(_, it)| written(Some(it))).collect(),
         };
         (setting.name().to_owned(), effective)
     });
