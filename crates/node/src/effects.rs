@@ -211,6 +211,30 @@ impl EffectQueue {
     }
 }
 
+/// The least log positions for which the outputs of one step wait.
+pub(crate) struct Floors {
+    pub(crate) for_all: Lsn,
+    pub(crate) for_ordered: Lsn,
+    /// The log is replicated, and all its entries are applied.
+    pub(crate) is_applied: bool,
+}
+
+impl Floors {
+    #[inline]
+    pub(crate) fn position_of(&self, output: &Output) -> Lsn {
+        if is_ordered(&output.event) {
+            output.after.max(self.for_ordered)
+        } else if is_lease_traffic(&output.event) {
+            output.after
+        } else if self.is_applied && is_read_reply(&output.event) {
+            // A read depends only on entries, and not on the log's other records.
+            Lsn::ZERO
+        } else {
+            output.after.max(self.for_all)
+        }
+    }
+}
+
 /// Whether the event must stay in order with the connection's other ordered events.
 pub(crate) const fn is_ordered(event: &Event) -> bool {
     match event {
@@ -298,7 +322,7 @@ pub(crate) fn needs_barrier(event: &Event) -> bool {
 }
 
 /// Whether the event asks for a policy lease or answers that. Neither depends on a record.
-pub(crate) fn is_lease_traffic(event: &Event) -> bool {
+fn is_lease_traffic(event: &Event) -> bool {
     let Event::Admin { reply, .. } = event else {
         return false;
     };

@@ -12,9 +12,7 @@ use tanda_wal::{Disk, FlushJob, FlushOutcome};
 use crate::buffers::Buffers;
 use crate::delivery::{batch_of, logged_contents};
 use crate::early::EarlyDeliveries;
-use crate::effects::{
-    EffectQueue, failed_answer, is_lease_traffic, is_ordered, is_read_reply, needs_barrier,
-};
+use crate::effects::{EffectQueue, Floors, failed_answer, needs_barrier};
 use crate::held::HeldOutputs;
 use crate::keys::PublishedTables;
 use crate::log_journal::LogJournal;
@@ -229,7 +227,7 @@ impl<D: Disk> Node<D> {
             return false;
         }
         self.return_unreadable();
-        self.release_early();
+        self.releaser().resume_early();
         let now = self.store.engine_now();
         // Dead letters are stored in this pass.
         let more = self.with_room_for(0, |engine, journal, out| engine.run(now, journal, out));
@@ -297,14 +295,8 @@ impl<D: Disk> Node<D> {
             entries.on_applied(synced);
         }
         // The last step of a handover waits for these deliveries, and does not call `run`.
-        self.release_early();
+        self.releaser().resume_early();
         self.release_settled();
-    }
-
-    fn release_early(&mut self) {
-        while let Some((conn, queue)) = self.early.pop_due(self.store.now) {
-            self.releaser().resume(conn, queue);
-        }
     }
 
     fn release_settled(&mut self) {
@@ -467,20 +459,14 @@ impl<D: Disk> Node<D> {
             None => (Lsn::ZERO, self.store.delivery_journal.write(settled, end)),
         };
         let is_applied = (self.store.entries.as_ref()).is_some_and(|it| it.applied() == it.last());
+        let floors = Floors {
+            for_all,
+            for_ordered,
+            is_applied,
+        };
         let mut outputs = core::mem::take(&mut self.outputs);
         for mut output in outputs.drain(..) {
-            let floor = if is_ordered(&output.event) {
-                for_ordered
-            } else if is_lease_traffic(&output.event) {
-                Lsn::ZERO
-            } else {
-                for_all
-            };
-            // A read depends only on entries, and not on the log's other records.
-            output.after = match is_applied && is_read_reply(&output.event) {
-                true => Lsn::ZERO,
-                false => output.after.max(floor),
-            };
+            output.after = floors.position_of(&output);
             if let Some(batch) = batch_of(&output.event).filter(|_| output.after > settled) {
                 // The reads overlap the sync.
                 self.store.claim_contents(output.conn, batch);

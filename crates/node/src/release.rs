@@ -42,6 +42,13 @@ impl<D: Disk> Releaser<'_, D> {
         }
     }
 
+    /// Releases the deliveries that their throttles no longer hold back.
+    pub(crate) fn resume_early(&mut self) {
+        while let Some((conn, queue)) = self.early.pop_due(self.store.now) {
+            self.resume(conn, queue);
+        }
+    }
+
     /// Releases an event whose log position is durable, unless it waits for a read or a throttle.
     pub(crate) fn release_or_hold(&mut self, conn: ConnId, event: Event) {
         let is_ready = batch_of(&event)
