@@ -175,9 +175,9 @@ fn a_signal_lets_running_commands_finish() {
 }
 
 #[test]
-fn a_second_signal_stops_commands_and_what_they_started() {
+fn a_second_signal_stops_commands_and_what_they_started_and_uses_no_attempt() {
     let broker = Broker::start();
-    broker.ok("queue create q");
+    broker.ok("queue create q --max-attempts 1 --visibility-timeout 1h");
     broker.ok("send q a");
     let mut command = broker.command("consume q --exec");
     let mut child = command
@@ -196,6 +196,28 @@ fn a_second_signal_stops_commands_and_what_they_started() {
     assert_eq!(output.status.code(), Some(1), "{output:?}");
     // EOF means that every holder of the pipe has exited, including the `sleep`.
     assert!(lines.next().is_none(), "process {started} lives");
+    let mut again = broker.command("consume q --count 1 --exec");
+    let output = again.arg("echo $TANDA_ATTEMPT").output().unwrap();
+    assert_eq!(output.stdout, b"1\n", "{output:?}");
+}
+
+#[test]
+fn a_forced_cancellation_stops_a_command_long_before_its_lease_ends() {
+    let broker = Broker::start();
+    broker.ok("queue create q --visibility-timeout 1h");
+    broker.ok("send q a");
+    let mut command = broker.command("consume q --count 1 --exec");
+    let mut child = command
+        .arg("echo $TANDA_MESSAGE_ID; sleep 60; echo finished")
+        .stdout(Stdio::piped())
+        .stderr(Stdio::null())
+        .spawn()
+        .unwrap();
+    let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
+    let id = lines.next().unwrap().unwrap();
+    broker.ok(&format!("message cancel q {id} --force"));
+    assert!(lines.next().is_none());
+    assert_eq!(child.wait().unwrap().code(), Some(1));
 }
 
 fn signal(pid: u32) {

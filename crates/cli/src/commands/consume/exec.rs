@@ -1,6 +1,8 @@
 //! Runs a command for each message, several at a time.
 
-use tokio::task::JoinSet;
+use std::time::Duration;
+
+use tokio::{sync::watch, task::JoinSet, time::timeout};
 
 use super::{
     intake::{Intake, requeue},
@@ -11,6 +13,9 @@ use crate::{
     text::{counted, note},
 };
 
+/// How long the messages of stopped commands may take to be requeued.
+const REQUEUE_WAIT: Duration = Duration::from_secs(5);
+
 /// Runs a command for each delivery. The subscription's prefetch equals the parallelism, so every
 /// message starts as soon as it arrives.
 #[derive(Debug)]
@@ -18,6 +23,7 @@ pub(super) struct Workers {
     take: Intake,
     job: Job,
     running: JoinSet<Outcome>,
+    is_interrupted: watch::Sender<bool>,
     counts: Outcomes,
 }
 
@@ -37,6 +43,7 @@ impl Workers {
             take,
             job,
             running: JoinSet::new(),
+            is_interrupted: watch::Sender::new(false),
             counts: Outcomes::default(),
         }
     }
@@ -81,7 +88,8 @@ impl Workers {
                         return Ok(());
                     }
                     for delivery in batch {
-                        self.running.spawn(self.job.clone().run(delivery));
+                        let is_interrupted = self.is_interrupted.subscribe();
+                        self.running.spawn(self.job.clone().run(delivery, is_interrupted));
                     }
                 }
             }
@@ -96,22 +104,30 @@ impl Workers {
                     Some(ended) => self.on_ended(ended),
                     None => return Ok(()),
                 },
-                () = self.take.asked_to_stop() => {
-                    let running = counted(self.running.len() as u64, "command");
-                    self.running.shutdown().await;
-                    return Err(Failure::Refused(format!(
-                        "stopped {running} that had not finished; their messages will be \
-                         redelivered when their leases expire"
-                    )));
-                }
+                () = self.take.asked_to_stop() => return Err(self.interrupt().await),
             }
         }
+    }
+
+    async fn interrupt(&mut self) -> Failure {
+        let running = counted(self.running.len() as u64, "command");
+        self.is_interrupted.send_replace(true);
+        let requeue_all = async {
+            while let Some(ended) = self.running.join_next().await {
+                self.on_ended(ended);
+            }
+        };
+        timeout(REQUEUE_WAIT, requeue_all).await.unwrap_or_default();
+        self.counts.unsettled += self.running.len() as u64;
+        self.running.shutdown().await;
+        Failure::Refused(format!("stopped {running} that had not finished"))
     }
 
     fn on_ended(&mut self, ended: Result<Outcome, tokio::task::JoinError>) {
         let counts = &mut self.counts;
         match ended {
             Ok(Outcome::Done) => counts.done += 1,
+            Ok(Outcome::Interrupted) => counts.requeued += 1,
             Ok(Outcome::Later) => counts.later += 1,
             Ok(Outcome::Failed(reason)) => {
                 counts.failed += 1;

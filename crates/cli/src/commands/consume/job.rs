@@ -8,9 +8,11 @@ use std::{
 
 use rustix::process::{Pid, Signal, kill_process_group};
 use tanda_client::{Delivery, RequestError};
+use tanda_wire::fila::REQUEUE_ERROR;
 use tokio::{
     io::AsyncWriteExt,
     process::{Child, Command},
+    sync::watch,
     time::sleep,
 };
 
@@ -22,6 +24,8 @@ const EXIT_TRY_LATER: i32 = 75;
 const EXTEND_DIVISOR: u64 = 3;
 /// Minimum interval between extensions, regardless of the queue's timeout.
 const EXTEND_MS_MIN: u64 = 20;
+/// The longest interval, because only an extension learns of a forced cancellation.
+const EXTEND_MS_MAX: u64 = 5_000;
 
 #[derive(Clone, Debug)]
 pub(super) struct Job {
@@ -39,6 +43,8 @@ pub(super) enum Outcome {
     Later,
     /// The lease was lost while the command ran; the command was stopped.
     Lost,
+    /// The command was stopped by a shutdown, and its message requeued without using an attempt.
+    Interrupted,
     /// The command finished, but the broker did not accept the settlement.
     Unsettled(RequestError),
 }
@@ -51,23 +57,28 @@ impl Job {
         }
     }
 
-    /// Runs the command for a message and settles the message.
-    pub(super) async fn run(self, delivery: Delivery) -> Outcome {
-        let ended = match self.start(&delivery) {
+    /// Runs the command for a message until `is_interrupted` is set, and settles the message.
+    pub(super) async fn run(
+        self,
+        delivery: Delivery,
+        mut is_interrupted: watch::Receiver<bool>,
+    ) -> Outcome {
+        let verdict = match self.start(&delivery) {
             Ok(child) => tokio::select! {
-                ended = finish(child, &delivery) => ended,
+                biased;
+                ended = finish(child, &delivery) => {
+                    ended.map_or_else(Outcome::Failed, |it| self.outcome_of(it))
+                }
                 () = keep_lease(&delivery) => return Outcome::Lost,
+                _ = is_interrupted.wait_for(|it| *it) => Outcome::Interrupted,
             },
-            Err(error) => Err(format!("cannot start sh: {error}")),
-        };
-        let verdict = match ended {
-            Ok(status) => self.outcome_of(status),
-            Err(reason) => Outcome::Failed(reason),
+            Err(error) => Outcome::Failed(format!("cannot start sh: {error}")),
         };
         let settled = match &verdict {
             Outcome::Done => delivery.ack().await,
             Outcome::Failed(reason) => delivery.nack(reason).await,
             Outcome::Later => delivery.retry_after(self.retry_delay, "exit code 75").await,
+            Outcome::Interrupted => delivery.retry_after(Duration::ZERO, REQUEUE_ERROR).await,
             Outcome::Lost | Outcome::Unsettled(_) => Ok(()),
         };
         settled.map_or_else(Outcome::Unsettled, |()| verdict)
@@ -137,7 +148,8 @@ async fn keep_lease(delivery: &Delivery) {
         .lease_expires_at_ms()
         .saturating_sub(delivery.leased_at_ms())
         .max(1);
-    let pause = Duration::from_millis((lease_ms / EXTEND_DIVISOR).max(EXTEND_MS_MIN));
+    let pause =
+        Duration::from_millis((lease_ms / EXTEND_DIVISOR).clamp(EXTEND_MS_MIN, EXTEND_MS_MAX));
     loop {
         sleep(pause).await;
         match delivery.extend_lease(Duration::from_millis(lease_ms)).await {
