@@ -4,8 +4,7 @@ use std::{env, sync::Arc, time::Duration};
 
 use serde::{Deserialize, Serialize};
 use tanda_client::management::{IfDifferent, Management};
-use tanda_client::{Client, Delivery, HandlerError, Message, PermanentError};
-use tokio::signal::unix::{SignalKind, signal};
+use tanda_client::{Client, Delivery, HandlerError, Message, PermanentError, WorkerGroup};
 
 #[derive(Serialize, Deserialize)]
 struct Email {
@@ -23,7 +22,6 @@ async fn send_email(job: Arc<Delivery>) -> Result<(), HandlerError> {
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    let mut terminate = signal(SignalKind::terminate())?;
     let address = env::var("TANDA_ADDR").unwrap_or_else(|_| "127.0.0.1:5555".into());
     let url = env::var("TANDA_HTTP_URL").unwrap_or_else(|_| "http://127.0.0.1:15672".into());
 
@@ -39,15 +37,9 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let message = Message::to("emails").json(&Email { to })?;
     client.producer().send(message).await?; // Returns once the message is on disk.
 
-    let shutdown = async {
-        tokio::select! {
-            _ = terminate.recv() => {}
-            _ = tokio::signal::ctrl_c() => {}
-        }
-    };
     let worker = client.consumer().worker("emails");
     let worker = worker.concurrency(8).timeout(Duration::from_secs(60));
-    worker.run_until(shutdown, send_email).await?;
+    WorkerGroup::new().worker(worker, send_email).run().await?;
     client.close().await;
     Ok(())
 }

@@ -153,7 +153,10 @@ pub use tanda_wire::fila::{EncodeError, ErrorCode, Headers};
 pub use throttle::{AtMost, InvalidThrottle, Throttle, ThrottleProblem, WhenThrottleKeyMissing};
 pub use tls::{Tls, TlsBuilder, TlsError, TlsProblem};
 pub use token::TokenError;
-pub use worker::{CancelCause, HandlerError, PermanentError, Worker, WorkerError};
+pub use worker::{
+    CancelCause, HandlerError, JobOutcome, PermanentError, Shutdown, TestJob, Worker, WorkerError,
+    WorkerGroup,
+};
 
 /// Compiles the Rust samples of the manual.
 #[cfg(doctest)]

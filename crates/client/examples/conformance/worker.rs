@@ -4,10 +4,11 @@ use std::sync::Arc;
 
 use opentelemetry::trace::get_active_span;
 use serde_json::{Value, json};
-use tanda_client::{CancelCause, Delivery, HandlerError, PermanentError, Worker, WorkerError};
-use tokio::sync::{Mutex, mpsc, oneshot};
+use tanda_client::{
+    CancelCause, Delivery, HandlerError, PermanentError, Shutdown, Worker, WorkerError,
+};
+use tokio::sync::{Mutex, mpsc};
 use tokio::task::JoinHandle;
-use tokio::time::timeout;
 
 use crate::arguments::{Arguments, With};
 use crate::failure::{Failure, Reply, done};
@@ -18,15 +19,18 @@ type Jobs = Handles<mpsc::UnboundedSender<Result<(), HandlerError>>>;
 
 #[derive(Default)]
 pub(crate) struct Workers {
-    running: Handles<Mutex<Option<Running>>>,
+    running: Handles<Running>,
     jobs: Arc<Jobs>,
 }
 
 struct Running {
-    /// Dropping it starts the shutdown.
-    stop: oneshot::Sender<()>,
-    task: JoinHandle<Result<(), WorkerError>>,
+    shutdown: Shutdown,
+    task: Mutex<Option<JoinHandle<Result<(), WorkerError>>>>,
 }
+
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+struct Wrapping(String, #[source] HandlerError);
 
 impl Workers {
     pub(crate) async fn execute(
@@ -43,7 +47,10 @@ impl Workers {
                     Some(text) if command.flag("permanent") => {
                         Err(PermanentError::new(text).into())
                     }
-                    Some(text) => Err(text.into()),
+                    Some(text) => Err(match command.optional_text("cause") {
+                        Some(cause) => Wrapping(text.to_owned(), cause.into()).into(),
+                        None => text.into(),
+                    }),
                 };
                 // The handler may have been cancelled.
                 drop(self.jobs.get(command.get("job"))?.send(result));
@@ -65,25 +72,24 @@ impl Workers {
                 Worker::renew_interval,
             );
         let (start, jobs) = (command.0.clone(), Arc::clone(&self.jobs));
-        let (stop, stopped) = oneshot::channel();
+        let shutdown = Shutdown::new();
         let handler = move |delivery| handle(start.clone(), Arc::clone(&jobs), delivery);
-        let task = tokio::spawn(worker.run_until(async { stopped.await.unwrap_or(()) }, handler));
-        let running = Mutex::new(Some(Running { stop, task }));
-        self.running.insert(command.get("worker"), running);
+        let task = tokio::spawn(worker.run_with(shutdown.clone(), handler));
+        let task = Mutex::new(Some(task));
+        self.running
+            .insert(command.get("worker"), Running { shutdown, task });
         Ok(())
     }
 
     async fn stop(&self, command: Arguments<'_>) -> Result<(), Failure> {
         let running = self.running.get(command.get("worker"))?;
-        let Some(Running { stop, mut task }) = running.lock().await.take() else {
-            return Ok(());
-        };
-        drop(stop);
-        // The timeout is known only now, so the driver cancels by dropping the worker's future.
-        let limit = command.duration("timeout_ms").unwrap_or_default();
-        let stopped = timeout(limit, &mut task).await;
-        task.abort();
-        Ok(stopped.map_err(Failure::other)?.map_err(Failure::other)??)
+        (running.shutdown).stop(command.duration("timeout_ms").unwrap_or_default());
+        // A second stop waits for the lock.
+        let mut task = running.task.lock().await;
+        if let Some(task) = task.take() {
+            task.await.map_err(Failure::other)??;
+        }
+        Ok(())
     }
 }
 

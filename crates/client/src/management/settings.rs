@@ -11,7 +11,7 @@ use crate::message::HeaderNames;
 /// What [`ensure_queue`](super::Management::ensure_queue) does if the queue has other settings.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum IfDifferent {
-    /// Changes nothing, and fails with `settings_differ`.
+    /// Changes nothing, and fails with `settings_differ` unless the queue has had those values.
     Fail,
     /// Changes the settings that differ.
     Update,
@@ -34,6 +34,9 @@ struct Setting {
     source: String,
     /// The queue's own value, if a policy overrides it.
     queue_value: Option<Value>,
+    /// The queue's earlier values.
+    #[serde(default)]
+    replaced: Vec<Value>,
 }
 
 impl Wanted {
@@ -62,7 +65,10 @@ impl Wanted {
         let (mut changes, mut conflicts) = (Map::new(), Vec::new());
         for (name, wanted) in self.values {
             let setting = current.settings.get(&name);
-            if setting.is_some_and(|it| it.matches(&wanted)) {
+            // An operator has changed the value since the application declared it.
+            let is_replaced = if_different == IfDifferent::Fail
+                && setting.is_some_and(|it| it.replaced.iter().any(|it| is_same(it, &wanted)));
+            if is_replaced || setting.is_some_and(|it| it.matches(&wanted)) {
                 continue;
             }
             let value = setting.map_or(&Value::Null, |it| &it.value);
@@ -88,10 +94,15 @@ impl Wanted {
 impl Setting {
     /// A wanted null means that the queue has no value of its own.
     fn matches(&self, wanted: &Value) -> bool {
-        *wanted == self.value
+        is_same(wanted, &self.value)
             || match &self.queue_value {
-                Some(own) => own == wanted,
+                Some(own) => is_same(own, wanted),
                 None => wanted.is_null() && self.source != "queue",
             }
     }
+}
+
+/// The broker takes `90000.0` for `90000`.
+fn is_same(a: &Value, b: &Value) -> bool {
+    a == b || (a.is_f64() || b.is_f64()) && a.as_f64() == b.as_f64()
 }

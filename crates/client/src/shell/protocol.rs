@@ -53,6 +53,8 @@ pub(crate) struct Fila {
     stay_until_ms: u64,
     /// The subscriptions that wait for their first `ConsumeOk`.
     opening: BTreeSet<SubscriptionId>,
+    /// Their credit follows the settlements that have freed it, so that one commit covers both.
+    credit_due: BTreeSet<SubscriptionId>,
     role: Role,
     /// The name of each connection; empty for none.
     name: String,
@@ -105,9 +107,7 @@ impl Protocol for Fila {
             Control::Adopt(it) => self.subscriptions.insert(it.feed.id, *it),
             Control::Credit(id) => {
                 self.role.forward(id, control);
-                if let Some(connection) = connection {
-                    self.grant(connection, id);
-                }
+                self.credit_due.insert(id);
             }
             Control::Cancel(id) => {
                 self.role.cancel(id);
@@ -150,6 +150,9 @@ impl Protocol for Fila {
             }
         }
         self.send_batches(connection, batches);
+        while let Some(id) = self.credit_due.pop_first() {
+            self.grant(connection, id);
+        }
     }
 
     fn on_events(
@@ -259,6 +262,7 @@ impl Fila {
             redirect: None,
             stay_until_ms: 0,
             opening: BTreeSet::new(),
+            credit_due: BTreeSet::new(),
             role,
             name,
             log,

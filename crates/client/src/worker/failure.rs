@@ -5,6 +5,9 @@ use std::error::Error;
 use std::fmt::Display;
 use std::iter::successors;
 
+/// Ends a cycle of sources.
+const SOURCES_MAX: usize = 64;
+
 /// An error type for handlers: `?` converts any error to it, and a [`PermanentError`] stays
 /// permanent.
 pub type HandlerError = Box<dyn Error + Send + Sync>;
@@ -24,19 +27,35 @@ impl PermanentError {
         Self(cause.to_string())
     }
 
-    /// A handler's error need not implement `Error`, so only known types can be searched.
     pub(super) fn is_in(error: &dyn Any) -> bool {
-        let boxed: &(dyn Error + 'static) = if let Some(it) = error.downcast_ref::<HandlerError>() {
-            &**it
-        } else if let Some(it) = error.downcast_ref::<Box<dyn Error + Send>>() {
-            &**it
-        } else if let Some(it) = error.downcast_ref::<Box<dyn Error>>() {
-            &**it
-        } else {
-            return error.is::<Self>();
-        };
-        successors(Some(boxed), |&it| it.source()).any(|it| it.is::<Self>())
+        error.is::<Self>() || chain(error).any(|it| it.is::<Self>())
     }
+}
+
+/// The text of a handler's error, followed by each source that it does not quote yet.
+pub(super) fn describe<E: Display + 'static>(error: &E) -> String {
+    // Types such as `anyhow::Error` list their sources in the alternate format.
+    let mut text = format!("{error:#}");
+    for source in chain(error).skip(1).map(ToString::to_string) {
+        if !text.contains(&source) {
+            text = format!("{text}: {source}");
+        }
+    }
+    text
+}
+
+/// A boxed error and its sources. A handler's error need not implement `Error`, so only known types
+/// can be searched.
+fn chain(error: &dyn Any) -> impl Iterator<Item = &(dyn Error + 'static)> {
+    let boxed: Option<&(dyn Error + 'static)> =
+        if let Some(it) = error.downcast_ref::<HandlerError>() {
+            Some(&**it)
+        } else if let Some(it) = error.downcast_ref::<Box<dyn Error + Send>>() {
+            Some(&**it)
+        } else {
+            error.downcast_ref::<Box<dyn Error>>().map(|it| &**it)
+        };
+    successors(boxed, |&it| it.source()).take(SOURCES_MAX)
 }
 
 /// Why a [`Worker`](crate::Worker) cancelled a handler.
@@ -71,6 +90,19 @@ mod tests {
     #[derive(Debug, thiserror::Error)]
     #[error("outer")]
     struct Outer(#[source] PermanentError);
+
+    #[derive(Debug, thiserror::Error)]
+    #[error("quoting {0}")]
+    struct Quoting(#[source] Outer);
+
+    #[test]
+    fn the_text_has_each_source_once() {
+        let outer = || Outer(PermanentError::new("refused"));
+        assert_eq!(describe(&HandlerError::from(outer())), "outer: refused");
+        let quoting = HandlerError::from(Quoting(outer()));
+        assert_eq!(describe(&quoting), "quoting outer: refused");
+        assert_eq!(describe(&"plain"), "plain");
+    }
 
     #[test]
     fn a_permanent_error_is_found_in_boxes_and_sources_but_not_by_its_text() {

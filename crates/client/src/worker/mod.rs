@@ -1,7 +1,10 @@
 //! The worker: a subscription that runs a handler for each delivery.
 
 mod failure;
+mod group;
 mod processor;
+mod shutdown;
+mod test_job;
 
 use std::fmt::Display;
 use std::future::{Future, pending};
@@ -9,16 +12,18 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use crate::consumer::Subscribe;
 use crate::delivery::Delivery;
 use crate::error::{RequestError, SubscriptionError};
 use crate::throttle::Throttle;
 pub use failure::{CancelCause, HandlerError, PermanentError};
+pub use group::WorkerGroup;
 use processor::Processor;
+pub use shutdown::Shutdown;
+pub use test_job::{JobOutcome, TestJob};
 
 const RENEW_INTERVAL: Duration = Duration::from_secs(5);
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(30);
@@ -30,7 +35,7 @@ const REQUEUE_TIMEOUT: Duration = Duration::from_secs(5);
 /// | the handler | the worker |
 /// |---|---|
 /// | returns `Ok` | acknowledges the message |
-/// | returns `Err`, or panics | nacks it with the error's text |
+/// | returns `Err`, or panics | nacks it with the text of the error and of its sources |
 /// | returns a [`PermanentError`] | dead-letters it without a retry |
 /// | exceeds the [time limit](Self::timeout) | cancels the handler, and nacks the message |
 /// | has settled the message, as with [`Delivery::retry_after`] | leaves it alone |
@@ -84,6 +89,9 @@ pub enum WorkerError {
     /// The named option of the worker is zero.
     #[error("the worker's {0} is zero: set a positive duration, or keep the default")]
     ZeroDuration(&'static str),
+    /// A [`WorkerGroup`] could not install its signal handlers.
+    #[error("cannot handle SIGTERM and SIGINT: {0}")]
+    Signals(String),
 }
 
 impl Worker {
@@ -170,42 +178,60 @@ impl Worker {
         F: Future<Output = Result<(), E>> + Send + 'static,
         E: Display + 'static,
     {
+        let (stop, grace) = (Shutdown::new(), self.shutdown_timeout);
+        let mut run = pin!(self.run_with(stop.clone(), handler));
+        tokio::select! {
+            biased;
+            () = shutdown => stop.stop(grace),
+            result = &mut run => return result,
+        }
+        run.await
+    }
+
+    /// Like [`run_until`](Self::run_until), but [`Shutdown::stop`] begins the shutdown and sets its
+    /// grace period.
+    ///
+    /// # Errors
+    /// Same as [`run_until`](Self::run_until).
+    pub async fn run_with<H, F, E>(self, shutdown: Shutdown, handler: H) -> Result<(), WorkerError>
+    where
+        H: Fn(Arc<Delivery>) -> F + Send + Sync + 'static,
+        F: Future<Output = Result<(), E>> + Send + 'static,
+        E: Display + 'static,
+    {
         if self.timeout == Some(Duration::ZERO) {
             return Err(WorkerError::ZeroDuration("timeout"));
         }
         if self.renew_interval.is_zero() {
             return Err(WorkerError::ZeroDuration("renew_interval"));
         }
-        let mut shutdown = pin!(shutdown);
+        let mut begun = pin!(shutdown.begun());
         let prefetch = self.prefetch.max(self.concurrency.into());
         let mut subscription = tokio::select! {
             opened = self.subscribe.prefetch(prefetch).open() => opened?,
-            () = &mut shutdown => return Ok(()),
+            () = &mut begun => return Ok(()),
         };
-        let processor = Arc::new(Processor {
-            handler,
-            timeout: self.timeout,
-            renew_interval: self.renew_interval,
-            slots: Semaphore::new(self.concurrency.into()),
-            is_cancelled: watch::Sender::new(false),
-        });
+        let processor =
+            Processor::new(handler, self.concurrency, self.timeout, self.renew_interval);
+        let processor = Arc::new(processor);
         let mut tasks = JoinSet::new();
-        let result = loop {
+        // `None` if the shutdown has ended the subscription.
+        let ended = loop {
             tokio::select! {
                 biased;
-                () = &mut shutdown => break Ok(()),
+                () = &mut begun => break None,
                 Some(_) = tasks.join_next() => {}
                 next = subscription.next() => match next {
                     Some(Ok(delivery)) => {
                         tasks.spawn(Arc::clone(&processor).process(delivery));
                     }
-                    Some(Err(error)) => break Err(error.into()),
-                    None => break Ok(()),
+                    Some(Err(error)) => break Some(Err(error.into())),
+                    None => break Some(Ok(())),
                 },
             }
         };
 
-        if let Err(error) = &result {
+        if let Some(Err(error)) = &ended {
             let detail = format!("queue {:?}: {error}", subscription.queue());
             subscription.log().write("the worker has stopped", detail);
         }
@@ -218,11 +244,17 @@ impl Worker {
             while tasks.join_next().await.is_some() {}
         };
         let mut drain = pin!(drain);
-        if timeout(self.shutdown_timeout, &mut drain).await.is_err() {
+        let is_late = tokio::select! {
+            biased;
+            () = &mut drain => false,
+            () = shutdown.grace_ended() => true,
+            () = sleep(self.shutdown_timeout), if ended.is_some() => true,
+        };
+        if is_late {
             processor.is_cancelled.send_replace(true);
             // If the broker does not answer, the leases expire.
             timeout(REQUEUE_TIMEOUT, drain).await.unwrap_or_default();
         }
-        result
+        ended.unwrap_or(Ok(()))
     }
 }

@@ -9,20 +9,24 @@ use std::task::Poll;
 use std::time::Duration;
 
 use tanda_wire::fila::REQUEUE_ERROR;
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::{Mutex, Semaphore, watch};
+use tokio::task::yield_now;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::failure::{CancelCause, PermanentError};
+use super::failure::{CancelCause, PermanentError, describe};
 use crate::delivery::Delivery;
+use crate::error::RequestError;
 use crate::trace::Span;
 
 /// What the tasks of one worker share.
 pub(super) struct Processor<H> {
-    pub(super) handler: H,
-    pub(super) timeout: Option<Duration>,
-    pub(super) renew_interval: Duration,
+    handler: H,
+    timeout: Option<Duration>,
+    renew_interval: Duration,
     /// One permit per running handler. Closed at shutdown, so that no further handler starts.
     pub(super) slots: Semaphore,
+    /// Lets one handler start at a time.
+    turn: Mutex<()>,
     /// Set when the shutdown times out.
     pub(super) is_cancelled: watch::Sender<bool>,
 }
@@ -40,6 +44,22 @@ where
     F: Future<Output = Result<(), E>>,
     E: Display + 'static,
 {
+    pub(super) fn new(
+        handler: H,
+        concurrency: u16,
+        timeout: Option<Duration>,
+        renew_interval: Duration,
+    ) -> Self {
+        Self {
+            handler,
+            timeout,
+            renew_interval,
+            slots: Semaphore::new(concurrency.into()),
+            turn: Mutex::new(()),
+            is_cancelled: watch::Sender::new(false),
+        }
+    }
+
     pub(super) async fn process(self: Arc<Self>, delivery: Delivery) {
         let delivery = Arc::new(delivery);
         let mut is_cancelled = self.is_cancelled.subscribe();
@@ -66,34 +86,30 @@ where
         if delivery.is_released() {
             return;
         }
-        let settled = match outcome {
-            Outcome::Done => delivery.ack().await,
-            Outcome::Failed(mut error) => {
-                error.truncate(error.floor_char_boundary(u16::MAX.into()));
-                delivery.nack(&error).await
-            }
-            Outcome::Rejected(error) => delivery.reject(&error).await,
-            Outcome::Interrupted => delivery.retry_after(Duration::ZERO, REQUEUE_ERROR).await,
-        };
+        // The first poll queues the settlement. The credit follows it without waiting for the
+        // reply, so that the broker commits both together.
+        let (settled, ()) = tokio::join!(settle(&delivery, outcome), async { delivery.release() });
         if let Err(error) = settled {
             log(&delivery, "cannot settle a message", error);
         }
-        // The handler may have kept a reference, which must not hold the prefetch slot.
-        delivery.release();
     }
 
     async fn handle(&self, delivery: &Arc<Delivery>) -> Outcome {
         let Ok(_slot) = self.slots.acquire().await else {
             return Outcome::Interrupted;
         };
+        // Handlers that block would otherwise run back to back, before any ack or renewal is sent.
+        let turn = self.turn.lock().await;
+        yield_now().await;
+        drop(turn);
         if !delivery.lease().is_held(Instant::now()) {
             return Outcome::Interrupted;
         }
         let mut handler = pin!(async {
             match (self.handler)(Arc::clone(delivery)).await {
                 Ok(()) => Outcome::Done,
-                Err(error) if PermanentError::is_in(&error) => Outcome::Rejected(error.to_string()),
-                Err(error) => Outcome::Failed(error.to_string()),
+                Err(error) if PermanentError::is_in(&error) => Outcome::Rejected(describe(&error)),
+                Err(error) => Outcome::Failed(describe(&error)),
             }
         });
         // Declared after the handler, so that it is dropped first.
@@ -116,6 +132,18 @@ where
             Outcome::Failed(_) | Outcome::Interrupted => Err("HandlerError"),
         });
         outcome
+    }
+}
+
+async fn settle(delivery: &Delivery, outcome: Outcome) -> Result<(), RequestError> {
+    match outcome {
+        Outcome::Done => delivery.ack().await,
+        Outcome::Failed(mut error) => {
+            error.truncate(error.floor_char_boundary(u16::MAX.into()));
+            delivery.nack(&error).await
+        }
+        Outcome::Rejected(error) => delivery.reject(&error).await,
+        Outcome::Interrupted => delivery.retry_after(Duration::ZERO, REQUEUE_ERROR).await,
     }
 }
 

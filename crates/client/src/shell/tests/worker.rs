@@ -2,13 +2,14 @@
 
 use std::future::Future;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 use std::time::Duration;
 
 use tanda_wire::fila::REQUEUE_ERROR;
 use tanda_wire::fila::consume::Consume;
 use tanda_wire::fila::control::Pong;
 use tanda_wire::fila::settle::{
-    ExtendBatch, ExtendItemResult, ExtendLeaseResult, NackBatch, NackResult,
+    AckBatch, ExtendBatch, ExtendItemResult, ExtendLeaseResult, NackBatch, NackResult,
 };
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
@@ -16,7 +17,9 @@ use tokio::time::{Instant, sleep};
 
 use super::consume::answer_acks;
 use super::*;
-use crate::{CancelCause, Delivery, HandlerError, PermanentError, Worker, WorkerError};
+use crate::{
+    CancelCause, Delivery, HandlerError, PermanentError, Shutdown, Worker, WorkerError, WorkerGroup,
+};
 
 const LEASE_MS: u64 = 3_000;
 
@@ -308,4 +311,61 @@ async fn a_json_error_does_not_quote_the_payload() {
         delivery.json::<bool>().unwrap_err().to_string(),
         "the payload is not valid JSON for bool: a missing or unexpected value at line 1, column 1"
     );
+}
+
+#[tokio::test(start_paused = true)]
+async fn acks_leave_between_handlers_that_never_yield() {
+    let (client, mut peer, _network) = connect().await;
+    let (report, mut started) = mpsc::unbounded_channel();
+    let acked = Arc::new(AtomicUsize::new(0));
+    let seen = Arc::clone(&acked);
+    let worker = client.consumer().worker("q").concurrency(8);
+    tokio::spawn(worker.run(move |_| {
+        report.send(seen.load(SeqCst)).unwrap();
+        async { Ok::<_, HandlerError>(()) }
+    }));
+    let sent = peer.expect(Opcode::Consume).await;
+    peer.send(sent.id(), &CONSUME_OK).await;
+    peer.lease(sent.id(), 0..8, LEASE_MS).await;
+    while acked.load(SeqCst) < 8 {
+        let sent = peer.next().await.unwrap();
+        if sent.header.opcode == Opcode::Ack {
+            acked.fetch_add(AckBatch::decode_header(&sent.body).unwrap().count(), SeqCst);
+        }
+    }
+    for number in 0..8 {
+        let acked = started.recv().await.unwrap();
+        assert!(acked + 1 >= number, "{acked} acks before handler {number}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_later_stop_only_shortens_the_grace_period() {
+    let (client, mut peer, _network) = connect().await;
+    let (report, mut started) = mpsc::unbounded_channel();
+    let shutdown = Shutdown::new();
+    let worker = client.consumer().worker("q");
+    tokio::spawn(worker.run_with(shutdown.clone(), move |_| {
+        let (finish, result): (Finish, _) = oneshot::channel();
+        report.send(finish).unwrap();
+        async { result.await.unwrap() }
+    }));
+    let sent = peer.expect(Opcode::Consume).await;
+    peer.send(sent.id(), &CONSUME_OK).await;
+    peer.lease(sent.id(), 0..1, LEASE_MS).await;
+    let mut finish = started.recv().await.unwrap();
+    for grace in [Duration::MAX, Duration::from_millis(400), Duration::MAX] {
+        shutdown.stop(grace);
+        sleep(Duration::from_millis(100)).await;
+    }
+    assert_eq!(elapsed_ms(finish.closed()).await, 200);
+}
+
+#[tokio::test]
+async fn a_worker_that_fails_stops_the_others_of_its_group() {
+    let (client, _peer, _network) = connect().await;
+    let (worker, handler) = (client.consumer().worker("q"), |_| async { Err("unused") });
+    let group = WorkerGroup::new().worker(worker.clone(), handler);
+    let group = group.worker(worker.timeout(Duration::ZERO), handler);
+    assert_eq!(group.run().await, Err(WorkerError::ZeroDuration("timeout")));
 }

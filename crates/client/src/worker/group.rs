@@ -1,0 +1,144 @@
+//! Several workers that stop together.
+
+use std::fmt::{self, Display};
+use std::future::Future;
+use std::io;
+use std::panic::resume_unwind;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::signal;
+use tokio::task::JoinSet;
+
+use super::{SHUTDOWN_TIMEOUT, Shutdown, Worker, WorkerError};
+use crate::delivery::Delivery;
+
+type Run = Pin<Box<dyn Future<Output = Result<(), WorkerError>> + Send>>;
+
+/// Runs workers until the process gets SIGTERM or SIGINT, and then stops them with one grace
+/// period. A second signal ends that period.
+///
+/// ```no_run
+/// # use {std::sync::Arc, tanda_client::{Client, Delivery, HandlerError, WorkerGroup}};
+/// # async fn send(_: Arc<Delivery>) -> Result<(), HandlerError> { Ok(()) }
+/// # async fn export(_: Arc<Delivery>) -> Result<(), HandlerError> { Ok(()) }
+/// # async fn example(client: Client) -> Result<(), Box<dyn std::error::Error>> {
+/// WorkerGroup::new()
+///     .worker(client.consumer().worker("emails").concurrency(8), send)
+///     .worker(client.consumer().worker("exports"), export)
+///     .run()
+///     .await?;
+/// # Ok(())
+/// # }
+/// ```
+#[must_use = "call run() to start the workers"]
+pub struct WorkerGroup {
+    runs: Vec<Run>,
+    shutdown: Shutdown,
+    shutdown_timeout: Duration,
+}
+
+impl WorkerGroup {
+    /// Creates a group without workers.
+    pub fn new() -> Self {
+        Self {
+            runs: Vec::new(),
+            shutdown: Shutdown::new(),
+            shutdown_timeout: SHUTDOWN_TIMEOUT,
+        }
+    }
+
+    /// Adds a worker with its handler.
+    pub fn worker<H, F, E>(mut self, worker: Worker, handler: H) -> Self
+    where
+        H: Fn(Arc<Delivery>) -> F + Send + Sync + 'static,
+        F: Future<Output = Result<(), E>> + Send + 'static,
+        E: Display + 'static,
+    {
+        let run = worker.run_with(self.shutdown.clone(), handler);
+        self.runs.push(Box::pin(run));
+        self
+    }
+
+    /// Sets the grace period of all workers; 30 s by default.
+    pub const fn shutdown_timeout(mut self, timeout: Duration) -> Self {
+        self.shutdown_timeout = timeout;
+        self
+    }
+
+    /// Runs until all workers have stopped. A worker that stops by itself stops the others. The two
+    /// signals no longer end the process afterwards, because tokio keeps its handlers.
+    ///
+    /// # Errors
+    /// Returns the first error of a worker, or fails if the signals cannot be handled.
+    pub async fn run(self) -> Result<(), WorkerError> {
+        let failed = |error: io::Error| WorkerError::Signals(error.to_string());
+        let mut signals = Signals::new().map_err(failed)?;
+        let mut running: JoinSet<_> = self.runs.into_iter().collect();
+        let (mut result, mut grace) = (Ok(()), self.shutdown_timeout);
+        loop {
+            tokio::select! {
+                ended = running.join_next() => match ended {
+                    Some(Ok(ended)) => {
+                        result = result.and(ended);
+                        self.shutdown.stop(self.shutdown_timeout);
+                    }
+                    Some(Err(error)) if error.is_panic() => resume_unwind(error.into_panic()),
+                    Some(Err(_)) | None => return result,
+                },
+                () = signals.next() => self.shutdown.stop(std::mem::take(&mut grace)),
+            }
+        }
+    }
+}
+
+impl Default for WorkerGroup {
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
+impl fmt::Debug for WorkerGroup {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("WorkerGroup")
+            .field("workers", &self.runs.len())
+            .finish_non_exhaustive()
+    }
+}
+
+#[cfg(unix)]
+struct Signals([signal::unix::Signal; 2]);
+
+#[cfg(unix)]
+impl Signals {
+    fn new() -> io::Result<Self> {
+        use signal::unix::{SignalKind, signal};
+        let terminate = signal(SignalKind::terminate())?;
+        Ok(Self([terminate, signal(SignalKind::interrupt())?]))
+    }
+
+    async fn next(&mut self) {
+        let [terminate, interrupt] = &mut self.0;
+        tokio::select! {
+            _ = terminate.recv() => {}
+            _ = interrupt.recv() => {}
+        }
+    }
+}
+
+#[cfg(not(unix))]
+struct Signals;
+
+#[cfg(not(unix))]
+impl Signals {
+    fn new() -> io::Result<Self> {
+        Ok(Self)
+    }
+
+    async fn next(&mut self) {
+        if signal::ctrl_c().await.is_err() {
+            std::future::pending::<()>().await;
+        }
+    }
+}
