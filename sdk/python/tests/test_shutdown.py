@@ -7,11 +7,15 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from datetime import timedelta
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
-from peer import TIMEOUT, until
+from peer import TIMEOUT, Connection, fila_frame, until
+from peer import peer as scripted_peer
 from queue_peer import QueuePeer, queue_peer
+from test_clients import broker
+from test_workers import nack_of
 
 import tanda
 from tanda import fila
@@ -117,6 +121,28 @@ def test_stopping_outlasts_a_reconnect(start: Start, grace: float, expected: byt
     peer.is_up = True
     work.worker.wait()
     assert settlements(peer) == [expected]
+
+
+def test_a_stop_during_a_resubscription_requeues_what_is_in_transit() -> None:
+    def confirm(connection: Connection) -> None:
+        _, request_id, _ = next(connection.fila())
+        connection.send(fila_frame(Op.CONSUME + 1, request_id, b"\0\0"))
+
+    def deliver_late(connection: Connection) -> None:
+        def frames() -> Iterator[tuple[int, int, bytes]]:
+            consume = next(requests := connection.fila())
+            resubscribed.set()
+            assert next(requests)[0] == Op.CANCEL_CONSUME
+            yield consume
+            yield from requests
+
+        broker(seen)(SimpleNamespace(fila=frames, send=connection.send))
+
+    seen, resubscribed = [], threading.Event()
+    with scripted_peer(confirm, deliver_late) as address, fila.Client(address) as client:
+        client.consumer.work("jobs", print)
+        assert resubscribed.wait(TIMEOUT)
+    assert REQUEUE in nack_of(seen)
 
 
 def test_an_ack_and_the_next_credit_share_a_write(

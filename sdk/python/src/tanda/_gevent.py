@@ -23,10 +23,9 @@ def confined_to_greenlet(loop: asyncio.AbstractEventLoop) -> Iterator[None]:
         yield
         return
     greenlet = sys.modules["greenlet"]
-    if _Switches.installed is None:
-        _Switches.installed = _Switches(greenlet.gettrace())
-        greenlet.settrace(_Switches.installed)
-    loops = _Switches.installed.loops
+    if not isinstance(greenlet.gettrace(), _Switches):
+        greenlet.settrace(_Switches(greenlet.gettrace()))
+    loops = greenlet.gettrace().loops
     loops[greenlet.getcurrent()] = state = _LoopState(loop)
     state.swap()
     try:
@@ -59,8 +58,6 @@ class _LoopState:
 
 class _Switches:
     """Swaps the thread state whenever the greenlet of a loop is suspended or resumed."""
-
-    installed: "_Switches | None" = None
 
     def __init__(self, previous: _Tracer | None) -> None:
         self.loops: dict[object, _LoopState] = {}

@@ -129,8 +129,14 @@ async def worker_start(context, client, worker, queue, json=False, ignore_cancel
     context.handles[worker] = await context.call(work, queue, handler, **in_seconds(options))
 
 
-async def worker_finish(context, job, error=None, permanent=False):
-    context.jobs[job].finish(error and (fila.PermanentError if permanent else RuntimeError)(error))
+async def worker_finish(context, job, error=None, permanent=False, cause=None, members=None):
+    kind = fila.PermanentError if permanent else RuntimeError
+    failure = (
+        ExceptionGroup(error, [kind(it) for it in members]) if members else error and kind(error)
+    )
+    if cause:
+        failure.__cause__ = OSError(cause)
+    context.jobs[job].finish(failure)
 
 
 async def worker_stop(context, worker, timeout_ms):

@@ -5,7 +5,7 @@ from collections.abc import Awaitable, Callable
 from contextlib import nullcontext
 from dataclasses import dataclass, field
 from time import monotonic
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from .._errors import TandaError
 from .._future import resolve
@@ -115,8 +115,9 @@ class Job:
     async def _extend(self, seconds: float) -> None:
         """Give up once the outcome is decided, so that the settlement waits for no reply."""
         extending = asyncio.create_task(self._delivery.extend(seconds), name="tanda-renewal")
+        either: list[asyncio.Future[Any]] = [extending, self._decided]
         try:
-            await asyncio.wait([extending, self._decided], return_when=asyncio.FIRST_COMPLETED)
+            await asyncio.wait(either, return_when=asyncio.FIRST_COMPLETED)
         finally:
             if not extending.cancel():
                 extending.result()

@@ -53,24 +53,27 @@ class AsyncSubscription(Inbox[AsyncDelivery]):
 
     async def cancel(self) -> None:
         """Stop the deliveries, and requeue those not yet taken. The others keep their leases."""
-        if self._router.supervisor.inherited:
-            return
+        if not self._router.supervisor.inherited:
+            await self._cancel(_CANCEL_TIMEOUT, await_reconnect=False)
+
+    async def _cancel(self, timeout: float, *, await_reconnect: bool) -> None:
         self._end()
         self._late += self._pop_all()
         await cancel_all([self._task])
         session, self._session = self._session, None
-        with suppress(TandaError, TimeoutError):  # What is not requeued returns with its expiry.
-            async with asyncio.timeout(_CANCEL_TIMEOUT):
+        with suppress(TimeoutError):  # What is not requeued returns with its expiry.
+            async with asyncio.timeout(timeout):
                 if session:
                     await self._unsubscribe(session)
                 late, self._late = self._late, []
-                if self._router.supervisor.live:
+                if await_reconnect or self._router.supervisor.live:
                     await asyncio.gather(*(it.requeue() for it in late), return_exceptions=True)
 
     async def _unsubscribe(self, session: FilaSession) -> None:
         session.send(Op.CANCEL_CONSUME, self._id)
         try:
-            await session.request(Op.PING)  # Collects the deliveries that were on their way.
+            with suppress(TandaError):
+                await session.request(Op.PING)  # Collects the deliveries that were on their way.
         finally:
             session.sinks.pop(self._id, None)
 
@@ -153,6 +156,9 @@ class AsyncSubscription(Inbox[AsyncDelivery]):
         try:
             await session.request(Op.CONSUME, body, self._id)
         except BaseException as error:
+            if self._ended:  # `_cancel` requeues what the broker may already have sent.
+                self._session = session
+                raise
             session.sinks.pop(self._id, None)
             if isinstance(error, asyncio.CancelledError):
                 session.send(Op.CANCEL_CONSUME, self._id)

@@ -69,17 +69,18 @@ class AsyncWorker:
             self._failure_callbacks.append(callback)
 
     async def _run(self) -> None:
+        # An abandoned settlement would cost its message an attempt.
+        reconnect_wait = self._subscription._router.settings.reconnect_wait
+        settle_timeout = max(reconnect_wait, _SHORTEST_SETTLE_TIMEOUT)
         receiving = asyncio.create_task(self._receive(), name="tanda-worker-receive")
         try:
             await self._stopping.wait()
             await cancel_all([receiving])
-            await self._subscription.cancel()
+            await self._subscription._cancel(settle_timeout, await_reconnect=True)
             if self._handlers:
                 await asyncio.wait(self._handlers)
-            if self._jobs:  # An abandoned settlement would cost its message an attempt.
-                reconnect_wait = self._subscription._router.settings.reconnect_wait
-                timeout = max(reconnect_wait, _SHORTEST_SETTLE_TIMEOUT)
-                await asyncio.wait(self._jobs, timeout=timeout)
+            if self._jobs:
+                await asyncio.wait(self._jobs, timeout=settle_timeout)
         finally:
             await cancel_all([receiving])
             if self._grace_timer:

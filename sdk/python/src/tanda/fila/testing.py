@@ -53,7 +53,7 @@ class AsyncFakeDelivery(AsyncDelivery):
         self.queue = sent.string()
         self.headers = sent.string_map()
         self.payload = sent.take(sent.u32())
-        self.fairness_key = sent.string() if sent.flag() else "default"
+        self.fairness_key = sent.string() if sent.flag() else ""
         self.weight = sent.u32() if sent.flag() else 1
         self.attempt, self.redrives = attempt, 0
         self._enqueued_ms = self._leased_ms = round(time() * 1000)
