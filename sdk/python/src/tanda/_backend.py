@@ -3,23 +3,15 @@
 import os
 import threading
 from collections.abc import Awaitable, Callable
-from typing import Any, Generic, Protocol, TypeVar
+from typing import Any, Generic, TypeVar
 
 from ._arguments import Duration, to_seconds
 from ._errors import ClosedError
 from ._future import Future
 from ._options import State
-from ._portal import Pipeline, Portal
+from ._portal import InnerClient, Pipeline, Portal
 
-
-class _Client(Protocol):
-    @property
-    def state(self) -> State: ...
-    async def connect(self) -> object: ...
-    async def close(self, timeout: float) -> None: ...
-
-
-C = TypeVar("C", bound=_Client)
+C = TypeVar("C", bound=InnerClient)
 A = TypeVar("A")
 T = TypeVar("T")
 

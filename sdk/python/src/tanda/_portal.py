@@ -146,9 +146,10 @@ def receive(portal: Portal, inbox: Inbox[T], timeout: Duration | None) -> T | No
     return delivery
 
 
-class _Client(Protocol):
+class InnerClient(Protocol):
     @property
     def state(self) -> State: ...
+    async def connect(self) -> object: ...
     async def close(self, timeout: float) -> None: ...
 
 
@@ -181,7 +182,7 @@ class Pipeline(Generic[A, T]):
 
         return self._portal.run(run())
 
-    async def close(self, client: _Client, timeout: float) -> None:
+    async def close(self, client: InnerClient, timeout: float) -> None:
         """Submit the remaining items, and close the client, within `timeout`."""
         deadline = monotonic() + timeout
         flushing = asyncio.create_task(self._flush())
