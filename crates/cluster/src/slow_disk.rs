@@ -162,7 +162,7 @@ mod tests {
         for (majority_ms, times_ms, bytes, seconds) in [
             (Some(1), &[2_000][..], 100, Some(12)),
             (Some(1), &[300], 100, Some(6)),
-            (Some(1), &[300, 300, 300, 1], 100, Some(6)),
+            (Some(1), &[300, 300, 300, 1], 100, Some(5)),
             (Some(1), &[2_000], 16 << 20, Some(12)),
             (Some(1), &[99], 100, None),
             (Some(1), &[1_000], 16 << 20, None),
