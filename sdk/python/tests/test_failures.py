@@ -53,6 +53,11 @@ class Unprintable(Permanent):
             "nack",
             "OSError: a\nwhile handling: b",
         ),
+        (
+            chain(tanda.ConnectionLostError("failed: (token)"), ValueError("eyJ")),
+            "nack",
+            f"{tanda.ConnectionLostError.__module__}.ConnectionLostError: failed: (token)",
+        ),
         (chain(first := OSError("a"), Permanent("b"), first), "nack", "OSError: a\ncaused by: b"),
         (
             ExceptionGroup("all", [Permanent("a"), ExceptionGroup("inner", [Permanent("b")])]),

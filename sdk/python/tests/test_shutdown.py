@@ -2,11 +2,14 @@
 
 import asyncio
 import signal
+import subprocess
+import sys
 import threading
 import time
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from datetime import timedelta
+from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
@@ -190,6 +193,22 @@ def test_a_handler_can_close_its_client() -> None:
         client.close()
 
 
+def test_a_cancelled_handler_can_close_the_client() -> None:
+    def handle(delivery: fila.Delivery) -> None:
+        started.set()
+        delivery.cancelled.wait(TIMEOUT)
+        client.close()
+        closed.set()
+
+    started, closed = threading.Event(), threading.Event()
+    with queue_peer(jobs=1) as peer:
+        client = fila.Client(peer.address)
+        worker = client.consumer.work("jobs", handle)
+        assert started.wait(TIMEOUT)
+        worker.stop(grace=0)
+        assert closed.wait(TIMEOUT)
+
+
 @pytest.mark.parametrize("awaits_first", [False, True])
 def test_acks_and_renewals_leave_between_computing_handlers(awaits_first: bool) -> None:
     async def handle(_: fila.AsyncDelivery) -> None:
@@ -288,6 +307,25 @@ def test_a_failed_worker_stops_the_others(run: Callable[..., None]) -> None:
     ):
         run(peer, [])
     assert [it.connection for it in peer.of(Op.CANCEL_CONSUME)] == [0]
+
+
+def test_a_process_that_a_handler_forks_can_be_terminated() -> None:
+    program = """
+import os, signal
+from tanda.fila._run import _Group
+
+class Worker:
+    def stop(self, grace): pass
+
+with _Group([Worker()], Worker, None).stopping_on_signals(lambda stop: stop()):
+    if (child := os.fork()) == 0:
+        signal.raise_signal(signal.SIGTERM)
+        os._exit(0)
+    print(os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]))
+"""
+    source = Path(tanda.__file__).parents[1]
+    output = subprocess.check_output([sys.executable, "-c", program], cwd=source, text=True)
+    assert int(output) == -signal.SIGTERM
 
 
 def test_a_list_of_workers_is_refused() -> None:

@@ -29,6 +29,8 @@ test("the text has the causes and the members", () => {
     [{ status: 503, body: { errors: ["busy"] } }, "{status: 503; body: {errors: [busy]}}"],
     [Object.assign(Object.create(null), { a: 1n }), "{a: 1}"],
     [{ apiKey: "k", body: Buffer.from("private") }, "{apiKey: (hidden); body: 7 bytes}"],
+    [caused("a", new URL("https://ada:pw@host/")), "a: https://(hidden)@host/"],
+    [{ headers: [["authorization", "x"]] }, "{headers: (hidden)}"],
     [new ConnectionError("failed: (token)", { cause: "eyJ" }), "failed: (token)"],
   ]) {
     assert.equal(errorText(thrown), text);

@@ -6,11 +6,12 @@ const DEPTH_MAX = 8;
 const VALUES_MAX = 64;
 const MEMBERS_MAX = 10;
 const LENGTH_MAX = 4096;
-const SECRET_NAME = /auth|cookie|credential|key|passw|secret|token/i;
+const SECRET_NAME = /auth|cookie|credential|header|key|passw|secret|token/i;
+const URL_LOGIN = /\/\/[^/\s@]*@/g;
 
 /** The message of `thrown`, followed by its members in brackets and then by its causes. */
 export function errorText(thrown: unknown): string {
-  return new Description().of(thrown, []).slice(0, LENGTH_MAX);
+  return new Description().of(thrown, []).replace(URL_LOGIN, "//(hidden)@").slice(0, LENGTH_MAX);
 }
 
 /** The members of an `AggregateError`, also of one from another realm. */

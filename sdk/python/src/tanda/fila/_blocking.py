@@ -210,7 +210,8 @@ class Consumer:
 
     def __init__(self, backends: Backends[_Backend]) -> None:
         self._backends = backends
-        self._closing_calls: set[Outcome | None] = set()
+        # By handler call, a future that completes when that handler closes the client.
+        self._closing: dict[Outcome, Outcome] = {}
         self._workers: list[tuple[Worker, HandlerThreads]] = []
         # The exit would otherwise end the daemon threads in the middle of their handlers.
         atexit.register(self._stop_workers)
@@ -270,9 +271,12 @@ class Consumer:
             except asyncio.CancelledError:
                 delivery.cancel_cause = inner.cancel_cause
                 delivery.cancelled.set()
-                # A handler that closes the client waits for this task.
-                if running not in self._closing_calls:
-                    await asyncio.wrap_future(running)  # The thread is not free before then.
+                # The thread is not free before the handler ends, but a handler that closes the
+                # client waits for this task.
+                closing = self._closing.setdefault(running, Outcome())
+                ends = [asyncio.wrap_future(it) for it in (running, closing)]
+                await asyncio.wait(ends, return_when=asyncio.FIRST_COMPLETED)
+                del self._closing[running]
                 raise
             if error is not None:
                 raise error
@@ -304,7 +308,11 @@ class Consumer:
             raise
 
     def _on_closing(self) -> None:
-        self._closing_calls.update(threads.current_call() for _, threads in self._workers)
+        for _, threads in self._workers:
+            if call := threads.current_call():
+                closing = self._closing.setdefault(call, Outcome())
+                if not closing.done():
+                    closing.set_result(None)
 
     def _stop_workers(self) -> None:
         for worker, _ in self._workers:

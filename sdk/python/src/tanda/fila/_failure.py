@@ -4,6 +4,8 @@ import traceback
 from collections.abc import Iterator
 from itertools import islice
 
+from .._errors import ConnectionLostError
+
 MAX_ERROR_LENGTH = 4096
 _MAX_ERRORS = 16
 _OMISSION = "(more errors are omitted)"
@@ -46,6 +48,8 @@ def _lines(error: BaseException, indent: str, label: str, seen: set[int]) -> Ite
         return
     seen.add(id(error))
     yield label + _summary(error)
+    if isinstance(error, ConnectionLostError):
+        return  # Its text quotes the cause already, without tokens.
     if isinstance(error, BaseExceptionGroup):
         for member in error.exceptions:
             yield from _lines(member, f"{indent}  ", f"{indent}- ", seen)

@@ -97,8 +97,11 @@ def _check_types(message: Message) -> None:
     if message.weight is not None and not isinstance(message.weight, int):
         raise invalid("weight", message.weight, "use an integer")
     if headers := message.headers:
+        # These errors name only types, because a header's value may be a secret.
         if not hasattr(headers, "items"):
-            raise invalid("headers", headers, "use a mapping of strings")
+            kind = type(headers).__name__
+            raise InvalidArgumentError(f"headers has the type {kind}; use a mapping of strings")
         for name, value in headers.items():
             if not isinstance(name, str) or not isinstance(value, str):
-                raise invalid(f"the header {name!r}", value, "use strings as names and values")
+                problem = f"the header {name!r} has the type {type(value).__name__}"
+                raise InvalidArgumentError(f"{problem}; use strings as names and values")

@@ -1,6 +1,7 @@
 """Runs workers until the process receives a signal."""
 
 import asyncio
+import os
 import signal
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager, suppress
@@ -59,8 +60,13 @@ class _Group:
     @contextmanager
     def stopping_on_signals(self, call: Callable[[Callable[[], None]], object]) -> Iterator[None]:
         """A signal handler can interrupt any code, so it stops the workers through `call`."""
+        pid = os.getpid()
 
-        def on_signal(*_: object) -> None:
+        def on_signal(received: int, _: object) -> None:
+            if os.getpid() != pid:  # A forked child inherits this handler, but not the workers.
+                previous_handlers.close()
+                signal.raise_signal(received)
+                return
             if self._signalled:
                 self._grace = 0
                 previous_handlers.close()

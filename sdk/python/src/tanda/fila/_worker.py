@@ -103,7 +103,8 @@ class AsyncWorker:
             self._context.log.error("the worker of %s has stopped: %s", queue, error)
             for callback in self._failure_callbacks:
                 callback()
-        self.stop()
+        # A callback may have posted a stop with another grace period.
+        asyncio.get_running_loop().call_soon(self.stop)
 
     def _start(self, delivery: AsyncDelivery) -> None:
         job = Job(self._context, delivery)

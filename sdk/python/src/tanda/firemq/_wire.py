@@ -86,7 +86,7 @@ def _pack_other(value: object) -> int:
     """Expirations, TTLs and delays are in milliseconds."""
     if isinstance(value, timedelta):
         return to_millis("a duration", value)
-    raise TypeError(f"it has no form for {value!r:.100}")
+    raise TypeError(f"it has no form for the type {type(value).__name__}")
 
 
 def decode(frame: bytes) -> tuple[int, Header, bytes]:
