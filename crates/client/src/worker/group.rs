@@ -15,6 +15,8 @@ use super::{SHUTDOWN_TIMEOUT, Shutdown, Worker, WorkerError};
 use crate::delivery::Delivery;
 
 type Run = Pin<Box<dyn Future<Output = Result<(), WorkerError>> + Send>>;
+/// Starts a worker with the group's grace period.
+type Start = Box<dyn FnOnce(Duration) -> Run + Send>;
 
 /// Runs workers until the process gets SIGTERM or SIGINT, and then stops them with one grace
 /// period. A second signal ends that period.
@@ -34,7 +36,7 @@ type Run = Pin<Box<dyn Future<Output = Result<(), WorkerError>> + Send>>;
 /// ```
 #[must_use = "call run() to start the workers"]
 pub struct WorkerGroup {
-    runs: Vec<Run>,
+    starts: Vec<Start>,
     shutdown: Shutdown,
     shutdown_timeout: Duration,
 }
@@ -43,7 +45,7 @@ impl WorkerGroup {
     /// Creates a group without workers.
     pub fn new() -> Self {
         Self {
-            runs: Vec::new(),
+            starts: Vec::new(),
             shutdown: Shutdown::new(),
             shutdown_timeout: SHUTDOWN_TIMEOUT,
         }
@@ -56,8 +58,10 @@ impl WorkerGroup {
         F: Future<Output = Result<(), E>> + Send + 'static,
         E: Display + 'static,
     {
-        let run = worker.run_with(self.shutdown.clone(), handler);
-        self.runs.push(Box::pin(run));
+        let shutdown = self.shutdown.clone();
+        self.starts.push(Box::new(|grace| {
+            Box::pin(worker.shutdown_timeout(grace).run_with(shutdown, handler))
+        }));
         self
     }
 
@@ -75,8 +79,8 @@ impl WorkerGroup {
     pub async fn run(self) -> Result<(), WorkerError> {
         let failed = |error: io::Error| WorkerError::Signals(error.to_string());
         let mut signals = Signals::new().map_err(failed)?;
-        let mut running: JoinSet<_> = self.runs.into_iter().collect();
         let (mut result, mut grace) = (Ok(()), self.shutdown_timeout);
+        let mut running: JoinSet<_> = self.starts.into_iter().map(|it| it(grace)).collect();
         loop {
             tokio::select! {
                 ended = running.join_next() => match ended {
@@ -102,7 +106,7 @@ impl Default for WorkerGroup {
 impl fmt::Debug for WorkerGroup {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("WorkerGroup")
-            .field("workers", &self.runs.len())
+            .field("workers", &self.starts.len())
             .finish_non_exhaustive()
     }
 }

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::task::JoinSet;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
 use crate::consumer::Subscribe;
 use crate::delivery::Delivery;
@@ -189,7 +189,7 @@ impl Worker {
     }
 
     /// Like [`run_until`](Self::run_until), but [`Shutdown::stop`] begins the shutdown and sets its
-    /// grace period.
+    /// grace period. If the subscription ends, the worker calls that method itself.
     ///
     /// # Errors
     /// Same as [`run_until`](Self::run_until).
@@ -235,6 +235,9 @@ impl Worker {
             let detail = format!("queue {:?}: {error}", subscription.queue());
             subscription.log().write("the worker has stopped", detail);
         }
+        if ended.is_some() {
+            shutdown.stop(self.shutdown_timeout);
+        }
         subscription.drain();
         processor.slots.close();
         let drain = async {
@@ -248,7 +251,6 @@ impl Worker {
             biased;
             () = &mut drain => false,
             () = shutdown.grace_ended() => true,
-            () = sleep(self.shutdown_timeout), if ended.is_some() => true,
         };
         if is_late {
             processor.is_cancelled.send_replace(true);

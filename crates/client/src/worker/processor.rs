@@ -9,6 +9,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use tanda_wire::fila::REQUEUE_ERROR;
+use tokio::runtime::Handle;
 use tokio::sync::{Mutex, Semaphore, watch};
 use tokio::task::yield_now;
 use tokio::time::{Instant, sleep, timeout};
@@ -98,11 +99,13 @@ where
         let Ok(_slot) = self.slots.acquire().await else {
             return Outcome::Interrupted;
         };
-        // Handlers that block would otherwise run back to back, before any ack or renewal is sent.
-        let turn = self.turn.lock().await;
-        yield_now().await;
-        drop(turn);
-        if !delivery.lease().is_held(Instant::now()) {
+        // On one thread, handlers that block would run back to back, before any ack or renewal is
+        // sent. On several, the lock would keep them from running in parallel.
+        if Handle::current().metrics().num_workers() == 1 {
+            let _turn = self.turn.lock().await;
+            yield_now().await;
+        }
+        if self.slots.is_closed() || !delivery.lease().is_held(Instant::now()) {
             return Outcome::Interrupted;
         }
         let mut handler = pin!(async {
