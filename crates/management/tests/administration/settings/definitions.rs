@@ -42,13 +42,18 @@ fn assert_round_trip(api: &Api) -> Api {
     let queues = api.get("queues?columns=name");
     assert_eq!(copy.get("queues?columns=name"), queues);
     for name in names(&queues) {
-        assert_eq!(
-            copy.get(&path(name))["settings"],
-            api.get(&path(name))["settings"],
-            "{name}"
-        );
+        assert_eq!(current(&copy, name), current(api, name), "{name}");
     }
     copy
+}
+
+/// A queue's settings without their replaced values, which an export does not have.
+fn current(api: &Api, queue: &str) -> Value {
+    let mut settings = api.get(&path(queue))["settings"].clone();
+    for setting in settings.as_object_mut().unwrap().values_mut() {
+        setting.as_object_mut().unwrap().remove("replaced");
+    }
+    settings
 }
 
 #[test]
