@@ -52,7 +52,8 @@ fn each_kind_of_change_is_sent_to_each_reader_and_then_nothing() {
         (|h| drop(h.advance(100_000)), &["q"]),
         (|h| _ = h.subscribe(CONN, "q", Some(0)), &["q"]),
         (pause, &["q"]),
-        (update, &["q"]),
+        // The memory of the dead-letter queue includes its copy of the settings.
+        (update, &["q", "q.dlq"]),
         (|h| drop(h.admin(build::delete_queue("q"))), &["q", "q.dlq"]),
         (|h| h.restart(0), &["stuck", "stuck.dlq"]),
     ];
