@@ -46,7 +46,9 @@ fn a_node_joins_and_leaves_without_a_nack_and_faults_lose_nothing() {
 
     soak.report_progress("that node leaves");
     let id = soak.cluster.id(ADDED);
-    soak.cluster.node(0).ok(&format!("cluster remove {id}"));
+    soak.cluster
+        .node(0)
+        .ok(&format!("cluster remove {id} --yes"));
     soak.cluster.wait_for_exit(ADDED);
     soak.cluster.wait_until_formed();
     soak.sample_for(CALM_SECONDS);
