@@ -247,18 +247,15 @@ fn receive<D: Disk>(
         Body::Join(applicant) if is_valid_info(&applicant.info) => {
             answer_applicant(it, cx, *applicant)
         }
-        Body::Status(status) if is_valid_info(&status.info) => {
-            let address = &status.info.address;
-            if is_member {
-                it.on_status(cx.now, from, *status);
-            } else if is_for_us {
-                cx.out
-                    .send((from, address.as_str().into()), Body::Removed, &[]);
-            } else if !is_own_cluster {
-                cx.out.note(other_cluster(address, cluster_id, it));
-                cx.out
-                    .send_to_address(address, Body::OtherCluster(cx.config.info.address.clone()));
-            }
+        Body::Status(status) if is_valid_info(&status.info) && is_member => {
+            it.on_status(cx.now, from, *status);
+        }
+        Body::Status(status) if is_valid_info(&status.info) && is_for_us => {
+            let address = status.info.address.as_str();
+            cx.out.send((from, address.into()), Body::Removed, &[]);
+        }
+        Body::Status(status) if is_valid_info(&status.info) && !is_own_cluster => {
+            answer_other_cluster(it, cx, &status.info.address, cluster_id);
         }
         Body::OtherCluster(address) if !is_own_cluster && is_plain(&address) => {
             on_other_cluster(it, cx, (&address, cluster_id), context.started_at)?;
@@ -284,9 +281,7 @@ fn receive<D: Disk>(
             }
         }
         Body::Downstream(group, downstream) if is_member => {
-            context
-                .multiplexer
-                .on_downstream(cx.now, (group, from), downstream);
+            (context.multiplexer).on_downstream(cx.now, (group, from), downstream);
         }
         Body::Raft(_)
         | Body::Status(_)
@@ -308,6 +303,17 @@ fn receive<D: Disk>(
         | Body::OtherCluster(_) => {}
     }
     Ok(())
+}
+
+fn answer_other_cluster<D: Disk>(
+    it: &GroupMembership<D>,
+    cx: &mut Cx<'_, D>,
+    address: &str,
+    cluster_id: u128,
+) {
+    cx.out.note(other_cluster(address, cluster_id, it));
+    let own = cx.config.info.address.clone();
+    cx.out.send_to_address(address, Body::OtherCluster(own));
 }
 
 fn on_routes<D: Disk>(
