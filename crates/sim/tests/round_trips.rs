@@ -89,8 +89,8 @@ fn throttled(phases: &[(u64, usize)]) -> Vec<u64> {
     };
     let times = Meter::start(CLUSTER_VERSION).unwrap().consume(run).unwrap();
     let times: Vec<_> = times.iter().map(|it| it.0).collect();
-    for eleven in times.windows(11) {
-        assert!(eleven[10] - eleven[0] >= 100, "{eleven:?}");
+    for (first, eleventh) in times.iter().zip(times.iter().skip(10)) {
+        assert!(eleventh - first >= 100, "{first} and {eleventh}");
     }
     times
 }

@@ -5,6 +5,9 @@ use tanda_model::{ClusterChange, ClusterChangeError, NodeId};
 use crate::client::QUEUE;
 use crate::net::Net;
 
+/// The duration of a flush, by its size.
+type FlushMs = fn(usize) -> u64;
+
 /// The first host leads the meta group and the queue.
 fn with_queue(hosts: usize) -> Net {
     let mut net = Net::with_groups(hosts);
@@ -44,7 +47,7 @@ fn slow_disks(net: &Net, host: usize) -> Vec<NodeId> {
 
 #[test]
 fn a_node_with_a_slow_disk_hands_over_once_and_leads_again_after_it_has_recovered() {
-    let disks: [(fn(usize) -> u64, u64); 2] = [(|_| 300, 10_000), (|_| 2_000, 22_000)];
+    let disks: [(FlushMs, u64); 2] = [(|_| 300, 10_000), (|_| 2_000, 22_000)];
     for (flush_ms, within_ms) in disks {
         let mut net = with_queue(3);
         let (before, id) = (terms(&net), net.id(0));
@@ -84,7 +87,7 @@ fn a_node_with_a_slow_disk_hands_over_once_and_leads_again_after_it_has_recovere
 
 #[test]
 fn the_leaders_stay_unless_a_majority_is_much_faster() {
-    let disks: [[fn(usize) -> u64; 3]; 4] = [
+    let disks: [[FlushMs; 3]; 4] = [
         [|_| 2_000; 3],
         [|_| 900, |_| 300, |_| 300],
         [|_| 1_000, |_| 0, |_| 1_000],

@@ -12,6 +12,9 @@ use crate::net::Net;
 
 const MIB: usize = 1 << 20;
 
+/// The delay of a part, by the number of parts sent.
+type PartMs = fn(u64) -> u64;
+
 /// The third host is down, and needs a snapshot of about `parts` MiB.
 fn with_snapshot(parts: u32, mib_per_second: u64) -> Net {
     let mut net = Net::new(3);
@@ -70,7 +73,7 @@ fn a_transfer_reaches_its_rate_at_a_round_trip_of_100_ms_and_keeps_to_it() {
 #[test]
 fn a_transfer_survives_lost_and_reordered_parts() {
     const LOST: u64 = u32::MAX as u64;
-    let links: [(fn(u64) -> u64, usize); 4] = [
+    let links: [(PartMs, usize); 4] = [
         (|count| 10 + count * 70 % 300, 12),
         (|count| if count % 5 == 1 { LOST } else { 50 }, 40),
         (|count| if (4..12).contains(&count) { LOST } else { 50 }, 24),
@@ -109,7 +112,7 @@ fn a_second_receiver_does_not_end_a_transfer_whose_last_parts_are_in_flight() {
     assert_two_receivers_get_one_snapshot_each(|count| if count % 6 == 0 { 700 } else { 50 });
 }
 
-fn assert_two_receivers_get_one_snapshot_each(part_ms: fn(u64) -> u64) {
+fn assert_two_receivers_get_one_snapshot_each(part_ms: PartMs) {
     let mut net = Net::new(5);
     for host in &mut net.hosts {
         host.config.node = NodeConfig::new(host.config.node.log.log_id);

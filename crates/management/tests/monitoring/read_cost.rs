@@ -45,7 +45,7 @@ fn counts(server: &TestServer) -> [u64; 2] {
     ]
     .map(|name| {
         let value = text.lines().find_map(|it| it.strip_prefix(name));
-        value.unwrap().parse::<f64>().unwrap() as u64
+        value.unwrap().trim_end_matches(".0").parse().unwrap()
     })
 }
 
