@@ -187,7 +187,9 @@ impl Planner<'_> {
         let is_able = |id: &NodeId| {
             plan.replicas.contains(id) && self.up().any(|it| it.id == *id && !it.is_draining)
         };
-        let best = best_of(&is_fit).or_else(|| best_of(&is_able));
+        // The surplus counts this plan, so a choice among such nodes must not be repeated.
+        let present = actual.into_iter().chain([plan.leader]).find(is_able);
+        let best = best_of(&is_fit).or(present).or_else(|| best_of(&is_able));
         let kept = Some(plan.leader).filter(|it| plan.replicas.contains(it));
         plan.leader = best
             .or(kept)

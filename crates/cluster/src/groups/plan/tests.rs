@@ -159,3 +159,40 @@ fn a_group_spares_a_node_only_with_a_majority_of_other_voters() {
         assert_eq!(group.can_spare(NodeId(1)), expected, "{replicas}");
     }
 }
+
+#[test]
+fn a_plan_keeps_its_leader_while_the_group_has_not_followed_it() {
+    for states in 0..4_u64.pow(3) {
+        let hosts = [1, 2, 3].map(|id| {
+            let state = (states >> (2 * (id - 1))) & 3;
+            Host {
+                is_disk_slow: state == 1,
+                is_draining: state == 2,
+                health: if state == 3 { Health::Down } else { Health::Up },
+                ..host(id, 1)
+            }
+        });
+        let healthy = settle(&[1, 2, 3].map(|id| host(id, 1)), Vec::new(), true);
+        let seen = (1..).zip(&healthy).map(|(id, plan)| GroupView {
+            id: GroupId(id),
+            leader: Some(plan.leader),
+            planned_leader: plan.leader,
+            planned: plan.replicas.clone(),
+            replicas: Vec::new(),
+        });
+        let seen: Vec<_> = seen.collect();
+        let next = |plans| {
+            let planner = Planner {
+                hosts: hosts.to_vec(),
+                plans,
+                seen: &seen,
+                replication: 3,
+                is_rebalancing: false,
+                may_balance: false,
+            };
+            planner.next()
+        };
+        let repaired = next(healthy.clone());
+        assert_eq!(next(repaired.clone()), repaired, "{states:06b}");
+    }
+}
