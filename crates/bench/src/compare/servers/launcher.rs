@@ -43,9 +43,10 @@ impl Launcher<'_> {
             config +=
                 &format!("cluster_formation.classic_config.nodes.{peer} = n{peer}@localhost\n");
         }
-        let dir = self.node_dir(index, &config)?;
         let mut command = Command::new("rabbitmq-server");
-        let mut listener = free_addr()?;
+        // RabbitMQ checks that this port is free on every address, even if it listens on another.
+        let checked = free_addr()?;
+        let mut listener = checked;
         if let Some(delays) = self.delays
             && let Some(proxy) = delays.proxies.get(index)
         {
@@ -55,6 +56,11 @@ impl Launcher<'_> {
             proxy.set_target(listener);
             command.env("LD_PRELOAD", &delays.library);
         }
+        for bound in ["min", "max"] {
+            let port = listener.port();
+            config += &format!("distribution.listener.port_range.{bound} = {port}\n");
+        }
+        let dir = self.node_dir(index, &config)?;
         let interface = listener.ip().to_string().replace('.', ",");
         command
             // The nodes share the Erlang cookie in this directory.
@@ -63,7 +69,7 @@ impl Launcher<'_> {
             .env("RUNNING_UNDER_SYSTEMD", "true")
             .env("ERL_EPMD_PORT", epmd.port().to_string())
             .env("RABBITMQ_NODENAME", format!("n{index}@localhost"))
-            .env("RABBITMQ_DIST_PORT", listener.port().to_string())
+            .env("RABBITMQ_DIST_PORT", checked.port().to_string())
             .env("RABBITMQ_CONFIG_FILE", dir.join(CONFIG))
             .env("RABBITMQ_CONF_ENV_FILE", dir.join("none"))
             .env("RABBITMQ_ENABLED_PLUGINS_FILE", dir.join("plugins"))
