@@ -6751,6 +6751,7 @@ export interface components {
             meaning?: string | null;
             pending: boolean;
             queue_value?: unknown;
+            replaced?: unknown[];
             source: components["schemas"]["SettingSource"];
             value: unknown;
         };
