@@ -35,7 +35,7 @@ fn each_value_is_shown_with_its_source() {
     let expires = &broker.json("queue show q --vhost shop")["settings"]["expires"];
     assert_eq!(
         *expires,
-        json!({"value": null, "source": "default", "pending": false})
+        json!({"value": null, "source": "default", "pending": false, "replaced": [86_400_000]})
     );
     assert!(ok("throttle list").contains("5 in 1s"));
     assert_eq!(broker.json("throttle list --vhost /"), json!([]));
