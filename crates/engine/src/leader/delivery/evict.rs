@@ -62,7 +62,7 @@ impl Evictor<'_> {
             }
         }
         let queue = self.core.queue_mut(index);
-        // The indexes order equal times by slot, and the head of an ordering group comes last.
+        // A message in a page is taken after those in memory.
         slots.sort_by_key(|it| {
             (
                 queue.expiry.expires_at(queue, *it),

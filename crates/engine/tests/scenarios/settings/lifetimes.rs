@@ -90,3 +90,26 @@ fn a_message_expires_by_the_present_ttl_or_its_own() {
         }
     }
 }
+
+#[test]
+fn ordered_messages_that_expire_together_are_dead_lettered_in_order() {
+    for ttl_ms in [None, Some(500)] {
+        let settings = "ordering-key=g message-ttl=1000 dead-letter-queue=dead";
+        // One step expires only three messages.
+        let mut b = small();
+        b.define_queue("dead", "").unwrap();
+        b.define_queue("jobs", settings).unwrap();
+        let message = |name: &String| crate::harness::Msg {
+            ttl_ms,
+            ..job(name).header("g", "all")
+        };
+        // The second round reuses slots in reverse order, because a delayed message remains.
+        b.send(&[job("later").header("g", "other").delay(60_000)]);
+        for round in 0..2 {
+            let names = Vec::from_iter((0..7).map(|n| format!("m{round}.{n}")));
+            b.send(&Vec::from_iter(names.iter().map(message)));
+            b.advance(1_000);
+            assert_eq!(b.take_all("dead"), names.join(" "), "{ttl_ms:?}");
+        }
+    }
+}

@@ -42,13 +42,29 @@ pub(crate) struct Expiry {
     oldest: Option<Millis>,
 }
 
-type Index = BTreeMap<(Millis, Slot), ExpiryLocation>;
+type Index = BTreeMap<Key, ExpiryLocation>;
+
+/// Messages that expire at the same time do so in the order of their positions.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Key {
+    at: Millis,
+    /// The low bits, which fit beside the slot.
+    position: u32,
+    slot: Slot,
+}
+
+impl Key {
+    #[expect(clippy::cast_possible_truncation, reason = "it only breaks ties")]
+    fn new(state: &QueueState, at: Millis, slot: Slot) -> Self {
+        let position = state.entries.at(slot).position as u32;
+        Self { at, position, slot }
+    }
+}
 
 /// An indexed message, with the time at which it expires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Listed {
-    at: Millis,
-    slot: Slot,
+    key: Key,
     /// The time is the message's own, not the end of the queue's TTL.
     is_own: bool,
 }
@@ -127,11 +143,14 @@ impl Expiry {
 
     /// The listed message that expires first.
     fn first(&self) -> Option<Listed> {
-        let listed = |at, slot, is_own| Listed { at, slot, is_own };
+        let listed = |key, is_own| Listed { key, is_own };
         let own = self.index.keys().next();
-        let own = own.map(|&(at, slot)| listed(at, slot, true));
+        let own = own.map(|key| listed(*key, true));
         let aged = self.by_age.keys().next().zip(self.ttl_ms);
-        let aged = aged.map(|(&(at, slot), ttl_ms)| listed(at.after_ms(ttl_ms), slot, false));
+        let aged = aged.map(|(key, ttl_ms)| {
+            let at = key.at.after_ms(ttl_ms);
+            listed(Key { at, ..*key }, false)
+        });
         own.into_iter().chain(aged).min()
     }
 
@@ -146,7 +165,7 @@ impl Expiry {
     /// When the next message expires, or a page must be read to find out.
     #[inline]
     pub(crate) fn next(&self, pages: &PageIndex) -> Option<Millis> {
-        let listed = self.first().map(|first| first.at);
+        let listed = self.first().map(|first| first.key.at);
         let paged = pages.next_expiry(self.ttl_ms).map(|(at, _)| at);
         [listed, self.oldest, paged].into_iter().flatten().min()
     }
@@ -158,7 +177,7 @@ impl Expiry {
 
     /// Approximate memory usage.
     pub(in crate::leader::queue) fn memory_bytes(&self) -> usize {
-        let node = size_of::<((Millis, Slot), ExpiryLocation)>() + 8;
+        let node = size_of::<(Key, ExpiryLocation)>() + 8;
         (self.index.len() + self.by_age.len()) * node
     }
 
@@ -225,7 +244,7 @@ impl Lazy<Expiry> {
     pub(crate) fn list(&mut self, state: &QueueState, slot: Slot, expiry_location: ExpiryLocation) {
         for (at, is_own) in self.listed_at(state, slot).into_iter().flatten() {
             let index = self.index_mut(is_own);
-            index.insert((at, slot), expiry_location);
+            index.insert(Key::new(state, at, slot), expiry_location);
         }
     }
 
@@ -260,7 +279,7 @@ impl Lazy<Expiry> {
             return;
         }
         for (at, is_own) in self.listed_at(state, slot).into_iter().flatten() {
-            self.index_mut(is_own).remove(&(at, slot));
+            self.index_mut(is_own).remove(&Key::new(state, at, slot));
         }
     }
 }
@@ -329,16 +348,21 @@ impl Expirer<'_> {
 
     /// Takes a message that has expired by `now` from its lane or list.
     pub(crate) fn take_expired(&mut self, now: Millis) -> Expired {
+        self.refresh_oldest();
+        let ready = self.oldest_ready();
         let queue = &mut *self.0;
         if let Some((at, page)) = queue.paged.next_expiry(queue.expiry.ttl_ms)
             && at <= now
-            && queue.expiry.first().is_none_or(|first| at < first.at)
+            && queue.expiry.first().is_none_or(|first| at < first.key.at)
         {
             return Expired::InMixedPage(page);
         }
-        if let Some(Listed { slot, is_own, .. }) = queue.expiry.first().filter(|it| it.at <= now)
+        // The head of an ordering group must not expire after the messages behind it.
+        let is_next = |it: &Listed| it.key.at <= now && ready.is_none_or(|ready| it.key <= ready);
+        if let Some(Listed { key, is_own }) = queue.expiry.first().filter(is_next)
             && let Some((_, expiry_location)) = queue.expiry.index_mut(is_own).pop_first()
         {
+            let slot = key.slot;
             // The message may be in the other index too.
             queue.expiry.unlist_listed(&queue.state, slot);
             return if self.take_listed(slot, expiry_location) {
@@ -347,7 +371,6 @@ impl Expirer<'_> {
                 Expired::NotNow
             };
         }
-        self.refresh_oldest();
         if self.0.expiry.oldest.is_none_or(|at| at > now) {
             return Expired::Nothing;
         }
@@ -357,6 +380,13 @@ impl Expirer<'_> {
             Some((_, Some(slot))) if lanes.take_slot(entries, slot) => Expired::Message(slot),
             Some(_) | None => Expired::Nothing,
         }
+    }
+
+    /// The oldest ready message under the queue's TTL, if it is in memory.
+    fn oldest_ready(&mut self) -> Option<Key> {
+        let (at, state) = (self.0.expiry.oldest?, &self.0.state);
+        let (_, slot) = self.0.lanes.peek_oldest(&state.entries, Subset::QueueTtl)?;
+        Some(Key::new(state, at, slot?))
     }
 
     fn take_listed(&mut self, slot: Slot, expiry_location: ExpiryLocation) -> bool {
@@ -396,7 +426,7 @@ pub(crate) fn assert_invariants(queue: &Queue) {
     let slots = || queue.entries.live_slots(0, queue.entries.slots());
     let own = queue.expiry.index.keys().map(|key| (key, true));
     let aged = queue.expiry.by_age.keys().map(|key| (key, false));
-    for ((at, slot), is_own) in own.chain(aged) {
+    for (Key { at, slot, .. }, is_own) in own.chain(aged) {
         let is_there = queue.entries.live(*slot).is_some();
         assert!(is_there, "{name}: slot {slot} expires and is free");
         let listed = queue.expiry.listed_at(queue, *slot);
@@ -429,8 +459,11 @@ pub(crate) fn assert_invariants(queue: &Queue) {
             | Location::DeadLettering
             | Location::HeldForRedrive => false,
         };
-        let found = queue.expiry.index.contains_key(&(at, slot))
-            || queue.expiry.by_age.contains_key(&(ttl_from, slot));
+        let found = queue.expiry.index.contains_key(&Key::new(queue, at, slot))
+            || queue
+                .expiry
+                .by_age
+                .contains_key(&Key::new(queue, ttl_from, slot));
         assert!(
             found || !listed,
             "{name}: {} is missing from the expiry index",
