@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use tanda_model::Ordering;
 use tanda_model::ids::QueueIndex;
 use tanda_model::manage::browse::Load;
 
@@ -10,7 +11,7 @@ use crate::leader::context::Cx;
 use crate::leader::core::LeaderCore;
 use crate::leader::paging::reads::PageReads;
 use crate::leader::queue::Queue;
-use crate::leader::queue::lanes::backlogs::{Largest, Scan};
+use crate::leader::queue::lanes::backlogs::{Largest, Scan, oldest_unready};
 use crate::leader::queue::lanes::extract::{Extracted, Extractor};
 use crate::leader::queue::lanes::oldest::Subset;
 use crate::leader::queue::lanes::picks::Taken;
@@ -42,7 +43,8 @@ impl LargestBacklog {
         Self { index, taken }
     }
 
-    /// Takes the key's oldest ready message, or else any other of its waiting ones.
+    /// Takes the key's oldest ready message, or else its oldest waiting one. An ordered queue
+    /// does not prefer ready messages.
     pub(super) fn take(
         &mut self,
         cx: &mut Cx<'_>,
@@ -54,7 +56,11 @@ impl LargestBacklog {
             let queue = core.queue_mut(index);
             let budget = VISITS_PER_READ as usize;
             let measure = (&self.taken, queue.limits().bytes_per_message());
-            let attempt = match (queue.lanes).find_largest(&queue.state.keys, measure, budget) {
+            let largest = match queue.state.entries.index_unready(VISITS_PER_READ) {
+                true => queue.lanes.find_largest(&queue.state, measure, budget),
+                false => Largest::Later,
+            };
+            let attempt = match largest {
                 Largest::Key(lanes) => self.take_from(cx, core, &lanes, reads),
                 Largest::Later => spend_read(reads),
                 Largest::Nothing => Attempt::Nothing,
@@ -72,8 +78,13 @@ impl LargestBacklog {
             }
         };
         core.gate().unwake(cx.now, index, slot);
-        let queue = core.queue(index);
-        let taken = self.taken.entry(queue.entries.at(slot).lane).or_default();
+        let queue = core.queue_mut(index);
+        let entry = *queue.entries.at(slot);
+        // The message keeps its location until the batch is complete.
+        if let Some(unready) = &mut queue.state.entries.unready {
+            unready.remove(&entry);
+        }
+        let taken = self.taken.entry(entry.lane).or_default();
         taken.messages += 1;
         taken.bytes += queue.limits().body_bytes(slot);
         Some(slot)
@@ -87,9 +98,17 @@ impl LargestBacklog {
         reads: &mut PageReads,
     ) -> Attempt {
         let queue = core.queue_mut(self.index);
-        let Some(lane) = queue.lanes.oldest_of(&queue.entries, lanes) else {
+        let Some((position, lane)) = queue.lanes.oldest_of(&queue.entries, lanes) else {
             return self.scan(cx, core, lanes, reads);
         };
+        // An older message may be behind a dead letter that has not left yet.
+        if queue.settings().ordering != Ordering::None
+            && let Some((older, slot)) = oldest_unready(&queue.entries, lanes)
+            && older < position
+            && take_waiting(queue, lanes, slot)
+        {
+            return Attempt::Message(slot);
+        }
         match queue.lanes.take_first(&queue.state.entries, lane) {
             Taken::Message(slot) => Attempt::Message(slot),
             Taken::InPage(lane)
@@ -104,8 +123,8 @@ impl LargestBacklog {
         }
     }
 
-    /// Searches the memory, and then the mixed pages. The key has the largest backlog,
-    /// so a match is usually near.
+    /// Looks in memory, and then searches the mixed pages. The key has the largest backlog, so a
+    /// match is usually near.
     fn scan(
         &self,
         cx: &mut Cx<'_>,
@@ -115,15 +134,17 @@ impl LargestBacklog {
     ) -> Attempt {
         let queue = core.queue_mut(self.index);
         let mut scan = queue.lanes.backlogs().map(|it| it.scan).unwrap_or_default();
-        let attempt = if scan.missed_slots < queue.entries.slots() {
-            scan_slots(queue, lanes, &mut scan).map_or_else(|| spend_read(reads), Attempt::Message)
+        let attempt = if let Some((_, slot)) = oldest_unready(&queue.entries, lanes)
+            && take_waiting(queue, lanes, slot)
+        {
+            Attempt::Message(slot)
         } else if lanes.iter().any(|it| queue.keys.at(*it).mixed > 0) {
             self.scan_page(cx, core, lanes, &mut scan, reads)
         } else {
             Attempt::Nothing
         };
         if matches!(attempt, Attempt::Message(_) | Attempt::Nothing) {
-            (scan.missed_slots, scan.last_page) = (0, None);
+            scan.last_page = None;
         }
         if let Some(it) = core.queue_mut(self.index).lanes.backlogs_mut() {
             it.scan = scan;
@@ -158,14 +179,6 @@ impl LargestBacklog {
         let found = slots.find(|slot| take_waiting(queue, lanes, *slot));
         found.map_or(Attempt::Again, Attempt::Message)
     }
-}
-
-fn scan_slots(queue: &mut Queue, lanes: &[u32], scan: &mut Scan) -> Option<Slot> {
-    let end = queue.entries.slots();
-    (0..VISITS_PER_READ.min(end)).find_map(|_| {
-        (scan.slot, scan.missed_slots) = ((scan.slot + 1) % end, scan.missed_slots + 1);
-        take_waiting(queue, lanes, scan.slot).then_some(scan.slot)
-    })
 }
 
 fn take_waiting(queue: &mut Queue, lanes: &[u32], slot: Slot) -> bool {

@@ -76,7 +76,9 @@ impl Trimmer<'_> {
             false => usize::MAX,
         };
         // A dead letter holds its ordering group until it is sent, and its sender then continues.
+        // The largest backlog must not depend on that time, so `drop-largest` does not wait.
         while !(one_by_one
+            && !drops_largest
             && self
                 .core
                 .queue(index)

@@ -14,6 +14,10 @@ pub(crate) fn assert_all(queue: &Queue) {
     queue.leases.assert_invariants(&queue.state.entries);
 
     queue.delayed.assert_invariants(&queue.state.entries);
+    if let Some(unready) = &queue.entries.unready {
+        let slots = queue.entries.live_slots(0, queue.entries.slots());
+        unready.assert_invariants(slots.map(|slot| (slot, queue.entries.at(slot))));
+    }
     queue.paged.assert_invariants(&queue.state.mixed);
     assert_parking(queue);
     waking::assert_invariants(queue);

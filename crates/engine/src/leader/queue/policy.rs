@@ -185,6 +185,10 @@ impl Queue {
         let is_paged = self.settings().ordering == Ordering::None && !self.limits().counts_bytes();
         let lane_hot = if is_paged { self.lane_hot } else { u32::MAX };
         let drops_largest = drops_head && self.settings().drops_largest;
+        match drops_largest {
+            true => _ = self.state.entries.index_unready(0),
+            false => self.state.entries.unready = None,
+        }
         (self.lanes).set_rules(&self.state.entries, lane_hot, oldest, drops_largest);
     }
 }

@@ -6,6 +6,7 @@
 
 use tanda_model::{Form, Lsn, MessageId};
 
+use super::unready::Unready;
 use crate::state::lazy::{Lazy, part};
 use crate::storage::page::PagedMessage;
 pub(crate) use tanda_model::ids::NIL;
@@ -149,8 +150,6 @@ impl Flags {
     }
 }
 
-part!(Vec<u32>);
-
 const CHUNK: usize = 1024;
 
 /// Initial size of the first chunk; a broker may have very many nearly empty queues.
@@ -165,16 +164,25 @@ const KEPT: usize = 64;
 pub(crate) struct Entries {
     /// Each has `CHUNK` entries, except the first while it is the only one.
     chunks: Vec<Chunk>,
-    /// Chunks that had free slots when added; deallocated ones are skipped.
-    open: Lazy<Vec<u32>>,
-    /// Deallocated chunks.
-    bare: Lazy<Vec<u32>>,
+    free: Lazy<FreeChunks>,
     /// High-water mark: all live slots are below it.
     used: u32,
     len: u32,
     /// Allocated entries.
     capacity: usize,
+    /// Only on the leader, with `drop-largest`. It is here to follow every change of a location.
+    pub(crate) unready: Option<Box<Unready>>,
 }
+
+#[derive(Debug, Default)]
+struct FreeChunks {
+    /// Chunks that had free slots when added; deallocated ones are skipped.
+    open: Vec<u32>,
+    /// Deallocated chunks.
+    bare: Vec<u32>,
+}
+
+part!(FreeChunks);
 
 #[derive(Debug)]
 struct Chunk {
@@ -222,25 +230,25 @@ impl Entries {
     /// Takes a slot from a free list.
     fn reuse(&mut self) -> Option<Slot> {
         loop {
-            let Some(number) = self.open.last().copied() else {
-                let number = self.bare.allocated_mut()?.pop()?;
+            let Some(number) = self.free.open.last().copied() else {
+                let number = self.free.allocated_mut()?.bare.pop()?;
                 self.fill(number);
-                self.open.push(number);
+                self.free.open.push(number);
                 continue;
             };
             let chunk = self.chunks.get_mut(number as usize)?;
             let slot = chunk.free;
             if chunk.entries.is_empty() {
                 chunk.listed = false;
-                self.open.pop();
-                self.bare.push(number);
+                self.free.open.pop();
+                self.free.bare.push(number);
                 continue;
             }
             let entry = chunk.entries.get(slot as usize % CHUNK)?;
             chunk.free = entry.next;
             if chunk.free == NIL {
                 chunk.listed = false;
-                self.open.pop();
+                self.free.open.pop();
             }
             return Some(slot);
         }
@@ -309,6 +317,9 @@ impl Entries {
             entry.location != Location::Free,
             "slot {slot} is freed twice"
         );
+        if let Some(unready) = &mut self.unready {
+            unready.remove(&entry);
+        }
         self.len -= 1;
         if self.len == 0 {
             self.reset();
@@ -335,7 +346,7 @@ impl Entries {
             self.capacity -= CHUNK;
         }
         if list {
-            self.open.push(number);
+            self.free.open.push(number);
         }
         entry
     }
@@ -350,8 +361,7 @@ impl Entries {
             (only.free, only.live, only.listed) = (NIL, 0, false);
             self.capacity = only.entries.len();
         }
-        self.open = Lazy::default();
-        self.bare = Lazy::default();
+        self.free = Lazy::default();
         self.used = 0;
     }
 
@@ -386,8 +396,33 @@ impl Entries {
         self.at_mut(slot).group = group;
     }
 
+    #[inline]
     pub(crate) fn set_location(&mut self, slot: Slot, location: Location) {
+        if self.unready.is_some() {
+            self.move_in_index(slot, location);
+        }
         self.at_mut(slot).location = location;
+    }
+
+    #[cold]
+    fn move_in_index(&mut self, slot: Slot, location: Location) {
+        let entry = *self.at(slot);
+        if let Some(unready) = &mut self.unready {
+            unready.remove(&entry);
+            unready.insert(slot, &Entry { location, ..entry });
+        }
+    }
+
+    /// Adds `budget` slots to [`Self::unready`], which it creates. Returns true if none is left.
+    pub(crate) fn index_unready(&mut self, budget: u32) -> bool {
+        let mut unready = (self.unready.take()).unwrap_or_else(|| Box::new(Unready::new()));
+        if let Some(from) = unready.unindexed {
+            for slot in self.live_slots(from, budget) {
+                unready.insert(slot, self.at(slot));
+            }
+            unready.unindexed = Some(from.saturating_add(budget)).filter(|it| *it < self.used);
+        }
+        self.unready.insert(unready).unindexed.is_none()
     }
 
     /// The live slots among at most `budget` slots from `from` on.

@@ -19,6 +19,7 @@ pub(crate) mod tracker;
 pub(crate) mod transient;
 pub(crate) mod transit;
 pub(crate) mod unclassified;
+pub(crate) mod unready;
 
 use std::sync::Arc;
 
@@ -427,6 +428,7 @@ impl QueueState {
                 .map_or(0, CopyTracker::memory_bytes)
             + self.identity.name.len()
             + self.entries.bytes()
+            + (self.entries.unready.as_ref()).map_or(0, |it| it.memory_bytes())
             + self.keys.bytes_with(FairnessKeys::memory_bytes)
             + self.mixed.bytes_with(MixedPages::memory_bytes)
             + self.spilled.bytes_with(|it| it.slots.memory_bytes())

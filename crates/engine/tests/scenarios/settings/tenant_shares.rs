@@ -113,3 +113,51 @@ fn a_few_large_messages_do_not_push_out_many_small_ones() {
         assert_eq!(['a', 'b'].map(|key| left.matches(key).count()), [9, 200]);
     }
 }
+
+#[test]
+fn equal_backlogs_lose_their_oldest_message_whichever_key_came_first() {
+    for keys in ["abcd", "dcba"] {
+        let mut b = Broker::with_settings("max-length=3 overflow=drop-largest");
+        for (n, key) in keys.chars().cycle().take(9).enumerate() {
+            b.send(&[job(&n.to_string()).key(&key.to_string())]);
+        }
+        assert_eq!(b.take_all("jobs"), "6 7 8", "{keys}");
+    }
+}
+
+#[test]
+fn a_key_without_ready_messages_loses_its_oldest_wherever_it_is_stored() {
+    for restarts in [false, true] {
+        let mut b = Broker::with_settings("max-length=60 overflow=drop-largest");
+        for burst in 0..10 {
+            // The later messages are due first, and reuse the slots of dropped ones.
+            let delayed = |n: u64| job(&format!("m{n}")).key("a").delay(2_000 - n);
+            b.send(&Vec::from_iter((burst * 10..(burst + 1) * 10).map(delayed)));
+            if restarts {
+                b.restart(0);
+            }
+        }
+        b.advance(2_000);
+        let left = b.take_all("jobs");
+        let mut left = Vec::from_iter(left.split(' '));
+        left.sort_unstable();
+        assert_eq!(left, Vec::from_iter((40..100).map(|n| format!("m{n}"))));
+    }
+}
+
+#[test]
+fn an_ordered_queue_drops_the_same_messages_from_a_batch_as_one_by_one() {
+    let messages = Vec::from_iter((0..30).map(|n: usize| {
+        let key = ["a", "b", "a", "c", "b"][n % 5];
+        (job(&format!("{key}{n}")).key(key)).header("g", ["x", "y", "z"][n % 3])
+    }));
+    let fates = [1, 30].map(|batch| {
+        let settings = "max-length=4 overflow=drop-largest ordering-key=g dead-letter-queue=dead";
+        let mut b = Broker::with_settings(settings);
+        b.define_queue("dead", "").unwrap();
+        messages.chunks(batch).for_each(|it| b.send(it));
+        b.take_all("dead")
+    });
+    assert_eq!(fates[0].split(' ').count(), 26);
+    assert_eq!(fates[0], fates[1]);
+}

@@ -12,7 +12,7 @@ use self::awaited::{Awaited, CLOSED};
 use self::turns::Turns;
 use crate::record::clients::SoleConsumer;
 use crate::record::declared_throttles::DeclaredThrottles;
-use crate::state::lazy::Lazy;
+use crate::state::lazy::{Lazy, part};
 
 /// The consumers of one queue, by their index in the engine, and the queue's owner.
 #[derive(Debug, Default)]
@@ -37,6 +37,8 @@ pub(crate) struct QueueConsumers {
     /// preserve order.
     returning: u32,
 }
+
+part!(Vec<u32>);
 
 impl QueueConsumers {
     #[inline]

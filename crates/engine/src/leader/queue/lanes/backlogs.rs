@@ -1,4 +1,5 @@
-//! Finds the fairness key with the largest backlog, for `drop-largest`.
+//! Finds the fairness key with the largest backlog, for `drop-largest`. Of equal backlogs, the one
+//! with the oldest message counts as larger, so that no key loses every tie.
 //!
 //! A queue that is not full only lists the lanes that grow. The index holds upper bounds, and a
 //! search corrects them until the highest is exact.
@@ -10,17 +11,17 @@ use tanda_model::manage::browse::Load;
 
 use super::Lanes;
 use super::min_tree::MinTree;
+use crate::state::queue::QueueState;
 use crate::state::queue::entries::{Entries, Slot};
-use crate::state::queue::keys::FairnessKeys;
 
 /// Approximate memory of a grown lane.
 const LANE_BYTES: usize = 16;
 
 #[derive(Debug, Default)]
 pub(crate) struct Backlogs {
-    /// The inverse of each lane's bound. Of a key's lanes, the one that grew last has a bound for
-    /// all of them together.
-    bounds: MinTree,
+    /// The inverse of each lane's bound, and its oldest position. Of a key's lanes, the one that
+    /// grew last has a bound for all of them together.
+    bounds: MinTree<(u64, u64)>,
     grown: BTreeSet<u32>,
     /// With a limit on bytes: each lane's waiting messages whose sizes are known. Those that were
     /// in pages at the start, or that preceded the settings, are not among them.
@@ -35,12 +36,9 @@ pub(crate) struct Backlogs {
     pub(crate) interruptions: u64,
 }
 
-/// The position of the search for messages that are not ready, and so have no index by key.
+/// The position of the search in the pages, which have no index by key.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Scan {
-    pub(crate) slot: Slot,
-    /// The slots that were visited since the last match.
-    pub(crate) missed_slots: u32,
     /// The last mixed page that was loaded, and the last that may be without a match.
     pub(crate) page: u64,
     pub(crate) last_page: Option<u64>,
@@ -117,7 +115,7 @@ impl Lanes {
     /// taken, and not yet removed. A backlog's size is its bytes, or `unit` for each message.
     pub(crate) fn find_largest(
         &mut self,
-        keys: &FairnessKeys,
+        state: &QueueState,
         (taken, unit): (&BTreeMap<u32, Load>, Option<u64>),
         budget: usize,
     ) -> Largest {
@@ -130,7 +128,7 @@ impl Lanes {
         if unit.is_none() {
             it.sizes = Chunks::new();
         }
-        let mut result = Largest::Later;
+        let (keys, mut result) = (&state.keys, Largest::Later);
         for _ in 0..budget {
             let outdated = it.next_outdated(self).map(|lane| (None, lane));
             let highest = || it.bounds.min().map(|(bound, lane)| (Some(bound), lane));
@@ -151,22 +149,41 @@ impl Lanes {
                 bytes += it.bytes_of(*lane, pending).saturating_sub(taken.bytes) * left.min(1);
             }
             let backlog = bytes.max(messages.saturating_mul(it.unit.max(1)));
-            if bound == Some(!backlog) {
+            let rank = (!backlog, self.oldest_position(&state.entries, &lanes));
+            if bound == Some(rank) {
                 result = Largest::Key(lanes);
                 break;
             }
-            it.bounds.set(lane, (backlog > 0).then_some(!backlog));
+            it.bounds.set(lane, (backlog > 0).then_some(rank));
         }
         self.backlogs = Some(it);
         result
     }
 
-    /// The one of `lanes` with the oldest ready message.
-    pub(crate) fn oldest_of(&self, entries: &Entries, lanes: &[u32]) -> Option<u32> {
+    fn oldest_position(&self, entries: &Entries, lanes: &[u32]) -> u64 {
+        let oldest = [
+            self.oldest_of(entries, lanes),
+            oldest_unready(entries, lanes),
+        ];
+        oldest
+            .into_iter()
+            .flatten()
+            .min()
+            .map_or(u64::MAX, |it| it.0)
+    }
+
+    /// The position and the lane of the oldest ready message in `lanes`.
+    pub(crate) fn oldest_of(&self, entries: &Entries, lanes: &[u32]) -> Option<(u64, u32)> {
         let is_readable =
             |lane: &&u32| (self.lane(**lane)).is_some_and(|it| it.has_first() && !it.is_stalled());
         let firsts = lanes.iter().filter(is_readable);
-        let firsts = firsts.filter_map(|lane| Some((self.first(entries, *lane)?, *lane)));
-        firsts.min().map(|(_, lane)| lane)
+        let firsts = firsts.filter_map(|lane| Some((self.first(entries, *lane)?.position, *lane)));
+        firsts.min()
     }
+}
+
+/// The position and the slot of the oldest message of `lanes` that is in memory and not ready.
+pub(crate) fn oldest_unready(entries: &Entries, lanes: &[u32]) -> Option<(u64, Slot)> {
+    let unready = entries.unready.as_ref()?;
+    lanes.iter().filter_map(|lane| unready.oldest(*lane)).min()
 }

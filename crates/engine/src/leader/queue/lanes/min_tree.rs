@@ -2,25 +2,36 @@
 
 use tanda_base::collections::Chunks;
 
-/// A node has the size of a cache line.
+/// A node of `u64` has the size of a cache line.
 const FANOUT: usize = 8;
-const ABSENT: u64 = u64::MAX;
 
-type Node = [u64; FANOUT];
+type Node<T> = [T; FANOUT];
+
+pub(super) trait Element: Copy + Ord {
+    const ABSENT: Self;
+}
+
+impl Element for u64 {
+    const ABSENT: Self = Self::MAX;
+}
+
+impl Element for (u64, u64) {
+    const ABSENT: Self = (u64::MAX, u64::MAX);
+}
 
 /// A tournament tree: each node holds the minima of its children. Unlike a heap, it changes any
 /// element in place, so it has no outdated entries and is never rebuilt.
 #[derive(Debug)]
-pub(super) struct MinTree {
-    root: Node,
+pub(super) struct MinTree<T = u64> {
+    root: Node<T>,
     /// The levels below the root, beginning with the elements.
-    levels: Vec<Chunks<Node>>,
+    levels: Vec<Chunks<Node<T>>>,
 }
 
-impl Default for MinTree {
+impl<T: Element> Default for MinTree<T> {
     fn default() -> Self {
         Self {
-            root: [ABSENT; FANOUT],
+            root: [T::ABSENT; FANOUT],
             levels: Vec::new(),
         }
     }
@@ -30,11 +41,11 @@ impl Default for MinTree {
     clippy::indexing_slicing,
     reason = "`set` adds the nodes before it uses them"
 )]
-impl MinTree {
-    pub(super) fn set(&mut self, index: u32, value: Option<u64>) {
-        let (mut index, mut value) = (index as usize, value.unwrap_or(ABSENT));
+impl<T: Element> MinTree<T> {
+    pub(super) fn set(&mut self, index: u32, value: Option<T>) {
+        let (mut index, mut value) = (index as usize, value.unwrap_or(T::ABSENT));
         while self.levels.iter().fold(index, |it, _| it / FANOUT) >= FANOUT {
-            let old_root = core::mem::replace(&mut self.root, [ABSENT; FANOUT]);
+            let old_root = core::mem::replace(&mut self.root, [T::ABSENT; FANOUT]);
             self.root[0] = least(&old_root);
             let mut level = Chunks::new();
             level.push(old_root);
@@ -42,7 +53,7 @@ impl MinTree {
         }
         for level in &mut self.levels {
             while level.len() <= index / FANOUT {
-                level.push([ABSENT; FANOUT]);
+                level.push([T::ABSENT; FANOUT]);
             }
             let node = &mut level[index / FANOUT];
             if core::mem::replace(&mut node[index % FANOUT], value) == value {
@@ -53,19 +64,19 @@ impl MinTree {
         self.root[index] = value;
     }
 
-    pub(super) fn get(&self, index: u32) -> Option<u64> {
+    pub(super) fn get(&self, index: u32) -> Option<T> {
         let index = index as usize;
         let value = match self.levels.first() {
             Some(level) => level.get(index / FANOUT)?[index % FANOUT],
             None => *self.root.get(index)?,
         };
-        (value != ABSENT).then_some(value)
+        (value != T::ABSENT).then_some(value)
     }
 
     /// The lowest value and its index.
-    pub(super) fn min(&self) -> Option<(u64, u32)> {
-        let value = Some(least(&self.root)).filter(|it| *it != ABSENT)?;
-        let find = |node: &Node| node.iter().position(|it| *it == value);
+    pub(super) fn min(&self) -> Option<(T, u32)> {
+        let value = Some(least(&self.root)).filter(|it| *it != T::ABSENT)?;
+        let find = |node: &Node<T>| node.iter().position(|it| *it == value);
         let mut index = find(&self.root)?;
         for level in self.levels.iter().rev() {
             index = index * FANOUT + find(level.get(index)?)?;
@@ -74,12 +85,12 @@ impl MinTree {
     }
 
     pub(super) fn memory_bytes(&self) -> usize {
-        self.levels.iter().map(Chunks::len).sum::<usize>() * size_of::<Node>()
+        self.levels.iter().map(Chunks::len).sum::<usize>() * size_of::<Node<T>>()
     }
 }
 
-fn least(node: &Node) -> u64 {
-    node.iter().copied().fold(ABSENT, u64::min)
+fn least<T: Element>(node: &Node<T>) -> T {
+    node.iter().copied().fold(T::ABSENT, T::min)
 }
 
 #[cfg(test)]
