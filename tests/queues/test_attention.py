@@ -72,6 +72,16 @@ def test_a_forgotten_pause(clients: Clients, subject: Json) -> None:
     wait_until_ok(clients.broker)
 
 
+def test_the_delayed_jobs_of_a_paused_key_hide_no_other_keys_backlog(clients: Clients) -> None:
+    clients.create("jobs", {})
+    pause = {"fairness_key": "acme", "duration_ms": HOUR_MS}
+    clients.http("PUT", "queues/%2F/jobs/pause", pause)
+    for _ in range(3):
+        clients.publish("jobs", "x", headers={"x-fairness-key": "acme", "x-delay": HOUR_MS})
+    clients.send("jobs", "x", key="globex")
+    assert listed(clients.broker, "no_consumer")["queue"] == "jobs"
+
+
 def test_a_poison_message_while_other_groups_advance(clients: Clients) -> None:
     backoff = {"retry-backoff": "fixed", "retry-initial-ms": HOUR_MS, "retry-max-ms": HOUR_MS}
     clients.create("jobs", {"ordering-key": "account", **backoff})
