@@ -79,9 +79,8 @@ fn serve_on_runtime(loaded: Loaded, began: Instant) -> Result<(), RunError> {
     outcome
 }
 
-/// One I/O thread per core, minus one core for the shard. On two cores, one thread instead of two
-/// wakes no idle worker: it cut a single message's latency from 1.6 to 1.5 times its commit, and
-/// the CPU time of delivering to four consumers by 20% (`make bench`).
+/// One I/O thread per core, minus one core for the shard. On two cores, a second thread would
+/// add latency and CPU time, because the runtime would wake it whenever it is idle.
 fn io_threads() -> usize {
     let cores = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
     cores.saturating_sub(1).max(1)

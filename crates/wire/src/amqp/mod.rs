@@ -17,9 +17,7 @@
 //!                               └─ payload ──────────────► body ─ write_body ──────────┘
 //! ```
 //!
-//! Decoding does not allocate. Measured with callgrind, splitting and decoding the three frames of
-//! a 16-byte message takes 340 instructions without properties, 430 with two and 530 with six;
-//! writing it as a delivery takes 230.
+//! Decoding does not allocate.
 //!
 //! | module | contents |
 //! |---|---|

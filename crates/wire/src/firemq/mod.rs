@@ -26,11 +26,6 @@
 //!
 //! Structs are named after their ops, except where shown. [`props`] (message properties), [`value`]
 //! (raw maps and arrays) and [`writer`] (building them) are shared.
-//!
-//! Splitting and decoding a persistent `publish` takes 54 ns without props or headers, and 207 ns
-//! with two props and three headers; an `ack` takes 34 ns. Writing the head of the matching
-//! `deliver` takes 29 ns and 66 ns, and a `confirm` 13 ns (release build with thin LTO, one core of
-//! two under load, best of 200 runs).
 
 mod field;
 mod header_struct;
