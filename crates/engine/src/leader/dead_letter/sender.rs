@@ -288,7 +288,7 @@ impl DeadLetterSender<'_> {
     }
 }
 
-/// An ordered queue dead-letters its overflow one message at a time.
+/// An ordered queue may wait for this letter before it drops its next oldest message.
 fn next_letter_holds_overflow(queue: &Queue) -> bool {
     matches!(
         queue.pending_dead_letters.line().front(),

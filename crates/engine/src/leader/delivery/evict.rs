@@ -62,7 +62,7 @@ impl Evictor<'_> {
             }
         }
         let queue = self.core.queue_mut(index);
-        // A message in a page is taken after those in memory.
+        // Messages from pages were taken after those in memory, so the sort restores the order.
         slots.sort_by_key(|it| {
             (
                 queue.expiry.expires_at(queue, *it),

@@ -74,6 +74,7 @@ impl LargestBacklog {
                     }
                     return None;
                 }
+                Attempt::Nothing if core.queue(index).waits_for_overflow_letter() => return None,
                 Attempt::Nothing => break Evictor::new(core).take_head(cx, index, reads)?,
             }
         };
@@ -183,10 +184,12 @@ impl LargestBacklog {
 
 fn take_waiting(queue: &mut Queue, lanes: &[u32], slot: Slot) -> bool {
     use Location::{Behind, Delayed, Throttled};
-    let entry = queue.entries.live(slot);
-    entry.is_some_and(|it| {
-        matches!(it.location, Delayed | Throttled | Behind) && lanes.contains(&it.lane)
-    }) && Extractor::default().take(queue, slot) == Extracted::Taken
+    let entry = (queue.entries.live(slot)).filter(|it| lanes.contains(&it.lane));
+    let location = entry.map(|it| it.location);
+    // Only the index has the due time of a message that a throttle could not read.
+    location == Some(Delayed) && queue.delayed.take_indexed(&queue.state.entries, slot)
+        || matches!(location, Some(Delayed | Throttled | Behind))
+            && Extractor::default().take(queue, slot) == Extracted::Taken
 }
 
 const fn spend_read(reads: &mut PageReads) -> Attempt {

@@ -75,16 +75,8 @@ impl Trimmer<'_> {
                 .min(queue.pending_dead_letters.room()),
             false => usize::MAX,
         };
-        // A dead letter holds its ordering group until it is sent, and its sender then continues.
-        // The largest backlog must not depend on that time, so `drop-largest` does not wait.
-        while !(one_by_one
-            && !drops_largest
-            && self
-                .core
-                .queue(index)
-                .pending_dead_letters
-                .ends_with_overflow())
-        {
+        // The choice of `drop-largest` must not depend on when a letter leaves, so it continues.
+        while drops_largest || !self.core.queue(index).waits_for_overflow_letter() {
             let (mut bytes, mut largest) = (0, LargestBacklog::new(index));
             while left > 0
                 && self

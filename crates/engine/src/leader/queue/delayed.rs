@@ -156,6 +156,13 @@ impl Lazy<Delayed> {
         self.remove(entries, due, slot).then_some(slot)
     }
 
+    /// Takes a message if the index by position has it.
+    pub(crate) fn take_indexed(&mut self, entries: &Entries, slot: Slot) -> bool {
+        let position = entries.at(slot).position;
+        let found = (self.by_position.as_ref()).and_then(|it| it.get(&position).copied());
+        found.is_some_and(|(due, _)| self.remove(entries, due, slot))
+    }
+
     /// Takes the next delayed message after `cursor` with a position below `limit`, within
     /// the visit budget.
     pub(crate) fn take_after(

@@ -4,6 +4,7 @@ use tanda_model::{EngineConfig, WallOffset};
 
 use crate::harness::{Harness, Msg, build};
 use crate::scenarios::broker::{Broker, NACK, job};
+use crate::scenarios::throttles::{by_header, per};
 
 fn urgent(name: &str, priority: u8) -> Msg {
     Msg {
@@ -160,4 +161,22 @@ fn an_ordered_queue_drops_the_same_messages_from_a_batch_as_one_by_one() {
     });
     assert_eq!(fates[0].split(' ').count(), 26);
     assert_eq!(fates[0], fates[1]);
+}
+
+#[test]
+fn a_key_whose_messages_a_throttle_cannot_read_loses_its_own() {
+    let mut b = Broker::with_settings("max-length=4 overflow=drop-largest");
+    b.send(&[job("b0").key("b").delay(5_000)]);
+    let worker = b.throttled("w", "jobs", None, &[by_header(per("api", 9, 1_000), "to")]);
+    b.h.journal.contents_unreadable = true;
+    b.send(&["a0", "a1", "a2"].map(|it| job(it).key("a").header("to", "x")));
+    b.send(&[job("c0").key("c").delay(6_000)]);
+    b.h.journal.contents_unreadable = false;
+    b.unsubscribe(worker);
+    b.advance(6_000);
+    let left = b.take_all("jobs");
+    assert_eq!(
+        ['a', 'b', 'c'].map(|key| left.matches(key).count()),
+        [2, 1, 1]
+    );
 }

@@ -44,7 +44,7 @@ pub(crate) struct Expiry {
 
 type Index = BTreeMap<Key, ExpiryLocation>;
 
-/// Messages that expire at the same time do so in the order of their positions.
+/// Messages in memory that expire at the same time do so in the order of their positions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Key {
     at: Millis,
@@ -357,7 +357,7 @@ impl Expirer<'_> {
         {
             return Expired::InMixedPage(page);
         }
-        // The head of an ordering group must not expire after the messages behind it.
+        // A group's head that is in memory must not expire after the messages behind it.
         let is_next = |it: &Listed| it.key.at <= now && ready.is_none_or(|ready| it.key <= ready);
         if let Some(Listed { key, is_own }) = queue.expiry.first().filter(is_next)
             && let Some((_, expiry_location)) = queue.expiry.index_mut(is_own).pop_first()
