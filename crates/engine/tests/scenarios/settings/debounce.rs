@@ -194,3 +194,21 @@ fn the_latest_message_of_each_key_runs_last_whatever_is_paged() {
         assert!(replaced(&mut b) > 20, "seed {seed}");
     }
 }
+
+#[test]
+fn a_steady_stream_runs_within_the_maximum_whatever_is_paged() {
+    for seed in 0..12 {
+        let config = saving_memory(seed, build::paging_config(1, 1));
+        let mut b = Broker::over(Harness::with_config(config));
+        let settings = "ordering-key=doc debounce=100 debounce-max=200 durability=committed";
+        b.define_queue("jobs", settings).unwrap();
+        // The second message has another fairness key, so it waits behind the first.
+        b.send(&[edit("a0").key("x"), edit("a1").key("y")]);
+        let has_run = (2..7).any(|n| {
+            b.advance(50);
+            b.send(&[edit(&format!("a{n}")).key("x")]);
+            b.take("jobs", Settlement::Ack).is_some_and(|it| it == "a0")
+        });
+        assert!(has_run, "seed {seed}");
+    }
+}

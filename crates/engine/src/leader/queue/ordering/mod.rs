@@ -97,12 +97,14 @@ impl OrderingGroups {
         self.by_key.get(&key).copied()
     }
 
-    /// The last message of a group that is in memory.
-    fn last(&self, group: u32) -> Option<Slot> {
+    /// The last message of a group that is in memory, unless a later page begins after it.
+    fn last(&self, entries: &Entries, group: u32) -> Option<Slot> {
         let members = self.at(group);
         let in_tail = self.tails.of(group).next_back().map(|(_, slot)| slot);
         let linked = (members.first != NIL).then_some(members.last);
-        in_tail.or(linked).or_else(|| self.head(group))
+        let slot = in_tail.or(linked).or_else(|| self.head(group))?;
+        let is_last = !(self.tails.bookmarks).has_page_after(group, entries.at(slot).position);
+        is_last.then_some(slot)
     }
 
     /// Messages behind the head of one group.
