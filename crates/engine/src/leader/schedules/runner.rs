@@ -27,6 +27,7 @@ const PARSE_COST: usize = 16;
 const QUEUE_COST: usize = 4;
 const RETRY_MS_MIN: u64 = 1_000;
 const RETRY_MS_MAX: u64 = 30_000;
+const _: () = assert!(RETRY_MS_MAX < CLOCK_STEP_MS_MAX, "a retry is not far ahead");
 
 #[derive(derive_more::Constructor)]
 pub(crate) struct ScheduleRunner<'a> {
@@ -97,7 +98,7 @@ impl ScheduleRunner<'_> {
     /// A schedule that needs a reset, or else the one that has been due for longest.
     fn next_name(&self, index: QueueIndex, wall: Millis) -> Option<(Arc<str>, Schedule)> {
         let all = self.core.queue(index).schedules.as_deref()?;
-        let ahead = all.last_cursor().filter(|it| is_far_ahead(it.0, wall));
+        let ahead = all.last_reached().filter(|it| is_far_ahead(it.0, wall));
         let (_, name) = ahead.or_else(|| all.first_due().filter(|it| it.0 <= wall))?;
         Some((Arc::clone(name), all.get(name)?.clone()))
     }
@@ -170,7 +171,7 @@ impl ScheduleRunner<'_> {
     }
 }
 
-/// Whether only a wrong clock can have led to this cursor.
-pub(super) fn is_far_ahead(cursor: Millis, wall: Millis) -> bool {
-    wall.until(cursor) > CLOCK_STEP_MS_MAX
+/// Whether only a wrong clock can have led to this cursor or retry.
+pub(super) fn is_far_ahead(time: Millis, wall: Millis) -> bool {
+    wall.until(time) > CLOCK_STEP_MS_MAX
 }

@@ -44,6 +44,12 @@ impl Schedule {
         self.retry.as_ref().map_or(self.progress.next, |it| it.at)
     }
 
+    /// A time that the clock must have come close to. If it is far ahead, the clock was wrong.
+    fn reached_at(&self) -> Millis {
+        let retry = self.retry.as_ref().map(|it| it.at);
+        retry.unwrap_or_default().max(self.progress.cursor)
+    }
+
     fn has_miss(&self) -> bool {
         self.progress.miss.is_some() || self.retry.is_some()
     }
@@ -60,9 +66,9 @@ impl Schedule {
 #[derive(Debug, Default)]
 pub(crate) struct Schedules {
     by_name: BTreeMap<Arc<str>, Schedule>,
-    /// The schedules that are not paused, by the time of their next try and by their cursors.
+    /// The schedules that are not paused, by [`Schedule::due_at`] and [`Schedule::reached_at`].
     due: BTreeSet<(Millis, Arc<str>)>,
-    cursors: BTreeSet<(Millis, Arc<str>)>,
+    reached: BTreeSet<(Millis, Arc<str>)>,
     missed: BTreeSet<Arc<str>>,
     bytes: usize,
 }
@@ -102,8 +108,8 @@ impl Schedules {
         self.due.first()
     }
 
-    pub(crate) fn last_cursor(&self) -> Option<&(Millis, Arc<str>)> {
-        self.cursors.last()
+    pub(crate) fn last_reached(&self) -> Option<&(Millis, Arc<str>)> {
+        self.reached.last()
     }
 
     /// The record that restores a schedule, or deletes it if it does not exist.
@@ -127,7 +133,7 @@ impl Schedules {
         };
         if let Some(old) = &old {
             self.due.remove(&(old.due_at(), Arc::clone(&name)));
-            (self.cursors).remove(&(old.progress.cursor, Arc::clone(&name)));
+            self.reached.remove(&(old.reached_at(), Arc::clone(&name)));
             self.missed.remove(&name);
             self.bytes -= old.memory_bytes(&name);
         }
@@ -145,7 +151,7 @@ impl Schedules {
         };
         if !progress.is_paused {
             self.due.insert((new.due_at(), Arc::clone(&name)));
-            self.cursors.insert((progress.cursor, Arc::clone(&name)));
+            self.reached.insert((new.reached_at(), Arc::clone(&name)));
         }
         self.missed
             .extend(new.has_miss().then(|| Arc::clone(&name)));

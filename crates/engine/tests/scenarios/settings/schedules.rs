@@ -250,6 +250,24 @@ fn a_clock_that_was_a_year_ahead_does_not_silence_a_schedule() {
 }
 
 #[test]
+fn a_refusal_while_the_clock_was_a_year_ahead_does_not_silence_a_schedule() {
+    for stays_full in [false, true] {
+        let mut b = with_schedule("max-length=1 overflow=reject-publish", every(10_000));
+        b.send(&[job("a")]);
+        b.set_clock(YEAR_MS.cast_signed());
+        assert_eq!(b.miss(), Some(MissCause::Refused));
+        if stays_full {
+            b.set_clock(0);
+            b.advance(15_000);
+        }
+        assert_eq!(b.take_all("jobs"), "a");
+        b.set_clock(0);
+        b.advance(10_000);
+        assert_eq!(b.fired().len(), 1, "{stays_full}");
+    }
+}
+
+#[test]
 fn many_due_schedules_take_turns_with_another_queue_and_are_listed_in_pages() {
     let mut b = Broker::with_settings("");
     for n in 0..1_000 {
