@@ -201,7 +201,7 @@ fn copy_again<Q: QueueRole>(queues: &mut Queues<Q>, index: QueueIndex, slot: Slo
 fn remember_key<Q: QueueRole>(queues: &mut Queues<Q>, index: QueueIndex, key: u128, id: MessageId) {
     let (owner, key) = queues.dedup_entry(index, key);
     let owner = queues.at_mut(owner).state_mut();
-    owner.dedup.insert(key, id);
+    owner.dedup.insert(key, id, owner.generation.is_odd());
     owner.track_key(id, None);
 }
 
@@ -212,7 +212,7 @@ fn release_key<Q: QueueRole>(
     id: MessageId,
     time: Millis,
 ) {
-    let owner = queues.at_mut(queues.dedup_owner(index));
-    owner.state_mut().track_key(id, Some(time));
-    owner.state_mut().dedup.on_left(id, time);
+    let owner = queues.at_mut(queues.dedup_owner(index)).state_mut();
+    owner.track_key(id, Some(time));
+    owner.dedup.on_left(id, time, owner.generation.is_odd());
 }

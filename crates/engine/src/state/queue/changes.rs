@@ -185,7 +185,7 @@ impl QueueState {
         }
         if let Some(key) = fields.dedup.filter(|_| !is_transient) {
             entry.flags = entry.flags.with(Flags::DEDUP);
-            self.dedup.insert(key, old.id);
+            self.dedup.insert(key, old.id, self.generation.is_odd());
             self.track_key(old.id, None);
         }
         if let Some((_, content)) = fields.content {
@@ -231,10 +231,11 @@ impl QueueState {
     }
 
     pub(in crate::state) fn restore_key(&mut self, image: KeyImage) {
-        self.dedup.insert(image.key, image.id);
+        let is_odd = self.generation.is_odd();
+        self.dedup.insert(image.key, image.id, is_odd);
         self.track_key(image.id, image.left);
         if let Some(time) = image.left {
-            self.dedup.on_left(image.id, time);
+            self.dedup.on_left(image.id, time, is_odd);
         }
     }
 

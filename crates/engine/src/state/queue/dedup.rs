@@ -17,7 +17,29 @@ pub(crate) const FORGOTTEN: Millis = Millis(0);
 struct DedupEntry {
     key: u128,
     id: MessageId,
+    /// When the message was removed, which starts the window.
+    left_at: Millis,
     state: State,
+    /// The snapshot generation in which the key was last saved or changed.
+    is_odd: bool,
+}
+
+const _: () = assert!(size_of::<DedupEntry>() == 48);
+
+impl DedupEntry {
+    fn image(&self) -> Option<KeyImage> {
+        (self.state != State::Free).then(|| KeyImage {
+            key: self.key,
+            id: self.id,
+            left: (self.state == State::Left).then_some(self.left_at),
+        })
+    }
+
+    /// Returns the image, unless the snapshot of this generation has it.
+    fn preserve(&mut self, is_odd: bool) -> Option<KeyImage> {
+        let is_saved = core::mem::replace(&mut self.is_odd, is_odd) == is_odd;
+        self.image().filter(|_| !is_saved)
+    }
 }
 
 /// The state of a key's message.
@@ -27,8 +49,7 @@ enum State {
     Free,
     /// In the queue or its dead-letter queue.
     Here,
-    /// Removed at this time, which starts the window.
-    Left(Millis),
+    Left,
 }
 
 /// The deduplication keys of a queue and its dead-letter queue. A slab, so that it can be scanned
@@ -47,6 +68,9 @@ pub(crate) struct Dedup {
     last_left: Millis,
     /// The entries that a snapshot or a move has added out of order.
     left_earlier: BTreeSet<(Millis, u32)>,
+    /// The earlier state of keys that changed before the running snapshot reached them. In a backup,
+    /// a key that is newer than the messages would reject a job that the backup lacks.
+    preserved: ChunkedDeque<KeyImage>,
     hasher: RandomState,
 }
 
@@ -60,6 +84,7 @@ impl Dedup {
             left: ChunkedDeque::new(),
             last_left: Millis(0),
             left_earlier: BTreeSet::new(),
+            preserved: ChunkedDeque::new(),
             hasher: hasher.clone(),
         }
     }
@@ -101,15 +126,29 @@ impl Dedup {
         self.by_key.len()
     }
 
+    pub(super) fn is_unused(&self) -> bool {
+        self.by_key.is_empty() && self.preserved.is_empty()
+    }
+
+    /// Call before a key changes. `is_odd` is the current snapshot generation.
+    fn preserve(&mut self, slot: u32, is_odd: bool) {
+        if let Some(image) = self.at_mut(slot).preserve(is_odd) {
+            self.preserved.push_back(image);
+        }
+    }
+
     /// Adds a message's key. Replay does not expire keys, so this may replace a removed message's
     /// entry.
-    pub(in crate::state) fn insert(&mut self, key: u128, id: MessageId) {
+    pub(in crate::state) fn insert(&mut self, key: u128, id: MessageId, is_odd: bool) {
         let fresh = DedupEntry {
             key,
             id,
+            left_at: Millis::NEVER,
             state: State::Here,
+            is_odd,
         };
         if let Some(slot) = self.slot_of(key) {
+            self.preserve(slot, is_odd);
             let before = *self.at(slot);
             if before.state == State::Here {
                 self.forget_id(slot, before.id);
@@ -166,12 +205,14 @@ impl Dedup {
     }
 
     /// Starts the window of a removed message's key.
-    pub(in crate::state) fn on_left(&mut self, id: MessageId, now: Millis) {
+    pub(in crate::state) fn on_left(&mut self, id: MessageId, now: Millis, is_odd: bool) {
         let Some(slot) = self.slot_by_id(id) else {
             return;
         };
         self.forget_id(slot, id);
-        self.at_mut(slot).state = State::Left(now);
+        self.preserve(slot, is_odd);
+        let it = self.at_mut(slot);
+        (it.state, it.left_at) = (State::Left, now);
         if now < self.last_left {
             self.left_earlier.insert((now, slot));
         } else {
@@ -203,7 +244,7 @@ impl Dedup {
                 self.left.pop_front();
             }
             let it = self.keys.get_mut(slot as usize);
-            let Some(it) = it.filter(|it| it.state == State::Left(left)) else {
+            let Some(it) = it.filter(|it| it.state == State::Left && it.left_at == left) else {
                 continue;
             };
             it.state = State::Free;
@@ -234,23 +275,26 @@ impl Dedup {
         self.keys.len()
     }
 
-    /// The keys in at most `budget` slots from `from` on.
-    pub(crate) fn images(&self, from: usize, budget: usize) -> impl Iterator<Item = KeyImage> {
-        let live = |it: &DedupEntry| {
-            let left = match it.state {
-                State::Free => return None,
-                State::Here => None,
-                State::Left(at) => Some(at),
-            };
-            Some(KeyImage {
-                key: it.key,
-                id: it.id,
-                left,
-            })
+    pub(crate) fn image(&self, slot: usize) -> Option<KeyImage> {
+        self.keys.get(slot)?.image()
+    }
+
+    /// Passes the running snapshot the key in the slot `next`, or else a preserved key. Returns
+    /// false if none is left.
+    pub(super) fn save_next(
+        &mut self,
+        next: &mut usize,
+        is_odd: bool,
+        save: impl FnOnce(KeyImage),
+    ) -> bool {
+        let Some(entry) = self.keys.get_mut(*next) else {
+            return self.preserved.pop_front().map(save).is_some();
         };
-        let slots = from..self.keys.len().min(from.saturating_add(budget));
-        let slots = slots.filter_map(|slot| self.keys.get(slot));
-        slots.filter_map(live)
+        *next += 1;
+        if let Some(image) = entry.preserve(is_odd) {
+            save(image);
+        }
+        true
     }
 
     /// Approximate memory usage.
@@ -259,6 +303,7 @@ impl Dedup {
             + self.free.capacity() * size_of::<u32>()
             + (self.by_key.capacity() + self.by_id.capacity()) * (size_of::<u32>() + 1)
             + self.left.memory_bytes()
+            + self.preserved.memory_bytes()
             + self.left_earlier.len() * 2 * size_of::<(Millis, u32)>()
     }
 

@@ -101,7 +101,7 @@ pub(crate) struct QueueState {
     /// The content bytes of all messages.
     bytes: u64,
     ledger: LedgerState,
-    generation: Generation,
+    pub(in crate::state) generation: Generation,
     pub(crate) copies: Lazy<Copies>,
 }
 
@@ -450,7 +450,7 @@ impl QueueState {
         self.keys.free_if(|it| it.len() == 0);
         self.mixed.free_if(|it| it.messages() == 0);
         self.spilled.free_if(|it| it.total.messages == 0);
-        self.dedup.free_if(|it| it.len() == 0);
+        self.dedup.free_if(Dedup::is_unused);
         self.transient.free_if(|it| it.len() == 0);
         self.timings.free_if(Column::is_empty);
         self.groups.free_if(Column::is_empty);

@@ -261,13 +261,7 @@ impl QueueState {
                     ));
                 }
             }
-            QueueStage::DedupKeys(from) => {
-                let (start, slots) = (*from, self.dedup.slots());
-                *from = start.saturating_add(budget).min(slots);
-                *left = left.saturating_sub(from.saturating_sub(start));
-                out.extend(self.dedup_record(start, budget));
-                return *from >= slots;
-            }
+            QueueStage::DedupKeys(next) => return !self.snapshot_dedup_keys(next, left, out),
         }
         if !self.copies.images.open.is_empty() {
             self.copies.images.close();
@@ -323,16 +317,28 @@ impl QueueState {
         }
     }
 
-    fn dedup_record(&self, from: usize, budget: usize) -> Option<Vec<u8>> {
-        let mut record = Vec::new();
+    /// Returns whether there may be more keys.
+    fn snapshot_dedup_keys(
+        &mut self,
+        next: &mut usize,
+        left: &mut usize,
+        out: &mut Vec<Vec<u8>>,
+    ) -> bool {
+        let Some(dedup) = self.dedup.allocated_mut() else {
+            return false;
+        };
+        let (mut record, mut count) = (Vec::new(), 0);
         begin_counted(&mut record, Kind::Remembered, self.identity.id, Millis(0));
-        let mut count = 0;
-        for key in self.dedup.images(from, budget) {
-            key.encode(&mut record);
-            count += 1;
-        }
+        let has_more = (0..=*left).all(|_| {
+            *left = left.saturating_sub(1);
+            dedup.save_next(next, self.generation.is_odd(), |key| {
+                key.encode(&mut record);
+                count += 1;
+            })
+        });
         finish_counted(&mut record, count);
-        (count > 0).then_some(record)
+        out.extend((count > 0).then_some(record));
+        has_more
     }
 }
 

@@ -1,5 +1,6 @@
 //! Sending a job again after its deduplication key was forgotten.
 
+use tanda_model::Settlement;
 use tanda_model::manage::browse::{Filter, OpenRedrive};
 use tanda_model::manage::messages::{
     Action, ForgettingPurge, ForgettingStep, MessageError, RemovalStep, Selector,
@@ -93,4 +94,36 @@ fn a_job_is_found_by_its_fairness_and_idempotency_keys() {
     assert_eq!(b.select("jobs", both, SHOW).unwrap().id, b.id("b"));
     let found = b.select("jobs", by_key(), SHOW);
     assert_eq!(found, Err(MessageError::KeysNotIndexed));
+}
+
+/// A backup is a snapshot without the log that follows it.
+#[test]
+fn a_backup_has_the_keys_of_its_messages_wherever_a_change_meets_its_walk() {
+    let keyed = |name: &str, key: &str| job(name).idempotency(key);
+    for slices in 0.. {
+        let mut b = Broker::with_settings("dedup-window=1000");
+        b.send(&["done", "expired", "reused", "forgotten", "kept"].map(|it| keyed(it, it)));
+        b.take("jobs", Settlement::Ack);
+        b.advance(900);
+        let from = b.h.engine.begin_snapshot(b.h.now, &b.h.journal);
+        let mut snapshot = Vec::new();
+        if (0..slices).any(|_| b.h.engine.snapshot_slice(1, &mut snapshot)) {
+            return assert!(slices > 10, "{slices}");
+        }
+        b.take("jobs", Settlement::Ack);
+        b.take("jobs", Settlement::Ack);
+        (b.select("jobs", Selector::Id(b.id("forgotten")), FORGET)).unwrap();
+        b.advance(1_000);
+        b.send(&[keyed("reused2", "reused"), keyed("new", "new")]);
+        while !b.h.engine.snapshot_slice(2, &mut snapshot) {}
+        let mut replica = b.h.replica(from, &snapshot, false);
+        b.h.assert_replicated_by(&mut replica);
+
+        b.h.journal.records.retain(|(at, _)| *at < from);
+        b.h.restart_from_snapshot(from, &snapshot, 5_000);
+        let keys = ["done", "expired", "reused", "forgotten", "kept", "new"];
+        let results = b.publish(&keys.map(|it| keyed(&format!("{it}3"), it)));
+        let expected = "done3 =expired =reused =forgotten =kept new3";
+        assert_eq!(results.join(" "), expected, "after {slices} slices");
+    }
 }

@@ -259,7 +259,7 @@ impl QueueReader<'_> {
             let key = if let Some((_, key)) = self.tracker.keys.pop_first() {
                 Some(key)
             } else if let Some(slot) = self.walk.keys.next() {
-                self.queue.dedup.images(slot, 1).next()
+                self.queue.dedup.image(slot)
             } else {
                 break;
             };
