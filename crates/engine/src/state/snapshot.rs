@@ -1,7 +1,7 @@
 //! Snapshots: the replicated state at one log position, taken in slices while it changes
 //! ([ADR 5](../../../../docs/adr/0005-snapshots-pages-cold-segments.md)).
 //!
-//! Messages, deduplication keys and schedules are copied exactly as they were
+//! Messages, schedules and unexpired deduplication keys are copied exactly as they were
 //! ([`super::queue::snapshot`]). The rest, such as policies, users and bindings, may be newer than
 //! that position. This is harmless, because its records set absolute values and are replayed
 //! afterwards.

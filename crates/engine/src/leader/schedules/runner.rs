@@ -95,7 +95,7 @@ impl ScheduleRunner<'_> {
         Writer::new(self.core, self.inbound).commit_atomic(step);
     }
 
-    /// A schedule that needs a reset, or else the one that has been due for longest.
+    /// A schedule whose cursor or retry is far ahead, or else the one that has been due longest.
     fn next_name(&self, index: QueueIndex, wall: Millis) -> Option<(Arc<str>, Schedule)> {
         let all = self.core.queue(index).schedules.as_deref()?;
         let ahead = all.last_reached().filter(|it| is_far_ahead(it.0, wall));

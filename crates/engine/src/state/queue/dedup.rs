@@ -288,7 +288,12 @@ impl Dedup {
         save: impl FnOnce(KeyImage),
     ) -> bool {
         let Some(entry) = self.keys.get_mut(*next) else {
-            return self.preserved.pop_front().map(save).is_some();
+            let has_saved = self.preserved.pop_front().map(save).is_some();
+            if !has_saved {
+                // An empty deque keeps its last chunk.
+                self.preserved = ChunkedDeque::new();
+            }
+            return has_saved;
         };
         *next += 1;
         if let Some(image) = entry.preserve(is_odd) {
@@ -303,7 +308,6 @@ impl Dedup {
             + self.free.capacity() * size_of::<u32>()
             + (self.by_key.capacity() + self.by_id.capacity()) * (size_of::<u32>() + 1)
             + self.left.memory_bytes()
-            + self.preserved.memory_bytes()
             + self.left_earlier.len() * 2 * size_of::<(Millis, u32)>()
     }
 

@@ -71,7 +71,6 @@ pub(crate) struct Debounced {
 impl Successor<'_> {
     pub(crate) fn plan(&self, queue: &Queue, rule: DebounceRule) -> Debounced {
         let now = self.arrives_at;
-        // To replace a message before a paged one would begin a new burst at the head each time.
         let group = queue.groups.find(self.group);
         let last = group.and_then(|it| queue.groups.last(&queue.entries, it));
         let replaced = last.filter(|slot| {

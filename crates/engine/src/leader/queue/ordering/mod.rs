@@ -97,7 +97,8 @@ impl OrderingGroups {
         self.by_key.get(&key).copied()
     }
 
-    /// The last message of a group that is in memory, unless a later page begins after it.
+    /// The last message of a group that is in memory, unless a page begins after it. Debounce
+    /// would otherwise replace the head, and begin a new burst each time.
     fn last(&self, entries: &Entries, group: u32) -> Option<Slot> {
         let members = self.at(group);
         let in_tail = self.tails.of(group).next_back().map(|(_, slot)| slot);
