@@ -74,7 +74,7 @@ impl LargestBacklog {
                     }
                     return None;
                 }
-                Attempt::Nothing if core.queue(index).waits_for_overflow_letter() => return None,
+                Attempt::Nothing if core.queue(index).limits().waits_for_letter() => return None,
                 Attempt::Nothing => break Evictor::new(core).take_head(cx, index, reads)?,
             }
         };

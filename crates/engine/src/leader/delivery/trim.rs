@@ -76,7 +76,7 @@ impl Trimmer<'_> {
             false => usize::MAX,
         };
         // The choice of `drop-largest` must not depend on when a letter leaves, so it continues.
-        while drops_largest || !self.core.queue(index).waits_for_overflow_letter() {
+        while drops_largest || !self.core.queue(index).limits().waits_for_letter() {
             let (mut bytes, mut largest) = (0, LargestBacklog::new(index));
             while left > 0
                 && self

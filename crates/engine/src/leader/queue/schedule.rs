@@ -282,12 +282,6 @@ impl Queue {
             .set_location(slot, Location::DeadLettering);
     }
 
-    /// Whether a dropped message may still hold its ordering group, and so hide the oldest message.
-    /// The sender of its dead letter continues to drop the overflow.
-    pub(crate) fn waits_for_overflow_letter(&self) -> bool {
-        self.settings().ordering != Ordering::None && self.pending_dead_letters.ends_with_overflow()
-    }
-
     /// After a restart or a move: sends a logged letter again, also if the policy that made it wait
     /// is gone. Returns false for any other message.
     pub(crate) fn resume_letter(&mut self, slot: Slot, now: Millis, has_groups: bool) -> bool {

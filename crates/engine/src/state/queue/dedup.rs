@@ -68,8 +68,8 @@ pub(crate) struct Dedup {
     last_left: Millis,
     /// The entries that a snapshot or a move has added out of order.
     left_earlier: BTreeSet<(Millis, u32)>,
-    /// The earlier state of keys that changed before the running snapshot reached them. In a backup,
-    /// a key that is newer than the messages would reject a job that the backup lacks.
+    /// The earlier state of keys that changed before the running snapshot reached them. In a
+    /// backup, a key that is newer than the messages would reject a job that the backup lacks.
     preserved: ChunkedDeque<KeyImage>,
     hasher: RandomState,
 }

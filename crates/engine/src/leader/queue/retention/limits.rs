@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use tanda_model::manage::browse::Load;
-use tanda_model::{Content, Form, Overflow, ReachedLimit};
+use tanda_model::{Content, Form, Ordering, Overflow, ReachedLimit};
 
 use crate::leader::queue::Queue;
 use crate::leader::queue::dead_letters::rules::keeps_dead_letters;
@@ -139,6 +139,13 @@ impl LengthLimits<'_> {
         let pending_bytes = queue.body_lens.pending.saturating_sub(bytes);
         queue.settings().max_messages.is_some_and(|max| depth > max)
             || self.max_bytes().is_some_and(|max| pending_bytes > max)
+    }
+
+    /// Whether a dropped message may still hold its ordering group, and so hide the oldest message.
+    /// The sender of its dead letter continues to drop the overflow.
+    pub(crate) fn waits_for_letter(&self) -> bool {
+        self.0.settings().ordering != Ordering::None
+            && self.0.pending_dead_letters.ends_with_overflow()
     }
 
     /// Whether the queue stays within its limits with `added`.
