@@ -77,6 +77,8 @@ impl World {
         self.trace.event(self.now, "backup", 0, &[]);
         if self.is_backing_up() {
             self.backup_asked = self.history.amqp.clone();
+            let created = self.history.queues.iter().filter(|(_, it)| it.exists);
+            self.backup_queues = created.map(|(name, _)| name.clone()).collect();
             self.backup_span = Span {
                 asked: tick,
                 ready: tick,
@@ -99,6 +101,9 @@ impl World {
             BackupStep::Ready => {
                 self.backup_span.ready = self.history.tick();
                 self.backup_groups = self.history.placements.unchanged_since(Millis::NEVER);
+                // The meta group is saved first, and may lack a later queue. Such a queue is
+                // therefore checked by itself.
+                (self.backup_groups).retain(|name, _| self.backup_queues.contains(name));
             }
             BackupStep::Held | BackupStep::Read | BackupStep::Refused => {}
             BackupStep::Failed(error) => {

@@ -131,7 +131,9 @@ struct World {
     backup_span: Span,
     /// The AMQP history at the time of that request.
     backup_asked: Amqp,
-    /// The group of each queue when that backup was ready.
+    /// The queues whose creation was confirmed by then.
+    backup_queues: Vec<String>,
+    /// The group of each of them when that backup was ready.
     backup_groups: QueueGroups,
     group_backup: Option<GroupBackup>,
     weights: Weights,
@@ -197,6 +199,7 @@ impl World {
             backups_done: 0,
             backup_span: Span { asked: 0, ready: 0 },
             backup_asked: Amqp::default(),
+            backup_queues: Vec::new(),
             backup_groups: QueueGroups::new(),
             group_backup: None,
             schedule,
