@@ -2,7 +2,8 @@
 //!
 //! Three fields of an entry (`next`, `group` and `location`) belong to the leader, which links
 //! messages into its lists through them. They share the entry so that a message costs one cache
-//! line; the replicated state only uses them to track free slots.
+//! line; the replicated state only uses them to track free slots. The leader's `Unready` index is
+//! here too.
 
 use tanda_model::{Form, Lsn, MessageId};
 

@@ -3,6 +3,7 @@
 //! Every entry has a generation bit. A snapshot begins by flipping the engine's generation, which
 //! marks all existing entries as not yet copied. A change copies such an entry first, and a walk
 //! copies the rest. New messages get the new bit, because their records follow in the log.
+//! Schedules and deduplication keys have such a bit too.
 
 use std::ops::Range;
 use std::sync::Arc;
