@@ -33,7 +33,9 @@ impl JobFindings<'_> {
             .into_iter()
             .any(|it| it.jobs.completed > 0 && it.streak.is_none())
         {
-            return Some(Cause::Retrying.since(since));
+            // A short burst that leaves a backlog of retries belongs to the rule for backoffs.
+            let is_burst = span_ms(streak) < self.threshold_ms && self.trend.backoff.is_some();
+            return (!is_burst).then(|| Cause::Retrying.since(since));
         }
         let names = AttentionSubject {
             fairness_key: Some(key.key.clone()),
@@ -48,7 +50,7 @@ impl JobFindings<'_> {
     }
 
     fn is_failing(&self, key: &KeyJobs, streak: Streak) -> bool {
-        let span_ms = streak.first_ago_ms.saturating_sub(streak.last_ago_ms);
+        let span_ms = span_ms(streak);
         let gap_ms = span_ms / streak.failures.saturating_sub(1).max(1);
         let continues = span_ms >= self.threshold_ms
             && is_recent(streak.last_ago_ms, gap_ms, self.threshold_ms)
@@ -95,6 +97,10 @@ impl JobFindings<'_> {
     const fn ago(&self, ms: u64) -> Millis {
         Millis(self.now.0.saturating_sub(ms))
     }
+}
+
+const fn span_ms(streak: Streak) -> u64 {
+    streak.first_ago_ms.saturating_sub(streak.last_ago_ms)
 }
 
 fn about(condition: Condition, wait: &Wait) -> Condition {

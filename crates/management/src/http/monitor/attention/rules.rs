@@ -10,7 +10,7 @@ use super::{
     inspection::Inspection,
     job_trend::Delays,
     purpose::Purpose,
-    trend::{Failures, Stall, Trend, backlog},
+    trend::{Stall, Trend, backlog},
 };
 
 /// A consumer that holds more messages than this has a backlog of its own.
@@ -204,7 +204,7 @@ impl Rules<'_> {
             _ if !self.has_lasted(stall.since, self.wait_ms_max()) => None,
             Purpose::Storage => None,
             // A client that polls has no subscription.
-            Purpose::Work if self.failures().is_some() => None,
+            Purpose::Work if self.keeps_failing() => None,
             Purpose::Work => Some(Cause::NoConsumer.since(stall.since)),
             Purpose::DeadLetters { source } => {
                 let names = AttentionSubject {
@@ -223,8 +223,14 @@ impl Rules<'_> {
 
     /// A consumer that disconnects returns its messages once, which is not a period of failures.
     fn failures(&self) -> Option<Condition> {
-        let Failures { first_at, last_at } = self.trend.failures?;
-        (first_at.until(last_at) >= self.threshold_ms).then(|| Cause::Retrying.since(first_at))
+        let period = self.trend.failures.filter(|it| it.is_confirmed)?;
+        Some(Cause::Retrying.since(period.first_at))
+    }
+
+    fn keeps_failing(&self) -> bool {
+        (self.trend.failures).is_some_and(|it| {
+            it.is_confirmed && it.is_recent(self.trend.seen_at, self.threshold_ms)
+        })
     }
 
     fn growth(&self) -> Option<Condition> {

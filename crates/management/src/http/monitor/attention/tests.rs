@@ -244,6 +244,49 @@ fn a_backlog_in_backoff_is_listed_until_more_jobs_succeed_than_have_failed() {
 }
 
 #[test]
+fn a_listed_period_of_failures_keeps_its_code_during_a_long_backoff() {
+    // Samples see the first failure late, so an inspection can list the period before they do.
+    for end in (5..=120).step_by(5) {
+        let seen = watch(90, |q, second| {
+            if second <= end {
+                q.fail("a", 3);
+                q.set_retrying("a", 3 * second / 5);
+            }
+            if second == 5 {
+                q.began_to_fail("a", 5);
+            }
+        });
+        let expected = if end < 60 {
+            "65 backoff"
+        } else {
+            "60 retrying"
+        };
+        assert_eq!(seen, expected, "the failures end at {end} s");
+    }
+}
+
+#[test]
+fn a_period_of_failures_ends_with_its_retries_and_hides_no_missing_consumer() {
+    let after_failures = |step: &dyn Fn(&mut FakeQueue)| {
+        watch(11, |q, second| match second {
+            ..=100 => {
+                q.fail("a", 1);
+                q.set_retrying("a", 1);
+            }
+            300.. => step(q),
+            _ => {}
+        })
+    };
+    let only_scheduled_jobs = after_failures(&|q| {
+        q.set_retrying("a", 0);
+        q.depths().delayed = 5;
+    });
+    assert_eq!(only_scheduled_jobs, "65 retrying, 300 ok");
+    let abandoned = after_failures(&|q| (q.depths().consumers, q.depths().ready) = (0, 5));
+    assert_eq!(abandoned, "65 retrying, 360 no_consumer");
+}
+
+#[test]
 fn occasional_failures_postponements_and_polling_are_not_listed() {
     let occasional = watch(11, |q, second| {
         q.fail("a", 1);

@@ -8,7 +8,11 @@ use tanda_model::{
     settings::Setting,
 };
 
-use super::{inspection::Inspection, job_trend::JobTrend};
+use super::{
+    condition::{Cause, Condition},
+    inspection::Inspection,
+    job_trend::JobTrend,
+};
 use crate::http::monitor::sampler::SampledSlice;
 
 /// Times are those of this node's monotonic clock. The age of a message proves nothing, because
@@ -45,7 +49,9 @@ pub(super) struct Trend {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Failures {
     pub(super) first_at: Millis,
-    pub(super) last_at: Millis,
+    last_at: Millis,
+    /// It has lasted for the threshold, or another rule has listed it.
+    pub(super) is_confirmed: bool,
 }
 
 /// Inspections that have failed in a row.
@@ -142,26 +148,28 @@ impl Trend {
         if let Some(stall) = &mut self.stall {
             stall.failures += failed;
         }
+        let retrying = (sample.outcomes.as_ref()).map_or(sample.depths.delayed, |it| it.retrying);
         self.failures = match self.failures {
             _ if completed > failed => None,
-            period if failed > 0 => Some(Failures {
-                first_at: period.map_or(now, |it| it.first_at),
-                last_at: now,
-            }),
+            Some(period) if failed > 0 => Some(period.extended(now, threshold_ms)),
+            None if failed > 0 => Some(Failures::new(now)),
             // A long backoff ends no listed period.
-            Some(period)
-                if sample.depths.delayed > 0
-                    && period.first_at.until(period.last_at) >= threshold_ms =>
-            {
-                Some(period)
-            }
-            period => period.filter(|it| it.last_at.until(now) <= 2 * threshold_ms),
+            Some(period) if retrying > 0 && period.is_confirmed => Some(period),
+            period => period.filter(|it| it.is_recent(now, threshold_ms)),
         };
         self.growth
             .record(now, backlog(&sample.depths), threshold_ms);
         (self.group, self.leader, self.seen_at) = (sample.group, slice.leader, now);
         (self.depths, self.totals) = (sample.depths, totals);
         self.update_periods(now);
+    }
+
+    /// An inspection or a stall can show failures before the samples span the threshold. The entry
+    /// must then keep its code and its time when the failures pause for a backoff.
+    pub(super) fn on_listed(&mut self, condition: &Condition) {
+        if let (Cause::Retrying, Some(period)) = (condition.cause, &mut self.failures) {
+            (period.first_at, period.is_confirmed) = (condition.since, true);
+        }
     }
 
     /// Consumers are not responsible for the time in which only cooling keys have messages.
@@ -222,6 +230,28 @@ impl Trend {
     /// Whether no client subscribes to the queue or holds one of its messages.
     pub(super) const fn is_unattended(&self) -> bool {
         self.depths.consumers + self.depths.unacked == 0
+    }
+}
+
+impl Failures {
+    const fn new(now: Millis) -> Self {
+        Self {
+            first_at: now,
+            last_at: now,
+            is_confirmed: false,
+        }
+    }
+
+    const fn extended(self, now: Millis, threshold_ms: u64) -> Self {
+        Self {
+            last_at: now,
+            is_confirmed: self.is_confirmed || self.first_at.until(now) >= threshold_ms,
+            ..self
+        }
+    }
+
+    pub(super) const fn is_recent(self, now: Millis, threshold_ms: u64) -> bool {
+        self.last_at.until(now) <= 2 * threshold_ms
     }
 }
 

@@ -208,6 +208,7 @@ pub(super) fn fill(
         };
         let (found, lost) = (rules.condition(), losses.remove(&queue).unwrap_or_default());
         if let Some(entry) = Entry::new(queue.clone(), trend.depths, found, own.conditions, lost) {
+            trend.on_listed(&entry.condition);
             snapshot.entries.push(entry);
         } else if rules.is_undecided() {
             snapshot.undecided.push(queue);

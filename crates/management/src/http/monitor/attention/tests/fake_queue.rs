@@ -112,6 +112,11 @@ impl FakeQueue {
         (streak.failures, streak.last_ago_ms) = (streak.failures + count, 0);
     }
 
+    /// Moves the first failure of a key's series to a time between two samples.
+    pub(super) fn began_to_fail(&mut self, key: &str, seconds_ago: u64) {
+        self.key(key).streak.get_or_insert_default().first_ago_ms = 1000 * seconds_ago;
+    }
+
     pub(super) fn defer(&mut self, count: u64) {
         self.count(Counter::Deliver, count);
         self.outcomes().jobs.deferred += count;
