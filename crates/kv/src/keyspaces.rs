@@ -10,6 +10,8 @@ use crate::change::Change;
 use crate::commands::ReplyBudget;
 use crate::keyspace::{Keyspace, Outcome, Step};
 use crate::op::{KeyFilter, KvError, KvReply, KvRequest};
+use crate::snapshot::Slice;
+use crate::store::Store;
 use crate::typed::{DataType, Namespace, Objects};
 
 /// The kind byte in the header of key-value records.
@@ -24,7 +26,11 @@ const TIMER_BUDGET: usize = 1_024;
 /// then call [`start`](Self::start) before executing requests.
 #[derive(Debug)]
 pub struct Keyspaces {
-    pub(crate) spaces: BTreeMap<VhostId, Keyspace>,
+    spaces: BTreeMap<VhostId, Keyspace>,
+    /// The virtual hosts that the snapshot in progress has not finished; the next one is last.
+    unwritten: Vec<VhostId>,
+    /// The keys of that next one, if it was deleted. A restore would reject a part of a key.
+    deleted: Option<Store>,
     hasher: RandomState,
     is_live: bool,
     /// The end of the log at startup.
@@ -70,6 +76,8 @@ impl Keyspaces {
     pub fn new(hasher: &RandomState) -> Self {
         Self {
             spaces: BTreeMap::new(),
+            unwritten: Vec::new(),
+            deleted: None,
             hasher: hasher.clone(),
             is_live: false,
             start: Lsn::ZERO,
@@ -215,7 +223,38 @@ impl Keyspaces {
 
     /// Drops a deleted virtual host's keyspace.
     pub fn apply_vhost_deleted(&mut self, vhost: VhostId) {
-        self.spaces.remove(&vhost);
+        if let Some(space) = self.spaces.remove(&vhost)
+            && space.store.is_partly_written()
+        {
+            self.deleted = Some(space.store);
+        }
+    }
+
+    /// Begins a snapshot of the present keys. Call [`Self::snapshot`] until it is complete.
+    pub fn begin_snapshot(&mut self) {
+        self.unwritten = self.spaces.keys().rev().copied().collect();
+        self.deleted = None;
+        for space in self.spaces.values_mut() {
+            space.store.begin_snapshot();
+        }
+    }
+
+    /// Appends the records of about `budget` more keys and elements to `out`, and reduces `budget`
+    /// accordingly. Returns true when the snapshot is complete.
+    #[must_use]
+    pub fn snapshot(&mut self, now: Millis, budget: &mut usize, out: &mut Vec<Vec<u8>>) -> bool {
+        let Some(vhost) = self.unwritten.last().copied() else {
+            return true;
+        };
+        let mut slice = Slice::new(now, vhost, *budget, out);
+        let present = self.spaces.get_mut(&vhost).map(|it| &mut it.store);
+        let store = self.deleted.as_mut().or(present);
+        if store.is_none_or(|it| it.write_snapshot(&mut slice)) {
+            self.unwritten.pop();
+            self.deleted = None;
+        }
+        *budget = slice.finish();
+        self.unwritten.is_empty()
     }
 
     /// Removes inconsistent entries after salvaging a log with gaps.

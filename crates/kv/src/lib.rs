@@ -43,4 +43,3 @@ pub use op::{
     KvRequest, KvWrite, ListSide, RankingPart, RankingSpan, RemovedPart, TakenFrom, VersionedDatum,
 };
 pub use shared_bytes::SharedBytes;
-pub use snapshot::SnapshotCursor;

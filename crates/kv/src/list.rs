@@ -171,8 +171,13 @@ impl List {
     }
 
     pub(crate) fn has(&self, position: i64) -> bool {
-        let part = self.parts.get(self.part_at(position));
-        part.is_some_and(|part| part.find(position).is_ok())
+        self.get(position).is_some()
+    }
+
+    pub(crate) fn get(&self, position: i64) -> Option<&Datum> {
+        let part = self.parts.get(self.part_at(position))?;
+        let (_, datum) = part.items.get(part.find(position).ok()?)?;
+        Some(datum)
     }
 
     /// Removes the item at `position`.

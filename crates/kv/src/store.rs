@@ -12,6 +12,7 @@ use crate::body::{Body, Key, NEVER};
 use crate::change::{Change, Counters};
 use crate::datum::{Datum, KeyType};
 use crate::id_map::IdMap;
+use crate::snapshot::{Progress, Slice, Snapshot};
 use crate::typed::Namespace;
 
 /// Deleted collections larger than this are freed incrementally.
@@ -40,6 +41,7 @@ pub(crate) struct Store {
     bytes: usize,
     /// Deleted collections awaiting incremental cleanup, with their sizes.
     garbage: Vec<(usize, Body)>,
+    snapshot: Option<Box<Snapshot>>,
 }
 
 impl Store {
@@ -56,11 +58,39 @@ impl Store {
             hasher: hasher.clone(),
             bytes: 0,
             garbage: Vec::new(),
+            snapshot: None,
         }
     }
 
-    pub(crate) const fn memory_bytes(&self) -> usize {
-        self.bytes
+    pub(crate) fn memory_bytes(&self) -> usize {
+        self.bytes + self.snapshot.as_ref().map_or(0, |it| it.memory_bytes())
+    }
+
+    pub(crate) fn begin_snapshot(&mut self) {
+        self.snapshot = Some(Box::new(Snapshot::new(self.counters.id)));
+    }
+
+    pub(crate) fn is_partly_written(&self) -> bool {
+        self.snapshot.as_ref().is_some_and(|it| it.has_begun())
+    }
+
+    /// Fills a slice of the snapshot. Returns true if no key is left.
+    pub(crate) fn write_snapshot(&mut self, slice: &mut Slice<'_>) -> bool {
+        let mut counters = Vec::new();
+        // A read creates a keyspace without a record, so a replica does not have it.
+        if self.counters != Counters::default() {
+            let version = self.retired_version;
+            counters.push(Change::Counters(self.counters));
+            counters.extend((version > 0).then_some(Change::Version { version }));
+        }
+        while let Some(snapshot) = self.snapshot.as_mut().filter(|_| !slice.is_full()) {
+            match snapshot.advance(&self.keys, &counters, slice) {
+                Progress::Continues => {}
+                Progress::Released(body) => self.defer_drop(body),
+                Progress::Complete => self.snapshot = None,
+            }
+        }
+        self.snapshot.is_none()
     }
 
     /// The number of keys, in which a blob counts once.
@@ -195,8 +225,11 @@ impl Store {
     }
 
     /// Applies one change. A change to a missing key or one of another type is ignored: a snapshot
-    /// may be newer than the first records replayed after it.
+    /// of an earlier release may be newer than the first records replayed after it.
     pub(crate) fn apply(&mut self, id: u64, change: Change) {
+        if let Some(snapshot) = &mut self.snapshot {
+            snapshot.before_change(id, &self.keys, &change);
+        }
         match change {
             Change::Counters(counters) => self.counters.raise(counters),
             Change::Created {
@@ -293,7 +326,7 @@ impl Store {
         if let Some(key) = self.keys.remove(id) {
             self.bytes -= key.memory_bytes();
             self.chunk_maps.remove(&id);
-            self.defer_drop(key.body);
+            self.discard(id, key.body);
         }
     }
 
@@ -308,7 +341,17 @@ impl Store {
             }
         });
         if let Some(removed) = removed {
-            self.defer_drop(Body::List(Box::new(removed)));
+            self.discard(id, Body::List(Box::new(removed)));
+        }
+    }
+
+    fn discard(&mut self, id: u64, removed: Body) {
+        let unneeded = match &mut self.snapshot {
+            Some(snapshot) => snapshot.keep(id, removed),
+            None => Some(removed),
+        };
+        if let Some(body) = unneeded {
+            self.defer_drop(body);
         }
     }
 

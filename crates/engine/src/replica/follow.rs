@@ -71,7 +71,7 @@ impl Replica {
             .encode(&mut record, queue, now);
             record
         });
-        let progress = SnapshotProgress::begin(&self.state, now, order);
+        let progress = SnapshotProgress::begin(&mut self.state, now, order);
         self.following.snapshot = Some((progress, skipped.collect()));
     }
 

@@ -149,11 +149,8 @@ impl Replica {
     /// A snapshot of the state, taken in one step. `position` is the end of the replayed log.
     pub fn snapshot(&mut self, position: Lsn) -> Vec<Vec<u8>> {
         let mut records = Vec::new();
-        let mut progress = Some(SnapshotProgress::begin(
-            &self.state,
-            self.newest_time(),
-            position,
-        ));
+        let now = self.newest_time();
+        let mut progress = Some(SnapshotProgress::begin(&mut self.state, now, position));
         while let Some(it) = progress {
             let throttles = self.throttles.for_snapshot(position);
             progress = it.advance(&mut self.state, throttles, 1 << 20, &mut records);

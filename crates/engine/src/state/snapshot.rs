@@ -2,9 +2,9 @@
 //! ([ADR 5](../../../../docs/adr/0005-snapshots-pages-cold-segments.md)).
 //!
 //! Messages, schedules and unexpired deduplication keys are copied exactly as they were
-//! ([`super::queue::snapshot`]). The rest, such as policies, users and bindings, may be newer than
-//! that position. This is harmless, because its records set absolute values and are replayed
-//! afterwards.
+//! ([`super::queue::snapshot`]), and so is key-value data. The rest, such as policies, users and
+//! bindings, may be newer than that position. Its records set absolute values, so the log can be
+//! replayed onto it.
 
 use std::sync::Arc;
 
@@ -47,7 +47,7 @@ enum Stage {
     Parameters(Option<ParameterKey>),
     /// Users after this one.
     Users(Option<Arc<str>>),
-    Keyspaces(tanda_kv::SnapshotCursor),
+    Keyspaces,
     /// Throttle buckets from this one on.
     Buckets(u32),
     /// A queue; `None` before its own record.
@@ -60,8 +60,9 @@ enum Stage {
 }
 
 impl SnapshotProgress {
-    pub(crate) fn begin<Q: QueueRole>(state: &State<Q>, now: Millis, position: Lsn) -> Self {
+    pub(crate) fn begin<Q: QueueRole>(state: &mut State<Q>, now: Millis, position: Lsn) -> Self {
         state.queues.generation.turn();
+        state.keyspaces.begin_snapshot();
         Self {
             now,
             position,
@@ -120,14 +121,14 @@ impl SnapshotProgress {
                 }
                 Stage::Users(after) => {
                     match state.users.snapshot(after.as_deref(), encoder(now, out)) {
-                        None => Stage::Keyspaces(tanda_kv::SnapshotCursor::default()),
+                        None => Stage::Keyspaces,
                         next => Stage::Users(next),
                     }
                 }
-                Stage::Keyspaces(cursor) => {
-                    let next = state.keyspaces.snapshot(now, cursor, &mut left, out);
-                    next.map_or(Stage::Buckets(0), Stage::Keyspaces)
-                }
+                Stage::Keyspaces => match state.keyspaces.snapshot(now, &mut left, out) {
+                    true => Stage::Buckets(0),
+                    false => Stage::Keyspaces,
+                },
                 Stage::Buckets(from) => {
                     let next = throttles.snapshot_buckets(from, now, self.position, out);
                     let examined = next.unwrap_or_else(|| throttles.buckets.end()) - from;

@@ -6,6 +6,7 @@ use tanda_model::{
     Caller, Datum, DatumForm, EngineConfig, KvOp, KvRead, KvReply, KvWrite, Lsn, Millis, VhostId,
 };
 
+use super::snapshots::between_all_slices;
 use super::world::{World, set};
 
 const CHUNK_BYTES: usize = 5_000;
@@ -136,4 +137,18 @@ fn a_blob_that_lacks_a_chunk_stops_the_start_until_it_is_salvaged() {
             .key_count(VhostId::DEFAULT),
         0
     );
+}
+
+#[test]
+fn a_snapshot_alone_has_the_whole_blob_that_a_commit_or_a_write_replaces() {
+    let prepare = || {
+        let mut w = with_blob(World::new());
+        upload(&mut w, &content(1), Expiry::Never);
+        w
+    };
+    let is_same = |restored: &mut World, expected: &mut World| {
+        assert_eq!(value(restored, "k"), value(expected, "k"));
+    };
+    between_all_slices(prepare, |w| step(w, UploadStep::Commit), is_same);
+    between_all_slices(prepare, |w| w.did("k", set("small")), is_same);
 }

@@ -14,6 +14,7 @@ mod model;
 mod random;
 mod restarts;
 mod scans;
+mod snapshots;
 mod values;
 mod waits;
 mod world;

@@ -297,8 +297,17 @@ impl Run {
         assert_eq!(self.world.everything(), before, "after a restart");
         if let Some(capture) = self.finished_capture() {
             let mut records: Vec<_> = capture.records.into_iter().map(|it| (Lsn(1), it)).collect();
+            assert_eq!(
+                World::started(&records, self.world.now).everything(),
+                self.world.restarted_at(capture.at).everything(),
+                "after a restore of the snapshot alone"
+            );
+            // The keys in a snapshot of an earlier release may be newer than its position.
+            let mut newer = self.world.snapshot();
             let log = self.world.log.0.iter().filter(|(at, _)| *at >= capture.at);
-            records.extend(log.cloned());
+            records.extend(log.clone().cloned());
+            newer.extend(log.cloned());
+            assert_eq!(World::started(&newer, self.world.now).everything(), before);
             let mut captured = World::started(&records, self.world.now);
             assert_eq!(
                 captured.everything(),

@@ -110,6 +110,20 @@ impl World {
         Self::started(&self.log.0, self.now)
     }
 
+    /// Starts a broker from the records before `end`.
+    pub(crate) fn restarted_at(&self, end: Lsn) -> Self {
+        let count = self.log.0.partition_point(|(at, _)| *at < end);
+        Self::started(&self.log.0[..count], self.now)
+    }
+
+    /// A snapshot of the present state, as records to start from.
+    pub(crate) fn snapshot(&mut self) -> Vec<(Lsn, Vec<u8>)> {
+        self.engine.begin_snapshot(Millis(self.now), &self.log);
+        let mut records = Vec::new();
+        while !self.engine.snapshot_slice(1, &mut records) {}
+        records.into_iter().map(|it| (Lsn(1), it)).collect()
+    }
+
     fn request(&mut self, request: Request) {
         let mut out = Vec::new();
         let now = Millis(self.now);

@@ -10,7 +10,6 @@ use crate::leader::host::routes::RouteState;
 use crate::leader::host::status::Status;
 use crate::leader::inspect::consistency::Consistency;
 use crate::leader::paging::relocate::Relocator;
-use crate::state::snapshot::SnapshotProgress;
 
 impl Engine {
     /// Read-only counters and lookups.
@@ -70,11 +69,12 @@ impl Engine {
     pub fn begin_snapshot(&mut self, now: Millis, journal: &dyn Journal) -> Lsn {
         assert!(self.snapshot.is_none(), "one snapshot at a time");
         let now = now.max(self.inbound.ids.newest());
-        self.snapshot = Some(SnapshotProgress::begin(
-            self.core.state(),
-            now,
-            journal.order(),
-        ));
+        self.snapshot = Some(
+            self.core
+                .change()
+                .store
+                .begin_snapshot(now, journal.order()),
+        );
         journal.end()
     }
 

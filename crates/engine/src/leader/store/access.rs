@@ -209,6 +209,10 @@ impl QueueStore {
         policies.match_exchange(&mut self.state.topology, id)
     }
 
+    pub(crate) fn begin_snapshot(&mut self, now: Millis, position: Lsn) -> SnapshotProgress {
+        SnapshotProgress::begin(&mut self.state, now, position)
+    }
+
     pub(crate) fn advance_snapshot(
         &mut self,
         snapshot: SnapshotProgress,
