@@ -31,6 +31,7 @@ pub use leader::policy::preview::PolicyPreview;
 pub use record::{may_hold_contents, named_snapshot, snapshot_record};
 pub use replica::describe::describe_snapshot;
 pub use replica::expand::{expand_for_replica, expand_state};
+pub use replica::key_repair::{KeyRepair, OmittedKey};
 pub use replica::merge::{AbsentQueue, Merge, Merged};
 pub use replica::salvage::{Inlined, inline_contents, record_kind};
 pub use replica::{ReadPage, ReplayCounts, Replica};

@@ -257,11 +257,20 @@ impl Keyspaces {
         self.unwritten.is_empty()
     }
 
-    /// Removes inconsistent entries after salvaging a log with gaps.
-    pub fn repair(&mut self) {
-        for space in self.spaces.values_mut() {
-            space.store.repair();
+    /// Removes the keys that [`Self::start`] would reject, and appends the records of their
+    /// deletion to `out`. Returns the names of clients' keys among them.
+    pub fn repair(&mut self, now: Millis, out: &mut Vec<Vec<u8>>) -> Vec<(VhostId, Box<str>)> {
+        let mut names = Vec::new();
+        for (vhost, space) in &mut self.spaces {
+            for (id, name) in space.store.repair() {
+                let mut record = Vec::new();
+                begin_kv_record(&mut record, now, *vhost);
+                Change::Deleted.encode(id, &mut record);
+                out.push(record);
+                names.extend(name.map(|it| (*vhost, it)));
+            }
         }
+        names
     }
 
     /// Ends recovery and builds the name index and timers. `end` is the end of the log.

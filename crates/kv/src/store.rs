@@ -147,9 +147,9 @@ impl Store {
         }
     }
 
-    /// After salvage: removes empty collections, incomplete blobs, and all but the newest key of
-    /// each name.
-    pub(crate) fn repair(&mut self) {
+    /// Removes empty collections, incomplete blobs, and all but the newest key of each name.
+    /// Returns their ids, with the names of clients' keys.
+    pub(crate) fn repair(&mut self) -> Vec<(u64, Option<Box<str>>)> {
         let mut newest = BTreeMap::new();
         let mut invalid = Vec::new();
         for (id, key) in self.keys.iter() {
@@ -159,12 +159,22 @@ impl Store {
                 invalid.extend(newest.insert((key.namespace(), &key.name), id));
             }
         }
-        for id in invalid {
+        let mut removed = self.remove_all(invalid);
+        removed.extend(self.remove_all(self.damaged_blobs()));
+        removed
+    }
+
+    fn remove_all(&mut self, ids: Vec<u64>) -> Vec<(u64, Option<Box<str>>)> {
+        let remove = |id| {
+            let key = self
+                .keys
+                .get(id)
+                .filter(|it| it.namespace() == Namespace::Keys);
+            let name = key.map(|it| it.name.clone());
             self.remove(id);
-        }
-        for id in self.damaged_blobs() {
-            self.remove(id);
-        }
+            (id, name)
+        };
+        ids.into_iter().map(remove).collect()
     }
 
     fn damaged_blobs(&self) -> Vec<u64> {

@@ -11,6 +11,8 @@ use std::{
     sync::Arc,
 };
 
+use tanda_engine::KeyRepair;
+pub use tanda_engine::OmittedKey;
 use tanda_model::Millis;
 use tanda_node::{
     ClockAnchor, MachineTime, Node, OpenError, Restore, StreamError, StreamHeader, StreamKind,
@@ -92,17 +94,34 @@ fn open<R: Read>(backup: R) -> Result<StreamReader<R>, StreamError> {
     }
 }
 
-/// Creates `data_dir` from a backup. The directory must not exist or must be empty.
+/// Creates `data_dir` from a backup. The directory must not exist or must be empty. Logs a warning
+/// for each key that [`restore_and_list_omitted`] would return.
 ///
 /// # Errors
 /// See [`RestoreFailure`].
 pub fn restore(backup: impl Read, data_dir: &Path) -> Result<Restored, RestoreFailure> {
+    let (restored, omitted) = restore_and_list_omitted(backup, data_dir)?;
+    for OmittedKey { vhost, name } in omitted {
+        tracing::warn!(?vhost, key = ?name, "left out a key that changed during the backup");
+    }
+    Ok(restored)
+}
+
+/// Like [`restore`], but returns the keys that it has left out. A backup of release 0.1.2 or
+/// earlier can hold an incomplete key, or an older key with the name of another.
+///
+/// # Errors
+/// See [`RestoreFailure`].
+pub fn restore_and_list_omitted(
+    backup: impl Read,
+    data_dir: &Path,
+) -> Result<(Restored, Vec<OmittedKey>), RestoreFailure> {
     let mut archive = open(backup).map_err(RestoreFailure::Archive)?;
     let partial = partial_path(data_dir);
     check_free(data_dir, &partial)?;
     let outcome = fill(&mut archive, &partial);
-    let bytes = match outcome {
-        Ok(bytes) => bytes,
+    let (bytes, omitted) = match outcome {
+        Ok(filled) => filled,
         Err(failure) => {
             // This call created the directory. If the removal fails, the next restore reports it.
             drop(fs::remove_dir_all(&partial));
@@ -110,11 +129,12 @@ pub fn restore(backup: impl Read, data_dir: &Path) -> Result<Restored, RestoreFa
         }
     };
     publish(&partial, data_dir)?;
-    Ok(Restored {
+    let restored = Restored {
         header: archive.header(),
         records: archive.records(),
         bytes,
-    })
+    };
+    Ok((restored, omitted))
 }
 
 pub(crate) fn partial_path(data_dir: &Path) -> PathBuf {
@@ -148,8 +168,11 @@ fn is_mount_point(dir: &Path) -> bool {
 }
 
 /// Writes all records into a new directory and opens it once, so that an unusable backup fails now.
-/// Returns the total size of the records.
-fn fill<R: Read>(archive: &mut StreamReader<R>, partial: &Path) -> Result<u64, RestoreFailure> {
+/// Returns the total size of the records, and the omitted keys.
+fn fill<R: Read>(
+    archive: &mut StreamReader<R>,
+    partial: &Path,
+) -> Result<(u64, Vec<OmittedKey>), RestoreFailure> {
     let dir = DataDir::open(partial).map_err(RestoreFailure::DataDir)?;
     let disk = Arc::new(dir.shard().map_err(RestoreFailure::DataDir)?);
     let config = dir.node_config().map_err(RestoreFailure::DataDir)?;
@@ -165,17 +188,24 @@ fn fill<R: Read>(archive: &mut StreamReader<R>, partial: &Path) -> Result<u64, R
             machine,
         },
     );
+    let mut keys = KeyRepair::new(config.engine.clone());
     while let Some(record) = archive.next_record().map_err(RestoreFailure::Archive)? {
+        keys.push(record);
         match ClockAnchor::from_record(record) {
             Some(found) => anchor = found,
             None => log.push(record).map_err(RestoreFailure::Write)?,
         }
         bytes += record.len() as u64;
     }
+    let mut deletions = Vec::new();
+    let omitted = keys.finish(&mut deletions);
+    for record in deletions {
+        log.push(&record).map_err(RestoreFailure::Write)?;
+    }
     log.finish().map_err(RestoreFailure::Write)?;
     let opened = Node::open(disk, config, continue_clock(partial, Some(anchor))?);
     opened.map_err(|error| RestoreFailure::Open(Box::new(error)))?;
-    Ok(bytes)
+    Ok((bytes, omitted))
 }
 
 /// Gives a new directory the anchor of its source. Returns the time at which to open it.

@@ -5,3 +5,4 @@ mod configuration;
 mod deployment;
 mod disk;
 mod queue_settings;
+mod restore;

@@ -42,7 +42,9 @@ pub use tanda_runtime::{
     node_key::NodeKeyProblem,
     read_only_disk::{ReadOnlyDisk, ReadOnlyFile},
     repair::{Inspection, RepairError, Verdict},
-    restore::{RestoreFailure, Restored, check_backup, restore},
+    restore::{
+        OmittedKey, RestoreFailure, Restored, check_backup, restore, restore_and_list_omitted,
+    },
 };
 pub use tls::{TlsFileError, TlsFileProblem, check_tls_files};
 

@@ -10,12 +10,13 @@ use std::{
 
 use clap::Args;
 use serde_json::json;
+use tanda_server::{OmittedKey, restore_and_list_omitted};
 
 use crate::{
     connect::{Target, credentials::UnusedKeyArgs},
     failure::Failure,
     output::done,
-    text::grouped,
+    text::{grouped, note},
 };
 
 /// Applies to the start of the download and to each chunk.
@@ -114,14 +115,23 @@ fn partial_path(file: &Path) -> PathBuf {
 pub(crate) fn restore(args: &RestoreArgs, json: bool) -> Result<(), Failure> {
     let file = File::open(&args.file)
         .map_err(|error| Failure::io(format!("open {}", args.file.display()), error))?;
-    let restored = tanda_server::restore(BufReader::new(file), &args.data_dir)
+    let (restored, omitted) = restore_and_list_omitted(BufReader::new(file), &args.data_dir)
         .map_err(|error| Failure::Refused(error.to_string()))?;
+    let mut omitted_keys = Vec::new();
+    for OmittedKey { vhost, name } in omitted {
+        note(format_args!(
+            "warning: key {name:?} in virtual host {vhost:?} changed during the backup, so an \
+             incomplete or older copy of it was left out; check that key after the start"
+        ));
+        omitted_keys.push(json!({ "vhost": vhost, "name": name }));
+    }
     let dir = args.data_dir.display().to_string();
     let document = json!({
         "data_dir": dir,
         "records": restored.records,
         "bytes": restored.bytes,
         "taken_at_ms": restored.header.taken_at_ms,
+        "omitted_keys": omitted_keys,
     });
     let text = format!("{} bytes restored in {dir}", grouped(restored.bytes));
     done(json, &document, &text)

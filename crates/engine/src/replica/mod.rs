@@ -8,6 +8,7 @@ pub(crate) mod describe;
 mod digest;
 pub(crate) mod expand;
 mod follow;
+pub(crate) mod key_repair;
 pub(crate) mod merge;
 pub(crate) mod messages;
 mod needed_pages;

@@ -106,7 +106,9 @@ impl Replica {
     /// Gives each queue whose own record is lost a name and default policies, and returns the
     /// names. Call it after the last record.
     pub fn name_lost_queues(&mut self) -> Vec<String> {
-        self.state.keyspaces.repair();
+        self.state
+            .keyspaces
+            .repair(self.newest_time, &mut Vec::new());
         let queues = self.state.queues.iter().map(|(_, queue)| &queue.state);
         let unnamed = queues.filter(|queue| !queue.is_named());
         let unnamed: BTreeMap<_, _> = unnamed
