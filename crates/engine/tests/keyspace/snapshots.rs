@@ -1,7 +1,8 @@
 //! A snapshot alone, as a backup has it, holds the keys as they were when it began.
 
 use tanda_model::{
-    AddedPart, AdminReply, AdminRequest, IndexRange, KvWrite, ListSide, Lsn, Millis, RemovedPart,
+    AddedPart, AdminReply, AdminRequest, IndexRange, KvReply, KvWrite, ListSide, Lsn, Millis,
+    RemovedPart, TakenFrom,
 };
 
 use super::world::{World, add, field, members, pop, push, remove, score, set};
@@ -27,7 +28,7 @@ pub(super) fn between_all_slices(
             &mut w.restarted_at(at),
         );
         records.extend(w.log.0.iter().filter(|it| it.0 >= at).cloned());
-        check(&mut World::started(&records, w.now), &mut w);
+        check(&mut World::started(&records, w.now), &mut w.restarted());
         if is_done {
             break;
         }
@@ -54,7 +55,21 @@ fn trim(start: i64, stop: i64) -> KvWrite {
 fn is_exact(change: impl Fn(&mut World)) {
     between_all_slices(with_all_types, change, |restored, expected| {
         assert_eq!(restored.everything(), expected.everything());
+        // An event log derives its sequence numbers from the positions.
+        assert_eq!(next_positions(restored), next_positions(expected));
     });
+}
+
+/// Where the list puts a new item at each end.
+fn next_positions(w: &mut World) -> Vec<Option<Box<TakenFrom>>> {
+    let position = |side| {
+        w.write("list", push(&["next"], side)).ok()?;
+        match w.does(pop("list", side, 0)) {
+            Ok(KvReply::Taken { origin, .. }) => Some(origin),
+            other => panic!("{other:?}"),
+        }
+    };
+    [ListSide::Front, ListSide::Back].map(position).into()
 }
 
 #[test]
@@ -160,4 +175,13 @@ fn a_busy_key_costs_a_snapshot_only_its_original_elements() {
     assert_eq!(memory_after_writes(&mut w), first);
     while !w.engine.snapshot_slice(1, &mut Vec::new()) {}
     assert!(w.engine.status().tenant_memory_bytes() < first);
+}
+
+#[test]
+fn a_value_that_is_deleted_before_its_turn_counts_once() {
+    let mut w = World::new();
+    w.did("v", set(&"x".repeat(100_000)));
+    w.engine.begin_snapshot(Millis(w.now), &w.log);
+    w.did("v", KvWrite::Delete);
+    assert!((100_000..110_000).contains(&w.engine.status().tenant_memory_bytes()));
 }

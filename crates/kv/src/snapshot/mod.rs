@@ -2,8 +2,8 @@
 //! has no log that could correct a newer key.
 //!
 //! A walk writes each key's present elements, and then the changes that undo what has happened to
-//! them since the snapshot began. A write therefore saves only what it replaces, however large its
-//! key is.
+//! them since the snapshot began. A write therefore costs one step for each element that it
+//! changes, however large its key is.
 
 mod original;
 mod slice;

@@ -36,7 +36,8 @@ impl Original {
     pub(super) fn of(key: &Key) -> Self {
         let (mut positions, mut bytes) = (ALL_POSITIONS, key.memory_bytes());
         if let Body::List(list) = &key.body {
-            positions = list.bounds().0..=list.bounds().1;
+            let (low, high) = list.bounds();
+            positions = low.saturating_add(1)..=high.saturating_sub(1);
         }
         if !matches!(key.body, Body::Value(_)) {
             bytes -= key.body.memory_bytes();
@@ -98,11 +99,14 @@ impl Original {
 
     /// Whether removed elements may include original ones.
     pub(super) fn needs(&self, removed: &Body) -> bool {
-        let Body::List(list) = removed else {
-            return true;
-        };
-        let first = list.from(*self.positions.start()).next();
-        first.is_some_and(|(position, _)| self.positions.contains(position))
+        match removed {
+            Body::Value(_) | Body::Blob(_) | Body::Counter(_) | Body::Lock { .. } => false,
+            Body::Map(_) | Body::Set(_) | Body::Ranking(_) => true,
+            Body::List(list) => {
+                let first = list.from(*self.positions.start()).next();
+                first.is_some_and(|(position, _)| self.positions.contains(position))
+            }
+        }
     }
 
     /// Returns the added bytes.
