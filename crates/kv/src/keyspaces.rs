@@ -172,6 +172,13 @@ impl Keyspaces {
         replies
     }
 
+    /// Frees about `budget` elements of deleted collections, for a replica, which runs no timers.
+    /// Returns false if there were none.
+    pub fn free_garbage(&mut self, budget: usize) -> bool {
+        let space = self.spaces.values_mut().find(|it| it.store.has_garbage());
+        space.map(|it| it.store.free_garbage(budget)).is_some()
+    }
+
     /// Cancels a blocked command and returns its `Cancelled` reply; `None` if there is none.
     #[must_use]
     pub fn cancel(&mut self, to: ReplyTo) -> Option<Reply> {

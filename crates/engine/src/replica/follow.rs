@@ -157,9 +157,10 @@ impl Replica {
         self.catalog_bytes() + (self.following.queue_bytes + throttles) as u64
     }
 
-    /// Takes a bounded step of dropping expired deduplication keys, idle throttle buckets and the
-    /// tables of empty queues. Returns true if the sweep over all queues is not complete.
+    /// Takes a bounded step of dropping expired deduplication keys, idle throttle buckets, deleted
+    /// collections and the tables of empty queues. Returns true if the sweep is not complete.
     pub fn sweep(&mut self) -> bool {
+        let had_garbage = self.state.keyspaces.free_garbage(SWEEP_STEPS as usize);
         let (now, it) = (self.newest_time(), &mut self.following);
         it.next_bucket = self.throttles.drop_idle(it.next_bucket, SWEEP_STEPS, now);
         let mut steps = 0;
@@ -167,7 +168,7 @@ impl Replica {
             steps += 1;
             if it.next_queue >= self.state.queues.end() {
                 (it.queue_bytes, it.swept_bytes, it.next_queue) = (it.swept_bytes, 0, 0);
-                return false;
+                return had_garbage;
             }
             if let Some(queue) = self.state.queues.get_mut(it.next_queue) {
                 let (state, index) = (&mut queue.state, &mut queue.by_position);

@@ -3,10 +3,10 @@
 use tanda_engine::{Engine, Journal as _, Replica};
 use tanda_model::{
     AdminReply, AdminRequest, EngineConfig, IndexRange, KvError, KvRead, KvReply, KvWrite,
-    ListSide, Lsn, Millis, VhostId,
+    ListSide, Lsn, Millis, RemovedPart, VhostId,
 };
 
-use super::world::{START, World, acquire, bool, field, pop, push, score, set};
+use super::world::{START, World, acquire, bool, field, pop, push, remove, score, set};
 
 #[test]
 fn tokens_and_versions_grow_across_restarts() {
@@ -78,6 +78,23 @@ fn keys_are_deleted_with_their_virtual_host() {
     let again = w.restarted();
     assert_eq!(again.engine.status().key_count(vhost), 0);
     assert_eq!(again.engine.status().key_count(VhostId::DEFAULT), 1);
+}
+
+#[test]
+fn a_follower_frees_deleted_and_trimmed_items() {
+    let trim = remove(RemovedPart::ItemsBut(IndexRange { start: 0, stop: 0 }));
+    for write in [KvWrite::Delete, trim] {
+        let mut w = World::new();
+        w.did("l", push(&["item"; 10_000], ListSide::Back));
+        w.did("l", write);
+        let mut follower = Replica::new(EngineConfig::default());
+        for (at, record) in &w.log.0 {
+            follower.replay(*at, record).unwrap();
+        }
+        let before = follower.memory_bytes();
+        while follower.sweep() {}
+        assert!(follower.memory_bytes() < before / 10);
+    }
 }
 
 #[test]
