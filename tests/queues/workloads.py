@@ -49,6 +49,7 @@ class Workload:
     first: list[Json] = field(default_factory=list)  # The options of messages before those.
     pause: Json | None = None
     listed_as: str | None = None
+    is_awaited: bool = False  # The next queue starts when the stored messages are handled.
 
 
 SHORT = {"queue-type": "classic", "max-length": 5}
@@ -59,6 +60,8 @@ FORWARDS = {"dead-letter-exchange": "", "dead-letter-routing-key": "steady"}
 URGENT = [{"fairness_key": "beta", "priority": 1}] * 2000
 
 FAULTY = {
+    # Failures that spread over a threshold would be `retrying`, so they precede all other load.
+    "all-failed": Workload("backoff", BACKOFF, acme_fails, stored=3, is_awaited=True),
     "abandoned": Workload("no_consumer", {}, None, stored=1),
     "hung": Workload("consumer_not_acking", {}, acme_hangs, stored=9),
     "paused": Workload("paused", {}, quick, stored=1, pause={}),
@@ -74,7 +77,6 @@ FAULTY = {
     "refuses": Workload("refusing", {**SHORT, "overflow": "reject-publish"}, takes(0.4), rate=9),
     "script": Workload("refusing", {"on-enqueue": "function on_enqueue() x() end"}, quick, rate=1),
     "tenant-fails": Workload("failing_tenant", ENDLESS, acme_fails, stored=2, rate=1),
-    "all-failed": Workload("backoff", BACKOFF, acme_fails, stored=9),
     "starved": Workload(
         "starved_tenant", {"priority-header": "tanda-priority"}, takes(0.4), stored=9, first=URGENT
     ),
@@ -135,10 +137,13 @@ class Workloads:
             await asyncio.sleep(0.1)
 
     async def _start(self, name: str, it: Workload) -> None:
+        handled = asyncio.Semaphore(0)
+
         async def handle(job: fila.AsyncDelivery) -> None:
             self.started.add((name, job.fairness_key))
             if name not in self.repaired:
                 await it.handler(job)
+            handled.release()
 
         self.broker.api("POST", f"queues/{name}/settings", it.settings)
         if it.pause is not None:
@@ -150,3 +155,5 @@ class Workloads:
             await self.client.producer.send_batch([fila.Message(name, "x", **o) for o in options])
         if it.handler:
             await self.client.consumer.work(name, handle, concurrency=2, grace=0.01)
+        for _ in range(it.stored if it.is_awaited else 0):
+            await asyncio.wait_for(handled.acquire(), TIMEOUT_S)

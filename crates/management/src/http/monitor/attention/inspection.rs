@@ -269,7 +269,7 @@ impl Inspector<'_> {
         clippy::wildcard_enum_match_arm,
         reason = "other states do not follow a failure"
     )]
-    const fn has_failed_head(&self, group: &HeldGroup) -> bool {
+    fn has_failed_head(&self, group: &HeldGroup) -> bool {
         match group.head_status {
             MessageStatus::Delayed { attempts, .. } | MessageStatus::Deciding { attempts } => {
                 attempts > 0
@@ -277,7 +277,8 @@ impl Inspector<'_> {
             MessageStatus::Leased { attempts, .. } => attempts > 1,
             // Without recent failures, the message only waits for a consumer.
             MessageStatus::Ready { attempts, .. } | MessageStatus::Throttled { attempts, .. } => {
-                attempts > 1 && (self.trend.failures.is_some() || !self.trend.is_unattended())
+                let keeps_failing = self.trend.has_recent_failures(self.threshold_ms);
+                attempts > 1 && (keeps_failing || !self.trend.is_unattended())
             }
             _ => false,
         }

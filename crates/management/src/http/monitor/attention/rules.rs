@@ -21,6 +21,8 @@ const GROWTH_MESSAGES_MIN: u64 = 100;
 pub(super) struct Rules<'a> {
     pub(super) trend: &'a Trend,
     pub(super) threshold_ms: u64,
+    /// The start of the round whose inspections are complete. The trend may be newer.
+    pub(super) round_at: Millis,
 }
 
 impl Rules<'_> {
@@ -56,7 +58,15 @@ impl Rules<'_> {
     /// Whether the queue may have been stuck since before this node started.
     pub(super) fn is_undecided(&self) -> bool {
         let stall = self.trend.stall;
-        stall.is_some_and(|it| it.may_be_older && !self.has_lasted(it.since, self.threshold_ms))
+        let is_new = |it: Stall| !self.has_lasted(it.since, self.threshold_ms);
+        stall.is_some_and(|it| it.may_be_older && (is_new(it) || self.awaits_inspection(it)))
+    }
+
+    /// Only an inspection recognizes some delay queues, so a queue first gets its turn for one.
+    fn awaits_inspection(&self, stall: Stall) -> bool {
+        self.trend.is_unattended()
+            && self.inspection().is_none()
+            && stall.since.until(self.round_at) < self.threshold_ms
     }
 
     /// Whether messages stand still, and the queue is unlisted only because its jobs are its first.
@@ -181,7 +191,9 @@ impl Rules<'_> {
             .unacked
             .saturating_mul(stall.since.until(trend.seen_at));
         let mean_ms = leased_ms.checked_div(stall.failures);
-        if trend.failures.is_some() && mean_ms.is_some_and(|it| it < self.threshold_ms / 4) {
+        if trend.has_recent_failures(self.threshold_ms)
+            && mean_ms.is_some_and(|it| it < self.threshold_ms / 4)
+        {
             return Some(Cause::Retrying.since(stall.since));
         }
         if trend.depths.unacked == 0 {
@@ -202,9 +214,15 @@ impl Rules<'_> {
     fn unattended(&self, stall: Stall) -> Option<Condition> {
         match self.purpose() {
             _ if !self.has_lasted(stall.since, self.wait_ms_max()) => None,
+            _ if self.awaits_inspection(stall) => None,
             Purpose::Storage => None,
             // A client that polls has no subscription.
-            Purpose::Work if self.keeps_failing() => None,
+            Purpose::Work
+                if self.failures().is_some()
+                    && self.trend.has_recent_failures(self.threshold_ms) =>
+            {
+                None
+            }
             Purpose::Work => Some(Cause::NoConsumer.since(stall.since)),
             Purpose::DeadLetters { source } => {
                 let names = AttentionSubject {
@@ -225,12 +243,6 @@ impl Rules<'_> {
     fn failures(&self) -> Option<Condition> {
         let period = self.trend.failures.filter(|it| it.is_confirmed)?;
         Some(Cause::Retrying.since(period.first_at))
-    }
-
-    fn keeps_failing(&self) -> bool {
-        (self.trend.failures).is_some_and(|it| {
-            it.is_confirmed && it.is_recent(self.trend.seen_at, self.threshold_ms)
-        })
     }
 
     fn growth(&self) -> Option<Condition> {

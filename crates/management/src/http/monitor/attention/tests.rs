@@ -287,6 +287,41 @@ fn a_period_of_failures_ends_with_its_retries_and_hides_no_missing_consumer() {
 }
 
 #[test]
+fn a_retry_does_not_hide_a_consumer_that_receives_nothing() {
+    let seen = watch(11, |q, second| {
+        q.depths().ready = 5;
+        if second == 10 {
+            q.fail("a", 1);
+            q.set_retrying("a", 1);
+        }
+    });
+    assert_eq!(seen, "65 retrying, 135 not_delivering");
+}
+
+#[test]
+fn failures_before_the_first_sample_keep_their_code() {
+    let mut q = FakeQueue::new();
+    q.fail("a", 30);
+    q.began_to_fail("a", 100);
+    q.set_retrying("a", 30);
+    q.idle_for(20);
+    assert_eq!(q.watch(11, |_, _| {}), "0 retrying");
+}
+
+#[test]
+fn a_tenant_in_backoff_is_listed_when_other_tenants_succeed() {
+    let seen = watch(11, |q, second| match second {
+        5 => {
+            q.fail("acme", 3);
+            q.set_retrying("acme", 3);
+        }
+        100 => q.complete("beta", 4, 10),
+        _ => {}
+    });
+    assert_eq!(seen, "65 backoff, 100 failing_tenant");
+}
+
+#[test]
 fn occasional_failures_postponements_and_polling_are_not_listed() {
     let occasional = watch(11, |q, second| {
         q.fail("a", 1);
@@ -323,6 +358,18 @@ fn a_requeue_loop_a_missing_consumer_and_growth_are_listed() {
         q.depths().ready = second;
     });
     assert_eq!(growing, "185 growing");
+}
+
+#[test]
+fn an_unattended_queue_is_listed_only_after_its_turn_for_an_inspection() {
+    // A round that begins after the threshold may have had too many queues to inspect.
+    for (round, expected) in [(10, "200 no_consumer"), (70, "70 no_consumer")] {
+        let seen = watch(11, |q, second| {
+            (q.depths().consumers, q.depths().ready) = (0, 5);
+            q.late_round = (second < 200).then_some(if second < round { 0 } else { round });
+        });
+        assert_eq!(seen, expected);
+    }
 }
 
 #[test]

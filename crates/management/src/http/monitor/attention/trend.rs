@@ -167,7 +167,10 @@ impl Trend {
     /// An inspection or a stall can show failures before the samples span the threshold. The entry
     /// must then keep its code and its time when the failures pause for a backoff.
     pub(super) fn on_listed(&mut self, condition: &Condition) {
-        if let (Cause::Retrying, Some(period)) = (condition.cause, &mut self.failures) {
+        // A sample after the inspection may have ended the period.
+        let has_ended = self.failures.is_none() && self.jobs.completed_at > condition.since;
+        if condition.cause == Cause::Retrying && !has_ended {
+            let period = (self.failures).get_or_insert_with(|| Failures::new(condition.since));
             (period.first_at, period.is_confirmed) = (condition.since, true);
         }
     }
@@ -227,6 +230,11 @@ impl Trend {
         self.stall = (depths.ready + depths.unacked > 0).then_some(self.stall.unwrap_or(new));
     }
 
+    /// Whether jobs still fail. A period of failures also lasts while they wait for their retries.
+    pub(super) fn has_recent_failures(&self, threshold_ms: u64) -> bool {
+        (self.failures).is_some_and(|it| it.is_recent(self.seen_at, threshold_ms))
+    }
+
     /// Whether no client subscribes to the queue or holds one of its messages.
     pub(super) const fn is_unattended(&self) -> bool {
         self.depths.consumers + self.depths.unacked == 0
@@ -250,7 +258,7 @@ impl Failures {
         }
     }
 
-    pub(super) const fn is_recent(self, now: Millis, threshold_ms: u64) -> bool {
+    const fn is_recent(self, now: Millis, threshold_ms: u64) -> bool {
         self.last_at.until(now) <= 2 * threshold_ms
     }
 }

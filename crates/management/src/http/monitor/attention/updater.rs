@@ -142,10 +142,12 @@ pub(super) fn due_inspections(
         let failed_at = trend.failed_inspections.map(|it| it.last_at);
         let due_at = failed_at.unwrap_or(due_at);
         let job_failed_at = trends.outcomes.get(key).and_then(|it| it.failed_at);
+        // The success of another key makes a backlog of retries one tenant's fault.
+        let completed_at = Some(trend.jobs.completed_at).filter(|_| trend.jobs.retrying > 0);
         let is_needed = has_condition
             || failed_at.is_some()
             || depths.messages > depths.delayed
-            || job_failed_at > last.map(|it| it.at);
+            || job_failed_at.max(completed_at) > last.map(|it| it.at);
         if due_at <= trend.seen_at && is_needed {
             let is_stalled = trend.stall.is_some_and(|it| it.since < trend.seen_at);
             let class = (key.0, has_condition, is_inert, is_stalled);
@@ -205,6 +207,7 @@ pub(super) fn fill(
         let rules = Rules {
             trend,
             threshold_ms,
+            round_at: snapshot.sampled_at.unwrap_or_default(),
         };
         let (found, lost) = (rules.condition(), losses.remove(&queue).unwrap_or_default());
         if let Some(entry) = Entry::new(queue.clone(), trend.depths, found, own.conditions, lost) {

@@ -33,6 +33,8 @@ pub(super) struct FakeQueue {
     pub(super) report: JobReport,
     pub(super) paused_for_a_time: u64,
     pub(super) is_absent: bool,
+    /// The updater is still busy with the round of this second, while the samples continue.
+    pub(super) late_round: Option<u64>,
 }
 
 /// Like [`FakeQueue::watch`], for a new queue.
@@ -50,6 +52,7 @@ impl FakeQueue {
             report: JobReport::default(),
             paused_for_a_time: 0,
             is_absent: false,
+            late_round: None,
         }
     }
 
@@ -117,6 +120,11 @@ impl FakeQueue {
         self.key(key).streak.get_or_insert_default().first_ago_ms = 1000 * seconds_ago;
     }
 
+    /// Makes the first sample show messages that have not changed for this long.
+    pub(super) const fn idle_for(&mut self, seconds: u64) {
+        (self.sample.at, self.sample.oldest_at) = (Millis(1000 * seconds), Some(Millis(0)));
+    }
+
     pub(super) fn defer(&mut self, count: u64) {
         self.count(Counter::Deliver, count);
         self.outcomes().jobs.deferred += count;
@@ -179,11 +187,14 @@ impl FakeQueue {
         monitor.on_slice(&round, &slice);
         monitor.on_round_end(&round);
         let due = due_inspections(monitor, now).into_iter();
-        let found = due
+        let found = (due.filter(|_| self.late_round.is_none()))
             .map(|(key, it)| (key, Some(self.inspect(&it))))
             .collect();
         let mut snapshot = Snapshot {
-            sampled_at: Some(now),
+            sampled_at: Some(
+                self.late_round
+                    .map_or(now, |it| Millis(START_MS + 1000 * it)),
+            ),
             ..Snapshot::default()
         };
         fill(&mut snapshot, monitor, found, Vec::new(), BTreeMap::new());
