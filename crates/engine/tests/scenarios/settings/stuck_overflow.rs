@@ -6,7 +6,7 @@ use tanda_model::{AdminCall, QueueRequest, Request};
 
 use super::{VHOST, scripted, table};
 use crate::harness::{batch, build};
-use crate::scenarios::broker::{CLIENT, job};
+use crate::scenarios::broker::{Broker, CLIENT, job};
 
 /// Far more than a search through six messages needs.
 const PASSES_MAX: usize = 100;
@@ -26,18 +26,40 @@ fn parked_messages_over_a_lowered_limit_leave_the_shard_idle() {
                 let publish = QueueRequest::Publish(batch(&messages));
                 b.complete(Request::Queue(reply, publish));
 
-                let change = ChangeSettings {
-                    vhost: VHOST,
-                    name: "jobs".to_owned(),
-                    changes: Changes::parse(&table("", limit)).unwrap(),
-                };
-                let (reply, request) =
-                    (build::reply_to(CLIENT, b.h.token()), change.into_request());
-                b.handle(Request::Admin { reply, request });
-                let is_idle = (0..PASSES_MAX).any(|_| !b.pass());
-                assert!(is_idle, "{settings} {limit}");
+                assert!(is_idle_after(&mut b, limit), "{settings} {limit}");
                 assert_eq!(b.held("jobs"), (6, 0), "{settings} {limit}");
             }
         }
     }
+}
+
+#[test]
+fn drop_largest_takes_the_oldest_of_other_keys_if_the_largest_is_parked() {
+    let mut b = scripted();
+    let parks = "on-enqueue=strict script-failure=park";
+    let settings = format!("{parks} overflow=drop-largest ordering-key=g dead-letter-queue=dead");
+    b.define_queue("dead", "").unwrap();
+    b.define_queue("jobs", &settings).unwrap();
+    let ready = ["x0", "x1", "y2", "y3"].map(|it| job(it).key("b").header("g", &it[..1]));
+    let parked = ["z"; 6].map(|it| job(it).key("a").header("g", it).header("fails", "strict"));
+    for messages in [&ready[..], &parked] {
+        let reply = build::reply_to(CLIENT, b.h.token());
+        b.complete(Request::Queue(
+            reply,
+            QueueRequest::Publish(batch(messages)),
+        ));
+    }
+    assert!(is_idle_after(&mut b, "max-length=8"));
+    assert_eq!(b.take_all("dead"), "x0 x1");
+}
+
+fn is_idle_after(b: &mut Broker, settings: &str) -> bool {
+    let change = ChangeSettings {
+        vhost: VHOST,
+        name: "jobs".to_owned(),
+        changes: Changes::parse(&table("", settings)).unwrap(),
+    };
+    let (reply, request) = (build::reply_to(CLIENT, b.h.token()), change.into_request());
+    b.handle(Request::Admin { reply, request });
+    (0..PASSES_MAX).any(|_| !b.pass())
 }
