@@ -80,10 +80,12 @@ impl Conditions<'_> {
     pub fn on_serving(&mut self, now: Millis) {
         *self.is_preparing = false;
         let queues = self.core.queues().iter();
-        let expiring = queues.filter(|(_, queue)| queue.unused_until().is_some());
+        let expiring = queues.filter(|(_, queue)| queue.settings().expires_ms.is_some());
         for index in expiring.map(|(index, _)| index).collect::<Vec<_>>() {
             // The timer fires early and is rearmed.
-            self.core.change().queue_mut(index).used_at = now;
+            let core = &mut *self.core.change();
+            let used_at = &mut core.queue_mut(index).used_at;
+            *used_at = now.max(*used_at);
         }
     }
 }

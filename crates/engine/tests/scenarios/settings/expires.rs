@@ -95,3 +95,18 @@ fn a_dead_letter_that_waits_for_space_keeps_its_queue() {
     assert_eq!(b.take_all("dead"), "a");
     assert_eq!(b.read_ledger("jobs"), None);
 }
+
+#[test]
+fn a_queue_that_is_busy_at_the_end_of_startup_does_not_count_the_startup_as_idle() {
+    let settings = "expires=200000 dead-letter-exchange= dead-letter-routing-key=dead";
+    let mut b = Broker::with_settings(settings);
+    b.define_queue("dead", "").unwrap();
+    b.send(&[job("a"), job("b")]);
+    b.h.engine.conditions().set_storage_full(true);
+    b.take("jobs", Settlement::Reject);
+    b.h.engine.conditions().on_preparing();
+    b.advance(150_000);
+    b.h.engine.conditions().on_serving(b.h.now);
+    b.h.engine.conditions().set_storage_full(false);
+    assert_expires_in(&mut b, 200_000);
+}
