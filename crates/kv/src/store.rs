@@ -150,6 +150,8 @@ impl Store {
     /// Removes empty collections, incomplete blobs, and all but the newest key of each name.
     /// Returns their ids, with the names of clients' keys.
     pub(crate) fn repair(&mut self) -> Vec<(u64, Option<Box<str>>)> {
+        // An incomplete blob must not displace an older key with its name.
+        let mut removed = self.remove_all(self.damaged_blobs());
         let mut newest = BTreeMap::new();
         let mut invalid = Vec::new();
         for (id, key) in self.keys.iter() {
@@ -159,7 +161,7 @@ impl Store {
                 invalid.extend(newest.insert((key.namespace(), &key.name), id));
             }
         }
-        let mut removed = self.remove_all(invalid);
+        removed.extend(self.remove_all(invalid));
         removed.extend(self.remove_all(self.damaged_blobs()));
         removed
     }

@@ -42,6 +42,9 @@ impl KeyRepair {
     pub fn finish(mut self, out: &mut Vec<Vec<u8>>) -> Vec<OmittedKey> {
         let now = self.0.newest_time();
         let state = &mut self.0.state;
+        for vhost in state.keyspaces.vhosts() {
+            state.topology.name_lost_vhost(vhost);
+        }
         let removed = state.keyspaces.repair(now, out).into_iter();
         let omitted = removed.map(|(vhost, name)| OmittedKey {
             vhost: (state.topology.vhost_name(vhost)).map_or_else(String::new, |it| it.to_string()),
