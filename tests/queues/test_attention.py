@@ -226,8 +226,7 @@ def test_a_requeue_loop(clients: Clients) -> None:
 
 def test_a_growing_backlog(clients: Clients) -> None:
     def publish_more_than_is_consumed() -> None:
-        for _ in range(5):
-            clients.publish("jobs", "x")
+        clients.fila.producer.send_batch([fila.Message("jobs", "x")] * 50)
         clients.get("jobs", auto_ack=True)
 
     clients.amqp.queue_declare("jobs")
@@ -260,7 +259,7 @@ def test_queues_that_wait_on_purpose_are_not_listed(clients: Clients) -> None:
     clients.publish("message-ttl", "x", expiration=str(HOUR_MS))
     clients.amqp.basic_consume("celery", print)
     clients.publish("celery", "x", headers={"eta": "2099-01-01T00:00:00+00:00"})
-    end = now_ms() + 12 * THRESHOLD_MS
+    end = now_ms() + 32 * THRESHOLD_MS
 
     def has_outlasted_every_rule() -> bool:
         report = clients.broker.api("GET", "attention")

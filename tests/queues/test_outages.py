@@ -100,7 +100,7 @@ def test_a_job_that_postpones_itself_is_not_failing(start_broker: Start) -> None
             broker.tanda("consume", "jobs", url, *later)
             report = broker.http("GET", "attention")[1]
             assert "retrying" not in [it["code"] for it in report.get("items", [])]
-            return report.get("sampled_at_ms", 0) > end
+            return (report.get("sampled_at_ms") or 0) > end
 
         until(is_not_retrying, "failures would have been listed")
 

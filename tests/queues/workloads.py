@@ -84,12 +84,7 @@ FAULTY = {
     "behind": Workload(
         "wait_exceeded", {"ordering": "queue", "max-wait": 2000}, quick, 2, first=[{"delay": 9999}]
     ),
-    "misspelled": Workload(
-        "unmatched_key",
-        {"fairness-key": "tennant"},
-        quick,
-        first=[{"headers": {"tenant": "a"}}] * 10,
-    ),
+    "misspelled": Workload("unmatched_key", {"fairness-key": "tennant"}, quick, rate=1),
 }
 
 HEALTHY = {
@@ -123,7 +118,7 @@ class Workloads:
         """Publishes until the codes and the time of the list satisfy `condition`."""
         deadline = time.monotonic() + TIMEOUT_S
         tick = [
-            fila.Message(name, "x", fairness_key="beta")
+            fila.Message(name, "x", headers={"tenant": "beta"}, fairness_key="beta")
             for name, it in self.queues.items()
             for _ in range(it.rate)
         ]

@@ -8,7 +8,7 @@ use tanda_model::{
 
 use super::{
     condition::{Cause, Condition},
-    job_trend::{Delays, JobTrend, expects_failures},
+    job_trend::{BACKOFF_MESSAGES_MIN, Delays, JobTrend, expects_failures},
     outcome_trend::{RARE_THRESHOLDS, is_recent},
 };
 use crate::explain::keys::STREAK_MIN;
@@ -34,7 +34,8 @@ impl JobFindings<'_> {
             .any(|it| it.jobs.completed > 0 && it.streak.is_none())
         {
             // A short burst that leaves a backlog of retries belongs to the rule for backoffs.
-            let is_burst = span_ms(streak) < self.threshold_ms && self.trend.backoff.is_some();
+            let is_burst = span_ms(streak) < self.threshold_ms
+                && self.report.outcomes.retrying >= BACKOFF_MESSAGES_MIN;
             return (!is_burst).then(|| Cause::Retrying.since(since));
         }
         let names = AttentionSubject {

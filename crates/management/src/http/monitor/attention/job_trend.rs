@@ -15,7 +15,7 @@ const KNOWN_JOBS: u64 = 5;
 /// A job may take this multiple of the usual time.
 const USUAL_FACTOR: u64 = 3;
 /// Fewer messages in backoff are ordinary retries.
-const BACKOFF_MESSAGES_MIN: u64 = 3;
+pub(super) const BACKOFF_MESSAGES_MIN: u64 = 3;
 /// A consumer that fails this often in a row is broken, even if it rejects some jobs on purpose.
 const EXPECTED_FAILURES_IN_ROW: u64 = 100;
 
