@@ -49,6 +49,7 @@ class Workload:
     first: list[Json] = field(default_factory=list)  # The options of messages before those.
     pause: Json | None = None
     listed_as: str | None = None
+    tick_key: str | None = "beta"  # Without a fairness key, only a header names the tenant.
     is_awaited: bool = False  # The next queue starts when the stored messages are handled.
 
 
@@ -84,7 +85,9 @@ FAULTY = {
     "behind": Workload(
         "wait_exceeded", {"ordering": "queue", "max-wait": 2000}, quick, 2, first=[{"delay": 9999}]
     ),
-    "misspelled": Workload("unmatched_key", {"fairness-key": "tennant"}, quick, rate=1),
+    "misspelled": Workload(
+        "unmatched_key", {"fairness-key": "tennant"}, quick, rate=1, tick_key=None
+    ),
 }
 
 HEALTHY = {
@@ -118,7 +121,7 @@ class Workloads:
         """Publishes until the codes and the time of the list satisfy `condition`."""
         deadline = time.monotonic() + TIMEOUT_S
         tick = [
-            fila.Message(name, "x", headers={"tenant": "beta"}, fairness_key="beta")
+            fila.Message(name, "x", headers={"tenant": "beta"}, fairness_key=it.tick_key)
             for name, it in self.queues.items()
             for _ in range(it.rate)
         ]
