@@ -204,7 +204,9 @@ impl Sweep<'_> {
         if merged_until > self.queue.next_position() {
             return None;
         }
-        let sparse = (self.config.page_messages / SPARSE_PART).max(2);
+        // Merging full pages would only write them again.
+        let full = self.config.page_messages;
+        let sparse = (full / SPARSE_PART).max(2).min(full);
         let lists = messages.chunk_by(|(a, _), (b, _)| a.due_or_list == b.due_or_list);
         let firsts = lists.filter_map(<[_]>::first);
         let mut lists = firsts.filter_map(|(key, _)| u32::try_from(key.due_or_list).ok());
