@@ -29,7 +29,8 @@ pub struct Keyspaces {
     spaces: BTreeMap<VhostId, Keyspace>,
     /// The virtual hosts that the snapshot in progress has not finished; the next one is last.
     unwritten: Vec<VhostId>,
-    /// The keys of that next one, if it was deleted. A restore would reject a part of a key.
+    /// The keys of a virtual host that was deleted while the snapshot was writing it. The snapshot
+    /// finishes them, because a partly written key would be invalid.
     deleted: Option<Store>,
     hasher: RandomState,
     is_live: bool,
@@ -265,7 +266,7 @@ impl Keyspaces {
     }
 
     /// Removes the keys that [`Self::start`] would reject, and appends the records of their
-    /// deletion to `out`. Returns the names of clients' keys among them.
+    /// deletion to `out`. Returns their names, except those of internal keys.
     pub fn repair(&mut self, now: Millis, out: &mut Vec<Vec<u8>>) -> Vec<(VhostId, Box<str>)> {
         let mut names = Vec::new();
         for (vhost, space) in &mut self.spaces {

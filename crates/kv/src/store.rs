@@ -148,7 +148,7 @@ impl Store {
     }
 
     /// Removes empty collections, incomplete blobs, and all but the newest key of each name.
-    /// Returns their ids, with the names of clients' keys.
+    /// Returns their ids, each with its name unless the key is internal.
     pub(crate) fn repair(&mut self) -> Vec<(u64, Option<Box<str>>)> {
         // An incomplete blob must not displace an older key with its name.
         let mut removed = self.remove_all(self.damaged_blobs());

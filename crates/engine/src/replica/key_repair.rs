@@ -1,7 +1,7 @@
 //! Finds the keys that would keep a backup from opening.
 //!
-//! Releases up to 0.1.2 read each key when its turn came. Their backups can therefore hold two keys
-//! with one name, an empty collection or a part of a blob.
+//! Releases up to 0.1.2 saved different keys at different moments. Their backups can therefore hold
+//! two keys with one name, an empty collection or a part of a blob.
 
 use tanda_model::{EngineConfig, Lsn};
 
@@ -18,7 +18,7 @@ pub struct OmittedKey {
     pub name: String,
 }
 
-/// Takes all records of a backup.
+/// Replays the key-value records of a backup, to find its invalid keys.
 #[derive(Debug)]
 pub struct KeyRepair(Replica);
 
@@ -37,7 +37,8 @@ impl KeyRepair {
         }
     }
 
-    /// Appends the records that delete the invalid keys to `out`, and returns those of clients.
+    /// Appends the records that delete the invalid keys to `out`. Returns these keys, except
+    /// internal ones such as the chunks of a blob.
     #[must_use]
     pub fn finish(mut self, out: &mut Vec<Vec<u8>>) -> Vec<OmittedKey> {
         let now = self.0.newest_time();
