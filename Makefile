@@ -112,8 +112,8 @@ soak: ## three nodes under load and faults: make soak SOAK=cloud DURATION=20m; n
 	$(if $(filter steady cloud,$(SOAK)),,$(error SOAK is "$(SOAK)"; use steady or cloud))
 	TANDA_SOAK_DURATION="$(DURATION)" $(call long_test,cluster::soak::$(SOAK)::,$(OPTIMIZED_IO))
 
-# The commit of release 0.1.2.
-PREVIOUS_COMMIT := 4da516a2
+# The commit of release 0.1.3.
+PREVIOUS_COMMIT := 099beb51
 PREVIOUS ?= target/releases/$(PREVIOUS_COMMIT)/tanda
 
 test-upgrade: test-released $(PREVIOUS) ## upgrade three nodes under load from the previous release; PREVIOUS names a ready binary

@@ -29,6 +29,7 @@ const HEADERS: [&str; CLUSTER_VERSION as usize] = [
     HEADER,
     "tanda data directory, version 5",
     "tanda data directory, version 6",
+    "tanda data directory, version 7",
 ];
 const IDENTITY: &str = "identity";
 const NODE_KEY: &str = "node-key";
@@ -395,7 +396,7 @@ mod tests {
 
     #[test]
     fn the_format_in_the_identity_rises_with_the_cluster_version_and_never_falls() {
-        for steps in [[(1, 1), (2, 5), (3, 6)], [(3, 6), (2, 6), (1, 6)]] {
+        for steps in [[(1, 1), (2, 5), (3, 6)], [(4, 7), (3, 7), (1, 7)]] {
             let dir = tanda_test_support::TempDir::new();
             let log_id = DataDir::open(dir.path()).unwrap().log_id();
             for (cluster_version, format) in steps {

@@ -1,7 +1,7 @@
 //! What each cluster version adds (docs/formats/versions.md).
 
 /// The newest cluster version of this release.
-pub const CLUSTER_VERSION: u16 = 3;
+pub const CLUSTER_VERSION: u16 = 4;
 
 macro_rules! features {
     ($($(#[$doc:meta])* $name:ident since $version:literal,)*) => {

@@ -5,7 +5,7 @@ use tanda_test_support::{http, wait_for};
 use crate::{cli::broker::Broker, cluster::harness::Cluster};
 
 /// Requests that both releases accept.
-const OLD: [(&str, &str); 9] = [
+const OLD: [(&str, &str); 13] = [
     (
         "PUT /api/queues/%2F/old-declared",
         r#"{"durable":true,"arguments":{"x-message-ttl":60000}}"#,
@@ -39,9 +39,6 @@ const OLD: [(&str, &str); 9] = [
         "PUT /api/policies/%2F/length",
         r#"{"pattern":"^old-created$","apply-to":"fila_queues","definition":{"max-length":5}}"#,
     ),
-];
-
-const NEW: [(&str, &str); 4] = [
     ("GET /api/tanda/queues/old-created/demand", ""),
     (
         "PUT /api/tanda/queues/old-created/schedules/yearly",
@@ -53,6 +50,9 @@ const NEW: [(&str, &str); 4] = [
         "",
     ),
 ];
+
+/// Requests that need the new cluster version.
+const NEW: [(&str, &str); 0] = [];
 
 pub(super) fn create_queue(cluster: &Cluster) {
     cluster.retry(0, "queue create old-created --max-attempts 2");
