@@ -72,8 +72,6 @@ pub mod schedule;
 pub mod session;
 pub mod settings;
 pub mod store;
-#[cfg(test)]
-mod tests;
 pub mod throttle;
 pub mod topology;
 pub mod upgrade;

@@ -6,6 +6,7 @@
 )]
 
 mod administration;
+mod bodies;
 mod connections;
 mod http_api;
 mod messages;

@@ -178,6 +178,7 @@ pub const LAYERS: &[Layer] = &[
             "tanda-server",
         ],
     ),
+    outer("tanda-test-features", &["tanda-cli", "tanda-client"]),
     outer("tanda-tidy", &[]),
 ];
 

@@ -35,7 +35,7 @@ impl SourceFile {
 /// The file types whose contents are read; other files are listed by path only.
 pub const TEXT_ENDINGS: &[&str] = &[
     ".rs", ".md", ".toml", ".sh", ".py", ".go", ".js", ".ts", ".tsx", ".css", ".html", ".txt",
-    "Makefile", ".ci/run",
+    "Makefile", ".mk", ".ci/run",
 ];
 
 /// The bundled web UI. It contains other projects' code, so the rules read its sources instead.

@@ -1,6 +1,7 @@
 //! Runs and parses `cargo metadata` (format version 1) and `cargo tree`.
 
 use serde_json::Value;
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::process::Command;
 
@@ -56,6 +57,18 @@ pub fn closure(root: &Path, package: &str) -> Result<Vec<String>, Error> {
     let pruned: &[&str] = if has_raft { &["--prune", "raft"] } else { &[] };
     let args = [&args, pruned].concat();
     Ok(parse_tree(&cargo(root, &args)?))
+}
+
+/// Lists the packages that have features in a build of `selection`, each with those features.
+///
+/// # Errors
+/// Fails if cargo fails.
+pub fn features(root: &Path, selection: &[&str]) -> Result<BTreeSet<String>, Error> {
+    let args = ["tree", "--locked", "--prefix=none", "--format={p} [{f}]"];
+    let tree = cargo(root, &[&args, selection].concat())?;
+    let lines = tree.lines().map(|line| line.trim_end_matches(" (*)"));
+    let with_features = lines.filter(|line| !line.is_empty() && !line.ends_with("[]"));
+    Ok(with_features.map(String::from).collect())
 }
 
 fn cargo(root: &Path, args: &[&str]) -> Result<String, Error> {

@@ -71,6 +71,18 @@ fn only_tests_and_benchmarks_use_test_support() {
 }
 
 #[test]
+fn the_tests_of_one_crate_share_the_build_of_all_tests() {
+    let all = workspace::features(&root(), &["--workspace", "--all-features"]).unwrap();
+    let one = workspace::features(&root(), &["-p", "tanda-test-features"]).unwrap();
+    let missing: Vec<_> = all.difference(&one).collect();
+    assert!(all.iter().any(|it| it.starts_with("tokio ")), "{all:?}");
+    assert!(
+        missing.is_empty(),
+        "enable these in crates/test-features/Cargo.toml: {missing:#?}"
+    );
+}
+
+#[test]
 fn the_server_stays_small() {
     assert_none(sizes::server_size(&files()).as_slice());
 }

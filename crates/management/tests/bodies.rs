@@ -1,8 +1,7 @@
 //! The serde attributes that compatibility depends on.
 
 use serde_json::{from_value, json};
-
-use crate::{
+use tanda_api::{
     Field,
     health::{Health, Status},
     user::PutUser,

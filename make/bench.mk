@@ -1,0 +1,37 @@
+# The benchmarks; docs/internals/benchmarking.md describes them.
+
+.PHONY: bench bench-peers bench-migrate bench-sdks bench-workers bench-attention
+
+##@ Benchmarks
+
+bench: ## the workloads against a server started for the run
+	$(CARGO) run --release -p tanda-bench
+
+PEERS := target/peers
+ARGS ?= --json $(PEERS)/results.json --docs docs
+
+bench-peers: $(PEERS)/installed ## RabbitMQ, NATS and Redis too; rewrites docs/reference/comparison.md
+	$(CARGO) build --profile $(PROFILE) -p tanda-cli -p tanda-bench
+	env -u CARGO PATH="$(abspath $(PEERS))/bin:$(abspath $(PEERS))/conda/bin:$$PATH" \
+		$(BUILT)/tanda-bench peers $(ARGS)
+
+$(PEERS)/installed: crates/bench/peers/install.sh crates/bench/peers/pom.xml
+	crates/bench/peers/install.sh $(PEERS)
+	touch $@
+
+bench-migrate: $(CLIENTS)/installed | $(lastword $(RABBITMQ)) ## a migration's rate beside RabbitMQ's deliveries, and its memory; needs Linux
+	$(call with_rabbitmq,$(lastword $(RABBITMQ)),tests/migration/benchmark.py)
+
+bench-sdks: ## each SDK beside its language's usual AMQP client
+	$(CARGO) build --release
+	TANDA=$(abspath $(TARGET_DIR))/release/tanda $(MAKE) -C sdk/conformance bench
+
+bench-workers: $(CLIENTS)/installed ## two tenants' shares of worker time, with pika, Celery and the Python SDK
+	$(CARGO) build --profile $(PROFILE)
+	TANDA=$(BUILT)/tanda PYTHONDONTWRITEBYTECODE=1 PYTHONPATH="$(CURDIR)/tests/amaquet:$(CURDIR)/sdk/python/src" \
+		$(CLIENTS)/bin/python crates/bench/workers/measure.py $(OPTIONS)
+
+bench-attention: $(CLIENTS)/installed ## the attention list and deliveries with 100,000 stuck queues; TANDA=FILE skips the build
+	$(if $(TANDA),,$(CARGO) build --profile $(PROFILE))
+	TANDA=$(or $(TANDA),$(BUILT)/tanda) PYTHONDONTWRITEBYTECODE=1 PYTHONPATH="$(CURDIR)/tests/amaquet" \
+		$(CLIENTS)/bin/python crates/bench/attention/measure.py $(OPTIONS)

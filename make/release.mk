@@ -1,0 +1,57 @@
+# The packages, and the long tests that run before a release.
+
+.PHONY: dist soak test-upgrade test-released test-rabbitmq
+
+##@ Releases
+
+DIST := target/dist
+
+dist: ## an archive and a Debian package in target/dist; the package needs dpkg-dev
+	$(CARGO) build --release --locked
+	rm -rf $(DIST)
+	packaging/dist.sh $(TARGET_DIR)/release/tanda $(DIST)
+
+SOAK ?= steady
+DURATION ?= $(if $(filter cloud,$(SOAK)),20m,30m)
+# Runs one of the CLI's long tests, with the build of `make test` or the binary that BROKER names.
+long_test = $(if $(BROKER),TANDA_BROKER="$(abspath $(BROKER))") \
+	$(TEST_CARGO) test $(WORKSPACE) --test processes $(2) -- --ignored --nocapture $(1)
+
+# The soak test requires a rate of messages.
+OPTIMIZED_IO := $(foreach crate,runtime server,--config profile.test.package.tanda-$(crate).opt-level=1)
+
+soak: ## three nodes under load and faults: make soak SOAK=cloud DURATION=20m; needs Linux
+	$(if $(filter steady cloud,$(SOAK)),,$(error SOAK is "$(SOAK)"; use steady or cloud))
+	TANDA_SOAK_DURATION="$(DURATION)" $(call long_test,cluster::soak::$(SOAK)::,$(OPTIMIZED_IO))
+
+# The commit of release 0.1.3.
+PREVIOUS_COMMIT := 099beb51
+PREVIOUS ?= target/releases/$(PREVIOUS_COMMIT)/tanda
+
+test-upgrade: test-released $(PREVIOUS) ## upgrade three nodes under load from the previous release; PREVIOUS names a ready binary
+	TANDA_PREVIOUS="$(abspath $(PREVIOUS))" $(call long_test,cluster::upgrade::a_cluster)
+
+test-released: clients ## the previous release's Rust examples, SDK drivers and scenarios with today's libraries
+	$(call in_each,python typescript conformance,setup)
+	$(if $(BROKER),TANDA="$(abspath $(BROKER))") CARGO="$(CARGO)" tests/released-programs.sh $(PREVIOUS_COMMIT) $(OPTIONS)
+
+target/releases/%/tanda:
+	CARGO="$(CARGO)" tests/build-release.sh $* $@
+
+MESSAGES ?= 1000000
+# The directories of rabbitmq-server. The benchmark uses the last.
+RABBITMQ ?= target/rabbitmq/3.12.13/bin target/rabbitmq/4.2.5/bin
+
+target/rabbitmq/%/bin:
+	micromamba create -q -y -p "$(abspath $(@D))" --override-channels -c conda-forge rabbitmq-server=$*
+
+# Runs Python with each of these RabbitMQs, and with an optimized build or the binary that BROKER names.
+define with_rabbitmq
+$(if $(BROKER),,$(CARGO) build --profile $(PROFILE))
+for rabbitmq in $(abspath $(1)); do echo "$$rabbitmq"; \
+	TANDA="$(abspath $(or $(BROKER),$(BUILT)/tanda))" RABBITMQ="$$rabbitmq" MESSAGES=$(MESSAGES) \
+	PYTHONDONTWRITEBYTECODE=1 PYTHONPATH=tests/amaquet $(CLIENTS)/bin/python $(2) || exit; done
+endef
+
+test-rabbitmq: $(CLIENTS)/installed | $(RABBITMQ) ## migrate from real RabbitMQs 3.12 and 4.2; needs micromamba
+	$(call with_rabbitmq,$(RABBITMQ),-m pytest tests/migration $(OPTIONS))
