@@ -7,10 +7,7 @@ use parking_lot::Mutex;
 use tanda_session::audit::{AuditEvent, AuditOutcome};
 use tokio::time::Instant;
 
-use crate::listen::ClientAddr;
-
-/// The tracing target of audit lines.
-pub(crate) const TARGET: &str = "audit";
+use crate::{listen::ClientAddr, logging::AUDIT_TARGET};
 
 /// Rate limit for logging denials, since peers can cause any number of them.
 const DENIALS_PER_SECOND: u32 = 10;
@@ -43,7 +40,7 @@ impl Audit {
         };
         write(peer, event);
         if untold > 0 {
-            tracing::info!(target: TARGET, untold, "audit: denials that were not logged");
+            tracing::info!(target: AUDIT_TARGET, untold, "audit: denials that were not logged");
         }
     }
 }
@@ -95,7 +92,7 @@ fn write(peer: Option<ClientAddr>, event: &AuditEvent) {
         AuditOutcome::TokenDenied(reason) => ("denied", *reason),
     };
     tracing::info!(
-        target: TARGET,
+        target: AUDIT_TARGET,
         peer,
         proxy_address,
         key,

@@ -11,9 +11,9 @@ use tanda_model::{
 use tanda_session::fila::Authentication;
 
 use crate::{
-    audit,
     client::LocalClient,
     config::{Authenticate, Config, ConfiguredSecret},
+    logging::AUDIT_TARGET,
     secret_file,
 };
 
@@ -86,7 +86,7 @@ pub async fn bootstrap(
         Bootstrapped::Made { key, replaced } => {
             let replaced = replaced.map(|id| id.to_string());
             tracing::info!(
-                target: audit::TARGET,
+                target: AUDIT_TARGET,
                 key = %key.id,
                 replaced,
                 outcome = "done",

@@ -11,6 +11,7 @@ pub mod clock;
 pub mod cluster;
 pub mod config;
 pub mod connection_limit;
+pub mod credentials;
 pub mod data_dir;
 pub mod disk;
 pub mod force_recover;

@@ -15,13 +15,13 @@ use std::{
 use tracing::{Level, Subscriber};
 use tracing_subscriber::{Layer, filter::Targets, layer::SubscriberExt};
 
-use crate::{
-    audit,
-    config::{LogFormat, LogLevel},
-};
+use crate::config::{LogFormat, LogLevel};
 use json::JsonLines;
 use queue::LineQueue;
 pub use target::LogTarget;
+
+/// The tracing target of audit lines.
+pub(crate) const AUDIT_TARGET: &str = "audit";
 
 /// The longest wait for standard error in [`flush`].
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
@@ -70,14 +70,14 @@ fn subscriber(level: Level, format: LogFormat, queue: &'static LineQueue) -> imp
     };
     let targets = Targets::new()
         .with_default(level)
-        .with_target(audit::TARGET, Level::INFO);
+        .with_target(AUDIT_TARGET, Level::INFO);
     tracing_subscriber::registry().with(lines).with(targets)
 }
 
 /// Logged at every level, like the audit lines that may be among the dropped ones.
 fn report_dropped(dropped: u64) {
     tracing::warn!(
-        target: audit::TARGET,
+        target: AUDIT_TARGET,
         "dropped {dropped} log lines: standard error was not read in time, or could not be written"
     );
 }

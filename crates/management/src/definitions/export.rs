@@ -13,7 +13,8 @@ use tanda_model::{
 use tanda_runtime::{
     client::{ClientError, LocalClient},
     config::Config,
-    users::{Principals, password},
+    credentials::Principals,
+    users::password,
 };
 use tokio::task::coop::consume_budget;
 

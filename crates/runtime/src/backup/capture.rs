@@ -19,7 +19,7 @@ const RENEW_EVERY: Duration = Duration::from_secs(15);
 
 /// A backup of everything confirmed so far, or the reason why there is none. Run it to its end,
 /// or dead letters wait for a minute.
-pub(crate) async fn capture(shard: Shard, client: LocalClient) -> Result<Backup, String> {
+pub(super) async fn capture(shard: Shard, client: LocalClient) -> Result<Backup, String> {
     let Some(view) = shard.cluster() else {
         let source = GroupBackup::Local(Box::new(shard.backup(GroupId::META).await?));
         return Ok(Backup::new([(GroupId::META, source)].into()));

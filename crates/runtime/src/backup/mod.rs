@@ -11,11 +11,11 @@ use std::collections::{BTreeMap, VecDeque};
 use tanda_engine::Merge;
 use tanda_model::{GroupId, WallOffset};
 use tanda_node::{BackupSource, ClockAnchor, StreamHeader};
-use tokio::runtime::Handle;
+use tokio::{runtime::Handle, task::JoinHandle};
 
 use self::remote::RemoteBackup;
-pub(crate) use self::{capture::capture, transfers::Transfers};
-use crate::{clock::Clock, disk::RealDisk};
+pub(crate) use self::transfers::Transfers;
+use crate::{client::LocalClient, clock::Clock, disk::RealDisk};
 
 /// The backup of one group.
 #[derive(Debug)]
@@ -37,6 +37,11 @@ pub struct Backup {
 }
 
 impl Backup {
+    /// Captures a backup of everything confirmed so far. The task continues if the caller leaves.
+    pub fn capture(client: &LocalClient) -> JoinHandle<Result<Self, String>> {
+        tokio::spawn(capture::capture(client.shard().clone(), client.clone()))
+    }
+
     fn new(sources: BTreeMap<GroupId, GroupBackup>) -> Self {
         Self {
             sources,

@@ -17,17 +17,12 @@ use tanda_model::{
 };
 use tokio::{
     sync::{oneshot, watch},
-    task::JoinHandle,
     time::{sleep, timeout},
 };
 
 use self::connection::LocalConnection;
 pub use self::consumer::LocalConsumer;
-use crate::{
-    backup::{self, Backup},
-    clock::Clock,
-    shard::Shard,
-};
+use crate::{clock::Clock, shard::Shard};
 
 /// Maximum number of requests in flight.
 const REQUESTS_MAX: usize = 64;
@@ -201,9 +196,8 @@ impl LocalClient {
         }
     }
 
-    /// Captures a backup of everything confirmed so far. The task continues if the caller leaves.
-    pub fn backup(&self) -> JoinHandle<Result<Backup, String>> {
-        tokio::spawn(backup::capture(self.shard.clone(), self.clone()))
+    pub(crate) const fn shard(&self) -> &Shard {
+        &self.shard
     }
 
     /// Like [`Self::ask`], without a timeout, for work whose duration has no bound.

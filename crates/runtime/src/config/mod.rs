@@ -15,7 +15,7 @@ mod foreign;
 mod load;
 mod nearest;
 mod networks;
-mod oauth;
+pub(crate) mod oauth;
 mod options;
 mod released;
 mod setting;

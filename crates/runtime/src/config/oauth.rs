@@ -1,10 +1,13 @@
-//! Checks the options for token login.
+//! Parses and checks the options for token login.
+
+pub(crate) mod url;
 
 use hyper::Uri;
 use tanda_text::redact_url;
 
+use self::url::parse_url;
 use super::{Authenticate, Config};
-use crate::oauth::{aliases, parse_algorithm, parse_url};
+use crate::oauth::{aliases, parse_algorithm};
 
 impl Config {
     /// Whether an option names a source of signing keys.
@@ -21,6 +24,12 @@ impl Config {
             _ => self.oauth_scope_prefix.clone(),
         }
     }
+}
+
+/// Splits the `NAME=VALUE` items of an option. The configuration's check refuses other items.
+pub(crate) fn pairs(items: &[String]) -> impl Iterator<Item = (&str, &str)> {
+    let pairs = items.iter().filter_map(|it| it.split_once('='));
+    pairs.map(|(name, value)| (name.trim(), value.trim()))
 }
 
 /// Replaces a table of aliases in the file with its items. Its keys are roles, not options.

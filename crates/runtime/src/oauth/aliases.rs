@@ -5,7 +5,7 @@ use toml::{Table, Value};
 /// The roles, and the scopes that each stands for.
 pub(crate) fn parse(items: &[String]) -> impl Iterator<Item = (String, &str)> {
     let unescape = |role: &str| role.replace("%2C", ",").replace("%3D", "=");
-    super::pairs(items).map(move |(role, scopes)| (unescape(role), scopes))
+    crate::config::oauth::pairs(items).map(move |(role, scopes)| (unescape(role), scopes))
 }
 
 /// Converts the file's table of aliases to items.

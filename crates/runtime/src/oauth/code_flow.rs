@@ -16,10 +16,14 @@ use tanda_http::percent_encode;
 use tokio::{sync::Semaphore, time::timeout};
 
 use super::{
-    RefreshToken, pairs,
+    RefreshToken,
     provider::{Metadata, Provider},
 };
-use crate::{config::Config, random, secret_file, users::KeyedSemaphore};
+use crate::{
+    config::{Config, oauth::pairs},
+    random, secret_file,
+    users::KeyedSemaphore,
+};
 
 /// Concurrent requests to the token endpoint. Anyone can cause one.
 const EXCHANGES_MAX: usize = 16;

@@ -5,7 +5,7 @@ use std::fmt;
 use tanda_model::ExchangeKind;
 use tokio::sync::watch;
 
-use crate::users::Principals;
+use crate::credentials::Principals;
 
 #[derive(Clone)]
 pub(crate) struct Exchanges(watch::Receiver<Principals>);

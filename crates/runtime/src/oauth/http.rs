@@ -2,7 +2,6 @@
 
 use std::{
     fs,
-    net::IpAddr,
     path::{Path, PathBuf},
     sync::Arc,
     time::Duration,
@@ -23,29 +22,15 @@ use tanda_http::{Connection, Stream};
 use tokio::{net::TcpStream, task::spawn_blocking, time::timeout};
 use tokio_rustls::TlsConnector;
 
-use crate::config::Config;
+use crate::config::{
+    Config,
+    oauth::url::{host, is_https},
+};
 
 const TIMEOUT: Duration = Duration::from_secs(5);
 const BODY_BYTES_MAX: usize = 1 << 20;
 /// The Kubernetes API server offers its keys only with the second type (RFC 7517 section 8.5).
 const DOCUMENT_TYPES: &str = "application/json, application/jwk-set+json";
-
-/// Parses a URL whose traffic others cannot change: HTTPS, or HTTP to this machine.
-pub(crate) fn parse_url(text: &str) -> Option<Uri> {
-    let url: Uri = text.parse().ok()?;
-    let host = host(&url);
-    let is_local = host == "localhost" || host.parse().is_ok_and(|it: IpAddr| it.is_loopback());
-    let is_safe = is_https(&url) || is_local && url.scheme_str() == Some("http");
-    (is_safe && !url.authority()?.as_str().contains('@')).then_some(url)
-}
-
-pub(super) fn is_https(url: &Uri) -> bool {
-    url.scheme_str() == Some("https")
-}
-
-fn host(url: &Uri) -> &str {
-    url.host().unwrap_or_default().trim_matches(['[', ']'])
-}
 
 #[derive(Debug)]
 pub(super) struct HttpClient {

@@ -10,11 +10,11 @@ use tokio::{
     time::{Instant, timeout},
 };
 
-use super::{
-    http::{HttpClient, is_https, parse_url},
-    signing_key::SigningKey,
+use super::{http::HttpClient, signing_key::SigningKey};
+use crate::config::{
+    Config,
+    oauth::url::{is_https, parse_url},
 };
-use crate::config::Config;
 
 const REFRESH_INTERVAL: Duration = Duration::from_hours(1);
 /// The time between retries, and between the fetches that clients cause.

@@ -11,10 +11,13 @@ use serde::Deserialize;
 use tanda_session::access_token::{TOKEN_BYTES_MAX, TokenError};
 
 use super::{
-    CodeFlow, Token, claims::ClaimRules, crypto, pairs, parse_algorithm, provider::Provider,
+    CodeFlow, Token, claims::ClaimRules, crypto, parse_algorithm, provider::Provider,
     signing_key::SigningKey,
 };
-use crate::{clock::Clock, config::Config};
+use crate::{
+    clock::Clock,
+    config::{Config, oauth::pairs},
+};
 
 /// Verifies tokens as the `oauth.*` options specify.
 #[derive(Debug)]

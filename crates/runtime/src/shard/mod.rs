@@ -86,12 +86,13 @@ use crate::{
     clock::Clock,
     cluster::{
         group_dirs::GroupDirs,
+        link,
         rpc::{Rpc, RpcPacket},
     },
+    credentials::Principals,
     disk::RealDisk,
     random,
     script::{JobCallback, ScriptHost},
-    users::Principals,
 };
 
 type ShardInbox<D> = Inbox<Finished<D>, Control<D>>;
@@ -432,6 +433,16 @@ impl Shard {
     /// Asks the shard to finish its pending work and exit.
     pub fn stop(&self) {
         self.inbox.stop();
+    }
+}
+
+impl link::Receiver for Shard {
+    fn on_packet(&self, packet: Bytes) -> impl Future<Output = ()> + Send {
+        Self::on_packet(self, packet)
+    }
+
+    fn on_peer_closed(&self, address: &str) {
+        Self::on_peer_closed(self, address);
     }
 }
 

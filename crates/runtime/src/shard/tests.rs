@@ -22,7 +22,7 @@ use super::{
     sync::Worker,
     watches::Watches,
 };
-use crate::{alarms::Alarms, clock::Clock, script::ScriptHost, users::Principals};
+use crate::{alarms::Alarms, clock::Clock, credentials::Principals, script::ScriptHost};
 
 const CONN: ConnId = ConnId(1);
 

@@ -5,8 +5,8 @@ use std::{fmt, sync::Arc};
 use tanda_model::{ApiKey, Millis, User};
 use tanda_session::login::Identity;
 
-use super::{Authenticator, Principals, key_identity::KeyIdentity};
-use crate::oauth::Token;
+use super::{Authenticator, key_identity::KeyIdentity};
+use crate::{credentials::Principals, oauth::Token};
 
 /// A peer's identity and the credential that it logged in with.
 #[derive(Clone)]

@@ -14,7 +14,7 @@ use tanda_session::{
 use tokio::sync::{mpsc, watch};
 
 use super::{
-    Authenticated, GUEST, GuestRules, Principals, Rules,
+    Authenticated, GuestRules, Rules,
     attempts::Attempts,
     authenticated::Credential,
     identity::UserIdentity,
@@ -23,6 +23,7 @@ use super::{
 };
 use crate::{
     clock::Clock,
+    credentials::{GUEST, Principals},
     listen::ClientAddr,
     oauth::{Exchanges, Token, TokenVerifier},
 };

@@ -34,36 +34,11 @@ pub use open_listeners::open_listeners_warning;
 pub use pattern::{Pattern, PatternOf};
 pub use rehash::{REHASHES_MAX, write_hashes};
 pub use rules::{GuestRules, Rules};
-pub use seed::{GUEST, seed};
+pub use seed::seed;
 pub use tags::normalize_tag;
 pub use tags::tag_warning;
 
-use std::sync::Arc;
-
-use tanda_engine::ExchangeKinds;
-use tanda_model::{ApiKeyTable, User, UserTable};
-use tanda_node::Tables;
-
-/// A consistent snapshot of the API keys and users.
-#[derive(Clone, Debug, Default)]
-pub struct Principals {
-    /// The API keys.
-    pub keys: Arc<ApiKeyTable>,
-    /// The users and their permissions.
-    pub users: Arc<UserTable>,
-    /// The types of the exchanges, if permissions depend on them. A change notifies no receiver.
-    pub exchanges: Option<Arc<ExchangeKinds>>,
-}
-
-impl From<Tables<'_>> for Principals {
-    fn from(tables: Tables<'_>) -> Self {
-        Self {
-            keys: Arc::clone(tables.keys),
-            users: Arc::clone(tables.users),
-            exchanges: tables.exchanges.cloned(),
-        }
-    }
-}
+use tanda_model::User;
 
 /// The virtual host whose share a user takes when the request names none: the first by name.
 pub fn tenant_of(user: &User) -> &str {

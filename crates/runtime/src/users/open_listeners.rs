@@ -3,9 +3,9 @@
 use tanda_model::{User, UserTable};
 use tanda_session::fila::Authentication;
 
-use super::GUEST;
 use crate::{
     config::{ClientAuth, Config},
+    credentials::GUEST,
     keys,
 };
 

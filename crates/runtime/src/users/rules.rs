@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use tanda_model::{ApiKeyTable, PasswordHash, UserTable};
 
-use super::{
-    GUEST,
-    password::{self, PasswordMatch},
+use super::password::{self, PasswordMatch};
+use crate::{
+    config::{Authenticate, Config},
+    credentials::GUEST,
 };
-use crate::config::{Authenticate, Config};
 
 /// When a restriction applies. In a cluster, another node may create the bootstrap key at any time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -8,9 +8,6 @@ use tanda_model::{
 use super::password;
 use crate::{client::LocalClient, config::DefaultUser};
 
-/// The default user's name and password.
-pub const GUEST: &str = "guest";
-
 /// Creates the first user, once per data directory. Returns false if the user cannot be stored.
 pub async fn seed(
     client: &LocalClient,

@@ -3,7 +3,7 @@
 use rustls::pki_types::CertificateDer;
 use tanda_runtime::{
     config::{CertificateName, Config},
-    users::Principals,
+    credentials::Principals,
 };
 use tokio::sync::watch;
 

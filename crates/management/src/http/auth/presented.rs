@@ -1,7 +1,7 @@
 //! Parses the `Authorization` header.
 
 use axum::http::{HeaderMap, HeaderValue, header};
-use tanda_runtime::users::GUEST;
+use tanda_runtime::credentials::GUEST;
 use tanda_wire::base64;
 
 /// The credentials of a request. Both are `None` when the header is malformed.

@@ -43,9 +43,7 @@ pub(super) fn routes(routes: &mut Routes) {
 
 async fn backup(state: Api, auth: AuthContext) -> Result<Response, Problem> {
     auth.require_superadmin("backup")?;
-    let answer = state
-        .client
-        .backup()
+    let answer = Backup::capture(&state.client)
         .await
         .ok()
         .ok_or_else(Problem::stopped)?;

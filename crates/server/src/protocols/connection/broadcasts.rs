@@ -5,8 +5,8 @@ use std::sync::Arc;
 use tanda_model::{ClusterView, ConnId};
 use tanda_runtime::{
     alarms::Alarms,
+    credentials::Principals,
     shard::{BroadcastGuard, DeletedVhosts, Mailbox, Shard},
-    users::Principals,
 };
 use tokio::sync::watch;
 
