@@ -102,7 +102,12 @@ fn open<R: Read>(backup: R) -> Result<StreamReader<R>, StreamError> {
 pub fn restore(backup: impl Read, data_dir: &Path) -> Result<Restored, RestoreFailure> {
     let (restored, omitted) = restore_and_list_omitted(backup, data_dir)?;
     for OmittedKey { vhost, name } in omitted {
-        tracing::warn!(?vhost, key = ?name, "left out a key that changed during the backup");
+        tracing::warn!(
+            target: "tanda_runtime::restore",
+            ?vhost,
+            key = ?name,
+            "left out a key that changed during the backup"
+        );
     }
     Ok(restored)
 }
