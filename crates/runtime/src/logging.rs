@@ -3,7 +3,6 @@
 
 mod json;
 mod queue;
-mod target;
 
 use std::{
     backtrace::{Backtrace, BacktraceStatus},
@@ -18,7 +17,6 @@ use tracing_subscriber::{Layer, filter::Targets, layer::SubscriberExt};
 use crate::config::{LogFormat, LogLevel};
 use json::JsonLines;
 use queue::LineQueue;
-pub use target::LogTarget;
 
 /// The tracing target of audit lines.
 pub(crate) const AUDIT_TARGET: &str = "audit";

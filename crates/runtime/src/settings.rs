@@ -1,5 +1,7 @@
 //! Converts the configuration, once fitted to the host, into the settings of the lower crates.
 
+mod host;
+
 use std::{sync::Arc, time::Duration};
 
 use tanda_model::{Backoff, Defaults, EngineConfig, Limits, RetryPolicy, VhostId};
@@ -9,9 +11,10 @@ use tanda_session::amqp::AmqpConfig;
 use tanda_session::fila::{Authentication, SessionConfig};
 use tanda_session::firemq::FireConfig;
 
+pub use self::host::Host;
 use crate::{
     config::{BackoffShape, ByteSize, Config},
-    random,
+    host::random,
     shard::InboxLimits,
 };
 

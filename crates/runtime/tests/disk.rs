@@ -7,9 +7,11 @@ use std::{
 
 use tanda_node::{Node, NodeConfig};
 use tanda_runtime::{
-    data_dir::{DataDir, DataDirError},
-    disk::RealDisk,
-    repair::{Inspection, RepairError},
+    recovery::repair::{Inspection, RepairError},
+    storage::{
+        data_dir::{DataDir, DataDirError},
+        disk::RealDisk,
+    },
 };
 use tanda_test_support::{TempDir, TestServer};
 use tanda_wal::{Disk, DiskFile};

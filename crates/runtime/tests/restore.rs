@@ -3,7 +3,7 @@
 use tanda_engine::OmittedKey;
 use tanda_model::Lsn;
 use tanda_node::{StreamHeader, StreamKind, StreamWriter};
-use tanda_runtime::restore::restore_and_list_omitted;
+use tanda_runtime::recovery::restore::restore_and_list_omitted;
 use tanda_test_support::TempDir;
 
 /// A record that creates a list in the default virtual host.

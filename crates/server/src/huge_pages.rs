@@ -5,7 +5,7 @@
 
 use std::{sync::OnceLock, time::Duration};
 
-use tanda_runtime::platform;
+use tanda_runtime::host::platform;
 use tokio::time::sleep;
 
 /// With a lower memory limit, huge pages would waste too large a share of it.

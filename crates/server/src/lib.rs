@@ -32,18 +32,22 @@ pub use tanda_runtime::cluster::link::codec as link_codec;
 #[doc(hidden)]
 pub use tanda_runtime::listen::proxy_header;
 #[doc(hidden)]
-pub use tanda_runtime::oauth::TokenVerifier;
+pub use tanda_runtime::login::oauth::TokenVerifier;
 pub use tanda_runtime::{
     config,
-    data_dir::{DataDir, DataDirError},
-    disk::{DirLock, RealDisk, RealFile},
-    force_recover::{ForceRefused, force_recover},
-    keys::BootstrapError,
-    node_key::NodeKeyProblem,
-    read_only_disk::{ReadOnlyDisk, ReadOnlyFile},
-    repair::{Inspection, RepairError, Verdict},
-    restore::{
-        OmittedKey, RestoreFailure, Restored, check_backup, restore, restore_and_list_omitted,
+    credentials::node_key::NodeKeyProblem,
+    login::keys::BootstrapError,
+    recovery::{
+        force_recover::{ForceRefused, force_recover},
+        repair::{Inspection, RepairError, Verdict},
+        restore::{
+            OmittedKey, RestoreFailure, Restored, check_backup, restore, restore_and_list_omitted,
+        },
+    },
+    storage::{
+        data_dir::{DataDir, DataDirError},
+        disk::{DirLock, RealDisk, RealFile},
+        read_only_disk::{ReadOnlyDisk, ReadOnlyFile},
     },
 };
 pub use tls::{TlsFileError, TlsFileProblem, check_tls_files};

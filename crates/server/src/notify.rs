@@ -11,7 +11,7 @@ use std::{
     time::Duration,
 };
 
-use tanda_runtime::platform;
+use tanda_runtime::host::platform;
 
 /// How long the service manager should wait for the next report of progress.
 const EXTEND_TIMEOUT: Duration = Duration::from_secs(60);

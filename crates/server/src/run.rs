@@ -9,7 +9,8 @@ use std::{
 use tanda_runtime::{
     cluster::rebuild,
     config::{Loaded, LogFormat},
-    logging, open_files, platform,
+    host::{open_files, platform},
+    logging,
 };
 use tokio::{
     signal::unix::{Signal, SignalKind, signal},

@@ -11,22 +11,24 @@ use std::{future::pending, io, net::SocketAddr, path::Path, pin::Pin, sync::Arc,
 
 use tanda_node::Node;
 use tanda_runtime::{
-    alarms,
     client::LocalClient,
     clock::{Clock, ClockWatcher, anchor_file},
     cluster::{self, ClusterFile, rebuild},
     config::{Config, ConfiguredSecret},
-    data_dir::{DataDir, DataDirError},
-    disk::RealDisk,
-    host::Host,
-    keys,
-    node_key::NodeKey,
-    oauth::TokenVerifier,
-    open_files, platform, settings,
+    credentials::node_key::NodeKey,
+    host::{alarms, open_files, platform, temp_dir::TempDir},
+    listen::startup_gate::StartupGate,
+    login::{
+        keys,
+        oauth::TokenVerifier,
+        users::{self, Authenticator, Rules},
+    },
+    settings::{self, Host},
     shard::{Shard, Threads},
-    startup_gate::StartupGate,
-    temp_dir::TempDir,
-    users::{self, Authenticator, Rules},
+    storage::{
+        data_dir::{DataDir, DataDirError},
+        disk::RealDisk,
+    },
 };
 use tanda_wal::Disk as _;
 use tokio::{

@@ -6,8 +6,8 @@ use tanda_model::{NewUser, PasswordChange, VhostId, admin::admin_call};
 use tanda_runtime::{
     client::LocalClient,
     config::{ConfiguredPassword, ConfiguredUser},
-    secret_file,
-    users::password,
+    credentials::password,
+    storage::secret_file,
 };
 
 use super::{Broker, Definitions, Item, MetadataChange, ReadUser, load, target::unanswered};

@@ -15,8 +15,8 @@ use tanda_model::{
 use tanda_runtime::{
     client::{ClientError, reply_to},
     config::Config,
-    script::check,
     settings,
+    shard::script::check,
 };
 use tanda_script::Host;
 

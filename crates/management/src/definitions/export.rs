@@ -13,8 +13,7 @@ use tanda_model::{
 use tanda_runtime::{
     client::{ClientError, LocalClient},
     config::Config,
-    credentials::Principals,
-    users::password,
+    credentials::{Principals, password},
 };
 use tokio::task::coop::consume_budget;
 

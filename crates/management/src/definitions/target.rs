@@ -5,7 +5,7 @@ use std::sync::Arc;
 use tanda_model::{AdminCall, NewUser, PasswordChange, User};
 use tanda_runtime::{
     client::{ClientError, LocalClient},
-    users::Authenticator,
+    login::users::Authenticator,
 };
 
 use super::ReadUser;

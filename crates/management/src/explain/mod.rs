@@ -31,7 +31,7 @@ use tanda_model::{
     },
     settings::{Setting, SettingValue, Source},
 };
-use tanda_runtime::alarms::Alarms;
+use tanda_runtime::host::alarms::Alarms;
 use tanda_text::{ahead, counted, grouped};
 
 use self::{

@@ -3,17 +3,14 @@
 use std::{net::SocketAddr, sync::Arc};
 
 use tanda_runtime::{
-    audit::Audit,
     client::LocalClient,
     clock::{Clock, ClockWatcher},
     cluster::rpc::Rpc,
     config::Config,
-    connection_limit::ConnectionLimit,
-    listen::TlsConfig,
+    listen::{TlsConfig, connection_limit::ConnectionLimit, startup_gate::StartupGate},
+    login::{audit::Audit, users::Authenticator},
     registry::Registry,
     shard::NodeMonitor,
-    startup_gate::StartupGate,
-    users::Authenticator,
 };
 use tokio::sync::watch;
 

@@ -5,7 +5,7 @@ use std::{io, path::Path};
 use tanda_model::Millis;
 use tanda_node::{Boot, ClockAnchor, MachineTime};
 
-use crate::data_dir::{DataDirError, replace_file};
+use crate::storage::data_dir::{DataDirError, replace_file};
 
 const NAME: &str = "clock";
 const HEADER: &str = "tanda clock, version 1";

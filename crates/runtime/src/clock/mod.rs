@@ -15,7 +15,7 @@ use tanda_model::{Millis, WallOffset};
 use tanda_node::{ClockAnchor, MachineTime};
 
 pub use self::watcher::ClockWatcher;
-use crate::platform;
+use crate::host::platform;
 
 /// Milliseconds that advance with the monotonic clock, so that time never jumps or runs backwards.
 /// On a single node with one shard, this is engine time.

@@ -5,7 +5,7 @@ use std::{fmt, fs, io, path::Path};
 
 use tanda_model::ClusterView;
 
-use crate::data_dir::{DataDirError, replace_file};
+use crate::storage::data_dir::{DataDirError, replace_file};
 
 const NAME: &str = "cluster";
 const HEADER: &str = "tanda cluster member, version 1";

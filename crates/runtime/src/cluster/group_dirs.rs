@@ -16,10 +16,12 @@ use parking_lot::Mutex;
 use tanda_cluster::{Member, MemberConfig, OpenError, ReplicaSpec};
 use tanda_model::{GroupId, Millis};
 
-use crate::disk::RealDisk;
 use crate::{
-    data_dir::{DataDir, DataDirError},
-    random,
+    host::random,
+    storage::{
+        data_dir::{DataDir, DataDirError},
+        disk::RealDisk,
+    },
 };
 
 const NAME: &str = "groups";
@@ -125,7 +127,7 @@ pub(crate) fn with_log(data_dir: &Path) -> Result<Vec<(GroupId, PathBuf)>, DataD
         .into_iter()
         .map(|it| (it, path_of(data_dir, it)));
     Ok(all
-        .filter(|it| crate::data_dir::shard_path(&it.1).exists())
+        .filter(|it| crate::storage::data_dir::shard_path(&it.1).exists())
         .collect())
 }
 
@@ -182,7 +184,7 @@ impl From<OpenError> for ReplicaFailure {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::temp_dir::TempDir;
+    use crate::host::temp_dir::TempDir;
 
     #[test]
     fn a_deletion_waits_for_readers_unless_the_node_stops() {

@@ -12,7 +12,7 @@ use tokio::{sync::watch, task::spawn_blocking};
 use super::ClusterFile;
 use crate::{
     config::Config,
-    data_dir::{DataDir, DataDirError, damaged_path, mark_cluster_version},
+    storage::data_dir::{DataDir, DataDirError, damaged_path, mark_cluster_version},
 };
 
 /// Moves the log aside if the node has peers from which to copy the data. Returns whether it did.

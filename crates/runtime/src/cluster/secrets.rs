@@ -2,7 +2,7 @@
 
 use crate::{
     config::{Config, ConfiguredSecret},
-    secret_file,
+    storage::secret_file,
 };
 
 /// The secrets in `cluster.secret_file`, if that is set. An error does not repeat them.
@@ -53,7 +53,7 @@ mod tests {
     use super::*;
     use crate::{
         config::{Sources, load},
-        temp_dir::TempDir,
+        host::temp_dir::TempDir,
     };
 
     #[test]

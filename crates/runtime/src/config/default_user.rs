@@ -3,7 +3,7 @@
 use std::fmt;
 
 use super::{Authenticate, Config, ConfigError, Source};
-use crate::{credentials::GUEST, users::password::PASSWORD_BYTES_MAX};
+use crate::credentials::{GUEST, password::PASSWORD_BYTES_MAX};
 
 const USER: &str = "RABBITMQ_DEFAULT_USER";
 const PASS: &str = "RABBITMQ_DEFAULT_PASS";

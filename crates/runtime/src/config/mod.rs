@@ -21,7 +21,7 @@ mod released;
 mod setting;
 mod users;
 
-pub use crate::users::normalize_tag;
+pub use crate::credentials::normalize_tag;
 #[doc(hidden)]
 pub use cluster::PeerAddress;
 #[doc(hidden)]

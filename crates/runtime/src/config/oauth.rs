@@ -1,5 +1,6 @@
 //! Parses and checks the options for token login.
 
+pub(crate) mod aliases;
 pub(crate) mod url;
 
 use hyper::Uri;
@@ -7,7 +8,7 @@ use tanda_text::redact_url;
 
 use self::url::parse_url;
 use super::{Authenticate, Config};
-use crate::oauth::{aliases, parse_algorithm};
+use crate::credentials::jwt::parse_algorithm;
 
 impl Config {
     /// Whether an option names a source of signing keys.

@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, path::PathBuf, sync::Arc};
 use tanda_model::{NewVhostPermissions, PasswordHash, VhostPermissions};
 use toml::{Table, Value};
 
-use crate::users::{Pattern, PatternOf, normalize_tag, password};
+use crate::credentials::{Pattern, PatternOf, normalize_tag, password};
 
 /// A user from the configuration file.
 #[derive(Clone, Debug, PartialEq, Eq)]

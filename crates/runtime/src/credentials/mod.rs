@@ -1,9 +1,16 @@
 //! The formats and algorithms of credentials and permissions. The configuration is validated with
 //! them, so they depend on no option.
 
+pub(crate) mod jwt;
+pub mod node_key;
+pub mod password;
+pub(crate) mod pattern;
 mod principals;
+mod tags;
 
+pub use pattern::{Pattern, PatternOf};
 pub use principals::Principals;
+pub use tags::{normalize_tag, tag_warning};
 
 /// The default user's name and password.
 pub const GUEST: &str = "guest";

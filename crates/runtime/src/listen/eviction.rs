@@ -11,7 +11,7 @@ use std::sync::{
 
 use parking_lot::Mutex;
 
-use crate::connection_limit::Permit;
+use crate::listen::connection_limit::Permit;
 
 /// The connection is active.
 const BUSY: u64 = 0;
@@ -101,7 +101,7 @@ impl Drop for Busy {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::connection_limit::ConnectionLimit;
+    use crate::listen::connection_limit::ConnectionLimit;
 
     fn slot(idle_clock: &IdleClock) -> Arc<ConnectionSlot> {
         idle_clock.slot(ConnectionLimit::new(1).try_acquire().unwrap())

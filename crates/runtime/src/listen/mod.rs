@@ -8,11 +8,13 @@
 //! ```
 
 mod client_addr;
+pub mod connection_limit;
 mod eviction;
 mod handshake;
 mod proxies;
 pub mod proxy_header;
 mod socket;
+pub mod startup_gate;
 
 pub use client_addr::ClientAddr;
 pub use eviction::{Busy, ConnectionSlot};
@@ -32,8 +34,8 @@ use tokio::{
 };
 
 use crate::{
-    connection_limit::{ConnectionLimit, Permit, RejectionCounter},
-    open_files,
+    host::open_files,
+    listen::connection_limit::{ConnectionLimit, Permit, RejectionCounter},
 };
 
 use eviction::IdleClock;

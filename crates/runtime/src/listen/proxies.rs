@@ -15,7 +15,7 @@ use super::{
 };
 use crate::{
     config::{Config, Networks},
-    connection_limit::RejectionCounter,
+    listen::connection_limit::RejectionCounter,
 };
 
 /// How long the protocol waits for the first bytes of a peer that is not trusted. A proxy sends its

@@ -8,7 +8,7 @@ use tanda_cluster::Member;
 use tanda_model::{GroupId, Ledger, manage::monitor::BrokerReadings};
 use tanda_node::{Node, ReadCounts, Store};
 
-use crate::disk::RealDisk;
+use crate::storage::disk::RealDisk;
 
 /// The counters of every group that has run on this node.
 #[derive(Debug, Default)]

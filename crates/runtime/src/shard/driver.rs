@@ -31,7 +31,7 @@ use super::{
     sync::{Finished, Worker},
     watches::Watches,
 };
-use crate::{clock::Clock, script::ScriptHost};
+use crate::{clock::Clock, shard::script::ScriptHost};
 
 /// The shard's worker threads. They exit when this is dropped.
 pub(super) struct Helpers<D: Disk> {

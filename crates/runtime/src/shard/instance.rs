@@ -5,7 +5,7 @@ use sha2::{Digest, Sha256};
 use tanda_api::identity::{ClusterIdentity, Identity};
 use tanda_model::{ClusterView, NodeView};
 
-use crate::random;
+use crate::host::random;
 
 /// One start of a node.
 #[derive(Clone, Copy, Debug)]

@@ -7,7 +7,7 @@ use tanda_model::{ConnId, Millis, PublishBatch, PublishItem, QueueRequest, Reque
 use tanda_node::Node;
 
 use super::{deferred::Handler, dispatch::SLICE_TIME};
-use crate::disk::RealDisk;
+use crate::storage::disk::RealDisk;
 
 /// Passes one slice of requests to a member that leads.
 pub(super) struct MemberDispatch<'a> {

@@ -36,7 +36,9 @@ use super::{
     sync::Finished,
     watches::note_memory,
 };
-use crate::{alarms::Alarms, clock::Clock, disk::RealDisk, script::ScriptHost};
+use crate::{
+    clock::Clock, host::alarms::Alarms, shard::script::ScriptHost, storage::disk::RealDisk,
+};
 
 /// How long a stopping node waits for the leader to take its connections' last requests.
 const STOP_GRACE: Duration = Duration::from_secs(1);

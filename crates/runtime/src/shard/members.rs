@@ -13,7 +13,7 @@ use tanda_cluster::Handoff;
 use tanda_model::GroupId;
 
 use super::{ShardInbox, sync::Finished};
-use crate::disk::RealDisk;
+use crate::storage::disk::RealDisk;
 
 /// One member, as the other threads see it.
 #[derive(Debug)]

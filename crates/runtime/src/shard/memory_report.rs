@@ -5,7 +5,7 @@ use tanda_node::Node;
 use tanda_wal::Disk;
 use tokio::sync::watch;
 
-use crate::alarms::Alarms;
+use crate::host::alarms::Alarms;
 
 #[derive(Debug, Default)]
 pub(super) struct MemoryReport {

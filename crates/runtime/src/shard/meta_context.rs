@@ -9,7 +9,7 @@ use tokio::sync::watch;
 use super::{
     DeletedVhosts, lease::SharedLease, relay::Relay, replicas::Replicas, watches::Watches,
 };
-use crate::disk::RealDisk;
+use crate::storage::disk::RealDisk;
 
 /// What only the member of the meta group has, which serves the node's connections.
 pub(super) struct MetaContext {

@@ -8,6 +8,7 @@
 //!
 //! This module connects those threads to the connections. It knows no protocols or sockets.
 
+pub(crate) mod backup;
 mod broadcaster;
 mod counters;
 mod dead_letter_log;
@@ -33,6 +34,7 @@ mod pieces;
 mod readers;
 mod relay;
 mod replicas;
+pub mod script;
 mod store_report;
 mod sync;
 #[cfg(test)]
@@ -63,12 +65,8 @@ use tokio::{
     time::timeout,
 };
 
-pub use self::{
-    broadcaster::BroadcastGuard, counters::Monotonic, lease::SharedLease, mailbox::Mailbox,
-    monitor::NodeMonitor,
-};
-pub use self::{broadcaster::Broadcaster, counters::CounterTotals, inbox::InboxLimits};
 use self::{
+    backup::transfers::Transfers,
     counters::NodeCounters,
     driver::{Driver, Helpers},
     guard::abort_on_panic,
@@ -77,12 +75,16 @@ use self::{
     members::Members,
     meta_context::MetaContext,
     replicas::Replicas,
+    script::{JobCallback, ScriptHost},
     sync::{Finished, Worker},
     watches::Watches,
 };
+pub use self::{
+    broadcaster::BroadcastGuard, counters::Monotonic, lease::SharedLease, mailbox::Mailbox,
+    monitor::NodeMonitor,
+};
+pub use self::{broadcaster::Broadcaster, counters::CounterTotals, inbox::InboxLimits};
 use crate::{
-    alarms::Alarms,
-    backup::Transfers,
     clock::Clock,
     cluster::{
         group_dirs::GroupDirs,
@@ -90,9 +92,8 @@ use crate::{
         rpc::{Rpc, RpcPacket},
     },
     credentials::Principals,
-    disk::RealDisk,
-    random,
-    script::{JobCallback, ScriptHost},
+    host::{alarms::Alarms, random},
+    storage::disk::RealDisk,
 };
 
 type ShardInbox<D> = Inbox<Finished<D>, Control<D>>;

@@ -8,7 +8,7 @@ use tanda_wal::Disk as _;
 use tokio::{sync::oneshot, time::timeout};
 
 use super::{Control, CounterTotals, Shard, ShardInbox, ShardStatus};
-use crate::{alarms::Alarms, disk::RealDisk};
+use crate::{host::alarms::Alarms, storage::disk::RealDisk};
 
 /// Longer than any call to a healthy disk.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(5);

@@ -20,8 +20,10 @@ use super::{
     members::MemberHandle,
     sync::Finished,
 };
-use crate::cluster::group_dirs::{GroupDirs, ReplicaFailure};
-use crate::disk::RealDisk;
+use crate::{
+    cluster::group_dirs::{GroupDirs, ReplicaFailure},
+    storage::disk::RealDisk,
+};
 
 /// Owned by the thread of the meta group's member, which never waits for a disk.
 pub(super) struct Replicas {

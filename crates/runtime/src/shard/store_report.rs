@@ -6,7 +6,7 @@ use tanda_node::{Node, Store};
 use tanda_wal::{Disk, DiskError};
 use tokio::sync::watch;
 
-use crate::alarms::Alarms;
+use crate::host::alarms::Alarms;
 
 /// Minimum time between logs of read errors, since unreadable messages are retried repeatedly.
 const READ_ERRORS_EVERY: Duration = Duration::from_secs(10);

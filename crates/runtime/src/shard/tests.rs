@@ -22,7 +22,9 @@ use super::{
     sync::Worker,
     watches::Watches,
 };
-use crate::{alarms::Alarms, clock::Clock, credentials::Principals, script::ScriptHost};
+use crate::{
+    clock::Clock, credentials::Principals, host::alarms::Alarms, shard::script::ScriptHost,
+};
 
 const CONN: ConnId = ConnId(1);
 

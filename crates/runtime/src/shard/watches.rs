@@ -8,7 +8,7 @@ use tanda_session::quota::Ledger;
 use tanda_wal::Disk;
 use tokio::sync::watch;
 
-use crate::{alarms::Alarms, credentials::Principals, script::ScriptHost};
+use crate::{credentials::Principals, host::alarms::Alarms, shard::script::ScriptHost};
 
 #[derive(Debug)]
 pub(super) struct Watches {

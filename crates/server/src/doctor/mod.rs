@@ -8,9 +8,10 @@ use std::fmt;
 
 use tanda_runtime::{
     config::{Config, Loaded},
-    host::Host,
-    keys, open_files, platform,
-    volume::Layout,
+    host::{open_files, platform},
+    login::keys,
+    settings::Host,
+    storage::volume::Layout,
 };
 
 /// How serious a [`Diagnosis`] is.
@@ -110,7 +111,8 @@ fn check_resources(config: &mut Config, layout: Option<Layout>, report: &mut Rep
     let host = Host {
         memory_bytes: platform::memory_bytes(),
         open_files_max: open_files::limit(),
-        layout: layout.unwrap_or_else(|| tanda_runtime::volume::Volume::UNKNOWN.layout(None)),
+        layout: layout
+            .unwrap_or_else(|| tanda_runtime::storage::volume::Volume::UNKNOWN.layout(None)),
     };
     match host.fit(config, &mut |it| report.add(Level::Warning, "limits", it)) {
         Ok(_) => {

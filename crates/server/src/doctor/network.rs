@@ -4,7 +4,7 @@ use std::{io, net::TcpListener};
 
 use tanda_runtime::{
     config::{Authenticate, Config, default_listener},
-    keys,
+    login::keys,
 };
 
 use super::{Level, Report};

@@ -8,7 +8,11 @@ use std::{
     time::{Duration, Instant},
 };
 
-use tanda_runtime::{config::Config, data_dir, disk::DirLock, platform, volume::Layout};
+use tanda_runtime::{
+    config::Config,
+    host::platform,
+    storage::{data_dir, disk::DirLock, volume::Layout},
+};
 
 use super::{Level, Report};
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use tanda_management::http::SessionLogin;
 use tanda_model::{ConnId, Millis};
-use tanda_runtime::{clock::Clock, connection_limit::ConnectionLimit, platform};
+use tanda_runtime::{clock::Clock, host::platform, listen::connection_limit::ConnectionLimit};
 use tanda_session::amaquet::{AmaquetConfig, AmaquetSession, ServerFacts};
 
 use super::{SessionConfigs, protocol::Protocol, stream::Stream, upgrade::Upgradable};

@@ -20,9 +20,9 @@ use tanda_api::identity;
 use tanda_model::{Event, Millis, Request};
 use tanda_runtime::{
     listen::{Busy, ConnectionSlot},
+    login::users::Authenticated,
     registry::Presence,
     shard::Mailbox,
-    users::Authenticated,
 };
 use tanda_session::{
     Buffers, LeaseGuard, Session, Work,

@@ -15,7 +15,7 @@ use hyper::body::Incoming;
 use tanda_management::http::{
     Problem, UpgradeEndpoint, UpgradedConnection, check_host, without_port,
 };
-use tanda_runtime::{connection_limit::ConnectionLimit, listen::ConnectionSlot};
+use tanda_runtime::listen::{ConnectionSlot, connection_limit::ConnectionLimit};
 use tanda_session::firemq::FireConfig;
 use tanda_wire::firemq::url::websocket_vhost;
 use tokio::sync::watch;

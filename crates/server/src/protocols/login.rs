@@ -10,7 +10,7 @@ use std::{
 use tanda_model::{ClusterView, OwnState};
 use tanda_runtime::{
     listen::ClientAddr,
-    users::{Authenticated, Authenticator},
+    login::users::{Authenticated, Authenticator},
 };
 use tanda_session::login::{Login, LoginError, Proof};
 use tokio::{

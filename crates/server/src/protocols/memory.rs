@@ -10,7 +10,7 @@ use std::sync::{
 };
 
 use parking_lot::Mutex;
-use tanda_runtime::connection_limit::RejectionCounter;
+use tanda_runtime::listen::connection_limit::RejectionCounter;
 use tokio::time::Instant;
 
 use super::admission::Admission;

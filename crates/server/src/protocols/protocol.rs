@@ -4,12 +4,11 @@ use std::{fmt, ops::Deref, sync::Arc, time::Duration};
 
 use tanda_model::{ConnId, Millis};
 use tanda_runtime::{
-    audit::Audit,
     clock::Clock,
     listen::{ConnectionSlot, Service, Socket},
+    login::{audit::Audit, users::Authenticator},
     registry::Registry,
     shard::Shard,
-    users::Authenticator,
 };
 use tanda_session::Session;
 use tokio::sync::watch;

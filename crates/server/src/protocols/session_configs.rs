@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tanda_runtime::users::Authenticator;
+use tanda_runtime::login::users::Authenticator;
 use tanda_session::login::Authentication;
 
 /// The settings of a protocol whose clients need no credentials while authentication is off.

@@ -10,9 +10,9 @@ use tanda_management::http::{
     Problem, SessionEndpoint, SessionLogin, SessionUpgrade, UpgradedConnection,
 };
 use tanda_model::VhostId;
-use tanda_runtime::{
+use tanda_runtime::listen::{
+    ConnectionSlot, Socket,
     connection_limit::{ConnectionLimit, Permit},
-    listen::{ConnectionSlot, Socket},
     startup_gate::StartupGate,
 };
 use tokio::sync::watch;

@@ -19,9 +19,10 @@ use tanda_runtime::{
         link::{LinkSettings, Links},
     },
     config::{Config, ConfiguredSecret},
-    data_dir::DataDirError,
-    random, settings,
+    host::random,
+    settings,
     shard::Shard,
+    storage::data_dir::DataDirError,
 };
 use tokio::{
     sync::watch,

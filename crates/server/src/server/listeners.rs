@@ -8,14 +8,15 @@ use tanda_runtime::{
     client::LocalClient,
     clock::{Clock, ClockWatcher},
     config::Config,
-    connection_limit::ConnectionLimit,
-    disk::RealDisk,
-    listen::{AcceptLoop, ListenerConfig, Proxies, TlsConfig, stop_requested},
-    node_key::NodeKey,
+    credentials::node_key::NodeKey,
+    listen::{
+        AcceptLoop, ListenerConfig, Proxies, TlsConfig, connection_limit::ConnectionLimit,
+        startup_gate::StartupGate, stop_requested,
+    },
+    login::users::Authenticator,
     settings,
     shard::{NodeMonitor, Shard},
-    startup_gate::StartupGate,
-    users::Authenticator,
+    storage::disk::RealDisk,
 };
 use tanda_session::amaquet::{AmaquetConfig, Dialect};
 use tanda_wire::firemq::frame::MAX_FRAME_BEFORE_WELCOME;

@@ -9,9 +9,11 @@ use tanda_cluster::OpenError;
 use tanda_node::{NodeConfig, RecoveryProgress};
 use tanda_runtime::{
     config::Config,
-    data_dir::{DataDir, DataDirError},
-    disk::RealDisk,
     settings,
+    storage::{
+        data_dir::{DataDir, DataDirError},
+        disk::RealDisk,
+    },
 };
 
 use super::StartError;

@@ -9,8 +9,10 @@ use tanda_management::definitions;
 use tanda_model::{ClusterView, OwnState, VhostId};
 use tanda_runtime::{
     config::ConfiguredSecret,
-    keys::{self, BootstrapError},
-    users::{self, GuestRules},
+    login::{
+        keys::{self, BootstrapError},
+        users::{self, GuestRules},
+    },
 };
 use tokio::{sync::watch, time::sleep};
 

@@ -3,7 +3,7 @@
 use std::{fmt, io, net::SocketAddr, path::PathBuf};
 
 use tanda_node::OpenError;
-use tanda_runtime::{data_dir::DataDirError, keys::BootstrapError};
+use tanda_runtime::{login::keys::BootstrapError, storage::data_dir::DataDirError};
 
 use super::sockets::{AMAQUET_NATIVE, CLUSTER};
 use crate::tls::TlsFileError;

@@ -7,7 +7,7 @@ use tanda_model::{
     PasswordChange, PasswordHash, PolicyKind, TopicPermissions, VhostId, VhostPermissions,
     manage::policy::{PolicyEntry, SetParameter},
 };
-use tanda_runtime::users::{Pattern, PatternOf, password, tag_warning};
+use tanda_runtime::credentials::{Pattern, PatternOf, password, tag_warning};
 
 use crate::{
     arguments,

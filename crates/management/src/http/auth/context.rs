@@ -7,7 +7,7 @@ use axum::{
     http::{StatusCode, request::Parts},
 };
 use tanda_model::{Permission, Subject};
-use tanda_runtime::{audit::Attempt, listen::ClientAddr};
+use tanda_runtime::{listen::ClientAddr, login::audit::Attempt};
 use tanda_session::audit::{AuditEvent, AuditOutcome};
 
 use crate::http::{

@@ -8,7 +8,7 @@ use std::{sync::Arc, time::Duration};
 use axum::http::StatusCode;
 use tanda_runtime::{
     listen::ClientAddr,
-    oauth::{CodeFlow, GrantError, Token},
+    login::oauth::{CodeFlow, GrantError, Token},
 };
 use tanda_session::{
     access_token::TokenError,

@@ -8,7 +8,7 @@ use tanda_model::{
     Caller, Feature, Permission as Granted, TopologyError, VhostId,
     manage::{monitor::SampleQueue, settings::ShowCreator},
 };
-use tanda_runtime::users::KeyIdentity;
+use tanda_runtime::login::users::KeyIdentity;
 use tanda_session::{
     Permits,
     login::{Identity, Permission, TopicAccess},

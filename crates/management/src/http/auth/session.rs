@@ -8,7 +8,7 @@ use axum::{
 };
 use data_encoding::BASE64URL_NOPAD;
 use tanda_model::CredentialError;
-use tanda_runtime::{listen::ClientAddr, oauth::RefreshToken, random};
+use tanda_runtime::{host::random, listen::ClientAddr, login::oauth::RefreshToken};
 
 use super::{AuthError, refresh::find_refreshed};
 use crate::http::cluster;

@@ -1,7 +1,7 @@
 //! Limits the concurrent requests of each virtual host, which bounds its share of the pools behind
 //! the API: requests to the shard, peeks, lists and blocking threads.
 
-use tanda_runtime::users::tenant_of;
+use tanda_runtime::login::users::tenant_of;
 use tokio::sync::OwnedSemaphorePermit;
 
 use crate::http::principal::{Principal, UserSource};

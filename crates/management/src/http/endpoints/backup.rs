@@ -18,7 +18,7 @@ use axum::{
 use hyper::body::Frame;
 use tanda_model::Feature;
 use tanda_node::StreamWriter;
-use tanda_runtime::backup::Backup;
+use tanda_runtime::recovery::backup::Backup;
 use tokio::{
     runtime::Handle,
     sync::mpsc::{Receiver, Sender, channel},

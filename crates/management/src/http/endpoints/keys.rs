@@ -15,7 +15,7 @@ use tanda_model::{
     ApiKey, ApiKeyNotFound, CreateApiKeyError, Grant, Millis, NewApiKey, Permission, SetAclError,
     admin::admin_call,
 };
-use tanda_runtime::random;
+use tanda_runtime::host::random;
 use tanda_session::secret::Secret;
 
 use crate::http::auth::AuthContext;

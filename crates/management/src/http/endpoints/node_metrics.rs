@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use tanda_api::node::{self, Metrics};
 use tanda_model::WallOffset;
 use tanda_node::NodeStats;
-use tanda_runtime::{platform, shard::ShardStatus};
+use tanda_runtime::{host::platform, shard::ShardStatus};
 
 use crate::http::auth::AuthContext;
 use crate::http::cluster;

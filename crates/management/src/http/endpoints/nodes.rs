@@ -7,7 +7,7 @@ use tanda_api::{
     node::{MemoryBreakdown, MemoryTotals, Node, NodeMemory},
     topology::Listing,
 };
-use tanda_runtime::platform;
+use tanda_runtime::host::platform;
 
 use crate::collections::CollectTree;
 use crate::http::auth::AuthContext;

@@ -16,7 +16,7 @@ use tanda_model::{
     NewTopicPermissions, NewVhostPermissions, TopicPermissions, User, VhostPermissions,
     admin::admin_call,
 };
-use tanda_runtime::users::{Pattern, PatternOf};
+use tanda_runtime::credentials::{Pattern, PatternOf};
 
 use crate::http::auth::AuthContext;
 use crate::http::protocol::{Answer, EmptyAnswer, Json, Problem, bad, object, put_status, text};

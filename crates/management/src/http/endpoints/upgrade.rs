@@ -12,7 +12,7 @@ use axum::{
 use hyper::upgrade::OnUpgrade;
 use tanda_api::upgrade::{PATH, Protocol};
 use tanda_model::VhostInfo;
-use tanda_runtime::{listen::ConnectionSlot, users::Authenticated};
+use tanda_runtime::{listen::ConnectionSlot, login::users::Authenticated};
 use tanda_session::Actor;
 use tokio::sync::watch;
 

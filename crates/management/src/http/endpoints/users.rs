@@ -19,7 +19,10 @@ use tanda_model::{
     NewUser, PasswordChange, PasswordHash, PutUserError, QuotaTable, Subject, User, UserNotFound,
     admin::admin_call,
 };
-use tanda_runtime::users::{Authenticator, password, tag_warning};
+use tanda_runtime::{
+    credentials::{password, tag_warning},
+    login::users::Authenticator,
+};
 use tanda_session::login::{Login, LoginError, Password, Proof};
 
 use crate::http::auth::AuthContext;

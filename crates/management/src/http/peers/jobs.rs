@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use serde::{Deserialize, Serialize};
 use tanda_api::redrive::Job;
 use tanda_model::VhostId;
-use tanda_runtime::random;
+use tanda_runtime::host::random;
 use tokio::time::sleep;
 
 use super::{Call, Missing, Nodes};

@@ -8,7 +8,7 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
-use tanda_runtime::oauth::Token;
+use tanda_runtime::login::oauth::Token;
 use tokio::{task::yield_now, time::sleep};
 
 use super::{Call, Missing, Nodes, Replies};

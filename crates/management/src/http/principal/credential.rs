@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use tanda_model::ApiKeyId;
-use tanda_runtime::oauth::Token;
+use tanda_runtime::login::oauth::Token;
 use tanda_session::login::Identity;
 
 use super::{Principal, UserSource};

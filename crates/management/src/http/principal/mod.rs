@@ -5,7 +5,7 @@ pub(crate) mod credential;
 use std::sync::Arc;
 
 use tanda_model::{ApiKey, Caller, Permission, Restriction, Subject, User, VhostInfo};
-use tanda_runtime::oauth::Token;
+use tanda_runtime::login::oauth::Token;
 use tanda_session::login::{Identity, Role};
 
 use self::credential::SessionCredential;

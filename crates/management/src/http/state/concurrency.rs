@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tanda_runtime::users::KeyedSemaphore;
+use tanda_runtime::login::keyed_semaphore::KeyedSemaphore;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 use super::{job_kind::JobKind, jobs};

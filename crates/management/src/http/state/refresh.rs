@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 use tanda_model::Millis;
-use tanda_runtime::oauth::{RefreshToken, SealedRefreshToken, Token};
+use tanda_runtime::login::oauth::{RefreshToken, SealedRefreshToken, Token};
 
 /// The pause after an attempt that could not reach the provider.
 const RETRY_MS: u64 = 1_000;

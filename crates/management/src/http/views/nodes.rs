@@ -6,7 +6,10 @@ use tanda_api::{
     overview::{self, Context},
 };
 use tanda_model::NodeView;
-use tanda_runtime::{open_files, platform, shard::ShardStatus};
+use tanda_runtime::{
+    host::{open_files, platform},
+    shard::ShardStatus,
+};
 
 use crate::blocking;
 use crate::http::cluster;

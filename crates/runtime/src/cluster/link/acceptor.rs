@@ -17,9 +17,8 @@ use super::{
     failure::{Failure, FailureLog, within},
     tls,
 };
-use crate::{
-    connection_limit::ConnectionLimit,
-    listen::{ConnectionSlot, Service, Socket, stop_requested},
+use crate::listen::{
+    ConnectionSlot, Service, Socket, connection_limit::ConnectionLimit, stop_requested,
 };
 
 /// Authenticated connections: four traffic classes from each of many more nodes than a cluster has.

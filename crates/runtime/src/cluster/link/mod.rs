@@ -33,10 +33,7 @@ use self::{
     acceptor::Acceptor,
     dialer::{Dialer, OutgoingLink},
 };
-use crate::{
-    connection_limit::ConnectionLimit,
-    listen::{AcceptLoop, ListenerConfig},
-};
+use crate::listen::{AcceptLoop, ListenerConfig, connection_limit::ConnectionLimit};
 
 /// Unauthenticated connections. At the limit, a new one evicts the oldest.
 const HANDSHAKES_MAX: usize = 64;

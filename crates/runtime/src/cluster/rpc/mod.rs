@@ -30,7 +30,7 @@ pub use self::incoming::IncomingCall;
 pub use self::packet::Request;
 pub(crate) use self::packet::RpcPacket;
 use self::{outgoing::OutgoingCall, packet::Step};
-use crate::random;
+use crate::host::random;
 
 const REQUEST_BYTES_MAX: usize = 64 << 10;
 const REPLY_BYTES_MAX: usize = 64 << 20;

@@ -5,7 +5,7 @@ use std::{io, mem, sync::Arc};
 
 use tanda_management::http::SessionLogin;
 use tanda_model::Millis;
-use tanda_runtime::users::{Authenticated, Renewal};
+use tanda_runtime::login::users::{Authenticated, Renewal};
 use tanda_session::{
     Session,
     login::{Authentication, Identity, Login, LoginError, Proof, Unrestricted},

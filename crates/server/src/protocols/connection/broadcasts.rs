@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use tanda_model::{ClusterView, ConnId};
 use tanda_runtime::{
-    alarms::Alarms,
     credentials::Principals,
+    host::alarms::Alarms,
     shard::{BroadcastGuard, DeletedVhosts, Mailbox, Shard},
 };
 use tokio::sync::watch;

@@ -7,7 +7,9 @@ pub(crate) mod probe;
 use axum::{extract::Extension, http::HeaderMap};
 use tanda_api::health::{Health, Link, Status};
 use tanda_model::{Caller, ClusterView};
-use tanda_runtime::{alarms::Alarms, shard::ShardStatus, users::open_listeners_warning};
+use tanda_runtime::{
+    host::alarms::Alarms, login::users::open_listeners_warning, shard::ShardStatus,
+};
 use tanda_session::fila::Authentication;
 
 use crate::http::auth::{AuthContext, guard::UnknownHost, session};

@@ -9,7 +9,7 @@ use axum::{
     routing::get,
 };
 use tanda_model::Feature;
-use tanda_runtime::oauth::{CodeFlow, CodeVerifier, RefreshToken, Token};
+use tanda_runtime::login::oauth::{CodeFlow, CodeVerifier, RefreshToken, Token};
 use tanda_session::{
     audit::{AuditEvent, AuditOutcome},
     login::{Identity, Role},

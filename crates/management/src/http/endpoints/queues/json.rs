@@ -4,7 +4,7 @@ use tanda_api::{explain, ledger::Ledger, queue};
 use tanda_model::{
     KeyStats, QueueCounts, QueueDetails, QueueExplanation, QueueLedger, QueueStats, QueueSummary,
 };
-use tanda_runtime::alarms::Alarms;
+use tanda_runtime::host::alarms::Alarms;
 
 use super::message_state::place;
 use crate::http::views::throttles;
