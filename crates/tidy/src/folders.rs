@@ -13,6 +13,8 @@ pub const ORDERS: &[Order] = &[
     LEADER,
     CLI,
     CLI_COMMANDS,
+    RUNTIME,
+    LOGIN,
     MANAGEMENT,
     HTTP,
     ENDPOINTS,
@@ -113,6 +115,37 @@ pub const LEADER: Order = Order {
         "host",
         "engine",
     ],
+};
+
+/// The top-level modules of `runtime`.
+pub const RUNTIME: Order = Order {
+    sources: "crates/runtime/src/",
+    has_independent_children: false,
+    parent: &[],
+    children: &[
+        "log_target",
+        "host",
+        "credentials",
+        "config",
+        "logging",
+        "storage",
+        "clock",
+        "listen",
+        "cluster",
+        "shard",
+        "settings",
+        "client",
+        "registry",
+        "login",
+        "recovery",
+    ],
+};
+
+/// The modules of `login`.
+pub const LOGIN: Order = Order {
+    parent: &["login"],
+    children: &["audit", "keyed_semaphore", "keys", "oauth", "users"],
+    ..RUNTIME
 };
 
 /// The top-level modules of `management`.
