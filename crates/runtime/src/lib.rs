@@ -17,4 +17,5 @@ pub mod recovery;
 pub mod registry;
 pub mod settings;
 pub mod shard;
+pub mod startup;
 pub mod storage;

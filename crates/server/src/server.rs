@@ -9,7 +9,6 @@ mod start_error;
 
 use std::{future::pending, io, net::SocketAddr, path::Path, pin::Pin, sync::Arc, time::Duration};
 
-use tanda_node::Node;
 use tanda_runtime::{
     client::LocalClient,
     clock::{Clock, ClockWatcher, anchor_file},
@@ -23,8 +22,9 @@ use tanda_runtime::{
         oauth::TokenVerifier,
         users::{self, Authenticator, Rules},
     },
-    settings::{self, Host},
+    settings::Host,
     shard::{Shard, Threads},
+    startup::{RecoveredShard, RunningShard},
     storage::{
         data_dir::{DataDir, DataDirError},
         disk::RealDisk,
@@ -337,37 +337,11 @@ impl Server {
     }
 }
 
-/// A shard whose threads have started.
-struct RunningShard {
-    shard: Shard,
-    threads: Threads,
-    clock: Clock,
-}
-
 fn start_single_node(recovery: &Recovery<'_>, clock: &Clock) -> Result<RunningShard, StartError> {
-    let mut node = recovery.run(|disk, settings, progress| {
-        Ok(Node::open_with_progress(
-            disk,
-            settings,
-            || clock.now(),
-            progress,
-        )?)
+    let recovered = recovery.run(|disk, settings, progress| {
+        RecoveredShard::open_node(recovery.config, disk, settings, clock, progress)
     })?;
-    let clock = clock.restarted(node.clock_floor());
-    node.on_preparing();
-    let config = recovery.config;
-    let started = Shard::start(
-        node,
-        clock.clone(),
-        settings::inbox(config),
-        settings::scripts(config),
-    );
-    let (shard, threads) = started.map_err(StartError::Thread)?;
-    Ok(RunningShard {
-        shard,
-        threads,
-        clock,
-    })
+    recovered.start(None).map_err(StartError::Thread)
 }
 
 /// Also returns the cluster to which a node's directory has belonged.

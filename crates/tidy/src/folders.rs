@@ -134,6 +134,7 @@ pub const RUNTIME: Order = Order {
         "cluster",
         "shard",
         "settings",
+        "startup",
         "client",
         "registry",
         "login",

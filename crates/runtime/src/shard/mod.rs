@@ -189,7 +189,7 @@ impl Shard {
     ///
     /// # Errors
     /// If a thread cannot be spawned.
-    pub fn start(
+    pub(crate) fn start(
         node: Node<RealDisk>,
         clock: Clock,
         limits: InboxLimits,
@@ -207,7 +207,7 @@ impl Shard {
     ///
     /// # Errors
     /// If a thread cannot be spawned.
-    pub fn start_member(
+    pub(crate) fn start_member(
         member: Member<RealDisk>,
         groups: GroupDirs,
         send: Arc<dyn Fn(Packet) + Send + Sync>,

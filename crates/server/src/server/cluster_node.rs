@@ -8,20 +8,20 @@ use std::{
     time::Duration,
 };
 
-use tanda_cluster::{CLUSTER_VERSION, Member, MemberConfig, Packet};
+use tanda_cluster::{CLUSTER_VERSION, MemberConfig};
 use tanda_model::{ClusterView, GroupId, GroupView, NodeId, NodeInfo, OwnState};
 use tanda_node::NodeConfig;
 use tanda_runtime::{
     clock::Clock,
     cluster::{
-        ClusterFile,
-        group_dirs::{self, GroupDirs},
+        ClusterFile, group_dirs,
         link::{LinkSettings, Links},
     },
     config::{Config, ConfiguredSecret},
     host::random,
     settings,
     shard::Shard,
+    startup::{PacketSender, RecoveredShard, RunningShard},
     storage::data_dir::DataDirError,
 };
 use tokio::{
@@ -30,7 +30,7 @@ use tokio::{
 };
 
 use super::{
-    RunningShard, StartError,
+    StartError,
     recovery::Recovery,
     sockets::{self, BoundSocket},
 };
@@ -64,24 +64,21 @@ impl ClusterNode {
         let info = node_info(config, listener.as_ref().map(|it| it.0.addr), addresses);
         group_dirs::sweep(&config.data_dir).map_err(StartError::DataDir)?;
         let stored_groups = group_dirs::stored(&config.data_dir).map_err(StartError::DataDir)?;
-        let (member, groups) = recovery.run(|disk, node, progress| {
+        let recovered = recovery.run(|disk, node, progress| {
             let settings = MemberConfig {
                 stored_groups,
                 ..member_config(config, node, info, cluster_file)
             };
-            let groups = GroupDirs::new(&config.data_dir, settings.clone());
-            Ok((Member::open(disk, settings, clock.now(), progress)?, groups))
+            RecoveredShard::open_member(config, disk, settings, clock, progress)
         })?;
         let (socket, secrets) = listener.unzip();
         let links = secrets.map(|it| Links::start(LinkSettings::new(it)));
         let links = links.transpose().map_err(StartError::Thread)?;
-        let send: Arc<dyn Fn(Packet) + Send + Sync> = match &links {
-            Some(it) => Arc::new(it.sender()),
-            None => Arc::new(drop),
-        };
-        let (limits, scripts) = (settings::inbox(config), settings::scripts(config));
-        let started = Shard::start_member(member, groups, send, clock.clone(), limits, scripts);
-        let (shard, threads) = started.map_err(StartError::Thread)?;
+        let send = links
+            .as_ref()
+            .map(|it| Arc::new(it.sender()) as PacketSender);
+        let running = recovered.start(send).map_err(StartError::Thread)?;
+        let shard = running.shard.clone();
         if let Some((links, socket)) = links.as_ref().zip(socket) {
             let listening = links.listen(socket.listener, shard.clone());
             listening.map_err(|source| StartError::Bind {
@@ -90,11 +87,6 @@ impl ClusterNode {
                 source,
             })?;
         }
-        let running = RunningShard {
-            shard: shard.clone(),
-            threads,
-            clock,
-        };
         Ok((running, Self { shard, links }))
     }
 

@@ -10,6 +10,7 @@ use tanda_node::{NodeConfig, RecoveryProgress};
 use tanda_runtime::{
     config::Config,
     settings,
+    startup::RecoveredShard,
     storage::{
         data_dir::{DataDir, DataDirError},
         disk::RealDisk,
@@ -23,6 +24,7 @@ use crate::notify::Notifier;
 const PROGRESS_EVERY: Duration = Duration::from_secs(1);
 
 type Progress<'a> = &'a mut dyn FnMut(RecoveryProgress);
+type Opened = Result<RecoveredShard, OpenError>;
 
 pub(super) struct Recovery<'a> {
     pub(super) config: &'a Config,
@@ -33,10 +35,10 @@ pub(super) struct Recovery<'a> {
 
 impl Recovery<'_> {
     /// `open` recovers a single node or a member of a cluster.
-    pub(super) fn run<T>(
+    pub(super) fn run(
         &self,
-        open: impl FnOnce(Arc<RealDisk>, NodeConfig, Progress<'_>) -> Result<T, OpenError>,
-    ) -> Result<T, StartError> {
+        open: impl FnOnce(Arc<RealDisk>, NodeConfig, Progress<'_>) -> Opened,
+    ) -> Result<RecoveredShard, StartError> {
         let disk = self.data_dir.shard().map_err(StartError::DataDir)?;
         let mut settings = settings::node(self.config, self.data_dir.log_id());
         settings.log.set_segment_bytes(self.segment_bytes);
