@@ -95,7 +95,7 @@ timed-%:
 	@start=$$(date +%s); $(MAKE) --no-print-directory $*; status=$$?; \
 		echo "phase $* took $$(($$(date +%s) - start)) s"; exit $$status
 
-test-example:
+test-example: ## the example application's tests, with the build of the tests or TANDA=FILE
 	$(call example_with,debug) test
 
 conformance: test-build clients sdks ## every scenario of the SDKs on every transport, then their examples and packages
