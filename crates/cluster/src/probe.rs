@@ -1,5 +1,6 @@
 //! What tests and the simulator need to know about a member.
 
+use tanda_engine::ReplicaDigest;
 use tanda_model::{Millis, NodeId};
 use tanda_node::Entries;
 use tanda_wal::Disk;
@@ -49,7 +50,7 @@ impl<D: Disk> Probe<'_, D> {
     }
 
     /// See [`tanda_node::Follower::digest`]; `None` while the member leads.
-    pub fn state_digest(&mut self) -> Option<u64> {
+    pub fn state_digest(&mut self) -> Option<ReplicaDigest> {
         self.role.follower_mut()?.digest()
     }
 

@@ -30,6 +30,7 @@ pub use leader::paging::relocate::{Moved, Relocator, Survivor, SurvivorCursor};
 pub use leader::policy::preview::PolicyPreview;
 pub use record::{may_hold_contents, named_snapshot, snapshot_record};
 pub use replica::describe::describe_snapshot;
+pub use replica::digest::ReplicaDigest;
 pub use replica::expand::{expand_for_replica, expand_state};
 pub use replica::key_repair::{KeyRepair, OmittedKey};
 pub use replica::merge::{AbsentQueue, Merge, Merged};

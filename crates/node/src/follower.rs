@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use tanda_engine::Replica;
+use tanda_engine::{Replica, ReplicaDigest};
 use tanda_model::{EngineConfig, Lsn, Millis, ReplayError};
 use tanda_wal::{Disk, FlushOutcome};
 
@@ -370,7 +370,7 @@ impl<D: Disk> Follower<D> {
     }
 
     /// See [`Replica::digest`]. It reads every page and content.
-    pub fn digest(&mut self) -> Option<u64> {
+    pub fn digest(&mut self) -> Option<ReplicaDigest> {
         self.store
             .entries
             .as_ref()

@@ -5,7 +5,7 @@
 
 mod dedup_windows;
 pub(crate) mod describe;
-mod digest;
+pub(crate) mod digest;
 pub(crate) mod expand;
 mod follow;
 pub(crate) mod key_repair;

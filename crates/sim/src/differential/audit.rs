@@ -90,7 +90,7 @@ impl<'a> Audit<'a> {
             changes.push(change);
         }
         if seen.queues.len() >= last.queues.len() {
-            accounted_for(&seen, &changes)?;
+            accounted_for(self.topology, &seen, &changes)?;
         }
         let (before, after) = (&last, &seen);
         self.raced = Races { before, after }.affected(self.topology);
@@ -127,15 +127,10 @@ impl<'a> Audit<'a> {
             return Ok(());
         };
         for letter in after.waiting_letters().filter(|it| it.death.is_none()) {
-            let targets: Vec<_> = queue
-                .bindings()
-                .filter(|(_, key)| queue.route != Route::Direct || *key == letter.routing_key)
-                .filter(|(target, _)| seen.queues.contains_key(*target))
-                .collect();
-            let has_cause = targets.is_empty()
-                || targets
-                    .iter()
-                    .any(|(target, _)| seen.confirmed.is_limited(target));
+            let mut targets = queue.targets_of(&letter.routing_key);
+            targets.retain(|it| seen.queues.contains_key(*it));
+            let has_cause =
+                targets.is_empty() || targets.iter().any(|it| seen.confirmed.is_limited(it));
             ensure(has_cause, "waits_for_cause", || {
                 format!(
                     "{:?} waits in {name}, although its targets have no limit",
@@ -191,7 +186,7 @@ fn keeps_attributes(
 }
 
 /// A message that is in no queue any more has a ledger entry that says so.
-fn accounted_for(seen: &Observation, changes: &[Change<'_>]) -> Check {
+fn accounted_for(topology: &Topology, seen: &Observation, changes: &[Change<'_>]) -> Check {
     let accepted = seen
         .replies
         .confirms
@@ -200,12 +195,11 @@ fn accounted_for(seen: &Observation, changes: &[Change<'_>]) -> Check {
         .map(|it| it.0);
     let stored = changes.iter().flat_map(|change| {
         // Another target may have taken a waiting letter, and discarded it, in an earlier step.
-        let has_exchange = matches!(change.route, Route::Fanout | Route::Direct);
-        change
-            .before
-            .messages
-            .iter()
-            .filter(move |it| !has_exchange || it.state != MessageState::DeadLettering)
+        let queue = topology.find(change.name);
+        change.before.messages.iter().filter(move |message| {
+            message.state != MessageState::DeadLettering
+                || queue.is_none_or(|it| it.targets_of(&message.routing_key).len() <= 1)
+        })
     });
     let mut gone: BTreeSet<_> = stored.map(|it| it.tag).chain(accepted).collect();
     let mut entries = 0;

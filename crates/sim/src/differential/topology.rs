@@ -3,6 +3,8 @@
 //! No result may depend on which of two queues is faster. Each queue therefore gets dead letters
 //! from one source only. The exception is [`SINK`], in which the order of messages has no effect.
 
+use std::collections::BTreeSet;
+
 use tanda_model::settings::{QueueType, Setting, SettingValue, Values};
 use tanda_model::{KeyKind, KeyPart};
 
@@ -42,7 +44,7 @@ pub(super) struct Queue {
 /// Which settings and requests a run draws.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Scope {
-    /// Those of the regression seeds, whose events must not change.
+    /// Those of `--plain`, which leaves out the settings for jobs.
     Plain,
     /// All but cooldowns, which a move forgets.
     WithMoves,
@@ -143,6 +145,14 @@ impl Queue {
             .copied()
             .zip(ROUTING_KEYS.into_iter().cycle());
         by_key.chain(self.targets.first().map(|it| (*it, self.name)))
+    }
+
+    /// The targets of a dead letter with this routing key.
+    pub(super) fn targets_of(&self, routing_key: &str) -> BTreeSet<Name> {
+        self.bindings()
+            .filter(|(_, key)| self.route != Route::Direct || *key == routing_key)
+            .map(|(target, _)| target)
+            .collect()
     }
 
     /// The settings with which the queue is created.

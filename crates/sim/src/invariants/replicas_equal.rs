@@ -3,29 +3,40 @@
 
 use std::collections::BTreeMap;
 
-use crate::failure::{Check, ensure};
+use tanda_engine::ReplicaDigest;
 use tanda_model::GroupId;
+
+use crate::failure::{Check, ensure};
 
 pub(crate) const NAME: &str = "replicas are equal at equal index";
 
 /// The digest of the state at each sampled index, and the host that reported it first.
 #[derive(Default)]
-pub(crate) struct Digests(BTreeMap<u64, (u64, usize)>);
+pub(crate) struct Digests(BTreeMap<u64, (ReplicaDigest, usize)>);
 
 impl Digests {
     pub(crate) fn has(&self, index: u64) -> bool {
         self.0.contains_key(&index)
     }
 
+    /// `dead_letters_refusals` says whether a queue may ever have had `reject-publish-dlx`.
     pub(crate) fn on_sample(
         &mut self,
         (host, group): (usize, GroupId),
         index: u64,
-        digest: u64,
+        mut digest: ReplicaDigest,
+        dead_letters_refusals: impl Fn(&str) -> bool,
     ) -> Check {
-        let (known, of) = *self.0.entry(index).or_insert((digest, host));
-        ensure(known == digest, NAME, || {
-            format!("at {group}:{index}, h{of} had {known:016x} and h{host} has {digest:016x}")
+        let (known, of) = self
+            .0
+            .entry(index)
+            .or_insert_with(|| (digest.clone(), host));
+        // A former leader can keep the departures of refused publishes that it never logged.
+        for departures in [&mut known.departures, &mut digest.departures] {
+            departures.retain(|(queue, ..), _| !dead_letters_refusals(queue));
+        }
+        ensure(*known == digest, NAME, || {
+            format!("at {group}:{index}, h{of} had {known:?} and h{host} has {digest:?}")
         })
     }
 }

@@ -7,6 +7,7 @@ use super::World;
 use crate::Canary;
 use crate::coverage::Skippable;
 use crate::failure::{Check, Violation};
+use crate::history::amqp::Overflow;
 use crate::host::{Death, DiskStage, Host, host_of};
 use crate::invariants::{handover, recovers};
 
@@ -284,7 +285,11 @@ impl World {
             {
                 let digests = &mut self.cluster.group(group).digests;
                 let is_known = digests.has(applied);
-                digests.on_sample((index, group), applied, digest)?;
+                digests.on_sample((index, group), applied, digest, |name| {
+                    let queue = self.history.amqp.queues.get(name);
+                    queue.is_some_and(|it| it.draw.overflow() == Some(Overflow::RejectDead))
+                        || self.settings.dead_letters_refusals(name)
+                })?;
                 self.cluster.counts.comparisons += u64::from(is_known);
             }
         }

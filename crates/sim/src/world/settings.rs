@@ -1,5 +1,6 @@
 //! Runs the settings workload, and checks its queues on the broker and on copies of its data.
 
+use tanda_model::settings::Setting;
 use tanda_model::{AdminReply, AdminRequest, Millis, VhostId};
 use tanda_wal::mem_disk::MemDisk;
 
@@ -58,6 +59,14 @@ impl SettingsWorkload {
         self.clients
             .iter()
             .flat_map(|it| it.history.family.queues())
+    }
+
+    /// Whether a queue may ever have had `reject-publish-dlx`.
+    pub(super) fn dead_letters_refusals(&self, queue: &str) -> bool {
+        self.clients
+            .iter()
+            .flat_map(|it| it.history.given(queue, Setting::Overflow, 0))
+            .any(|it| it.as_text() == Some("reject-publish-dlx"))
     }
 }
 
