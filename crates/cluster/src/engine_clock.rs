@@ -71,3 +71,28 @@ fn agreed_offset_ms(peers: &Peers, configuration: &ClusterConfiguration) -> Opti
     let median = offsets.get((offsets.len() - 1) / 2).copied();
     median.filter(|_| 2 * offsets.len() > configuration.voters().count())
 }
+
+#[cfg(test)]
+mod tests {
+    use tanda_model::{Membership, NodeId};
+    use tanda_node::NodeConfig;
+
+    use super::*;
+
+    #[test]
+    fn only_voters_decide_the_time_after_a_restart() {
+        let ahead_ms = 3_600_000;
+        for (membership, expected_ms) in [(Membership::Learner, 0), (Membership::Voter, ahead_ms)] {
+            let info = MemberConfig::new(NodeConfig::new(1), "host".to_owned()).info;
+            let mut configuration = ClusterConfiguration::of_founder(1, info.clone());
+            configuration.add(2, info.clone(), membership);
+            configuration.add(3, info, membership);
+            let mut peers = Peers::default();
+            peers.on_configuration(Millis(0), &configuration, NodeId(1));
+            for id in [NodeId(2), NodeId(3)] {
+                peers.on_heard(Millis(0), id).unwrap().engine_offset_ms = Some(ahead_ms);
+            }
+            assert_eq!(agreed_offset_ms(&peers, &configuration), Some(expected_ms));
+        }
+    }
+}

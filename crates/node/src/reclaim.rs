@@ -404,3 +404,28 @@ impl<D: Disk> Reclaim<D> {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use tanda_wal::mem_disk::MemDisk;
+    use tanda_wal::{Config, Log};
+
+    use super::*;
+
+    /// Such a round would treat the outcome of the close as that of its own copy.
+    #[test]
+    fn no_round_begins_while_the_previous_file_is_being_closed() {
+        let disk = Arc::new(MemDisk::new(1));
+        let mut log = Log::open(disk, Config::small(7, 0), Lsn(0), &mut |_, _| Ok(())).unwrap();
+        let mut reclaim = Reclaim::new(Millis(0), Rates::of(&NodeConfig::new(7)));
+        reclaim.on_copied(log.cold_writer().map(Box::new), None, Vec::new());
+        assert!(reclaim.take_writer().is_some());
+
+        let due = Millis(CHOOSE_MS);
+        assert!(matches!(reclaim.next(due), ReclaimStep::Nothing));
+        assert!(reclaim.on_closed());
+        assert!(matches!(reclaim.next(due), ReclaimStep::Choose));
+    }
+}

@@ -2,11 +2,13 @@
 
 use std::sync::Arc;
 
+use tanda_cluster::Packet;
 use tanda_model::{
     AdminReply, AdminRequest, ClusterChange, ClusterChangeError, ConnId, DeclareQueue, Membership,
-    NodeId, OwnState, QueueRequest, ReplyTo, Request,
+    NodeId, OwnState, QueueRequest, ReplyTo, Request, VhostId,
 };
-use tanda_node::Node;
+use tanda_node::{Follower, Node};
+use tanda_wal::{Log, Lsn};
 
 use crate::client::{QUEUE, batch, create_request};
 use crate::net::{Net, START};
@@ -76,6 +78,65 @@ fn a_conversion_deletes_transient_queues_as_a_restart_does() {
     assert!(
         matches!(reply, AdminReply::QueueDeclared(Err(_))),
         "{reply:?}"
+    );
+}
+
+#[test]
+fn a_single_nodes_changes_to_unknown_messages_are_no_divergence() {
+    let mut net = Net::new(3);
+    fill_as_single_node(&net, 0, create_request());
+    let disk = Arc::new(net.hosts[0].disk.clone());
+    let mut config = net.hosts[0].config.node.clone();
+    // The purge then reads its pages at once.
+    config.readers = 0;
+    let mut node = Node::open(disk.clone(), config.clone(), START).unwrap();
+    let reply = ReplyTo {
+        conn: ConnId(1),
+        token: 1,
+    };
+    let request = AdminRequest::PurgeQueue {
+        vhost: VhostId::DEFAULT,
+        name: QUEUE.to_owned(),
+    };
+    node.handle(START, Request::Admin { reply, request });
+    while node.run(START) {}
+    while let Some(job) = node.take_flush() {
+        node.on_flushed(START, job.run());
+    }
+    drop(node);
+
+    // A repeat of the purge's record removes messages that are gone.
+    let mut last = Vec::new();
+    let mut log = Log::open(
+        disk.clone(),
+        config.log.clone(),
+        Lsn(0),
+        &mut |_, record| {
+            if tanda_engine::record_kind(record) == "Removed" {
+                last = record.to_vec();
+            }
+            Ok(())
+        },
+    )
+    .unwrap();
+    log.append(&last).unwrap();
+    while let Some(job) = log.take_flush() {
+        log.on_flushed(job.run()).unwrap();
+    }
+    drop(log);
+    let mut follower = Follower::open(disk, config, START, &mut |_| ()).unwrap();
+    follower.found(Vec::new());
+    assert!(follower.replica().unwrap().counts().unknown_positions > 0);
+    drop(follower);
+
+    net.start_all();
+    net.move_leader(1);
+    net.publish(1, 0..1);
+    net.assert_converges();
+    let notices = &net.hosts[0].notices;
+    assert!(
+        !notices.iter().any(|it| it.contains("state differs")),
+        "{notices:?}"
     );
 }
 
@@ -153,6 +214,40 @@ fn a_node_stays_after_its_last_leadership_and_then_refuses_requests_at_once() {
     });
     net.pass(100);
     assert!(net.has_answer(3, conn));
+}
+
+/// Requests the removal of a node, and waits until no group's plan has it.
+fn begin_retiring(net: &mut Net, id: NodeId) {
+    let request = AdminRequest::ChangeCluster(ClusterChange::Remove(id));
+    net.send(0, |reply| Request::Admin { reply, request });
+    net.until(|net| {
+        net.view(0)
+            .groups
+            .iter()
+            .all(|it| !it.planned.contains(&id))
+    });
+}
+
+#[test]
+fn a_retiring_node_stays_while_groups_may_need_its_replicas() {
+    for is_reachable in [true, false] {
+        let mut net = Net::with_groups(4);
+        let id = net.id(3);
+        net.drops = Box::new(|_, _, it| !Packet::group_of(&it.bytes).is_meta());
+        begin_retiring(&mut net, id);
+        net.cut.extend((!is_reachable).then_some(3));
+        net.until(|net| net.view(0).groups.iter().all(|it| it.leader.is_none()));
+        // After a restart, the meta leader does not know where those groups have their replicas.
+        for host in 0..3 {
+            net.crash(host);
+            net.hosts[host].replicas.clear();
+            net.start(host);
+        }
+        net.pass(10_000);
+        let view = net.view(net.leader().unwrap());
+        assert!(view.groups.iter().all(|it| it.replicas.is_empty()));
+        assert_eq!(view.node(id).map(|it| it.is_reachable), Some(is_reachable));
+    }
 }
 
 #[test]

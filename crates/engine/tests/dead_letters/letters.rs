@@ -10,7 +10,7 @@ use tanda_wire::amqp::Value;
 use crate::dead_letters::at_least_once::{AT_LEAST_ONCE, NO_TTL, REJECT_PUBLISH, max_length};
 use crate::dead_letters::network::Network;
 use crate::dead_letters::world::{REJECT, dead_to};
-use crate::harness::{Msg, build, settle_batch};
+use crate::harness::{Msg, batch, build, settle_batch};
 
 pub(super) const TO_FANOUT: (&str, Value<'_>) =
     ("x-dead-letter-exchange", Value::text("amq.fanout"));
@@ -452,4 +452,33 @@ fn a_backup_has_no_receipt_for_a_message_that_it_lacks() {
     h.restart_from_snapshot(from, &backup, 0);
     net.advance(1_000);
     assert_eq!(net.payloads("open"), numbers(2));
+}
+
+#[test]
+fn waiting_letters_count_against_the_byte_limit_after_a_move() {
+    let [stayed, moved] = [false, true].map(|moves| {
+        let net = &mut Network::new(3, 0);
+        let limit = ("x-max-length-bytes", Value::I32(30));
+        net.queue("source", &[TO_FANOUT, AT_LEAST_ONCE, limit, REJECT_PUBLISH]);
+        fill(net, "source", 2, |it| it);
+        reject_next(net, "source");
+        reject_next(net, "source");
+        net.advance(1_000);
+        let home = net.home("source");
+        if moves {
+            net.begin_move("source");
+        }
+        net.advance(5_000);
+        assert_eq!(net.home("source") != home, moves);
+        assert_eq!(net.counts("source").dead_letters_waiting, 2);
+        let mut publish = batch(&[Msg::to("source").payload("new")]);
+        // A moved queue stores only the publishes of a node that has looked it up.
+        publish.as_of = Some(u64::MAX);
+        for _ in 0..10 {
+            let request = QueueRequest::Publish(publish.clone());
+            net.request(net.home("source"), |reply| Request::Queue(reply, request));
+        }
+        net.counts("source").ready
+    });
+    assert_eq!([stayed, moved], [8, 8]);
 }

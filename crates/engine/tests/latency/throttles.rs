@@ -2,9 +2,10 @@
 
 use rand_xoshiro::SplitMix64;
 use rand_xoshiro::rand_core::SeedableRng;
-use tanda_model::cluster::call::CallKind;
+use tanda_model::cluster::call::{CallKind, TokenRequest};
 use tanda_model::{
-    EngineConfig, LeaseMode, Millis, QueueRequest, Request, SubId, SubRequest, ThrottleSpec,
+    Call, EngineConfig, GroupId, GroupRequest, LeaseMode, Millis, QueueRequest, Request, SubId,
+    SubRequest, ThrottleSpec,
 };
 
 use super::network::{Delivery, Network};
@@ -209,4 +210,23 @@ fn cluster_version_2_has_no_allotments() {
             .iter()
             .any(|(_, it)| matches!(it.0, CallKind::Allot(..)))
     );
+}
+
+#[test]
+fn a_group_declares_its_throttles_again_after_a_late_request_has_replaced_them() {
+    for version in [2, 3] {
+        let mut net = network(version);
+        subscribe(&mut net, 1, &per("api", 10, 5_000));
+        publish(&mut net, 1, 1);
+        assert_eq!(measure(&mut net, 10_000).len(), 1);
+        // The group's former leader had no throttles.
+        let late = TokenRequest {
+            group: GroupId(1),
+            declared: Some(Vec::new()),
+            ..TokenRequest::default()
+        };
+        net.admin(0, GroupRequest::Call(Call(CallKind::Tokens(late))));
+        publish(&mut net, 1, 1);
+        assert_eq!(measure(&mut net, 10_000).len(), 1, "version {version}");
+    }
 }

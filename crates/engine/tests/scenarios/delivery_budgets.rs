@@ -2,11 +2,11 @@
 
 use tanda_model::manage::consumers::{ConsumerStatus, ConsumersOfConnection};
 use tanda_model::{
-    AdminCall, ConnRequest, DeliveryBatch, EngineConfig, GetSpec, LeaseMode, MessageId,
+    AdminCall, ConnLimits, ConnRequest, DeliveryBatch, EngineConfig, GetSpec, LeaseMode, MessageId,
     PublishTarget, QueueId, QueueRequest, ReplyTo, Request, Span, SubId, Take,
 };
 
-use crate::harness::{Harness, Msg, batch};
+use crate::harness::{Harness, Msg, batch, build};
 use crate::scenarios::broker::{Broker, CLIENT, queue};
 
 const MIB: usize = 1 << 20;
@@ -227,4 +227,19 @@ fn large_contents_take_turns_while_small_ones_pass() {
     }
     // The first consumer began to wait for its second message before the other subscribed.
     assert_eq!(order, ["a", "a", "b", "a", "b", "a"]);
+}
+
+#[test]
+fn an_unread_get_counts_toward_the_budget_of_its_connection() {
+    let mut b = broker(SMALL_LIMIT, &["jobs"]);
+    fill(&mut b, "jobs", 2, 1_000);
+    let conn = b.connect(ConnLimits {
+        outbound_bytes_max: 500,
+        subscriptions_max: 10,
+    });
+    let got = b.get_with(conn, build::get_spec("jobs")).unwrap();
+    let sub = b.worker_on(conn, "worker", "jobs", (None, LeaseMode::Connection));
+    assert!(b.batches().is_empty());
+    drain(&mut b, sub, &[got.batch.unwrap()]);
+    assert_eq!(receive(&mut b, sub).len(), 1);
 }
