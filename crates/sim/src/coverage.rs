@@ -2,8 +2,10 @@
 
 use core::cell::RefCell;
 use core::fmt;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
+
+use crate::Situation;
 
 /// The share of a check that has had fewer opportunities is not judged.
 const SAMPLE_MIN: u64 = 100;
@@ -13,7 +15,7 @@ const COUNT_MIN: u64 = 5;
 /// A check that can be skipped, and how much of it a set of runs must perform.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Skippable {
-    name: &'static str,
+    pub(crate) name: &'static str,
     single: Minimum,
     cluster: Minimum,
 }
@@ -90,6 +92,7 @@ pub struct Coverage {
     runs: u64,
     is_cluster: bool,
     tallies: BTreeMap<&'static str, Tally>,
+    situations: BTreeSet<Situation>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -103,11 +106,18 @@ impl Coverage {
     pub fn add(&mut self, other: &Self) {
         self.runs += other.runs;
         self.is_cluster |= other.is_cluster;
+        self.situations.extend(&other.situations);
         for (check, tally) in &other.tallies {
             let sum = self.tallies.entry(check).or_default();
             sum.performed += tally.performed;
             sum.skipped += tally.skipped;
         }
+    }
+
+    /// Whether any of the runs had this situation.
+    #[must_use]
+    pub fn has_reached(&self, situation: Situation) -> bool {
+        self.situations.contains(&situation)
     }
 
     /// Describes each check that was performed too seldom.
@@ -137,51 +147,35 @@ impl fmt::Display for Coverage {
         for (check, Tally { performed, skipped }) in &self.tallies {
             writeln!(f, "{check:<44}{performed:>10}{skipped:>10}")?;
         }
-        Ok(())
+        writeln!(f, "situations: {:?}", self.situations)
     }
 }
 
 /// Counts the checks of one run. Its clones share the counts, because checks only read a history.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct CheckCounter(Rc<RefCell<BTreeMap<&'static str, Tally>>>);
+pub(crate) struct CheckCounter(Rc<RefCell<Coverage>>);
 
 impl CheckCounter {
     /// Counts an opportunity for a check, and returns `is_skipped`.
     pub(crate) fn skips(&self, check: Skippable, is_skipped: bool) -> bool {
-        let mut tallies = self.0.borrow_mut();
-        let tally = tallies.entry(check.name).or_default();
+        let mut coverage = self.0.borrow_mut();
+        let tally = coverage.tallies.entry(check.name).or_default();
         tally.performed += u64::from(!is_skipped);
         tally.skipped += u64::from(is_skipped);
         is_skipped
+    }
+
+    pub(crate) fn note(&self, situation: Situation, is_reached: bool) {
+        if is_reached {
+            self.0.borrow_mut().situations.insert(situation);
+        }
     }
 
     pub(crate) fn finish(&self, is_cluster: bool) -> Coverage {
         Coverage {
             runs: 1,
             is_cluster,
-            tallies: self.0.take(),
+            ..self.0.take()
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn falls_short(performed: usize, skipped: usize) -> bool {
-        let counter = CheckCounter::default();
-        for at in 0..performed + skipped {
-            counter.skips(Skippable::AMQP_DELIVERY, at < skipped);
-        }
-        let all = counter.finish(true).shortfalls();
-        all.iter()
-            .any(|it| it.starts_with(Skippable::AMQP_DELIVERY.name))
-    }
-
-    #[test]
-    fn a_check_needs_both_a_count_and_a_share() {
-        assert!(!falls_short(1_000, 10));
-        assert!(falls_short(0, 0));
-        assert!(falls_short(1_000, 100_000));
     }
 }

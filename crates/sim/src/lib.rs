@@ -30,7 +30,10 @@ mod host;
 mod invariants;
 mod random;
 pub mod round_trips;
+#[doc(hidden)]
+pub mod self_tests;
 mod settings;
+mod situation;
 mod trace;
 mod world;
 
@@ -41,6 +44,7 @@ pub use failure::Failure;
 pub use history::Counts;
 pub use history::amaquet::AmaquetCounts;
 pub use history::amqp::AmqpCounts;
+pub use situation::Situation;
 pub use world::{Report, run};
 
 /// Settings of a run.
@@ -56,8 +60,8 @@ pub struct Options {
     pub is_cluster: bool,
     /// The data groups per node of a cluster; `None` lets the seed choose.
     pub shards: Option<u8>,
-    /// Draws the creators of queues, and adds the settings workload. Regression seeds and most
-    /// canaries run without both, so that a new setting does not change their events.
+    /// Draws the creators of queues, and adds the settings workload. Most canaries run without
+    /// both, so that a new setting does not change their events.
     pub draws_settings: bool,
 }
 

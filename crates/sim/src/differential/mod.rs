@@ -11,6 +11,8 @@ mod observation;
 mod old_version;
 mod races;
 mod script;
+#[doc(hidden)]
+pub mod self_tests;
 mod side;
 mod topology;
 

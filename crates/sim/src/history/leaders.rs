@@ -21,7 +21,7 @@ pub(crate) struct Leaders {
     /// When any queue may have lost its leader's state, by a crash, an election or a move.
     pub(crate) changes: Vec<Millis>,
     /// When a part of a moving queue reached its group, and how long it had travelled.
-    imports: Vec<(Millis, u64)>,
+    pub(crate) imports: Vec<(Millis, u64)>,
     /// See [`crate::cluster::ClusterCounts::copied_removals`].
     pub(crate) copied_removals: u64,
 }

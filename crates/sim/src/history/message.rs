@@ -7,7 +7,7 @@ use tanda_model::Millis;
 use super::{Order, Right};
 
 /// A message that was sent one or more times. Its tag is its index in the history.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Sent {
     pub(crate) queue: String,
     /// Headers and payload in wire encoding.
@@ -236,47 +236,4 @@ impl MessageFacts {
 /// When a message with this id was stored.
 pub(crate) fn enqueued_at(id: u128) -> Millis {
     Millis(u64::try_from(id >> 80).unwrap_or(u64::MAX))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_order_of_responses_does_not_change_the_end_of_a_lease() {
-        let (at, is_main) = (Millis(100), true);
-        let holding = Holding {
-            leased_at: Millis(50),
-            expires_at: Millis(5_000),
-            forgotten_at: None,
-            redrives: 0,
-            is_main,
-        };
-        let responses = [
-            (2_000, Some(Millis(2_110))),
-            (900, Some(Millis(1_020))),
-            (2_200, None),
-        ];
-        for order in [
-            [0, 1, 2],
-            [0, 2, 1],
-            [1, 0, 2],
-            [1, 2, 0],
-            [2, 0, 1],
-            [2, 1, 0],
-        ] {
-            let mut message = MessageFacts::new(0);
-            let sends = responses.map(|(by_ms, _)| ExtendSend {
-                sent_at: at,
-                is_main,
-                by_ms,
-                answer: None,
-            });
-            message.extensions.extend(sends);
-            for (by_ms, end) in order.map(|it| responses[it]) {
-                message.answer_extension(Sending { at, is_main }, by_ms, end);
-            }
-            assert_eq!(message.released_min(&holding), Millis(1_020), "{order:?}");
-        }
-    }
 }

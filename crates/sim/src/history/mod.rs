@@ -13,6 +13,7 @@ mod order;
 mod placements;
 mod purge;
 mod queue;
+mod resends;
 pub(crate) mod schedules;
 pub(crate) mod settings;
 mod settled;
@@ -33,7 +34,7 @@ use crate::invariants::commit_first::CONN_BITS;
 use crate::invariants::scripted::Decided;
 
 pub(crate) use keys::{Change, Holder, KeyFacts, Keys, Need, Right, draw_acl};
-pub(crate) use message::{Holding, MessageFacts, Sending, Sent, enqueued_at};
+pub(crate) use message::{ExtendSend, Holding, MessageFacts, Sending, Sent, enqueued_at};
 use order::Order;
 pub(crate) use placements::QueueGroups;
 pub(crate) use purge::Purge;
@@ -118,6 +119,7 @@ pub(crate) struct History {
     pub(crate) late_settlements: invariants::late_settlements::LateSettlements,
     pub(crate) leaders: leaders::Leaders,
     pub(crate) placements: placements::Placements,
+    pub(crate) resends: resends::Resends,
     pub(crate) wall_errors: wall_errors::WallErrors,
     pub(crate) checks: CheckCounter,
     pub(crate) amqp: amqp::Amqp,
@@ -183,6 +185,7 @@ impl History {
         let Some(reply) = request.reply_to() else {
             return;
         };
+        self.resends.on_request(request);
         let since = self.placements.on_request(now, reply.conn.0 & CONN_BITS);
         if let Request::Admin {
             request: AdminRequest::Group(request),

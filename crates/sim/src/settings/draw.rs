@@ -126,7 +126,7 @@ impl Family {
     }
 
     /// Sets or resets one setting in `of`.
-    fn changes(&self, random: &mut Random, name: &str, of: u64) -> Changes {
+    pub(crate) fn changes(&self, random: &mut Random, name: &str, of: u64) -> Changes {
         let mut changes = Changes::default();
         for &setting in Setting::ALL {
             if random.one_in(of) && (name == self.source || !setting.spec().is_source_only) {
@@ -292,28 +292,4 @@ pub(crate) fn throttle(random: &mut Random, name: &str) -> Option<SettingValue> 
     let mut items = Vec::new();
     Value::Table(Table::new(&table).ok()?).write(&mut items);
     SettingValue::from_amqp(&SettingValue::List(items.into()).to_amqp())
-}
-
-#[cfg(test)]
-mod tests {
-    use std::collections::BTreeSet;
-
-    use super::*;
-
-    #[test]
-    fn every_changeable_setting_is_drawn_with_valid_values() {
-        let (random, mut drawn) = (&mut Random::stream(0, "test"), BTreeSet::new());
-        for _ in 0..100 {
-            let changes = Family::draw(random, "q").0.changes(random, "q", 2);
-            for (setting, value) in changes.values().iter() {
-                assert_eq!(setting.parse(&value.to_amqp()).as_ref(), Ok(value));
-                drawn.insert(setting);
-            }
-        }
-        let all = Setting::ALL
-            .iter()
-            .copied()
-            .filter(|it| !it.spec().is_fixed);
-        assert_eq!(drawn, all.collect());
-    }
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use tanda_model::{AdminReply, AdminRequest, VhostId};
 
+use crate::Situation;
 use crate::clients::{AmqpClient, Client, Job, Role};
 use crate::coverage::Skippable;
 use crate::failure::{Check, Violation, ensure};
@@ -46,7 +47,12 @@ impl World {
 
     /// An AMQP client lacks the capability `connection.blocked`, so it cannot know why it waits.
     pub(super) fn is_restricted(&self, client: usize) -> bool {
-        (self.hosts.conns()).any(|(_, it)| it.client == client && it.is_restricted)
+        let is_restricted =
+            (self.hosts.conns()).any(|(_, it)| it.client == client && it.is_restricted);
+        self.history
+            .checks
+            .note(Situation::RestrictedClient, is_restricted);
+        is_restricted
     }
 
     fn amqp_is_idle(&self) -> bool {

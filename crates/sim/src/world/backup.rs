@@ -8,6 +8,7 @@ use tanda_node::{BackupError, Node, Restore, StreamReader};
 use tanda_wal::mem_disk::MemDisk;
 
 use crate::Canary;
+use crate::Situation;
 use crate::coverage::Skippable;
 use crate::disk::SimDisk;
 use crate::failure::{Check, Violation, ensure};
@@ -205,7 +206,16 @@ impl World {
             found: BTreeSet::new(),
         };
         drain.now = drain.node.clock_floor().max(self.now).after_ms(1);
+        let began = drain.now;
         drain.run()?;
+        let took_ms = began.until(drain.now);
+        let has_expired = self
+            .backup_asked
+            .durable_expiries_ms()
+            .any(|ms| ms < took_ms);
+        self.history
+            .checks
+            .note(Situation::ExpiryDuringRestore, has_expired);
         let found = drain.found;
         one_moment::when_restored(&self.history, self.backup_span, &self.backup_groups, &found)
     }

@@ -16,6 +16,7 @@ use self::scheduler::Call;
 use super::Cx;
 use super::settings::connection::Connection;
 use super::settings::requests::was_not_executed;
+use crate::Situation;
 use crate::failure::{Check, Violation};
 use crate::history::settings::tag_in;
 use crate::history::timing::{Lease, QUEUE, STALE_DELAY_MS, Settled, TimingHistory};
@@ -296,8 +297,11 @@ impl TimingClient {
                 let is_done = results.first().is_some_and(Result::is_ok);
                 // A node resends a settlement whose reply was lost, and the first may have ended
                 // the lease. Only clients that name the queue are told that this is unknown.
-                let is_unknown = cx.history.leaders.exist
+                let is_unknown = cx.history.resends.contains(self.conn.id, token)
                     && matches!(results.first(), Some(Err(SettleError::MessageNotFound)));
+                cx.history
+                    .checks
+                    .note(Situation::ResentSettlement, is_unknown);
                 let settled = history.settlements.remove(&sent_at);
                 let settled = settled.filter(|_| is_done || is_unknown);
                 let confirmed = is_done.then_some(cx.now);

@@ -103,7 +103,7 @@ pub(crate) struct Copy {
 }
 
 impl Copy {
-    pub(super) fn on_delivered(&mut self, queue: &str, holder: Option<Holder>) {
+    pub(crate) fn on_delivered(&mut self, queue: &str, holder: Option<Holder>) {
         queue.clone_into(&mut self.place);
         self.sources
             .extend(holder.map(|it| ((it.conn, it.delivery_tag), queue.to_owned())));

@@ -114,6 +114,14 @@ impl Amqp {
         }
     }
 
+    /// The expiries of the durable queues that are known to exist.
+    pub(crate) fn durable_expiries_ms(&self) -> impl Iterator<Item = u64> {
+        self.queues
+            .values()
+            .filter(|it| it.draw.durable && it.known.presence == Presence::Yes)
+            .filter_map(|it| it.draw.expires_ms)
+    }
+
     /// Restarts the expiry timers after the broker has started.
     pub(crate) fn on_up(&mut self, now: Millis) {
         self.now = now;

@@ -111,7 +111,12 @@ impl Amqp {
 
     /// Whether the delivery began before its connection was cut off, so that the leader may have
     /// taken the message back and delivered it again.
-    fn may_be_overtaken(&self, id: &CopyId, message: &Arrived, leased_at: Option<Millis>) -> bool {
+    pub(crate) fn may_be_overtaken(
+        &self,
+        id: &CopyId,
+        message: &Arrived,
+        leased_at: Option<Millis>,
+    ) -> bool {
         let holder = message.holder.filter(|_| !self.is_draining);
         let expired_at = holder.and_then(|it| self.expired_at.get(&it.conn).copied());
         // A refused request closes the channel, which requeues the deliveries that are in flight.

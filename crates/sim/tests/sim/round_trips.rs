@@ -5,7 +5,7 @@
 use tanda_model::CLUSTER_VERSION;
 use tanda_sim::round_trips::{Cost, Meter, OPERATIONS, ThrottledRun};
 
-const PAGE: &str = include_str!("../../../docs/internals/round-trips.md");
+const PAGE: &str = include_str!("../../../../docs/internals/round-trips.md");
 
 /// The rows of the page's table.
 fn budgets() -> Vec<(&'static str, Cost)> {

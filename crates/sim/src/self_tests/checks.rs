@@ -1,0 +1,176 @@
+//! The coverage of a run, and the limits of what its checks allow.
+
+use std::collections::BTreeSet;
+
+use tanda_engine::ReplicaDigest;
+use tanda_model::settings::Setting;
+use tanda_model::{DepartureReason, GroupId, Millis, QueueId};
+
+use crate::coverage::{CheckCounter, Skippable};
+use crate::history::{
+    Drained, ExtendSend, Grouping, History, Holding, MessageFacts, QueueDraw, QueueFacts, Sending,
+    Sent,
+};
+use crate::host::Load;
+use crate::invariants::bounded_memory::{self, Bounds};
+use crate::invariants::replicas_equal::Digests;
+use crate::invariants::{dedup, fair_in_windows};
+use crate::random::Random;
+use crate::settings::Family;
+
+fn falls_short(performed: usize, skipped: usize) -> bool {
+    let counter = CheckCounter::default();
+    for at in 0..performed + skipped {
+        counter.skips(Skippable::AMQP_DELIVERY, at < skipped);
+    }
+    let all = counter.finish(true).shortfalls();
+    all.iter()
+        .any(|it| it.starts_with(Skippable::AMQP_DELIVERY.name))
+}
+
+pub fn a_check_needs_both_a_count_and_a_share() {
+    assert!(!falls_short(1_000, 10));
+    assert!(falls_short(0, 0));
+    assert!(falls_short(1_000, 100_000));
+}
+
+pub fn every_changeable_setting_is_drawn_with_valid_values() {
+    let (random, mut drawn) = (&mut Random::stream(0, "test"), BTreeSet::new());
+    for _ in 0..100 {
+        let changes = Family::draw(random, "q").0.changes(random, "q", 2);
+        for (setting, value) in changes.values().iter() {
+            assert_eq!(setting.parse(&value.to_amqp()).as_ref(), Ok(value));
+            drawn.insert(setting);
+        }
+    }
+    let all = Setting::ALL
+        .iter()
+        .copied()
+        .filter(|it| !it.spec().is_fixed);
+    assert_eq!(drawn, all.collect());
+}
+
+pub fn the_order_of_responses_does_not_change_the_end_of_a_lease() {
+    let (at, is_main) = (Millis(100), true);
+    let holding = Holding {
+        leased_at: Millis(50),
+        expires_at: Millis(5_000),
+        forgotten_at: None,
+        redrives: 0,
+        is_main,
+    };
+    let responses = [
+        (2_000, Some(Millis(2_110))),
+        (900, Some(Millis(1_020))),
+        (2_200, None),
+    ];
+    for order in [
+        [0, 1, 2],
+        [0, 2, 1],
+        [1, 0, 2],
+        [1, 2, 0],
+        [2, 0, 1],
+        [2, 1, 0],
+    ] {
+        let mut message = MessageFacts::new(0);
+        let sends = responses.map(|(by_ms, _)| ExtendSend {
+            sent_at: at,
+            is_main,
+            by_ms,
+            answer: None,
+        });
+        message.extensions.extend(sends);
+        for (by_ms, end) in order.map(|it| responses[it]) {
+            message.answer_extension(Sending { at, is_main }, by_ms, end);
+        }
+        assert_eq!(message.released_min(&holding), Millis(1_020), "{order:?}");
+    }
+}
+
+pub fn replicas_may_differ_only_in_the_dead_letters_of_refused_publishes() {
+    for (queue, hash, is_allowed) in [("dlx", 0, true), ("dlx", 1, false), ("other", 0, false)] {
+        let mut digests = Digests::default();
+        let mut sample =
+            |host, digest| digests.on_sample((host, GroupId::META), 1, digest, |it| it == "dlx");
+        sample(0, ReplicaDigest::default()).unwrap();
+        let key = (
+            queue.to_owned(),
+            QueueId(1),
+            DepartureReason::DeadLetterDropped,
+        );
+        let departures = [(key, 4)].into();
+        let result = sample(1, ReplicaDigest { hash, departures });
+        assert_eq!(result.is_ok(), is_allowed, "{queue}, hash {hash}");
+    }
+}
+
+pub fn each_group_may_exceed_a_connections_budget_by_one_get() {
+    let bounds = Bounds {
+        outbound_bytes: 100,
+        reply_bytes: 0,
+        requests: 0,
+    };
+    for (budget_bytes, is_allowed) in [(300, true), (301, false)] {
+        let load = Load {
+            budget_bytes,
+            got_bytes: 50,
+            ..Load::default()
+        };
+        let result = bounded_memory::of_connection(bounds, load, 0, 2);
+        assert_eq!(result.is_ok(), is_allowed, "{budget_bytes} bytes");
+    }
+}
+
+pub fn a_move_extends_a_deduplication_window_by_its_duration() {
+    let draw = QueueDraw {
+        is_fast: false,
+        dedup_window_ms: 100,
+        ..QueueDraw::draw(&mut Random::stream(0, "test"))
+    };
+    let mut history = History::default();
+    history
+        .queues
+        .insert("q".to_owned(), QueueFacts::new(draw, false));
+    history.sent.push(Sent {
+        queue: "q".to_owned(),
+        is_deduplicated: true,
+        ..Sent::default()
+    });
+    let mut original = MessageFacts::new(0);
+    original.ack_ok = Some(Millis(0));
+    history.messages.insert(1, original);
+    assert!(dedup::on_duplicate(&history, 0, 1, Millis(130)).is_err());
+    history.leaders.imports.push((Millis(50), 30));
+    dedup::on_duplicate(&history, 0, 1, Millis(130)).unwrap();
+    assert!(dedup::on_duplicate(&history, 0, 1, Millis(131)).is_err());
+}
+
+pub fn a_cluster_must_be_fair_only_to_messages_that_are_ready_when_the_drain_begins() {
+    let mut draw = QueueDraw::draw(&mut Random::stream(0, "test"));
+    draw.grouping = Grouping::None;
+    draw.script.classifies = false;
+    let mut history = History::default();
+    history.leaders.exist = true;
+    history
+        .queues
+        .insert("q".to_owned(), QueueFacts::new(draw, false));
+    let leased_at = Millis(100);
+    for (id, key) in (0..).zip("aaabbb".chars()) {
+        history
+            .messages
+            .insert(id, MessageFacts::new(history.sent.len()));
+        history.sent.push(Sent {
+            fairness_key: Some(key.into()),
+            ..Sent::default()
+        });
+        let queue = "q".to_owned();
+        history.drained.push(Drained {
+            queue,
+            id,
+            leased_at,
+        });
+    }
+    fair_in_windows::when_drained(&history, 1).unwrap();
+    history.drain_began = leased_at;
+    assert!(fair_in_windows::when_drained(&history, 1).is_err());
+}

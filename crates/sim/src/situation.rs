@@ -1,0 +1,12 @@
+//! Rare situations that a check must allow for.
+
+/// A situation that only a whole run can produce. The tests run seeds until each has occurred.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Situation {
+    /// The drain of a restored backup takes longer than one of its AMQP queues needs to expire.
+    ExpiryDuringRestore,
+    /// After the faults, a memory restriction keeps an AMQP client from getting a response.
+    RestrictedClient,
+    /// A resent settlement of the timing workload finds no lease.
+    ResentSettlement,
+}

@@ -1,0 +1,10 @@
+//! The simulator's tests. None depends on the events of a particular seed.
+
+mod canaries;
+mod cluster;
+mod differential;
+mod round_trips;
+mod search;
+mod self_tests;
+mod single_node;
+mod situations;

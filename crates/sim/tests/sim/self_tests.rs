@@ -1,0 +1,35 @@
+//! Runs the scenarios for the simulator's own models and checks.
+
+use tanda_sim::differential::self_tests as differential;
+use tanda_sim::self_tests::{amqp, checks, linearizable};
+
+macro_rules! tests {
+    ($($module:ident::$name:ident,)*) => {
+        $(#[test]
+        fn $name() {
+            $module::$name();
+        })*
+    };
+}
+
+tests! {
+    amqp::a_rejection_acts_in_the_queue_of_its_own_delivery,
+    amqp::the_last_consumer_may_end_after_a_declaration_that_is_confirmed_later,
+    amqp::a_cancellation_without_a_leader_may_leave_an_auto_delete_queue,
+    amqp::an_owners_reply_may_arrive_after_its_queue_was_seen_to_expire,
+    amqp::a_get_may_overtake_the_deletion_of_its_queue,
+    amqp::a_delivery_before_a_power_loss_may_use_up_the_delivery_limit,
+    amqp::a_delivery_may_be_overtaken_if_its_channel_may_have_closed,
+    amqp::an_unread_delivery_may_use_up_the_delivery_limit,
+    checks::a_cluster_must_be_fair_only_to_messages_that_are_ready_when_the_drain_begins,
+    checks::a_check_needs_both_a_count_and_a_share,
+    checks::every_changeable_setting_is_drawn_with_valid_values,
+    checks::the_order_of_responses_does_not_change_the_end_of_a_lease,
+    checks::replicas_may_differ_only_in_the_dead_letters_of_refused_publishes,
+    checks::each_group_may_exceed_a_connections_budget_by_one_get,
+    checks::a_move_extends_a_deduplication_window_by_its_duration,
+    linearizable::a_write_with_an_unknown_outcome_takes_effect_at_most_once,
+    linearizable::only_a_read_that_overlaps_a_write_may_miss_it,
+    linearizable::a_refused_write_is_never_read,
+    differential::letters_for_several_full_keys_race_when_their_target_gains_room,
+}
