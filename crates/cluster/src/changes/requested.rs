@@ -118,12 +118,10 @@ impl RequestedSteps<'_> {
 
     /// Whether data groups must move their replicas off a node before it is removed.
     fn must_retire(&self, id: NodeId) -> Result<bool, ClusterChangeError> {
-        // The plans omit a retiring node, and only a group's leader reports where its replicas are.
-        let may_need_node = |it: &GroupView| it.leader.is_none() || !it.can_spare(id);
         let node = self.view.configuration.nodes.get(&id);
         if node.is_some_and(|it| it.is_retiring)
             && self.view.configuration.replication() > 1
-            && self.view.groups.iter().any(may_need_node)
+            && self.view.groups.iter().any(|it| may_need(it, id))
         {
             return Ok(true);
         }
@@ -135,7 +133,7 @@ impl RequestedSteps<'_> {
             return Ok(groups.next().is_some());
         }
         groups
-            .find(|it| it.leader.is_none_or(|leader| leader == id) && it.planned.len() > 1)
+            .find(|it| needs_election_without(it, id))
             .map_or(Ok(false), |it| {
                 let group = it.id;
                 Err(refused(format!(
@@ -190,8 +188,50 @@ impl RequestedSteps<'_> {
     }
 }
 
+/// The plans omit a retiring node, and only a group's leader reports where its replicas are.
+fn may_need(group: &GroupView, retiring: NodeId) -> bool {
+    group.leader.is_none() || !group.can_spare(retiring)
+}
+
+/// A group can still list a node as its leader when that node becomes unreachable.
+fn needs_election_without(group: &GroupView, unreachable: NodeId) -> bool {
+    group.leader.is_none_or(|it| it == unreachable) && group.planned.len() > 1
+}
+
 fn slow_disk(id: NodeId) -> ClusterChangeError {
     refused(format!(
         "node {id} has a slow disk, and would hand the leadership over again; choose another node"
     ))
+}
+
+#[cfg(test)]
+mod tests {
+    use tanda_model::ReplicaView;
+
+    use super::*;
+
+    #[test]
+    fn a_group_that_lists_a_leader_can_still_need_a_node() {
+        let nodes = [1, 2, 3].map(NodeId);
+        let replica = |node| ReplicaView {
+            node,
+            membership: Membership::Voter,
+            is_up: true,
+            lag_entries: 0,
+        };
+        let mut group = GroupView {
+            id: GroupId(1),
+            leader: Some(NodeId(1)),
+            planned_leader: NodeId(1),
+            planned: nodes.to_vec(),
+            replicas: nodes.map(replica).to_vec(),
+        };
+        assert_eq!(
+            nodes.map(|it| needs_election_without(&group, it)),
+            [true, false, false]
+        );
+        assert_eq!(nodes.map(|it| may_need(&group, it)), [false; 3]);
+        group.replicas[2].is_up = false;
+        assert_eq!(nodes.map(|it| may_need(&group, it)), [true, true, false]);
+    }
 }
