@@ -21,6 +21,11 @@ fn packets_of_0_1_2_keep_their_kind_and_their_bytes() {
     check(include_str!("../tests/fixtures/packets-0.1.2.tsv"));
 }
 
+#[test]
+fn packets_of_0_1_3_keep_their_kind_and_their_bytes() {
+    check(include_str!("../tests/fixtures/packets-0.1.3.tsv"));
+}
+
 fn check(fixture: &str) {
     assert!(fixture.lines().count() > 300);
     for line in fixture.lines() {
