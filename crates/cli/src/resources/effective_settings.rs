@@ -70,6 +70,14 @@ impl Effective {
                 note(format_args!("warning: {name} has no effect without {need}"));
             }
         }
+        if self
+            .0
+            .settings
+            .get(Setting::Debounce.name())
+            .is_some_and(|it| it.pending)
+        {
+            note("warning: debounce is off until the new ordering applies");
+        }
         for &setting in given.keys() {
             let name = setting.name();
             match self.0.settings.get(name) {

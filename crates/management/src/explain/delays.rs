@@ -26,7 +26,7 @@ pub(super) fn of_message(
     due_at: Millis,
     attempts: u32,
 ) -> Finding {
-    let debounce_ms = number(facts, Setting::Debounce).filter(|ms| *ms > 0);
+    let debounce_ms = debounce_ms(facts).filter(|ms| *ms > 0);
     let (code, state) = if history::is_postponed(facts, id) {
         (
             "delayed",
@@ -64,7 +64,7 @@ pub(super) fn of_message(
 }
 
 fn debouncing(facts: &Facts<'_>) -> Option<Finding> {
-    let (wait_ms, counts) = (number(facts, Setting::Debounce)?, &facts.queue.counts);
+    let (wait_ms, counts) = (debounce_ms(facts)?, &facts.queue.counts);
     let (waiting, wait, ends) = match wait_ms {
         0 => (
             counts.behind,
@@ -92,7 +92,7 @@ fn debouncing(facts: &Facts<'_>) -> Option<Finding> {
 
 fn delayed(facts: &Facts<'_>) -> Option<Finding> {
     let (due, count) = (facts.queue.next_due_at?, facts.queue.counts.delayed);
-    let is_debounced = number(facts, Setting::Debounce).is_some_and(|ms| ms > 0);
+    let is_debounced = debounce_ms(facts).is_some_and(|ms| ms > 0);
     let header = facts.text(Setting::DueHeader);
     let others = [
         is_debounced.then(|| ", the debounce".to_owned()),
@@ -129,6 +129,12 @@ fn invalid_due_headers(facts: &Facts<'_>) -> Option<Finding> {
         .advice("Have the publisher send RFC 3339 with an offset, or Unix milliseconds.")
         .ends("The count starts again when the queue gets a new leader.");
     Some(finding)
+}
+
+/// `None` unless `debounce` is in effect.
+fn debounce_ms(facts: &Facts<'_>) -> Option<u64> {
+    let pending = &facts.details().policy.pending;
+    number(facts, Setting::Debounce).filter(|_| !pending.iter().any(|it| it == "debounce"))
 }
 
 fn number(facts: &Facts<'_>, setting: Setting) -> Option<u64> {

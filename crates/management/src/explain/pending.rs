@@ -20,6 +20,7 @@ pub(super) fn findings(facts: &Facts<'_>) -> Vec<Finding> {
                     None => "consumers have emptied the queue",
                 },
             ),
+            "debounce" => (&[Setting::Debounce], "the new ordering is in effect"),
             _ => (
                 &[Setting::Throttles],
                 "no consumer declares that throttle with another key",

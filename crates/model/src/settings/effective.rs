@@ -265,7 +265,7 @@ fn cooldown(from: &Resolver<'_>) -> Option<CooldownRule> {
 }
 
 fn debounce(from: &Resolver<'_>) -> Option<DebounceRule> {
-    let wait_ms = number(from, Setting::Debounce)?;
+    let wait_ms = number(from, Setting::Debounce).filter(|_| !from.is_debounce_pending())?;
     let max_ms = number(from, Setting::DebounceMax)?.max(wait_ms);
     Some(DebounceRule { wait_ms, max_ms })
 }

@@ -222,6 +222,19 @@ pub enum Ordering {
     },
 }
 
+impl Ordering {
+    /// Whether both group messages by the same properties.
+    pub fn has_groups_of(&self, other: &Self) -> bool {
+        match (self, other) {
+            (Self::Key { key: own, .. }, Self::Key { key, .. }) => own
+                .iter()
+                .map(KeyPart::exact)
+                .eq(key.iter().map(KeyPart::exact)),
+            _ => self == other,
+        }
+    }
+}
+
 /// What happens to a message that lacks a part of the ordering key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum MissingOrderingKey {

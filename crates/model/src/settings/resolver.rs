@@ -44,6 +44,20 @@ pub struct PolicyValues {
     pub limits_fila_queues: bool,
     /// The operator policy's `max-in-flight-per-key`.
     pub key_in_flight_cap: Option<u32>,
+    /// The ordering that the policy asks for, even if its key does not reach the type.
+    pub ordering: Option<Ordering>,
+}
+
+impl PolicyValues {
+    /// The value of [`Self::ordering`] for a policy's definition.
+    pub fn ordering_of(definition: &Values) -> Option<Ordering> {
+        let is_given = definition.has(Setting::Ordering) || definition.has(Setting::OrderingKey);
+        let queue = QueueDefinition {
+            values: is_given.then(|| definition.clone())?,
+            ..QueueDefinition::default()
+        };
+        Some(Resolver::new(&queue, None, &Defaults::default()).ordering())
+    }
 }
 
 /// The layers of one queue's settings.
@@ -161,6 +175,13 @@ impl<'a> Resolver<'a> {
         }
     }
 
+    /// Whether `debounce` waits for a pending ordering. With the old groups, it would replace
+    /// unrelated messages.
+    pub fn is_debounce_pending(&self) -> bool {
+        self.given(Setting::Debounce).is_some()
+            && !self.ordering().has_groups_of(&self.queue.ordering)
+    }
+
     /// Whether a failing message ends as a dead letter. Without that, a cooldown's trial could be
     /// the same message forever.
     pub fn limits_attempts(&self) -> bool {
@@ -250,7 +271,11 @@ impl<'a> Resolver<'a> {
                 self.has_exchange() || !is_off(self.get(Setting::DeadLetterQueue).as_ref())
             }
             Setting::CooldownAfter => self.limits_attempts(),
-            Setting::Debounce | Setting::DebounceMax => self.ordering() != Ordering::None,
+            Setting::Debounce | Setting::DebounceMax => {
+                let ordering = self.ordering();
+                let intended = self.policy?.ordering.as_ref();
+                ordering != Ordering::None && intended.is_none_or(|it| it.has_groups_of(&ordering))
+            }
             Setting::Ordering => !own.has(Setting::OrderingKey),
             Setting::OrderingKey => !own.has(Setting::Ordering),
             Setting::Durability | Setting::PersistAll => self.queue.durable,

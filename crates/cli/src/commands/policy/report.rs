@@ -37,6 +37,7 @@ pub(super) fn rows(status: &PolicyStatus, kind: &str) -> Vec<(String, String)> {
     for (key, names) in by_key(status, |it| &it.pending) {
         let until = match key {
             "ordering-key" => ", until the queue is empty",
+            "debounce" => ", until the new ordering applies",
             "throttles" => ", while a consumer declares the same throttle with another key",
             _ => "",
         };
@@ -46,8 +47,15 @@ pub(super) fn rows(status: &PolicyStatus, kind: &str) -> Vec<(String, String)> {
         row("no effect", format!("{key}, which Tanda does not use"));
     }
     for (key, names) in by_key(status, |it| &it.without_effect) {
-        let reason = "the queue's own value overrides it, or it is for another kind of object; \
-                      the type fila may need --apply-to fila_queues";
+        let reason = match key {
+            "debounce" | "debounce-max" => {
+                "the queue has its own value, no ordering, or not the policy's ordering"
+            }
+            _ => {
+                "the queue's own value overrides it, or it is for another kind of object; the type \
+                 fila may need --apply-to fila_queues"
+            }
+        };
         row("no effect", format!("{key} on {names}: {reason}"));
     }
     rows

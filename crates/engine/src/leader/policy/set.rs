@@ -53,7 +53,10 @@ impl Matched {
     fn new(names: Names, found: [Option<&Compiled>; 2], object: Object, vhost: &str) -> Self {
         let none = Definition::default();
         let [policy, operator] = found.map(|it| it.map_or(&none, |it| &it.definition));
-        let mut merged = PolicyValues::default();
+        let mut merged = PolicyValues {
+            ordering: PolicyValues::ordering_of(&policy.values),
+            ..PolicyValues::default()
+        };
         for it in found.into_iter().flatten() {
             for (setting, value) in it
                 .definition

@@ -110,8 +110,11 @@ impl Queue {
     pub(crate) fn applied_policy(&self) -> AppliedPolicy {
         let overlay = self.policy.overlay.as_ref();
         let applied = overlay.map(|it| it.matched.describe(&it.without_effect));
+        let debounce_waits =
+            self.awaits_empty && self.resolver(&Defaults::default()).is_debounce_pending();
         let pending = [
             (self.awaits_empty && !self.is_dead_letter()).then_some("ordering-key"),
+            debounce_waits.then_some("debounce"),
             self.lacks_throttles().then_some("throttles"),
         ];
         AppliedPolicy {

@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 
 use rand_xoshiro::rand_core::SeedableRng;
-use tanda_model::{DepartureReason, Settlement};
+use tanda_model::manage::settings::ShowSettings;
+use tanda_model::{ApplyTo, DepartureReason, PolicyKind, Settlement};
 
 use super::cooldowns::postpone;
-use super::scripted;
+use super::{VHOST, scripted};
 use crate::harness::random::Random;
 use crate::harness::replica::saving_memory;
 use crate::harness::{Harness, Msg, build};
@@ -210,5 +211,65 @@ fn a_steady_stream_runs_within_the_maximum_whatever_is_paged() {
             b.take("jobs", Settlement::Ack).is_some_and(|it| it == "a0")
         });
         assert!(has_run, "seed {seed}");
+    }
+}
+
+#[test]
+fn debounce_waits_for_its_ordering_key() {
+    let edits = ["a1", "b1", "b2"].map(|it| edit(it).header("account", "acme"));
+    for old in ["ordering-key=account", "ordering-key=account debounce=100"] {
+        for is_policy in [false, true] {
+            let mut b = Broker::with_settings("queue-type=fila durability=committed");
+            let give = |b: &mut Broker, settings| match is_policy {
+                true => b.apply_policy(
+                    (PolicyKind::Regular, ApplyTo::FilaQueues),
+                    "^jobs$",
+                    settings,
+                ),
+                false => b.change("jobs", settings),
+            };
+            give(&mut b, old).unwrap();
+            b.send(&[edit("c1").header("account", "acme")]);
+            give(&mut b, "ordering-key=doc debounce=100").unwrap();
+            b.restart(0);
+            let report = b.call(ShowSettings {
+                vhost: VHOST,
+                name: "jobs".to_owned(),
+            });
+            assert_eq!(report.unwrap().policy.pending, ["ordering-key", "debounce"]);
+            for expected in ["c1 a1 b1 b2", "a1 b2"] {
+                b.send(&edits);
+                b.advance(100);
+                assert_eq!(b.take_all("jobs"), expected, "{old}, {is_policy}");
+            }
+        }
+    }
+}
+
+#[test]
+fn a_pending_rule_for_missing_keys_does_not_stop_debounce() {
+    let mut b = debounced("debounce=100 missing-ordering-key=reject");
+    b.send(&[edit("a1")]);
+    b.change("jobs", "missing-ordering-key=unordered").unwrap();
+    b.send(&[edit("a2")]);
+    assert_eq!(replaced(&mut b), 1);
+}
+
+#[test]
+fn a_policy_debounces_only_by_the_ordering_that_it_names() {
+    for (ordering, count) in [
+        ("", 1),
+        ("ordering-key=[header:doc]", 1),
+        ("ordering-key=page", 0),
+        ("ordering=queue", 0),
+    ] {
+        for apply_to in [ApplyTo::Queues, ApplyTo::FilaQueues] {
+            let mut b = debounced("queue-type=fila");
+            let policy = format!("{ordering} debounce=100");
+            b.apply_policy((PolicyKind::Regular, apply_to), "^jobs$", &policy)
+                .unwrap();
+            b.send(&["a1", "a2"].map(edit));
+            assert_eq!(replaced(&mut b), count, "{policy}");
+        }
     }
 }

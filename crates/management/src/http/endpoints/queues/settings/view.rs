@@ -149,7 +149,12 @@ fn unmet_need(report: &SettingsReport, setting: Setting, source: Source) -> Opti
         let is_set = value(Setting::CooldownAfter).is_some();
         ("cooldown-after", is_set)
     } else if setting == Setting::Debounce && !report.definition.is_dead_letter_queue {
-        ("an ordering", value(setting).is_some())
+        let need = match settings::of_policy(&report.policy.definition).has(Setting::OrderingKey) {
+            true => "the ordering key of its policy",
+            false if value(Setting::Ordering) == Some(&"none".into()) => "an ordering",
+            false => "the ordering of its policy",
+        };
+        (need, value(setting).is_some())
     } else {
         return None;
     };
@@ -179,6 +184,7 @@ fn is_pending(report: &SettingsReport, setting: Setting, value: Option<&SettingV
         Setting::Ordering => word != Some(by),
         Setting::OrderingKey => value.and_then(SettingValue::to_key).as_ref() != key,
         Setting::MissingOrderingKey => rejects == Some(word != Some("reject")),
+        Setting::DebounceMax => return waits(Setting::Debounce),
         _ => return waits(setting),
     };
     differs && waits(Setting::OrderingKey)
