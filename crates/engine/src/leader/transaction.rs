@@ -196,8 +196,7 @@ impl Transaction<'_> {
             let target = Admitter::new(self.core, self.inbound)
                 .target(cx, index, &new, planned)
                 .inspect_err(|it| Ledgers::new(self.core).on_refused(&[index], 1, *it))?;
-            // A duplicate needs no room.
-            if self.core.remembered(cx, index, target.keys.dedup).is_some() {
+            if !target.adds_message {
                 return Ok(target);
             }
             // Count earlier messages of this transaction, which are not stored yet.

@@ -222,6 +222,19 @@ impl QueueSettings {
         !matches!(self.dead_letter_target, DeadLetterTarget::None)
     }
 
+    /// Whether a message that debounce replaces frees its deduplication key. Its content never
+    /// ran, so that may come again. A repeated idempotency key is a late resend, which must not
+    /// replace a newer message.
+    pub fn frees_replaced_keys(&self) -> bool {
+        let is_idempotency_key = |part: &KeyPart| {
+            let headers = ["idempotency-key", "x-idempotency-key"];
+            part.kind == KeyKind::IdempotencyKey
+                || headers.iter().any(|it| it.eq_ignore_ascii_case(&part.name))
+        };
+        let parts = self.dedup_key.as_ref().filter(|_| self.debounce.is_some());
+        parts.is_some_and(|it| !it.iter().any(is_idempotency_key))
+    }
+
     /// Whether the deduplication key depends on the result of `on_enqueue`.
     pub fn dedup_needs_script(&self) -> bool {
         let mut parts = self.dedup_key.iter().flatten();

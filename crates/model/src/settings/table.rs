@@ -386,7 +386,7 @@ settings! {
         /// delivered without an order (`unordered`).
         MissingOrderingKey = "missing-ordering-key", Choice(&["reject", "unordered"]), SOURCE_ONLY,
             defaults: [Word("unordered"), Word("unordered"), Word("reject")];
-        /// A new message waits this long, and replaces the waiting message of its ordering group.
+        /// A new message waits this long, and replaces the waiting messages of its ordering group.
         Debounce = "debounce", duration(0), SOURCE_ONLY, since: 3;
         /// The longest time by which new messages can put off a debounced job, counted from the
         /// first message that was replaced.

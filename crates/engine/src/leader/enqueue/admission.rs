@@ -6,11 +6,13 @@ use tanda_model::{
     PublishError, PublishResult, QueueId, Reasons,
 };
 
+use super::growth::PlannedSuccessors;
 use super::key_limits::{KeyLimits, PlannedKeys};
 use super::{Inbound, RefusedMessage};
 use crate::leader::context::Cx;
 use crate::leader::queue::dead_letters::rules::dead_letters_refusal;
 use crate::leader::queue::incoming::{Incoming, MessageKeys, NewParked};
+use crate::leader::queue::ordering::bursts::Successor;
 use crate::leader::quota::PlannedBytes;
 use crate::leader::store::QueueStore;
 use crate::leader::store::accounting::Accounting;
@@ -29,6 +31,8 @@ pub(crate) struct Target {
     pub(crate) index: QueueIndex,
     pub(crate) keys: MessageKeys,
     pub(super) parked: Option<NewParked>,
+    /// The message is no duplicate, and replaces no other.
+    pub(crate) adds_message: bool,
 }
 
 /// What the messages of a step add that were checked but are not stored yet.
@@ -36,6 +40,7 @@ pub(crate) struct Target {
 pub(crate) struct Planned {
     pub(crate) keys: PlannedKeys,
     pub(crate) bytes: PlannedBytes,
+    successors: PlannedSuccessors,
 }
 
 /// Checks a message against the limits of its queue, before anything is stored.
@@ -83,28 +88,43 @@ impl Admitter<'_> {
     }
 
     /// Fails unless the queue's limits and quotas leave room for a message that is stored next.
+    /// `group` is the ordering group that the message joins at once.
     #[inline(always)]
     pub(crate) fn check_room(
         &mut self,
         index: QueueIndex,
         new: &Incoming<'_>,
+        group: Option<u128>,
     ) -> Result<(), PublishError> {
-        self.plan_room(index, new, None)
+        self.plan_room(index, new, group, None).map(drop)
     }
 
-    /// Like [`Self::check_room`], but also counts the messages that are not stored yet.
+    /// Like [`Self::check_room`], but also counts the messages that are not stored yet. Returns
+    /// false if the message replaces another.
     #[inline(always)]
     fn plan_room(
         &mut self,
         index: QueueIndex,
         new: &Incoming<'_>,
-        planned: Option<&mut Planned>,
-    ) -> Result<(), PublishError> {
-        let (keys, bytes) = planned.map(|it| (&mut it.keys, &mut it.bytes)).unzip();
-        self.store.intake(index).check_capacity(new)?;
+        group: Option<u128>,
+        mut planned: Option<&mut Planned>,
+    ) -> Result<bool, PublishError> {
         let queue = self.store.queue(index);
-        self.inbound.key_limits.check(queue, new, keys)?;
-        Accounting::new(self.store).check_bytes(index, new.stored_bytes(), bytes)
+        let successor = Successor::new(queue, new, group, self.store.config());
+        let growth = successor.and_then(|it| match &mut planned {
+            Some(planned) => planned.successors.add(index, &it, new),
+            None => PlannedSuccessors::default().add(index, &it, new),
+        });
+        let (keys, bytes) = planned.map(|it| (&mut it.keys, &mut it.bytes)).unzip();
+        self.store
+            .intake(index)
+            .check_capacity(new, growth.map(|it| it.body_bytes))?;
+        if growth.is_none() {
+            self.inbound.key_limits.check(queue, new, keys)?;
+        }
+        let added_bytes = growth.map_or_else(|| new.stored_bytes(), |it| it.stored_bytes);
+        Accounting::new(self.store).check_bytes(index, added_bytes, bytes)?;
+        Ok(growth.is_none())
     }
 
     /// Adds the text for a message that a limit refused.
@@ -149,7 +169,7 @@ impl Admitter<'_> {
         }
         let keys = self.store.intake(index).message_keys(new)?;
         if self.store.remembered(cx, index, keys.dedup).is_none() {
-            self.check_room(index, new)?;
+            self.check_room(index, new, keys.group)?;
         }
         Ok((index, Some(keys)))
     }
@@ -167,14 +187,12 @@ impl Admitter<'_> {
         if self.store.space().is_full {
             return Err(PublishError::Storage);
         }
-        let target = self.keyed_target(index, new)?;
-        if self
-            .store
-            .remembered(cx, index, target.keys.dedup)
-            .is_none()
-        {
-            self.plan_room(index, new, Some(planned))?;
-        }
+        let mut target = self.keyed_target(index, new)?;
+        let replaced = &planned.successors.replaced;
+        let original = replaced.original(cx, self.store, index, target.keys.dedup);
+        let group = target.keys.group.filter(|_| target.parked.is_none());
+        target.adds_message =
+            original.is_none() && self.plan_room(index, new, group, Some(planned))?;
         Ok(target)
     }
 
@@ -188,7 +206,7 @@ impl Admitter<'_> {
         planned: &mut Planned,
     ) -> Result<Target, PublishError> {
         let mut target = self.keyed_target(index, new)?;
-        self.plan_room(index, new, Some(planned))?;
+        self.plan_room(index, new, None, Some(planned))?;
         let queues = self.store.queues();
         // A message can return while its letter still waits here, and has the key.
         let may_be_holder = is_return && queues.at(index).pending_dead_letters.waiting.len() > 0;
@@ -216,6 +234,7 @@ impl Admitter<'_> {
             index,
             keys,
             parked,
+            adds_message: true,
         })
     }
 
@@ -226,7 +245,9 @@ impl Admitter<'_> {
         index: QueueIndex,
         new: &Incoming<'_>,
     ) -> Option<MessageId> {
-        if self.store.queue(index).settings().dedup_needs_script() {
+        let settings = self.store.queue(index).settings();
+        // A message that still waits for the script may replace the one that has the key.
+        if settings.dedup_needs_script() || settings.frees_replaced_keys() {
             return None;
         }
         let dedup = self.store.intake(index).dedup_of(new);

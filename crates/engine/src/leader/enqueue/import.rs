@@ -110,7 +110,7 @@ impl MessageImporter<'_> {
         {
             return Err(PublishError::QueueFull);
         }
-        Admitter::new(self.core, self.inbound).check_room(index, &new)?;
+        Admitter::new(self.core, self.inbound).check_room(index, &new, None)?;
         // The other broker has confirmed both messages that have this key.
         if self.core.remembered(cx, index, keys.dedup).is_some() {
             keys.dedup = None;

@@ -2,6 +2,7 @@
 
 pub(crate) mod admission;
 mod blocked;
+mod growth;
 pub(crate) mod import;
 pub(crate) mod key_limits;
 pub(crate) mod message_ids;
@@ -37,7 +38,7 @@ pub(crate) struct Inbound {
     pub(crate) ids: MessageIds,
     pub(crate) key_limits: KeyLimits,
     pub(crate) blocked: Blocked,
-    replacements: Replacements,
+    pub(crate) replacements: Replacements,
     pub(crate) refused: VecDeque<RefusedMessage>,
 }
 

@@ -1,62 +1,66 @@
 //! Removes the messages that debounce has replaced. Their successors are logged first, so a crash
 //! can keep both but never lose both.
 
+use std::collections::BTreeMap;
+
 use tanda_model::ids::QueueIndex;
 use tanda_model::manage::messages::EventKind;
 use tanda_model::{DepartureReason, MessageId};
 
 use crate::leader::context::Cx;
 use crate::leader::queue::Queue;
-use crate::leader::queue::incoming::{Incoming, MessageKeys, Origin};
 use crate::leader::queue::lanes::extract::{Extracted, Extractor};
-use crate::leader::queue::ordering::bursts::{Debounced, Successor, is_replaceable};
+use crate::leader::queue::ordering::bursts::{Debounced, is_replaceable};
 use crate::leader::store::QueueStore;
-use crate::leader::store::messages::Messages;
+use crate::leader::store::dedup_keys::{DedupKeys, KeyFate};
 use crate::leader::store::recorder::Recorder;
 use crate::state::queue::entries::{Location, Slot};
 
-/// `None` unless the queue has `debounce`, and the message is published to an ordering group.
-#[inline(always)]
-pub(super) fn debounce(
-    queue: &Queue,
-    new: &Incoming<'_>,
-    keys: &MessageKeys,
-    (id, is_transient): (MessageId, bool),
-) -> Option<Debounced> {
-    let group = keys.group.filter(|_| new.origin == Origin::Published)?;
-    let rule = queue.settings().debounce.as_deref()?;
-    let successor = Successor {
-        group,
-        fairness_key: &new.fairness_key_in(queue),
-        is_transient,
-        arrives_at: id.enqueued_at(),
-    };
-    Some(successor.plan(queue, *rule))
-}
-
 /// The replaced messages of the open record or atomic step.
 #[derive(Debug, Default)]
-pub(crate) struct Replacements(Vec<(QueueIndex, Slot, MessageId)>);
+pub(crate) struct Replacements(BTreeMap<(QueueIndex, MessageId), Slot>);
 
 impl Replacements {
-    pub(super) const fn is_empty(&self) -> bool {
+    pub(super) fn is_empty(&self) -> bool {
         self.0.is_empty()
+    }
+
+    /// The message of which a new one is a duplicate. A replaced message counts as removed.
+    #[inline]
+    pub(crate) fn original(
+        &self,
+        cx: &Cx<'_>,
+        store: &mut QueueStore,
+        index: QueueIndex,
+        dedup: Option<u128>,
+    ) -> Option<MessageId> {
+        let id = store.remembered(cx, index, dedup)?;
+        let is_freed = self.0.contains_key(&(index, id))
+            && store.queue(index).settings().frees_replaced_keys();
+        (!is_freed).then_some(id)
     }
 
     /// Call after the new message is admitted. One that waits for a script is in no group yet.
     #[cold]
     pub(super) fn add(&mut self, index: QueueIndex, queue: &mut Queue, new: Slot, it: Debounced) {
         let new = queue.state.entries.at(new);
-        if let Some(old) = it.replaced.filter(|_| new.location == Location::Behind) {
+        if new.location == Location::Behind && !it.replaced.is_empty() {
             queue.groups.bursts.on_replaced(new, it.began_at);
-            self.0.push((index, old, queue.entries.at(old).id));
+            self.insert(index, queue, &it.replaced);
+        }
+    }
+
+    pub(super) fn insert(&mut self, index: QueueIndex, queue: &Queue, replaced: &[Slot]) {
+        for &slot in replaced {
+            self.0.insert((index, queue.entries.at(slot).id), slot);
         }
     }
 
     #[cold]
     pub(super) fn remove(&mut self, cx: &mut Cx<'_>, store: &mut QueueStore) {
-        self.0.sort_by_key(|(index, ..)| *index);
-        for run in core::mem::take(&mut self.0).chunk_by(|a, b| a.0 == b.0) {
+        let all = core::mem::take(&mut self.0).into_iter();
+        let all: Vec<_> = all.map(|((index, id), slot)| (index, slot, id)).collect();
+        for run in all.chunk_by(|a, b| a.0 == b.0) {
             let Some(&(index, ..)) = run.first() else {
                 continue;
             };
@@ -70,8 +74,12 @@ impl Replacements {
                     .then_some(slot)
             });
             let slots: Vec<_> = taken.collect();
+            let fate = match queue.settings().frees_replaced_keys() {
+                true => KeyFate::Forget,
+                false => KeyFate::Remember,
+            };
             Recorder::new(store, index).record(&slots, EventKind::Replaced);
-            Messages::new(store).remove_all(cx, index, &slots, DepartureReason::Replaced);
+            DedupKeys(store).remove_messages(cx, index, &slots, (DepartureReason::Replaced, fate));
             // A successor must not overtake a message that a crash would restore.
             let queue = store.queue_mut(index);
             queue.stored_lsn = queue.last_lsn;

@@ -9,13 +9,13 @@ use tanda_model::{Lsn, MessageId, Millis, PublishError, PublishResult};
 use super::Inbound;
 use super::admission::{Admitter, Target};
 use super::open_record::SharedBody;
-use super::replacements::debounce;
 use crate::leader::context::Cx;
 use crate::leader::core::LeaderCore;
 use crate::leader::delivery::trim::Trimmer;
 use crate::leader::queue::activity::Activity;
 use crate::leader::queue::activity::key_matches::KeyMatches;
 use crate::leader::queue::incoming::{Incoming, MessageKeys};
+use crate::leader::queue::ordering::bursts::Successor;
 use crate::leader::store::RECORD_BYTES;
 use crate::leader::store::accounting::Accounting;
 use crate::leader::store::atomic::AtomicStep;
@@ -51,10 +51,16 @@ impl Writer<'_> {
     ) -> Result<PublishResult, PublishError> {
         self.store_into(cx, index);
         let keys = self.core.intake(index).message_keys(incoming)?;
-        if let Some(id) = self.core.remembered(cx, index, keys.dedup) {
+        if let Some(id) = self
+            .inbound
+            .replacements
+            .original(cx, self.core, index, keys.dedup)
+        {
             return Ok(PublishResult::Duplicate(id));
         }
-        if let Err(error) = Admitter::new(self.core, self.inbound).check_room(index, incoming) {
+        if let Err(error) =
+            Admitter::new(self.core, self.inbound).check_room(index, incoming, keys.group)
+        {
             Admitter::new(self.core, self.inbound).refuse(index, incoming, error);
             return Err(error);
         }
@@ -69,7 +75,11 @@ impl Writer<'_> {
         mut new: Incoming<'_>,
         target: Target,
     ) -> (MessageId, bool) {
-        if let Some(id) = self.core.remembered(cx, target.index, target.keys.dedup) {
+        if let Some(id) =
+            self.inbound
+                .replacements
+                .original(cx, self.core, target.index, target.keys.dedup)
+        {
             Ledgers::new(self.core).on_duplicate(target.index);
             return (id, true);
         }
@@ -84,6 +94,7 @@ impl Writer<'_> {
         let is_limited = || {
             let it = self.core.queue(index).settings();
             (it.max_messages.or(it.max_bytes).or(it.max_key_messages)).is_some()
+                || self.core.quotas().limits_bytes()
         };
         if self.inbound.open.queue != index
             || self.inbound.open.record.len() >= RECORD_BYTES
@@ -116,8 +127,9 @@ impl Writer<'_> {
         let queue = self.core.queue(index);
         let position = queue.next_position();
         let (key, ttl_ms) = (new.fairness_key_in(queue), new.ttl_ms_in(queue));
-        let debounced = debounce(queue, new, keys, (id, is_transient || is_spilled));
-        let due = debounced.map_or(due, |it| due.max(it.due));
+        let successor = Successor::new(queue, new, keys.group, self.core.config());
+        let debounced = successor.map(|it| it.plan(id.enqueued_at()));
+        let due = debounced.as_ref().map_or(due, |it| due.max(it.due));
         #[expect(
             clippy::cast_possible_truncation,
             reason = "checked against message_bytes_max"
@@ -227,8 +239,13 @@ impl Writer<'_> {
                 index,
                 keys,
                 parked,
+                ..
             } = target;
-            if let Some(id) = self.core.remembered(cx, index, keys.dedup) {
+            if let Some(id) = self
+                .inbound
+                .replacements
+                .original(cx, self.core, index, keys.dedup)
+            {
                 Ledgers::new(self.core).on_duplicate(index);
                 placed.duplicate = placed.duplicate.or(Some(id));
                 continue;

@@ -317,8 +317,13 @@ impl Intake<'_> {
     }
 
     /// Fails if the queue is full and rejects overflow, or a header that it reads is invalid. Not
-    /// called for duplicates, which need no space.
-    pub(crate) fn check_capacity(&self, new: &Incoming<'_>) -> Result<(), PublishError> {
+    /// called for duplicates, which need no space. A message that replaces others needs space only
+    /// for its `growth_bytes`.
+    pub(crate) fn check_capacity(
+        &self,
+        new: &Incoming<'_>,
+        growth_bytes: Option<u64>,
+    ) -> Result<(), PublishError> {
         let queue = self.queue;
         let refuses = queue.settings().overflow() == Some(Overflow::Reject);
         // For a dead letter, `Receiver` decides whether waiting dead letters count.
@@ -329,9 +334,14 @@ impl Intake<'_> {
         if let Some(name) = queue.settings().ttl_header.as_ref().filter(|_| is_new) {
             new.number::<u64>(name)?;
         }
-        if (refuses && queue.limits().is_full_for(new.form, new.content, 0))
-            || (is_new && queue.limits().is_full_of_dead_letters(new, 0))
-        {
+        let is_full = match growth_bytes {
+            Some(bytes) => queue.limits().rejects_growth(bytes),
+            None => {
+                (refuses && queue.limits().is_full_for(new.form, new.content, 0))
+                    || (is_new && queue.limits().is_full_of_dead_letters(new, 0))
+            }
+        };
+        if is_full {
             return Err(PublishError::QueueFull);
         }
         Ok(())

@@ -156,10 +156,14 @@ impl EnqueueHook<'_> {
     ) -> Result<PublishResult, PublishError> {
         Writer::new(self.core, self.inbound).store_into(cx, index);
         let (keys, mut parked) = self.core.intake(index).keys_before_script(&new)?;
-        if let Some(id) = self.core.remembered(cx, index, keys.dedup) {
+        if let Some(id) = self
+            .inbound
+            .replacements
+            .original(cx, self.core, index, keys.dedup)
+        {
             return Ok(PublishResult::Duplicate(id));
         }
-        Admitter::new(self.core, self.inbound).check_room(index, &new)?;
+        Admitter::new(self.core, self.inbound).check_room(index, &new, None)?;
         let timeouts = u32::from(faulted.timed_out);
         (parked.known.tries, parked.known.timeouts) = (1, timeouts);
         parked.known.version = version;

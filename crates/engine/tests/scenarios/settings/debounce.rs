@@ -90,8 +90,16 @@ fn only_a_stored_publish_of_the_same_tenant_and_durability_replaces() {
         ("", edit("a2").key("other"), "a1 a2"),
         ("persist-all=false", transient, "a1 a2"),
         ("", edit("a2").idempotency("k"), "a1"),
-        ("max-length=1 overflow=reject-publish", edit("a2"), "a1"),
-        ("max-length=1 overflow=drop-head", edit("a2"), "a2"),
+        (
+            "max-length-bytes=2 overflow=reject-publish",
+            edit("a22"),
+            "a1",
+        ),
+        (
+            "max-length=1 overflow=reject-publish",
+            edit("a2").key("other"),
+            "a1",
+        ),
     ] {
         let mut b = debounced(&format!("debounce=100 {settings}"));
         b.send(&[edit("a1").idempotency("k")]);
@@ -207,8 +215,9 @@ fn a_steady_stream_runs_within_the_maximum_whatever_is_paged() {
         b.send(&[edit("a0").key("x"), edit("a1").key("y")]);
         let has_run = (2..7).any(|n| {
             b.advance(50);
-            b.send(&[edit(&format!("a{n}")).key("x")]);
-            b.take("jobs", Settlement::Ack).is_some_and(|it| it == "a0")
+            b.send(&["x", "y"].map(|key| edit(&format!("a{n}")).key(key)));
+            b.advance(0);
+            b.take("jobs", Settlement::Ack).is_some()
         });
         assert!(has_run, "seed {seed}");
     }
@@ -272,4 +281,89 @@ fn a_policy_debounces_only_by_the_ordering_that_it_names() {
             assert_eq!(replaced(&mut b), count, "{policy}");
         }
     }
+}
+
+/// Publishes messages one by one, as a batch, and as a transaction.
+const WAYS: [fn(&mut Broker, &[Msg]); 3] = [
+    |b, all| all.chunks(1).for_each(|it| _ = b.publish(it)),
+    |b, all| _ = b.publish(all),
+    |b, all| _ = commit(b, all, &[]),
+];
+
+#[test]
+fn a_full_queue_accepts_a_replacement() {
+    for limit in ["max-length=2", "max-length-bytes=4", "max-length-per-key=2"] {
+        for overflow in [
+            "reject-publish",
+            "reject-publish-dlx",
+            "drop-head",
+            "drop-largest",
+        ] {
+            for publish in WAYS {
+                let mut b = debounced(&format!("debounce=100 {limit} overflow={overflow}"));
+                publish(&mut b, &["a1", "b1", "a2"].map(edit));
+                publish(&mut b, &["a3", "b2", "b3"].map(edit));
+                b.advance(100);
+                assert_eq!(b.take_all("jobs"), "a3 b3", "{limit} {overflow}");
+                assert_eq!(replaced(&mut b), 4);
+            }
+        }
+    }
+}
+
+#[test]
+fn a_queue_over_its_limits_accepts_only_replacements() {
+    let mut b = debounced("debounce=100 overflow=reject-publish max-length-bytes=9");
+    b.send(&["a1", "b1"].map(edit));
+    b.change(
+        "jobs",
+        "max-length=1 max-length-bytes=1 max-length-per-key=1",
+    )
+    .unwrap();
+    b.publish(&["b2", "c1"].map(edit));
+    b.advance(100);
+    assert_eq!(b.take_all("jobs"), "a1 b2");
+}
+
+#[test]
+fn a_replaced_message_frees_its_content_but_not_its_idempotency_key() {
+    let edits = ["a1", "a2", "a1"].map(|it| edit(it).idempotency(it));
+    for (key, expected) in [
+        ("dedup-key=[payload]", "a1"),
+        (
+            "dedup-key=[payload] max-length=1 overflow=reject-publish",
+            "a1",
+        ),
+        ("dedup-key=[payload,idempotency-key]", "a2"),
+        ("", "a2"),
+    ] {
+        for publish in WAYS {
+            for stored in 1..=edits.len() {
+                let mut b = debounced(&format!("debounce=100 {key}"));
+                publish(&mut b, &edits[..stored]);
+                b.restart(0);
+                publish(&mut b, &edits[stored..]);
+                b.advance(200);
+                assert_eq!(b.take_all("jobs"), expected, "{key}, {stored}");
+                // The message that ran keeps its key.
+                publish(&mut b, &[edit(expected).idempotency(expected)]);
+                assert_eq!(b.counts("jobs").depth, 0);
+            }
+        }
+    }
+}
+
+#[test]
+fn a_message_replaces_a_reminder_whatever_waits_behind_that() {
+    let mut b = debounced("debounce=100 max-attempts=1");
+    for name in ["a1", "a2"] {
+        b.send(&[edit(name)]);
+        b.advance(100);
+        b.take("jobs", NACK);
+    }
+    b.send(&[edit("a3").delay(1_000_000)]);
+    b.redrive("jobs.dlq", 0);
+    b.send(&[edit("a4").key("other"), edit("a5")]);
+    b.advance(100);
+    assert_eq!(b.take_all("jobs"), "a4 a5");
 }

@@ -97,15 +97,23 @@ impl OrderingGroups {
         self.by_key.get(&key).copied()
     }
 
-    /// The last message of a group that is in memory, unless a page begins after it. Debounce
-    /// would otherwise replace the head, and begin a new burst each time.
-    fn last(&self, entries: &Entries, group: u32) -> Option<Slot> {
+    /// The last message of a group that is in memory.
+    fn last(&self, group: u32) -> Option<Slot> {
         let members = self.at(group);
         let in_tail = self.tails.of(group).next_back().map(|(_, slot)| slot);
         let linked = (members.first != NIL).then_some(members.last);
-        let slot = in_tail.or(linked).or_else(|| self.head(group))?;
-        let is_last = !(self.tails.bookmarks).has_page_after(group, entries.at(slot).position);
-        is_last.then_some(slot)
+        in_tail.or(linked).or_else(|| self.head(group))
+    }
+
+    /// The first `count` messages of a group that are in memory, and its last one.
+    fn members(&self, entries: &Entries, group: u32, count: usize) -> impl Iterator<Item = Slot> {
+        let last = self.last(group);
+        let linked = links(entries, self.at(group).first);
+        let tail = self.tails.of(group).map(|(_, slot)| slot);
+        let all = self.head(group).into_iter().chain(linked).chain(tail);
+        all.take(count)
+            .filter(move |it| Some(*it) != last)
+            .chain(last)
     }
 
     /// Messages behind the head of one group.

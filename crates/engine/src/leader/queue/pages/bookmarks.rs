@@ -63,12 +63,6 @@ impl Bookmarks {
         (at.list == list).then_some((at.position, bookmark.page))
     }
 
-    /// Whether one of a list's pages begins after `position`.
-    pub(in crate::leader::queue) fn has_page_after(&self, list: u32, position: u64) -> bool {
-        let next = self.0.range(ListPosition { list, position }..).next();
-        next.is_some_and(|(at, _)| at.list == list)
-    }
-
     /// Counts a list's messages in the pages that begin before `position`.
     pub(in crate::leader::queue) fn count_before(&self, list: u32, position: u64) -> u64 {
         self.count_from(list, 0, position).0

@@ -165,6 +165,20 @@ impl LengthLimits<'_> {
             || self.max_bytes().is_some_and(|max| bytes() > max)
     }
 
+    /// Whether the queue rejects a message that is `bytes` larger than those that it replaces.
+    pub(crate) fn rejects_growth(&self, bytes: u64) -> bool {
+        let queue = self.0;
+        let mut held = match keeps_dead_letters(queue.settings()) {
+            true => queue.pending_dead_letters.waiting.held_up().bytes,
+            false => 0,
+        };
+        let rejects = queue.settings().overflow() == Some(Overflow::Reject);
+        if rejects {
+            held += queue.body_lens.pending;
+        }
+        bytes > 0 && (rejects || held > 0) && self.max_bytes().is_some_and(|max| held + bytes > max)
+    }
+
     /// Waiting at-least-once dead letters count against the limits, or they would be unbounded.
     /// Dropping the head cannot free them, so a drop-head queue rejects messages once its dead
     /// letters alone reach a limit.
