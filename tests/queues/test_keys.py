@@ -148,13 +148,40 @@ def test_a_malformed_key_is_refused(clients, name, settings):
 
 
 @pytest.mark.parametrize("setting", ["dedup-key", "ordering-key"])
-@pytest.mark.parametrize(("key", "count"), [(["fairness-key"], 3), ("fairness-key", 1)])
-def test_only_the_new_form_sees_a_fairness_key_from_a_header(clients, name, setting, key, count):
-    missing = {"missing-ordering-key": "unordered"} if setting == "ordering-key" else {}
-    by_creation(clients, name, {setting: key, "fairness-key": "tenant"} | missing)
-    for _ in range(3):
-        clients.publish(name, "1", headers={"tenant": "1"})
-    assert deliverable(clients, name, count) == "1" * count
+@pytest.mark.parametrize("give", WAYS)
+def test_the_fairness_key_can_come_from_a_header(clients, name, setting, give):
+    for index, key in enumerate([["fairness-key"], "fairness-key", "header:a,fairness-key"]):
+        queue = f"{name}-{index}"
+        give(clients, queue, {setting: key, "fairness-key": "tenant"})
+        for header in ["tenant", "tenant", "x-fairness-key"]:
+            clients.publish(queue, "1", headers={header: "1", "a": "a"})
+        clients.publish(queue, "2", headers={"tenant": "2", "a": "a"})
+        assert deliverable(clients, queue, 2) == "12"
+        assert clients.settings(queue)[setting] == key
+
+
+@pytest.mark.parametrize("key", [["fairness-key", "payload"], "fairness-key,payload"])
+@pytest.mark.parametrize("is_old", [False, True])
+def test_an_import_keeps_the_meaning_of_the_fairness_key(start_broker, key, is_old):
+    queues = ["fila", *(it.__name__ for it in WAYS)]
+    with Clients(start_broker()) as clients:
+        clients.create("fila", {"dedup-key": key})
+        for give in WAYS:
+            give(clients, give.__name__, {"dedup-key": key})
+        export = clients.http("GET", "definitions")
+    if is_old:
+        export["product_version"] = "0.1.3"
+    for _ in range(2):
+        with Clients(start_broker()) as clients:
+            for _ in range(2):
+                clients.http("POST", "definitions", export)
+            export = clients.http("GET", "definitions")
+            for queue in queues:
+                output = clients.broker.tanda("queue", "update", queue, "--fairness-key=tenant")
+                assert ("dedup-key has no effect" in output) == is_old, queue
+                for _ in range(2):
+                    clients.publish(queue, "1", headers={"tenant": "1"})
+                deliverable(clients, queue, 2 if is_old else 1)
 
 
 def test_a_throttle_flag_uses_the_fairness_header_of_its_command(clients, name):

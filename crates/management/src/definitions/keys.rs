@@ -1,15 +1,17 @@
 //! Keeps the meaning of keys in an export and its import.
 
 use serde_json::Value;
-use tanda_model::settings::{KeyValue, Setting, SettingValue};
+use tanda_model::settings::{KeyValue, QueueDefinition, Setting, SettingValue, Values};
+use tanda_model::{Defaults, Feature};
 
 use super::entry::Object;
+use super::fila::FilaQueue;
 use crate::settings::json;
 
 /// The releases in whose exports a string in a key always names a header.
 const RELEASES_WITH_NAMES: [&str; 3] = ["0.1.0", "0.1.1", "0.1.2"];
 
-/// Rewrites an export of such a release as this one would export it.
+/// Rewrites an export of an earlier release as this one would export it.
 pub(super) fn upgrade(document: &mut Object) {
     let text = |key| {
         document
@@ -17,9 +19,61 @@ pub(super) fn upgrade(document: &mut Object) {
             .and_then(Value::as_str)
             .unwrap_or_default()
     };
-    if text("product_name") != "Tanda" || !RELEASES_WITH_NAMES.contains(&text("product_version")) {
+    let has_names = RELEASES_WITH_NAMES.contains(&text("product_version"));
+    if text("product_name") != "Tanda" || !has_names && text("product_version") != "0.1.3" {
         return;
     }
+    if has_names {
+        keep_header_names(document);
+    }
+    for (list, field) in [
+        ("queues", "settings"),
+        ("policies", "definition"),
+        ("tanda_policies", "definition"),
+    ] {
+        let entries = document.get_mut(list).and_then(Value::as_array_mut);
+        for entry in entries
+            .into_iter()
+            .flatten()
+            .filter_map(Value::as_object_mut)
+        {
+            keep_fairness_parts(entry, field);
+        }
+    }
+}
+
+/// Writes the keys with the part `fairness-key` into `field`, with their old meaning.
+fn keep_fairness_parts(entry: &mut Object, field: &str) {
+    for setting in [Setting::OrderingKey, Setting::DedupKey] {
+        if let Some(given) = value_in(entry, field, setting)
+            && let Ok(stored) =
+                KeyValue(setting, &given).stored(&Values::default(), Feature::KeySyntax.version())
+            && let key = KeyValue(setting, &stored)
+            && key.ignores_tenant_header()
+            && let Value::Object(values) =
+                entry.entry(field).or_insert_with(|| Object::new().into())
+        {
+            values.insert(
+                setting.name().to_owned(),
+                json::value(Some(&key.exported())),
+            );
+        }
+    }
+}
+
+/// The value in `field`, or else the one with which the entry creates its queue.
+fn value_in(entry: &Object, field: &str, setting: Setting) -> Option<SettingValue> {
+    let own = entry.get(field).and_then(|it| it.get(setting.name()));
+    let argument = || entry.get("arguments")?.get(format!("x-{}", setting.name()));
+    if let Some(value) = own.or_else(argument) {
+        return parse(setting, value);
+    }
+    let fila = FilaQueue::read(String::new(), entry.get("fila")?.clone()).ok()?;
+    let queue = QueueDefinition::of_fila(&fila.spec.resolve(&Defaults::default()));
+    queue.values.get(setting).cloned()
+}
+
+fn keep_header_names(document: &mut Object) {
     for (list, field, prefix) in [
         ("queues", "arguments", "x-"),
         ("queues", "settings", ""),
@@ -45,16 +99,19 @@ pub(super) fn export(
     for (name, value) in object {
         if let Some(name) = name.strip_prefix(prefix)
             && let Some(setting) = Setting::from_name(name)
-            && let Ok(changes) =
-                json::changes(Object::from_iter([(name.to_owned(), value.clone())]))
-            && let Some(stored) = changes
-                .values()
-                .get(setting)
-                .filter(|it| is_stored(setting, it))
-            && let exported = KeyValue(setting, stored).exported()
-            && exported != *stored
+            && let Some(stored) = parse(setting, value).filter(|it| is_stored(setting, it))
+            && let key = KeyValue(setting, &stored)
+            // A leader of release 0.1.3 would refuse such an argument, so `settings` has the key.
+            && (prefix.is_empty() || !key.ignores_tenant_header())
+            && let exported = key.exported()
+            && exported != stored
         {
             *value = json::value(Some(&exported));
         }
     }
+}
+
+fn parse(setting: Setting, value: &Value) -> Option<SettingValue> {
+    let object = Object::from_iter([(setting.name().to_owned(), value.clone())]);
+    json::changes(object).ok()?.values().get(setting).cloned()
 }

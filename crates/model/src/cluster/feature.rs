@@ -100,6 +100,9 @@ features! {
     WorkStats since 3,
     /// Nodes agree on which of them refreshes the token of a UI session.
     SessionRefresh since 3,
+
+    /// The part `fairness-key` of a new ordering or deduplication key sees the queue's header.
+    TenantKeys since 4,
 }
 
 impl Feature {

@@ -13,6 +13,9 @@ const WORDS: [(&str, KeyKind); 6] = [
     ("headers", KeyKind::AllHeaders),
 ];
 
+/// The stored name of a part `fairness-key` that sees the queue's header. No text parses to it.
+const TENANT: &str = ":tenant";
+
 /// The parts that a key may have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum KeySyntax {
@@ -97,7 +100,25 @@ impl KeyPart {
 
     /// The header that supplies the part's value, if a message has it.
     pub fn header_name(&self) -> Option<&str> {
-        (self.kind != KeyKind::Attribute && !self.name.is_empty()).then_some(&self.name)
+        (self.kind != KeyKind::Attribute && !self.name.is_empty() && !self.is_tenant())
+            .then_some(&self.name)
+    }
+
+    /// In an ordering or deduplication key: whether the part sees only a fairness key that the
+    /// publisher or a script gave, as it did up to release 0.1.3.
+    pub fn ignores_tenant_header(&self) -> bool {
+        self.kind == KeyKind::FairnessKey && self.name.is_empty()
+    }
+
+    /// Lets such a part see the queue's header too.
+    pub(crate) fn use_tenant(&mut self) {
+        if self.ignores_tenant_header() {
+            TENANT.clone_into(&mut self.name);
+        }
+    }
+
+    pub(crate) fn is_tenant(&self) -> bool {
+        self.kind == KeyKind::FairnessKey && self.name == TENANT
     }
 
     /// The name as clients see it, which is empty unless the kind needs one.

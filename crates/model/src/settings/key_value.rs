@@ -6,6 +6,7 @@ use core::convert::Infallible;
 use bytes::Bytes;
 use tanda_wire::amqp::{Array, Table, TableWriter, Value};
 
+use super::fairness_mark::FairnessMark;
 use super::key_text::{KeyText, Reading};
 use super::{Setting, SettingError, SettingValue, ValueType, Values};
 use crate::keys::syntax::KeySyntax;
@@ -33,6 +34,42 @@ impl<'a> KeyValue<'a> {
     /// # Errors
     /// A key is invalid, or some nodes cannot read the value.
     pub fn stored(
+        self,
+        current: &Values,
+        cluster_version: u16,
+    ) -> Result<SettingValue, SettingError> {
+        let Self(setting, given) = self;
+        let stored = self.with_stored_texts(current, cluster_version)?;
+        if !KeyValue(setting, &stored).ignores_tenant_header() {
+            return Ok(stored);
+        }
+        let is_supported = Feature::TenantKeys.is_in(cluster_version);
+        let is_unchanged = current.get(setting).and_then(SettingValue::to_key) == stored.to_key();
+        match FairnessMark::split(given).1 {
+            Some(FairnessMark::Tenant) if !is_supported => {
+                let rest = "with this key needs cluster version 4; upgrade every node and run \
+                            `tanda cluster finalize`";
+                Err(SettingError::new(setting, rest))
+            }
+            Some(FairnessMark::Publisher) => Ok(stored),
+            None if is_unchanged || !is_supported => Ok(stored),
+            Some(FairnessMark::Tenant) | None => Ok(FairnessMark::Tenant.append_to(&stored)),
+        }
+    }
+
+    /// Whether a stored key has a part that [ignores](KeyPart::ignores_tenant_header) the header
+    /// with the queue's fairness keys.
+    pub fn ignores_tenant_header(self) -> bool {
+        matches!(self.0.spec().value_type, ValueType::Key { .. })
+            && self
+                .1
+                .to_key()
+                .iter()
+                .flatten()
+                .any(KeyPart::ignores_tenant_header)
+    }
+
+    fn with_stored_texts(
         self,
         current: &Values,
         cluster_version: u16,
@@ -86,6 +123,9 @@ impl<'a> KeyValue<'a> {
 
     /// A stored value in the form that has the same meaning in a new queue or policy.
     pub fn exported(self) -> SettingValue {
+        if self.ignores_tenant_header() {
+            return FairnessMark::Publisher.append_to(&self.convert(|it| it.key.reading));
+        }
         self.convert(
             |it| match it.key.reading == Reading::Parts || it.is_plain_name() {
                 true => Reading::Implicit,
@@ -133,9 +173,14 @@ impl<'a> KeyValue<'a> {
         all
     }
 
+    /// The result has no [`FairnessMark`].
     fn convert(self, mut choose: impl FnMut(Found<'a>) -> Reading) -> SettingValue {
         let Self(setting, original) = self;
-        let (value, mut out) = (original.to_amqp(), Vec::new());
+        let value = match matches!(setting.spec().value_type, ValueType::Key { .. }) {
+            true => FairnessMark::split(original).0,
+            false => original.to_amqp(),
+        };
+        let mut out = Vec::new();
         if let (Setting::Throttles, Value::Array(items)) = (setting, value) {
             for item in items.iter().map_while(Result::ok) {
                 convert_throttle(item.value, &mut choose, &mut out);
@@ -154,7 +199,7 @@ impl<'a> KeyValue<'a> {
                 }
             }
         } else {
-            return original.clone();
+            return SettingValue::from_amqp(&value).unwrap_or_else(|| original.clone());
         }
         SettingValue::List(out.into())
     }
@@ -283,6 +328,26 @@ mod tests {
         KeyValue(setting, value)
             .stored(&Values::default(), version)
             .ok()
+    }
+
+    #[test]
+    fn a_new_fairness_key_is_the_tenant_and_a_stored_one_keeps_its_meaning() {
+        let text = "header:a,fairness-key";
+        let array = SettingValue::of_key(&KeySyntax::Grouping.parse(text).unwrap());
+        let setting = Setting::OrderingKey;
+        for given in [text.into(), array] {
+            for version in [3, 4] {
+                let value = stored(setting, &given, version).unwrap();
+                let it = KeyValue(setting, &value);
+                assert_eq!(it.ignores_tenant_header(), version == 3);
+                assert_eq!(stored(setting, &value, 3).is_some(), version == 3);
+                assert_eq!(it.written(), given);
+                let exported = setting.parse(&it.exported().to_amqp()).unwrap();
+                assert_eq!(stored(setting, &exported, 4).as_ref(), Some(&value));
+                let current = Values(vec![(setting, value.clone())]);
+                assert_eq!(KeyValue(setting, &given).stored(&current, 4), Ok(value));
+            }
+        }
     }
 
     #[test]

@@ -6,6 +6,7 @@
 mod conflicts;
 mod definition;
 mod effective;
+mod fairness_mark;
 pub(crate) mod key_text;
 mod key_value;
 mod legacy;

@@ -49,6 +49,18 @@ pub struct QueueSpec {
 }
 
 impl QueueSpec {
+    /// Lets the part `fairness-key` see a header that an update or a policy names. Needs
+    /// [`crate::Feature::TenantKeys`].
+    pub fn use_tenant_keys(&mut self) {
+        if let Ordering::Key { key, .. } = &mut self.ordering {
+            key.iter_mut().for_each(KeyPart::use_tenant);
+        }
+        self.dedup_key
+            .iter_mut()
+            .flatten()
+            .for_each(KeyPart::use_tenant);
+    }
+
     /// The policies with every default filled in.
     #[must_use]
     pub fn resolve(&self, defaults: &Defaults) -> QueueConfig {
@@ -249,8 +261,8 @@ pub enum MissingOrderingKey {
 pub struct KeyPart {
     /// The message property.
     pub kind: KeyKind,
-    /// The header's or attribute's name. For another kind it is empty, or names a header that
-    /// takes precedence.
+    /// The header's or attribute's name. For another kind it is empty, names a header that
+    /// takes precedence, or marks a fairness key that can come from the queue's header.
     pub name: String,
 }
 

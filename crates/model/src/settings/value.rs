@@ -5,6 +5,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use tanda_wire::amqp::{Array, Value};
 
+use super::fairness_mark::FairnessMark;
 use super::key_text::KeyText;
 use crate::keys::syntax::KeySyntax;
 use crate::throttle::args::{check_throttle_fields, parse_throttles};
@@ -113,11 +114,13 @@ impl ValueType {
             Self::Text { bytes_min } => is_name(bytes_min),
             Self::Choice(words) => text.is_some_and(|it| words.contains(&it)),
             Self::Queue => is_flag || is_name(1),
-            Self::Key { .. } | Self::Header => match KeyText::of_setting(value.to_amqp()) {
-                Some(it) if !(1..=NAME_BYTES_MAX).contains(&it.text.len()) => false,
-                Some(_) | None => (self.key_syntax().zip(value.to_key()))
-                    .is_some_and(|(syntax, parts)| syntax.accepts(&parts)),
-            },
+            Self::Key { .. } | Self::Header => {
+                match KeyText::of_setting(FairnessMark::split(value).0) {
+                    Some(it) if !(1..=NAME_BYTES_MAX).contains(&it.text.len()) => false,
+                    Some(_) | None => (self.key_syntax().zip(value.to_key()))
+                        .is_some_and(|(syntax, parts)| syntax.accepts(&parts)),
+                }
+            }
             Self::Throttles => true,
             Self::Script => text.is_some(),
         }
@@ -186,15 +189,31 @@ impl SettingValue {
         for part in parts {
             Value::text(&part.to_string()).write(&mut items);
         }
-        Self::List(items.into())
+        let key = Self::List(items.into());
+        match parts.iter().any(KeyPart::is_tenant) {
+            true => FairnessMark::Tenant.append_to(&key),
+            false => key,
+        }
     }
 
     /// The parts of a stored key.
     pub fn to_key(&self) -> Option<Vec<KeyPart>> {
-        if let Some(text) = KeyText::of_setting(self.to_amqp()) {
+        let (key, mark) = FairnessMark::split(self);
+        let mut parts = Self::parts_of(key)?;
+        if mark.is_some() && !parts.iter().any(KeyPart::ignores_tenant_header) {
+            return None;
+        }
+        if mark == Some(FairnessMark::Tenant) {
+            parts.iter_mut().for_each(KeyPart::use_tenant);
+        }
+        Some(parts)
+    }
+
+    fn parts_of(key: Value<'_>) -> Option<Vec<KeyPart>> {
+        if let Some(text) = KeyText::of_setting(key) {
             return text.parts(KeySyntax::Dedup);
         }
-        let Value::Array(items) = self.to_amqp() else {
+        let Value::Array(items) = key else {
             return None;
         };
         let parts = items.iter().map(|item| {

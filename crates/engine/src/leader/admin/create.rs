@@ -29,8 +29,12 @@ pub(crate) struct Creator<'a> {
 }
 
 impl Creator<'_> {
-    pub(crate) fn on_create_queue(&mut self, cx: &mut Cx<'_>, to: ReplyTo, spec: QueueSpec) {
-        let new = check_spec(&spec, self.core.config()).map(|()| NewQueue {
+    pub(crate) fn on_create_queue(&mut self, cx: &mut Cx<'_>, to: ReplyTo, mut spec: QueueSpec) {
+        let checked = check_spec(&spec, self.core.config());
+        if self.core.config().supports(Feature::TenantKeys) {
+            spec.use_tenant_keys();
+        }
+        let new = checked.map(|()| NewQueue {
             definition: QueueDefinition::of_fila(&spec.resolve(&self.core.config().defaults)),
             vhost: spec.vhost,
             name: spec.name,

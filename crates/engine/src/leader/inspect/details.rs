@@ -118,7 +118,9 @@ impl Inspector<'_> {
             Ordering::Key { key, .. } => key.as_slice(),
             Ordering::None | Ordering::Queue => &[],
         };
-        let needs_content = parts.iter().any(|it| !it.name.is_empty());
+        let needs_content = parts
+            .iter()
+            .any(|it| it.kind.is_named() || it.header_name().is_some());
         let bytes = needs_content.then(|| read(cx, queue, head)).flatten();
         let content = bytes
             .as_ref()

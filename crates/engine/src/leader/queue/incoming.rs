@@ -267,12 +267,11 @@ impl Intake<'_> {
         key_hash(parts, new.properties(&self.fairness_key_for(parts, new)))
     }
 
-    /// Only the string `fairness-key`, whose part has a name, sees a key that the queue takes from
-    /// a header. Release 0.1.2 stored the part without a name, which must keep its meaning.
+    /// A key that an earlier release stored may ignore the queue's header, and keeps that meaning.
     fn fairness_key_for<'a>(&self, parts: &[KeyPart], new: &Incoming<'a>) -> Cow<'a, str> {
         match parts
             .iter()
-            .any(|it| it.kind == KeyKind::FairnessKey && !it.name.is_empty())
+            .any(|it| it.kind == KeyKind::FairnessKey && !it.ignores_tenant_header())
         {
             true => new.fairness_key_in(self.queue),
             false => Cow::Borrowed(new.key),

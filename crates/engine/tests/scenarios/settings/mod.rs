@@ -20,6 +20,7 @@ mod random;
 mod retry_delays;
 mod schedules;
 mod stuck_overflow;
+mod tenant_keys;
 mod tenant_shares;
 mod update_order;
 
