@@ -184,7 +184,19 @@ def test_an_import_keeps_the_meaning_of_the_fairness_key(start_broker, key, is_o
                 deliverable(clients, queue, 2 if is_old else 1)
 
 
-def test_a_throttle_flag_uses_the_fairness_header_of_its_command(clients, name):
+def test_a_throttle_flag_limits_tenants_from_every_source(clients, name):
+    by_flags(clients, name, {"fairness-key": "tenant", "throttles": throttle(name, "fairness-key")})
+    clients.publish(name, "1", headers={"tenant": "1"})
+    for tenant in "123":
+        clients.publish(name, tenant, headers={"x-fairness-key": tenant})
+    by_header = arguments({"throttles": throttle(name, ["tenant"])})
+    got = clients.amqp.consume(name, arguments=by_header, inactivity_timeout=TIMEOUT_S)
+    assert {next(got)[2] for _ in range(3)} == {b"1", b"2", b"3"}
+    clients.wait_for_depth(name, 1)
+
+
+def test_a_throttle_flag_keeps_the_header_that_its_throttle_has(clients, name):
+    by_creation(clients, f"{name}-old", {"throttles": throttle(name, ["tenant"])})
     by_flags(clients, name, {"fairness-key": "tenant", "throttles": throttle(name, "fairness-key")})
     assert clients.settings(name)["throttles"][0]["key"] == ["tenant"]
 

@@ -11,8 +11,8 @@ use serde_json::Value;
 use tanda_client::Throttle;
 use tanda_model::settings::{DefaultValue, QueueType};
 
-use super::{Given, Setting, ValueType, value};
-use crate::{args::throttle::parse_throttle, failure::Failure};
+use super::{Given, Setting, ValueType, throttle_keys, value};
+use crate::{args::throttle::parse_throttle, connect::Target, failure::Failure};
 
 /// Other flags for the same settings.
 const ALIASES: [(Setting, &str); 5] = [
@@ -53,6 +53,16 @@ pub(crate) struct SettingFlags<S> {
 }
 
 impl<S: Scope> SettingFlags<S> {
+    /// Like [`Self::load`], with the keys that the throttles already have in the broker.
+    pub(crate) async fn load_for(mut self, target: &mut Target) -> Result<Given, Failure> {
+        if let Some(Value::String(header)) = self.values.get(&Setting::FairnessKey) {
+            for throttle in &mut self.throttles {
+                throttle_keys::keep_header(throttle, header, target).await?;
+            }
+        }
+        self.load()
+    }
+
     /// The given values, with the scripts read from their files.
     pub(crate) fn load(self) -> Result<Given, Failure> {
         let mut given = self.values;
@@ -64,9 +74,8 @@ impl<S: Scope> SettingFlags<S> {
             );
         }
         if !self.throttles.is_empty() {
-            let header = given.get(&Setting::FairnessKey).and_then(Value::as_str);
             let throttles = self.throttles.iter();
-            let all: Value = throttles.map(|it| value::of_throttle(it, header)).collect();
+            let all: Value = throttles.map(value::of_throttle).collect();
             given.insert(Setting::Throttles, all);
         }
         Ok(given)

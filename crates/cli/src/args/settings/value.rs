@@ -75,15 +75,8 @@ fn header(text: &str) -> Result<Value, String> {
 }
 
 /// A broker that would take a part for the name of a header refuses its explicit form.
-///
-/// `fairness_header` replaces the part `fairness-key`, so that a command stores the same key as it
-/// did in release 0.1.2. Another key would conflict with the throttles that it stored then.
-pub(super) fn of_throttle(throttle: &Throttle, fairness_header: Option<&str>) -> Value {
+pub(super) fn of_throttle(throttle: &Throttle) -> Value {
     let key = key_parts::texts(throttle.key()).into_iter();
-    let key = key.map(|text| match fairness_header {
-        Some(name) if text == "fairness-key" => format!("header:{name}"),
-        Some(_) | None => text,
-    });
     let key = key.map(|text| match text.strip_prefix("header:") {
         Some(name) if KeySyntax::Grouping.is_plain_name(name) => json!(name),
         Some(name) => json!({"header": name}),

@@ -14,24 +14,38 @@ use crate::throttle::registry::Throttles;
 const SYNTAX: KeySyntax = KeySyntax::Grouping;
 
 /// The throttles that a subscription declares. Of the meanings that a key can have, a throttle
-/// takes the one that its name already has.
+/// takes the one that its name already has. The header with the queue's tenants can mean the
+/// fairness key.
 pub(crate) fn resolve(
     store: &QueueStore,
     throttles: &Throttles,
     index: QueueIndex,
     spec: &SubscribeSpec,
 ) -> Result<Vec<ThrottleSpec>, SubscribeError> {
-    // Fila's frames have the kind of each part.
-    if spec.lease == LeaseMode::Timed || !store.config().supports(Feature::KeySyntax) {
+    if !store.config().supports(Feature::KeySyntax) {
         return Ok(spec.throttles.clone());
     }
+    let tenant_header = store.queue(index).settings().fairness_key.as_deref();
+    let as_tenant =
+        |part: &KeyPart| match part.kind == KeyKind::Header && Some(&*part.name) == tenant_header {
+            true => KeyPart {
+                kind: KeyKind::FairnessKey,
+                name: String::new(),
+            },
+            false => part.exact(),
+        };
     let fits = |it: &ThrottleSpec| {
         namespace::check(store, throttles, index, core::slice::from_ref(it)).is_ok()
     };
     let resolved = spec.throttles.iter().map(|given| {
-        let key = parse(&given.key).ok_or_else(|| invalid(given))?;
+        // Fila's frames have the kind of each part.
+        let key = match spec.lease == LeaseMode::Timed {
+            true => given.key.clone(),
+            false => parse(&given.key).ok_or_else(|| invalid(given))?,
+        };
         let exact = key.iter().map(KeyPart::exact).collect();
-        let meanings = [key, exact].map(|key| ThrottleSpec {
+        let by_tenant = key.iter().map(as_tenant).collect();
+        let meanings = [key, exact, by_tenant].map(|key| ThrottleSpec {
             key,
             ..given.clone()
         });
