@@ -2,14 +2,19 @@
 
 use core::ops::Range;
 
+use jiff::civil::{Time, date};
+use jiff::fmt::temporal::Pieces;
+use jiff::tz::{Offset, TimeZoneDatabase};
+use tanda_wire::{amqp, firemq};
 use time::{OffsetDateTime, format_description::well_known::Rfc3339};
 
-use crate::Millis;
+use crate::{Content, Form, Millis};
 
 /// As milliseconds these are before 1974, so the publisher has almost certainly sent seconds.
 const SECONDS: Range<f64> = 1e9..1e11;
 /// The end of the year 9999, as in RFC 3339.
-const MS_MAX: f64 = 253_402_300_800_000.0;
+const SECONDS_MAX: u64 = 253_402_300_800;
+const MS_MAX: f64 = SECONDS_MAX as f64 * 1e3;
 
 /// The meaning of a header's value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -18,18 +23,67 @@ pub enum DueTime {
     Absent,
     /// A time of the wall clock.
     At(Millis),
-    /// The value is neither RFC 3339 with an offset nor Unix milliseconds.
+    /// The value is not ISO 8601, a timestamp or Unix milliseconds.
     Invalid,
 }
 
 impl DueTime {
+    /// Reads the header `name` of a message.
+    #[must_use]
+    pub fn of_header(content: Content<'_>, name: &str) -> Self {
+        let Some(text) = content.header(name.as_bytes()) else {
+            return Self::Absent;
+        };
+        // Some clients put milliseconds into a timestamp. As seconds they exceed the limit.
+        let seconds = str::from_utf8(&text)
+            .ok()
+            .and_then(|it| it.parse::<u64>().ok());
+        let timestamp = (seconds.filter(|it| *it <= SECONDS_MAX))
+            .and_then(|it| Some(Millis(it * 1_000 + timestamp_fraction_ms(content, name)?)));
+        timestamp.map_or_else(|| Self::parse(&text), Self::At)
+    }
+
     /// Reads a header as [`crate::Content::header`] returns it. Fractions round up.
     #[must_use]
     pub fn parse(value: &[u8]) -> Self {
         match str::from_utf8(value.trim_ascii()) {
             Ok("" | "null") => Self::Absent,
+            // Eight digits can be a date.
+            Ok(text)
+                if text.len() == 8
+                    && let Some(day) = of_date(text) =>
+            {
+                Self::At(day)
+            }
             Ok(text) => (of_number(text).or_else(|| of_date(text))).map_or(Self::Invalid, Self::At),
             Err(_) => Self::Invalid,
+        }
+    }
+}
+
+/// The text of a timestamp has its whole seconds. Returns the rest, or `None` for another type.
+fn timestamp_fraction_ms(content: Content<'_>, name: &str) -> Option<u64> {
+    match content.form() {
+        Form::Fila => None,
+        Form::Amqp | Form::Fire if name == "amqp.timestamp" => Some(0),
+        Form::Amqp => {
+            let properties = amqp::Properties::decode(content.properties()).ok()?;
+            let value = properties.values().headers?.find(name.as_bytes()).ok()??;
+            matches!(value, amqp::Value::Timestamp(_)).then_some(0)
+        }
+        Form::Fire => {
+            let value = content.fire_message().headers.find(name)?;
+            let (firemq::Value::Ext { data, .. }, Some(_)) = (&value, value.timestamp_s()) else {
+                return None;
+            };
+            // MessagePack's two longer layouts start with 30 and 32 bits of nanoseconds.
+            let first = u32::from_be_bytes(*data.first_chunk()?);
+            let ns = match data.len() {
+                8 => first >> 2,
+                12 => first,
+                _ => 0,
+            };
+            Some(ns.div_ceil(1_000_000).into())
         }
     }
 }
@@ -45,18 +99,70 @@ fn of_number(text: &str) -> Option<Millis> {
 }
 
 fn of_date(text: &str) -> Option<Millis> {
-    let time = OffsetDateTime::parse(text, &Rfc3339).ok()?;
-    let ns = u128::try_from(time.unix_timestamp_nanos()).unwrap_or(0);
+    // Only this parser takes all of RFC 3339, such as a fraction of any length.
+    let ns = match OffsetDateTime::parse(text, &Rfc3339) {
+        Ok(time) => time.unix_timestamp_nanos(),
+        Err(_) => iso_8601_ns(text)?,
+    };
+    let ns = u128::try_from(ns).unwrap_or(0);
     ns.div_ceil(1_000_000).try_into().ok().map(Millis)
+}
+
+/// An offset overrides a zone in brackets, because the publisher may have other zone data.
+fn iso_8601_ns(text: &str) -> Option<i128> {
+    let pieces = Pieces::parse(text).ok()?;
+    let local = pieces
+        .date()
+        .to_datetime(pieces.time().unwrap_or(Time::MIN));
+    let offset = pieces.to_numeric_offset();
+    if offset.is_none()
+        && let Some(zone) = pieces
+            .to_time_zone_with(&TimeZoneDatabase::bundled())
+            .ok()?
+    {
+        return Some(zone.to_timestamp(local).ok()?.as_nanosecond());
+    }
+    // A `Timestamp` cannot hold 9999-12-31, which programs use for "never".
+    let since_epoch = local.duration_since(date(1970, 1, 1).to_datetime(Time::MIN));
+    Some((since_epoch - offset.unwrap_or(Offset::UTC).duration_since(Offset::UTC)).as_nanos())
 }
 
 #[cfg(test)]
 mod tests {
     use super::DueTime::{self, Absent, At, Invalid};
-    use crate::Millis;
+    use crate::{Content, Form, Millis};
 
     #[test]
-    fn a_time_needs_an_offset_or_milliseconds() {
+    fn only_a_timestamp_counts_in_seconds() {
+        const NOON_S: u64 = 1_798_718_400;
+        let noon = |ms: u64| At(Millis(NOON_S * 1_000 + ms));
+        let read = |form, name, head: &[u8], number: u64| {
+            let len = u32::try_from(head.len() + 8).unwrap().to_be_bytes();
+            let bytes = [&[0, 0][..], &len, head, &number.to_be_bytes(), &[0; 4]].concat();
+            DueTime::of_header(Content::new(form, &bytes), name)
+        };
+        let timestamp = |it| read(Form::Amqp, "at", b"\x20\0\0\0\0\x0c\x02atT", it);
+        assert_eq!(timestamp(NOON_S), noon(0));
+        assert_eq!(timestamp(NOON_S * 1_000 + 5), noon(5));
+        assert_eq!(timestamp(253_402_300_799), At(Millis(253_402_300_799_000)));
+        assert_eq!(timestamp(u64::MAX), Invalid);
+        assert_eq!(
+            read(Form::Amqp, "at", b"\x20\0\0\0\0\x0c\x02atl", NOON_S),
+            Invalid
+        );
+        assert_eq!(
+            read(Form::Amqp, "amqp.timestamp", b"\0\x40", NOON_S),
+            noon(0)
+        );
+        let head = b"\0\0\0\x01\x80\x81\xa2at\xd7\xff";
+        assert_eq!(
+            read(Form::Fire, "at", head, (250_000_000 << 34) | NOON_S),
+            noon(250)
+        );
+    }
+
+    #[test]
+    fn a_text_is_iso_8601_or_milliseconds() {
         let noon = |ms: u64| At(Millis(1_798_718_400_000 + ms));
         for (text, expected) in [
             ("2026-12-31T12:00:00Z", noon(0)),
@@ -68,8 +174,24 @@ mod tests {
             ("-5", At(Millis(0))),
             ("", Absent),
             ("null", Absent),
-            ("2026-12-31T12:00:00", Invalid),
-            ("2026-12-31", Invalid),
+            ("2026-12-31T12:00:00", noon(0)),
+            ("2026-12-31 12:00:00.000001", noon(1)),
+            ("2026-12-31T12:00:00.2500000000Z", noon(250)),
+            ("2026-12-31T12:00Z", noon(0)),
+            ("2026-12-31T13:00:00,5+0100", noon(500)),
+            ("2026-12-31 07:00:00-05", noon(0)),
+            ("20261231T120000Z", noon(0)),
+            ("2026-12-31T13:00[Europe/Berlin]", noon(0)),
+            ("2026-12-31T14:00+02:00[Europe/Berlin]", noon(0)),
+            ("2027-01-01", noon(43_200_000)),
+            ("20270101", noon(43_200_000)),
+            (
+                "9999-12-31T23:59:59.999999",
+                At(Millis(253_402_300_800_000)),
+            ),
+            ("2026-12-31T13:00[Europe/Bern]", Invalid),
+            ("2026-02-30", Invalid),
+            ("12:00", Invalid),
             ("1798718400", Invalid),
             ("1798718400000000", Invalid),
             ("NaN", Invalid),

@@ -152,8 +152,7 @@ impl<'a> Incoming<'a> {
     pub(crate) fn due_time_in(&self, queue: &Queue) -> DueTime {
         match &queue.settings().due_header {
             Some(name) if self.origin != Origin::Letter => {
-                let value = Content::new(self.form, self.content).header(name.as_bytes());
-                value.map_or(DueTime::Absent, |it| DueTime::parse(&it))
+                DueTime::of_header(Content::new(self.form, self.content), name)
             }
             Some(_) | None => DueTime::Absent,
         }

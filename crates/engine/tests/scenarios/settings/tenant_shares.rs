@@ -76,13 +76,14 @@ fn a_due_header_delays_by_the_wall_clock_and_never_refuses() {
         eta("delayed", "1800000001500").delay(3_000),
         eta("past", "2020-01-01T00:00:00Z"),
         eta("empty", ""),
-        eta("local", "2027-01-15T09:00:00"),
+        eta("local", "2027-01-15T08:00:02"),
+        eta("words", "tomorrow"),
         eta("seconds", "1800000002"),
     ]);
-    assert_eq!(b.take_all("jobs"), "past empty local seconds");
+    assert_eq!(b.take_all("jobs"), "past empty words seconds");
     assert_eq!(b.work().stats.invalid_due_headers, 2);
     b.restart(1_000);
-    for (ms, expected) in [(0, ""), (1, "iso"), (999, "ms"), (1_000, "delayed")] {
+    for (ms, expected) in [(0, ""), (1, "iso"), (999, "ms local"), (1_000, "delayed")] {
         b.advance(ms);
         assert_eq!(b.take_all("jobs"), expected);
     }

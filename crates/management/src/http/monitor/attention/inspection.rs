@@ -107,12 +107,10 @@ impl Inspection {
         let (slow_tenant, deliveries) = inspector.slow_tenant().await.unzip();
         let eta = inspector.oldest_eta().await.unwrap_or_default();
         let now = monitor.deps.clock.wall_now();
-        // A Celery worker counts a time without an offset as UTC, and `due-header` does not.
         let long_ms = inspector.job_ms_max(Delays::Consumer);
-        let holds_scheduled_task = [eta.as_slice(), &[eta.as_slice(), b"Z"].concat()]
-            .into_iter()
-            .any(|it| matches!(DueTime::parse(it), DueTime::At(at) if at.until(now) < long_ms));
-        let has_future_eta = matches!(DueTime::parse(&eta), DueTime::At(at) if at > now);
+        let eta = DueTime::parse(&eta);
+        let holds_scheduled_task = matches!(eta, DueTime::At(at) if at.until(now) < long_ms);
+        let has_future_eta = matches!(eta, DueTime::At(at) if at > now);
         let oldest = details.oldest_lease.as_ref();
         let (deps, queue) = (inspector.deps, &inspector.queue);
         let guess = PurposeGuess { deps, vhost, queue };
