@@ -118,6 +118,30 @@ def test_the_command_line(clients: Clients, name: str) -> None:
     tanda("schedule", "show", name, "new-year", status=3)
 
 
+def test_a_misleading_pattern_has_a_warning(clients: Clients, name: str, tmp_path: Path) -> None:
+    broker, path, file = clients.broker, f"queues/{name}/schedules/a", tmp_path / "a.json"
+    clients.create(name, {})
+    assert "warning: the step" in broker.tanda("schedule", "set", name, "a", "--cron=0 0 1 */18 *")
+    assert "exceeds the 12 values" in broker.tanda("schedule", "show", name, "a")
+    shown = broker.api("GET", path)
+    assert shown["warnings"] == broker.api("PUT", path, shown)["warnings"]
+    entry = {"queue": name, "name": "a", "cron": "0 9 ? * 2"}
+    file.write_text(json.dumps({"tanda_schedules": [entry]}))
+    assert "Quartz" in broker.tanda("definitions", "import", str(file))
+    text = broker.tanda("schedule", "set", name, "a", "--cron=0 9 */1 * mon")
+    assert (text.count("Mon "), "warning" in text) == (3, False)
+
+
+def test_a_duplicate_is_listed_as_a_miss(start_broker: Start) -> None:
+    broker, path = start_broker(), "queues/jobs/schedules/tick"
+    broker.tanda("queue", "create", "jobs", "--dedup-key=payload")
+    broker.tanda("send", "jobs", "sync")
+    broker.tanda("schedule", "set", "jobs", "tick", "--every=1s", "sync")
+    assert "dedup-key" in listed(broker, "schedule_missed")["advice"]
+    assert broker.api("POST", f"{path}/run")["duplicate"]
+    assert broker.api("GET", path) == having(last_time=None, missed=having(cause="duplicate"))
+
+
 def test_schedules_survive_a_crash_and_an_export(start_broker: Start, tmp_path: Path) -> None:
     broker = start_broker("--shards=2")
     for vhost in ("a", "b"):

@@ -59,6 +59,9 @@ pub struct Schedule {
     pub missed: Option<ScheduleMiss>,
     /// The release of the IANA time zone database in the broker.
     pub zone_data_version: String,
+    /// Why the pattern may have other times than were meant. Absent if there is no warning.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 /// An occurrence that was not stored.
@@ -72,7 +75,7 @@ pub struct ScheduleMiss {
 
 string_enum! {
     /// Why an occurrence was not stored.
-    MissCause { Late, Refused, ClockReset }
+    MissCause { Late, Refused, ClockReset, Duplicate }
 }
 
 /// `GET .../queues/{name}/schedules`, by name.

@@ -25,10 +25,10 @@ pub fn run(input: &[u8]) {
         return;
     };
     let zone = ZONES.get(usize::from(zone) % ZONES.len());
-    let rule = Rule::Cron {
-        pattern: String::from_utf8_lossy(pattern).into(),
-        time_zone: zone.copied().unwrap_or_default().to_owned(),
-    };
+    let rule = Rule::cron(
+        String::from_utf8_lossy(pattern).into(),
+        zone.copied().unwrap_or_default().to_owned(),
+    );
     let around = |time| Some(Calendar::new(&rule).ok()?.around(time, 0));
     let time = START.after_ms(u64::from(u16::from_be_bytes([high, low])) * STEP_MS);
     let Some(times) = around(time).filter(|it| it.end != Millis::NEVER) else {

@@ -11,6 +11,7 @@ use super::{Kind, begin, put_long, put_short};
 const DELETED: u8 = 0;
 const CRON: u8 = 1;
 const EVERY: u8 = 2;
+const CRON_BOTH_DAYS: u8 = 3;
 /// Stands for no TTL.
 const NO_TTL: u64 = u64::MAX;
 
@@ -30,8 +31,9 @@ pub(crate) fn encode(
         return record;
     };
     match &spec.rule {
-        Rule::Cron { pattern, time_zone } => {
-            out.push(CRON);
+        Rule::Cron { pattern, time_zone } | Rule::CronBothDays { pattern, time_zone } => {
+            let needs_both = matches!(spec.rule, Rule::CronBothDays { .. });
+            out.push(if needs_both { CRON_BOTH_DAYS } else { CRON });
             put_short(out, pattern.as_bytes());
             put_short(out, time_zone.as_bytes());
         }
@@ -67,6 +69,10 @@ pub(crate) fn decode(
     let rule = match reader.u8()? {
         DELETED => return Ok(None),
         CRON => Rule::Cron {
+            pattern: reader.short()?.into(),
+            time_zone: reader.short()?.into(),
+        },
+        CRON_BOTH_DAYS => Rule::CronBothDays {
             pattern: reader.short()?.into(),
             time_zone: reader.short()?.into(),
         },
@@ -123,6 +129,7 @@ pub(crate) fn decode_progress(reader: &mut Reader<'_>) -> Result<Progress, Repla
         1 => MissCause::Late,
         2 => MissCause::Refused,
         3 => MissCause::ClockReset,
+        4 => MissCause::Duplicate,
         other => return Err(reader.problem(&format!("the cause {other} of a miss is unknown"))),
     };
     let at = reader.millis()?;

@@ -144,7 +144,7 @@ impl<'a> Exporter<'a> {
             document.tanda_schedules.push(ScheduleDefinition {
                 vhost: name.map(str::to_owned),
                 queue: queue.to_string(),
-                spec: schedule::to_json(&report),
+                spec: schedule::export(&report),
                 name: report.name,
             });
         }

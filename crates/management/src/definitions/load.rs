@@ -26,6 +26,7 @@ use super::{
     refusal::{Outcome, Refusal},
     report::{Report, quote},
     routes::BrokenRoutes,
+    schedule::import_note,
     target::Target,
 };
 use crate::{collections, listing};
@@ -354,7 +355,11 @@ impl<T: Target> Import<'_, T> {
         &mut self,
         items: Vec<Item<InVhost<SetSchedule>>>,
     ) -> Result<(), ClientError> {
-        for Item { label, value } in items {
+        for Item { label, mut value } in items {
+            if !self.target.supports(Feature::CronBothDays) {
+                value.1.spec.rule.downgrade();
+            }
+            let warning = value.1.spec.rule.downgrade_warning();
             let outcome = match self.vhosts.get(&value.0) {
                 None => Err(PermissionError::VhostNotFound.into()),
                 // An older leader cannot decode the request.
@@ -363,7 +368,11 @@ impl<T: Target> Import<'_, T> {
                 }
                 Some(&vhost) => self.change(SetSchedule { vhost, ..value.1 }).await?,
             };
-            self.record("tanda_schedules", &label, outcome);
+            if self.record("tanda_schedules", &label, outcome)
+                && let Some(warning) = warning
+            {
+                self.report.skipped.add(&label, import_note(&warning));
+            }
         }
         Ok(())
     }

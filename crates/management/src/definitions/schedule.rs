@@ -8,7 +8,9 @@ use tanda_api::{message::Encoding, schedule as api};
 use tanda_model::{
     Millis, VhostId,
     manage::schedules::{ScheduleReport, SetSchedule},
-    schedule::{CATCH_UP_MS_DEFAULT, Calendar, Rule, ScheduleSpec, ScheduledMessage},
+    schedule::{
+        CATCH_UP_MS_DEFAULT, Calendar, FAIRNESS_HEADER, Rule, ScheduleSpec, ScheduledMessage,
+    },
 };
 use tanda_wire::base64;
 
@@ -19,14 +21,14 @@ use super::{
 use crate::arguments;
 
 const MILLISECONDS: &str = "a whole number of milliseconds";
-const FAIRNESS_HEADER: &str = "x-fairness-key";
 /// What a response adds, so that a client can send it back.
-const STATE_FIELDS: [&str; 5] = [
+const STATE_FIELDS: [&str; 6] = [
     "name",
     "next_times",
     "last_time",
     "missed",
     "zone_data_version",
+    "warnings",
 ];
 /// Headers that only a publish interprets, each with the reason why a schedule refuses it.
 const PUBLISH_HEADERS: [(&str, &str); 5] = [
@@ -101,6 +103,9 @@ pub(super) fn read(entry: &mut Entry) -> Result<InVhost<SetSchedule>, Rejection>
         entry.text("name")?,
     );
     let new = NewSchedule::read(&name, entry)?;
+    for warning in new.spec.rule.warnings() {
+        entry.note(import_note(&warning));
+    }
     let request = SetSchedule {
         vhost: VhostId::default(),
         queue,
@@ -111,6 +116,11 @@ pub(super) fn read(entry: &mut Entry) -> Result<InVhost<SetSchedule>, Rejection>
     Ok((vhost, request))
 }
 
+/// A report lists notes with the skipped entries.
+pub(super) fn import_note(warning: &str) -> String {
+    format!("accepted with a warning: {warning}")
+}
+
 fn is_interpreted(header: &str) -> bool {
     header == FAIRNESS_HEADER || PUBLISH_HEADERS.iter().any(|it| it.0 == header)
 }
@@ -119,7 +129,7 @@ fn rule(cron: Option<String>, zone: Option<String>, every_ms: Option<u64>) -> Re
     let problem = match (cron, zone, every_ms) {
         (Some(pattern), zone, None) => {
             let time_zone = zone.unwrap_or_else(|| "UTC".to_owned());
-            return Ok(Rule::Cron { pattern, time_zone });
+            return Ok(Rule::cron(pattern, time_zone));
         }
         (None, None, Some(ms)) => return Ok(Rule::Every(ms)),
         (None, Some(_), Some(_)) => {
@@ -195,10 +205,19 @@ fn number<T: DeserializeOwned>(
     entry.take(key).map(read).transpose()
 }
 
+/// Like [`to_json`], with a pattern that has the same times after an import.
+pub(super) fn export(report: &ScheduleReport) -> api::ScheduleSpec {
+    let mut spec = to_json(report);
+    spec.cron = report.spec.rule.equivalent_pattern().or(spec.cron);
+    spec
+}
+
 pub(crate) fn to_json(report: &ScheduleReport) -> api::ScheduleSpec {
     let (spec, message) = (&report.spec, &report.spec.message);
     let (cron, time_zone, every_ms) = match spec.rule.clone() {
-        Rule::Cron { pattern, time_zone } => (Some(pattern), Some(time_zone), None),
+        Rule::Cron { pattern, time_zone } | Rule::CronBothDays { pattern, time_zone } => {
+            (Some(pattern), Some(time_zone), None)
+        }
         Rule::Every(ms) => (None, None, Some(ms)),
     };
     let (payload, encoding) = match str::from_utf8(&message.payload) {

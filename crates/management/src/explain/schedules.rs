@@ -46,6 +46,10 @@ pub(crate) fn cause_and_advice(
             None => format!("Once the queue accepts messages, {run} stores one now."),
         },
         MissCause::Late => format!("{run} stores one now; a longer --catch-up allows more delay."),
+        MissCause::Duplicate => "Look for an earlier job or dead letter with the same key. To run \
+            every occurrence, give the schedule a key of its own, such as a header from \
+            --id-header that the queue's dedup-key includes."
+            .to_owned(),
         MissCause::ClockReset => format!("Check the nodes' clocks. {run} stores a message now."),
     };
     if count > 1 {
@@ -71,7 +75,13 @@ pub(crate) fn miss_text(report: &ScheduleReport, cause: MissCause) -> String {
             format!("the queue refused the message for longer than the catch-up of {catch_up}")
         }
         (MissCause::Late, _) => {
-            format!("the queue was not in service within the catch-up of {catch_up}")
+            format!(
+                "the catch-up of {catch_up} had passed, because the queue was not in service or \
+                 the spread had changed"
+            )
+        }
+        (MissCause::Duplicate, _) => {
+            "the queue's dedup-key made the message a duplicate of an earlier one".to_owned()
         }
         (MissCause::ClockReset, _) => {
             "the clock was set back by more than 3 hours, so the schedule started again".to_owned()

@@ -103,6 +103,10 @@ features! {
 
     /// The part `fairness-key` of a new ordering or deduplication key sees the queue's header.
     TenantKeys since 4,
+    /// A cron pattern can need both of its day fields to match.
+    CronBothDays since 4,
+    /// A duplicate can be the cause of a schedule's miss.
+    DuplicateMisses since 4,
 }
 
 impl Feature {

@@ -2,6 +2,7 @@
 //! ([ADR 35](../../../../docs/adr/0035-schedules.md)). All their times are wall times.
 
 mod calendar;
+mod pattern;
 #[cfg(test)]
 mod tests;
 
@@ -10,7 +11,8 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use tanda_wire::amqp::Table;
 
-pub use self::calendar::{Calendar, zone_data_version};
+pub use self::calendar::{Calendar, rfc_3339, zone_data_version};
+use self::pattern::Pattern;
 use crate::Millis;
 
 /// The most schedules of one queue.
@@ -27,6 +29,8 @@ pub const CLOCK_STEP_MS_MAX: u64 = 3 * 3_600_000;
 pub const NAME_HEADER: &str = "x-schedule";
 /// The header with the time of the occurrence, in Unix milliseconds.
 pub const TIME_HEADER: &str = "x-scheduled-at";
+/// The header from which every queue takes the fairness key of an AMQP publish.
+pub const FAIRNESS_HEADER: &str = "x-fairness-key";
 
 const PERIOD_MS_MIN: u64 = 1_000;
 const PERIOD_MS_MAX: u64 = 10 * 366 * 24 * 3_600_000;
@@ -49,7 +53,7 @@ pub struct ScheduleSpec {
 /// The times of a schedule.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Rule {
-    /// The times that match a pattern.
+    /// The times that match a pattern. Unless a day field is a plain `*`, either one matches.
     Cron {
         /// Five fields, or a name such as `@daily`.
         pattern: String,
@@ -58,6 +62,64 @@ pub enum Rule {
     },
     /// The multiples of this many milliseconds since the Unix epoch.
     Every(u64),
+    /// Like `Cron`, but both day fields must match. Needs [`crate::Feature::CronBothDays`].
+    CronBothDays {
+        /// Five fields.
+        pattern: String,
+        /// An IANA name.
+        time_zone: String,
+    },
+}
+
+impl Rule {
+    /// Reads a pattern as Debian's cron does.
+    #[must_use]
+    pub fn cron(pattern: String, time_zone: String) -> Self {
+        match Pattern::new(&pattern).is_some_and(Pattern::needs_both_days) {
+            true => Self::CronBothDays { pattern, time_zone },
+            false => Self::Cron { pattern, time_zone },
+        }
+    }
+
+    /// Gives the pattern its meaning in cluster version 3. A refusal would stop the applications
+    /// that set their schedules at every start.
+    pub fn downgrade(&mut self) {
+        if let Self::CronBothDays { pattern, time_zone } = self.clone() {
+            *self = Self::Cron { pattern, time_zone };
+        }
+    }
+
+    /// If [`Self::cron`] would give this rule's pattern other times, returns one that keeps them.
+    #[must_use]
+    pub fn equivalent_pattern(&self) -> Option<String> {
+        match self {
+            Self::Cron { pattern, .. } => Pattern::new(pattern)?.with_either_day(),
+            Self::CronBothDays { .. } | Self::Every(_) => None,
+        }
+    }
+
+    /// Says why the times may differ from those that the client expects.
+    #[must_use]
+    pub fn warnings(&self) -> Vec<String> {
+        let (Self::Cron { pattern, .. } | Self::CronBothDays { pattern, .. }) = self else {
+            return Vec::new();
+        };
+        let all = Pattern::new(pattern)
+            .into_iter()
+            .flat_map(Pattern::warnings);
+        all.chain(self.downgrade_warning()).collect()
+    }
+
+    /// The warning of a pattern that still has its meaning of cluster version 3.
+    #[must_use]
+    pub fn downgrade_warning(&self) -> Option<String> {
+        Some(format!(
+            "the schedule runs when either day field matches, as in release 0.1.3; both must match \
+             once it is set again, in a cluster after `tanda cluster finalize`; to keep its times, \
+             write {:?}",
+            self.equivalent_pattern()?
+        ))
+    }
 }
 
 /// The message of a schedule. It is stored as a persistent AMQP message to the default exchange.
@@ -150,7 +212,9 @@ impl ScheduleSpec {
     pub fn heap_bytes(&self) -> usize {
         let (message, len) = (&self.message, |it: &String| it.len());
         let rule = match &self.rule {
-            Rule::Cron { pattern, time_zone } => pattern.len() + time_zone.len(),
+            Rule::Cron { pattern, time_zone } | Rule::CronBothDays { pattern, time_zone } => {
+                pattern.len() + time_zone.len()
+            }
             Rule::Every(_) => 0,
         };
         let optional = self.id_header.iter().chain(&message.content_type);
@@ -185,7 +249,8 @@ fn check_period(subject: &str, ms: u64, min_ms: u64) -> Result<(), String> {
 pub struct Progress {
     /// No occurrence up to this time will be stored.
     pub cursor: Millis,
-    /// The first occurrence after `cursor`; [`Millis::NEVER`] if there is none.
+    /// The pending occurrence; [`Millis::NEVER`] if there is none. Any others after `cursor` and
+    /// before this one have passed with a shorter delay.
     pub next: Millis,
     /// The last occurrence that was stored.
     pub last: Option<Millis>,
@@ -208,10 +273,12 @@ pub struct Miss {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[repr(u8)]
 pub enum MissCause {
-    /// The queue had no leader within `catch-up`.
+    /// The queue had no leader within `catch-up`, or a new spread moved the occurrence before it.
     Late = 1,
     /// The queue refused the message.
     Refused = 2,
     /// The clock was set back by more than [`CLOCK_STEP_MS_MAX`].
     ClockReset = 3,
+    /// The queue knew the message's deduplication key. Needs [`crate::Feature::DuplicateMisses`].
+    Duplicate = 4,
 }

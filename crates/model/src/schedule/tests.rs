@@ -7,10 +7,7 @@ use super::*;
 const MINUTE_MS: u64 = 60_000;
 
 fn cron(pattern: &str, time_zone: &str) -> Rule {
-    Rule::Cron {
-        pattern: pattern.into(),
-        time_zone: time_zone.into(),
-    }
+    Rule::cron(pattern.into(), time_zone.into())
 }
 
 fn spec(rule: Rule) -> ScheduleSpec {
@@ -116,6 +113,73 @@ fn either_restricted_day_field_matches() {
 }
 
 #[test]
+fn a_day_field_that_starts_with_a_star_needs_both_to_match() {
+    let times = |rule: &Rule, count| {
+        Vec::from_iter(
+            spec(rule.clone())
+                .times_after("a", at("2027-01-01T00:00Z"))
+                .take(count),
+        )
+    };
+    for (pattern, days) in [
+        ("0 0 */1 * mon", ["2027-01-04", "2027-01-11"]),
+        ("0 0 */2 * mon", ["2027-01-11", "2027-01-25"]),
+        ("0 0 */10,4 * mon", ["2027-01-04", "2027-01-11"]),
+        ("0 0 15 */1 */1", ["2027-01-15", "2027-02-15"]),
+        ("0 0 1-7 * */7", ["2027-01-03", "2027-02-07"]),
+        ("0 0 */2 * */3", ["2027-01-03", "2027-01-09"]),
+        ("0 0 29 2 */7", ["2032-02-29", "2060-02-29"]),
+    ] {
+        let mut rule = cron(pattern, "UTC");
+        let expected = days.map(|day| at(&format!("{day}T00:00Z")));
+        assert_eq!(times(&rule, 2), expected, "{pattern}");
+        let around = Calendar::new(&rule)
+            .unwrap()
+            .around(Millis(expected[1].0 - 1), 0);
+        assert_eq!(around, expected[0]..expected[1], "{pattern}");
+        assert!(rule.warnings().is_empty(), "{pattern}");
+
+        rule.downgrade();
+        assert_ne!(times(&rule, 2), expected, "{pattern}");
+        let equivalent = rule.equivalent_pattern().unwrap();
+        assert_eq!(times(&cron(&equivalent, "UTC"), 40), times(&rule, 40));
+        assert!(rule.warnings()[0].contains(&equivalent));
+    }
+    for pattern in ["0 0 */2 * *", "0 0 ? * */2", "0 0 4,*/2 * mon", "@daily"] {
+        assert!(
+            matches!(cron(pattern, "UTC"), Rule::Cron { .. }),
+            "{pattern}"
+        );
+    }
+}
+
+#[test]
+fn a_misleading_pattern_is_accepted_with_a_warning() {
+    for (pattern, cause) in [
+        ("*/90 * * * *", "60 values of the minute"),
+        ("5,10-59/90 * * * *", "\"10-59/90\""),
+        ("0 */48 * * *", "24 values of the hour"),
+        ("0 0 */45 * *", "day of month"),
+        ("0 0 1 */18 *", "12 values of the month"),
+        ("0 0 * * */14", "day of week"),
+        ("15 10 ? * 6L", "mean Friday"),
+        ("15 10 ? * 2-6", "mean Monday"),
+        ("15 10 ? * 7#1", "mean Saturday"),
+        ("*/60 */24 * * 1-5", ""),
+        ("0 0 * * 5L", ""),
+        ("0 0 ? * friL,mon#2", ""),
+        ("0 0 ? * 0-4", ""),
+        ("0 0 ? * */2", ""),
+    ] {
+        let rule = cron(pattern, "UTC");
+        Calendar::check(&rule, at("2027-01-01T00:00Z")).unwrap();
+        let text = rule.warnings().concat();
+        assert_eq!(text.is_empty(), cause.is_empty(), "{pattern}: {text}");
+        assert!(text.contains(cause), "{pattern}: {text}");
+    }
+}
+
+#[test]
 fn a_spread_is_a_constant_delay_that_depends_only_on_the_name() {
     let spec = ScheduleSpec {
         spread_ms: 60_000,
@@ -134,6 +198,8 @@ fn a_wrong_rule_is_refused_with_its_cause() {
     for (rule, cause) in [
         (cron("0 9 * *", "UTC"), "it has 4 fields, not 5"),
         (cron("0 0 9 * * *", "UTC"), "it has 6 fields, not 5"),
+        (cron("0 15 10 ? * 6L", "UTC"), "Sunday is 0"),
+        (cron("0 0 30 feb */1", "UTC"), "matches no time"),
         (cron("", "UTC"), "it has 0 fields"),
         (cron("61 9 * * *", "UTC"), "\"61 9 * * *\" is invalid"),
         (cron("0 9 * * mon–fri", "UTC"), "'–' is not allowed"),

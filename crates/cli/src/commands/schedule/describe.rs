@@ -78,6 +78,9 @@ pub(super) fn all(out: &mut Output, schedule: &Schedule) -> Result<(), Failure> 
     for (label, value) in fields.into_iter().chain(headers).chain(rest) {
         value.map_or(Ok(()), |it| out.field(label, it))?;
     }
+    for warning in &schedule.warnings {
+        out.field("warning", warning)?;
+    }
     next_times(out, schedule)
 }
 

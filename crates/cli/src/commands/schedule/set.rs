@@ -107,8 +107,11 @@ pub(super) async fn run(args: SetArgs, target: Target) -> Result<(), Failure> {
         .subject
         .call(target, Method::PUT, "", Some(&spec))
         .await?;
+    let schedule: Schedule = decode(&response)?;
+    for warning in &schedule.warnings {
+        note(format_args!("warning: {warning}"));
+    }
     json_or_text(is_json, &response, |out| {
-        let schedule: Schedule = decode(&response)?;
         if args.paused && !schedule.spec.paused {
             note(format_args!(
                 "the existing schedule is still active; use `tanda schedule pause`"

@@ -12,7 +12,7 @@ use tanda_model::{Feature, Millis, PublishBatch, PublishError, PublishResult, Re
 
 use super::ScheduleScratch;
 use super::message::{Occurrence, OccurrenceWriter};
-use super::runner::is_far_ahead;
+use super::restart::Restart;
 use crate::leader::context::Cx;
 use crate::leader::core::LeaderCore;
 use crate::leader::enqueue::Inbound;
@@ -60,6 +60,9 @@ impl ScheduleAdmin<'_> {
     ) -> Result<(SetOutcome, Box<ScheduleReport>), ScheduleError> {
         let (name, mut spec) = (&*request.name, *request.spec);
         spec.message.content_type.take_if(|it| it.is_empty());
+        if !self.core.config().supports(Feature::CronBothDays) {
+            spec.rule.downgrade();
+        }
         spec.check(name).map_err(ScheduleError::Invalid)?;
         let old = self.find(index, name).ok();
         if let Some(old) = old.as_ref().filter(|it| *it.spec == spec) {
@@ -71,13 +74,12 @@ impl ScheduleAdmin<'_> {
         }
         let times = |it: &ScheduleSpec| (it.rule.clone(), it.spread_ms);
         let progress = match &old {
-            Some(it) if times(&it.spec) == times(&spec) => it.progress,
-            Some(it) => self.restart(cx, name, &spec, it.progress)?,
-            None => Progress {
-                is_paused: request.starts_paused,
-                ..self.restart(cx, name, &spec, Progress::default())?
-            },
+            Some(it) if times(&it.spec) == times(&spec) => Ok(it.progress),
+            Some(it) => self.restart(cx, name).changed(&spec, it),
+            None => self.restart(cx, name).after_now(&spec, None),
         };
+        let mut progress = progress.map_err(ScheduleError::Invalid)?;
+        progress.is_paused |= old.is_none() && request.starts_paused;
         // A decoded request may share a much larger buffer.
         for bytes in [&mut spec.message.headers, &mut spec.message.payload] {
             *bytes = bytes.to_vec().into();
@@ -102,7 +104,8 @@ impl ScheduleAdmin<'_> {
             }),
             (ScheduleAction::Resume, true) => Some(Progress {
                 is_paused: false,
-                ..self.restart(cx, name, &old.spec, old.progress)?
+                ..(self.restart(cx, name).after_now(&old.spec, Some(&old)))
+                    .map_err(ScheduleError::Invalid)?
             }),
             (ScheduleAction::Delete, _) => None,
             _ => return Ok(self.report(name, &old).into()),
@@ -125,7 +128,7 @@ impl ScheduleAdmin<'_> {
         Writer::new(self.core, self.inbound).finish_store(cx);
         if let Err(error) = result {
             Ledgers::new(self.core).on_refused(&[index], 1, error);
-        } else if it.progress.miss.is_some() {
+        } else if it.progress.miss.is_some() && result.is_ok_and(|ran| !ran.is_duplicate) {
             let miss = None;
             let new = (
                 it.spec,
@@ -183,25 +186,12 @@ impl ScheduleAdmin<'_> {
         self.core.config().wall_offset.to_wall(cx.now)
     }
 
-    /// Counts from now. A clock that was set back a little repeats no occurrence.
-    fn restart(
-        &mut self,
-        cx: &Cx<'_>,
-        name: &str,
-        spec: &ScheduleSpec,
-        old: Progress,
-    ) -> Result<Progress, ScheduleError> {
-        let wall = self.wall(cx);
-        let cursor = match is_far_ahead(old.cursor, wall) {
-            true => wall,
-            false => wall.max(old.cursor),
-        };
-        let times = self.scratch.around(name, spec, cursor);
-        Ok(Progress {
-            cursor,
-            next: times.map_err(ScheduleError::Invalid)?.end,
-            ..old
-        })
+    fn restart<'a>(&'a mut self, cx: &Cx<'_>, name: &'a str) -> Restart<'a> {
+        Restart {
+            wall: self.wall(cx),
+            scratch: self.scratch,
+            name,
+        }
     }
 
     fn check_queue(

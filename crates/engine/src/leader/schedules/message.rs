@@ -3,7 +3,9 @@
 use rand_xoshiro::rand_core::Rng;
 use tanda_model::ids::QueueIndex;
 use tanda_model::manage::schedules::Ran;
-use tanda_model::schedule::{NAME_HEADER, ScheduleSpec, ScheduledMessage, TIME_HEADER};
+use tanda_model::schedule::{
+    FAIRNESS_HEADER, NAME_HEADER, ScheduleSpec, ScheduledMessage, TIME_HEADER, rfc_3339,
+};
 use tanda_model::{Envelope, Form, Millis, PublishBatch, PublishError};
 use tanda_wire::amqp::{PropertyValues, ShortStr, Table, TableWriter, Value};
 
@@ -17,6 +19,8 @@ use crate::leader::queue::incoming::{Incoming, Origin};
 use crate::record::put_long;
 
 const PERSISTENT: u8 = 2;
+const CELERY_TASK_HEADER: &str = "task";
+const CELERY_EXPIRY_HEADER: &str = "expires";
 
 /// One run of a schedule.
 #[derive(Clone, Copy)]
@@ -41,7 +45,7 @@ impl OccurrenceWriter<'_> {
         index: QueueIndex,
         it: Occurrence<'_>,
     ) -> Result<Ran, PublishError> {
-        self.encode(index, it);
+        self.encode(index, it, self.core.config().wall_offset.to_wall(cx.now));
         let new = incoming(&self.scratch.content, &it.spec.message);
         if !(cx.journal).has_room_for(self.inbound.open.record.len() + new.content.len()) {
             return Err(PublishError::Storage);
@@ -56,14 +60,19 @@ impl OccurrenceWriter<'_> {
 
     /// Whether the queue needs an ordering key that neither the message nor a script supplies.
     pub(super) fn lacks_ordering_key(&mut self, index: QueueIndex, it: Occurrence<'_>) -> bool {
-        self.encode(index, it);
+        self.encode(index, it, it.at);
         let new = incoming(&self.scratch.content, &it.spec.message);
         let intake = self.core.intake(index);
         !intake.queue.holds_publishes()
             && matches!(intake.keys_of(&new), Err(PublishError::OrderingKeyMissing))
     }
 
-    fn encode(&mut self, index: QueueIndex, Occurrence { name, spec, at }: Occurrence<'_>) {
+    fn encode(
+        &mut self,
+        index: QueueIndex,
+        Occurrence { name, spec, at }: Occurrence<'_>,
+        wall: Millis,
+    ) {
         let (message, mut headers) = (&spec.message, Vec::new());
         let mut table = TableWriter::new(&mut headers);
         table.raw_entries(&message.headers);
@@ -74,6 +83,23 @@ impl OccurrenceWriter<'_> {
             self.scratch.random.fill_bytes(&mut bytes);
             let id = uuid::Builder::from_random_bytes(bytes).into_uuid();
             table.value(ShortStr::clip(header), &Value::text(&id.to_string()));
+        }
+        let settings = self.core.queue(index).settings();
+        // A consumer that retries by publishing the headers again must keep the tenant.
+        if !message.fairness_key.is_empty() {
+            let header = settings.fairness_key.as_deref().unwrap_or(FAIRNESS_HEADER);
+            add_if_absent(&mut headers, header, &message.fairness_key);
+        }
+        // A TTL does not apply to a task that a Celery worker has prefetched.
+        if let Some(ttl_ms) = message.ttl_ms
+            && has_header(&headers, CELERY_TASK_HEADER)
+            && settings.ttl_header.as_deref() != Some(CELERY_EXPIRY_HEADER)
+        {
+            add_if_absent(
+                &mut headers,
+                CELERY_EXPIRY_HEADER,
+                &rfc_3339(wall.after_ms(ttl_ms)),
+            );
         }
         let properties = PropertyValues {
             content_type: message.content_type.as_deref().map(ShortStr::clip),
@@ -89,6 +115,16 @@ impl OccurrenceWriter<'_> {
         properties.encode(out);
         put_long(out, &message.payload);
     }
+}
+
+fn add_if_absent(headers: &mut Vec<u8>, name: &str, text: &str) {
+    if !has_header(headers, name) {
+        TableWriter::new(headers).value(ShortStr::clip(name), &Value::text(text));
+    }
+}
+
+fn has_header(headers: &[u8], name: &str) -> bool {
+    Table::new(headers).is_ok_and(|it| matches!(it.find(name.as_bytes()), Ok(Some(_))))
 }
 
 fn incoming<'a>(content: &'a [u8], message: &'a ScheduledMessage) -> Incoming<'a> {

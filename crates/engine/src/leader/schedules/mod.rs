@@ -2,7 +2,9 @@
 //! ([ADR 35](../../../../../docs/adr/0035-schedules.md)).
 
 pub(crate) mod admin;
+pub(crate) mod duplicate;
 mod message;
+mod restart;
 pub(crate) mod runner;
 
 use core::ops::Range;
@@ -10,7 +12,7 @@ use std::collections::BTreeMap;
 
 use rand_xoshiro::SplitMix64;
 use rand_xoshiro::rand_core::SeedableRng;
-use tanda_model::schedule::{Calendar, Rule, ScheduleSpec};
+use tanda_model::schedule::{Calendar, Rule};
 use tanda_model::{EngineConfig, Millis};
 
 /// The parsed rules that are kept. Each has a few KiB.
@@ -41,21 +43,20 @@ impl ScheduleScratch {
     /// See [`Calendar::around`].
     fn around(
         &mut self,
-        name: &str,
-        spec: &ScheduleSpec,
+        rule: &Rule,
         time: Millis,
+        delay_ms: u64,
     ) -> Result<Range<Millis>, String> {
-        let delay_ms = spec.delay_ms(name);
-        if let Some(known) = self.calendars.get_mut(&spec.rule) {
+        if let Some(known) = self.calendars.get_mut(rule) {
             return Ok(known.around(time, delay_ms));
         }
         self.parsed += 1;
-        let mut calendar = Calendar::new(&spec.rule)?;
+        let mut calendar = Calendar::new(rule)?;
         let found = calendar.around(time, delay_ms);
         if self.calendars.len() >= CALENDARS_MAX {
             self.calendars.clear();
         }
-        self.calendars.insert(spec.rule.clone(), calendar);
+        self.calendars.insert(rule.clone(), calendar);
         Ok(found)
     }
 }

@@ -6,8 +6,8 @@ use tanda_model::ids::QueueIndex;
 use tanda_model::schedule::{CLOCK_STEP_MS_MAX, Miss, MissCause, Progress};
 use tanda_model::{Millis, PublishError};
 
-use super::ScheduleScratch;
 use super::message::{Occurrence, OccurrenceWriter};
+use super::{ScheduleScratch, duplicate};
 use crate::leader::context::Cx;
 use crate::leader::core::LeaderCore;
 use crate::leader::enqueue::Inbound;
@@ -113,7 +113,7 @@ impl ScheduleRunner<'_> {
     ) -> ScheduleChange {
         let (spec, old) = (&*it.spec, it.progress);
         let miss = |at, cause| Some(Miss { at, cause });
-        let Ok(times) = self.scratch.around(name, spec, wall) else {
+        let Ok(times) = self.scratch.around(&spec.rule, wall, spec.delay_ms(name)) else {
             // A later release's zone data lacks the zone. The miss stays until a new `set`.
             return ScheduleChange::Fired(Progress {
                 cursor: wall,
@@ -128,6 +128,10 @@ impl ScheduleRunner<'_> {
             (new.cursor, new.miss) = (wall, miss(wall, MissCause::ClockReset));
             return ScheduleChange::Fired(new);
         }
+        // Only the retry was far ahead.
+        if wall < old.next {
+            return ScheduleChange::Fired(old);
+        }
         // The zone's rules have changed since `next` was computed.
         if at <= old.cursor {
             return ScheduleChange::Fired(new);
@@ -139,11 +143,13 @@ impl ScheduleRunner<'_> {
             writer.store(cx, index, Occurrence { name, spec, at })
         });
         let has_skipped = at > old.next && refused.is_none();
-        if refused != Some(at) && (has_skipped || !matches!(result, Some(Ok(_)))) {
+        let is_stored = matches!(result, Some(Ok(ran)) if !ran.is_duplicate);
+        if refused != Some(at) && (has_skipped || !is_stored) {
             Activity::rare_mut(self.core.queue_mut(index), cx.now).schedule_misses += 1;
         }
         match result {
-            Some(Ok(_)) => (new.last, new.miss) = (Some(at), None),
+            Some(Ok(_)) if is_stored => (new.last, new.miss) = (Some(at), None),
+            Some(Ok(_)) => new.miss = Some(duplicate::miss(self.core.config(), at)),
             Some(Err(error)) => return self.retry(index, it, (at, error), wall..next),
             None if refused.is_some() => new.miss = miss(at, MissCause::Refused),
             None => new.miss = miss(at, MissCause::Late),

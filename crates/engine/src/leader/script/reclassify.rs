@@ -17,6 +17,7 @@ use crate::leader::classify::{
 use crate::leader::context::Cx;
 use crate::leader::queue::scripts::hooks::{JOB_BYTES, JOB_CALLS, ScriptCalls, next_try};
 use crate::leader::queue::scripts::parking::NextTry;
+use crate::leader::schedules::duplicate::on_late_duplicate;
 use crate::leader::store::QueueStore;
 use crate::leader::store::accounting::Accounting;
 use crate::leader::store::messages::{Messages, Move};
@@ -195,6 +196,9 @@ impl Reclassifier<'_> {
     ) {
         if self.store.remembered(cx, index, new.dedup).is_some() {
             tried.duplicates.push(slot);
+            if let Some(content) = content {
+                on_late_duplicate(self.store, cx, index, content);
+            }
             return;
         }
         Classifier::new(self.store).record_classified(

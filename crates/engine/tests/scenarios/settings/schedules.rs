@@ -215,6 +215,128 @@ fn setting_a_schedule_at_every_start_neither_stops_nor_doubles_it() {
 }
 
 #[test]
+fn a_new_spread_neither_repeats_nor_skips_an_occurrence() {
+    const DAY_MS: u64 = 24 * HOUR_MS;
+    let rules = [
+        Rule::Every(DAY_MS),
+        Rule::cron("@daily".into(), "UTC".into()),
+    ];
+    for rules in [&rules[..1], &rules[..]] {
+        let mut b = Broker::with_settings("");
+        b.advance(2 * DAY_MS - HOUR_MS - b.now().0);
+        let mut days = Vec::new();
+        // The delays grow and shrink by more than the step that counts as a wrong clock.
+        for (n, rule) in (0..96).zip(rules.iter().cycle()) {
+            let mut spec = every(0);
+            spec.rule = rule.clone();
+            spec.spread_ms = n * 7 % 23 * HOUR_MS;
+            b.set("s", spec).unwrap();
+            b.restart(0);
+            if n % 3 == 0 {
+                b.on("s", Pause).unwrap();
+                b.on("s", Resume).unwrap();
+            }
+            b.advance(2 * HOUR_MS);
+            days.extend(b.fired().iter().map(|it| it * 1_000 / DAY_MS));
+            assert_eq!(b.miss(), None);
+        }
+        assert_eq!(days, Vec::from_iter(2..10));
+    }
+}
+
+#[test]
+fn a_spread_that_moves_an_occurrence_beyond_catch_up_reports_a_miss() {
+    let mut spec = every(HOUR_MS);
+    spec.catch_up_ms = 1_000;
+    let mut b = with_schedule("", spec.clone());
+    let spread = ScheduleSpec {
+        spread_ms: HOUR_MS,
+        ..spec.clone()
+    };
+    b.set("s", spread.clone()).unwrap();
+    b.advance(HOUR_MS + spread.delay_ms("s") - 1 - b.now().0);
+    b.set("s", spec).unwrap();
+    assert_eq!((b.fired(), b.miss()), (vec![], Some(MissCause::Late)));
+}
+
+#[test]
+fn a_duplicate_occurrence_is_a_miss() {
+    for (settings, version, cause) in [
+        ("dedup-key=x-schedule", 4, MissCause::Duplicate),
+        ("dedup-key=x-schedule", 3, MissCause::Refused),
+        (
+            "dedup-key=fairness-key on-enqueue=v1",
+            4,
+            MissCause::Duplicate,
+        ),
+    ] {
+        let mut spec = every(10_000);
+        spec.message.fairness_key = "acme".to_owned();
+        let mut b = with_schedule(&format!("{settings} dedup-window=100"), spec);
+        b.h.engine.conditions().set_cluster_version(version);
+        let tick = |b: &mut Broker| {
+            b.advance(10_000);
+            b.h.run_scripts();
+        };
+        tick(&mut b);
+        tick(&mut b);
+        assert_eq!(b.work().stats.schedule_misses, 1, "{settings}");
+        b.restart(0);
+        assert_eq!((b.fired(), b.miss()), (vec![1_010], Some(cause)));
+        tick(&mut b);
+        assert_eq!((b.fired(), b.miss()), (vec![1_030], None));
+    }
+}
+
+#[test]
+fn a_message_has_the_headers_for_its_tenant_and_for_the_expiry_of_a_task() {
+    for (settings, own, header, expected) in [
+        ("fairness-key=tenant", "", "tenant", "acme"),
+        (
+            "fairness-key=tenant",
+            "\x06tenantS\0\0\0\x01b",
+            "tenant",
+            "b",
+        ),
+        ("", "", "x-fairness-key", "acme"),
+        ("", "\x04taskV", "expires", "1970-01-01T00:16:52.500+00:00"),
+        ("ttl-header=expires", "\x04taskV", "x-schedule", "s"),
+        ("", "", "expires", ""),
+    ] {
+        let mut spec = every(10_000);
+        spec.message.fairness_key = "acme".to_owned();
+        spec.message.ttl_ms = Some(2_500);
+        spec.message.headers = own.into();
+        let mut b = with_schedule(settings, spec);
+        b.advance(10_000);
+        assert_eq!(
+            b.take_headers(header).concat(),
+            expected,
+            "{settings} {own:?}"
+        );
+    }
+}
+
+#[test]
+fn a_pattern_of_version_3_keeps_its_times_until_it_is_set_again() {
+    let rule = Rule::cron("0 0 */1 * mon".into(), "UTC".into());
+    let spec = ScheduleSpec { rule, ..every(0) };
+    let next_day = |b: &mut Broker| {
+        b.restart(0);
+        b.on("s", Pause).unwrap();
+        b.on("s", Resume).unwrap().progress.next.0 / (24 * HOUR_MS)
+    };
+    let mut b = Broker::with_settings("");
+    b.h.engine.conditions().set_cluster_version(3);
+    b.set("s", spec.clone()).unwrap();
+    b.h.engine.conditions().set_cluster_version(4);
+    assert_eq!(next_day(&mut b), 1);
+    assert_eq!(b.set("s", spec), Ok(SetOutcome::Changed));
+    // Day 0 is a Thursday.
+    assert_eq!(next_day(&mut b), 4);
+}
+
+#[test]
 fn a_clock_that_is_set_back_a_little_repeats_nothing() {
     let mut b = with_schedule("", every(10_000));
     b.advance(30_000);

@@ -127,7 +127,11 @@ async fn set(
     no_query(query)?;
     let name = target.name.clone();
     let new = blocking::run(move || NewSchedule::parse(&name, object(&body)?).map_err(bad));
-    let new = new.await??;
+    let mut new = new.await??;
+    // An older leader cannot decode the rule.
+    if !state.client.supports(Feature::CronBothDays) {
+        new.spec.rule.downgrade();
+    }
     let request = SetSchedule {
         vhost: target.vhost,
         queue: target.queue.clone(),
@@ -324,9 +328,8 @@ fn needs_finalize() -> Problem {
 /// Searches the calendar, so this needs a thread that may block.
 fn describe(report: &ScheduleReport, now: Millis) -> Schedule {
     let progress = report.progress;
-    let times = report
-        .spec
-        .times_after(&report.name, now.max(progress.cursor));
+    let passed = Millis(progress.next.0.saturating_sub(1)).max(progress.cursor);
+    let times = report.spec.times_after(&report.name, now.max(passed));
     let count = if progress.is_paused { 0 } else { 3 };
     Schedule {
         name: report.name.clone(),
@@ -339,9 +342,11 @@ fn describe(report: &ScheduleReport, now: Millis) -> Schedule {
                 MissCause::Late => api::MissCause::Late,
                 MissCause::Refused => api::MissCause::Refused,
                 MissCause::ClockReset => api::MissCause::ClockReset,
+                MissCause::Duplicate => api::MissCause::Duplicate,
             },
             error: miss_text(report, it.cause),
         }),
         zone_data_version: zone_data_version().to_owned(),
+        warnings: report.spec.rule.warnings(),
     }
 }
