@@ -1,4 +1,4 @@
-//! The held deliveries whose leases were committed before their throttles allow sending them.
+//! The held deliveries that wait for a time: for their throttles, or to repeat a read.
 
 use std::collections::BTreeSet;
 
@@ -7,6 +7,8 @@ use tanda_model::{ConnId, DeliveryBatch, Millis, QueueId};
 use tanda_wal::Disk;
 
 use crate::Store;
+use crate::fetch::Claimant;
+use crate::returns::UNREADABLE_PAUSE_MS;
 
 /// When to try again to release the deliveries from a queue to a connection.
 #[derive(Default)]
@@ -29,7 +31,27 @@ impl EarlyDeliveries {
             self.0
                 .insert((store.now.after_ms(wait_ms), conn, batch.queue_id));
         }
-        store.claim_contents(conn, batch) && wait_ms == 0
+        if !store.claim_contents(conn, batch) || wait_ms > 0 {
+            return false;
+        }
+        // A no-ack message was removed because its content was cached. It cannot be requeued if
+        // the cache has evicted it since.
+        let claimant = Claimant::of_delivery(conn, batch);
+        let removed = batch
+            .items
+            .iter()
+            .filter(|it| !it.is_leased)
+            .map(|it| it.at);
+        if batch.consumer != DeliveryBatch::PEEK && store.fetcher.has_failed(claimant, removed) {
+            store.fetcher.take_claim(claimant);
+            self.0.insert((
+                store.now.after_ms(UNREADABLE_PAUSE_MS),
+                conn,
+                batch.queue_id,
+            ));
+            return false;
+        }
+        true
     }
 
     pub(crate) fn next_time(&self) -> Option<Millis> {

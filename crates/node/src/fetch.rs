@@ -121,6 +121,17 @@ impl Fetcher {
         false
     }
 
+    /// Whether the read of one of these contents has failed, and may succeed later.
+    pub(crate) fn has_failed(
+        &self,
+        claimant: Claimant,
+        mut contents: impl Iterator<Item = Lsn>,
+    ) -> bool {
+        self.claims.find(claimant).is_some_and(|claim| {
+            contents.any(|at| matches!(claim.find(at), Some(Err(it)) if !it.is_damage))
+        })
+    }
+
     /// Ends a claim. Its reads that have not started are cancelled.
     pub(crate) fn take_claim(&mut self, claimant: Claimant) -> Claim {
         self.claims.take(claimant).unwrap_or_default()

@@ -1,5 +1,7 @@
 //! Implements the engine's `Journal` on top of the log.
 
+use core::ops::Range;
+
 use bytes::Bytes;
 use tanda_engine::{ContentRead, Journal, may_hold_contents};
 use tanda_model::{Lsn, PageSlot};
@@ -84,6 +86,14 @@ impl<D: Disk> Journal for LogJournal<'_, D> {
             Err(failure) if failure.is_damage => ContentRead::Damaged,
             Ok(None) | Err(_) => ContentRead::Unavailable,
         }
+    }
+
+    fn cached_range(&mut self, at: Lsn, len: u32) -> Option<Range<u64>> {
+        let unwritten = self.log.durable().0..self.log.end().0;
+        if unwritten.contains(&at.0) {
+            return Some(unwritten);
+        }
+        self.log.cached_range(at, len)
     }
 
     fn fetch_content(&mut self, at: Lsn, len: u32) -> bool {

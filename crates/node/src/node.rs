@@ -19,7 +19,7 @@ use crate::log_journal::LogJournal;
 use crate::memory::MemoryWatch;
 use crate::reject::storage_failed;
 use crate::release::Releaser;
-use crate::returns::Unreadable;
+use crate::returns::Withheld;
 use crate::scripts::HeldScripts;
 use crate::stats::Counters;
 use crate::{BackgroundJob, BackgroundOutcome, FetchOutcome, Store};
@@ -48,8 +48,8 @@ pub struct Node<D: Disk> {
     pub(crate) released: Vec<(ConnId, Event)>,
     /// Payloads being returned to the engine; empty between calls.
     pub(crate) undelivered: Vec<crate::effects::Undelivered>,
-    /// Leased messages whose content could not be read, in order of `due_at`.
-    pub(crate) unreadable: VecDeque<Unreadable>,
+    /// Deliveries that will not be sent, in order of `due_at`.
+    pub(crate) withheld: VecDeque<Withheld>,
     pub(crate) buffers: Buffers,
     pub(crate) counters: Counters,
     clock_floor: Millis,
@@ -74,7 +74,7 @@ impl<D: Disk> Node<D> {
             outputs: Vec::new(),
             released: Vec::new(),
             undelivered: Vec::new(),
-            unreadable: VecDeque::new(),
+            withheld: VecDeque::new(),
             held: HeldOutputs::default(),
             early: EarlyDeliveries::default(),
             held_scripts: HeldScripts::default(),
@@ -226,7 +226,7 @@ impl<D: Disk> Node<D> {
         if self.store.failed.is_some() {
             return false;
         }
-        self.return_unreadable();
+        self.return_withheld();
         self.releaser().resume_early();
         let now = self.store.engine_now();
         // Dead letters are stored in this pass.
@@ -349,7 +349,7 @@ impl<D: Disk> Node<D> {
         if self.store.failed.is_some() {
             return None;
         }
-        let unreadable = self.unreadable.front().map(|u| u.due_at);
+        let withheld = self.withheld.front().map(|u| u.due_at);
         let offset_ms = self.store.engine_offset_ms.saturating_neg();
         let engine = self.engine.next_deadline();
         let engine = engine.map(|at| Millis(at.0.saturating_add_signed(offset_ms)));
@@ -357,7 +357,7 @@ impl<D: Disk> Node<D> {
             engine,
             self.store.next_deadline(),
             self.memory_deadline(),
-            unreadable,
+            withheld,
             self.early.next_time(),
         ];
         deadlines.into_iter().flatten().min()
@@ -487,7 +487,7 @@ impl<D: Disk> Node<D> {
             held: &mut self.held,
             early: &mut self.early,
             released: &mut self.released,
-            unreadable: &mut self.unreadable,
+            withheld: &mut self.withheld,
             counters: &mut self.counters,
         }
     }
@@ -505,7 +505,7 @@ impl<D: Disk> Node<D> {
             self.released
                 .extend(failed_answer(output.conn, &output.event));
         }
-        self.unreadable.clear();
+        self.withheld.clear();
         if !core::mem::replace(&mut self.notified_waiting, true) {
             let waiting = self.engine.waiting_replies();
             self.released.extend(waiting.map(|reply| {

@@ -11,12 +11,8 @@ use crate::delivery::{batch_of, resolve};
 use crate::early::EarlyDeliveries;
 use crate::fetch::Claimant;
 use crate::held::HeldOutputs;
-use crate::returns::Unreadable;
+use crate::returns::{Cause, UNREADABLE_PAUSE_MS, Withheld};
 use crate::stats::Counters;
-
-/// Delay before an unreadable delivery is requeued. Without it the engine would redeliver and fail
-/// in a tight loop.
-const UNREADABLE_PAUSE_MS: u64 = 1_000;
 
 /// Borrows the parts of a node that releasing needs.
 pub(crate) struct Releaser<'a, D: Disk> {
@@ -25,7 +21,7 @@ pub(crate) struct Releaser<'a, D: Disk> {
     pub(crate) held: &'a mut HeldOutputs,
     pub(crate) early: &'a mut EarlyDeliveries,
     pub(crate) released: &'a mut Vec<(ConnId, Event)>,
-    pub(crate) unreadable: &'a mut VecDeque<Unreadable>,
+    pub(crate) withheld: &'a mut VecDeque<Withheld>,
     pub(crate) counters: &'a mut Counters,
 }
 
@@ -96,20 +92,16 @@ impl<D: Disk> Releaser<'_, D> {
         self.counters.released_messages += batch.items.len() as u64;
     }
 
-    /// Reads the contents of a delivery and defers the unreadable items.
+    /// Reads the contents of a delivery and withholds the items that cannot be sent.
     fn fill(&mut self, sub: SubId, batch: &mut DeliveryBatch) {
         let claimant = Claimant::of_delivery(sub.conn, batch);
         let claim = self.store.fetcher.take_claim(claimant);
-        if self
-            .engine
-            .status()
-            .is_overdue(self.store.engine_now(), batch)
-        {
+        if batch.throttled && self.is_late(sub, batch) {
             let late = DeliveryBatch {
                 items: core::mem::take(&mut batch.items),
                 ..batch.clone()
             };
-            return self.defer_unreadable(sub, late, false);
+            return self.withhold(sub, late, Cause::Late);
         }
         let (log, counters) = (&mut self.store.log, &mut self.counters);
         // In a cluster, other nodes have intact copies, so a corrupt message waits for one of them.
@@ -125,24 +117,42 @@ impl<D: Disk> Releaser<'_, D> {
             }
         });
         if let Some(batch) = lost {
-            self.defer_unreadable(sub, batch, damaged);
+            let cause = if damaged {
+                Cause::Damaged
+            } else {
+                Cause::Unreadable
+            };
+            self.withhold(sub, batch, cause);
         }
     }
 
-    /// Holds an unreadable delivery until its retry is due.
-    fn defer_unreadable(&mut self, sub: SubId, batch: DeliveryBatch, damaged: bool) {
-        let pause_ms = if damaged { 0 } else { UNREADABLE_PAUSE_MS };
-        let unreadable = Unreadable {
-            due_at: self.store.now.after_ms(pause_ms),
-            sub,
-            batch,
-            damaged,
-        };
-        // Keeps the queue sorted by `due_at`.
-        if damaged {
-            self.unreadable.push_front(unreadable);
-        } else {
-            self.unreadable.push_back(unreadable);
-        }
+    /// Whether the tokens of a delivery have expired, or those of one that it must not overtake.
+    fn is_late(&mut self, sub: SubId, batch: &DeliveryBatch) -> bool {
+        let now = self.store.engine_now();
+        let mut due = self
+            .withheld
+            .iter()
+            .take_while(|it| it.due_at <= self.store.now);
+        !self.engine.conditions().on_delivery_ready(now, batch)
+            || due.any(|it| it.sub == sub && it.cause == Cause::Late)
+    }
+
+    fn withhold(&mut self, sub: SubId, batch: DeliveryBatch, cause: Cause) {
+        // A lease that expired during the pause would use an attempt.
+        let lease_ms = self.store.engine_now().until(batch.lease_expires_at);
+        let due_at = self.store.now.after_ms(match cause {
+            Cause::Unreadable => UNREADABLE_PAUSE_MS.min(lease_ms),
+            Cause::Late | Cause::Damaged => 0,
+        });
+        let index = self.withheld.partition_point(|it| it.due_at <= due_at);
+        self.withheld.insert(
+            index,
+            Withheld {
+                due_at,
+                sub,
+                batch,
+                cause,
+            },
+        );
     }
 }

@@ -11,14 +11,26 @@ use crate::delivery::batch_of;
 use crate::effects::{Undelivered, is_delivery_to, undelivered_of};
 use crate::fetch::Claimant;
 
-/// Leased messages of one delivery whose contents could not be read. They still count against their
+/// Delay before an unreadable content is tried again. Without it the engine would redeliver and
+/// fail in a tight loop.
+pub(crate) const UNREADABLE_PAUSE_MS: u64 = 1_000;
+
+/// Leased messages of one delivery that the node does not send. They still count against their
 /// connection's outbound budget, which bounds their number.
-pub(crate) struct Unreadable {
+pub(crate) struct Withheld {
     pub(crate) due_at: Millis,
     pub(crate) sub: SubId,
     pub(crate) batch: DeliveryBatch,
+    pub(crate) cause: Cause,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Cause {
+    /// The throttle tokens have expired.
+    Late,
+    Unreadable,
     /// The content is corrupt, so a retry cannot succeed.
-    pub(crate) damaged: bool,
+    Damaged,
 }
 
 impl<D: Disk> Node<D> {
@@ -29,7 +41,7 @@ impl<D: Disk> Node<D> {
         self.effects.remove_conn(conn, &mut self.undelivered);
         self.drop_claims_of_undelivered(conn);
         self.take_released(|to, _| to == conn);
-        self.take_unreadable(|sub| sub.conn == conn);
+        self.take_withheld(|sub| sub.conn == conn);
         self.return_undelivered(conn);
     }
 
@@ -42,14 +54,19 @@ impl<D: Disk> Node<D> {
         let is_returned = |event: &Event| {
             is_delivery_to(event, sub.token) && !batch_of(event).is_some_and(is_final)
         };
+        self.take_released(|to, event| to == sub.conn && is_returned(event));
+        self.take_withheld(|of| of == sub);
+        self.return_waiting(sub, is_returned);
+    }
+
+    /// Requeues the deliveries of a subscription that wait for the log, a read or a throttle.
+    fn return_waiting(&mut self, sub: SubId, is_returned: impl Fn(&Event) -> bool) {
         let mut held = self.held.take(sub.conn);
         let returned = held.extract_if(.., |event| is_returned(event));
         self.undelivered.extend(returned.filter_map(undelivered_of));
         self.effects
             .remove_sub(sub, is_returned, &mut self.undelivered);
         self.drop_claims_of_undelivered(sub.conn);
-        self.take_released(|to, event| to == sub.conn && is_returned(event));
-        self.take_unreadable(|of| of == sub);
         for event in held {
             self.releaser().release_or_hold(sub.conn, event);
         }
@@ -81,42 +98,53 @@ impl<D: Disk> Node<D> {
         }
     }
 
-    fn take_unreadable(&mut self, gone: impl Fn(SubId) -> bool) {
-        if !self.unreadable.iter().any(|u| gone(u.sub)) {
+    fn take_withheld(&mut self, gone: impl Fn(SubId) -> bool) {
+        if !self.withheld.iter().any(|u| gone(u.sub)) {
             return;
         }
-        for unreadable in core::mem::take(&mut self.unreadable) {
-            if gone(unreadable.sub) {
-                let batch = unreadable.batch;
+        for withheld in core::mem::take(&mut self.withheld) {
+            if gone(withheld.sub) {
+                let batch = withheld.batch;
                 self.undelivered.push(Undelivered::Messages(batch));
             } else {
-                self.unreadable.push_back(unreadable);
+                self.withheld.push_back(withheld);
             }
         }
     }
 
-    pub(crate) fn return_unreadable(&mut self) {
+    pub(crate) fn return_withheld(&mut self) {
         while self
-            .unreadable
+            .withheld
             .front()
             .is_some_and(|u| u.due_at <= self.store.now)
-            && let Some(unreadable) = self.unreadable.pop_front()
+            && let Some(withheld) = self.withheld.pop_front()
         {
-            if unreadable.damaged {
-                self.abandon_corrupt(unreadable.sub, &unreadable.batch);
+            let Withheld {
+                sub, batch, cause, ..
+            } = withheld;
+            if cause == Cause::Damaged {
+                self.abandon_corrupt(sub, batch);
                 continue;
             }
-            let batch = unreadable.batch;
             self.undelivered.push(Undelivered::Messages(batch));
-            self.return_undelivered(unreadable.sub.conn);
+            self.return_undelivered(sub.conn);
+            if cause == Cause::Late {
+                // The later deliveries would overtake the requeued messages.
+                self.return_waiting(sub, |event| {
+                    is_delivery_to(event, sub.token)
+                        && batch_of(event).is_some_and(|it| it.throttled)
+                });
+            }
         }
     }
 
     /// Lets the leases of corrupt messages expire, so that they end up dead-lettered, and restores
     /// the consumer's credit and budget now. Requeued, they would always be delivered first and
     /// starve the intact messages.
-    fn abandon_corrupt(&mut self, sub: SubId, batch: &DeliveryBatch) {
+    fn abandon_corrupt(&mut self, sub: SubId, mut batch: DeliveryBatch) {
         let now = self.store.engine_now();
+        // An open permit would occupy its throttle forever.
+        self.engine.released(now, &mut batch);
         let credit = u32::try_from(batch.items.len()).unwrap_or(u32::MAX);
         let drained = Request::Conn(sub.conn, ConnRequest::Drained(batch.budget_bytes()));
         for request in [drained, Request::Sub(sub, SubRequest::Grant(credit))] {

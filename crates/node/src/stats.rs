@@ -124,7 +124,7 @@ impl<D: Disk> Node<D> {
             returned_messages: counters.returned_messages,
             read_errors: counters.read_errors,
             last_read_error: counters.last_read_error,
-            unreadable_messages: self.unreadable.iter().map(|u| u.batch.items.len()).sum(),
+            unreadable_messages: self.withheld.iter().map(|u| u.batch.items.len()).sum(),
             ..NodeStats::of(&self.store)
         }
     }

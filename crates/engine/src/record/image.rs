@@ -31,7 +31,8 @@ mod has {
     pub(super) const BODY: u16 = 8192;
     /// No field follows.
     pub(super) const SPILLED: u16 = 16384;
-    pub(super) const ALL: u16 = 2047 | EXPIRES | FORM | BODY | SPILLED;
+    /// Only with `DUE`; no field follows.
+    pub(super) const CONSUMER_DELAY: u16 = 32768;
 }
 
 /// Where an image's content is.
@@ -58,6 +59,8 @@ pub(crate) struct Image<'a> {
     pub(crate) failures: u32,
     pub(crate) redrives: u16,
     pub(crate) due: Option<Millis>,
+    /// `due` comes from a [`Kind::ConsumerDelay`].
+    pub(crate) has_consumer_delay: bool,
     /// The end of the logged lease; `Millis(u64::MAX)` = when its connection closes.
     pub(crate) lease: Option<Millis>,
     pub(crate) group: Option<u128>,
@@ -147,6 +150,10 @@ impl Image<'_> {
             (!self.key.is_empty(), has::KEY),
             (self.has_weights(), has::WEIGHTS),
             (self.due.is_some(), has::DUE),
+            (
+                self.due.is_some() && self.has_consumer_delay,
+                has::CONSUMER_DELAY,
+            ),
             (self.lease.is_some(), has::LEASE),
             (self.group.is_some(), has::GROUP),
             (self.priority != 0, has::PRIORITY),
@@ -208,7 +215,7 @@ impl<'a> Image<'a> {
     /// One message of an `Image` record.
     pub(crate) fn decode(reader: &mut Reader<'a>) -> Result<Self, ReplayError> {
         let flags = reader.u16()?;
-        if flags & !has::ALL != 0 {
+        if flags & (has::CONSUMER_DELAY | has::DUE) == has::CONSUMER_DELAY {
             return Err(reader.problem(&format!("an image with unknown fields {flags:#x}")));
         }
         let has = |flag: u16| flags & flag != 0;
@@ -227,6 +234,7 @@ impl<'a> Image<'a> {
             failures: 0,
             redrives: 0,
             due: None,
+            has_consumer_delay: has(has::CONSUMER_DELAY),
             lease: None,
             group: None,
             dedup: has(has::DEDUP),

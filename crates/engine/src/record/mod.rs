@@ -142,6 +142,8 @@ kinds! {
     Schedule = 46,
     /// Schedules have stored or missed an occurrence.
     ScheduleFired = 47,
+    /// Like `Postponed`, but the delay ends if the message moves to another queue.
+    ConsumerDelay = 52,
 }
 
 /// Why messages moved.

@@ -218,6 +218,7 @@ fn invalid_position_runs_are_errors() {
 fn image(n: u64) -> Image<'static> {
     let plain = n == 0;
     Image {
+        has_consumer_delay: false,
         position: 7 + n,
         id: MessageId(u128::from(n) << 80),
         content: ImageContent::At {

@@ -180,6 +180,7 @@ impl<'a> Image<'a> {
             failures: message.failures,
             redrives: message.redrives,
             due: None,
+            has_consumer_delay: false,
             lease: None,
             group: None,
             dedup: Flags::from_bits(message.flags).has(Flags::DEDUP),

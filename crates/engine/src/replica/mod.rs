@@ -229,7 +229,7 @@ impl Replica {
         record: &[u8],
         store: &mut dyn PageStore,
     ) -> Result<(), ReplayError> {
-        use LeaseChange::{Extended, Failed, Leased, Postponed, Requeued, Returned};
+        use LeaseChange::{ConsumerDelay, Extended, Failed, Leased, Postponed, Requeued, Returned};
 
         let reader = &mut Reader::new(record);
         let header = Header::decode(reader)?;
@@ -266,6 +266,7 @@ impl Replica {
             Kind::Extended => self.messages().leases(queue, reader, timed(Extended)),
             Kind::Failed => self.messages().leases(queue, reader, timed(Failed)),
             Kind::Postponed => self.messages().leases(queue, reader, timed(Postponed)),
+            Kind::ConsumerDelay => self.messages().leases(queue, reader, timed(ConsumerDelay)),
             Kind::Requeued => self.messages().leases(queue, reader, |_| Ok(Requeued)),
             Kind::Returned => self.messages().leases(queue, reader, |_| Ok(Returned)),
             Kind::Removed => self.replay_removed(header, reader),

@@ -89,6 +89,8 @@ pub(crate) enum LeaseChange {
     Requeued,
     /// Like `Requeued`, but the message is due again at this time.
     Postponed(Millis),
+    /// Like `Postponed`, but the delay ends if the message moves to another queue.
+    ConsumerDelay(Millis),
     /// The delivery was never sent, and does not count.
     Returned,
 }

@@ -1,5 +1,7 @@
 //! The engine's interface to the write-ahead log and the page file.
 
+use core::ops::Range;
+
 use bytes::Bytes;
 use tanda_model::{Lsn, PageSlot};
 
@@ -30,6 +32,11 @@ pub trait Journal {
 
     /// Appends to `into` the `len` bytes at `at`: a content or a prefix of one.
     fn read_content(&mut self, at: Lsn, len: u32, into: &mut Vec<u8>) -> ContentRead;
+
+    /// The positions around a content that are in memory; `None` if it must be read from the disk.
+    fn cached_range(&mut self, _at: Lsn, _len: u32) -> Option<Range<u64>> {
+        Some(0..u64::MAX)
+    }
 
     /// Stores a page of at most [`crate::page_bytes`] and returns its slot, readable immediately.
     /// On `None` (no space or a write error) the messages stay in memory.

@@ -9,7 +9,8 @@ use tanda_model::{Millis, ThrottleLimit};
 use super::buckets::Buckets;
 use super::history::{History, NextAvailable};
 use super::lead::Lead;
-use super::tokens::{Need, USE_MS};
+use super::term::TERM_MS_MIN;
+use super::tokens::Need;
 
 /// With a longer window, the calls for single-use tokens cost less than a tenth of the rate.
 pub(super) const WINDOW_MS_MAX: u64 = 3_000;
@@ -157,6 +158,11 @@ impl Allotments {
         true
     }
 
+    /// When the request in flight was sent.
+    pub(super) fn asked_at(&self) -> Option<Millis> {
+        self.asked.as_ref().map(|(_, at)| *at)
+    }
+
     pub(super) fn is_growing(&self) -> bool {
         !self.growing.is_empty()
     }
@@ -183,7 +189,7 @@ impl Allotments {
 
     /// Takes the grantor's answers, and returns their buckets. A missing answer is a refusal, and
     /// the grantor lets the tokens expire.
-    pub(crate) fn on_answers(
+    pub(super) fn on_answers(
         &mut self,
         now: Millis,
         answers: Vec<Allotment>,
@@ -260,7 +266,7 @@ impl Held {
         self.id = (answer.count > 0).then_some(answer.id);
         self.count = answer.count.into();
         self.usable = self.wanted.min(usable);
-        self.usable_until = asked_at.after_ms(USE_MS);
+        self.usable_until = asked_at.after_ms(TERM_MS_MIN);
     }
 }
 

@@ -9,7 +9,7 @@ use tanda_model::Millis;
 
 use super::allotments::WINDOW_MS_MAX;
 
-/// Leaves most of `SEND_MS` for a slow commit.
+/// Leaves most of a term for a slow commit.
 const LEAD_MS_MAX: u64 = 250;
 
 #[derive(Debug, Default)]

@@ -11,6 +11,7 @@ use super::buckets::BucketKey;
 use super::permits::Released;
 use super::registry::Throttles;
 use super::rules::Rules;
+use super::term::TERM_MS_MIN;
 use crate::record::definition::encode_key;
 use crate::record::{Kind, RecordWriter, begin, put_len, put_long, put_short, put_varint};
 
@@ -22,6 +23,7 @@ enum Subkind {
     Refunded = 1,
     Released = 2,
     State = 3,
+    Term = 4,
 }
 
 /// The bytes of a state record that hold its offset from the snapshot position.
@@ -112,6 +114,12 @@ impl Throttles {
         log.journal.append(log.record);
     }
 
+    pub(crate) fn write_term(&mut self, log: &mut RecordWriter<'_>, term_ms_max: u64) {
+        self.term_ms_max = term_ms_max;
+        put_term(log.record, log.now, term_ms_max);
+        log.journal.append(log.record);
+    }
+
     /// Writes snapshot records for the buckets from `from` on. Returns the next index, or `None` at
     /// the end.
     pub(crate) fn snapshot_buckets(
@@ -121,6 +129,9 @@ impl Throttles {
         position: Lsn,
         out: &mut Vec<Vec<u8>>,
     ) -> Option<u32> {
+        if from == 0 && self.term_ms_max > TERM_MS_MIN {
+            put_term(out.push_mut(Vec::new()), now, self.term_ms_max);
+        }
         let end = self.buckets.end();
         let to = from.saturating_add(STATE_BUCKETS).min(end);
         let live = (from..to).filter(|it| self.buckets.live(*it).is_some());
@@ -184,6 +195,12 @@ pub(crate) fn detach_state(record: &mut [u8]) {
     if is_state && let Some(distance) = record.get_mut(DISTANCE) {
         distance.fill(0);
     }
+}
+
+fn put_term(record: &mut Vec<u8>, now: Millis, term_ms: u64) {
+    begin(record, Kind::Throttle, QueueId(0), now);
+    record.push(Subkind::Term as u8);
+    record.extend_from_slice(&term_ms.to_be_bytes());
 }
 
 fn put_released(record: &mut Vec<u8>, released: Released) {

@@ -22,5 +22,7 @@ pub(crate) mod permits;
 pub(crate) mod registry;
 pub(crate) mod replay;
 pub(crate) mod rules;
+pub(crate) mod term;
 pub(crate) mod tokens;
+pub(crate) mod unsent;
 pub(crate) mod values;

@@ -86,6 +86,11 @@ impl Permits {
         self.end = end;
     }
 
+    pub(super) fn buckets_of(&self, permit: u32) -> impl Iterator<Item = u32> {
+        let first = self.charges.get(permit.wrapping_sub(1) as usize);
+        core::iter::successors(first, |it| self.charges.get(it.next as usize)).map(|it| it.bucket)
+    }
+
     /// Ends a sent or refunded permit, appending its buckets to `out`.
     pub(crate) fn finish(&mut self, permit: u32, out: &mut Vec<u32>) {
         let mut walk = permit.wrapping_sub(1);

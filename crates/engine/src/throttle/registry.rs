@@ -17,6 +17,7 @@ use super::entry::{Scope, Throttle};
 use super::history::NextAvailable;
 use super::permits::Permits;
 use super::rules::Rules;
+use super::term::TERM_MS_MIN;
 use super::tokens::{Need, Tokens};
 
 /// All throttles of the shard.
@@ -36,6 +37,8 @@ pub(crate) struct Throttles {
     pub(crate) has_freed_name: bool,
     /// The next queue whose declarations may be in the wrong namespace.
     pub(crate) migrate_from: Option<QueueIndex>,
+    /// In the meta group: no open grant has a longer term. The log keeps this for the next leader.
+    pub(crate) term_ms_max: u64,
     /// Only in a data group.
     pub(crate) tokens: Option<Box<Tokens>>,
 }
@@ -52,6 +55,7 @@ impl Throttles {
             draining: Vec::new(),
             has_freed_name: false,
             migrate_from: None,
+            term_ms_max: TERM_MS_MIN,
             tokens: None,
         }
     }

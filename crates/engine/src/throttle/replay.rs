@@ -8,6 +8,7 @@ use tanda_model::{KeyPart, Lsn, Millis, ReplayError, ThrottleLimit};
 use super::buckets::BucketKey;
 use super::permits::Released;
 use super::registry::Throttles;
+use super::term::{TERM_MS_MAX, TERM_MS_MIN};
 use crate::record::definition::decode_key;
 use crate::record::reader::{Header, Reader};
 use crate::throttle::values;
@@ -74,6 +75,10 @@ impl ThrottleReplay {
                 Ok(())
             }
             3 => self.apply_state(at, header, reader),
+            4 => {
+                self.throttles.term_ms_max = reader.u64()?.clamp(TERM_MS_MIN, TERM_MS_MAX);
+                Ok(())
+            }
             n => Err(reader.problem(&format!("throttle record {n} is unknown"))),
         }
     }

@@ -4,17 +4,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use tanda_model::cluster::allotment::AllotmentAsk;
-use tanda_model::cluster::call::{Ask, Grant, TokenRequest};
+use tanda_model::cluster::allotment::{Allotment, AllotmentAsk};
+use tanda_model::cluster::call::{Ask, CallKind, Grant, TokenRequest};
 use tanda_model::{GroupId, KeyPart, Millis, ThrottleLimit, ThrottleSpec};
 
 use super::allotments::{Allotments, Renewal};
 use super::registry::Throttles;
+use super::term::{Delays, TERM_MS_MIN};
 
-/// A token may be used for this long after it was asked for.
-pub(crate) const USE_MS: u64 = 1_000;
-/// A delivery must be sent within this time after its token was used.
-pub(crate) const SEND_MS: u64 = 1_000;
 /// Unused tokens go back after this time, because other groups may need them.
 const KEEP_MS: u64 = 50;
 /// The longest pause between two asks, so that a raised limit takes effect.
@@ -26,6 +23,11 @@ const ASKS_MAX: usize = 4096;
 #[derive(Debug, Default)]
 pub(crate) struct Tokens {
     pub(crate) allotments: Allotments,
+    pub(crate) delays: Delays,
+    /// The cluster version allows a term above the minimum.
+    pub(crate) has_terms: bool,
+    /// The term of the request in flight.
+    term_ms: u64,
     /// The other buckets that have tokens or want some. Such a bucket is never dropped.
     supplies: BTreeMap<u32, Supply>,
     /// When to look at a bucket again.
@@ -62,6 +64,7 @@ enum State {
         count: u32,
         used: u32,
         until: Millis,
+        send_by: Millis,
     },
 }
 
@@ -84,6 +87,23 @@ impl Tokens {
         }
     }
 
+    /// `None` unless the bucket's unsent deliveries have single-use tokens.
+    pub(super) fn send_by(&self, bucket: u32) -> Option<Millis> {
+        let State::Holding { send_by, .. } = self.supplies.get(&bucket)?.state else {
+            return None;
+        };
+        Some(send_by)
+    }
+
+    /// The next ask follows the used tokens, so it shrinks to what the group can send in time.
+    pub(super) fn on_refunded(&mut self, bucket: u32) {
+        if let Some(State::Holding { used, .. }) =
+            self.supplies.get_mut(&bucket).map(|it| &mut it.state)
+        {
+            *used = used.saturating_sub(1);
+        }
+    }
+
     pub(super) fn foreign_key(&self, name: &str) -> Option<&[KeyPart]> {
         self.foreign.get(name).map(Vec::as_slice)
     }
@@ -93,7 +113,9 @@ impl Tokens {
     }
 
     /// Moves a bucket on to its next state, and returns whether it must be kept.
-    pub(super) fn follow(&mut self, now: Millis, bucket: u32, need: Need) -> bool {
+    pub(super) fn follow(&mut self, now: Millis, bucket: u32, mut need: Need) -> bool {
+        need.sole_limit
+            .take_if(|_| !self.delays.allow_allotment(need.throttle));
         if self.allotments.follow(now, bucket, need) {
             return true;
         }
@@ -130,7 +152,8 @@ impl Tokens {
         }
         if let Some(limit) = allotted {
             self.allotments.begin(now, bucket, limit, demand);
-        } else if need.has_waiters && need.has_capacity {
+        } else if need.has_waiters && need.has_capacity && !need.has_unsent {
+            // The deliveries of a former allotment go first, because they have a shorter term.
             let supply = Supply {
                 demand: demand.min(ASK_TOKENS_MAX),
                 is_short: false,
@@ -227,11 +250,7 @@ impl Throttles {
     }
 
     /// The next request to the grantor, unless one is in flight or there is nothing to say.
-    pub(crate) fn take_token_request(
-        &mut self,
-        now: Millis,
-        group: GroupId,
-    ) -> Option<TokenRequest> {
+    pub(crate) fn take_token_request(&mut self, now: Millis, group: GroupId) -> Option<CallKind> {
         while let tokens = self.tokens.as_mut()?
             && let Some((at, bucket)) = tokens.timers.first().copied().filter(|it| it.0 <= now)
         {
@@ -259,14 +278,25 @@ impl Throttles {
             core::mem::take(&mut it.must_declare),
         );
         it.asked = Some((buckets.clone(), now));
+        let throttles = buckets.iter().map(|at| self.buckets.at(*at).throttle);
+        let term_ms = if it.has_terms {
+            it.delays.term_ms(throttles)
+        } else {
+            TERM_MS_MIN
+        };
+        it.term_ms = term_ms;
         let asks = buckets.into_iter().zip(demands);
-        Some(TokenRequest {
+        let request = TokenRequest {
             group,
             declared: must_declare.then(|| self.declarations()),
             reports,
             asks: asks
                 .map(|(bucket, tokens)| self.ask(bucket, tokens))
                 .collect(),
+        };
+        Some(match term_ms {
+            TERM_MS_MIN => CallKind::Tokens(request),
+            _ => CallKind::TokensWithTerm(request, term_ms),
         })
     }
 
@@ -303,6 +333,16 @@ impl Throttles {
         }
     }
 
+    /// Takes the grantor's answers about allotments; none if the call has failed.
+    pub(crate) fn on_allotted(&mut self, now: Millis, answers: Vec<Allotment>) {
+        let Some(it) = &mut self.tokens else { return };
+        if let Some(asked_at) = it.allotments.asked_at().filter(|_| !answers.is_empty()) {
+            it.delays.on_call(now, asked_at);
+        }
+        let buckets = it.allotments.on_answers(now, answers, &self.buckets);
+        self.follow_buckets(now, buckets);
+    }
+
     /// Takes the grantor's answer; `None` if there was none.
     pub(crate) fn on_granted(&mut self, now: Millis, answer: Option<(Vec<Grant>, bool)>) {
         let Some(it) = &mut self.tokens else { return };
@@ -311,6 +351,8 @@ impl Throttles {
         };
         if answer.is_none() {
             it.retry_at = Some(now.after_ms(RETRY_MS));
+        } else {
+            it.delays.on_call(now, asked_at);
         }
         let (grants, is_unknown) = answer.unwrap_or((Vec::new(), true));
         it.must_declare |= is_unknown;
@@ -318,16 +360,17 @@ impl Throttles {
             .into_iter()
             .chain(core::iter::repeat(Grant::Wait { ms: RETRY_MS }));
         // A message with several buckets needs its first token until it has the last.
-        let keep_ms = KEEP_MS.max(4 * asked_at.until(now));
+        let keep_ms = KEEP_MS.max((it.delays.calls_per_message() + 1) * asked_at.until(now));
         for (bucket, grant) in buckets.iter().zip(grants) {
             let (state, until) = match grant {
                 Grant::Tokens { id, count } => {
-                    let until = asked_at.after_ms(USE_MS).min(now.after_ms(keep_ms));
+                    let until = asked_at.after_ms(it.term_ms).min(now.after_ms(keep_ms));
                     (
                         State::Holding {
                             id,
                             count,
                             used: 0,
+                            send_by: asked_at.after_ms(2 * it.term_ms),
                             until,
                         },
                         until,

@@ -181,6 +181,7 @@ impl Network {
         let has_letters = matches!(
             call.0,
             CallKind::RelayBatch(_)
+                | CallKind::RelayIfUnchanged(..)
                 | CallKind::ArriveBatch(_)
                 | CallKind::Relay(_)
                 | CallKind::CheckReceipts(..)

@@ -99,6 +99,33 @@ fn a_new_target_gets_waiting_letters_in_order() {
 }
 
 #[test]
+fn no_probe_retry_or_new_letter_overtakes_a_backlog_in_a_new_target() {
+    let names = numbers(401);
+    let message = |(index, name): (usize, &String)| {
+        Msg::to("source")
+            .payload(name)
+            .key(["x", "y", "z"][index % 3])
+    };
+    let messages: Vec<_> = names.iter().enumerate().map(message).collect();
+    for pause_ms in [0, 1_500] {
+        for net in &mut Network::both() {
+            net.queue("source", &[TO_FANOUT, AT_LEAST_ONCE, NO_TTL]);
+            // Each key has its own retries.
+            net.queue("full", &[("x-max-length-per-key", Value::I32(1))]);
+            net.bind("amq.fanout", "full", &[]);
+            net.publish("source", &messages[..400]);
+            net.advance(1_500);
+            net.queue("new", &[]);
+            net.bind("amq.fanout", "new", &[]);
+            net.advance(pause_ms);
+            net.publish("source", &messages[400..]);
+            net.advance(500);
+            assert_eq!(net.payloads("new"), names[3..], "{pause_ms}");
+        }
+    }
+}
+
+#[test]
 fn each_full_fairness_key_gets_its_letters_in_order() {
     for net in &mut Network::both() {
         net.queue(

@@ -43,6 +43,8 @@ pub(super) struct Network {
     pub(super) round_trip_ms: u64,
     /// What each group's commits take besides a round trip and a sync.
     pub(super) extra_commit_ms: [u64; GROUPS as usize],
+    /// The time from a lease until its content has been read.
+    pub(super) read_ms: u64,
     pub(super) bytes_per_s: u64,
     /// The longest time for which a call or result has waited for its link.
     pub(super) link_wait_ms: u64,
@@ -78,6 +80,7 @@ impl Network {
             groups: (0..GROUPS).map(group).collect(),
             round_trip_ms,
             extra_commit_ms: Default::default(),
+            read_ms: 0,
             bytes_per_s: u64::MAX,
             link_wait_ms: 0,
             unreachable: None,
@@ -244,9 +247,15 @@ impl Network {
         if let Event::Queue(token, QueueEvent::Delivery(mut batch)) = event {
             let h = &mut self.groups[group];
             let wait_ms = h.engine.conditions().on_delivery_committed(h.now, &batch);
+            let wait_ms = wait_ms.max(h.now.until(batch.leased_at.after_ms(self.read_ms)));
             if wait_ms > 0 {
                 let step = Step::Committed(Event::Queue(token, QueueEvent::Delivery(batch)));
                 return self.schedule(self.now().after_ms(wait_ms), group, step);
+            }
+            if !h.engine.conditions().on_delivery_ready(h.now, &batch) {
+                h.engine.undelivered(h.now, &mut h.journal, CONN, &batch);
+                let out = h.run();
+                return self.commit(group, out);
             }
             let delivery = Delivery {
                 group,

@@ -127,6 +127,67 @@ fn a_throttle_holds_across_failovers_and_changing_commit_times() {
 }
 
 #[test]
+fn slow_commits_and_reads_do_not_stop_a_throttled_queue() {
+    for (commit_ms, read_ms) in [
+        ([1_200; 4], 0),
+        ([5_000; 4], 0),
+        ([1_500, 0, 0, 0], 0),
+        ([0, 3_000, 0, 0], 0),
+        ([0; 4], 1_200),
+        ([0; 4], 7_000),
+    ] {
+        for throttle in [per("api", 2, 1_000), per("api", 1, 20_000)] {
+            let mut net = network(4);
+            for group in [1, 2] {
+                publish(&mut net, group, 200);
+                subscribe(&mut net, group, &throttle);
+            }
+            net.advance(3_000);
+            net.extra_commit_ms = commit_ms;
+            net.read_ms = read_ms;
+            net.advance(30_000);
+            let sent = measure(&mut net, 180_000);
+            for group in [1, 2] {
+                let count = sent.iter().filter(|it| it.group == group).count();
+                assert!(
+                    count >= 2,
+                    "{count} in {group}: {commit_ms:?} {read_ms} {throttle:?}"
+                );
+            }
+            assert_within_limits(&net.deliveries, &throttle);
+        }
+    }
+}
+
+#[test]
+fn a_message_with_several_throttles_gets_all_its_tokens_despite_slow_commits() {
+    let mut net = network(4);
+    net.extra_commit_ms = [1_200; 4];
+    publish(&mut net, 1, 5);
+    let throttles = ["w", "x", "y", "z"].map(|it| per(it, 10, 1_000)).into();
+    let spec = build::subscribe_spec("a", None, LeaseMode::Connection, throttles);
+    net.handle(1, Request::Sub(SUB, SubRequest::Subscribe(spec)));
+    assert_eq!(measure(&mut net, 120_000).len(), 5);
+}
+
+#[test]
+fn a_new_grantor_counts_open_tokens_for_their_whole_term() {
+    for offset_ms in (0..12_000).step_by(1_500) {
+        let mut net = network(4);
+        let throttle = per("api", 1, 1_000);
+        net.extra_commit_ms[1] = 5_000;
+        for group in [1, 2] {
+            publish(&mut net, group, 50);
+            subscribe(&mut net, group, &throttle);
+        }
+        net.advance(20_000 + offset_ms);
+        net.restart(0);
+        assert!(!measure(&mut net, 60_000).is_empty());
+        assert_within_limits(&net.deliveries, &throttle);
+    }
+}
+
+#[test]
 fn a_delivery_waits_if_its_commit_is_faster_than_the_earlier_ones() {
     let (mut net, throttle) = (network(3), per("api", 2, 400));
     net.extra_commit_ms[1] = 150;

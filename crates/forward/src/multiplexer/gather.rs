@@ -158,6 +158,7 @@ fn cursor(request: &mut AdminRequest) -> Option<&mut u32> {
     | Monitor(monitor::Request::SampleLedgers(monitor::SampleLedgers { from, .. }))
     | Monitor(monitor::Request::SampleTemporary(monitor::SampleTemporary { from }))
     | Monitor(monitor::Request::SampleQueues(monitor::SampleQueues { from, .. }))
+    | Work(work::Request::SampleTimingFaults(work::SampleTimingFaults { from }))
     | Work(work::Request::SampleWork(work::SampleWork { from, .. }))
     | Consumers(consumers::Request::ListConsumers(consumers::ListConsumers {
         from: consumers::Cursor { queue: from, .. },
@@ -193,6 +194,7 @@ pub(super) fn continue_list(reply: &mut AdminReply, group: GroupId, next: Option
     | Monitor(monitor::Reply::SampleControls(monitor::Slice { next, .. }))
     | Monitor(monitor::Reply::SampleLedgers(monitor::Slice { next, .. }))
     | Monitor(monitor::Reply::SampleTemporary(monitor::Slice { next, .. }))
+    | Work(work::Reply::SampleTimingFaults(monitor::Slice { next, .. }))
     | Work(work::Reply::SampleWork(monitor::Slice { next, .. }))
     | Monitor(monitor::Reply::SampleQueues(monitor::Slice { next, .. })) = &mut **reply
     {

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::cluster::allotment::{Allotment, AllotmentAsk};
 use crate::cluster::copy::{CopyChunk, CopyRequest};
-use crate::dead_letter::relay::{Batch, BatchStamp, LetterOptions, Outcome};
+use crate::dead_letter::relay::{Batch, BatchStamp, LetterOptions, Outcome, RouteVersion};
 use crate::{
     ConfigChange, DeadLetterProblem, DeadLetterReason, Form, GroupId, KeyPart, MessageId, Millis,
     ParameterKey, QueueId, RemainingGraces, Subject, ThrottleSpec, VhostId,
@@ -59,6 +59,12 @@ pub enum CallKind {
     Settings(SettingsReport),
     /// To the meta group, from this group. Needs [`crate::Feature::Allotments`].
     Allot(GroupId, Vec<AllotmentAsk>),
+    /// Like `Tokens`, for tokens that may be used for this many milliseconds. Needs
+    /// [`crate::Feature::TokenTerms`].
+    TokensWithTerm(TokenRequest, u64),
+    /// Like `RelayBatch`, unless a letter has a route that is newer than this version. Needs
+    /// [`crate::Feature::RouteVersions`].
+    RelayIfUnchanged(Box<Batch<Letter>>, RouteVersion),
 }
 
 /// The current settings of some queues of a data group.
@@ -163,6 +169,8 @@ pub enum ReturnKind {
     Lease(bool),
     /// One for each ask of [`CallKind::Allot`].
     Allotted(Vec<Allotment>),
+    /// [`CallKind::RelayIfUnchanged`] has stored nothing, and the routes have this version now.
+    RoutesChanged(RouteVersion),
 }
 
 /// The part of the catalog that data groups need.
@@ -400,7 +408,7 @@ impl CallKind {
     pub fn letters(&self) -> &[Letter] {
         if let Self::Relay(letters) = self {
             letters
-        } else if let Self::RelayBatch(batch) = self {
+        } else if let Self::RelayBatch(batch) | Self::RelayIfUnchanged(batch, _) = self {
             &batch.items
         } else {
             &[]
@@ -457,9 +465,11 @@ impl Call {
             CallKind::Arrive(all) => all.iter().map(|it| of(&it.message)).sum(),
             CallKind::Relay(all) => all.iter().map(|it| of(&it.message)).sum(),
             CallKind::ArriveBatch(all) => all.items.iter().map(|it| of(&it.message)).sum(),
-            CallKind::RelayBatch(all) => all.items.iter().map(|it| of(&it.message)).sum(),
+            CallKind::RelayBatch(all) | CallKind::RelayIfUnchanged(all, _) => {
+                all.items.iter().map(|it| of(&it.message)).sum()
+            }
             CallKind::CheckReceipts(_, positions) => size_of_val(positions.as_slice()),
-            CallKind::Tokens(it) => it.asks.len() * ENTRY_BYTES,
+            CallKind::Tokens(it) | CallKind::TokensWithTerm(it, _) => it.asks.len() * ENTRY_BYTES,
             CallKind::Allot(_, asks) => asks.len() * ENTRY_BYTES,
             CallKind::Deleted(_) | CallKind::RenewLease { .. } => 0,
             CallKind::Settings(it) => it

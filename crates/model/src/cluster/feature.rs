@@ -107,6 +107,14 @@ features! {
     CronBothDays since 4,
     /// A duplicate can be the cause of a schedule's miss.
     DuplicateMisses since 4,
+    /// The log tells a delay that follows a delivery from a publisher's delay.
+    ConsumerDelays since 4,
+    /// The meta group reports a new target of waiting letters before it sends one there.
+    RouteVersions since 4,
+    /// Requests can read [`crate::manage::work::TimingFaults`].
+    TimingFaults since 4,
+    /// A slow data group can get throttle tokens that last longer.
+    TokenTerms since 4,
 }
 
 impl Feature {

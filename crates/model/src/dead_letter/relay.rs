@@ -58,6 +58,15 @@ pub struct BatchStamp {
     pub sent_at: Millis,
 }
 
+/// A state of the routes, as one leader of the meta group counts them.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RouteVersion {
+    /// Identifies the leader.
+    pub epoch: u64,
+    /// The number of changes under that leader.
+    pub changes: u64,
+}
+
 /// How the targets treat one letter.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LetterOptions {

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::monitor::Slice;
 use super::outcomes::JobReport;
-use crate::{QueueNotFound, VhostId};
+use crate::{MessageId, QueueNotFound, VhostId};
 
 /// The most cooldowns in a [`WorkReport`].
 pub const REPORTED_COOLDOWNS_MAX: usize = 1024;
@@ -40,6 +40,12 @@ family! { Work:
         /// The queue's name.
         name: String,
     } -> Result<Box<JobReport>, QueueNotFound>;
+    /// Like [`super::monitor::SampleQueues`], for the queues that have [`TimingFaults`]. Needs
+    /// [`crate::Feature::TimingFaults`].
+    SampleTimingFaults {
+        /// 0, or the `next` of the previous slice.
+        from: u32,
+    } -> Slice<Vec<TimingFaults>>;
 }
 
 /// The queues of a [`SampleWork`].
@@ -112,12 +118,48 @@ pub struct Cooldown {
     pub messages: u64,
 }
 
+/// The signs that jobs of a queue run too early, or never finish. A new leader starts without any.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TimingFaults {
+    /// The queue's virtual host.
+    pub vhost: VhostId,
+    /// The queue's name.
+    pub name: Arc<str>,
+    /// The invalid values of the present `due-header`.
+    pub invalid_due_times: Option<InvalidDueTimes>,
+    /// The job without a TTL that has been postponed repeatedly for the longest time.
+    pub postponed: Option<PostponedJob>,
+}
+
+/// Messages that were not delayed, because their due time was invalid.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct InvalidDueTimes {
+    /// Their number.
+    pub messages: u64,
+    /// The time since the last of them.
+    pub ago_ms: u64,
+    /// A message with a valid due time has arrived since.
+    pub has_valid_since: bool,
+}
+
+/// A job that consumers have postponed repeatedly.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PostponedJob {
+    /// The message.
+    pub id: MessageId,
+    /// The number of its postponements.
+    pub count: u64,
+    /// The time since the first of them.
+    pub age_ms: u64,
+}
+
 impl Reply {
     pub(super) fn weight_bytes(&self) -> usize {
         const KEY_BYTES: usize = 512;
         match self {
             Self::ShowWork(it) => (it.as_ref()).map_or(0, |it| it.cooldowns.len() * KEY_BYTES),
             Self::ShowJobs(it) => (it.as_ref()).map_or(0, |it| it.keys.len() * KEY_BYTES),
+            Self::SampleTimingFaults(slice) => size_of_val(slice.part.as_slice()),
             Self::SampleWork(slice) => size_of_val(slice.part.as_slice()),
         }
     }

@@ -101,8 +101,8 @@ pub enum LeaseMode {
     Timed,
     /// When the connection closes, as a requeue at the original position; no timeout.
     Connection,
-    /// No lease: the message is removed on delivery. A possibly oversized message is still held as
-    /// for [`Self::Connection`], and the session acknowledges it once sent
+    /// No lease: the message is removed on delivery. One that the broker may withhold is still
+    /// held as for [`Self::Connection`], and the session acknowledges it once sent
     /// ([`crate::DeliveryItem::is_leased`]).
     NoAck,
 }

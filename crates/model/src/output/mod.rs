@@ -197,6 +197,9 @@ impl DeliveryBatch {
     /// UTF-8 text has this byte, and nodes of every release pass it on.
     pub const NEEDS_MARKER: u8 = 0xff;
 
+    /// The [`Self::consumer`] of a peek, which matches no lease.
+    pub const PEEK: u64 = u64::MAX;
+
     /// Whether the deliveries get a [`crate::content::delivery_marker`].
     #[must_use]
     #[inline]

@@ -115,6 +115,40 @@ fn subscribe_without_acks(world: &mut World) {
     world.run_until_idle();
 }
 
+/// Removes messages without a lease, because they are cached, and then evicts their contents.
+fn with_evicted_no_ack_deliveries() -> World {
+    let mut world = with_backlog(Paging::None, |_| 0);
+    world.create(named("filler"));
+    subscribe_without_acks(&mut world);
+    world.publish("cold", &[format!("{MESSAGES:08}").into_bytes()]);
+    for _ in 0..20 {
+        world.publish("filler", &vec![vec![b'0'; PAYLOAD_BYTES]; 20]);
+        world.run_until_idle();
+    }
+    world
+}
+
+#[test]
+fn a_consumer_without_acks_loses_nothing_while_reads_fail() {
+    let mut world = with_evicted_no_ack_deliveries();
+    for nth in 1..5_000 {
+        world
+            .disk
+            .inject(DiskCall::Read, nth, Fault::Fail(ErrorKind::Other));
+    }
+    let mut received = Vec::new();
+    for _ in 0..5_000 {
+        read_all(&mut world);
+        received.extend(numbers(&mut world, WORKER));
+        if received.len() > MESSAGES.into() {
+            break;
+        }
+        world.pass(1_000, 1_000);
+    }
+    received.sort_unstable();
+    assert!(received.into_iter().eq(0..=MESSAGES));
+}
+
 #[test]
 fn draining_a_cold_backlog_reads_nothing_on_the_shard() {
     let tenants: [fn(u16) -> u16; 4] = [|_| 0, |n| n / 100, |n| n % 7, |n| n * 37 % 101 % 30];
@@ -226,13 +260,26 @@ fn a_cancelled_consumer_without_acks_gets_its_messages_before_the_next_reply() {
         world.events.last(),
         Some((_, Event::Admin { token: 77, .. }))
     ));
-    assert!(numbers(&mut world, WORKER).into_iter().eq(0..MESSAGES));
+    let mut all = numbers(&mut world, WORKER);
+    assert!(
+        all.contains(&(MESSAGES - 1)),
+        "a cached message has no lease"
+    );
+    world.subscribe(sub(OTHER, 1), "cold", None);
+    read_all(&mut world);
+    all.extend(numbers(&mut world, sub(OTHER, 1)));
+    all.sort_unstable();
+    assert!(all.into_iter().eq(0..MESSAGES));
 }
 
 #[test]
 fn a_segment_stays_until_its_removed_messages_are_read() {
     let mut world = with_backlog(Paging::None, |_| 0);
     subscribe_without_acks(&mut world);
+    world.admin(AdminRequest::DeleteQueue {
+        vhost: VhostId::DEFAULT,
+        name: "cold".to_owned(),
+    });
     world.node.store_mut().want_snapshot();
     world.pass(10_000, 500);
     let segments = world.node.stats().log.segments;

@@ -1,5 +1,7 @@
 //! What the scheduler collects for consumers during the turn of one queue.
 
+use core::ops::Range;
+
 use tanda_model::{DeliveryBatch, FrameLimit, LeaseMode, Millis, SubId};
 
 use crate::leader::paging::READS_MAX;
@@ -21,6 +23,8 @@ pub(crate) struct PassScratch {
     pub(crate) served: Vec<u32>,
     /// Messages removed on delivery.
     pub(crate) gone: Vec<Slot>,
+    /// Log positions that this turn has found in memory.
+    pub(crate) cached: Range<u64>,
     /// Pages that this pass may still read.
     pub(crate) reads: u32,
     pub(crate) throttle: Scratch,

@@ -72,7 +72,7 @@ impl RefusedSender<'_, '_> {
             .to_exchange(message, LetterKind::RejectedPublish)
             .ok_or(DeadLetterProblem::NoRoute)?;
         let (options, steps) = (LetterOptions::default(), self.0.routes.steps);
-        let routed = self.0.router().route(cx, letter, options);
+        let routed = self.0.router(None).route(cx, letter, options);
         let offer = &Offer {
             arrival: &routed.arrival,
             options,
@@ -176,6 +176,7 @@ fn refused_image<'a>(
         .priority
         .min(queue.settings().max_priority.unwrap_or(0));
     Image {
+        has_consumer_delay: false,
         position: queue.next_position(),
         id,
         content: ImageContent::Here { offset: 0, bytes },

@@ -2,7 +2,7 @@
 
 use tanda_model::cluster::call::{Address, Arrival, Letter, Message};
 use tanda_model::content::claims::claimed_weight;
-use tanda_model::dead_letter::relay::{LetterOptions, Obstacle, Outcome};
+use tanda_model::dead_letter::relay::{LetterOptions, Obstacle, Outcome, RouteVersion};
 use tanda_model::ids::QueueIndex;
 use tanda_model::{Content, DeadLetterProblem, Feature, VhostId};
 
@@ -22,6 +22,8 @@ pub(crate) struct Routed {
     pub(crate) outcome: Outcome,
     /// `None` if the letter's properties have no delivery mode.
     pub(super) persistent: Option<bool>,
+    /// A target may lack the source's earlier letters, so this one must not be stored yet.
+    pub(crate) has_new_route: bool,
 }
 
 #[derive(derive_more::Constructor)]
@@ -30,6 +32,8 @@ pub(crate) struct LetterRouter<'a> {
     consumers: &'a mut Consumers,
     routes: &'a mut RouteScratch,
     watches: &'a mut Watches,
+    /// The routes on which the source's waiting letters have been tried, if it has any.
+    known: Option<RouteVersion>,
 }
 
 impl LetterRouter<'_> {
@@ -94,6 +98,7 @@ impl LetterRouter<'_> {
             },
             outcome: target.err().map(Outcome::failed).unwrap_or_default(),
             persistent: None,
+            has_new_route: false,
         }
     }
 
@@ -137,7 +142,9 @@ impl LetterRouter<'_> {
             }
             problem => problem.map(Outcome::failed).unwrap_or_default(),
         };
-        if !watches.is_empty() && outcome.waits.is_empty() && !options.was_routed {
+        let has_new_route = self.has_new_route(&found);
+        if !watches.is_empty() && outcome.waits.is_empty() && !options.was_routed && !has_new_route
+        {
             let content = Content::new(letter.form, &letter.content);
             self.watches
                 .notify(cx, self.consumers, content, &keys, &watches);
@@ -163,7 +170,14 @@ impl LetterRouter<'_> {
             arrival,
             outcome,
             persistent: letter.persistent,
+            has_new_route,
         }
+    }
+
+    fn has_new_route(&self, targets: &[QueueIndex]) -> bool {
+        let mut ids = targets.iter().map(|it| self.store.queue(*it).identity().id);
+        self.known
+            .is_some_and(|known| ids.any(|id| self.store.route_changes().is_newer(id, known)))
     }
 }
 

@@ -1,6 +1,7 @@
 //! Moves dead letters from their source queue to its dead-letter exchange.
 
 use tanda_model::Ordering;
+use tanda_model::dead_letter::relay::RouteVersion;
 use tanda_model::ids::QueueIndex;
 
 use super::departures::Departures;
@@ -113,6 +114,13 @@ impl DeadLetterSender<'_> {
     /// rest are left to `OrphanKeeper::on_source_deleted`.
     pub(crate) fn flush_dead_letters(&mut self, cx: &mut Cx<'_>, index: QueueIndex) {
         let steps_end = self.routes.steps + DELETE_STEPS;
+        if !self.core.config().has_groups {
+            // The waiting letters are deleted with the queue, so no letter may wait for them.
+            let version = self.core.route_changes().version();
+            if let Some(queue) = self.core.try_queue_mut(index) {
+                queue.pending_dead_letters.waiting.sweep.skip_to(version);
+            }
+        }
         while self.routes.steps < steps_end
             && self
                 .send_next(cx, index, &mut self.core.atomic_budget())
@@ -165,11 +173,15 @@ impl DeadLetterSender<'_> {
         let queue = self.core.try_queue_mut(index)?;
         let (slot, reason) = queue.pending_dead_letters.pop()?;
         let waiter = Waiter::new(queue, slot, LetterKind::DeadLetter(reason));
-        if self.leaves_in_batch(index) {
+        if queue.pending_dead_letters.waiting.sweep.is_running() || self.leaves_in_batch(index) {
             self.defer(cx, index, waiter);
             return Some(1);
         }
-        Some(self.send(cx, index, waiter, None, room))
+        let work = self.send(cx, index, waiter, None, room);
+        if work.is_none() {
+            self.defer(cx, index, waiter);
+        }
+        work.or(Some(1))
     }
 
     pub(super) fn defer(&mut self, cx: &mut Cx<'_>, index: QueueIndex, waiter: Waiter) {
@@ -186,7 +198,10 @@ impl DeadLetterSender<'_> {
     /// if they wait for a read or leave in batches.
     fn retry_next(&mut self, cx: &mut Cx<'_>, index: QueueIndex) -> Option<usize> {
         let is_fetching = self.is_fetching(index);
-        let (has_groups, version) = (self.core.config().has_groups, self.core.topology_version());
+        let (has_groups, version) = (
+            self.core.config().has_groups,
+            self.core.route_changes().version().changes,
+        );
         let queue = self.core.try_queue_mut(index)?;
         if is_fetching || !queue.pending_dead_letters.waiting.is_sending() {
             return None;
@@ -207,20 +222,24 @@ impl DeadLetterSender<'_> {
                     .postpone(&attempt);
                 return None;
             }
-            work = self.send(
+            let sent = self.send(
                 cx,
                 index,
                 waiter,
                 Some(&attempt),
                 &mut self.core.atomic_budget(),
             );
-            let waiting = &mut self.core.queue_mut(index).pending_dead_letters.waiting;
-            waiting.on_answered(&attempt, cx.now, work);
+            if let Some(done) = sent {
+                work = done;
+                let waiting = &mut self.core.queue_mut(index).pending_dead_letters.waiting;
+                waiting.on_answered(&attempt, cx.now, work);
+            }
         }
         Some(work)
     }
 
-    /// Offers a letter to its targets and applies the outcome, atomically. Returns the work done.
+    /// Offers a letter to its targets and applies the outcome, atomically. Returns the work done;
+    /// `None` if the waiting letters must first be offered to a new target.
     fn send(
         &mut self,
         cx: &mut Cx<'_>,
@@ -228,7 +247,7 @@ impl DeadLetterSender<'_> {
         waiter: Waiter,
         attempt: Option<&Attempt>,
         room: &mut AtomicBudget,
-    ) -> usize {
+    ) -> Option<usize> {
         self.receiver().writer().finish_store(cx);
         let queue = self.core.queue(index);
         let blocked = queue.pending_dead_letters.waiting.obstacles(attempt);
@@ -236,7 +255,7 @@ impl DeadLetterSender<'_> {
             + blocked.len() / WORK_OBSTACLES;
         if let Some(paired) = PairedMove::of(self.core, index, waiter) {
             paired.run(cx, &blocked);
-            return read_work.max(1);
+            return Some(read_work.max(1));
         }
         let finish = |store: &mut QueueStore, cx: &mut Cx<'_>, outcome| {
             Source::new(store, index).finish_one(cx, waiter, &outcome)
@@ -245,13 +264,27 @@ impl DeadLetterSender<'_> {
         let options = Outgoing(queue).options(waiter);
         let is_transient = queue.is_transient_message(waiter.slot);
         let is_queue_transient = queue.is_transient();
+        let known = queue.pending_dead_letters.waiting.known_routes();
         let routed = match Outgoing(queue).letter(cx, waiter) {
-            Ok(letter) => self.router().route(cx, letter, options),
+            Ok(letter) => self.router(known).route(cx, letter, options),
             Err(outcome) => {
                 finish(self.core, cx, outcome);
-                return read_work.max(1);
+                return Some(read_work.max(1));
             }
         };
+        let version = self.core.route_changes().version();
+        let sweep = &mut self
+            .core
+            .queue_mut(index)
+            .pending_dead_letters
+            .waiting
+            .sweep;
+        if routed.has_new_route {
+            sweep.on_routes_changed(version);
+            return None;
+        } else if known.is_none() {
+            sweep.skip_to(version);
+        }
         // A transient queue may hold persistent messages.
         let is_persistent = routed
             .persistent
@@ -266,7 +299,7 @@ impl DeadLetterSender<'_> {
         let mut plan = self.receiver().plan(cx, offer, &blocked, room);
         plan.outcome.merge(routed.outcome);
         self.receiver().commit(cx, offer, plan, finish);
-        read_work + self.routing_work(steps, offer)
+        Some(read_work + self.routing_work(steps, offer))
     }
 
     pub(super) fn routing_work(&self, steps_before: u64, offer: &Offer<'_>) -> usize {
@@ -278,12 +311,13 @@ impl DeadLetterSender<'_> {
         Receiver::new(self.core, self.inbound)
     }
 
-    pub(super) fn router(&mut self) -> LetterRouter<'_> {
+    pub(super) fn router(&mut self, known: Option<RouteVersion>) -> LetterRouter<'_> {
         LetterRouter::new(
             &self.core.store,
             &mut self.core.consumers,
             self.routes,
             self.watches,
+            known,
         )
     }
 }

@@ -134,7 +134,7 @@ impl Gets<'_> {
                 self.peek_reply(get, batch)?
             }
             Take::NoAck => {
-                // A possibly oversized message is held until its session has sent it.
+                // The message may be leased until its session has sent it.
                 let may_hold = frame_limit != FrameLimit::None;
                 let getter = may_hold.then(|| self.getter(index, reply, None));
                 self.get(cx, get, getter)?

@@ -12,6 +12,7 @@ mod largest;
 mod measure;
 pub(crate) mod pop;
 pub(crate) mod resume;
+mod take;
 pub(crate) mod trim;
 mod turn_log;
 pub(crate) mod wake;
@@ -22,6 +23,7 @@ use tanda_model::{DeliveryBatch, Event, Got, LeaseMode, Millis, QueueEvent};
 
 use self::batch::{add_item, new_batch};
 use self::evict::Evictor;
+use self::take::take_for;
 use self::turn_log::TurnLog;
 use crate::leader::consumers::budget::outbound::Body;
 use crate::leader::consumers::turn::{OpenBatch, PassScratch, Recipient};
@@ -30,10 +32,8 @@ use crate::leader::core::LeaderCore;
 use crate::leader::paging::READS_MAX;
 use crate::leader::paging::prefetch::Prefetcher;
 use crate::leader::paging::reads::ReadWait;
-use crate::leader::queue::Queue;
 use crate::leader::queue::consumers::turns::Turn;
 use crate::leader::queue::lanes::picks::Taken;
-use crate::leader::queue::leases::Lease;
 use crate::leader::queue::tenants::{TenantGate, Verdict};
 use crate::leader::store::access::QueueParts;
 use crate::leader::store::accounting::Accounting;
@@ -296,7 +296,7 @@ impl Scheduler<'_> {
             }
         }
         let queue = self.core.queue_mut(index);
-        let (expires_at, taken) = take_for(queue, recipient, cx.now);
+        let (expires_at, taken) = take_for(cx, queue, recipient, pass);
         let slot = match taken {
             Taken::Message(slot) => slot,
             Taken::InPage(lane) => return Picked::InPage(lane),
@@ -400,43 +400,6 @@ impl Scheduler<'_> {
         }
         if let Some(at) = ack_timer {
             self.core.flow().arm_ack_timer(consumer, at);
-        }
-    }
-}
-
-/// Takes the next message for a consumer, with the end of its lease.
-fn take_for(queue: &mut Queue, recipient: Recipient, now: Millis) -> (Millis, Taken) {
-    let expires_at = match recipient.lease {
-        LeaseMode::Timed => now.after_ms(
-            recipient
-                .lease_ms
-                .unwrap_or_else(|| queue.settings().lease_ms),
-        ),
-        LeaseMode::Connection | LeaseMode::NoAck => Millis::NEVER,
-    };
-    let taken = queue.take_next(recipient.frame_limit);
-    if let Taken::Message(slot) = taken
-        && is_leased_to(queue, recipient, slot)
-    {
-        queue.lease(Lease {
-            slot,
-            consumer: recipient.number,
-            holder: recipient.holder,
-            since: now,
-            expires_at,
-        });
-    }
-    (expires_at, taken)
-}
-
-/// A possibly oversized message is leased even in no-ack mode, so that it can be requeued.
-fn is_leased_to(queue: &Queue, recipient: Recipient, slot: Slot) -> bool {
-    let entry = queue.entries.at(slot);
-    match recipient.lease {
-        LeaseMode::Timed | LeaseMode::Connection => true,
-        LeaseMode::NoAck => {
-            let (form, len) = (entry.flags.form(), entry.len);
-            recipient.frame_limit.may_be_exceeded(form, len)
         }
     }
 }

@@ -197,8 +197,7 @@ impl Pops<'_> {
     /// Builds a delivery batch without leases.
     fn peek_batch(&self, now: Millis, index: QueueIndex, slots: &[Slot]) -> Option<DeliveryBatch> {
         let queue = self.core.queue(index);
-        // This consumer number matches no lease.
-        let mut batch = new_batch(queue, u64::MAX, now, Millis(0));
+        let mut batch = new_batch(queue, DeliveryBatch::PEEK, now, Millis(0));
         let mut bytes = 0;
         for slot in slots {
             bytes += add_item(queue, *slot, 0, &mut batch).budget_bytes();

@@ -24,6 +24,7 @@ impl TurnLog<'_> {
         index: QueueIndex,
         pass: &mut PassScratch,
     ) -> Lsn {
+        pass.cached = 0..0;
         let charged = !pass.throttle.charged.is_empty();
         if charged {
             // Fast queues too: a crash must not allow deliveries beyond the limits.

@@ -3,7 +3,7 @@
 use tanda_model::cluster::call::{Call, CallKind, Letter, Order, Return, ReturnKind};
 use tanda_model::cluster::copy::{CopyChunk, CopyRequest};
 use tanda_model::cluster::group::QueuePlacement;
-use tanda_model::dead_letter::relay::Batch;
+use tanda_model::dead_letter::relay::{Batch, RouteVersion};
 use tanda_model::{CALLS, GroupHint, GroupId, GroupReply, GroupRequest, Millis, ReplyTo};
 
 use super::Engine;
@@ -16,6 +16,7 @@ use crate::leader::groups::moves::frozen::{FreezeCheck, Freezer};
 use crate::leader::groups::moves::import::Importer;
 use crate::leader::groups::moves::table::LocalStep;
 use crate::leader::groups::throttle_grants::allotter::Allotter;
+use crate::throttle::term::TERM_MS_MIN;
 
 impl Engine {
     /// Tells the meta group's engine about the data groups. Queues move between them by themselves
@@ -114,11 +115,15 @@ impl Engine {
                 Some(ReturnKind::Done)
             }
             CallKind::Relay(letters) => {
-                self.relay(cx, to, Batch::unstamped(letters));
+                self.relay(cx, to, Batch::unstamped(letters), None);
                 None
             }
             CallKind::RelayBatch(batch) => {
-                self.relay(cx, to, *batch);
+                self.relay(cx, to, *batch, None);
+                None
+            }
+            CallKind::RelayIfUnchanged(batch, known) => {
+                self.relay(cx, to, *batch, Some(known));
                 None
             }
             CallKind::Settings(report) => Some(updater!(self).on_report(cx, report)),
@@ -126,7 +131,12 @@ impl Engine {
                 sharer!(self).on_lease_request(cx, to, group, is_applying);
                 None
             }
-            CallKind::Tokens(request) => Some(granting!(self).grant_tokens(cx, request)),
+            CallKind::Tokens(request) => {
+                Some(granting!(self).grant_tokens(cx, request, TERM_MS_MIN))
+            }
+            CallKind::TokensWithTerm(request, term_ms) => {
+                Some(granting!(self).grant_tokens(cx, request, term_ms))
+            }
             CallKind::Allot(group, asks) => {
                 Some(Allotter(granting!(self)).allot_all(cx, group, &asks))
             }
@@ -316,12 +326,22 @@ impl Engine {
         None
     }
 
-    fn relay(&mut self, cx: &mut Cx<'_>, reply: ReplyTo, batch: Batch<Letter>) {
+    fn relay(
+        &mut self,
+        cx: &mut Cx<'_>,
+        reply: ReplyTo,
+        batch: Batch<Letter>,
+        known: Option<RouteVersion>,
+    ) {
         let stamp = batch.stamp;
         // A backup reads one group after another, and would miss a message that passes between.
-        let (outcomes, parts) = match cx.now < self.moves.held_until {
-            true => Default::default(),
-            false => batch_router!(self).route(cx, batch),
+        let routed = match cx.now < self.moves.held_until {
+            true => Some(Default::default()),
+            false => batch_router!(self).route(cx, batch, known),
+        };
+        let Some((outcomes, parts)) = routed else {
+            let result = ReturnKind::RoutesChanged(self.core.route_changes().version());
+            return cx.answer(reply, GroupReply::Return(Return(result)).into());
         };
         let number = self.relays.open(cx, reply, stamp, outcomes, parts.len());
         for (group, part) in parts {
@@ -397,7 +417,9 @@ impl Engine {
                 self.calls.call(cx, GroupId::META, call, purpose);
             } else {
                 // This node was restored from the backup of a cluster.
-                let (outcomes, _) = batch_router!(self).route(cx, letters);
+                let (outcomes, _) = batch_router!(self)
+                    .route(cx, letters, None)
+                    .unwrap_or_default();
                 orphan_keeper!(self).on_orphans_sent(
                     cx,
                     id,

@@ -231,8 +231,8 @@ impl Engine {
         times.into_iter().flatten().min()
     }
 
-    /// Reverts a delivery that was never released because its subscription is ending or its content
-    /// is unreadable. The messages are requeued without counting the attempt; credit and outbound
+    /// Reverts a delivery that was never released because its subscription is ending or the node has
+    /// withheld it. The messages are requeued without counting the attempt; credit and outbound
     /// budget are refunded. Call before handling the `Disconnect` or `Unsubscribe`.
     pub fn undelivered(
         &mut self,
@@ -247,6 +247,10 @@ impl Engine {
             out: &mut Vec::new(),
         };
         Requeuer::new(&mut self.core.change()).on_undelivered(cx, conn, batch);
+        debug_assert!(
+            cx.out.is_empty(),
+            "a requeue has outputs that nothing sends"
+        );
         self.core.change().flow().run_handovers();
     }
 

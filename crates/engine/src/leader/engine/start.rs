@@ -108,6 +108,11 @@ impl Engine {
             engine.core.append(cx);
         }
         engine.calls.epoch = cx.journal.order().0;
+        engine
+            .core
+            .change()
+            .route_changes_mut()
+            .start(engine.calls.epoch);
         granting!(engine).start_tokens(cx, granted);
         reconfigurer!(engine).match_exchanges();
         engine.start_queues(cx)?;

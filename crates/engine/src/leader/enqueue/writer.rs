@@ -12,8 +12,8 @@ use super::open_record::SharedBody;
 use crate::leader::context::Cx;
 use crate::leader::core::LeaderCore;
 use crate::leader::delivery::trim::Trimmer;
-use crate::leader::queue::activity::Activity;
 use crate::leader::queue::activity::key_matches::KeyMatches;
+use crate::leader::queue::activity::timing::TimingWatch;
 use crate::leader::queue::incoming::{Incoming, MessageKeys};
 use crate::leader::queue::ordering::bursts::Successor;
 use crate::leader::store::RECORD_BYTES;
@@ -192,11 +192,12 @@ impl Writer<'_> {
         match new.due_time_in(self.core.queue(index)) {
             DueTime::Absent => delayed,
             DueTime::At(wall) => {
+                TimingWatch::on_valid_due_time(self.core.queue_mut(index));
                 let due = self.core.config().wall_offset.to_own(wall);
                 delayed.max((due > now).then_some(due))
             }
             DueTime::Invalid => {
-                Activity::rare_mut(self.core.queue_mut(index), now).invalid_due_headers += 1;
+                TimingWatch::on_invalid_due_time(self.core.queue_mut(index), now);
                 delayed
             }
         }

@@ -4,6 +4,7 @@ use tanda_model::{DeliveryBatch, Millis};
 
 use crate::leader::core::LeaderCore;
 use crate::leader::store::guard::Guarded;
+use crate::throttle::unsent::UnsentTokens;
 
 /// Tells the engine about its node: free space, the clock and the cluster version.
 pub struct Conditions<'a> {
@@ -31,6 +32,14 @@ impl Conditions<'_> {
         core.throttles.tokens.as_mut().map_or(0, |it| {
             now.until(it.allotments.lead.on_committed(now, batch.leased_at))
         })
+    }
+
+    /// Reports that a throttled delivery could be sent now. Returns `false` if its tokens have
+    /// expired, so that it must be requeued instead.
+    #[must_use]
+    pub fn on_delivery_ready(&mut self, now: Millis, batch: &DeliveryBatch) -> bool {
+        let throttles = &mut self.core.change().throttles;
+        UnsentTokens { throttles, batch }.on_ready(now)
     }
 
     /// Sets [`tanda_model::EngineConfig::wall_offset`] from a measurement.

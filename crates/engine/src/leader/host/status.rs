@@ -4,8 +4,8 @@ use tanda_model::cluster::group::QueuePlacement;
 use tanda_model::manage::monitor::BrokerReadings;
 use tanda_model::manage::routing::ExchangeCounts;
 use tanda_model::{
-    AttachedConsumer, ConnId, DeliveryBatch, GroupId, Meter, Millis, PageSlot, QueueKey,
-    Rebalancing, RemainingGraces, Restriction, VhostId,
+    AttachedConsumer, ConnId, GroupId, Meter, Millis, PageSlot, QueueKey, Rebalancing,
+    RemainingGraces, Restriction, VhostId,
 };
 
 use crate::leader::attach::graces::graces_of_queues;
@@ -17,7 +17,6 @@ use crate::leader::enqueue::Inbound;
 use crate::leader::pressure::tenant_bytes;
 use crate::leader::routing::RouteScratch;
 use crate::leader::store::QueueStore;
-use crate::throttle::tokens::SEND_MS;
 use crate::{PageErrors, SegmentUse};
 
 /// Read-only counters and lookups.
@@ -147,11 +146,6 @@ impl<'a> Status<'a> {
             owners: self.grace.remaining_of_owners(now),
             ..graces_of_queues(self.store.queues().iter().map(|it| it.1), now)
         }
-    }
-
-    /// Whether a delivery must not be sent, because the grantor has stopped counting its tokens.
-    pub fn is_overdue(self, now: Millis, batch: &DeliveryBatch) -> bool {
-        batch.throttled && self.store.is_data_group() && batch.leased_at.after_ms(SEND_MS) < now
     }
 
     /// Whether `Pickup::take_dead_letter_reports` would return any reports.

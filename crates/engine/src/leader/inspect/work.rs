@@ -2,8 +2,8 @@
 
 use tanda_model::manage::monitor::Slice;
 use tanda_model::manage::work::{
-    Demand, REPORTED_COOLDOWNS_MAX, Reply, Request, SampleWork, Selection, ShowWork, WorkReport,
-    WorkSample, WorkStats,
+    Demand, REPORTED_COOLDOWNS_MAX, Reply, Request, SampleWork, Selection, ShowWork, TimingFaults,
+    WorkReport, WorkSample, WorkStats,
 };
 use tanda_model::{Millis, QueueNotFound};
 
@@ -13,6 +13,7 @@ use super::sampler::{QUEUE_COST, SLICE_BUDGET};
 use crate::leader::core::LeaderCore;
 use crate::leader::queue::Queue;
 use crate::leader::queue::activity::Activity;
+use crate::leader::queue::activity::timing::TimingWatch;
 
 /// The cost of a lane in a demand, in the units of [`SLICE_BUDGET`].
 const LANE_COST: usize = 4;
@@ -35,6 +36,9 @@ impl<'a> WorkQueries<'a> {
         match request {
             Request::ShowWork(it) => Reply::ShowWork(self.show(it)),
             Request::SampleWork(it) => Reply::SampleWork(self.sample(it)),
+            Request::SampleTimingFaults(it) => {
+                Reply::SampleTimingFaults(self.timing_faults(it.from))
+            }
             Request::ShowJobs(it) => {
                 let index = self.core.find_in(it.vhost, &it.name).ok_or(QueueNotFound);
                 Reply::ShowJobs(index.map(|index| {
@@ -92,6 +96,21 @@ impl<'a> WorkQueries<'a> {
                 self.spent += QUEUE_COST;
                 part.push(((identity.vhost, identity.name.clone()), stats));
             }
+        }
+        let next = indexes.next();
+        Slice { part, next }
+    }
+
+    fn timing_faults(&mut self, from: u32) -> Slice<Vec<TimingFaults>> {
+        let mut indexes = from..self.core.queues().end();
+        let mut part = Vec::new();
+        while self.spent < SLICE_BUDGET
+            && let Some(index) = indexes.next()
+        {
+            let queue = self.core.queues().get(index).filter(|it| it.is_listed());
+            let faults = queue.and_then(|it| TimingWatch::report(it, self.now));
+            self.spent += if faults.is_some() { QUEUE_COST } else { 1 };
+            part.extend(faults);
         }
         let next = indexes.next();
         Slice { part, next }

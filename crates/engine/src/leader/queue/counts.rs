@@ -38,13 +38,18 @@ impl Queue {
         self.expiry.next(&self.paged).is_some_and(|at| at <= now)
     }
 
-    /// When the queue expires unless it is used. `None` while it has work in progress or a
-    /// schedule.
+    /// When the queue expires unless it is used. `None` while it has work in progress, a
+    /// delayed message or a schedule.
     pub(crate) fn unused_until(&self) -> Option<Millis> {
         let expires_ms = self.settings().expires_ms?;
-        let is_busy = self.in_flight() > 0 || self.pending_dead_letters.len() > 0;
+        let is_busy =
+            self.in_flight() + self.delayed_len() > 0 || self.pending_dead_letters.len() > 0;
         let is_used = self.consumers.has_any() || self.schedules.is_some();
-        (!is_used && !is_busy).then(|| self.used_at.after_ms(expires_ms))
+        (!is_used && !is_busy).then(|| {
+            self.used_at
+                .max(self.behind_due.latest())
+                .after_ms(expires_ms)
+        })
     }
 
     /// Whether there is a deliverable message and a consumer able to take it.

@@ -6,6 +6,7 @@ use tanda_base::collections::IncrementalMap;
 use tanda_model::Millis;
 
 use super::Queue;
+use super::behind_due::BehindDue;
 use super::browse::windows::Windows;
 use super::consumers::turns::Turns;
 use super::dead_letters::backlog::PendingDeadLetters;
@@ -36,10 +37,10 @@ part!(OrderingGroups, OrderingGroups::new);
 
 part!(Leases, Leases::new);
 
-// No client chooses a slot, so these two tables need no secret seed.
+// No client chooses a slot, so this table needs no secret seed.
 part!(IncrementalMap<Slot, Option<Millis>>, (), |()| IncrementalMap::new(Seed::default().hasher()));
 
-part!(IncrementalMap<Slot, Millis>, (), |()| IncrementalMap::new(Seed::default().hasher()));
+part!(BehindDue);
 
 part!(Expiry, (), |()| Expiry::new());
 
@@ -72,7 +73,7 @@ impl Queue {
             + self.delayed.bytes_with(Delayed::memory_bytes)
             + self.leases.bytes_with(|it| it.len() * lease_bytes)
             + self.groups.bytes_with(OrderingGroups::memory_bytes)
-            + self.behind_due.bytes_with(IncrementalMap::memory_bytes)
+            + self.behind_due.bytes_with(BehindDue::memory_bytes)
             + self.parking.bytes_with(Parking::memory_bytes)
             + self.hooks.as_ref().map_or(0, |hooks| hooks.memory_bytes())
             + self.activity.as_ref().map_or(0, |it| it.memory_bytes())
@@ -92,7 +93,7 @@ impl Queue {
         self.groups.free_if(|it| it.live_from(0).next().is_none());
         self.leases.free_if(|it| it.len() == 0);
         self.deciding.free_if(IncrementalMap::is_empty);
-        self.behind_due.free_if(IncrementalMap::is_empty);
+        self.behind_due.free_if(BehindDue::is_empty);
         self.expiry.free_if(Expiry::is_unused);
         (self.pending_dead_letters).free_if(PendingDeadLetters::is_unused);
         self.delayed.free_if(Delayed::is_unused);

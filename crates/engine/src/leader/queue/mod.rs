@@ -5,6 +5,7 @@
 //! parts: it moves messages between them, and adds up their counts, deadlines and memory.
 
 pub(crate) mod activity;
+mod behind_due;
 pub(crate) mod browse;
 pub(crate) mod consumers;
 mod counts;
@@ -33,6 +34,7 @@ use tanda_model::settings::QueueSettings;
 use tanda_model::{EngineConfig, Lsn, Millis};
 
 use self::activity::Activity;
+use self::behind_due::BehindDue;
 use self::browse::windows::Windows;
 use self::consumers::QueueConsumers;
 use self::dead_letters::backlog::PendingDeadLetters;
@@ -96,9 +98,10 @@ pub(crate) struct Queue {
     pub(crate) hooks: Option<Box<Hooks>>,
     /// Not-before times of messages that are behind a group head, parked, stopped or held by a
     /// redrive.
-    pub(crate) behind_due: Lazy<IncrementalMap<Slot, Millis>>,
+    pub(crate) behind_due: Lazy<BehindDue>,
     pub(crate) consumers: QueueConsumers,
-    /// The end of the last use, for `x-expires`; [`Millis::NEVER`] while a message is in flight.
+    /// The end of the last use, for `x-expires`; [`Millis::NEVER`] while a message is in flight or
+    /// delayed.
     pub(crate) used_at: Millis,
     /// Whether the queue is scheduled for delivery.
     pub(crate) runnable: bool,
@@ -298,13 +301,18 @@ impl Queue {
         Expirer(self).refresh_oldest();
     }
 
-    /// Call after a change, so that `x-expires` counts from the end of the last lease.
+    /// Call after a change, so that `x-expires` counts from the end of the last lease or delay.
     #[inline]
-    pub(crate) fn follow_leases(&mut self, now: Millis) {
+    pub(crate) fn follow_work(&mut self, now: Millis) {
         if self.settings().expires_ms.is_none() {
             return;
         }
-        if self.in_flight() > 0 {
+        if self.groups.waiting() == 0
+            && let Some(it) = self.behind_due.allocated_mut()
+        {
+            it.forget_if_empty();
+        }
+        if self.in_flight() + self.delayed_len() > 0 {
             self.used_at = Millis::NEVER;
         } else if self.used_at == Millis::NEVER {
             self.used_at = now;

@@ -6,6 +6,7 @@ use tanda_model::settings::{PolicyValues, QueueSettings, Resolver};
 use tanda_model::{AppliedPolicy, Defaults, Millis, Ordering, Overflow, ThrottleSpec};
 
 use super::Queue;
+use super::activity::timing::TimingWatch;
 use super::dead_letters::rules::DeadLetterRules;
 use super::lanes::oldest::Subset;
 use super::retention::limits::BodyLens;
@@ -133,6 +134,9 @@ impl Queue {
         self.follow_durability();
         if before.expires_ms != self.settings().expires_ms {
             self.used_at = now;
+        }
+        if before.due_header != self.settings().due_header {
+            TimingWatch::on_due_header_changed(self);
         }
         if self.pending_dead_letters.is_allocated() {
             self.pending_dead_letters.waiting.on_settings_changed();

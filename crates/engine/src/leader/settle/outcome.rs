@@ -19,7 +19,7 @@ use crate::leader::queue::activity::Activity;
 use crate::leader::queue::activity::jobs::Jobs;
 use crate::leader::queue::activity::tally::JobEnd;
 use crate::leader::queue::leases::retry::RetryRules;
-use crate::leader::queue::leases::{LEASE_MS_MAX, Lease};
+use crate::leader::queue::leases::{Holder, LEASE_MS_MAX, Lease};
 use crate::leader::queue::tenants::TenantGate;
 use crate::leader::queue::tenants::cooldown::Outcome;
 use crate::leader::store::access::QueueParts;
@@ -36,6 +36,8 @@ use crate::state::queue::entries::Slot;
 #[derive(Debug, Default)]
 pub(crate) struct SettleScratch {
     acked: Vec<Slot>,
+    /// No-ack deliveries that their session has sent.
+    sent: Vec<Slot>,
     /// Rejected messages of a queue without a dead-letter target.
     dropped: Vec<Slot>,
     dead: Vec<Slot>,
@@ -110,6 +112,10 @@ impl LeaseOutcomes<'_> {
                 Messages::new(self.core).requeue(index, slot, LeaseChange::Returned);
                 scratch.uncounted.extend(position);
                 scratch.any_requeued = true;
+            }
+            Settlement::Ack if lease.holder == Holder::NO_ACK => {
+                queue.end_lease(item.id);
+                scratch.sent.push(slot);
             }
             Settlement::Ack => {
                 // Remove the lease now, so that a repeated id in the batch is not found.
@@ -292,21 +298,15 @@ impl LeaseOutcomes<'_> {
         }
         scratch.extended = Timed::default();
         Classifier::new(self.core).store_causes(cx, index, &mut scratch.causes);
-        Messages::new(self.core).remove_all(
-            cx,
-            index,
-            &scratch.acked,
-            DepartureReason::Acknowledged,
-        );
-        scratch.acked.clear();
-        if !scratch.dropped.is_empty() {
-            Messages::new(self.core).remove_all(
-                cx,
-                index,
-                &scratch.dropped,
-                DepartureReason::DroppedRejected,
-            );
-            scratch.dropped.clear();
+        for (slots, reason) in [
+            (&mut scratch.acked, DepartureReason::Acknowledged),
+            (&mut scratch.sent, DepartureReason::DeliveredNoAck),
+            (&mut scratch.dropped, DepartureReason::DroppedRejected),
+        ] {
+            if !slots.is_empty() {
+                Messages::new(self.core).remove_all(cx, index, slots, reason);
+                slots.clear();
+            }
         }
         if !scratch.dead.is_empty() && self.core.lookup().open_partner(index).is_none() {
             Messages::new(self.core).set_aside(index, &scratch.dead, Reason::Rejected);

@@ -5,7 +5,7 @@ use tanda_model::policy::delayed_retry::RequeueCause;
 use tanda_model::{Feature, Millis};
 
 use crate::leader::context::Cx;
-use crate::leader::queue::activity::Activity;
+use crate::leader::queue::activity::timing::TimingWatch;
 use crate::leader::queue::leases::LEASE_MS_MAX;
 use crate::leader::queue::leases::retry::RetryRules;
 use crate::leader::store::QueueStore;
@@ -78,7 +78,7 @@ impl Requeues {
             }
             Some(due) if !is_failure && store.config().supports(Feature::ExtendedSettlements) => {
                 self.postponed.push(position, due);
-                LeaseChange::Postponed(due)
+                delay_change(store, due)
             }
             _ => {
                 self.failed.push(position, due.unwrap_or(now));
@@ -103,7 +103,7 @@ impl Requeues {
     ) {
         let due = now.after_ms(delay_ms.min(LEASE_MS_MAX));
         store.change_lease(index, slot, LeaseChange::Returned);
-        store.change_lease(index, slot, LeaseChange::Postponed(due));
+        store.change_lease(index, slot, delay_change(store, due));
         let queue = store.queue_mut(index);
         self.uncounted.push(queue.logged_position(slot), due);
         queue.requeue(slot, Some(due));
@@ -111,7 +111,7 @@ impl Requeues {
         if queue.settings().debounce.is_some() && entry.group != NIL {
             queue.groups.bursts.on_postponed(entry);
         }
-        Activity::rare_mut(queue, now).postponed += 1;
+        TimingWatch::on_postponed(queue, now, slot);
     }
 
     /// `Returned` clears the due time, so it goes first, and a crash must not keep it alone.
@@ -128,14 +128,29 @@ impl Requeues {
                     index,
                     &mut self.uncounted.positions().to_vec(),
                 );
-                LeaseLog::new(store).write_timed(cx, index, Kind::Postponed, &mut self.uncounted);
+                write_delays(store, cx, index, &mut self.uncounted);
             });
         }
     }
 
     pub(super) fn write(&mut self, store: &mut QueueStore, cx: &mut Cx<'_>, index: QueueIndex) {
         LeaseLog::new(store).write_timed(cx, index, Kind::Failed, &mut self.failed);
-        LeaseLog::new(store).write_timed(cx, index, Kind::Postponed, &mut self.postponed);
+        write_delays(store, cx, index, &mut self.postponed);
         LeaseLog::new(store).write_requeued(cx, index, &mut self.ready);
     }
+}
+
+const fn delay_change(store: &QueueStore, due: Millis) -> LeaseChange {
+    match store.config().supports(Feature::ConsumerDelays) {
+        true => LeaseChange::ConsumerDelay(due),
+        false => LeaseChange::Postponed(due),
+    }
+}
+
+fn write_delays(store: &mut QueueStore, cx: &mut Cx<'_>, index: QueueIndex, delays: &mut Timed) {
+    let kind = match store.config().supports(Feature::ConsumerDelays) {
+        true => Kind::ConsumerDelay,
+        false => Kind::Postponed,
+    };
+    LeaseLog::new(store).write_timed(cx, index, kind, delays);
 }

@@ -33,6 +33,7 @@ use crate::leader::x_death::death::Reason;
 use crate::state::messages::LeaseChange;
 use crate::state::queue::entries::Slot;
 use crate::throttle::permits::Outcome;
+use crate::throttle::unsent::UnsentTokens;
 
 /// Up to this many slices are requeued immediately.
 const SLICES_AT_ONCE: usize = 4;
@@ -236,6 +237,8 @@ impl Requeuer<'_> {
 
     pub(crate) fn on_undelivered(&mut self, cx: &mut Cx<'_>, conn: ConnId, batch: &DeliveryBatch) {
         self.core.consumers.release(conn, batch.budget_bytes());
+        let throttles = &mut self.core.throttles;
+        UnsentTokens { throttles, batch }.refund();
         let permits = batch.items.iter().map(|item| item.permit);
         let mut buckets = self
             .core
@@ -255,7 +258,7 @@ impl Requeuer<'_> {
         if let Some(index) = self.core.index_of(batch.queue_id) {
             self.requeue_unsent(cx, index, batch);
         }
-        // The subscription may continue (if the content was unreadable), and the connection's other
+        // The subscription may continue (if the node withheld the delivery), and the connection's other
         // consumers have capacity again.
         self.core.flow().refresh_consumers_of(conn);
     }
@@ -304,8 +307,10 @@ impl Requeuer<'_> {
             core.flow().on_settled(lease.consumer, lease.slot);
         }
         LeaseLog::new(core).write_returned(cx, index, &mut positions);
-        if any_requeued {
-            Trimmer::new(core).trim_after_requeue(cx, index);
+        // Trimming may deliver, and this step has no outputs.
+        let queue = core.queue(index);
+        if any_requeued && queue.settings().always_checks_overflow && queue.limits().is_over(0, 0) {
+            core.scan_later(index);
         }
     }
 }

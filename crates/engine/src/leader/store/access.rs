@@ -11,6 +11,7 @@ use super::QueueStore;
 use super::atomic::Atomic;
 use super::lease_budget::LeaseBudget;
 use super::lookup::Lookup;
+use super::route_changes::RouteChanges;
 use super::shared_changes::SharedChanges;
 use crate::leader::agenda::Agenda;
 use crate::leader::context::Space;
@@ -96,7 +97,7 @@ impl QueueStore {
         queue_bytes: usize = self.queue_bytes,
         stored: u64 = self.stored,
         catalog_lsn: Lsn = self.catalog_lsn,
-        topology_version: u64 = self.topology_version,
+        route_changes: &RouteChanges = &self.route_changes,
     }
 
     accessors! { self: &mut Self;
@@ -110,6 +111,7 @@ impl QueueStore {
         dead_letter_reports_mut: &mut DeadLetterReports = &mut self.dead_letter_reports,
         shared_mut: &mut SharedChanges = &mut self.shared,
         policy_lease_mut: &mut PolicyLease = &mut self.policy_lease,
+        route_changes_mut: &mut RouteChanges = &mut self.route_changes,
         record_mut: &mut Vec<u8> = &mut self.record,
         atomic_mut: &mut Atomic = &mut self.atomic,
     }

@@ -234,6 +234,13 @@ impl Journal for BufferedJournal<'_> {
         }
     }
 
+    fn cached_range(&mut self, at: Lsn, len: u32) -> Option<core::ops::Range<u64>> {
+        if is_relative(at) {
+            return Some(at.0..at.0 + u64::from(len));
+        }
+        self.journal.cached_range(at, len)
+    }
+
     fn write_page(&mut self, page: &[u8]) -> Option<PageSlot> {
         self.journal.write_page(page)
     }

@@ -43,7 +43,7 @@ pub(crate) struct LeaseLog<'a> {
 }
 
 impl LeaseLog<'_> {
-    /// Writes a `Failed`, `Postponed` or `Extended` record: positions and a time for each.
+    /// Writes a record such as `Failed` or `Extended`: positions and a time for each.
     pub(crate) fn write_timed(
         &mut self,
         cx: &mut Cx<'_>,

@@ -16,6 +16,7 @@ use super::ledgers::Ledgers;
 use super::recorder::Recorder;
 use crate::leader::context::Cx;
 use crate::leader::paging::prefetch::Prefetcher;
+use crate::leader::queue::activity::timing::TimingWatch;
 use crate::leader::queue::leases::retry::RetryRules;
 use crate::leader::x_death::death::Reason;
 use crate::record::image::Image;
@@ -51,6 +52,7 @@ impl Messages<'_> {
         reason: DepartureReason,
     ) {
         for slots in slots.chunks(POSITIONS_MAX) {
+            TimingWatch::on_departure(self.store.queue_mut(index), slots);
             let mut positions = core::mem::take(&mut self.store.positions);
             positions.clear();
             let mut has_dedup_key = false;
@@ -140,6 +142,7 @@ impl Messages<'_> {
             .lifetime_from(cx.now, None, &self.store.config);
         let mut bytes_left = MEASURED_BYTES_MAX;
         for slots in slots.chunks(POSITIONS_MAX) {
+            TimingWatch::on_departure(self.store.queue_mut(from), slots);
             let (mut old, mut new) = (Vec::new(), Vec::new());
             for &slot in slots {
                 let position = self.store.queue(to).next_position();

@@ -12,6 +12,7 @@ pub(crate) mod ledgers;
 pub(crate) mod lookup;
 pub(crate) mod messages;
 pub(crate) mod recorder;
+pub(crate) mod route_changes;
 pub(crate) mod schedules;
 pub(crate) mod shared_changes;
 
@@ -25,6 +26,7 @@ use self::accounting::Accounting;
 use self::atomic::{Atomic, AtomicBudget, AtomicStep};
 use self::guard::{ChangedQueues, QueueGuard};
 use self::lease_budget::{LeaseBudget, limit_bytes};
+use self::route_changes::RouteChanges;
 use self::shared_changes::SharedChanges;
 use crate::leader::agenda::Agenda;
 use crate::leader::context::{Cx, Space};
@@ -83,8 +85,7 @@ pub(crate) struct QueueStore {
 
     /// The log position after the newest record that changed a queue, an exchange or a binding.
     catalog_lsn: Lsn,
-    /// Incremented whenever an exchange, a binding or a queue is created or deleted.
-    topology_version: u64,
+    route_changes: RouteChanges,
     shared: SharedChanges,
     policy_lease: PolicyLease,
 
@@ -119,7 +120,7 @@ impl QueueStore {
             queue_bytes: 0,
             stored: 0,
             catalog_lsn: cx.journal.end(),
-            topology_version: 0,
+            route_changes: RouteChanges::default(),
             shared: SharedChanges::default(),
             policy_lease: PolicyLease::default(),
             record: Vec::new(),
@@ -180,11 +181,14 @@ impl QueueStore {
         }
         match record {
             CatalogRecord::Queue(queue) => {
-                self.topology_version += u64::from(self.state.queues.index_of(queue.id).is_none());
+                if self.state.queues.index_of(queue.id).is_none() {
+                    self.route_changes.add(queue.id);
+                }
             }
-            CatalogRecord::Parameter(_)
-            | CatalogRecord::QueueDeleted { .. }
-            | CatalogRecord::Topology(_) => self.topology_version += 1,
+            // A policy can set an alternate exchange.
+            CatalogRecord::Parameter(_) => self.route_changes.add_for_all(),
+            CatalogRecord::QueueDeleted { .. } => self.route_changes.on_other_change(),
+            CatalogRecord::Topology(record) => self.route_changes.on_topology(record),
             CatalogRecord::Config(_)
             | CatalogRecord::Shard { .. }
             | CatalogRecord::ApiKey(_)
@@ -246,7 +250,7 @@ impl QueueStore {
             TenantGate(queue).catch_up(self.metrics.now);
         }
         queue.sweep();
-        queue.follow_leases(self.metrics.now);
+        queue.follow_work(self.metrics.now);
         let may_reorder = queue.awaits_empty && queue.messages() == 0;
         let wait = ReadWait::of(&self.storage.fetches, index, queue, self.metrics.now);
         self.agenda.paging.note(index, queue, &self.config, wait);

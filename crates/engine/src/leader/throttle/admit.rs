@@ -236,6 +236,9 @@ impl ThrottleGate<'_> {
     /// overlapping throttle may have used it up. This creates the first such bucket, so that the
     /// message can wait for it.
     fn add_first_missing(&mut self, now: Millis, first: usize, scratch: &mut Scratch) {
+        if let Some(tokens) = &mut self.throttles.tokens {
+            tokens.delays.on_buckets_needed(scratch.wanted.len());
+        }
         let wanted = scratch.wanted.iter_mut().skip(first);
         for wanted in wanted.filter(|it| it.bucket.is_none()) {
             let key = wanted.key(&scratch.bytes);

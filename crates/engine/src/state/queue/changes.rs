@@ -102,6 +102,9 @@ impl QueueState {
             entry.flags = entry.flags.with(Flags::DEDUP);
         }
         self.keys.at_mut(entry.lane).weight = image.key_weight.max(1);
+        if image.has_consumer_delay {
+            self.timings.set(slot, image.due.map(Timing::ConsumerDelay));
+        }
         if let Some(end) = image.lease {
             self.timings.set(slot, Some(Timing::LeasedUntil(end)));
         }
@@ -127,6 +130,7 @@ impl QueueState {
             }
             LeaseChange::Requeued => None,
             LeaseChange::Postponed(due) => Some(Timing::Due(due)),
+            LeaseChange::ConsumerDelay(due) => Some(Timing::ConsumerDelay(due)),
             LeaseChange::Returned => {
                 entry.deliveries = entry.deliveries.saturating_sub(1);
                 None

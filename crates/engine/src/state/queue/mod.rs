@@ -125,6 +125,8 @@ impl Lazy<Copies> {
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Timing {
     Due(Millis),
+    /// A due time that holds only in this queue.
+    ConsumerDelay(Millis),
     LeasedUntil(Millis),
 }
 
@@ -362,7 +364,7 @@ impl QueueState {
 
     pub(crate) fn due(&self, slot: Slot) -> Option<Millis> {
         match self.timings.get(slot)? {
-            Timing::Due(at) => Some(at),
+            Timing::Due(at) | Timing::ConsumerDelay(at) => Some(at),
             Timing::LeasedUntil(_) => None,
         }
     }
@@ -370,8 +372,12 @@ impl QueueState {
     pub(crate) fn lease_end(&self, slot: Slot) -> Option<Millis> {
         match self.timings.get(slot)? {
             Timing::LeasedUntil(at) => Some(at),
-            Timing::Due(_) => None,
+            Timing::Due(_) | Timing::ConsumerDelay(_) => None,
         }
+    }
+
+    fn has_consumer_delay(&self, slot: Slot) -> bool {
+        matches!(self.timings.get(slot), Some(Timing::ConsumerDelay(_)))
     }
 
     /// The hash of a message's ordering key.

@@ -33,7 +33,7 @@ impl Moving {
             key: key.name.clone(),
             priority: key.priority,
             group: queue.group(slot),
-            due: queue.due(slot),
+            due: queue.due(slot).filter(|_| !queue.has_consumer_delay(slot)),
             body: queue.transient.of(entry).map(Bytes::copy_from_slice),
             is_spilled: queue.is_spilled(slot),
             unclassified: queue.unclassified.get(&slot).cloned(),

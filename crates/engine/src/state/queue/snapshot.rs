@@ -133,6 +133,7 @@ impl QueueState {
             failures: entry.failures,
             redrives: entry.redrives,
             due: self.due(slot),
+            has_consumer_delay: self.has_consumer_delay(slot),
             lease: self.lease_end(slot).filter(|_| is_committed),
             group: self.group(slot),
             dedup: entry.flags.has(Flags::DEDUP),

@@ -1,6 +1,7 @@
 //! Postponements, and the cooldowns of fairness keys.
 
 use tanda_model::manage::controls::ControlChange::{Pause, Resume};
+use tanda_model::manage::work::SampleTimingFaults;
 use tanda_model::{LeaseMode, Settlement, Span};
 
 use crate::scenarios::broker::{Broker, NACK, NOT_LEASED, OK, job};
@@ -34,6 +35,60 @@ fn a_postponed_message_uses_no_attempt_and_keeps_its_group_across_restarts() {
         b.advance(100);
     }
     assert_eq!(b.take_all("jobs"), "a1 a2");
+}
+
+#[test]
+fn a_postponed_message_is_ready_as_a_dead_letter_and_a_reminder_is_not() {
+    for limit in ["message-ttl=1000", "max-length=0 overflow=drop-head"] {
+        for (has_snapshot, restarts) in [(false, false), (false, true), (true, true)] {
+            let mut b = with_jobs("dead-letter-queue=true dead-letter-on=all", "a1");
+            b.take("jobs", postpone(60_000, false));
+            b.send(&[job("reminder").delay(60_000)]);
+            if has_snapshot {
+                b.snapshot();
+            }
+            if restarts {
+                b.restart(0);
+            }
+            b.change("jobs", limit).unwrap();
+            b.advance(1_000);
+            assert_eq!(b.counts("jobs.dlq").ready, 1, "{limit}");
+            b.restart(0);
+            assert_eq!(b.take_all("jobs.dlq"), "a1", "{limit}");
+        }
+    }
+}
+
+#[test]
+fn a_job_that_is_postponed_without_end_is_reported_until_it_leaves() {
+    let count = |b: &mut Broker| {
+        Some(
+            b.call(SampleTimingFaults { from: 0 })
+                .part
+                .pop()?
+                .postponed?
+                .count,
+        )
+    };
+    for (settings, expected) in [
+        ("", Some(6)),
+        ("message-ttl=60000", None),
+        ("max-wait=60000", None),
+    ] {
+        let mut b = Broker::with_settings(settings);
+        for number in 0..100 {
+            b.send(&[job(&format!("once{number}"))]);
+            b.take("jobs", postpone(50_000, false));
+        }
+        b.send(&[job("endless")]);
+        for _ in 0..6 {
+            b.take("jobs", postpone(100, false));
+            b.advance(100);
+        }
+        assert_eq!(count(&mut b), expected, "{settings}");
+        assert_eq!(b.take_all("jobs"), "endless");
+        assert_eq!(count(&mut b), None);
+    }
 }
 
 #[test]

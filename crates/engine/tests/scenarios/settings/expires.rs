@@ -36,6 +36,31 @@ fn the_time_counts_from_the_end_of_the_last_lease() {
 }
 
 #[test]
+fn the_time_counts_from_the_latest_due_time() {
+    for settings in ["expires=1000", "expires=1000 ordering=queue"] {
+        for restarts in [false, true] {
+            let mut b = Broker::with_settings(settings);
+            b.send(&[job("a"), job("b").delay(7_000), job("c").delay(3_000)]);
+            b.advance(2_000);
+            if restarts {
+                b.restart(0);
+            }
+            b.advance(5_000);
+            assert_expires_in(&mut b, 1_000);
+        }
+    }
+}
+
+#[test]
+fn a_postponed_message_keeps_its_queue_until_it_is_removed() {
+    let mut b = Broker::with_settings("expires=1000 message-ttl=5000 dead-letter-queue=false");
+    b.send(&[job("a")]);
+    b.take("jobs", super::cooldowns::postpone(60_000, false));
+    b.advance(5_000);
+    assert_expires_in(&mut b, 1_000);
+}
+
+#[test]
 fn an_import_and_its_check_use_the_queue() {
     let mut b = Broker::with_settings("expires=1000 dead-letter-queue=true");
     for name in ["jobs", "jobs.dlq"] {

@@ -268,3 +268,38 @@ fn the_totals_count_the_messages_of_a_queue_that_is_gone() {
         assert_eq!(counts.collect::<Vec<_>>(), logged);
     }
 }
+
+#[test]
+fn a_throttled_no_ack_delivery_leaves_only_when_it_is_sent() {
+    let mut b = Broker::with_settings("delivery-limit=0");
+    b.throttled(
+        "idle",
+        "jobs",
+        Some(0),
+        &[crate::scenarios::throttles::per("api", 9, 1_000)],
+    );
+    let worker = b.worker_as("w", "jobs", None, LeaseMode::NoAck);
+    b.h.holds_deliveries = true;
+    b.send(&[job("a")]);
+    b.undelivered(worker);
+    b.run();
+    assert_eq!(b.got(), ["w: a"]);
+    b.ack("jobs", ["a"]);
+    let ledger = b.read_ledger("jobs").unwrap().ledger;
+    assert_eq!(
+        ledger.departed(tanda_model::DepartureReason::DeliveredNoAck),
+        1
+    );
+}
+
+#[test]
+fn unsent_messages_over_the_length_limit_reach_a_free_consumer() {
+    let mut b = Broker::with_settings("max-length=1 overflow=drop-head overflow-check=always");
+    let first = b.worker_as("first", "jobs", Some(2), LeaseMode::Connection);
+    b.send(&[job("a")]);
+    b.send(&[job("b")]);
+    b.worker_as("free", "jobs", None, LeaseMode::NoAck);
+    b.undelivered(first);
+    b.disconnect(first);
+    assert_eq!(b.got(), ["free: a b"]);
+}

@@ -174,3 +174,14 @@ fn a_job_blocks_its_key_only_at_the_limit_and_with_messages_ready() {
     let expected = [(b.id("a1"), 15), (b.id("b1"), 5)];
     assert_eq!(jobs.map(|it| (it.id, it.age_ms)), expected);
 }
+
+#[test]
+fn a_key_that_only_scheduled_messages_have_is_not_unmatched() {
+    for (header, expected) in [("x-schedule", None), ("x-shedule", Some(KeyUse::Ordering))] {
+        let mut b = Broker::with_settings(&format!(
+            "ordering-key=header:{header} missing-ordering-key=unordered"
+        ));
+        (0..20).for_each(|it| b.send(&[job(&it.to_string())]));
+        assert_eq!(unmatched(&mut b), expected);
+    }
+}

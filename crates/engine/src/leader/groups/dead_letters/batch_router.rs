@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use tanda_model::GroupId;
 use tanda_model::cluster::call::{Arrival, Letter};
-use tanda_model::dead_letter::relay::{Batch, Outcome};
+use tanda_model::dead_letter::relay::{Batch, Outcome, RouteVersion};
 
 use super::arrivals::Arrivals;
 use super::relay::Recipients;
@@ -34,12 +34,13 @@ pub(crate) struct Part {
 
 impl BatchRouter<'_> {
     /// Returns the outcomes in this engine's queues, and the parts for other groups. Both are empty
-    /// if the batch must be sent again.
+    /// if the batch must be sent again. Returns `None` if a letter has a newer route than `known`.
     pub(crate) fn route(
         &mut self,
         cx: &mut Cx<'_>,
         batch: Batch<Letter>,
-    ) -> (Vec<Outcome>, BTreeMap<GroupId, Part>) {
+        known: Option<RouteVersion>,
+    ) -> Option<(Vec<Outcome>, BTreeMap<GroupId, Part>)> {
         let (mut outcomes, mut parts) = (Vec::new(), BTreeMap::new());
         // A route may depend on an alternate exchange that a policy is about to set.
         let policies = &self.core.store.agenda().policies;
@@ -48,7 +49,7 @@ impl BatchRouter<'_> {
             .iter()
             .any(|it| policies.is_walking_exchanges(it.vhost))
         {
-            return (outcomes, parts);
+            return Some((outcomes, parts));
         }
         for (letter, options) in batch.items.into_iter().zip(batch.options) {
             let mut routed = LetterRouter::new(
@@ -56,8 +57,12 @@ impl BatchRouter<'_> {
                 &mut self.core.consumers,
                 self.routes,
                 self.watches,
+                known,
             )
             .route(cx, letter, options);
+            if routed.has_new_route {
+                return None;
+            }
             let mut by_group = BTreeMap::<_, Vec<_>>::new();
             for target @ (id, _) in core::mem::take(&mut routed.arrival.queues) {
                 let placement = self
@@ -94,6 +99,6 @@ impl BatchRouter<'_> {
             own.recipients
                 .merge(answers.into_iter().map(Some), &mut outcomes);
         }
-        (outcomes, parts)
+        Some((outcomes, parts))
     }
 }

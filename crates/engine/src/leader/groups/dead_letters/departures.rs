@@ -52,7 +52,8 @@ impl DepartureSender<'_> {
     }
 
     fn send_batch(&mut self, cx: &mut Cx<'_>, index: QueueIndex) {
-        let version = (!self.store.is_data_group()).then_some(self.store.topology_version());
+        let version =
+            (!self.store.is_data_group()).then_some(self.store.route_changes().version().changes);
         let Some(mut attempt) = self
             .waiting(index)
             .next_attempt(cx.now, BATCH_LETTERS, version)
@@ -83,12 +84,12 @@ impl DepartureSender<'_> {
             .then_some(departure.stamp);
         self.waiting(index).in_flight = Some(departure.stamp);
         self.departures.in_flight_bytes += departure.bytes;
-        (self.calls).call(
-            cx,
-            GroupId::META,
-            CallKind::relay(batch),
-            CallPurpose::Depart(departure),
-        );
+        let known = self.waiting(index).known_routes();
+        let call = match known.filter(|_| self.store.config().supports(Feature::RouteVersions)) {
+            Some(known) => CallKind::RelayIfUnchanged(Box::new(batch), known),
+            None => CallKind::relay(batch),
+        };
+        (self.calls).call(cx, GroupId::META, call, CallPurpose::Depart(departure));
     }
 
     /// Shortens the attempt to one batch, and settles its letters that need no other group.
@@ -147,6 +148,10 @@ impl DepartureSender<'_> {
         let waiting = self.waiting(index);
         if waiting.in_flight.take_if(|it| *it == sent.stamp).is_none() {
             return;
+        }
+        if let Some(ReturnKind::RoutesChanged(version)) = result {
+            waiting.sweep.on_routes_changed(version);
+            return self.departures.list(sent.queue);
         }
         let waiters: Vec<_> = sent
             .letters

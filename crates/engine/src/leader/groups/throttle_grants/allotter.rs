@@ -14,9 +14,9 @@ use crate::leader::context::Cx;
 use crate::throttle::allotments::ALLOTTED_MAX;
 use crate::throttle::entry::Throttle;
 use crate::throttle::history::NextAvailable;
-use crate::throttle::tokens::USE_MS;
+use crate::throttle::term::TERM_MS_MIN;
 
-/// The interval of renewals. It leaves two of them time to complete within `USE_MS`.
+/// The interval of renewals. It leaves two of them time to complete within a term.
 const RENEW_MS: u64 = 250;
 /// The pause of a group that waits for others to return tokens.
 const POLL_MS: u64 = 50;
@@ -91,7 +91,7 @@ impl Allotter<'_> {
 
         // The new charge precedes the refund, so that no prefix of the log lacks the kept tokens.
         let tokens = |count| u32::try_from(count).unwrap_or(u32::MAX);
-        let id = (count > 0).then(|| self.0.open_grant(cx, bucket, tokens(count)));
+        let id = (count > 0).then(|| self.0.open_grant(cx, bucket, tokens(count), TERM_MS_MIN));
         if let Some(it) = ask.held {
             self.0.end_grant(cx, it.id, tokens(used));
         }
@@ -118,7 +118,7 @@ impl Allotter<'_> {
     ) -> u64 {
         let grantor = &mut *self.0.grantor;
         let demands = grantor.demands.0.entry(bucket).or_default();
-        let (tokens, until) = (tokens.into(), now.after_ms(USE_MS));
+        let (tokens, until) = (tokens.into(), now.after_ms(TERM_MS_MIN));
         demands.insert(group, Demand { tokens, until });
         // The groups that wait for single-use tokens, and this group's own queues, need a part too.
         let line = grantor.lines.get(&bucket).into_iter().flatten();

@@ -5,7 +5,7 @@
 
 pub(crate) mod allotter;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use tanda_model::cluster::call::{Ask, CallKind, Grant, ReturnKind, TokenRequest};
 use tanda_model::{Feature, GroupId, KeyPart, Millis, ThrottleSpec};
@@ -19,10 +19,11 @@ use crate::throttle::buckets::BucketKey;
 use crate::throttle::history::NextAvailable;
 use crate::throttle::permits::Outcome;
 use crate::throttle::registry::Throttles;
-use crate::throttle::tokens::{SEND_MS, USE_MS};
+use crate::throttle::term::{TERM_MS_MAX, TERM_MS_MIN};
 
-/// After this time no token of a grant can be used or sent any more, even on a slower clock.
-const OPEN_MS: u64 = USE_MS + SEND_MS + 100;
+/// After this part of its term, no token can be used or sent any more, even on a slower clock.
+const OPEN_PERCENT: u64 = 210;
+const SWEEP_MS: u64 = 2_100;
 /// The pause of a group whose bucket depends on tokens that others have not reported.
 const RETRY_MS: u64 = 10;
 /// How late a group may ask again without losing its turn.
@@ -33,8 +34,10 @@ const TOKENS_MAX: u32 = 64 << 10;
 #[derive(Debug, Default)]
 pub(crate) struct Grantor {
     declared: BTreeMap<GroupId, Vec<ThrottleSpec>>,
-    /// By id, which is in the order of their ends.
+    /// By id.
     open: BTreeMap<u64, OpenGrant>,
+    /// The end and the id of each.
+    ends: BTreeSet<(Millis, u64)>,
     next_id: u64,
     /// The groups that wait for a bucket, in order.
     lines: BTreeMap<u32, VecDeque<Turn>>,
@@ -49,6 +52,13 @@ struct OpenGrant {
     permits: Vec<u32>,
 }
 
+/// The group that asks for tokens, and their term.
+#[derive(Clone, Copy)]
+struct Requester {
+    group: GroupId,
+    term_ms: u64,
+}
+
 /// A group's place in a line, which it loses unless it asks again before `until`.
 #[derive(Debug)]
 struct Turn {
@@ -58,16 +68,18 @@ struct Turn {
 
 impl Grantor {
     pub(crate) fn next_time(&self) -> Option<Millis> {
-        self.open.first_key_value().map(|(_, grant)| grant.ends_at)
+        self.ends.first().map(|(at, _)| *at)
     }
 
     /// Whether a group that would have to wait for `wait_ms` gets tokens now. Otherwise it keeps
     /// its place in the bucket's line.
-    fn take_turn(&mut self, now: Millis, bucket: u32, group: GroupId, wait_ms: u64) -> bool {
+    fn take_turn(&mut self, now: Millis, bucket: u32, requester: Requester, wait_ms: u64) -> bool {
+        let Requester { group, term_ms } = requester;
         let line = self.lines.entry(bucket).or_default();
         line.retain(|it| now < it.until);
         let is_served = wait_ms == 0 && line.front().is_none_or(|it| it.group == group);
-        let until = now.after_ms(wait_ms.saturating_add(TURN_MS));
+        // A slow group also needs longer to ask again.
+        let until = now.after_ms(wait_ms.saturating_add(TURN_MS + term_ms - TERM_MS_MIN));
         match line.iter_mut().find(|it| it.group == group) {
             _ if is_served => _ = line.pop_front(),
             Some(turn) => turn.until = until,
@@ -100,7 +112,12 @@ impl Granting<'_> {
     /// Reopens the grants that the previous leader had not ended.
     pub(crate) fn start_tokens(&mut self, cx: &mut Cx<'_>, granted: Vec<(u32, u64)>) {
         for (bucket, count) in granted {
-            self.open_grant(cx, bucket, u32::try_from(count).unwrap_or(u32::MAX));
+            self.open_grant(
+                cx,
+                bucket,
+                u32::try_from(count).unwrap_or(u32::MAX),
+                self.throttles.term_ms_max,
+            );
             self.throttles
                 .buckets
                 .change(bucket, crate::throttle::history::History::refund);
@@ -110,7 +127,13 @@ impl Granting<'_> {
         }
     }
 
-    pub(crate) fn grant_tokens(&mut self, cx: &mut Cx<'_>, request: TokenRequest) -> ReturnKind {
+    pub(crate) fn grant_tokens(
+        &mut self,
+        cx: &mut Cx<'_>,
+        request: TokenRequest,
+        term_ms: u64,
+    ) -> ReturnKind {
+        let term_ms = term_ms.clamp(TERM_MS_MIN, TERM_MS_MAX);
         let group = request.group;
         if let Some(declared) = request.declared {
             self.redeclare(cx.now, group, declared);
@@ -124,7 +147,7 @@ impl Granting<'_> {
         let mut left = TOKENS_MAX;
         let asks = request.asks.iter();
         let grants = asks
-            .map(|ask| self.grant(cx, group, ask, &mut left))
+            .map(|ask| self.grant(cx, Requester { group, term_ms }, ask, &mut left))
             .collect();
         ReturnKind::Granted(grants, is_unknown)
     }
@@ -148,7 +171,7 @@ impl Granting<'_> {
         }
     }
 
-    fn grant(&mut self, cx: &mut Cx<'_>, group: GroupId, ask: &Ask, left: &mut u32) -> Grant {
+    fn grant(&mut self, cx: &mut Cx<'_>, requester: Requester, ask: &Ask, left: &mut u32) -> Grant {
         let Some(bucket) = (*left > 0).then(|| self.bucket_of(ask)).flatten() else {
             return Grant::Wait { ms: RETRY_MS };
         };
@@ -158,7 +181,7 @@ impl Granting<'_> {
             NextAvailable::At(at) => now.until(at),
             NextAvailable::OnRelease => RETRY_MS,
         };
-        if !self.grantor.take_turn(now, bucket, group, wait_ms) {
+        if !self.grantor.take_turn(now, bucket, requester, wait_ms) {
             throttles.follow(bucket, now);
             let ms = if wait_ms == 0 { RETRY_MS } else { wait_ms };
             return Grant::Wait { ms };
@@ -166,7 +189,7 @@ impl Granting<'_> {
         let available = u32::try_from(throttles.available(bucket, now)).unwrap_or(u32::MAX);
         let count = ask.tokens.min(available).min(*left);
         *left -= count;
-        let id = self.open_grant(cx, bucket, count);
+        let id = self.open_grant(cx, bucket, count, requester.term_ms);
         Grant::Tokens { id, count }
     }
 
@@ -188,7 +211,11 @@ impl Granting<'_> {
     }
 
     /// Logs tokens as charged, and returns the id of their grant.
-    fn open_grant(&mut self, cx: &mut Cx<'_>, bucket: u32, count: u32) -> u64 {
+    fn open_grant(&mut self, cx: &mut Cx<'_>, bucket: u32, count: u32, term_ms: u64) -> u64 {
+        if term_ms > self.throttles.term_ms_max {
+            self.throttles
+                .write_term(&mut cx.writer(self.store.record_mut()), term_ms);
+        }
         let mut take = |_| {
             self.throttles.reserve(bucket, cx.now);
             self.throttles.permits.grant([bucket].into_iter())
@@ -204,7 +231,8 @@ impl Granting<'_> {
         let grantor = &mut self.grantor;
         grantor.next_id += 1;
         let id = (self.calls.epoch << 32).wrapping_add(grantor.next_id);
-        let ends_at = cx.now.after_ms(OPEN_MS);
+        let ends_at = cx.now.after_ms(term_ms * OPEN_PERCENT / 100);
+        grantor.ends.insert((ends_at, id));
         grantor.open.insert(
             id,
             OpenGrant {
@@ -217,9 +245,13 @@ impl Granting<'_> {
     }
 
     fn end_grant(&mut self, cx: &mut Cx<'_>, id: u64, used: u32) {
-        let Some(OpenGrant { permits, .. }) = self.grantor.open.remove(&id) else {
+        let Some(OpenGrant {
+            permits, ends_at, ..
+        }) = self.grantor.open.remove(&id)
+        else {
             return;
         };
+        self.grantor.ends.remove(&(ends_at, id));
         let (throttles, mut permits) = (&mut self.throttles, permits.into_iter());
         let sent = permits.by_ref().take(used as usize);
         let mut buckets = throttles.end_permits(cx.now, sent, Outcome::Sent);
@@ -230,16 +262,23 @@ impl Granting<'_> {
     }
 
     pub(crate) fn run_grantor(&mut self, cx: &mut Cx<'_>) {
-        while let Some((id, grant)) = self.grantor.open.first_key_value()
-            && grant.ends_at <= cx.now
+        while let Some(&(ends_at, id)) = self.grantor.ends.first()
+            && ends_at <= cx.now
         {
-            self.end_grant(cx, *id, u32::MAX);
+            self.end_grant(cx, id, u32::MAX);
         }
         let grantor = &mut self.grantor;
         if grantor.sweep_at <= cx.now {
-            grantor.sweep_at = cx.now.after_ms(OPEN_MS);
+            grantor.sweep_at = cx.now.after_ms(SWEEP_MS);
             (grantor.lines).retain(|_, line| line.iter().any(|it| cx.now < it.until));
             grantor.demands.expire(cx.now);
+            // The next leader must wait only for the rest of the longest grant.
+            let left_ms = grantor.ends.last().map_or(0, |(at, _)| cx.now.until(*at));
+            let term_ms = (left_ms * 100).div_ceil(OPEN_PERCENT).max(TERM_MS_MIN);
+            if term_ms < self.throttles.term_ms_max {
+                self.throttles
+                    .write_term(&mut cx.writer(self.store.record_mut()), term_ms);
+            }
         }
     }
 
@@ -248,15 +287,12 @@ impl Granting<'_> {
             .throttles
             .take_token_request(cx.now, self.store.config().group)
         {
-            self.calls.call(
-                cx,
-                GroupId::META,
-                CallKind::Tokens(request),
-                CallPurpose::Tokens,
-            );
+            self.calls
+                .call(cx, GroupId::META, request, CallPurpose::Tokens);
         }
         let config = self.store.config();
         if let Some(tokens) = &mut self.throttles.tokens {
+            tokens.has_terms = config.supports(Feature::TokenTerms);
             tokens.allotments.are_supported = config.supports(Feature::Allotments);
         }
         let asks = self.throttles.take_allotment_asks(cx.now);
@@ -273,13 +309,7 @@ impl Granting<'_> {
         } else {
             Vec::new()
         };
-        let throttles = &mut *self.throttles;
-        if let Some(tokens) = &mut throttles.tokens {
-            let buckets = tokens
-                .allotments
-                .on_answers(now, answers, &throttles.buckets);
-            throttles.follow_buckets(now, buckets);
-        }
+        self.throttles.on_allotted(now, answers);
         self.store.agenda_mut().gets.on_tokens();
     }
 

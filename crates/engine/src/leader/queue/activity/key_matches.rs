@@ -1,8 +1,9 @@
 //! Finds the keys of a queue for which no message has a value.
 
-use tanda_model::Ordering;
 use tanda_model::manage::outcomes::{KeyUse, UnmatchedKey};
+use tanda_model::schedule::{NAME_HEADER, TIME_HEADER};
 use tanda_model::settings::QueueSettings;
+use tanda_model::{KeyPart, Ordering};
 
 use crate::leader::queue::Queue;
 use crate::leader::queue::incoming::{Incoming, MessageKeys, Origin};
@@ -100,7 +101,7 @@ impl KeyMatches {
             .zip(Self::settings_of(queue.settings()));
         let applies = |number| queue.throttled.applying().any(|it| it.0 == number);
         let mut throttles = this.throttles.iter().filter(|it| applies(it.0));
-        keys.filter(|(_, is_set)| *is_set)
+        keys.filter(|((key, _), is_set)| *is_set && !is_for_schedules(queue.settings(), key))
             .find_map(|((key, misses), _)| unmatched(key, misses, MESSAGES_MIN))
             .or_else(|| {
                 throttles.find_map(|(_, name, misses)| {
@@ -116,5 +117,19 @@ impl KeyMatches {
 
     fn of(queue: &mut Queue) -> Option<&mut Self> {
         Some(queue.activity.as_mut()?.key_matches.get_or_insert_default())
+    }
+}
+
+/// Only scheduled messages have such a key, and the first may be months away.
+fn is_for_schedules(settings: &QueueSettings, key: &KeyUse) -> bool {
+    let is_scheduled = |name: &str| [NAME_HEADER, TIME_HEADER].contains(&name);
+    let has_part = |parts: &[KeyPart]| parts.iter().any(|it| is_scheduled(&it.name));
+    match key {
+        KeyUse::Fairness => settings.fairness_key.as_deref().is_some_and(is_scheduled),
+        KeyUse::Ordering => {
+            matches!(&settings.ordering, Ordering::Key { key, .. } if has_part(key))
+        }
+        KeyUse::Dedup => settings.dedup_key.as_deref().is_some_and(has_part),
+        KeyUse::Throttle(_) => false,
     }
 }

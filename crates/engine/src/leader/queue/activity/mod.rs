@@ -4,6 +4,7 @@ pub(crate) mod jobs;
 pub(crate) mod key_matches;
 mod served_keys;
 pub(crate) mod tally;
+pub(crate) mod timing;
 pub(crate) mod trend;
 
 use tanda_model::manage::monitor::{Counter, Readings, Served};
@@ -11,6 +12,7 @@ use tanda_model::{DeadLetterReason, Meter, Millis, PublishError, Reading};
 
 use self::jobs::Jobs;
 use self::key_matches::KeyMatches;
+use self::timing::TimingWatch;
 use self::trend::{Level, Trend};
 use super::Queue;
 
@@ -84,6 +86,7 @@ pub(crate) struct Activity {
     history_since: Millis,
     jobs: Option<Box<Jobs>>,
     key_matches: Option<Box<KeyMatches>>,
+    timing: Option<Box<TimingWatch>>,
 }
 
 impl Activity {
@@ -105,6 +108,7 @@ impl Activity {
             trend: Trend::new(now, Level::of(queue)),
             jobs: None,
             key_matches: None,
+            timing: None,
         })
     }
 
@@ -171,6 +175,7 @@ impl Activity {
         let meters = size_of_val(self.meters.counters.as_slice());
         let key_matches = self.key_matches.as_ref().map_or(0, |it| it.memory_bytes());
         let jobs = self.jobs.as_ref().map_or(0, |it| it.memory_bytes());
-        size_of::<Self>() + meters + key_matches + jobs
+        let timing = self.timing.as_ref().map_or(0, |it| it.memory_bytes());
+        size_of::<Self>() + meters + key_matches + jobs + timing
     }
 }

@@ -82,6 +82,20 @@ impl BlockedLists {
         });
     }
 
+    /// The first `most` letters of all lists from a position on, in order.
+    pub(super) fn positions(&self, from: u64, most: usize) -> impl Iterator<Item = u64> {
+        let mut first = BTreeSet::new();
+        for list in self.lists.values() {
+            for position in list.positions.range(from..).take(most) {
+                first.insert(*position);
+                if first.len() > most && first.pop_last() == Some(*position) {
+                    break;
+                }
+            }
+        }
+        first.into_iter()
+    }
+
     /// The problem of the oldest letter.
     pub(super) fn problem(&self) -> Option<DeadLetterProblem> {
         let oldest = self.lists.values().min_by_key(|it| it.positions.first());

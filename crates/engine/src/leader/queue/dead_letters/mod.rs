@@ -4,5 +4,6 @@ pub(crate) mod backlog;
 mod blocked;
 pub(crate) mod outgoing;
 pub(crate) mod rules;
+mod sweep;
 pub(crate) mod waiter;
 pub(crate) mod waiting;

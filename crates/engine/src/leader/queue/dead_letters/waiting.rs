@@ -2,15 +2,16 @@
 //!
 //! New letters alternate with retries. A retry takes the first letters that wait for one obstacle,
 //! so its cost does not grow with the backlog. Once a second, probes try some of the others, whose
-//! routes may have changed.
+//! routes may have changed. An attempt that finds a new target starts a [`Sweep`].
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use tanda_model::dead_letter::relay::{BatchStamp, Obstacle, Outcome};
+use tanda_model::dead_letter::relay::{BatchStamp, Obstacle, Outcome, RouteVersion};
 use tanda_model::manage::browse::Load;
 use tanda_model::{DeadLetterProblem, Millis};
 
 use super::blocked::{BlockedLists, RETRY_MS_MAX, RETRY_MS_MIN};
+use super::sweep::Sweep;
 use super::waiter::{Waiter, WaiterState};
 
 /// The work that failed probes may cost in a second. The lower budget applies once every letter
@@ -30,6 +31,7 @@ enum AttemptKind {
     First,
     Retry(Obstacle),
     Probe,
+    Sweep(Sweep),
 }
 
 #[derive(Debug, Default)]
@@ -75,7 +77,10 @@ pub(crate) struct Waiting {
     untried: VecDeque<u64>,
     blocked: BlockedLists,
     probes: Probes,
+    pub(crate) sweep: Sweep,
     prefers_retry: bool,
+    /// Retries alternate with the attempts of a sweep.
+    may_interrupt_sweep: bool,
     /// The pause after a batch that got no answer; 0 if the last one got one.
     stall_ms: u64,
     paused_until: Millis,
@@ -141,8 +146,15 @@ impl Waiting {
     pub(crate) fn obstacles(&self, attempt: Option<&Attempt>) -> BTreeSet<Obstacle> {
         self.blocked.obstacles(match attempt.map(|it| it.kind) {
             Some(AttemptKind::Retry(obstacle)) => obstacle,
-            Some(AttemptKind::First | AttemptKind::Probe) | None => Obstacle::Other,
+            Some(AttemptKind::First | AttemptKind::Probe | AttemptKind::Sweep(_)) | None => {
+                Obstacle::Other
+            }
         })
+    }
+
+    /// `None` if no letter waits that a later one could overtake on a new route.
+    pub(crate) fn known_routes(&self) -> Option<RouteVersion> {
+        (!self.blocked.is_empty()).then_some(self.sweep.routes)
     }
 
     pub(crate) fn has_untried(&self) -> bool {
@@ -218,7 +230,9 @@ impl Waiting {
             return None;
         }
         let retry = self.blocked.next_time().map(|it| it.min(self.probes.due));
-        let due = retry.filter(|_| !self.has_untried()).unwrap_or_default();
+        let due = retry
+            .filter(|_| !self.has_untried() && !self.sweep.is_running())
+            .unwrap_or_default();
         Some(due.max(self.paused_until))
     }
 
@@ -242,7 +256,8 @@ impl Waiting {
         let mut attempt = None;
         if self.in_flight.is_none() && self.paused_until <= now {
             self.drop_tried();
-            if self.prefers_retry || !self.has_untried() {
+            attempt = self.next_of_sweep(now, most);
+            if attempt.is_none() && (self.prefers_retry || !self.has_untried()) {
                 attempt = self.next_retry(now, most, topology_version);
             }
             self.prefers_retry = attempt.is_none();
@@ -258,6 +273,26 @@ impl Waiting {
     /// Makes the next attempt of the same kind, so that it uses the content being fetched.
     pub(crate) const fn postpone(&mut self, attempt: &Attempt) {
         self.prefers_retry = !matches!(attempt.kind, AttemptKind::First);
+    }
+
+    /// The letters that the sweep has passed are still retried, so a long sweep stops no target.
+    fn next_of_sweep(&mut self, now: Millis, most: usize) -> Option<Attempt> {
+        let sweep = self.sweep;
+        let from = sweep.next_position?;
+        let retry = self.blocked.next_due(now).and_then(|(obstacle, first)| {
+            let passed = first.take(most).take_while(|it| sweep.has_passed(*it));
+            Attempt::of(AttemptKind::Retry(obstacle), passed)
+        });
+        let attempt = retry.filter(|_| self.may_interrupt_sweep).or_else(|| {
+            Attempt::of(
+                AttemptKind::Sweep(sweep),
+                self.blocked.positions(from, most),
+            )
+        });
+        if attempt.is_none() {
+            self.sweep.next_position = None;
+        }
+        attempt
     }
 
     fn next_retry(&mut self, now: Millis, most: usize, version: Option<u64>) -> Option<Attempt> {
@@ -292,8 +327,14 @@ impl Waiting {
     pub(crate) fn on_answered(&mut self, attempt: &Attempt, now: Millis, work: usize) {
         self.stall_ms = 0;
         let positions = &attempt.positions;
+        self.may_interrupt_sweep = matches!(attempt.kind, AttemptKind::Sweep(_));
         match attempt.kind {
             AttemptKind::First => self.drop_tried(),
+            AttemptKind::Sweep(sweep) => {
+                if sweep == self.sweep {
+                    self.sweep.next_position = positions.last().map(|it| it + 1);
+                }
+            }
             AttemptKind::Retry(obstacle) => self.blocked.on_retried(obstacle, positions, now),
             AttemptKind::Probe => {
                 let failed = positions.iter().filter_map(|it| self.at(*it)).count();
@@ -310,7 +351,10 @@ impl Waiting {
     }
 
     /// The queue's new settings may give any letter another route.
-    pub(crate) const fn on_settings_changed(&mut self) {
+    pub(crate) fn on_settings_changed(&mut self) {
+        if !self.blocked.is_empty() {
+            self.sweep.start();
+        }
         (self.probes.failed, self.probes.next_position) = (0, 0);
     }
 

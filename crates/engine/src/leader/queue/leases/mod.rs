@@ -266,7 +266,9 @@ impl Holder {
     pub(crate) const UNKNOWN: Self = Self(0);
     /// Like `UNKNOWN`; see [`Lease::is_reclaim`].
     pub(crate) const RECLAIM: Self = Self(1);
-    pub(crate) const FIRST: Self = Self(2);
+    /// Like `UNKNOWN`, for a no-ack delivery that has not been sent yet.
+    pub(crate) const NO_ACK: Self = Self(2);
+    pub(crate) const FIRST: Self = Self(3);
 }
 
 /// The longest lease or extension: about 317 years, so that it never ends at `Millis::NEVER`.

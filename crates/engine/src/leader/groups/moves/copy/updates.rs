@@ -48,6 +48,7 @@ const fn fields(update: &Update) -> (Kind, u64, Option<Millis>) {
         Update::Lease(at, LeaseChange::Extended(end)) => (Kind::Extended, at, Some(end)),
         Update::Lease(at, LeaseChange::Failed(due)) => (Kind::Failed, at, Some(due)),
         Update::Lease(at, LeaseChange::Postponed(due)) => (Kind::Postponed, at, Some(due)),
+        Update::Lease(at, LeaseChange::ConsumerDelay(due)) => (Kind::ConsumerDelay, at, Some(due)),
         Update::Lease(at, LeaseChange::Requeued) => (Kind::Requeued, at, None),
         Update::Lease(at, LeaseChange::Returned) => (Kind::Returned, at, None),
     }
@@ -74,6 +75,7 @@ pub(super) fn decode(
             Kind::Extended => LeaseChange::Extended(reader.millis()?),
             Kind::Failed => LeaseChange::Failed(shift(reader.millis()?)),
             Kind::Postponed => LeaseChange::Postponed(shift(reader.millis()?)),
+            Kind::ConsumerDelay => LeaseChange::ConsumerDelay(shift(reader.millis()?)),
             Kind::Requeued => LeaseChange::Requeued,
             Kind::Returned => LeaseChange::Returned,
             _ => return Err(reader.problem("a record that no copy contains")),

@@ -1,0 +1,57 @@
+//! The tokens of a delivery that a data group has leased and not yet sent.
+
+use tanda_model::{DeliveryBatch, Millis};
+
+use super::registry::Throttles;
+use super::term::{Delays, TERM_MS_MIN};
+
+pub(crate) struct UnsentTokens<'a> {
+    pub(crate) throttles: &'a mut Throttles,
+    pub(crate) batch: &'a DeliveryBatch,
+}
+
+impl UnsentTokens<'_> {
+    /// Notes the time that the delivery has taken. Returns whether the grantor still counts all its
+    /// tokens.
+    pub(crate) fn on_ready(self, now: Millis) -> bool {
+        let leased_at = self.batch.leased_at;
+        if self.throttles.tokens.is_none() || !Delays::is_slow(leased_at.until(now)) {
+            return true;
+        }
+        let mut are_counted = true;
+        let mut buckets = self.buckets();
+        buckets.dedup();
+        for bucket in buckets {
+            let throttle = self.throttles.buckets.at(bucket).throttle;
+            let window_ms = self
+                .throttles
+                .at(throttle)
+                .map_or(0, |it| it.rules.longest_ms());
+            if let Some(tokens) = &mut self.throttles.tokens {
+                tokens
+                    .delays
+                    .on_slow_delivery(now, throttle, leased_at, window_ms);
+                let send_by = tokens.send_by(bucket);
+                are_counted &= now <= send_by.unwrap_or_else(|| leased_at.after_ms(TERM_MS_MIN));
+            }
+        }
+        are_counted
+    }
+
+    /// Call before the permits end.
+    pub(crate) fn refund(self) {
+        for bucket in self.buckets() {
+            if let Some(tokens) = &mut self.throttles.tokens {
+                tokens.on_refunded(bucket);
+            }
+        }
+    }
+
+    /// Once for each token.
+    fn buckets(&self) -> Vec<u32> {
+        let items = self.batch.items.iter();
+        items
+            .flat_map(|it| self.throttles.permits.buckets_of(it.permit))
+            .collect()
+    }
+}
