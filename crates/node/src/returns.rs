@@ -1,8 +1,8 @@
 //! Returns unsent deliveries to the engine without counting an attempt.
 
 use tanda_model::{
-    ConnId, ConnRequest, DeliveryBatch, Event, Held, KvInput, Millis, ReplyTo, Request, SubId,
-    SubRequest,
+    ConnId, ConnRequest, DeliveryBatch, Event, Held, KvInput, Millis, QueueEvent, QueueRequest,
+    ReplyTo, Request, SettleBatch, SettleItem, Settlement, SubId, SubRequest, VhostId,
 };
 use tanda_wal::Disk;
 
@@ -47,6 +47,10 @@ impl<D: Disk> Node<D> {
 
     /// Requeues the unsent deliveries of a cancelled subscription.
     pub(crate) fn return_of_sub(&mut self, sub: SubId, unacked: Held) {
+        // Some of these have no lease, and would overtake the others if those were requeued.
+        if unacked == Held::Keep && self.engine.status().is_no_ack(sub) {
+            return;
+        }
         // Messages without a lease cannot be requeued, and the session still sends them.
         let is_final = |batch: &DeliveryBatch| {
             matches!(unacked, Held::Keep) && batch.items.iter().any(|item| !item.is_leased)
@@ -150,6 +154,32 @@ impl<D: Disk> Node<D> {
         for request in [drained, Request::Sub(sub, SubRequest::Grant(credit))] {
             self.with_engine(|engine, journal, out| engine.handle(now, journal, request, out));
         }
+        if self.engine.status().is_no_ack(sub) {
+            self.reject_corrupt(sub, &batch);
+        }
+    }
+
+    /// A no-ack lease never expires, and would block its ordering group or its tenant's limit.
+    fn reject_corrupt(&mut self, SubId { conn, token }: SubId, batch: &DeliveryBatch) {
+        let items = batch.items.iter().map(|it| SettleItem {
+            settlement: Settlement::Reject,
+            ..SettleItem::unsent(batch, it)
+        });
+        let rejections = QueueRequest::Settle(SettleBatch {
+            vhost: VhostId::DEFAULT,
+            data: bytes::Bytes::new(),
+            items: items.collect(),
+        });
+        let request = Request::Queue(ReplyTo { conn, token }, rejections);
+        let now = self.store.engine_now();
+        self.with_engine(|engine, journal, out| {
+            engine.handle(now, journal, request, out);
+            // The session expects no reply.
+            out.retain(|it| {
+                it.conn != conn
+                    || !matches!(it.event, Event::Queue(to, QueueEvent::Settled(_)) if to == token)
+            });
+        });
     }
 
     /// Returns all of `undelivered` to the engine.

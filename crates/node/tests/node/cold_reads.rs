@@ -260,16 +260,7 @@ fn a_cancelled_consumer_without_acks_gets_its_messages_before_the_next_reply() {
         world.events.last(),
         Some((_, Event::Admin { token: 77, .. }))
     ));
-    let mut all = numbers(&mut world, WORKER);
-    assert!(
-        all.contains(&(MESSAGES - 1)),
-        "a cached message has no lease"
-    );
-    world.subscribe(sub(OTHER, 1), "cold", None);
-    read_all(&mut world);
-    all.extend(numbers(&mut world, sub(OTHER, 1)));
-    all.sort_unstable();
-    assert!(all.into_iter().eq(0..MESSAGES));
+    assert!(numbers(&mut world, WORKER).into_iter().eq(0..MESSAGES));
 }
 
 #[test]

@@ -4,8 +4,8 @@ use std::io::ErrorKind;
 
 use crate::support::{CONSUMER, START, World, config, named, stored, sub};
 use tanda_model::{
-    AdminRequest, Event, KeyKind, KeyPart, MessageId, PublishError, PublishResult, QueueSpec,
-    Settlement, VhostId,
+    AdminRequest, Event, KeyKind, KeyPart, LeaseMode, MessageId, PublishError, PublishResult,
+    QueueSpec, Request, Settlement, SubRequest, SubscribeSpec, VhostId,
 };
 use tanda_wal::DiskCall;
 use tanda_wal::mem_disk::{Fault, MemDisk};
@@ -182,8 +182,8 @@ fn an_unreadable_content_is_tried_again_later_and_does_not_count() {
     assert_eq!(world.node.stats().unreadable_messages, 0);
 }
 
-#[test]
-fn damaged_messages_do_not_block_intact_ones() {
+/// A queue of 100 messages, of which the second and the third are damaged.
+fn with_damaged_messages() -> (World, Vec<MessageId>) {
     let mut world = World::new();
     world.create(QueueSpec {
         max_attempts: 1,
@@ -205,6 +205,27 @@ fn damaged_messages_do_not_block_intact_ones() {
         }
     }
     world.take();
+    (world, ids)
+}
+
+#[test]
+fn a_consumer_without_acks_does_not_keep_damaged_messages() {
+    let (mut world, _) = with_damaged_messages();
+    let consumer = sub(CONSUMER, 9);
+    let spec = SubscribeSpec {
+        queue: "jobs".to_owned(),
+        lease: LeaseMode::NoAck,
+        ..SubscribeSpec::default()
+    };
+    world.handle(Request::Sub(consumer, SubRequest::Subscribe(spec)));
+    world.run_until_idle();
+    assert_eq!(world.received(consumer).len(), 98);
+    assert_eq!(world.stats("jobs.dlq").counts.depth, 2);
+}
+
+#[test]
+fn damaged_messages_do_not_block_intact_ones() {
+    let (mut world, ids) = with_damaged_messages();
     let consumer = sub(CONSUMER, 9);
     // The damaged messages would take most of the consumer's credit.
     world.subscribe(consumer, "jobs", Some(3));

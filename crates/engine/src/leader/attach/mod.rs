@@ -12,7 +12,7 @@ use bytes::Bytes;
 use tanda_model::ids::QueueIndex;
 use tanda_model::{
     AttachedConsumer, AttachedWatch, Attachment, ConnId, ConsumerState, Event, ExchangeKind, Held,
-    HeldLease, LeaseMode, Millis, QueueEvent, SubId, SubscriptionEnd, WatchEvent,
+    LeaseMode, Millis, QueueEvent, SubId, SubscriptionEnd, WatchEvent,
 };
 
 use self::client_log::ClientLog;
@@ -126,7 +126,7 @@ impl Connections<'_> {
         let consumer =
             (self.core.consumers).insert_numbered(sub, index, options, it.state, it.number);
         if it.spec.lease != LeaseMode::Timed {
-            self.claim(cx.now, index, it.number, &it.held);
+            self.claim(cx.now, index, it);
         }
         let queue = self.core.queue_mut(index);
         if queue
@@ -159,13 +159,18 @@ impl Connections<'_> {
     }
 
     /// Gives a consumer the leases that are kept for these deliveries.
-    fn claim(&mut self, now: Millis, index: QueueIndex, number: u64, held: &[HeldLease]) {
-        for it in held {
+    fn claim(&mut self, now: Millis, index: QueueIndex, consumer: &AttachedConsumer) {
+        let number = consumer.number;
+        let holder = match consumer.spec.lease {
+            LeaseMode::NoAck => Holder::NO_ACK,
+            LeaseMode::Timed | LeaseMode::Connection => Holder::UNKNOWN,
+        };
+        for it in &consumer.held {
             let queue = self.core.queue_mut(index);
             if let Some(lease) = queue.leases.unclaimed(&queue.entries, it) {
                 queue.lease(Lease {
                     consumer: number,
-                    holder: Holder::UNKNOWN,
+                    holder,
                     since: now,
                     expires_at: Millis::NEVER,
                     ..lease

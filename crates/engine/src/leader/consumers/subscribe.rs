@@ -2,8 +2,8 @@
 
 use tanda_model::ids::QueueIndex;
 use tanda_model::{
-    ConnId, ConsumerState, Event, GetError, Millis, Outcome, QueueEvent, SubId, SubscribeError,
-    SubscribeSpec, SubscriptionEnd, TopologyError, check_declarations,
+    ConnId, ConsumerState, Event, GetError, LeaseMode, Millis, Outcome, QueueEvent, SubId,
+    SubscribeError, SubscribeSpec, SubscriptionEnd, TopologyError, check_declarations,
 };
 
 use super::flow::FlowControl;
@@ -54,6 +54,8 @@ impl Subscriptions<'_> {
     }
 
     pub(crate) fn options_of(&self, index: QueueIndex, spec: &SubscribeSpec) -> ConsumerOptions {
+        // A no-ack lease waits for the broker, not for the consumer.
+        let may_time_out = spec.lease != LeaseMode::NoAck;
         ConsumerOptions {
             credit: spec.credit,
             lease: spec.lease,
@@ -61,12 +63,14 @@ impl Subscriptions<'_> {
             pool: spec.pool,
             priority: spec.priority,
             frame_limit: spec.frame_limit,
-            ack_timeout_ms: (spec.own_ack_timeout_ms).or_else(|| {
-                self.store
-                    .lookup()
-                    .ack_timeout_ms(index, spec.ack_timeout_ms)
-            }),
-            default_ack_timeout_ms: (spec.own_ack_timeout_ms.is_none())
+            ack_timeout_ms: (spec.own_ack_timeout_ms)
+                .or_else(|| {
+                    self.store
+                        .lookup()
+                        .ack_timeout_ms(index, spec.ack_timeout_ms)
+                })
+                .filter(|_| may_time_out),
+            default_ack_timeout_ms: (may_time_out && spec.own_ack_timeout_ms.is_none())
                 .then_some(spec.ack_timeout_ms),
             throttles: self.throttles_of(index, spec).into(),
             tag: (!spec.tag.is_empty()).then(|| spec.tag.as_str().into()),

@@ -4,8 +4,8 @@ use tanda_model::cluster::group::QueuePlacement;
 use tanda_model::manage::monitor::BrokerReadings;
 use tanda_model::manage::routing::ExchangeCounts;
 use tanda_model::{
-    AttachedConsumer, ConnId, GroupId, Meter, Millis, PageSlot, QueueKey, Rebalancing,
-    RemainingGraces, Restriction, VhostId,
+    AttachedConsumer, ConnId, GroupId, LeaseMode, Meter, Millis, PageSlot, QueueKey, Rebalancing,
+    RemainingGraces, Restriction, SubId, VhostId,
 };
 
 use crate::leader::attach::graces::graces_of_queues;
@@ -146,6 +146,16 @@ impl<'a> Status<'a> {
             owners: self.grace.remaining_of_owners(now),
             ..graces_of_queues(self.store.queues().iter().map(|it| it.1), now)
         }
+    }
+
+    /// Whether a subscription exists, and its consumer does not acknowledge.
+    #[must_use]
+    pub fn is_no_ack(self, sub: SubId) -> bool {
+        let consumer = self
+            .consumers
+            .find(sub)
+            .and_then(|it| self.consumers.at(it));
+        consumer.is_some_and(|it| it.options.lease == LeaseMode::NoAck)
     }
 
     /// Whether `Pickup::take_dead_letter_reports` would return any reports.

@@ -92,7 +92,7 @@ impl LeaseOutcomes<'_> {
         let lease = settled_lease(queue, item)
             .inspect_err(|_| self.core.consumers.cancelled.on_settled(item))?;
         let (slot, position) = (lease.slot, queue.logged_position(lease.slot));
-        if let Some(end) = end {
+        if let Some(end) = end.filter(|_| lease.holder != Holder::NO_ACK) {
             Jobs::on_end(queue, now, lease, end);
         }
         if !is_routine_ack(queue, slot, item.settlement) {

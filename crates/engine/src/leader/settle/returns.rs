@@ -23,6 +23,7 @@ use crate::leader::delivery::pop::Pops;
 use crate::leader::delivery::trim::Trimmer;
 use crate::leader::queue::activity::jobs::Jobs;
 use crate::leader::queue::activity::tally::JobEnd;
+use crate::leader::queue::leases::Holder;
 use crate::leader::queue::leases::retry::RetryRules;
 use crate::leader::queue::tenants::cooldown;
 use crate::leader::store::access::QueueParts;
@@ -224,6 +225,13 @@ impl Requeuer<'_> {
         let mut spent = Vec::new();
         for slot in slots {
             let queue = self.core.queue(index);
+            let lease = queue.leases.find(queue.entries.at(*slot).id);
+            // The consumer has not failed: its session may never have written the message.
+            if lease.is_some_and(|it| it.holder == Holder::NO_ACK) {
+                requeues.ready.extend(queue.logged_position(*slot));
+                Messages::new(self.core).requeue(index, *slot, LeaseChange::Requeued);
+                continue;
+            }
             if RetryRules(queue).is_over_delivery_limit(*slot, cause) {
                 spent.push(*slot);
                 continue;

@@ -208,7 +208,13 @@ impl QueueStore {
 
     /// See [`Policies::match_exchange`].
     pub(crate) fn match_exchange(&mut self, policies: &mut Policies, id: ExchangeId) -> usize {
-        policies.match_exchange(&mut self.state.topology, id)
+        let alternate = |store: &Self| store.state.topology.at(id)?.alternate.clone();
+        let before = alternate(self);
+        let work = policies.match_exchange(&mut self.state.topology, id);
+        if alternate(self) != before {
+            self.route_changes.add_for_all();
+        }
+        work
     }
 
     pub(crate) fn begin_snapshot(&mut self, now: Millis, position: Lsn) -> SnapshotProgress {

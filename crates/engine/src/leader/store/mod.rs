@@ -185,9 +185,9 @@ impl QueueStore {
                     self.route_changes.add(queue.id);
                 }
             }
-            // A policy can set an alternate exchange.
-            CatalogRecord::Parameter(_) => self.route_changes.add_for_all(),
-            CatalogRecord::QueueDeleted { .. } => self.route_changes.on_other_change(),
+            CatalogRecord::Parameter(_) | CatalogRecord::QueueDeleted { .. } => {
+                self.route_changes.on_other_change()
+            }
             CatalogRecord::Topology(record) => self.route_changes.on_topology(record),
             CatalogRecord::Config(_)
             | CatalogRecord::Shard { .. }

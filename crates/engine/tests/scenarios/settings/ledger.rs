@@ -270,6 +270,23 @@ fn the_totals_count_the_messages_of_a_queue_that_is_gone() {
 }
 
 #[test]
+fn an_unwritten_no_ack_delivery_neither_times_out_nor_fails() {
+    let mut b = Broker::with_settings("delivery-limit=0 consumer-timeout=500");
+    let throttle = crate::scenarios::throttles::per("api", 9, 1_000);
+    b.throttled("idle", "jobs", Some(0), &[throttle]);
+    let worker = b.worker_as("w", "jobs", None, LeaseMode::NoAck);
+    b.send(&[job("a")]);
+    assert_eq!(b.got(), ["w: a"]);
+    b.advance(5_000);
+    assert_eq!(b.counts("jobs").active_consumers, 2);
+    b.disconnect(worker);
+    let ledger = b.read_ledger("jobs").unwrap().ledger;
+    assert!(ledger.departures().all(|(_, count)| count == 0));
+    b.worker_as("next", "jobs", None, LeaseMode::NoAck);
+    assert_eq!(b.got().len(), 1);
+}
+
+#[test]
 fn a_throttled_no_ack_delivery_leaves_only_when_it_is_sent() {
     let mut b = Broker::with_settings("delivery-limit=0");
     b.throttled(
