@@ -135,7 +135,8 @@ def test_a_misleading_pattern_has_a_warning(clients: Clients, name: str, tmp_pat
 def test_a_duplicate_is_listed_as_a_miss(start_broker: Start) -> None:
     broker, path = start_broker(), "queues/jobs/schedules/tick"
     broker.tanda("queue", "create", "jobs", "--dedup-key=payload")
-    broker.tanda("send", "jobs", "sync")
+    with Clients(broker) as clients:
+        clients.send("jobs", "sync", {})
     broker.tanda("schedule", "set", "jobs", "tick", "--every=1s", "sync")
     assert "dedup-key" in listed(broker, "schedule_missed")["advice"]
     assert broker.api("POST", f"{path}/run")["duplicate"]
