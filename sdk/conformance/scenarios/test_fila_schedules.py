@@ -63,6 +63,17 @@ def test_a_wrong_schedule_is_refused_with_the_cause(fila: Fila, manage: Manageme
     has(manage("schedules", name).ok(), schedules=[])
 
 
+def test_a_misleading_pattern_has_a_warning(
+    connect: Connector, fila: Fila, manage: Management, name: str
+) -> None:
+    assert not manage("set_schedule", fila.create(name), name=name, cron="0 9 * * 1").ok().get("warnings")
+    for cron, cause in (("*/90 * * * *", "*/90"), ("15 10 ? * 6L", "Quartz")):
+        [warning] = manage("set_schedule", name, name=name, cron=cron).ok()["warnings"]
+        assert cause in warning
+        has(manage("schedules", name).ok()["schedules"][0], cron=cron, warnings=[warning])
+        connect.driver.logged("check the cron pattern", name, cause)
+
+
 def test_names_and_keys_may_have_any_character(fila: Fila, manage: Management, name: str) -> None:
     def listed(**selection: str) -> list[str]:
         return [it["name"] for it in manage("schedules", name, **selection).ok().get("schedules") or []]

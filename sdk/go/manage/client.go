@@ -10,6 +10,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net/http"
 	"net/url"
 	"strings"
@@ -32,12 +33,15 @@ type Options struct {
 	TLS *tls.Config
 	// Timeout limits each request. The default is 30 s.
 	Timeout time.Duration
+	// Logger receives the warnings about schedules. Nil selects [slog.Default].
+	Logger *slog.Logger
 }
 
 // Client is safe for concurrent use. It keeps no connection open, and repeats no request.
 type Client struct {
 	api   *endpoint
 	vhost string
+	log   *slog.Logger
 }
 
 // New creates a client for an HTTP listener, such as "http://127.0.0.1:15672". opts may be nil.
@@ -47,7 +51,7 @@ func New(baseURL string, opts *Options) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Client{api, opts.VHost}, nil
+	return &Client{api, opts.VHost, link.Limited(cmp.Or(opts.Logger, slog.Default()))}, nil
 }
 
 // EnsureQueue creates a queue unless it exists. It accepts a value that the queue has, or had before
@@ -164,6 +168,9 @@ func (c *Client) SetSchedule(ctx context.Context, queue, name string, spec Sched
 	r := request{method: http.MethodPut, path: c.path(queue, "schedules", name), body: spec.request()}
 	if err := c.api.call(ctx, r, &response); err != nil {
 		return Schedule{}, err
+	}
+	for _, warning := range response.Warnings {
+		c.log.Warn("check the cron pattern", "schedule", name, "warning", warning)
 	}
 	return response.schedule()
 }

@@ -47,6 +47,8 @@ type Schedule struct {
 	LastTime time.Time
 	// Missed is set until a message is stored, or the schedule is paused.
 	Missed *MissedOccurrence
+	// Warnings say why the pattern may have other times than were meant. SetSchedule logs them.
+	Warnings []string
 }
 
 // MissedOccurrence is an occurrence that a schedule has not stored.
@@ -116,6 +118,7 @@ type scheduleResponse struct {
 	specJSON
 	NextTimes []timestamp `json:"next_times"`
 	LastTime  timestamp   `json:"last_time"`
+	Warnings  []string
 	Missed    *struct {
 		Time         timestamp
 		Cause, Error string
@@ -124,7 +127,7 @@ type scheduleResponse struct {
 
 func (r *scheduleResponse) schedule() (Schedule, error) {
 	spec, err := r.spec()
-	s := Schedule{Name: r.Name, ScheduleSpec: spec, LastTime: r.LastTime.time()}
+	s := Schedule{Name: r.Name, ScheduleSpec: spec, LastTime: r.LastTime.time(), Warnings: r.Warnings}
 	for _, t := range r.NextTimes {
 		s.NextTimes = append(s.NextTimes, t.time())
 	}

@@ -63,6 +63,7 @@ fn describe(schedule: Schedule) -> Value {
         fields.insert("next_times".to_owned(), schedule.next_times.into());
         fields.insert("last_time".to_owned(), schedule.last_time.into());
         fields.insert("missed".to_owned(), missed.into());
+        fields.insert("warnings".to_owned(), schedule.warnings.into());
     }
     result
 }

@@ -11,6 +11,7 @@ use hyper::header::HeaderValue;
 use super::http::{Http, segment};
 use super::{Management, ManagementError};
 use crate::Tls;
+use crate::log::Log;
 use crate::token::TokenCache;
 
 /// The settings of a [`Management`] client.
@@ -24,6 +25,7 @@ pub struct ManagementBuilder {
     vhost: Option<String>,
     tls: Option<Tls>,
     timeout: Duration,
+    log: Option<Log>,
 }
 
 impl ManagementBuilder {
@@ -36,6 +38,7 @@ impl ManagementBuilder {
             vhost: None,
             tls: None,
             timeout: Duration::from_secs(30),
+            log: None,
         }
     }
 
@@ -77,6 +80,12 @@ impl ManagementBuilder {
     /// Limits the time of each request, including its connection; 30 s by default.
     pub const fn timeout(mut self, timeout: Duration) -> Self {
         self.timeout = timeout;
+        self
+    }
+
+    /// Passes the warnings about schedules to `sink` instead of standard error. It must not block.
+    pub fn log(mut self, sink: impl Fn(&str) + Send + Sync + 'static) -> Self {
+        self.log = Some(Log::new(sink));
         self
     }
 
@@ -123,6 +132,7 @@ impl ManagementBuilder {
         Ok(Management {
             http: Arc::new(http),
             vhost: vhost.transpose()?.map(Arc::from),
+            log: self.log.unwrap_or_default(),
         })
     }
 

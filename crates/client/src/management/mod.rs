@@ -33,6 +33,7 @@ use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use crate::log::Log;
 use crate::message::whole_ms;
 pub use builder::ManagementBuilder;
 pub use error::ManagementError;
@@ -51,6 +52,7 @@ pub struct Management {
     http: Arc<Http>,
     /// Percent-encoded.
     vhost: Option<Arc<str>>,
+    log: Log,
 }
 
 impl Management {
@@ -211,7 +213,7 @@ impl Management {
     }
 
     /// Creates or changes a schedule. An unchanged one keeps its state, so an application can call
-    /// this at every start.
+    /// this at every start. The client logs the schedule's warnings.
     ///
     /// # Errors
     /// `bad_request` for a wrong pattern or zone, `queue_not_found`, `too_many_schedules`.
@@ -222,7 +224,17 @@ impl Management {
         spec: ScheduleSpec,
     ) -> Result<Schedule, ManagementError> {
         let path = self.path(queue, &format!("schedules/{}", segment("schedule", name)?))?;
-        self.http.call(Method::PUT, &path, Some(json!(spec))).await
+        let schedule: Schedule = self
+            .http
+            .call(Method::PUT, &path, Some(json!(spec)))
+            .await?;
+        for warning in &schedule.warnings {
+            self.log.write(
+                "check the cron pattern",
+                format_args!("schedule {name}: {warning}"),
+            );
+        }
+        Ok(schedule)
     }
 
     /// Deletes a schedule, but no message that it has stored.

@@ -169,6 +169,9 @@ pub struct Schedule {
     pub missed: Option<MissedOccurrence>,
     /// The release of the IANA time zone database in the broker.
     pub zone_data_version: String,
+    /// Why the pattern may have other times than were meant, such as a step beyond its field.
+    #[serde(default)]
+    pub warnings: Vec<String>,
 }
 
 /// An occurrence that a schedule has not stored.
@@ -177,7 +180,7 @@ pub struct Schedule {
 pub struct MissedOccurrence {
     /// The time, in Unix milliseconds.
     pub time: u64,
-    /// `late`, `refused` or `clock_reset`.
+    /// `late`, `refused`, `duplicate` or `clock_reset`.
     pub cause: String,
     /// A description of the cause.
     pub error: String,

@@ -90,7 +90,7 @@ func TestDialPassesSilentAndRefusingAddresses(t *testing.T) {
 
 func TestLogCountsWhatItOmits(t *testing.T) {
 	var text strings.Builder
-	log := limited(slog.New(slog.NewTextHandler(&text, nil)))
+	log := Limited(slog.New(slog.NewTextHandler(&text, nil)))
 	for i := range 25 {
 		log.With("number", i).Warn("failed")
 	}

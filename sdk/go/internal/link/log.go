@@ -25,7 +25,8 @@ type window struct {
 	count int
 }
 
-func limited(log *slog.Logger) *slog.Logger {
+// Limited limits how often a logger repeats each message.
+func Limited(log *slog.Logger) *slog.Logger {
 	return slog.New(limitedHandler{log.Handler(), new(sync.Mutex), map[string]window{}})
 }
 

@@ -23,7 +23,7 @@ func NewReconnector(r tanda.Reconnect, log *slog.Logger) Reconnector {
 	r.MinDelay = Default(r.MinDelay, 100*time.Millisecond)
 	r.MaxDelay = Default(r.MaxDelay, 5*time.Second)
 	r.Wait = Default(r.Wait, 10*time.Second)
-	return Reconnector{r, limited(cmp.Or(log, slog.Default()))}
+	return Reconnector{r, Limited(cmp.Or(log, slog.Default()))}
 }
 
 // Redial calls dial after a connection has failed with cause, until dial succeeds, an error is

@@ -96,6 +96,7 @@ func schedule(s manage.Schedule) object {
 		"name": s.Name, "cron": s.Cron, "time_zone": s.TimeZone, "every_ms": s.Every.Milliseconds(),
 		"spread_ms": s.Spread.Milliseconds(), "catch_up_ms": s.CatchUp.Milliseconds(), "id_header": s.IDHeader,
 		"paused": s.Paused, "next_times": each(s.NextTimes, unixMS), "last_time": unixMS(s.LastTime), "missed": missed,
+		"warnings": s.Warnings,
 		"message": object{
 			"payload": m.Payload, "fairness_key": m.FairnessKey, "headers": m.Headers, "content_type": m.ContentType,
 			"ttl_ms": m.TTL.Milliseconds(), "weight": m.Weight, "priority": m.Priority,

@@ -45,11 +45,13 @@ interface SchedulePage {
  */
 export class Management {
   readonly #http: Http;
+  readonly #log: Log;
   readonly #vhost: string | undefined;
 
   /** `url` is the broker's HTTP listener, such as `http://127.0.0.1:15672`. */
   constructor(url: string, options: model.ManagementOptions = {}) {
-    new UnknownOptions(new Log(options.log)).checkClient("Management", options, OPTIONS);
+    this.#log = new Log(options.log);
+    new UnknownOptions(this.#log).checkClient("Management", options, OPTIONS);
     this.#http = new Http(url, options);
     this.#vhost = options.vhost === undefined ? undefined : segment("vhost", options.vhost);
   }
@@ -162,7 +164,12 @@ export class Management {
     { signal, ...spec }: model.ScheduleSpec & Abortable,
   ): Promise<model.Schedule> {
     const path = this.#schedulePath(queue, name);
-    return toSchedule(await this.#http.request("PUT", path, signal, toScheduleRequest(spec)));
+    const body = toScheduleRequest(spec);
+    const schedule = toSchedule(await this.#http.request("PUT", path, signal, body));
+    for (const warning of schedule.warnings ?? []) {
+      this.#log.write("check the cron pattern", `schedule ${schedule.name}`, warning);
+    }
+    return schedule;
   }
 
   /** Deletes a schedule, but not its messages. A missing one gives `schedule_not_found`. */

@@ -16,7 +16,7 @@ export interface ManagementOptions {
   tls?: TlsOptions;
   /** The time limit for each request. Default: 30,000. */
   timeoutMs?: number;
-  /** Receives a line for each unknown option. `false` discards the lines. Default: `console.warn`. */
+  /** Receives warnings of options and schedules. `false` discards them. Default: `console.warn`. */
   log?: ((line: string) => void) | false;
 }
 
@@ -180,6 +180,8 @@ export interface Schedule extends Required<ScheduleSpec> {
    * message is stored, or the schedule is paused.
    */
   missed: { time: number; cause: string; error: string } | null;
+  /** Set if the pattern may have other times than were meant. `setSchedule` logs them. */
+  warnings?: string[];
 }
 
 /** The options of `schedules`. */

@@ -10,6 +10,7 @@ from urllib.parse import urlencode
 
 from .._arguments import Duration, Key, to_key, to_millis
 from .._errors import InvalidArgumentError, ManagementError
+from .._log import Log
 from ._http import Http, login, segment
 from ._records import Filter, MessageInfo, Removal, decode_message_info, decode_removal
 from ._schedules import Schedule, decode_page, decode_schedule, encode_payload, zone_name
@@ -44,6 +45,7 @@ class Management:
     ) -> None:
         self._http = Http(url, login(api_key, username, password), token, tls, timeout)
         self._vhost = None if vhost is None else segment(vhost)
+        self._log = Log()
 
     def ensure_queue(
         self, name: str, settings: Mapping[str, object] | None = None, *, update: bool = False
@@ -178,7 +180,14 @@ class Management:
         )
         body = _given(cron=cron, time_zone=zone_name(time_zone), id_header=id_header, paused=paused)
         body |= _in_millis(every=every, spread=spread, catch_up=catch_up) | {"message": message}
-        return self._http.fetch("PUT", self._schedule_path(queue, name), decode_schedule, body)
+
+        def decode(response: object) -> Schedule:
+            schedule = decode_schedule(response)
+            for warning in schedule.warnings:
+                self._log.warning("check the cron pattern: schedule %s: %s", schedule.name, warning)
+            return schedule
+
+        return self._http.fetch("PUT", self._schedule_path(queue, name), decode, body)
 
     def delete_schedule(self, queue: str, name: Key) -> None:
         """Delete a schedule, but not its messages. A missing one gives `schedule_not_found`."""

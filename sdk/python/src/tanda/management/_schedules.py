@@ -53,6 +53,8 @@ class Schedule:
     """The last occurrence that was stored."""
     missed: MissedOccurrence | None
     """Set until a message is stored, or the schedule is paused."""
+    warnings: Sequence[str] = ()
+    """Why the pattern may have other times than were meant. `set_schedule` logs them."""
 
 
 def zone_name(zone: str | tzinfo | None) -> str | None:
@@ -103,6 +105,7 @@ def decode_schedule(body: Any) -> Schedule:
         next_times=[_time(it) for it in body["next_times"]],
         last_time=None if body["last_time"] is None else _time(body["last_time"]),
         missed=missed and MissedOccurrence(_time(missed["time"]), missed["cause"], missed["error"]),
+        warnings=body.get("warnings", []),
     )
 
 
