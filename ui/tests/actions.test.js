@@ -119,6 +119,19 @@ test("a schedule is created, edited, run, paused and deleted", async () => {
   await list.getByText("No schedules").waitFor();
 });
 
+test("a schedule with a misleading pattern is saved with a warning", async () => {
+  await create("polls");
+  await ui.go("queues", "/", "polls", "schedules");
+  await ui.button("Add schedule").click();
+  await ui.fill({ Name: "poll", "Cron pattern": "*/90 * * * *" });
+  await dialog.getByRole("button", { name: "Save" }).click();
+  await dialog.getByText("exceeds the 60 values").waitFor();
+  await checkPage();
+  await dialog.getByRole("button", { name: "Close" }).click();
+  await ui.region("Schedules").getByText("exceeds the 60 values").waitFor();
+  await checkPage();
+});
+
 test("a tenant's cooldown ends with Resume, and a purge can forget keys", async () => {
   await create("hooks", { "cooldown-after": 1, "cooldown-initial": 3_600_000 });
   const properties = { headers: { "x-fairness-key": "acme", "x-idempotency-key": "7" } };

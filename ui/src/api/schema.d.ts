@@ -7691,7 +7691,7 @@ export interface components {
             uptime_ms: number;
             version: string;
         };
-        MissCause: ("late" | "refused" | "clock_reset") | string;
+        MissCause: ("late" | "refused" | "clock_reset" | "duplicate") | string;
         MissingNode: {
             message: string;
             node: string;
@@ -8194,6 +8194,7 @@ export interface components {
             paused: boolean;
             spread_ms: number;
             time_zone: string | null;
+            warnings?: string[];
             zone_data_version: string;
         };
         ScheduleDefinition: {

@@ -1,9 +1,10 @@
 // The form that creates or changes a schedule.
 
 import { ApiError, type Schemas, send } from "../../api/client";
-import { Action } from "../../components/dialog";
+import { Action, Dialog, DialogFooter } from "../../components/dialog";
 import { Checkbox, Input, TextArea } from "../../components/fields";
 import type { Values } from "../../components/form";
+import { Notice } from "../../components/status";
 import * as format from "../../format";
 import type { QueueId } from "../queue/Queue";
 import { parse, toText } from "../queue/settingValues";
@@ -18,8 +19,18 @@ export function EditSchedule({ queue, schedule }: { queue: QueueId; schedule?: S
     const params = { ...queue, schedule: schedule?.name ?? values.text("name") };
     const body = read(values, schedule);
     if (!schedule) await checkAbsent(params);
-    const [next] = (await send("put", SCHEDULE, params, { body })).next_times;
-    return `The schedule was saved, and ${next ? `runs ${format.relative(next)}` : "is paused"}.`;
+    const saved = await send("put", SCHEDULE, params, { body });
+    const [next] = saved.next_times;
+    const state = next ? `runs ${format.relative(next)}` : "is paused";
+    if (!saved.warnings) return `The schedule was saved, and ${state}.`;
+    return (
+      <Dialog title={`The schedule was saved, and ${state}`}>
+        <div class="stack">
+          <Warnings schedule={saved} />
+          <DialogFooter close="Close" />
+        </div>
+      </Dialog>
+    );
   };
   return (
     <Action
@@ -30,9 +41,22 @@ export function EditSchedule({ queue, schedule }: { queue: QueueId; schedule?: S
       primary={!schedule}
     >
       {!schedule && <Input name="name" label="Name" required />}
+      <Warnings schedule={schedule} />
       <Times schedule={schedule} />
       <Message schedule={schedule} />
     </Action>
+  );
+}
+
+function Warnings({ schedule }: { schedule?: Schedule }) {
+  return (
+    <>
+      {schedule?.warnings?.map((text) => (
+        <Notice key={text} tone="warning" title="Check the cron pattern">
+          {text}
+        </Notice>
+      ))}
+    </>
   );
 }
 

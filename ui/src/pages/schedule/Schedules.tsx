@@ -91,7 +91,7 @@ function columnsOf(queue: QueueId, mayChange: boolean): (Column<Schedule> | fals
       cell: (it) =>
         it.cron ? (
           <>
-            <code>{it.cron}</code> <span class="muted">{it.time_zone}</span>
+            <code class="nowrap">{it.cron}</code> <span class="muted">{it.time_zone}</span>
           </>
         ) : (
           `every ${format.duration(it.every_ms ?? 0)}`
@@ -108,7 +108,7 @@ function columnsOf(queue: QueueId, mayChange: boolean): (Column<Schedule> | fals
   ];
 }
 
-function Name({ schedule: { name, paused, missed } }: { schedule: Schedule }) {
+function Name({ schedule: { name, paused, missed, warnings } }: { schedule: Schedule }) {
   return (
     <>
       <span class="name">{name}</span> {paused && <Badge tone="info">paused</Badge>}
@@ -120,6 +120,11 @@ function Name({ schedule: { name, paused, missed } }: { schedule: Schedule }) {
           </div>
         </>
       )}
+      {warnings?.map((text) => (
+        <div key={text} class="muted small">
+          <Badge tone="warning">check the pattern</Badge> {text}
+        </div>
+      ))}
     </>
   );
 }
