@@ -169,10 +169,12 @@ def test_an_import_keeps_the_meaning_of_the_fairness_key(start_broker, key, is_o
         for give in WAYS:
             give(clients, give.__name__, {"dedup-key": key})
         export = clients.http("GET", "definitions")
-    if is_old:
-        export["product_version"] = "0.1.3"
-    for _ in range(2):
-        with Clients(start_broker()) as clients:
+        if is_old:
+            export["product_version"] = "0.1.3"
+        for _ in range(2):
+            clients.http("DELETE", "policies/%2F/by_policy")
+            for queue in queues:
+                clients.amqp.queue_delete(queue)
             for _ in range(2):
                 clients.http("POST", "definitions", export)
             export = clients.http("GET", "definitions")
@@ -281,3 +283,28 @@ def test_an_import_keeps_a_maximum_below_the_first_retry_delay(start_broker):
             clients.amqp.queue_delete(queue)
             clients.http("POST", "definitions", export)
             assert clients.settings(queue)["retry-max-ms"] == 60_000
+
+
+@pytest.mark.parametrize("script", [{}, {"on-enqueue": TAG}])
+def test_a_debounced_value_changes_back_in_a_full_virtual_host(start_broker, script):
+    settings = {"ordering-key": "tenant", "debounce": 3_600_000, "dedup-key": ["payload"]}
+    with Clients(start_broker()) as clients:
+        by_creation(clients, "jobs", settings | script)
+        clients.publish("jobs", "A", headers={"tenant": "1"})
+        clients.broker.tanda("quota", "set", "vhost", "/", "--max-stored-bytes=1")
+        clients.publish("jobs", "B", headers={"tenant": "1"})
+        clients.update("jobs", {"debounce": 0})
+        clients.publish("jobs", "A", headers={"tenant": "1"})
+        assert deliverable(clients, "jobs", 1) == "A"
+
+
+def test_commands_report_a_debounce_that_lacks_its_ordering_key(clients, name):
+    tanda = clients.broker.tanda
+    flags = ["--ordering-key=document", "--debounce=1h"]
+    clients.create(name, {"ordering-key": "account"})
+    clients.publish(name, "1", headers={"account": "1"})
+    assert "not the policy's ordering" in tanda("policy", "set", name, f"^{name}$", *flags)
+    assert "without the ordering key of its policy" in tanda("queue", "show", name, "--vhost=/")
+    assert "no queue would lose" in tanda("queue", "update", name, *flags, "--dry-run")
+    assert "debounce is off until" in tanda("queue", "update", name, *flags)
+    assert reports(clients, [name])[0]["debounce"]["pending"]
