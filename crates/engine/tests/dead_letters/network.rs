@@ -330,7 +330,7 @@ impl Network {
     }
 
     pub(crate) fn peek(&mut self, queue: &str) -> Vec<Peeked> {
-        let request = peek_request(queue, 0, 100, &Filter::default());
+        let request = peek_request(queue, 0, 500, &Filter::default());
         self.ask(queue, request).unwrap().unwrap().messages
     }
 

@@ -420,12 +420,8 @@ impl Engine {
                 let (outcomes, _) = batch_router!(self)
                     .route(cx, letters, None)
                     .unwrap_or_default();
-                orphan_keeper!(self).on_orphans_sent(
-                    cx,
-                    id,
-                    batch,
-                    Some(ReturnKind::Outcomes(outcomes)),
-                );
+                let result = Some(ReturnKind::Outcomes(outcomes));
+                orphan_keeper!(self).on_orphans_sent(cx, id, batch, result);
             }
         }
     }

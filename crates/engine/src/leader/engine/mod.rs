@@ -231,9 +231,9 @@ impl Engine {
         times.into_iter().flatten().min()
     }
 
-    /// Reverts a delivery that was never released because its subscription is ending or the node has
-    /// withheld it. The messages are requeued without counting the attempt; credit and outbound
-    /// budget are refunded. Call before handling the `Disconnect` or `Unsubscribe`.
+    /// Reverts a delivery that the node has withheld, or whose subscription is ending. The messages
+    /// are requeued without counting the attempt; credit and outbound budget are refunded. Call
+    /// before handling the `Disconnect` or `Unsubscribe`.
     pub fn undelivered(
         &mut self,
         now: Millis,

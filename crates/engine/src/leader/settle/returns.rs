@@ -266,8 +266,8 @@ impl Requeuer<'_> {
         if let Some(index) = self.core.index_of(batch.queue_id) {
             self.requeue_unsent(cx, index, batch);
         }
-        // The subscription may continue (if the node withheld the delivery), and the connection's other
-        // consumers have capacity again.
+        // The subscription may continue (if the node withheld the delivery), and the connection's
+        // other consumers have capacity again.
         self.core.flow().refresh_consumers_of(conn);
     }
 

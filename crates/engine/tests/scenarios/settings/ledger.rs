@@ -303,10 +303,7 @@ fn a_throttled_no_ack_delivery_leaves_only_when_it_is_sent() {
     assert_eq!(b.got(), ["w: a"]);
     b.ack("jobs", ["a"]);
     let ledger = b.read_ledger("jobs").unwrap().ledger;
-    assert_eq!(
-        ledger.departed(tanda_model::DepartureReason::DeliveredNoAck),
-        1
-    );
+    assert_eq!(ledger.departed(DepartureReason::DeliveredNoAck), 1);
 }
 
 #[test]
