@@ -284,6 +284,8 @@ def test_faulty_and_healthy_queues_side_by_side(start_broker: Start) -> None:
             "overflows": {"max-length": 1_000_000},
             "refuses": {"max-length": 1_000_000},
             "script": {"on-enqueue": "function on_enqueue(m) return {} end"},
+            "endless": {"max-wait": HOUR_MS},
+            "undated": {"due-header": "eta"},
             "misspelled": {"fairness-key": "tenant"},
             "throttled": {"throttles": [{"name": "fast", "max_deliveries": 99, "window_ms": 1}]},
         }.items():
@@ -308,7 +310,7 @@ def test_faulty_and_healthy_queues_side_by_side(start_broker: Start) -> None:
         await asyncio.to_thread(apply_remedies, items)
         workloads.repaired.add("tenant-fails")
         fixed = "expires starved blocked overflows refuses script misspelled throttled behind"
-        fixed = [*fixed.split(), *workloads.repaired]
+        fixed = [*fixed.split(), "endless", "undated", *workloads.repaired]
         await workloads.run_until(
             lambda codes, _: (
                 all(codes.get(it) != expected[it] for it in fixed)
@@ -406,6 +408,26 @@ def test_every_node_lists_the_whole_cluster_also_after_a_failover(tmp_path: Path
         assert listed(survivor, "no_consumer")["since_ms"] == since[survivor]
         other.kill()
         until(lambda: tanda(survivor, "status")[0] == 1, "the lost quorum is reported")
+
+
+def test_every_node_lists_a_publish_rate_that_refuses_on_one(tmp_path: Path) -> None:
+    with ExitStack() as stack:
+        cluster = Cluster(tmp_path, THRESHOLD)
+        stack.callback(cluster.remove)
+        cluster.form()
+        first, other = cluster.nodes[:2]
+        assert tanda(first, "quota", "update", "vhost", "/", "--max-publish-rate=1")[0] == 0
+        url = f"http://127.0.0.1:{first.ports['http']}/api/exchanges/%2F/amq.fanout/publish"
+        message = {"routing_key": "", "payload": "x", "payload_encoding": "string"}
+
+        def is_listed() -> bool:
+            for _ in range(3):
+                requests.post(url, json={**message, "properties": {}}, timeout=TIMEOUT_S)
+            code, text = tanda(other, "status")
+            return code == 4 and "quota of vhost /: failing" in text
+
+        until(is_listed, "the refusals are listed")
+        wait_until_ok(other)
 
 
 def test_a_queue_whose_only_replica_is_down(tmp_path: Path) -> None:

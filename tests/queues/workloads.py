@@ -85,6 +85,15 @@ FAULTY = {
     "behind": Workload(
         "wait_exceeded", {"ordering": "queue", "max-wait": 2000}, quick, 2, first=[{"delay": 9999}]
     ),
+    "endless": Workload("endless_postponement", {}, lambda it: it.postpone(0.3), stored=1),
+    "undated": Workload("due_header_invalid", {"due-header": "tenant"}, quick, rate=1),
+    "reminders": Workload(
+        "dead_letters",
+        {"max-length": 1, "overflow": "drop-head"},
+        quick,
+        first=[{"delay": 9999}] * 2,
+        listed_as="reminders.dlq",
+    ),
     "misspelled": Workload(
         "unmatched_key", {"fairness-key": "tennant"}, quick, rate=1, tick_key=None
     ),
@@ -96,7 +105,7 @@ HEALTHY = {
     "export": Workload(None, {}, takes(9), first=[{"delay": 10 * it} for it in range(30)]),
     "timed-pause": Workload(None, {}, quick, rate=10, pause={"duration_ms": HOUR_MS}),
     "polling": Workload(None, ENDLESS, lambda it: it.nack("not yet", retry_after=0.3), stored=5),
-    "postponed": Workload(None, {}, lambda it: it.postpone(0.3), stored=5),
+    "postponed": Workload(None, {"message-ttl": HOUR_MS}, lambda it: it.postpone(0.3), stored=5),
     "delay": Workload(None, {"queue-type": "classic", "message-ttl": 2000, **FORWARDS}, None, 0, 1),
     "scheduled": Workload(None, {}, quick, first=[{"delay": 9999}] * 9),
     "debounced": Workload(None, {"ordering-key": "fairness-key", "debounce": 500}, quick, rate=1),

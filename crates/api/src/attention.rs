@@ -4,6 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::controls::{Cooldown, Pause};
+use crate::quota::SubjectKind;
 
 /// `GET /api/tanda/attention`. It covers the queues that the caller may see.
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
@@ -13,6 +14,9 @@ pub struct Attention {
     pub counts: AttentionCounts,
     /// One for each queue, worst first.
     pub items: Vec<AttentionItem>,
+    /// The quotas that keep refusing publishes before they reach a queue.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub quotas: Vec<AttentionQuota>,
     /// Items that `limit` left out.
     pub omitted: u64,
     /// Why the list may be incomplete or out of date.
@@ -64,6 +68,19 @@ pub struct AttentionItem {
     /// All messages of the queue; 0 if it is unavailable.
     pub messages: u64,
     pub subject: AttentionSubject,
+}
+
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct AttentionQuota {
+    pub kind: SubjectKind,
+    /// The name of the virtual host or user, or the ID of the API key.
+    pub name: String,
+    #[serde(flatten)]
+    pub summary: AttentionSummary,
+    pub cause: String,
+    /// Commands are between backticks.
+    pub advice: String,
 }
 
 /// What a list of queues shows of an item.

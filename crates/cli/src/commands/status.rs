@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use clap::Args;
 use hyper::Method;
 use tanda_api::{
-    attention::{Attention, AttentionStatus},
+    attention::{Attention, AttentionStatus, AttentionSummary},
     health::{Health, Status},
 };
 use tanda_text::{counted, durations::rough, utc};
@@ -95,25 +95,34 @@ fn print(out: &mut Output, list: &Attention, health: &Health) -> Result<(), Fail
     }
     list.warnings.iter().try_for_each(|it| out.line(it))?;
     round_trips(health).map_or(Ok(()), |it| out.line(it))?;
-    for item in &list.items {
-        let (state, since_ms) = (&item.summary.state, item.summary.since_ms);
+    let mut entry = |title: String, summary: &AttentionSummary, sentences: [&String; 2]| {
+        let AttentionSummary {
+            state, since_ms, ..
+        } = summary;
         let age = rough(
             list.sampled_at_ms
                 .unwrap_or_default()
-                .saturating_sub(since_ms),
+                .saturating_sub(*since_ms),
         );
-        let place = match item.vhost.as_str() {
-            "/" => String::new(),
-            vhost => format!(" in virtual host {vhost}"),
-        };
         out.line("")?;
         out.line(format_args!(
-            "{}{place}: {state} for {age}, since {}",
-            item.queue,
-            utc(since_ms)
+            "{title}: {state} for {age}, since {}",
+            utc(*since_ms)
         ))?;
-        out.line(format_args!("  {}", item.cause))?;
-        out.line(format_args!("  {}", item.advice))?;
+        sentences
+            .iter()
+            .try_for_each(|it| out.line(format_args!("  {it}")))
+    };
+    for it in &list.items {
+        let title = match it.vhost.as_str() {
+            "/" => it.queue.clone(),
+            vhost => format!("{} in virtual host {vhost}", it.queue),
+        };
+        entry(title, &it.summary, [&it.cause, &it.advice])?;
+    }
+    for it in &list.quotas {
+        let title = format!("quota of {} {}", it.kind, it.name);
+        entry(title, &it.summary, [&it.cause, &it.advice])?;
     }
     if list.omitted > 0 {
         let omitted = counted(list.omitted, "queue");

@@ -99,7 +99,10 @@ struct Account {
     connections: Usage,
     channels: Usage,
     bucket: Bucket,
+    /// Includes the pauses of publishers.
     rate_refusals: u64,
+    /// The requests that the rate has failed.
+    failed_publishes: u64,
 }
 
 impl Ledger {
@@ -152,6 +155,18 @@ impl Ledger {
                 refusals: it.rate_refusals,
             }),
         }
+    }
+
+    /// For each subject that has a publish rate, the number of requests that it has failed.
+    #[must_use]
+    pub fn failed_publishes(&self) -> Vec<(Subject, u64)> {
+        let state = self.lock();
+        let accounts = state.accounts.iter().filter(|(subject, it)| {
+            it.failed_publishes > 0 && state.max(subject, Resource::PublishRate).is_some()
+        });
+        accounts
+            .map(|(subject, it)| (subject.clone(), it.failed_publishes))
+            .collect()
     }
 
     /// Admits at most `wanted` messages of a publisher that retries the others.
@@ -316,6 +331,7 @@ impl LedgerState {
 impl Account {
     fn refuse_rate(&mut self, subject: &Subject) -> RateRefusal {
         self.rate_refusals += 1;
+        self.failed_publishes += 1;
         RateRefusal {
             error: QuotaExceeded {
                 subject: subject.clone(),

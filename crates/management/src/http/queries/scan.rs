@@ -16,7 +16,7 @@ use tanda_model::{
             Depths, GROUP_SHIFT, QueueSample, SampleControls, SampleDirectory, SampleLedgers,
             SampleQueues, SampleTemporary, Slice, SumQueues, TemporaryQueue,
         },
-        work::{SampleWork, Selection, WorkStats},
+        work::{SampleTimingFaults, SampleWork, Selection, TimingFaults, WorkStats},
     },
 };
 use tanda_runtime::client::{ClientError, LocalClient};
@@ -161,6 +161,15 @@ impl<'a> QueueScan<'a> {
             }
         }
         Ok(all)
+    }
+
+    /// Empty before the cluster version has them.
+    pub(crate) async fn timing_faults(&mut self) -> Result<Vec<TimingFaults>, ClientError> {
+        if !self.client.supports(Feature::TimingFaults) {
+            return Ok(Vec::new());
+        }
+        let slices = self.visit(|from| SampleTimingFaults { from }).await?;
+        Ok(slices.into_iter().flatten().collect())
     }
 
     /// The available queues that would lose messages if connections closed.

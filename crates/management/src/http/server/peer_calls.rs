@@ -17,7 +17,7 @@ use crate::http::peers::{
 };
 use crate::http::protocol::Problem;
 use crate::http::state::ApiState;
-use crate::http::views::clients;
+use crate::http::views::{attention::quotas::ListRefusingRates, clients};
 
 /// Runs until it is dropped. Returns at once on a single node.
 pub(crate) async fn serve_peers(state: Arc<ApiState>) {
@@ -44,6 +44,7 @@ async fn dispatch(state: Arc<ApiState>, request: Request) -> Result<Bytes, Strin
         };
     }
     calls! {
+        ListRefusingRates,
         ReadCompatibility,
         connections::CloseConnections,
         clients::DescribeClients,

@@ -56,6 +56,12 @@ pub(crate) enum Cause {
         count: u64,
     },
     UnmatchedKey,
+    InvalidDueTimes {
+        messages: u64,
+    },
+    Postponed {
+        count: u64,
+    },
     WaitExceeded,
     CoolingDown {
         keys: u64,
@@ -120,6 +126,8 @@ impl Cause {
             }
             Self::Losing { .. } => (State::Failing, "dropping"),
             Self::UnmatchedKey => (State::Failing, "unmatched_key"),
+            Self::InvalidDueTimes { .. } => (State::Failing, "due_header_invalid"),
+            Self::Postponed { .. } => (State::Failing, "endless_postponement"),
             Self::WaitExceeded => (State::Slow, "wait_exceeded"),
             Self::DeadLetters => (State::Failing, "dead_letters"),
             Self::Retrying => (State::Failing, "retrying"),

@@ -136,6 +136,11 @@ impl JobTrend {
         self.counts.deferred > 0 && self.counts.failed == 0
     }
 
+    /// Whether a consumer may have caused the delay of a message.
+    pub(super) const fn has_delayed_any(&self) -> bool {
+        self.counts.deferred + self.retrying > 0
+    }
+
     /// How long messages may wait for any reason.
     pub(super) fn wait_ms_max(&self, threshold_ms: u64) -> u64 {
         threshold_ms.max(self.expectations.max_wait_ms.unwrap_or(0))

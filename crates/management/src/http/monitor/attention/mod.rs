@@ -14,10 +14,12 @@ mod job_findings;
 mod job_trend;
 mod outcome_trend;
 mod purpose;
+pub(crate) mod rate_refusals;
 mod rules;
 pub(crate) mod snapshot;
 #[cfg(test)]
 mod tests;
+mod timing_faults;
 pub(crate) mod trend;
 mod updater;
 mod work_problems;
@@ -34,6 +36,7 @@ use tokio::sync::watch;
 
 use self::{
     outcome_trend::{OutcomeTrend, RARE_THRESHOLDS, RECENT_THRESHOLDS},
+    rate_refusals::RateRefusals,
     trend::Trend,
 };
 pub(crate) use self::{snapshot::Snapshot, updater::Updater};
@@ -55,6 +58,7 @@ pub(crate) struct AttentionMonitor {
     pub(crate) threshold_ms: u64,
     started_at: Millis,
     trends: Mutex<Trends>,
+    pub(crate) rate_refusals: Mutex<RateRefusals>,
     last_round: watch::Sender<Option<Round>>,
     snapshot: Mutex<Arc<Snapshot>>,
 }
@@ -65,6 +69,7 @@ impl AttentionMonitor {
             threshold_ms: u64::try_from(threshold.as_millis()).unwrap_or(u64::MAX),
             started_at: now,
             trends: Mutex::default(),
+            rate_refusals: Mutex::default(),
             last_round: watch::Sender::new(None),
             snapshot: Mutex::default(),
         }

@@ -45,6 +45,7 @@ impl Rules<'_> {
             self.failures(),
             self.backoff(),
             self.inspected(|it| &it.failing),
+            self.delayed_dead_letters(),
             self.growth(),
         ];
         let lasting = all
@@ -224,19 +225,33 @@ impl Rules<'_> {
                 None
             }
             Purpose::Work => Some(Cause::NoConsumer.since(stall.since)),
-            Purpose::DeadLetters { source } => {
-                let names = AttentionSubject {
-                    dead_letter_queue: Some(self.trend.name.to_string()),
-                    source_queue: source,
-                    ..AttentionSubject::default()
-                };
-                Some(
-                    Cause::DeadLetters
-                        .since(stall.since)
-                        .about(names, self.trend.depths.messages),
-                )
-            }
+            Purpose::DeadLetters { source } => Some(self.dead_letters(stall.since, source)),
         }
+    }
+
+    /// These cause no stall, and no consumer receives them.
+    fn delayed_dead_letters(&self) -> Option<Condition> {
+        let trend = self.trend;
+        let is_listed = trend.depths.delayed > 0
+            && (trend.is_unattended() || !trend.jobs.has_delayed_any())
+            && trend.jobs.expectations.needs_consumer != Some(false)
+            && self.has_lasted(trend.occupied_since, self.wait_ms_max());
+        let Purpose::DeadLetters { source } = is_listed.then(|| Purpose::of_name(&trend.name))?
+        else {
+            return None;
+        };
+        Some(self.dead_letters(trend.occupied_since, source))
+    }
+
+    fn dead_letters(&self, since: Millis, source: Option<String>) -> Condition {
+        let names = AttentionSubject {
+            dead_letter_queue: Some(self.trend.name.to_string()),
+            source_queue: source,
+            ..AttentionSubject::default()
+        };
+        Cause::DeadLetters
+            .since(since)
+            .about(names, self.trend.depths.messages)
     }
 
     /// A consumer that disconnects returns its messages once, which is not a period of failures.

@@ -44,7 +44,7 @@ pub(crate) struct Entry {
     pub(crate) queue: QueueName,
     pub(crate) depths: Depths,
     pub(crate) condition: Condition,
-    /// The cooldowns, missed schedules, losses and unmatched keys that `condition` outranks.
+    /// The conditions that `condition` outranks, except those of the trend.
     pub(crate) others: Vec<Condition>,
 }
 

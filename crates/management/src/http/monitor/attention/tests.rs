@@ -492,3 +492,26 @@ fn an_unmatched_key_is_listed_beside_a_loss() {
         "65 unmatched_key, 260 dropping+unmatched_key, 400 dropping"
     );
 }
+
+#[test]
+fn delayed_dead_letters_are_listed_unless_they_wait_on_purpose() {
+    let watch = |name, consumers, prepare: fn(&mut FakeQueue)| {
+        FakeQueue::named(name).watch(3, |q, _| {
+            q.depths().consumers = consumers;
+            q.depths().delayed = 4;
+            prepare(q);
+        })
+    };
+    for consumers in [0, 1] {
+        assert_eq!(watch("jobs.dlq", consumers, |_| ()), "65 dead_letters");
+        assert_eq!(watch("jobs", consumers, |_| ()), "");
+    }
+    assert_eq!(watch("jobs.dlq", 1, |q| q.defer(1)), "");
+    assert_eq!(
+        watch("jobs.dlq", 0, |q| q
+            .outcomes()
+            .expectations
+            .needs_consumer = Some(false)),
+        ""
+    );
+}

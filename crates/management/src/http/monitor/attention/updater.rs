@@ -54,6 +54,12 @@ impl Updater {
 
     async fn update(&self, round: &Round) -> Option<()> {
         let started_at = round.started_at;
+        let attention = &self.0.attention;
+        let refused = self.0.deps.node.quotas().failed_publishes();
+        attention
+            .rate_refusals
+            .lock()
+            .record(refused, started_at, attention.threshold_ms);
         let monitor = Arc::clone(&self.0);
         let due = offload(round.queues, move || {
             due_inspections(&monitor.attention, started_at)
@@ -75,7 +81,8 @@ impl Updater {
             sleep(INSPECTION_PAUSE).await;
         }
 
-        let problems = WorkProblems::of_all(&self.0.deps, &self.0.attention.snapshot()).await?;
+        let mut problems = WorkProblems::of_all(&self.0.deps, &self.0.attention.snapshot()).await?;
+        WorkProblems::add_timing_faults(&mut problems, &self.0).await?;
         let scan = QueueScan::begin(&self.0.deps.client).await;
         let unavailable = scan.unavailable_queues(None).await.ok()?;
         let mut snapshot = self.empty_snapshot(round, &scan).await?;
@@ -209,7 +216,9 @@ pub(super) fn fill(
             threshold_ms,
             round_at: snapshot.sampled_at.unwrap_or_default(),
         };
-        let (found, lost) = (rules.condition(), losses.remove(&queue).unwrap_or_default());
+        let found = rules.condition();
+        let mut lost = losses.remove(&queue).unwrap_or_default();
+        lost.extend(own.timing_faults);
         if let Some(entry) = Entry::new(queue.clone(), trend.depths, found, own.conditions, lost) {
             trend.on_listed(&entry.condition);
             snapshot.entries.push(entry);
@@ -227,7 +236,8 @@ pub(super) fn fill(
         problems.entry(queue.clone()).or_default();
     }
     let empty = problems.into_iter().filter_map(|(queue, it)| {
-        let lost = losses.remove(&queue).unwrap_or_default();
+        let mut lost = losses.remove(&queue).unwrap_or_default();
+        lost.extend(it.timing_faults);
         Entry::new(queue, Depths::default(), None, it.conditions, lost)
     });
     snapshot.entries.extend(empty);

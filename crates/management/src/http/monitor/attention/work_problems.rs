@@ -1,5 +1,5 @@
-//! Finds the queues that have a cooldown or a missed schedule. Such a queue may be empty, and then
-//! has no trend. Both conditions are listed at once, because the leader has decided on them.
+//! Finds the queues that have a cooldown, a missed schedule or a timing fault. Such a queue may be
+//! empty, and then has no trend.
 
 use std::{cmp::Reverse, collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -11,9 +11,11 @@ use super::{
     Snapshot,
     condition::{Cause, Condition, Subject},
     snapshot::QueueName,
+    timing_faults,
 };
 use crate::explain::cooldowns;
 use crate::http::deps::ApiDeps;
+use crate::http::monitor::Monitor;
 use crate::http::queries::{scan::QueueScan, work};
 
 /// Further queues are listed without their key or schedule.
@@ -24,6 +26,8 @@ const DETAILS_TIME_MAX: Duration = Duration::from_secs(2);
 #[derive(Debug, Default)]
 pub(super) struct WorkProblems {
     pub(super) conditions: Vec<Condition>,
+    /// These explain no other condition, so they come last.
+    pub(super) timing_faults: Vec<Condition>,
     /// The messages of the cooling keys; the maximum if they are unknown, and 0 if other keys'
     /// messages could be delivered.
     pub(super) cooling_messages: u64,
@@ -83,6 +87,28 @@ impl WorkProblems {
             all.insert(queue, problems);
         }
         Some(all)
+    }
+
+    /// `None` if the broker does not answer.
+    pub(super) async fn add_timing_faults(
+        all: &mut BTreeMap<QueueName, Self>,
+        monitor: &Monitor,
+    ) -> Option<()> {
+        let mut scan = QueueScan::begin(&monitor.deps.client).await;
+        let found = scan.timing_faults().await.ok()?;
+        let previous = monitor.attention.snapshot();
+        let now = monitor.deps.clock.now();
+        for faults in found {
+            let queue = QueueName {
+                vhost: faults.vhost,
+                name: Arc::clone(&faults.name),
+            };
+            for mut it in timing_faults::conditions(&faults, now, monitor.attention.threshold_ms) {
+                it.since = previous.since(&queue, it.cause).unwrap_or(it.since);
+                all.entry(queue.clone()).or_default().timing_faults.push(it);
+            }
+        }
+        Some(())
     }
 }
 

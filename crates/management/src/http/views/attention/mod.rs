@@ -1,5 +1,6 @@
 //! The part of the attention list that a caller may see.
 
+pub(crate) mod quotas;
 mod sentences;
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
@@ -83,6 +84,10 @@ pub(crate) async fn report(
     principal: &Principal,
     options: Options,
 ) -> Result<Attention, Problem> {
+    let quotas = match options.queue {
+        Some(_) => Vec::new(),
+        None => quotas::refusing(state, principal, options.vhost.as_deref()).await?,
+    };
     let selection = Selection::of(state, principal, options).await;
     let selection = selection.ok_or_else(Problem::stopped)?;
     let (clients, warnings) = (selection.clients(state).await, selection.warnings(state));
@@ -96,12 +101,13 @@ pub(crate) async fn report(
         .iter()
         .filter_map(|it| selection.item(state, &clients, it));
     Ok(Attention {
-        status: match counts.total() {
+        status: match counts.total() + quotas.len() as u64 {
             0 if warnings.is_empty() => AttentionStatus::Ok,
             0 => AttentionStatus::Unknown,
             _ => AttentionStatus::Attention,
         },
         counts: *counts,
+        quotas,
         items: items.collect(),
         omitted: counts.total() - entries.len() as u64,
         warnings,

@@ -61,6 +61,8 @@ impl Sentences<'_> {
                 keys.failing(self.key(), self.held(), self.subject.message_id.as_deref())
             }
             Cause::StarvedTenant => keys.outranked(self.key(), self.held()),
+            Cause::InvalidDueTimes { messages } => self.invalid_due_times(messages),
+            Cause::Postponed { count } => self.postponed(count),
             Cause::Backoff { messages } => self.backoff(messages),
             Cause::WaitExceeded => self.wait_exceeded(),
             Cause::NoConsumer => (
@@ -90,6 +92,31 @@ impl Sentences<'_> {
             Some(found) => text.unmatched(found, self.subject.throttle.as_deref()),
             None => self.with_explain("A key of the queue matches no message.".to_owned()),
         }
+    }
+
+    fn invalid_due_times(&self, messages: u64) -> (String, String) {
+        let messages = counted(messages, "message");
+        let show = self.command("queue show", None, "");
+        (
+            format!("The due-header had an invalid time in {messages}, and so caused no delay."),
+            format!(
+                "Have the publisher send ISO 8601 or Unix milliseconds. {show} names the header."
+            ),
+        )
+    }
+
+    fn postponed(&self, count: u64) -> (String, String) {
+        let id = self.subject.message_id.as_deref();
+        let message = id.map_or_else(|| "A message".to_owned(), |it| format!("Message {it}"));
+        let count = grouped(count);
+        let update = self.command("queue update", None, " --message-ttl DURATION");
+        (
+            format!("{message} has been postponed {count} times, and no TTL ends that."),
+            format!(
+                "Fix what the job waits for, or cancel the message. {update} limits how long \
+                 any job of the queue waits."
+            ),
+        )
     }
 
     fn backoff(&self, messages: u64) -> (String, String) {
@@ -260,8 +287,15 @@ impl Sentences<'_> {
         let source = source.map(|it| format!(", most recently from {}", quoted(it)));
         let exact = exact_flag(&self.entry.queue.name);
         let groups = self.command("queue dead-letters", None, exact);
+        let mut cause = format!("The queue holds {count}{}.", source.unwrap_or_default());
+        if self.entry.depths.delayed > 0 {
+            let delayed = counted(self.entry.depths.delayed, "delayed message");
+            cause.push_str(&format!(
+                " That includes {delayed}, which no consumer receives yet."
+            ));
+        }
         (
-            format!("The queue holds {count}{}.", source.unwrap_or_default()),
+            cause,
             format!("{groups} groups them by error. Redrive them once the cause is fixed."),
         )
     }

@@ -45,7 +45,11 @@ pub(super) fn watch(minutes: u64, step: impl Fn(&mut FakeQueue, u64)) -> String 
 impl FakeQueue {
     /// An empty queue with one consumer.
     pub(super) fn new() -> Self {
-        let mut sample = QueueSample::named(GroupId::META, VhostId::DEFAULT, "jobs".into());
+        Self::named("jobs")
+    }
+
+    pub(super) fn named(name: &str) -> Self {
+        let mut sample = QueueSample::named(GroupId::META, VhostId::DEFAULT, name.into());
         sample.depths.consumers = 1;
         Self {
             sample,
