@@ -6898,6 +6898,7 @@ export interface components {
             counts: components["schemas"]["AttentionCounts"];
             items: components["schemas"]["AttentionItem"][];
             omitted: number;
+            quotas?: components["schemas"]["AttentionQuota"][];
             sampled_at_ms: number | null;
             status: components["schemas"]["AttentionStatus"];
             threshold_ms: number;
@@ -6921,6 +6922,15 @@ export interface components {
             state: components["schemas"]["AttentionState"];
             subject: components["schemas"]["AttentionSubject"];
             vhost: string;
+        };
+        AttentionQuota: {
+            advice: string;
+            cause: string;
+            code: string;
+            kind: components["schemas"]["SubjectKind"];
+            name: string;
+            since_ms: number;
+            state: components["schemas"]["AttentionState"];
         };
         AttentionState: ("unavailable" | "stuck" | "failing" | "slow" | "growing") | string;
         AttentionStatus: ("ok" | "attention" | "unknown") | string;

@@ -40,7 +40,7 @@ export function AttentionCard({ from, vhost }: { from: Resource<Attention>; vhos
   return (
     <Card title="Needs attention" aside={aside} flush>
       <Loaded from={from}>
-        {({ status, items, warnings, omitted }) => (
+        {({ status, items, quotas = [], warnings, omitted }) => (
           <ul class="attention">
             {[...stale, ...warnings].map((text) => (
               <li key={text} class="remark warning">
@@ -56,6 +56,9 @@ export function AttentionCard({ from, vhost }: { from: Resource<Attention>; vhos
             )}
             {items.map((it) => (
               <Row key={href(it.vhost, it.queue)} item={it} />
+            ))}
+            {quotas.map((it) => (
+              <QuotaRow key={href(it.kind, it.name)} quota={it} />
             ))}
             {(omitted > 0 || items.length > SHOWN) && <More omitted={omitted} vhost={vhost} />}
           </ul>
@@ -114,11 +117,37 @@ function Row({ item }: { item: Item }) {
   );
 }
 
+const QUOTA_OWNERS: Record<string, string> = { vhost: "virtual host", key: "API key" };
+
+function QuotaRow({ quota }: { quota: Schemas["AttentionQuota"] }) {
+  return (
+    <li>
+      <div>
+        <div class="actions">
+          <Badge tone={toneOf(quota.state)}>{quota.state}</Badge>
+          <strong>
+            Quota of {QUOTA_OWNERS[quota.kind] ?? quota.kind} {quota.name}
+          </strong>
+          <span class="muted small">
+            <Since at={quota.since_ms} />
+          </span>
+        </div>
+        <p>{quota.cause}</p>
+        <p class="muted small">
+          <Prose text={quota.advice} />
+        </p>
+      </div>
+    </li>
+  );
+}
+
 const OTHER_PROBLEMS: Record<string, string> = {
   dropping: "The queue also drops messages.",
   refusing: "The queue also refuses publishes.",
   dead_lettering: "The queue also dead-letters many messages.",
   unmatched_key: "A key setting also matches no message.",
+  due_header_invalid: "Some due times are also invalid.",
+  endless_postponement: "A job is also postponed without end.",
   cooling_down: "A tenant is also cooling down.",
   schedule_missed: "A schedule has also missed an occurrence.",
 };
@@ -143,7 +172,7 @@ export function remedyOf(item: Item, access: QueueAccess): [string, string] | un
   if (item.code === "schedule_missed" && access.read) {
     return ["Open the schedules", missedSchedulesHref(queue)];
   }
-  if (item.code === "unmatched_key" && !throttle) {
+  if (["unmatched_key", "due_header_invalid"].includes(item.code) && !throttle) {
     return ["Open the settings", queueHref(queue, "settings")];
   }
   if (consumer != null) return ["Open the consumer", consumerHref(queue, consumer, connection)];

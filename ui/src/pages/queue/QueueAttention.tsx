@@ -23,6 +23,8 @@ const OVER_TIME = [
   "unmatched_key",
   "starved_tenant",
   "wait_exceeded",
+  "due_header_invalid",
+  "endless_postponement",
 ];
 
 /** These causes quote a count from the broker's last pass, which the page shows newer values of. */
@@ -33,6 +35,7 @@ export const isUnexplained = (item: Item) => OVER_TIME.includes(item.code);
 /** For an attention code, the code of the explanation's finding about the same problem. */
 export const SAME_FINDING: Record<string, string> = {
   dropping: "dropped",
+  due_header_invalid: "due_header_invalid",
   failing_tenant: "failing_tenant",
   starved_tenant: "outranked",
   unmatched_key: "unmatched_key",
