@@ -20,10 +20,7 @@ impl Races<'_> {
         let (mut sources, mut reached) = (BTreeSet::new(), BTreeSet::new());
         for source in &topology.0 {
             for target in source.targets.iter().filter(|it| self.has_arrivals(it)) {
-                if self.keys_compete(source.name, target)
-                    || self.fills_with_overflow(target)
-                    || self.is_found_by_retries(source.name, target)
-                {
+                if self.keys_compete(source.name, target) || self.fills_with_overflow(target) {
                     sources.insert(source.name);
                     reached.insert(*target);
                 }
@@ -55,18 +52,6 @@ impl Races<'_> {
             })
             .collect();
         has(Setting::MaxLengthPerKey) && keys.len() > 1
-    }
-
-    /// Letters that wait for other targets reach a new one with their next retry. Those of each
-    /// target have their own timer.
-    fn is_found_by_retries(&self, source: &str, target: &str) -> bool {
-        let tags = |seen| {
-            letters(seen, source)
-                .map(|it| it.tag)
-                .collect::<BTreeSet<_>>()
-        };
-        let still_waiting = &tags(self.before) & &tags(self.after);
-        !self.before.queues.contains_key(target) && still_waiting.len() > 1
     }
 
     /// A queue that evicts accepts letters until it learns that its own overflow cannot leave.

@@ -28,8 +28,6 @@ const VHOST: VhostId = VhostId::DEFAULT;
 const QUIET_MS: u64 = SHORT_MS + 100;
 /// Several times the longest pause between two attempts to send a waiting dead letter.
 const RETRIES_QUIET_MS: u64 = 3_000;
-/// A queue retries this many waiting letters within one round, even with several targets.
-const ROUND_LETTERS: u64 = 50;
 
 pub(super) struct Side<'a> {
     client: Client,
@@ -193,19 +191,6 @@ impl<'a> Side<'a> {
     }
 
     fn create(&mut self, name: &str, values: &Values) -> Check {
-        // Letters that wait for a full target find a new one in rounds, which start at any letter.
-        for source in self
-            .topology
-            .0
-            .iter()
-            .filter(|it| it.targets.len() > 1 && it.targets.contains(&name))
-        {
-            if self.confirmed.queues.contains_key(source.name)
-                && QueueState::counts(&mut self.client, source.name)?.dead_lettering > ROUND_LETTERS
-            {
-                return Ok(());
-            }
-        }
         self.configure(name, &Operation::Define(values.clone()))?;
         granted(self.replies.refusal.take().map_or(Ok(()), Err))?;
         let mut bindings = vec![(name.to_owned(), "")];
