@@ -107,6 +107,7 @@ sim: ## simulate single nodes and clusters on 100 fresh seeds, or on given ones:
 	$(CARGO) run --release -p tanda-sim -- --seeds $(SEEDS)
 	$(CARGO) run --release -p tanda-sim -- --cluster --seeds $(SEEDS)
 	$(CARGO) run --release -p tanda-sim -- --differential --seeds $(SEEDS)
+	$(CARGO) run --release -p tanda-sim -- --pairs --seeds $(SEEDS)
 
 TARGET ?= session_input
 SECONDS ?= 600

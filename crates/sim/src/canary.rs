@@ -137,6 +137,16 @@ canaries! {
     RepeatedOccurrences,
     /// The engines read a wall clock that is two seconds ahead.
     EarlySchedules,
+    /// The broker sees one ordering group where the publisher has named several.
+    MergedGroups,
+    /// An auto-ack delivery leaves its queue, but does not reach its consumer.
+    WithheldDeliveries,
+    /// A consumer with a throttle gets nothing from a slow disk.
+    StalledThrottles,
+    /// Keys lack the tenant that a publisher has named.
+    IgnoredTenants,
+    /// Debounce replaces no message that its publisher has delayed.
+    KeptPredecessors,
 }
 
 impl Canary {
@@ -153,6 +163,7 @@ impl Canary {
                 | Self::ForgottenCancellations
                 | Self::ForgottenReleases
                 | Self::UnfilteredRemovals
+                | Self::MergedGroups
         )
     }
 

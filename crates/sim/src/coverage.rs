@@ -47,6 +47,7 @@ skippable! {
     DEDUP "dedup" (700, 30) (1800, 45);
     DEDUP_WINDOW "dedup: end of the window" (0, 0) (1, 30);
     DISCARDS "discards" (1000, 35) (1000, 35);
+    DISCARDS_REPLACED "discards: replaced messages" (1, 100) (1, 100);
     DEMAND_RECOUNT "demand: recount" (50, 30) (20, 8);
     DEMAND_SERVED "demand: stopped clock" (15, 50) (12, 30);
     FAIR_IN_WINDOWS "fair_in_windows" (9, 15) (10, 15);

@@ -28,6 +28,7 @@ mod faults;
 mod history;
 mod host;
 mod invariants;
+pub mod pairs;
 mod random;
 pub mod round_trips;
 #[doc(hidden)]

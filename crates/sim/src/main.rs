@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
+use tanda_sim::pairs::{self, PairCounts};
 use tanda_sim::{Canary, Coverage, Failure, Options, differential, run};
 
 const USAGE: &str = "\
@@ -13,6 +14,7 @@ usage: tanda-sim [OPTIONS]
 
   --cluster      runs clusters instead of single nodes
   --differential compares a single node with groups, without faults
+  --pairs        combines all settings, consumer modes and operator actions, with slow disks
   --shards N     data groups per node of a cluster (default: 1 or 2, by the seed)
   --seeds A..B   runs the seeds from A up to B, B left out (default 0..100); A.. has no end
   --seed N       runs one seed
@@ -29,8 +31,15 @@ struct Arguments {
     from: u64,
     to: u64,
     duration: Duration,
-    is_differential: bool,
+    test: Test,
     options: Options,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Test {
+    Faults,
+    Differential,
+    Pairs,
 }
 
 #[derive(Default)]
@@ -39,6 +48,7 @@ struct Summary {
     failed: Vec<u64>,
     totals: BTreeMap<&'static str, u64>,
     coverage: Coverage,
+    pairs: PairCounts,
 }
 
 #[expect(
@@ -65,9 +75,10 @@ fn main() -> ExitCode {
 
 impl Summary {
     fn run(&mut self, seed: u64, arguments: &Arguments) {
-        let outcome = match arguments.is_differential {
-            true => self.compare(seed, &arguments.options),
-            false => self.simulate(seed, arguments),
+        let outcome = match arguments.test {
+            Test::Pairs => pairs::run(seed, &arguments.options).map(|it| self.pairs.add(&it)),
+            Test::Differential => self.compare(seed, &arguments.options),
+            Test::Faults => self.simulate(seed, arguments),
         };
         match outcome {
             Ok(()) => self.passed += 1,
@@ -109,14 +120,17 @@ impl Summary {
 
     fn print(&self, arguments: &Arguments) -> ExitCode {
         let (from, options) = (arguments.from, arguments.options);
-        let has_coverage = !arguments.is_differential;
-        if self.passed > 1 && (options.is_cluster || arguments.is_differential) {
+        let has_coverage = arguments.test == Test::Faults;
+        if self.passed > 1 && (options.is_cluster || arguments.test == Test::Differential) {
             for (name, count) in &self.totals {
                 println!("{name:<44}{count:>10}");
             }
         }
         if self.passed > 1 && has_coverage {
             println!("\n{}", self.coverage);
+        }
+        if arguments.test == Test::Pairs {
+            println!("{}", self.pairs);
         }
         // The minimums assume the default workload.
         let usual = if options.is_cluster {
@@ -126,11 +140,11 @@ impl Summary {
         };
         let is_usual =
             options.steps >= usual.steps && options.shards != Some(0) && options.draws_settings;
-        let is_judged = has_coverage && is_usual && self.passed >= COVERAGE_SEEDS_MIN;
-        let shortfalls = if is_judged {
-            self.coverage.shortfalls()
-        } else {
-            Vec::new()
+        let shortfalls = match arguments.test {
+            _ if self.passed < COVERAGE_SEEDS_MIN => Vec::new(),
+            Test::Faults if is_usual => self.coverage.shortfalls(),
+            Test::Pairs => self.pairs.shortfalls(),
+            Test::Faults | Test::Differential => Vec::new(),
         };
         for line in &shortfalls {
             println!("{line}");
@@ -149,7 +163,7 @@ fn parse(mut arguments: impl Iterator<Item = String>) -> Option<Arguments> {
         from: 0,
         to: 100,
         duration: Duration::MAX,
-        is_differential: false,
+        test: Test::Faults,
         options: Options::default(),
     };
     let mut steps = None;
@@ -171,7 +185,8 @@ fn parse(mut arguments: impl Iterator<Item = String>) -> Option<Arguments> {
             }
             "--steps" => steps = Some(arguments.next()?.parse().ok()?),
             "--cluster" => parsed.options.is_cluster = true,
-            "--differential" => parsed.is_differential = true,
+            "--differential" => parsed.test = Test::Differential,
+            "--pairs" => parsed.test = Test::Pairs,
             "--shards" => parsed.options.shards = Some(arguments.next()?.parse().ok()?),
             "--plain" => parsed.options.draws_settings = false,
             "--log" => parsed.options.keeps_log = true,

@@ -14,7 +14,9 @@ use tanda_wal::mem_disk::MemDisk;
 use crate::Canary;
 use crate::disk::SimDisk;
 use crate::failure::{Check, Violation};
-use crate::host::{DiskStage, DiskWork, Pace, Process, address_of, canary, host_of};
+use crate::host::{
+    DiskStage, DiskWork, Pace, Process, Scripts, address_of, canary, host_of, pair_canary,
+};
 use crate::invariants::recovers::stuck;
 use crate::random::Random;
 use crate::world::EPOCH;
@@ -32,6 +34,8 @@ pub(crate) struct Layout {
     pub(crate) shards: u8,
     /// The newest cluster version that the nodes announce.
     pub(crate) version: u16,
+    /// Changes the configuration of each node.
+    pub(crate) configure: fn(&mut NodeConfig),
 }
 
 impl Layout {
@@ -40,6 +44,7 @@ impl Layout {
             nodes,
             shards,
             version: CLUSTER_VERSION,
+            configure: |_| (),
         }
     }
 }
@@ -49,6 +54,10 @@ pub(crate) struct Latency {
     /// The time that a packet needs from one node to another.
     pub(crate) link_ms: u64,
     pub(crate) sync_ms: u64,
+    /// A further minimum for syncs. It spares a cluster's meta group, so nodes keep their leases.
+    pub(crate) data_sync_ms: u64,
+    /// The usual duration of a background read.
+    pub(crate) read_ms: u64,
 }
 
 pub(crate) struct Broker {
@@ -68,6 +77,8 @@ pub(crate) struct Broker {
 struct Shard {
     process: Process,
     work: DiskWork,
+    scripts: Scripts,
+    has_queues: bool,
     wakes_at: Millis,
 }
 
@@ -108,6 +119,7 @@ impl Broker {
         config.info.shards = self.layout.shards;
         config.info.version = self.layout.version;
         config.node.readers = 4;
+        (self.layout.configure)(&mut config.node);
         config.init = node == 0;
         config.join.extend((node > 0).then(|| address_of(0)));
         config
@@ -116,6 +128,7 @@ impl Broker {
     fn open(&mut self, node: usize, config: MemberConfig) -> Check {
         let disk = Arc::new(SimDisk::new(MemDisk::new(0), Canary::None));
         let group = config.node.engine.group;
+        let scripts = Scripts::new(config.seed);
         let process = if self.layout.shards == 0 {
             let opened = Node::open(disk, config.node, self.now);
             Process::Single(Box::new(opened.map_err(|it| stuck(&it.to_string()))?))
@@ -126,6 +139,8 @@ impl Broker {
         let shard = Shard {
             process,
             work: DiskWork::default(),
+            scripts,
+            has_queues: self.layout.shards == 0 || !group.is_meta(),
             wakes_at: self.now,
         };
         self.shards.insert((node, group), shard);
@@ -171,6 +186,8 @@ impl Broker {
 
     pub(crate) fn submit(&mut self, node: usize, mut request: Request) {
         canary::strip(self.canary, &mut request);
+        let is_disk_slow = self.latency.data_sync_ms + self.latency.read_ms > 0;
+        pair_canary::strip(self.canary, &mut request, is_disk_slow);
         let now = self.now;
         match self.wake((node, GroupId::META)) {
             Some(Process::Single(node)) => node.handle(now, request),
@@ -235,8 +252,11 @@ impl Broker {
                 member.next_deadline()
             }
         };
+        for (_, event) in &mut self.events {
+            pair_canary::withhold(self.canary, event);
+        }
         if !is_busy {
-            let times = deadline.into_iter().chain(shard.work.flush_end());
+            let times = deadline.into_iter().chain(shard.work.next_end());
             shard.wakes_at = times.min().unwrap_or(Millis::NEVER).max(now.after_ms(1));
         }
         for command in commands {
@@ -261,6 +281,12 @@ impl Broker {
         Ok(())
     }
 
+    pub(crate) fn disable_script_faults(&mut self) {
+        for shard in self.shards.values_mut() {
+            shard.scripts.disable_faults();
+        }
+    }
+
     pub(crate) fn assert_invariants(&mut self) {
         let leaders = self
             .shards
@@ -282,8 +308,18 @@ impl Shard {
             member.handle(now, request);
         }
         let mut is_busy = self.process.run(now);
+        self.scripts.take_jobs(&mut self.process, now);
+        while let Some(result) = self.scripts.finish(canary, Millis::NEVER) {
+            is_busy = true;
+            match &mut self.process {
+                Process::Single(node) => node.handle(now, result),
+                Process::Member(member) => member.handle(now, result),
+            }
+        }
         let pace = Pace {
             flush_ms: latency.sync_ms,
+            lasting_flush_ms: latency.data_sync_ms * u64::from(self.has_queues),
+            read_ms: latency.read_ms,
             ..Pace::default()
         };
         for stage in DiskStage::ALL {

@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use tanda_model::manage::browse::Peeked;
 
 use tanda_model::settings::{QueueType, Setting, SettingValue};
-use tanda_model::{Content, DeliveryBatch, DeliveryItem, Millis};
+use tanda_model::{Content, DeliveryBatch, DeliveryItem, KeyPart, Millis};
 
 use super::TAG_HEADER;
 use super::jobs::{JobHistory, Lease};
 use crate::cluster::GRACE_MS;
-use crate::settings::{Family, Operation};
+use crate::settings::{Family, Operation, ordering_parts};
 
 /// The history of one family of queues. Times are ticks of the run's logical clock.
 #[derive(Clone, Debug)]
@@ -53,6 +53,19 @@ pub(crate) enum Layer {
     Policy,
 }
 
+impl Write {
+    /// `None` if the write leaves the setting as it is.
+    fn value(&self, setting: Setting) -> Option<Option<&SettingValue>> {
+        match &self.operation {
+            Operation::Declare(all) | Operation::Define(all) | Operation::Policy(_, all) => {
+                Some(all.get(setting))
+            }
+            Operation::Update(all) => Some(all.0.iter().find(|it| it.0 == setting)?.1.as_ref()),
+            Operation::Create | Operation::Bind => None,
+        }
+    }
+}
+
 impl FamilyHistory {
     pub(crate) fn new(family: Family) -> Self {
         Self {
@@ -61,6 +74,19 @@ impl FamilyHistory {
             created_at: None,
             unsettled: BTreeMap::new(),
             jobs: JobHistory::default(),
+        }
+    }
+
+    /// A history in which these operations were confirmed at the start.
+    pub(crate) fn after(family: Family, operations: Vec<(String, Operation)>) -> Self {
+        let writes = operations.into_iter().map(|(queue, operation)| Write {
+            queue,
+            operation,
+            state: WriteState::Confirmed(0),
+        });
+        Self {
+            writes: writes.collect(),
+            ..Self::new(family)
         }
     }
 
@@ -94,16 +120,10 @@ impl FamilyHistory {
     ) -> Vec<Option<&SettingValue>> {
         let (mut values, mut delayed) = (vec![None], Vec::new());
         for write in self.writes.iter().filter(|it| it.queue == queue) {
-            let value = match (&write.operation, layer) {
-                (Operation::Declare(all) | Operation::Define(all), Layer::Queue)
-                | (Operation::Policy(_, all), Layer::Policy) => Some(all.get(setting)),
-                (Operation::Update(all), Layer::Queue) => all
-                    .0
-                    .iter()
-                    .find(|it| it.0 == setting)
-                    .map(|it| it.1.as_ref()),
-                _ => None,
-            };
+            let is_policy = matches!(write.operation, Operation::Policy(..));
+            let value = write
+                .value(setting)
+                .filter(|_| is_policy == (layer == Layer::Policy));
             match (value, write.state) {
                 (Some(value), WriteState::Confirmed(at)) if at <= since => values = vec![value],
                 (_, WriteState::Delayed) => delayed.extend(value),
@@ -119,6 +139,19 @@ impl FamilyHistory {
         let own = self.possible(queue, Layer::Queue, setting, since);
         let of_policy = self.possible(queue, Layer::Policy, setting, since);
         own.into_iter().chain(of_policy).flatten().collect()
+    }
+
+    /// The ordering keys that came with a debounce that the source may have had from `since` on.
+    pub(crate) fn debounce_keys(&self, since: u64) -> Vec<Vec<KeyPart>> {
+        let source = &self.family.source;
+        let possible = self.given(source, Setting::Debounce, since);
+        let key_in = |write: &Write| {
+            let debounce = write.value(Setting::Debounce)??;
+            // Another write may have an equal value.
+            possible.iter().find(|it| core::ptr::eq(**it, debounce))?;
+            ordering_parts(|it| write.value(it)?)
+        };
+        self.writes.iter().filter_map(key_in).collect()
     }
 
     pub(crate) fn lease_of(
@@ -183,7 +216,8 @@ impl FamilyHistory {
             && !self.given(source, setting, since).contains(&&"fast".into())
     }
 
-    /// Whether any settings from `since` until now may have let the broker discard a message.
+    /// Whether any settings from `since` until now may have let the broker discard a message
+    /// without a successor.
     pub(crate) fn may_discard(&self, since: u64) -> bool {
         use Setting as S;
         let own = |queue: &str, setting| self.possible(queue, Layer::Queue, setting, since);
@@ -224,7 +258,6 @@ impl FamilyHistory {
             && is_default(source, S::DeadLetterOn)
             && ttl_headers.iter().any(Option::is_some);
         may_revert
-            || has(source, &[S::Debounce])
             || is(source, S::DeadLetterQueue, SettingValue::Flag(false))
             || is(source, S::DeadLetterOn, "failure".into()) && evicts(source)
             || self.family.targets().any(target_discards)

@@ -83,9 +83,10 @@ impl DiskWork {
         self.flush.is_some()
     }
 
-    /// When the running flush may end.
-    pub(crate) fn flush_end(&self) -> Option<Millis> {
-        self.is_flushing().then_some(self.flush_until)
+    /// When the running flush or a read may end.
+    pub(crate) fn next_end(&self) -> Option<Millis> {
+        let flush = self.is_flushing().then_some(self.flush_until);
+        flush.into_iter().chain(self.readers.next_end()).min()
     }
 
     /// Runs one stage. Returns `false` if it had nothing to do.

@@ -17,6 +17,7 @@ mod http;
 mod keys;
 mod local;
 mod member;
+pub(crate) mod pair_canary;
 mod process;
 pub(crate) mod quotas;
 mod read_cache;
@@ -61,7 +62,7 @@ pub(crate) use member::{MemberSettings, address_of, host_of};
 pub(crate) use process::Process;
 use read_cache::ReadCache;
 pub(crate) use replica::{Input, Replica};
-use scripts::Scripts;
+pub(crate) use scripts::Scripts;
 use settings::Settings;
 
 /// Capacity of the command channel.

@@ -24,6 +24,10 @@ impl Readers {
         self.jobs.is_empty() && self.outcomes.is_empty()
     }
 
+    pub(super) fn next_end(&self) -> Option<Millis> {
+        self.jobs.iter().map(|it| it.0).min()
+    }
+
     pub(super) fn take(&mut self, process: &mut Process, now: Millis, pace: Pace) -> bool {
         let (mut random, before) = (self.random(now), self.jobs.len());
         while let Some(job) = process.take_fetch(1 << random.below(7)) {

@@ -15,7 +15,7 @@ use crate::invariants::scripted;
 use crate::random::Random;
 use tanda_model::GroupId;
 
-pub(super) struct Scripts {
+pub(crate) struct Scripts {
     random: Random,
     /// Percentages of calls that fail or time out.
     fails: u64,
@@ -32,7 +32,7 @@ pub(super) struct Scripts {
 }
 
 impl Scripts {
-    pub(super) fn new(seed: u64) -> Self {
+    pub(crate) fn new(seed: u64) -> Self {
         let mut random = Random::stream(seed, "scripts");
         Self {
             fails: random.below(30),
@@ -46,7 +46,7 @@ impl Scripts {
         }
     }
 
-    pub(super) fn disable_faults(&mut self) {
+    pub(crate) fn disable_faults(&mut self) {
         self.is_reliable = true;
         for (due, _) in &mut self.jobs {
             *due = Millis(0);
@@ -68,7 +68,7 @@ impl Scripts {
         has_ended
     }
 
-    pub(super) fn take_jobs(&mut self, process: &mut Process, now: Millis) {
+    pub(crate) fn take_jobs(&mut self, process: &mut Process, now: Millis) {
         let mut jobs = Vec::new();
         process.take_script_jobs(&mut jobs);
         for job in jobs {
@@ -82,7 +82,7 @@ impl Scripts {
     }
 
     /// The result of one completed job.
-    pub(super) fn finish(&mut self, canary: Canary, now: Millis) -> Option<Request> {
+    pub(crate) fn finish(&mut self, canary: Canary, now: Millis) -> Option<Request> {
         let jobs = self.jobs.iter().enumerate();
         let done: Vec<usize> = jobs.filter(|(_, it)| it.0 <= now).map(|(n, _)| n).collect();
         let (_, job) = self.jobs.swap_remove(*self.random.pick(&done)?);
@@ -118,7 +118,7 @@ impl Scripts {
             ScriptTask::Enqueue(calls) => {
                 let results = calls.iter().map(|call| {
                     self.fault()
-                        .map_or_else(|| classify(canary, &call.content), Err)
+                        .map_or_else(|| classify(canary, call.form, &call.content), Err)
                 });
                 ScriptOutcome::Enqueue(results.collect())
             }
@@ -153,14 +153,18 @@ impl Scripts {
     }
 }
 
-fn classify(canary: Canary, content: &CallContent) -> Result<Classification, ScriptFault> {
+fn classify(
+    canary: Canary,
+    form: Form,
+    content: &CallContent,
+) -> Result<Classification, ScriptFault> {
     if *content == CallContent::Unreadable {
         return Err(ScriptFault::Unreadable);
     }
     if canary == Canary::IgnoredScripts {
         return Ok(Classification::default());
     }
-    let tag = Content::new(Form::Fila, content.bytes()).header(TAG_HEADER.as_bytes());
+    let tag = Content::new(form, content.bytes()).header(TAG_HEADER.as_bytes());
     let tag = tag.and_then(|tag| str::from_utf8(&tag).ok()?.parse::<usize>().ok());
     let Some(tag) = tag else {
         return Err(ScriptFault::Failed("no tag".to_owned()));

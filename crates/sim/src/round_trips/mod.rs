@@ -25,10 +25,13 @@ const STEP_MS: u64 = 10;
 const SLOW_LINKS: Latency = Latency {
     link_ms: STEP_MS / 2,
     sync_ms: 0,
+    data_sync_ms: 0,
+    read_ms: 0,
 };
 const SLOW_SYNCS: Latency = Latency {
     link_ms: 0,
     sync_ms: STEP_MS,
+    ..SLOW_LINKS
 };
 /// Background work only adds time, so the fastest of these attempts counts.
 const ATTEMPTS: usize = 3;

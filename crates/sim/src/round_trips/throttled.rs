@@ -28,6 +28,7 @@ impl ThrottledRun<'_> {
             client.cluster.broker.latency = Latency {
                 link_ms: round_trip_ms / 2,
                 sync_ms: 3,
+                ..Latency::default()
             };
             if arrivals.is_empty() {
                 self.subscribe(client)?;

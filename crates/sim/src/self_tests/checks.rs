@@ -37,7 +37,7 @@ pub fn a_check_needs_both_a_count_and_a_share() {
 pub fn every_changeable_setting_is_drawn_with_valid_values() {
     let (random, mut drawn) = (&mut Random::stream(0, "test"), BTreeSet::new());
     for _ in 0..100 {
-        let changes = Family::draw(random, "q").0.changes(random, "q", 2);
+        let changes = Family::draw(random, "q", 4).0.changes(random, "q", 2);
         for (setting, value) in changes.values().iter() {
             assert_eq!(setting.parse(&value.to_amqp()).as_ref(), Ok(value));
             drawn.insert(setting);

@@ -1,7 +1,9 @@
 //! Draws any combination of settings from their table, with limits low enough to be reached.
 
-use tanda_model::settings::{Changes, QueueType, Setting, SettingValue, ValueType, Values};
-use tanda_model::{KeyKind, KeyPart};
+use tanda_model::settings::{
+    Changes, KeyValue, QueueType, Setting, SettingValue, ValueType, Values,
+};
+use tanda_model::{CLUSTER_VERSION, KeyKind, KeyPart};
 use tanda_wire::amqp::{ShortStr, Table, TableWriter, Value};
 
 use super::creator::is_policy_key;
@@ -30,8 +32,12 @@ pub(crate) struct Family {
 }
 
 impl Family {
-    /// A family, and the operations that create it.
-    pub(crate) fn draw(random: &mut Random, source: &str) -> (Self, Vec<(String, Operation)>) {
+    /// A family, and the operations that create it. Its source has about one setting in `of`.
+    pub(crate) fn draw(
+        random: &mut Random,
+        source: &str,
+        of: u64,
+    ) -> (Self, Vec<(String, Operation)>) {
         let (creator, source_type) = Creator::draw(random);
         let is_paired = creator == Creator::Fila || random.percent(60);
         let family = Self {
@@ -46,7 +52,7 @@ impl Family {
         named.set(Setting::DeadLetterQueue, Some(SettingValue::Flag(false)));
         named.set(Setting::MaxAttempts, Some(SettingValue::Integer(-1)));
         named.set(Setting::DeliveryLimit, Some(SettingValue::Integer(-1)));
-        let mut values = family.changes(random, source, 4).values();
+        let mut values = family.changes(random, source, of).values();
         for limit in [Setting::MaxInFlight, Setting::MaxInFlightPerKey] {
             if random.one_in(4) {
                 values.set(limit, Some(random.between(1, 4).into()));
@@ -145,7 +151,7 @@ impl Family {
     fn draw_values(&self, random: &mut Random, name: &str, setting: Setting) -> Vec<Change> {
         use Setting as S;
         let value = match setting {
-            // The creator sets the type, and the AMQP workload has the lifetimes.
+            // The creator sets the type, and only the pair test draws lifetimes.
             S::QueueType | S::Durable | S::AutoDelete => return Vec::new(),
             S::Expires => random.between(1 << 36, 1 << 37).into(),
             S::DeadLetterQueue => return self.draw_target(random, name),
@@ -182,6 +188,7 @@ impl Family {
             S::TtlHeader => TTL_HEADER.into(),
             S::PriorityHeader => PRIORITY_HEADER.into(),
             S::FairnessKey => GROUP_HEADER.into(),
+            S::DedupKey if random.one_in(4) => key(random, TAG_HEADER, KeyKind::IdempotencyKey),
             S::DedupKey => key(random, TAG_HEADER, KeyKind::Payload),
             S::Throttles => return vec![(setting, throttle(random, name))],
             S::OnEnqueue | S::OnFailure => format!("{SCRIPT} {}", random.below(3)).as_str().into(),
@@ -243,11 +250,14 @@ fn target(queue: Option<SettingValue>, routing_key: Option<&str>) -> Vec<Change>
 }
 
 /// Debounce needs an ordering, so they change together.
-fn ordering(random: &mut Random) -> Vec<Change> {
-    let ordering = choice(random, Setting::Ordering);
+pub(crate) fn ordering(random: &mut Random) -> Vec<Change> {
+    let ordering = match random.one_in(3) {
+        true => "key".into(),
+        false => choice(random, Setting::Ordering),
+    };
     let key = (ordering == "key".into()).then(|| key(random, GROUP_HEADER, KeyKind::FairnessKey));
     let wait_ms =
-        (ordering != "none".into() && random.one_in(3)).then(|| random.length(1_000) as u64 - 1);
+        (ordering != "none".into() && random.percent(60)).then(|| random.length(1_000) as u64 - 1);
     let max_ms = wait_ms
         .filter(|_| random.one_in(2))
         .map(|it| it + random.below(2_000));
@@ -257,6 +267,18 @@ fn ordering(random: &mut Random) -> Vec<Change> {
         (Setting::Debounce, wait_ms.map(Into::into)),
         (Setting::DebounceMax, max_ms.map(Into::into)),
     ]
+}
+
+/// The parts of the ordering key, of which a queue that is one group has none. `None` if the
+/// queue is unordered.
+pub(crate) fn ordering_parts<'a>(
+    value: impl Fn(Setting) -> Option<&'a SettingValue>,
+) -> Option<Vec<KeyPart>> {
+    match value(Setting::Ordering)?.as_text()? {
+        "queue" => Some(Vec::new()),
+        "key" => value(Setting::OrderingKey)?.to_key(),
+        _ => None,
+    }
 }
 
 fn cap(random: &mut Random) -> Changes {
@@ -275,16 +297,31 @@ fn choice(random: &mut Random, setting: Setting) -> SettingValue {
 }
 
 fn key(random: &mut Random, header: &str, other: KeyKind) -> SettingValue {
-    let (kind, name) = match random.below(5) {
-        0 | 1 => return header.into(),
-        2 => (KeyKind::Attribute, TAG_HEADER.to_owned()),
-        _ => (other, String::new()),
+    let part = |kind, name: &str| KeyPart {
+        kind,
+        name: name.to_owned(),
     };
-    SettingValue::of_key(&[KeyPart { kind, name }])
+    let tenant = part(KeyKind::FairnessKey, "");
+    let key = SettingValue::of_key(&match random.below(7) {
+        0 | 1 => return header.into(),
+        2 => vec![part(KeyKind::Attribute, TAG_HEADER)],
+        3 | 4 => vec![part(other, "")],
+        _ if other == KeyKind::FairnessKey => vec![tenant, part(KeyKind::Header, header)],
+        _ => vec![tenant, part(other, "")],
+    });
+    // Requests hold a key in this form, which fixes the meaning of its parts.
+    KeyValue(Setting::DedupKey, &key)
+        .stored(&Values::default(), CLUSTER_VERSION)
+        .unwrap_or(key)
 }
 
 pub(crate) fn throttle(random: &mut Random, name: &str) -> Option<SettingValue> {
-    let (mut table, deliveries) = (Vec::new(), random.between(2, 6).cast_signed());
+    let mut table = Vec::new();
+    // A limit that is never reached lets a whole backlog start at once.
+    let deliveries = match random.between(2, 7) {
+        7 => 10_000,
+        low => low.cast_signed(),
+    };
     TableWriter::new(&mut table)
         .value(ShortStr::clip("name"), &Value::text(name))
         .value(ShortStr::clip("max_deliveries"), &Value::I64(deliveries))

@@ -89,6 +89,13 @@ impl Listing {
             .as_ref()
     }
 
+    /// Whether the queue reports that a setting has not taken effect.
+    pub(crate) fn is_waiting(&self, setting: Setting) -> bool {
+        let policy = &self.settings.policy;
+        let mut names = policy.pending.iter().chain(&policy.without_effect);
+        names.any(|it| it == setting.name())
+    }
+
     /// The messages in flight of a key, or of the whole queue.
     pub(crate) fn leases(&self, key: Option<&str>) -> u64 {
         let leased = self

@@ -6,6 +6,8 @@ mod listing;
 mod provision;
 
 pub(crate) use creator::{Creator, EXCHANGE, Operation, is_policy_key};
-pub(crate) use draw::{CONTROLLED, DUE_HEADER, Family, PRIORITY_HEADER, TTL_HEADER, throttle};
+pub(crate) use draw::{
+    CONTROLLED, DUE_HEADER, Family, PRIORITY_HEADER, TTL_HEADER, ordering, ordering_parts, throttle,
+};
 pub(crate) use listing::{Ask, Listing};
 pub(crate) use provision::provision;

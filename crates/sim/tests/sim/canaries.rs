@@ -33,7 +33,8 @@ fn a_disk_that_loses_data_is_found_often() {
 
 #[test]
 fn every_canary_is_found_with_data_groups() {
-    for &canary in Canary::ALL.iter().filter(|it| !HARMLESS.contains(it)) {
+    let applies = |it: &&Canary| !HARMLESS.contains(it) && !OF_PAIR_TEST.contains(it);
+    for &canary in Canary::ALL.iter().filter(applies) {
         let listed = IN_CLUSTER.iter().find(|it| it.0 == canary);
         let &(_, hint, steps, invariants) =
             listed.unwrap_or_else(|| panic!("add {canary:?} to IN_CLUSTER"));
@@ -67,6 +68,7 @@ const LOST: &[&str] = &[
     "one message, one place",
     "statistics are exact",
 ];
+const DISCARDED: &[&str] = &["only a setting discards a message"];
 const LOST_AMQP: &[&str] = &[
     "nothing that AMQP confirmed is lost",
     "a copy of AMQP queues is one moment",
@@ -89,7 +91,7 @@ const IN_CLUSTER: &[(Canary, u64, u64, &[&str])] = &[
     (Canary::AlteredRecords, 10, LONG, &["replicas are equal at equal index"]),
     (Canary::BackupGaps, 5, LONG, &["a backup is one moment"]),
     (Canary::CountedPostponements, 0, LONG, &["a postponement uses no attempt"]),
-    (Canary::DiscardedFailures, 8, SHORT, &["only a setting discards a message"]),
+    (Canary::DiscardedFailures, 8, SHORT, DISCARDED),
     (Canary::DoubleItems, 34, LONG, &["Amaquet"]),
     (Canary::DoubleRequeues, 1, LONG, &["one AMQP message, one place"]),
     (Canary::DrainedEarly, 10, LONG, &["a slow reader costs bounded memory"]),
@@ -124,6 +126,7 @@ const IN_CLUSTER: &[(Canary, u64, u64, &[&str])] = &[
     (Canary::LostDeadLetters, 8, LONG, LOST_AMQP),
     (Canary::LostRelay, 8, LONG, LOST_AMQP),
     (Canary::LostWrites, 2, LONG, &["the broker recovers"]),
+    (Canary::MergedGroups, 0, LONG, DISCARDED),
     (Canary::NoTimers, 2, LONG, &["a peer that is gone is noticed"]),
     (Canary::RaisedDemand, 0, SHORT, &["demand is exact"]),
     (Canary::RaisedLimits, 26, LONG, &["no lease starts above a limit"]),
@@ -147,12 +150,20 @@ const IN_CLUSTER: &[(Canary, u64, u64, &[&str])] = &[
 /// A cluster commits transient messages and unconfirmed publishes like all others.
 const HARMLESS: &[Canary] = &[Canary::EarlyConfirms, Canary::TransientFire];
 
+/// Only the pair test has the checks that find these.
+const OF_PAIR_TEST: &[Canary] = &[
+    Canary::IgnoredTenants,
+    Canary::KeptPredecessors,
+    Canary::StalledThrottles,
+    Canary::WithheldDeliveries,
+];
+
 /// Like [`IN_CLUSTER`], with the default number of steps.
 #[rustfmt::skip]
 const ON_SINGLE_NODE: &[(Canary, u64, &[&str])] = &[
     (Canary::BackupGaps, 19, &["a backup is one moment"]),
     (Canary::CountedPostponements, 0, &["a postponement uses no attempt"]),
-    (Canary::DiscardedFailures, 41, &["only a setting discards a message"]),
+    (Canary::DiscardedFailures, 41, DISCARDED),
     (Canary::DoubleItems, 3, &[AMAQUET]),
     (Canary::DoubleRequeues, 1, &["one AMQP message, one place"]),
     (Canary::DrainedEarly, 0, &["a slow reader costs bounded memory"]),
@@ -181,6 +192,7 @@ const ON_SINGLE_NODE: &[(Canary, u64, &[&str])] = &[
     (Canary::KeptFiles, 0, &["a dead log shrinks"]),
     (Canary::LateSettlements, 17, &["an ended lease settles no other"]),
     (Canary::LostDeadLetters, 52, LOST_AMQP),
+    (Canary::MergedGroups, 0, DISCARDED),
     (Canary::NoTimers, 3, &["a peer that is gone is noticed"]),
     (Canary::RaisedDemand, 0, &["demand is exact"]),
     (Canary::RaisedLimits, 8, &["no lease starts above a limit"]),

@@ -3,6 +3,7 @@
 mod canaries;
 mod cluster;
 mod differential;
+mod pairs;
 mod round_trips;
 mod search;
 mod self_tests;

@@ -3,7 +3,7 @@
 //! all of them.
 
 pub(super) mod connection;
-mod operator;
+pub(crate) mod operator;
 pub(crate) mod requests;
 mod worker;
 
@@ -63,14 +63,8 @@ impl SettingsClient {
         let is_lossless = random.percent(70);
         let operator = JobOperator::new(random.draw());
         let (family, required) = loop {
-            let (family, operations) = Family::draw(&mut random, source);
-            let (mut trial, state) = (FamilyHistory::new(family), WriteState::Confirmed(0));
-            let writes = operations.iter().cloned().map(|(queue, operation)| Write {
-                queue,
-                operation,
-                state,
-            });
-            trial.writes.extend(writes);
+            let (family, operations) = Family::draw(&mut random, source, 4);
+            let trial = FamilyHistory::after(family, operations.clone());
             if !is_lossless || !trial.may_discard(0) {
                 break (trial.family, operations.into());
             }

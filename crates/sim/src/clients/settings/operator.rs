@@ -41,7 +41,7 @@ pub(super) struct Target {
 }
 
 /// A request, with its entry for the history.
-pub(super) enum Step {
+pub(crate) enum Step {
     Call(JobRequest, AdminRequest),
     /// A request to this queue, whose reply goes to [`JobOperator::on_prepared`].
     Prepare(String, AdminRequest),
@@ -221,7 +221,7 @@ fn on_message(Target { queue, id, tag }: Target, key: Option<String>, action: Ac
 }
 
 /// Ends the pauses and delays that would outlast the run.
-pub(super) fn unblock(listing: &Listing) -> Vec<Step> {
+pub(crate) fn unblock(listing: &Listing) -> Vec<Step> {
     let queue = || listing.queue.clone();
     let paused = CONTROLLED.into_iter().filter(|it| {
         listing

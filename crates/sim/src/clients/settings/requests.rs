@@ -43,23 +43,7 @@ pub(super) fn publish(
         _ => (Form::Fila, by_name, ["", ""]),
     };
     let items = tags.map(|tag| {
-        let mut headers = vec![(TAG_HEADER, tag.to_string())];
-        for (name, percent, bound) in [
-            (GROUP_HEADER, 90, 3),
-            (PRIORITY_HEADER, 50, 9),
-            (TTL_HEADER, 50, 3_000),
-        ] {
-            headers.extend(
-                random
-                    .percent(percent)
-                    .then(|| (name, random.below(bound).to_string())),
-            );
-        }
-        headers.extend(
-            random
-                .one_in(4)
-                .then(|| (DUE_HEADER, due_header(random, now).0)),
-        );
+        let headers = headers(random, tag, now);
         let (payload, start) = (format!("{tag:<0$}", random.length(150)), data.len());
         if form == Form::Fila {
             encode_fila(&mut data, &headers, payload.as_bytes());
@@ -99,6 +83,23 @@ pub(super) fn publish(
     }
 }
 
+pub(crate) fn headers(random: &mut Random, tag: u64, now: Millis) -> Vec<(&'static str, String)> {
+    let mut headers = vec![(TAG_HEADER, tag.to_string())];
+    for (name, percent, bound) in [
+        (GROUP_HEADER, 90, 3),
+        (PRIORITY_HEADER, 50, 9),
+        (TTL_HEADER, 50, 3_000),
+    ] {
+        if random.percent(percent) {
+            headers.push((name, random.below(bound).to_string()));
+        }
+    }
+    if random.one_in(4) {
+        headers.push((DUE_HEADER, due_header(random, now).0));
+    }
+    headers
+}
+
 /// A value of [`DUE_HEADER`], with its time if it is valid.
 pub(crate) fn due_header(random: &mut Random, now: Millis) -> (String, Option<Millis>) {
     const INVALID: [&str; 5] = ["", "null", "soon", "2100-01-01T00:00:00", "4102444800"];
@@ -126,7 +127,7 @@ pub(crate) fn due_header(random: &mut Random, now: Millis) -> (String, Option<Mi
     }
 }
 
-fn delay_ms(random: &mut Random) -> u64 {
+pub(crate) fn delay_ms(random: &mut Random) -> u64 {
     match random.below(16) {
         0 => LONG_DELAY_MS,
         1 | 2 => random.below(2_000),
@@ -211,7 +212,7 @@ pub(super) fn get(random: &mut Random, queue: String) -> GetSpec {
 
 /// Few messages are acknowledged, because only the others can reveal a loss. A rejection in a
 /// dead-letter target would discard the message.
-pub(super) fn settlement(random: &mut Random, is_source: bool) -> Settlement {
+pub(crate) fn settlement(random: &mut Random, is_source: bool) -> Settlement {
     match random.below(11) {
         0 => Settlement::Ack,
         1 if is_source => Settlement::Reject,
@@ -235,7 +236,7 @@ pub(super) fn settlement(random: &mut Random, is_source: bool) -> Settlement {
     }
 }
 
-pub(super) fn redrive_step(
+pub(crate) fn redrive_step(
     random: &mut Random,
     family: &Family,
     from: RedriveSource,
@@ -279,7 +280,7 @@ pub(crate) const fn was_not_executed(event: &Event) -> bool {
 }
 
 /// Whether the values of an update have caused a refusal.
-pub(super) const fn is_invalid(reply: &AdminReply) -> bool {
+pub(crate) const fn is_invalid(reply: &AdminReply) -> bool {
     matches!(
         reply,
         AdminReply::Updated(Err(UpdateQueueError::InvalidSetting { .. }

@@ -90,7 +90,7 @@ pub(crate) fn when_idle(history: &FamilyHistory, now: Millis, listing: &Listing)
 }
 
 /// The group is the only header in a filter, and the tag is the payload.
-fn may_match(jobs: &JobHistory, filter: &Filter, tag: u64) -> bool {
+pub(crate) fn may_match(jobs: &JobHistory, filter: &Filter, tag: u64) -> bool {
     jobs.published.get(&tag).is_some_and(|sent| {
         let is_group = |value| sent.group.as_ref() == Some(value);
         let of_script = scripted::classified(usize::try_from(tag).unwrap_or(0)).0;

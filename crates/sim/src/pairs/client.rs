@@ -1,0 +1,182 @@
+//! A connection without a session. It waits for the reply to each request, and collects deliveries.
+
+use std::collections::BTreeSet;
+
+use tanda_model::{
+    AdminCall, AdminReply, AdminRequest, ConnId, ConnLimits, ConnRequest, DeliveryBatch, Event,
+    Held, Millis, QueueEvent, QueueRequest, Rebalancing, ReplyTo, Request, SettleBatch, SettleItem,
+    SettleQueue, Settlement, SubId, SubRequest, SubscribeSpec,
+};
+
+use crate::failure::{Check, Violation};
+use crate::faultless::Broker;
+use crate::invariants::recovers::stuck;
+use crate::settings::Listing;
+use crate::trace::Trace;
+
+const CONN: ConnId = ConnId(1);
+const REPLY_MS_MAX: u64 = 120_000;
+
+pub(super) struct Client<'a> {
+    pub(super) broker: Broker,
+    /// The unread deliveries, each with the token of its subscription or get.
+    pub(super) deliveries: Vec<(u32, DeliveryBatch)>,
+    /// The tokens of the subscriptions and gets without acknowledgements.
+    pub(super) auto_acks: BTreeSet<u32>,
+    /// The token of the newest request.
+    pub(super) token: u32,
+    reply: Option<Event>,
+    trace: &'a mut Trace,
+}
+
+impl<'a> Client<'a> {
+    pub(super) fn connect(broker: Broker, trace: &'a mut Trace) -> Result<Self, Violation> {
+        let mut client = Self {
+            broker,
+            deliveries: Vec::new(),
+            auto_acks: BTreeSet::new(),
+            token: 0,
+            reply: None,
+            trace,
+        };
+        let limits = ConnLimits {
+            outbound_bytes_max: u64::MAX,
+            subscriptions_max: u32::MAX,
+        };
+        client.submit(Request::Conn(CONN, ConnRequest::Connect(limits)));
+        client.ask(AdminRequest::SetRebalancing(Rebalancing::Disabled))?;
+        Ok(client)
+    }
+
+    pub(super) fn note(&mut self, text: impl FnOnce() -> String) {
+        self.trace.note(self.broker.now, text);
+    }
+
+    pub(super) fn list(&mut self, queue: &str) -> Result<Listing, Violation> {
+        Listing::read(queue, &mut |it| self.ask(it))
+    }
+
+    pub(super) fn call<C: AdminCall>(&mut self, call: C) -> Result<C::Reply, Violation> {
+        let request = call.into_request();
+        self.note(|| format!("{request:?}"));
+        let reply = self.ask(request)?;
+        self.note(|| format!("  {reply:?}"));
+        C::from_reply(reply).ok_or_else(|| stuck("a reply does not match its request"))
+    }
+
+    pub(super) fn ask(&mut self, request: AdminRequest) -> Result<AdminReply, Violation> {
+        let event = self.request(|reply| Request::Admin { reply, request })?;
+        let Event::Admin { reply, .. } = event else {
+            return Err(stuck(&format!("a request fails with {event:?}")));
+        };
+        Ok(*reply)
+    }
+
+    pub(super) fn send(&mut self, request: QueueRequest) -> Result<Event, Violation> {
+        self.request(|reply| Request::Queue(reply, request))
+    }
+
+    /// Returns the token of the subscription.
+    pub(super) fn subscribe(&mut self, spec: SubscribeSpec) -> Result<u32, Violation> {
+        let event = self.request(|ReplyTo { conn, token }| {
+            Request::Sub(SubId { conn, token }, SubRequest::Subscribe(spec))
+        })?;
+        let Event::Queue(token, QueueEvent::Subscribed(..)) = event else {
+            return Err(stuck(&format!("a subscription fails with {event:?}")));
+        };
+        Ok(token)
+    }
+
+    pub(super) fn unsubscribe(&mut self, token: u32) {
+        let id = SubId { conn: CONN, token };
+        self.submit(Request::Sub(id, SubRequest::Unsubscribe(Held::Keep)));
+    }
+
+    pub(super) fn pass(&mut self, ms: u64) -> Check {
+        self.reply = None;
+        let end = self.broker.now.after_ms(ms);
+        while self.advance(end)? {}
+        Ok(())
+    }
+
+    fn request(&mut self, request: impl FnOnce(ReplyTo) -> Request) -> Result<Event, Violation> {
+        self.token += 1;
+        self.reply = None;
+        let token = self.token;
+        self.submit(request(ReplyTo { conn: CONN, token }));
+        let end = self.broker.now.after_ms(REPLY_MS_MAX);
+        while self.reply.is_none() && self.advance(end)? {}
+        let reply = self.reply.take();
+        reply.ok_or_else(|| stuck("a request gets no reply"))
+    }
+
+    /// Handles the broker's events, or else advances the clock. Returns `false` at `end`.
+    fn advance(&mut self, end: Millis) -> Result<bool, Violation> {
+        self.broker.run()?;
+        if self.broker.events.is_empty() {
+            let is_early = self.broker.now < end;
+            self.broker.now = self.broker.next_time().min(end);
+            return Ok(is_early);
+        }
+        for (_, event) in core::mem::take(&mut self.broker.events) {
+            self.on_event(event);
+        }
+        Ok(true)
+    }
+
+    fn on_event(&mut self, mut event: Event) {
+        if let Event::Queue(token, QueueEvent::Got(Ok(got))) = &mut event
+            && let Some(batch) = got.batch.take()
+        {
+            self.on_delivery(*token, batch);
+        }
+        match event {
+            Event::Queue(token, QueueEvent::Delivery(batch)) => self.on_delivery(token, batch),
+            Event::Queue(_, QueueEvent::SubscriptionEnded(end)) => self.note(|| format!("{end:?}")),
+            Event::Queue(_, QueueEvent::Reasons(_) | QueueEvent::Placed(_))
+            | Event::Kv { .. }
+            | Event::Watch(..)
+            | Event::Blocked(_) => {}
+            Event::Queue(token, _)
+            | Event::Admin { token, .. }
+            | Event::StorageFailed { token }
+            | Event::Unavailable { token, .. } => {
+                if token == self.token {
+                    self.reply = Some(event);
+                }
+            }
+        }
+    }
+
+    /// Like a session, acknowledges the auto-ack deliveries that the engine has leased.
+    fn on_delivery(&mut self, token: u32, batch: DeliveryBatch) {
+        let drained = ConnRequest::Drained(batch.budget_bytes());
+        self.submit(Request::Conn(CONN, drained));
+        let mut acks = SettleBatch::default();
+        let leased = batch.items.iter().filter(|it| it.is_leased);
+        acks.items.extend(leased.map(|it| SettleItem {
+            queue: held_in(&batch),
+            id: it.id,
+            settlement: Settlement::Ack,
+        }));
+        if self.auto_acks.contains(&token) && !acks.items.is_empty() {
+            let reply = ReplyTo {
+                conn: CONN,
+                token: 0,
+            };
+            self.submit(Request::Queue(reply, QueueRequest::Settle(acks)));
+        }
+        self.deliveries.push((token, batch));
+    }
+
+    fn submit(&mut self, request: Request) {
+        self.broker.submit(0, request);
+    }
+}
+
+pub(super) fn held_in(batch: &DeliveryBatch) -> SettleQueue {
+    SettleQueue::Held {
+        queue: batch.queue_id,
+        holder: batch.holder(),
+    }
+}
