@@ -87,7 +87,9 @@ impl Keys {
     fn check_stored(&self, publish: &Publish<'_>, new: &Keyed) -> Check {
         let mut others = self.known(publish.after).map(|it| it.1);
         let twin = others.find(|it| it.dedup.is_some() && it.dedup == new.dedup);
-        ensure(twin.is_none(), KEYS, || {
+        // Only persistent messages are certain to be deduplicated.
+        let is_durable = publish.after.settings.definition.durable;
+        ensure(twin.is_none() || !is_durable, KEYS, || {
             format!("{new:?} is stored although it repeats {twin:?}")
         })?;
         let old = self.replaceable(publish, new);

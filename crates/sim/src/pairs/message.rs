@@ -24,8 +24,8 @@ pub(super) struct Message {
     pub(super) tag: u64,
     /// The fairness key from the script, the publisher or the queue's header.
     pub(super) tenant: String,
-    pub(super) idempotency_key: Option<String>,
-    pub(super) payload: String,
+    idempotency_key: Option<String>,
+    payload: String,
     own_fairness_key: &'static str,
     headers: Vec<(&'static str, String)>,
     has_attributes: bool,
@@ -68,6 +68,11 @@ impl Message {
         };
         let values = parts.iter().map(|it| Some((it.clone(), value(it)?)));
         values.collect()
+    }
+
+    /// The values of a deduplication key that other messages can have too, apart from the tenant.
+    pub(super) fn repeatable_values(&self) -> impl Iterator<Item = &String> {
+        self.idempotency_key.iter().chain([&self.payload])
     }
 
     /// A schedule has no field for an idempotency key, and would add a header for a fairness key.

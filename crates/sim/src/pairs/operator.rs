@@ -10,6 +10,7 @@ use tanda_model::{AdminCall, AdminReply, GroupRequest, VhostId};
 use super::client::Client;
 use super::config::{self, SOURCE};
 use super::losses::Losses;
+use crate::clients::SCRIPT;
 use crate::clients::settings::operator::{Step, unblock};
 use crate::clients::settings::requests::redrive_step;
 use crate::failure::{Check, Violation};
@@ -155,6 +156,11 @@ impl Operator<'_, '_> {
     /// Removes the settings that can hold messages back for good.
     pub(super) fn begin_drain(&mut self) -> Check {
         self.client.broker.disable_script_faults();
+        if self.source.effective(Setting::OnEnqueue).is_some() {
+            // A parked message waits for another script.
+            let script = Changes(vec![(Setting::OnEnqueue, Some(SCRIPT.into()))]);
+            config::change(self.client, self.history, SOURCE, Operation::Update(script))?;
+        }
         let limits = Changes(vec![(Setting::MaxLength, None)]);
         for name in self.history.family.targets() {
             self.client

@@ -100,11 +100,15 @@ impl<'a> Workload<'a> {
     }
 
     fn on_published(&mut self, results: Vec<(Message, PublishResult)>, may_park: bool) -> Check {
+        let may_park = may_park && self.source.effective(Setting::OnEnqueue).is_some();
         let debounce_keys = self.history.debounce_keys(u64::MAX);
         for (message, result) in &results {
             self.client.note(|| format!("{message:?}: {result:?}"));
             if let PublishResult::Stored(_) = result {
                 self.losses.on_stored(message, &debounce_keys);
+                self.losses
+                    .unclassified
+                    .extend(may_park.then_some(message.tag));
             }
         }
         let before = self.inspect()?;
@@ -113,7 +117,7 @@ impl<'a> Workload<'a> {
             after: &self.source,
             losses: &self.losses,
             is_single: results.len() == 1,
-            may_park: may_park && before.effective(Setting::OnEnqueue).is_some(),
+            may_park,
         };
         let mut results = results.into_iter();
         results.try_for_each(|(message, result)| self.keys.on_result(&publish, message, result))
