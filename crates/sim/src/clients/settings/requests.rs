@@ -102,7 +102,14 @@ pub(crate) fn headers(random: &mut Random, tag: u64, now: Millis) -> Vec<(&'stat
 
 /// A value of [`DUE_HEADER`], with its time if it is valid.
 pub(crate) fn due_header(random: &mut Random, now: Millis) -> (String, Option<Millis>) {
-    const INVALID: [&str; 5] = ["", "null", "soon", "2100-01-01T00:00:00", "4102444800"];
+    const INVALID: [&str; 5] = ["", "null", "soon", "2100-13-01T00:00:00", "4102444800"];
+    const ZONES: [(&str, u64); 5] = [
+        ("Z", 0),
+        ("", 0),
+        ("-0100", 1),
+        ("-03:00", 3),
+        ("-05:00[America/New_York]", 5),
+    ];
     let at = now.0 - 500 + random.below(4_000);
     match random.below(4) {
         0 => (
@@ -116,8 +123,10 @@ pub(crate) fn due_header(random: &mut Random, now: Millis) -> (String, Option<Mi
         // Every run begins on this day, and most end on it.
         1 if at / DAY_MS == EPOCH.0 / DAY_MS => {
             let (hour, minute, ms) = (at / 3_600_000 % 24, at / 60_000 % 60, at % 60_000);
+            let (zone, behind_hours) = random.pick(&ZONES).copied().unwrap_or_default();
             let text = format!(
-                "2023-11-14T{hour:02}:{minute:02}:{:02}.{:03}Z",
+                "2023-11-14T{:02}:{minute:02}:{:02}.{:03}{zone}",
+                hour - behind_hours,
                 ms / 1_000,
                 ms % 1_000
             );

@@ -136,10 +136,14 @@ pub(crate) fn schedule(random: &mut Random, version: usize) -> ScheduleSpec {
         time_zone: time_zone.to_owned(),
     };
     ScheduleSpec {
-        rule: match random.below(8) {
+        rule: match random.below(10) {
             0 => cron("* * * * *", "Europe/Berlin"),
             1 => cron("*/2 * * * *", "Australia/Lord_Howe"),
             2 => Rule::Every(20_000),
+            3 => Rule::CronBothDays {
+                pattern: "* * */1 * mon-sat".to_owned(),
+                time_zone: "UTC".to_owned(),
+            },
             _ => Rule::Every(random.between(1_000, 4_000)),
         },
         spread_ms: 60_000 * u64::from(random.one_in(4)),

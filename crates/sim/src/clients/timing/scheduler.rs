@@ -43,6 +43,10 @@ impl Call {
                     Some(last) if random.one_in(3) => {
                         (spec.rule, spec.spread_ms) = (last.rule.clone(), last.spread_ms)
                     }
+                    Some(last) if random.one_in(2) => {
+                        spec.rule = last.rule.clone();
+                        spec.spread_ms = random.length(60_000) as u64;
+                    }
                     _ => {}
                 }
                 it.specs.resize(version + 1, spec.clone());

@@ -64,11 +64,13 @@ pub(crate) fn on_message(
     }
     cx.trace
         .note(cx.now, || format!("  {name}: {id:?} is {new:?}"));
+    // A spread only delays an occurrence, so another spread must not repeat it.
+    let undelayed = |of: &Occurrence| Some(of.at.0 - it.specs.get(of.version)?.delay_ms(name));
     let twins = it.stored.iter().filter(|(other, old)| {
         **other != id
-            && old.at == new.at
+            && undelayed(old) == undelayed(&new)
             && !it.runs.contains(other)
-            && !may_repeat(cx.history, it, [**other, id])
+            && !may_repeat(cx.history, it, [**other, id], old.at != new.at)
     });
     let twin = twins
         .map(|(other, _)| ([*other, id], "was stored twice"))
@@ -108,6 +110,12 @@ pub(crate) fn when_drained(
     // A request makes a schedule count from then, and so may a clock that was set back.
     let clock_set = run.wall_errors.changes.last().map(|it| it.0);
     let since = it.settled_at(healed).max(clock_set.unwrap_or_default());
+    // An occurrence before the last change may have had a shorter delay.
+    let has_longer_delay = it
+        .specs
+        .iter()
+        .any(|it| it.delay_ms(&report.name) < spec.delay_ms(&report.name));
+    let since = since.after_ms(spec.delay_ms(&report.name) * u64::from(has_longer_delay));
     let may_be_missing = latest <= since.after_ms(*errors.end())
         || latest.until(now.after_ms(*errors.end())) > spec.catch_up_ms;
     if run.checks.skips(Skippable::TIMING_LATEST, may_be_missing) {
@@ -153,7 +161,12 @@ fn problem(
 }
 
 /// A deletion drops the schedule's cursor, and a clock that is set far back resets it.
-fn may_repeat(run: &History, it: &ScheduleHistory, ids: [MessageId; 2]) -> bool {
+fn may_repeat(
+    run: &History,
+    it: &ScheduleHistory,
+    ids: [MessageId; 2],
+    has_other_delay: bool,
+) -> bool {
     let [a, b] = ids.map(|it| it.enqueued_at());
     let span = a.min(b)..=a.max(b);
     let (may_be_deleted, errors) = (
@@ -161,7 +174,7 @@ fn may_repeat(run: &History, it: &ScheduleHistory, ids: [MessageId; 2]) -> bool 
         run.wall_errors.within(span),
     );
     let step_ms = errors.end() - errors.start();
-    step_ms > CLOCK_STEP_MS_MAX || step_ms > 0 && may_be_deleted
+    step_ms > CLOCK_STEP_MS_MAX || (step_ms > 0 || has_other_delay) && may_be_deleted
 }
 
 fn are_explained(name: &str, it: &ScheduleHistory) -> Check {
