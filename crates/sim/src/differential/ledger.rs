@@ -129,9 +129,16 @@ impl Change<'_> {
             Reason::Purged => exactly(replies.purged),
             Reason::Cancelled => exactly(replies.removed),
             Reason::Redriven => exactly(replies.redriven),
-            // Only a publish replaces a message.
+            // Only a publish replaces messages, and the latest one stays.
             Reason::Replaced if settings.has(name, Setting::Debounce) => {
-                0..=self.own(replies.confirms.iter().filter(|it| it.1).count() as u64)
+                let published = self.own(replies.confirms.iter().filter(|it| it.1).count() as u64);
+                let waiting =
+                    self.before.messages.iter().filter(|it| {
+                        matches!(it.state, MessageState::Delayed | MessageState::Behind)
+                    });
+                0..=published
+                    .checked_sub(1)
+                    .map_or(0, |it| it + waiting.count() as u64)
             }
             Reason::DeadLetteredRejected => sent(rejected + requeued),
             Reason::DeadLetteredDeliveryLimit => sent(requeued),

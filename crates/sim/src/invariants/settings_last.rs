@@ -5,7 +5,7 @@
 
 use tanda_model::manage::controls::ControlChange;
 use tanda_model::manage::settings::{SettingsReport, ShowSettings};
-use tanda_model::settings::{DefaultValue, Setting, SettingValue, Source};
+use tanda_model::settings::{DefaultValue, KeyValue, Setting, SettingValue, Source};
 use tanda_model::{AdminCall, AdminReply, Millis};
 use tanda_wire::amqp::Table;
 
@@ -91,12 +91,16 @@ pub(crate) fn of_policy(
             .and_then(|it| SettingValue::from_amqp(&it.value))
             .filter(|_| has_policy);
         let possible = history.possible(queue, Layer::Policy, setting, since);
+        // The report shows a key as users write it.
+        let mut written = possible
+            .iter()
+            .map(|it| it.map(|it| KeyValue(setting, it).written()));
         // The policy operator's limits are higher than any of this workload.
         let is_of_operator = report.policy.operator_policy.is_some()
             && setting.spec().is_operator_key
             && possible.contains(&None);
         ensure(
-            possible.contains(&found.as_ref()) || is_of_operator,
+            written.any(|it| it == found) || is_of_operator,
             NAME,
             || {
                 format!(
