@@ -58,7 +58,9 @@ impl Keys {
                 Ok(())
             }
             PublishResult::Duplicate(id) => self.check_duplicate(publish, &new, id),
-            PublishResult::Refused(PublishError::QueueFull) => self.check_full(publish, &new),
+            PublishResult::Refused(PublishError::QueueFull | PublishError::Limited(_)) => {
+                self.check_full(publish, &new)
+            }
             PublishResult::Refused(PublishError::OrderingKeyMissing) => {
                 ensure(new.group.is_none(), KEYS, || {
                     format!("{new:?} is refused for a missing ordering key")
@@ -126,6 +128,15 @@ impl Keys {
     fn replaceable<'a>(&'a self, publish: &Publish<'a>, new: &Keyed) -> Option<&'a Keyed> {
         publish.before.effective(Setting::Debounce)?;
         new.group.as_ref()?;
+        // An ordered queue stops at a parked message, and later ones join no group until then.
+        if publish
+            .before
+            .messages
+            .iter()
+            .any(|it| it.state == MessageState::Parked)
+        {
+            return None;
+        }
         let found = self.known(publish.after).find(|(listed, old)| {
             matches!(listed.state, MessageState::Delayed | MessageState::Behind)
                 && listed.deliveries == 0

@@ -69,6 +69,7 @@ impl<'a> Workload<'a> {
             }
         }
         self.operator().begin_drain()?;
+        self.inspect()?;
         if self.random.one_in(2) {
             self.consume_on_slow_disk()?;
         }
@@ -195,11 +196,11 @@ impl<'a> Workload<'a> {
     fn consume_on_slow_disk(&mut self) -> Check {
         self.consumer.stop(&mut self.client)?;
         self.publish()?;
+        self.acknowledge()?;
         self.slow_down();
         let modes = draw_subscription(&mut self.random);
         self.consumer
             .start(&mut self.client, &mut self.random, modes)?;
-        self.acknowledge()?;
         let began = self.client.broker.now;
         while !self.receive() {
             let listed = Listing::peek(SOURCE, &mut |it| self.client.ask(it))?;
