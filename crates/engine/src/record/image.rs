@@ -214,10 +214,7 @@ impl<'a> Image<'a> {
 
     /// One message of an `Image` record.
     pub(crate) fn decode(reader: &mut Reader<'a>) -> Result<Self, ReplayError> {
-        let flags = reader.u16()?;
-        if flags & (has::CONSUMER_DELAY | has::DUE) == has::CONSUMER_DELAY {
-            return Err(reader.problem(&format!("an image with unknown fields {flags:#x}")));
-        }
+        let flags = decode_flags(reader)?;
         let has = |flag: u16| flags & flag != 0;
         let mut image = Self {
             position: reader.u64()?,
@@ -286,6 +283,14 @@ impl<'a> Image<'a> {
         };
         Ok(image)
     }
+}
+
+fn decode_flags(reader: &mut Reader<'_>) -> Result<u16, ReplayError> {
+    let flags = reader.u16()?;
+    if flags & (has::CONSUMER_DELAY | has::DUE) == has::CONSUMER_DELAY {
+        return Err(reader.problem(&format!("an image with unknown fields {flags:#x}")));
+    }
+    Ok(flags)
 }
 
 impl KeyImage {

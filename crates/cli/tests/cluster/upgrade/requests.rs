@@ -5,7 +5,12 @@ use tanda_test_support::{http, wait_for};
 use crate::{cli::broker::Broker, cluster::harness::Cluster};
 
 /// Requests that both releases accept.
-const OLD: [(&str, &str); 13] = [
+const OLD: [(&str, &str); 14] = [
+    // A leader of the previous release cannot decode the new meaning of this pattern.
+    (
+        "PUT /api/tanda/queues/old-created/schedules/mondays",
+        r#"{"cron":"0 9 */1 * mon","paused":true}"#,
+    ),
     (
         "PUT /api/queues/%2F/old-declared",
         r#"{"durable":true,"arguments":{"x-message-ttl":60000}}"#,
@@ -52,7 +57,10 @@ const OLD: [(&str, &str); 13] = [
 ];
 
 /// Requests that need the new cluster version.
-const NEW: [(&str, &str); 0] = [];
+const NEW: [(&str, &str); 1] = [(
+    "PATCH /api/tanda/queues/old-created/settings",
+    r#"{"dedup-key":["fairness-key","payload",{"fairness-key":"tenant"}]}"#,
+)];
 
 pub(super) fn create_queue(cluster: &Cluster) {
     cluster.retry(0, "queue create old-created --max-attempts 2");
