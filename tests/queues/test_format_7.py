@@ -1,0 +1,48 @@
+"""Data of format version 7 and of release 0.1.3. The fixtures' README describes them."""
+
+from datetime import UTC, datetime
+
+import pytest
+
+from broker import unpack
+from checks import until
+from clients import Clients
+
+
+@pytest.mark.parametrize("source", ["data", "backup"])
+@pytest.mark.parametrize("fixture", ["format-7", "meanings-0.1.3"])
+def test_stored_objects_keep_their_meaning(start_broker, tmp_path, source, fixture):
+    unpack(fixture, source, tmp_path)
+    broker = start_broker("--clock-trust-after-reboot=false")
+    broker.restart()
+    is_new = fixture == "format-7"
+    with Clients(broker) as clients:
+        for suffix in ["early", "late"]:
+            check_keys(clients, f"keys-{suffix}", is_new)
+            check_schedules(broker, f"schedules-{suffix}", is_new)
+            check_postponement(clients, f"postponed-{suffix}", is_new)
+
+
+def check_keys(clients, queue, is_new):
+    for tenant in "ab":
+        clients.publish(queue, tenant, headers={"tenant": tenant, "x-idempotency-key": "k"})
+    assert clients.broker.api("GET", f"queues/{queue}")["counts"]["depth"] == (2 if is_new else 3)
+
+
+def check_schedules(broker, queue, is_new):
+    mondays = broker.api("GET", f"queues/{queue}/schedules/mondays")
+    days = {datetime.fromtimestamp(it / 1000, UTC).weekday() for it in mondays["next_times"]}
+    assert (days == {0}) == is_new
+    assert ("warnings" in mondays) != is_new
+    if is_new:
+        twice = broker.api("GET", f"queues/{queue}/schedules/twice")
+        assert twice["missed"]["cause"] == "duplicate"
+
+
+def check_postponement(clients, queue, is_new):
+    def dead_letters():
+        return clients.broker.api("GET", f"queues/{queue}.dlq/messages")["messages"]
+
+    clients.update(queue, {"message-ttl": 1})
+    (letter,) = until(dead_letters, "the job has expired")
+    assert letter["state"] == ("ready" if is_new else "delayed")
