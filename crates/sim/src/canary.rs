@@ -163,7 +163,6 @@ impl Canary {
                 | Self::ForgottenCancellations
                 | Self::ForgottenReleases
                 | Self::UnfilteredRemovals
-                | Self::MergedGroups
         )
     }
 

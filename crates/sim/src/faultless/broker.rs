@@ -11,12 +11,11 @@ use tanda_model::{CLUSTER_VERSION, ConnId, Event, GroupId, Millis, NodeId, OwnSt
 use tanda_node::{Node, NodeConfig};
 use tanda_wal::mem_disk::MemDisk;
 
+use super::pair_canary;
 use crate::Canary;
 use crate::disk::SimDisk;
 use crate::failure::{Check, Violation};
-use crate::host::{
-    DiskStage, DiskWork, Pace, Process, Scripts, address_of, canary, host_of, pair_canary,
-};
+use crate::host::{DiskStage, DiskWork, Pace, Process, Scripts, address_of, canary, host_of};
 use crate::invariants::recovers::stuck;
 use crate::random::Random;
 use crate::world::EPOCH;

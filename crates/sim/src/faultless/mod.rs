@@ -2,6 +2,7 @@
 
 mod broker;
 mod connection;
+mod pair_canary;
 
 pub(crate) use broker::{Broker, Latency, Layout, TICK_MS};
 pub(crate) use connection::AmqpConnection;

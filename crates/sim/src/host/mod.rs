@@ -17,7 +17,6 @@ mod http;
 mod keys;
 mod local;
 mod member;
-pub(crate) mod pair_canary;
 mod process;
 pub(crate) mod quotas;
 mod read_cache;

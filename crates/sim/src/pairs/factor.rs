@@ -6,7 +6,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use tanda_model::settings::Setting;
 
 /// The pairs that no run can reach, each with its reason.
-const UNREACHABLE: &[([Factor; 2], &str)] = &[];
+#[rustfmt::skip]
+const UNREACHABLE: &[([Factor; 2], &str)] = &[
+    ([DEAD_LETTER_QUEUE, Factor::Setting(Setting::DeadLetterExchange)], ONE_TARGET),
+    ([DEAD_LETTER_QUEUE, Factor::Setting(Setting::DeadLetterRoutingKey)], ONE_TARGET),
+    ([Factor::Setting(Setting::Durable), Factor::Action(Action::RunSchedule)], TEMPORARY),
+    ([Factor::Setting(Setting::AutoDelete), Factor::Action(Action::RunSchedule)], TEMPORARY),
+];
+const DEAD_LETTER_QUEUE: Factor = Factor::Setting(Setting::DeadLetterQueue);
+const ONE_TARGET: &str = "dead letters go to a queue or to an exchange, but not to both";
+const TEMPORARY: &str = "a non-durable or auto-delete queue refuses schedules";
 
 /// Something that affects the messages of a queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -99,12 +108,12 @@ impl From<Reached> for PairCounts {
 
 impl fmt::Display for PairCounts {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let reached: BTreeSet<_> = all_pairs()
-            .filter_map(|it| Some((self.0.get(&it)?, it)))
-            .collect();
-        let all = all_pairs().count();
-        writeln!(f, "{} of {all} pairs were reached", reached.len())?;
-        for (count, pair) in reached.iter().take(5) {
+        let count = |pair| self.0.get(&pair).copied().unwrap_or(0);
+        let reached = all_pairs().filter(|it| count(*it) > 0).count();
+        writeln!(f, "{reached} of {} pairs were reached", all_pairs().count())?;
+        let required = all_pairs().filter(|it| reason_for(*it).is_none());
+        let by_count: BTreeSet<_> = required.map(|it| (count(it), it)).collect();
+        for (count, pair) in by_count.iter().take(5) {
             writeln!(f, "rarest: {pair:?} on {count} queues")?;
         }
         for (pair, reason) in UNREACHABLE {

@@ -3,10 +3,12 @@
 use std::collections::BTreeSet;
 
 use tanda_engine::ReplicaDigest;
-use tanda_model::settings::Setting;
-use tanda_model::{DepartureReason, GroupId, Millis, QueueId};
+use tanda_model::settings::{Setting, Values};
+use tanda_model::{DepartureReason, GroupId, MessageId, Millis, QueueId};
 
 use crate::coverage::{CheckCounter, Skippable};
+use crate::history::jobs::Published;
+use crate::history::settings::{FamilyHistory, Unsettled};
 use crate::history::{
     Drained, ExtendSend, Grouping, History, Holding, MessageFacts, QueueDraw, QueueFacts, Sending,
     Sent,
@@ -14,9 +16,9 @@ use crate::history::{
 use crate::host::Load;
 use crate::invariants::bounded_memory::{self, Bounds};
 use crate::invariants::replicas_equal::Digests;
-use crate::invariants::{dedup, fair_in_windows};
+use crate::invariants::{dedup, discards, fair_in_windows};
 use crate::random::Random;
-use crate::settings::Family;
+use crate::settings::{Family, Operation};
 
 fn falls_short(performed: usize, skipped: usize) -> bool {
     let counter = CheckCounter::default();
@@ -32,6 +34,39 @@ pub fn a_check_needs_both_a_count_and_a_share() {
     assert!(!falls_short(1_000, 10));
     assert!(falls_short(0, 0));
     assert!(falls_short(1_000, 100_000));
+}
+
+pub fn only_a_later_message_of_its_group_explains_a_debounced_one() {
+    let mut values = Values::default();
+    values.set(Setting::Ordering, Some("key".into()));
+    values.set(Setting::OrderingKey, Some("group".into()));
+    values.set(Setting::Debounce, Some(100.into()));
+    let random = &mut Random::stream(0, "test");
+    let mut history = loop {
+        let (family, mut operations) = Family::draw(random, "q", u64::MAX);
+        operations.push(("q".to_owned(), Operation::Update(values.clone().into())));
+        let history = FamilyHistory::after(family, operations);
+        if !history.may_discard(0) {
+            break history;
+        }
+    };
+    for (tag, group) in (0..).zip(["a", "a", "b"]) {
+        let published = Published {
+            id: Some(MessageId(0)),
+            group: Some(group.to_owned()),
+            fairness_key: String::new(),
+        };
+        let unsettled = Unsettled {
+            sent_at: 1,
+            confirmed_at: Some(2),
+        };
+        history.jobs.published.insert(tag, published);
+        history.unsettled.insert(tag, unsettled);
+    }
+    let check = |found| discards::when_listed(&history, &CheckCounter::default(), 2, &found);
+    assert_eq!(check([1, 2].into()), Ok(()));
+    assert!(check([0, 2].into()).is_err());
+    assert!(check([2].into()).is_err());
 }
 
 pub fn every_changeable_setting_is_drawn_with_valid_values() {

@@ -21,9 +21,9 @@ fn the_first_seeds_hold_every_invariant_and_reach_most_pairs() {
 fn the_canaries_are_found() {
     for (canary, hint, invariant) in [
         (Canary::IgnoredTenants, 0, "a key has the values"),
-        (Canary::KeptPredecessors, 0, "the latest debounced"),
-        (Canary::MergedGroups, 0, "is accounted for"),
-        (Canary::StalledThrottles, 0, "keeps moving"),
+        (Canary::KeptPredecessors, 8, "the latest debounced"),
+        (Canary::MergedGroups, 1, "is accounted for"),
+        (Canary::StalledThrottles, 1, "keeps moving"),
         (Canary::WithheldDeliveries, 0, "is accounted for"),
     ] {
         let options = Options {

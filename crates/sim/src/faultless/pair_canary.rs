@@ -6,7 +6,7 @@ use crate::Canary;
 use crate::history::GROUP_HEADER;
 
 /// Applies the canaries that modify requests.
-pub(crate) fn strip(canary: Canary, request: &mut Request, is_disk_slow: bool) {
+pub(super) fn strip(canary: Canary, request: &mut Request, is_disk_slow: bool) {
     if let Request::Sub(_, SubRequest::Subscribe(spec)) = request
         && canary == Canary::StalledThrottles
         && is_disk_slow
@@ -24,9 +24,7 @@ pub(crate) fn strip(canary: Canary, request: &mut Request, is_disk_slow: bool) {
         // A transient message replaces no persistent one.
         item.transient |= canary == Canary::KeptPredecessors && item.delay_ms == 0;
     }
-    if canary == Canary::MergedGroups
-        && (batch.data.starts_with(b"jobs") || batch.data.starts_with(b"family"))
-    {
+    if canary == Canary::MergedGroups {
         let mut data = batch.data.to_vec();
         for (start, name) in batch.data.windows(GROUP_HEADER.len()).enumerate() {
             if name == GROUP_HEADER.as_bytes()
@@ -40,7 +38,7 @@ pub(crate) fn strip(canary: Canary, request: &mut Request, is_disk_slow: bool) {
 }
 
 /// Drops the deliveries that their queue has already removed.
-pub(crate) fn withhold(canary: Canary, event: &mut Event) {
+pub(super) fn withhold(canary: Canary, event: &mut Event) {
     if let Event::Queue(_, QueueEvent::Delivery(batch)) = event
         && canary == Canary::WithheldDeliveries
     {
