@@ -139,7 +139,9 @@ impl Queue {
             TimingWatch::on_due_header_changed(self);
         }
         if self.pending_dead_letters.is_allocated() {
-            self.pending_dead_letters.waiting.on_settings_changed();
+            let settings = self.settings().clone();
+            let waiting = &mut self.pending_dead_letters.waiting;
+            waiting.on_settings_changed(&settings);
         }
         let has_new_ttl =
             self.expiry.ttl_ms.is_some() && before.message_ttl_ms != self.expiry.ttl_ms;

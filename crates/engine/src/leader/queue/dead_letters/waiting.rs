@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use tanda_model::dead_letter::relay::{BatchStamp, Obstacle, Outcome, RouteVersion};
 use tanda_model::manage::browse::Load;
+use tanda_model::settings::QueueSettings;
 use tanda_model::{DeadLetterProblem, Millis};
 
 use super::blocked::{BlockedLists, RETRY_MS_MAX, RETRY_MS_MIN};
@@ -351,8 +352,8 @@ impl Waiting {
     }
 
     /// The queue's new settings may give any letter another route.
-    pub(crate) fn on_settings_changed(&mut self) {
-        if !self.blocked.is_empty() {
+    pub(crate) fn on_settings_changed(&mut self, settings: &QueueSettings) {
+        if !self.blocked.is_empty() && settings.has_dead_letter_target() {
             self.sweep.start();
         }
         (self.probes.failed, self.probes.next_position) = (0, 0);
