@@ -282,13 +282,19 @@ impl Intake<'_> {
     fn unclassified_message_keys(&self, new: &Incoming<'_>) -> Result<MessageKeys, PublishError> {
         match (self.message_keys(new), &self.queue.settings().ordering) {
             (Err(PublishError::OrderingKeyMissing), Ordering::Key { key, .. })
-                if needs_script(key) =>
+                if self.script_can_complete(key, new) =>
             {
                 let dedup = self.dedup_of(new);
                 Ok(MessageKeys { dedup, group: None })
             }
             (keys, _) => keys,
         }
+    }
+
+    /// A message that lacks any other part would stay parked, and stop its queue.
+    fn script_can_complete(&self, key: &[KeyPart], new: &Incoming<'_>) -> bool {
+        key.chunks(1)
+            .all(|part| needs_script(part) || self.group_of(part, new).is_some())
     }
 
     /// Fails if the message is too large, or comes to an automatic dead-letter queue without a

@@ -455,6 +455,21 @@ fn an_occurrence_passes_through_the_script_and_debounce_of_its_queue() {
 }
 
 #[test]
+fn an_occurrence_is_refused_if_no_script_can_complete_its_ordering_key() {
+    for (key, is_refused) in [
+        ("header:absent", true),
+        ("header:absent,fairness-key", true),
+        ("attribute:a,header:absent", true),
+        ("header:x-schedule,fairness-key", false),
+    ] {
+        let settings = format!("on-enqueue=v1 ordering-key={key} missing-ordering-key=reject");
+        let mut b = with_schedule(&settings, every(10_000));
+        b.advance(10_000);
+        assert_eq!(b.miss(), is_refused.then_some(MissCause::Refused), "{key}");
+    }
+}
+
+#[test]
 fn a_queue_that_cannot_keep_a_schedule_refuses_it() {
     let mut b = scripted();
     b.h.create_plain("jobs");
