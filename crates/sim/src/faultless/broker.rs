@@ -280,6 +280,12 @@ impl Broker {
         Ok(())
     }
 
+    /// Whether a slow read or sync is still running.
+    pub(crate) fn is_disk_busy(&self) -> bool {
+        let mut ends = self.shards.values().filter_map(|it| it.work.next_end());
+        ends.any(|end| end > self.now)
+    }
+
     pub(crate) fn disable_script_faults(&mut self) {
         for shard in self.shards.values_mut() {
             shard.scripts.disable_faults();

@@ -133,6 +133,10 @@ impl Operator<'_, '_> {
 
     /// Moves the queue twice, because it may already be on the first node.
     pub(super) fn move_queue(&mut self) -> Acted {
+        // A new leader serves only after its slow read, and this client repeats no request.
+        while self.client.broker.is_disk_busy() {
+            self.client.pass(100)?;
+        }
         let first = self.random.index(3);
         for node in [first, (first + 1) % 3] {
             let Some(to) = self.client.broker.node_id(node) else {
