@@ -120,7 +120,8 @@ fn assert_accepted(node: &Broker, requests: &[(&str, &str)]) {
     for (request, body) in requests {
         // A queue's group learns a new cluster version after the meta group.
         let response = wait_for(request, || {
-            Some(send(node, request, body)).filter(|it| !it.text.contains("cluster finalize"))
+            Some(send(node, request, body))
+                .filter(|it| it.status < 300 || !it.text.contains("cluster finalize"))
         });
         assert!(response.status < 300, "{request}: {response:?}");
     }
