@@ -124,8 +124,13 @@ impl Group<'_> {
         let (stored, rule) = (new.id.enqueued_at(), self.history.debounce);
         let since = self.run.leaders.last_change(stored);
         let earlier = self.messages.iter().rev().filter(|it| it.id.0 < new.id.0);
+        // On a single node, a transient message replaces no persistent one.
+        let may_replace = !new.message.is_transient || self.run.leaders.exist;
         let burst = earlier.take_while(|it| {
-            it.is_gone && it.is_persistent_peer_of(new) && it.id.enqueued_at() > since
+            may_replace
+                && it.is_gone
+                && it.is_persistent_peer_of(new)
+                && it.id.enqueued_at() > since
         });
         let began = burst.last().map_or(stored, |it| it.id.enqueued_at());
         let (quiet, latest) = (stored.after_ms(rule.wait_ms), began.after_ms(rule.max_ms));
