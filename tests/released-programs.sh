@@ -42,6 +42,9 @@ flags=(--edition 2024 --cap-lints allow -L "dependency=$built/deps")
 for crate in tanda_client tanda_server tanda_wire data_encoding opentelemetry serde serde_json tokio; do
     flags+=(--extern "$crate=$(grep -o "[^\"]*/lib$crate-[0-9a-f]*\.rlib" <<<"$artifacts")")
 done
+# `raft` links an older version too.
+thiserror=$(grep 'thiserror@2' <<<"$artifacts" | grep -o '[^"]*/libthiserror-[0-9a-f]*\.rlib')
+flags+=(--extern "thiserror=$thiserror")
 for example in "$tree"/crates/*/examples/*; do
     name=$(basename "$example" .rs)
     [ -f "$example" ] || example=$example/main.rs
