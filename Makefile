@@ -103,7 +103,7 @@ conformance: test-build clients sdks ## every scenario of the SDKs on every tran
 
 SEEDS ?= $(shell now=$$(date +%s); echo $${now}000..$${now}100)
 
-sim: ## simulate single nodes and clusters on 100 fresh seeds, or on given ones: make sim SEEDS=0..10000
+sim: ## run the simulator in each of its modes on 100 fresh seeds, or on given ones: make sim SEEDS=0..10000
 	$(CARGO) run --release -p tanda-sim -- --seeds $(SEEDS)
 	$(CARGO) run --release -p tanda-sim -- --cluster --seeds $(SEEDS)
 	$(CARGO) run --release -p tanda-sim -- --differential --seeds $(SEEDS)
