@@ -139,6 +139,10 @@ impl EffectQueue {
         }
     }
 
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &Event> {
+        self.waiting.iter().map(|it| &it.event)
+    }
+
     /// The number of waiting outputs.
     pub(crate) fn len(&self) -> usize {
         self.waiting.len()

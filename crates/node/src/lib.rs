@@ -32,6 +32,7 @@ mod fetch;
 mod follower;
 mod held;
 mod keys;
+mod late;
 mod log_journal;
 mod machine;
 mod maintenance;

@@ -15,6 +15,7 @@ use crate::early::EarlyDeliveries;
 use crate::effects::{EffectQueue, Floors, failed_answer, needs_barrier};
 use crate::held::HeldOutputs;
 use crate::keys::PublishedTables;
+use crate::late::LateDeliveries;
 use crate::log_journal::LogJournal;
 use crate::memory::MemoryWatch;
 use crate::reject::storage_failed;
@@ -39,6 +40,7 @@ pub struct Node<D: Disk> {
     pub(crate) effects: EffectQueue,
     pub(crate) held: HeldOutputs,
     early: EarlyDeliveries,
+    late: LateDeliveries,
     pub(crate) held_scripts: HeldScripts,
     /// An unused segment was kept for a held delivery or script job.
     must_sweep_again: bool,
@@ -77,6 +79,7 @@ impl<D: Disk> Node<D> {
             withheld: VecDeque::new(),
             held: HeldOutputs::default(),
             early: EarlyDeliveries::default(),
+            late: LateDeliveries::default(),
             held_scripts: HeldScripts::default(),
             must_sweep_again: false,
             buffers: Buffers::default(),
@@ -229,6 +232,10 @@ impl<D: Disk> Node<D> {
         self.return_withheld();
         self.releaser().resume_early();
         let now = self.store.engine_now();
+        let events = self.effects.iter().chain(self.held.iter().map(|it| it.1));
+        let withheld = self.withheld.iter().map(|it| &it.batch);
+        let unsent = events.filter_map(batch_of).chain(withheld);
+        self.late.report_all(now, &mut self.engine, unsent);
         // Dead letters are stored in this pass.
         let more = self.with_room_for(0, |engine, journal, out| engine.run(now, journal, out));
         self.store.maintain_log(&mut self.engine);

@@ -11,6 +11,7 @@ use crate::delivery::{batch_of, resolve};
 use crate::early::EarlyDeliveries;
 use crate::fetch::Claimant;
 use crate::held::HeldOutputs;
+use crate::late::LateDeliveries;
 use crate::returns::{Cause, UNREADABLE_PAUSE_MS, Withheld};
 use crate::stats::Counters;
 
@@ -86,6 +87,7 @@ impl<D: Disk> Releaser<'_, D> {
     }
 
     fn note_released(&mut self, batch: &mut DeliveryBatch) {
+        LateDeliveries::report(self.store.engine_now(), self.engine, batch);
         if batch.throttled {
             self.engine.released(self.store.engine_now(), batch);
         }
@@ -138,8 +140,8 @@ impl<D: Disk> Releaser<'_, D> {
     }
 
     fn withhold(&mut self, sub: SubId, batch: DeliveryBatch, cause: Cause) {
-        // A lease that expired during the pause would use an attempt.
-        let lease_ms = self.store.engine_now().until(batch.lease_expires_at);
+        // A very short lease could expire between two reports, and would use an attempt.
+        let lease_ms = batch.leased_at.until(batch.lease_expires_at);
         let due_at = self.store.now.after_ms(match cause {
             Cause::Unreadable => UNREADABLE_PAUSE_MS.min(lease_ms),
             Cause::Late | Cause::Damaged => 0,

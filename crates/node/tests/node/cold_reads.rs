@@ -209,6 +209,37 @@ fn reads_that_never_end_leave_readers_for_another_queue_of_the_connection() {
 }
 
 #[test]
+fn timeouts_start_when_a_delivery_is_sent() {
+    const TIMEOUT_MS: u64 = 30_000;
+    for lease in [LeaseMode::Timed, LeaseMode::Connection] {
+        let mut world = with_backlog(Paging::None, |_| 0);
+        let spec = SubscribeSpec {
+            queue: "cold".to_owned(),
+            credit: Some(1),
+            lease,
+            ack_timeout_ms: Some(TIMEOUT_MS),
+            ..SubscribeSpec::default()
+        };
+        world.handle(Request::Sub(WORKER, SubRequest::Subscribe(spec)));
+        world.run();
+        // The delivery waits for a sync, and then for a read.
+        for _ in 0..2 {
+            world.now = world.now.after_ms(2 * TIMEOUT_MS);
+            world.run();
+            world.flush();
+            assert_eq!(numbers(&mut world, WORKER), []);
+        }
+        world.now = world.now.after_ms(TIMEOUT_MS / 2);
+        read_all(&mut world);
+        assert_eq!(numbers(&mut world, WORKER), [0]);
+        for (wait_ms, in_flight) in [(TIMEOUT_MS - 1, 1), (1, 0)] {
+            world.pass(wait_ms, wait_ms);
+            assert_eq!(world.stats("cold").counts.in_flight, in_flight, "{lease:?}");
+        }
+    }
+}
+
+#[test]
 fn a_read_overlaps_the_sync_of_its_lease() {
     let mut world = with_backlog(Paging::None, |_| 0);
     world.subscribe(WORKER, "cold", Some(2));

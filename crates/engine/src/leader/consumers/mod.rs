@@ -6,6 +6,7 @@ pub(crate) mod conn;
 pub(crate) mod flow;
 mod holders;
 pub(crate) mod options;
+mod send_delay;
 pub(crate) mod subscribe;
 pub(crate) mod turn;
 mod unacked;
@@ -28,6 +29,7 @@ use self::cancelled::CancelledDeliveries;
 use self::conn::Conn;
 use self::holders::Holders;
 use self::options::ConsumerOptions;
+use self::send_delay::SendDelay;
 use self::turn::{PassScratch, Recipient};
 use self::unacked::Unacked;
 use crate::leader::queue::Queue;
@@ -74,6 +76,7 @@ pub(crate) struct Consumer {
     pub(crate) place: Option<LinePosition>,
     /// When to next check the acknowledgement timeout.
     pub(crate) ack_timer: Option<Millis>,
+    pub(crate) send_delay: SendDelay,
 }
 
 /// All connections and subscriptions.
@@ -352,6 +355,7 @@ impl Consumers {
             shortage: None,
             place: None,
             ack_timer: None,
+            send_delay: SendDelay::default(),
             last_delivery: 0,
         };
         let index = if let Some(index) = self.free.pop() {

@@ -3,6 +3,7 @@
 use tanda_model::{DeliveryBatch, Millis};
 
 use crate::leader::core::LeaderCore;
+use crate::leader::settle::late::LateDelivery;
 use crate::leader::store::guard::Guarded;
 use crate::throttle::unsent::UnsentTokens;
 
@@ -40,6 +41,12 @@ impl Conditions<'_> {
     pub fn on_delivery_ready(&mut self, now: Millis, batch: &DeliveryBatch) -> bool {
         let throttles = &mut self.core.change().throttles;
         UnsentTokens { throttles, batch }.on_ready(now)
+    }
+
+    /// Reports that a delivery was not sent before `now`, so that its timeouts start now.
+    pub fn on_delivery_waiting(&mut self, now: Millis, batch: &DeliveryBatch) {
+        let core = &mut *self.core.change();
+        LateDelivery { core, batch }.restart_timeouts(now);
     }
 
     /// Sets [`tanda_model::EngineConfig::wall_offset`] from a measurement.

@@ -1,5 +1,6 @@
 //! Handles settlements: ack, nack, reject, requeue and lease extension.
 
+pub(crate) mod late;
 pub(crate) mod outcome;
 mod requeues;
 pub(crate) mod returns;

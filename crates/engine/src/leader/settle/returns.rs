@@ -115,7 +115,8 @@ impl Requeuer<'_> {
             .into_iter()
             .chain(self.core.consumers.cancelled.oldest(number))
             .min();
-        let end = oldest.map(|at| at.after_ms(timeout_ms))?;
+        let send_delay = &mut self.core.consumers.at_mut(consumer)?.send_delay;
+        let end = send_delay.sent_by(oldest?).after_ms(timeout_ms);
         if end > cx.now {
             self.core.flow().arm_ack_timer(consumer, end);
             return None;
