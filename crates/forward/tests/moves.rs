@@ -318,6 +318,37 @@ fn a_timed_delivery_is_reported_to_later_leaders_and_groups_until_it_is_acked() 
     }
 }
 
+#[test]
+fn a_returned_delivery_matches_no_later_one_with_the_same_counts() {
+    let name = Span { start: 0, len: 1 };
+    let settled = || QueueEvent::Settled(vec![Ok(Millis(0))]);
+    let timed = || {
+        let mut event = delivery(2);
+        if let QueueEvent::Delivery(batch) = &mut event {
+            batch.queue = "q".into();
+            batch.lease_expires_at = NOW;
+        }
+        event
+    };
+    for (events, delivery) in [
+        (vec![settled()], u32::MAX),
+        (vec![settled(), timed()], 2),
+        (vec![timed(), settled()], 2),
+    ] {
+        let mut node = Node::settling(Settlement::Requeue);
+        node.multiplexer.set_cluster_version(2);
+        node.emit(SOURCE, [settled(), timed()]);
+        node.settle_in(SettleQueue::Name(name), Settlement::Release);
+        node.emit(SOURCE, events);
+        node.elect(SOURCE, 2);
+        node.settle_in(SettleQueue::Name(name), Settlement::Ack);
+        assert_eq!(
+            node.group(SOURCE).settled,
+            [SettleQueue::Received { name, delivery }]
+        );
+    }
+}
+
 /// The queue has left the source, and the meta leader cannot tell yet where it is.
 fn paused() -> Node {
     let mut node = Node::settling(Settlement::Ack);

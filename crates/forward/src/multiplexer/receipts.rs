@@ -17,19 +17,31 @@ use crate::event::batch_of;
 /// The most deliveries that a node remembers, for all connections together.
 const RECEIPTS_MAX: usize = 1 << 17;
 
+/// Matches no delivery. A message that is returned without using an attempt keeps its counts, so
+/// they would match the next delivery too.
+const ENDED: u32 = u32::MAX;
+
+#[derive(Clone, Copy, Debug)]
+struct Receipt {
+    /// [`SettleQueue::delivery`], or [`ENDED`].
+    delivery: u32,
+    /// The connection has returned the message, and has not received it since.
+    is_returned: bool,
+}
+
 #[derive(Debug)]
 pub(super) struct Receipts {
-    /// [`SettleQueue::delivery`] by connection, queue name and message.
-    deliveries: FairCache<u32>,
-    /// The open connections, with their unanswered acks by token.
-    acks: BTreeMap<ConnId, BTreeMap<u32, SettleBatch>>,
+    /// By connection, queue name and message.
+    deliveries: FairCache<Receipt>,
+    /// The open connections, with their unanswered settlements by token.
+    pending: BTreeMap<ConnId, BTreeMap<u32, SettleBatch>>,
 }
 
 impl Receipts {
     pub(super) const fn new(seed: u64) -> Self {
         Self {
             deliveries: FairCache::new(seed, RECEIPTS_MAX),
-            acks: BTreeMap::new(),
+            pending: BTreeMap::new(),
         }
     }
 
@@ -37,26 +49,31 @@ impl Receipts {
         if let Request::Queue(reply, QueueRequest::Settle(batch)) = request {
             self.on_settle(*reply, batch);
         } else if let Request::Conn(conn, ConnRequest::Connect(_)) = request {
-            self.acks.entry(*conn).or_default();
+            self.pending.entry(*conn).or_default();
         } else if let Request::Conn(conn, ConnRequest::Disconnect) = request {
-            self.acks.remove(conn);
+            self.pending.remove(conn);
             self.deliveries.remove_owner(conn.0);
         }
     }
 
     fn on_settle(&mut self, reply: ReplyTo, batch: &mut SettleBatch) {
-        let mut has_ack = false;
+        let mut has_receipt = false;
         for item in &mut batch.items {
             if let SettleQueue::Name(name) = item.queue
                 && let key = (name.of(&batch.data), item.id)
-                && let Some(delivery) = self.deliveries.get(reply.conn.0, key)
+                && let Some(mut receipt) = self.deliveries.get(reply.conn.0, key)
             {
+                let delivery = receipt.delivery;
                 item.queue = SettleQueue::Received { name, delivery };
-                has_ack |= item.settlement == Settlement::Ack;
+                has_receipt = true;
+                if is_return(item.settlement) {
+                    receipt.is_returned = true;
+                    self.deliveries.insert(reply.conn.0, key, receipt);
+                }
             }
         }
-        if has_ack && let Some(acks) = self.acks.get_mut(&reply.conn) {
-            acks.insert(reply.token, batch.clone());
+        if has_receipt && let Some(pending) = self.pending.get_mut(&reply.conn) {
+            pending.insert(reply.token, batch.clone());
         }
     }
 
@@ -64,30 +81,47 @@ impl Receipts {
         if let Some(batch) = batch_of(event) {
             // A peek has an expiry of 0, and a connection-bound lease never expires.
             let is_timed = ![Millis(0), Millis::NEVER].contains(&batch.lease_expires_at);
-            if is_timed && self.acks.contains_key(&conn) {
+            if is_timed && self.pending.contains_key(&conn) {
                 for item in &batch.items {
-                    let delivery = SettleQueue::delivery(item.deliveries, item.redrives);
+                    let receipt = Receipt {
+                        delivery: SettleQueue::delivery(item.deliveries, item.redrives),
+                        is_returned: false,
+                    };
                     self.deliveries
-                        .insert(conn.0, (batch.queue.as_bytes(), item.id), delivery);
+                        .insert(conn.0, (batch.queue.as_bytes(), item.id), receipt);
                 }
             }
         } else if let Event::Queue(token, QueueEvent::Settled(results)) = event
-            && let Some(batch) = self.take_acks(conn, *token)
+            && let Some(batch) = self.take_pending(conn, *token)
         {
             for (item, result) in batch.items.iter().zip(results) {
-                if let (Some(name), Settlement::Ack, Ok(_)) =
-                    (item.queue.name(), item.settlement, result)
+                let Some(name) = item.queue.name().filter(|_| result.is_ok()) else {
+                    continue;
+                };
+                let key = (name.of(&batch.data), item.id);
+                if item.settlement == Settlement::Ack {
+                    self.deliveries.remove(conn.0, key);
+                } else if is_return(item.settlement)
+                    && let Some(mut receipt) = self.deliveries.get(conn.0, key)
+                    && receipt.is_returned
                 {
-                    self.deliveries
-                        .remove(conn.0, (name.of(&batch.data), item.id));
+                    receipt.delivery = ENDED;
+                    self.deliveries.insert(conn.0, key, receipt);
                 }
             }
         } else if let Event::Unavailable { token, .. } | Event::StorageFailed { token } = event {
-            self.take_acks(conn, *token);
+            self.take_pending(conn, *token);
         }
     }
 
-    fn take_acks(&mut self, conn: ConnId, token: u32) -> Option<SettleBatch> {
-        self.acks.get_mut(&conn)?.remove(&token)
+    fn take_pending(&mut self, conn: ConnId, token: u32) -> Option<SettleBatch> {
+        self.pending.get_mut(&conn)?.remove(&token)
     }
+}
+
+const fn is_return(settlement: Settlement) -> bool {
+    !matches!(
+        settlement,
+        Settlement::Ack | Settlement::Extend { .. } | Settlement::Refused(_)
+    )
 }
