@@ -40,7 +40,7 @@ def kinds_of(record):
 
 def kinds(archive):
     found = set()
-    with tarfile.open(archive, "r|gz") as tar:
+    with tarfile.open(archive, "r:gz") as tar:
         for entry in tar:
             if entry.name.endswith(".seg"):
                 records = in_segment(tar.extractfile(entry))
