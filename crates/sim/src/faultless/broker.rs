@@ -23,6 +23,8 @@ use crate::world::EPOCH;
 /// The clock advances in steps of this length.
 pub(crate) const TICK_MS: u64 = 10;
 const FORMING_MS_MAX: u64 = 120_000;
+/// A leader may read an entry for its followers, and fails its requests if that takes 9 s.
+const REPLICATED_READ_MS_MAX: u64 = 8_000;
 /// Limit on the turns of each member at one time.
 const TURNS_MAX: usize = 100_000;
 
@@ -78,6 +80,7 @@ struct Shard {
     work: DiskWork,
     scripts: Scripts,
     has_queues: bool,
+    has_peers: bool,
     wakes_at: Millis,
 }
 
@@ -140,6 +143,7 @@ impl Broker {
             work: DiskWork::default(),
             scripts,
             has_queues: self.layout.shards == 0 || !group.is_meta(),
+            has_peers: self.layout.nodes > 1,
             wakes_at: self.now,
         };
         self.shards.insert((node, group), shard);
@@ -325,6 +329,7 @@ impl Shard {
             flush_ms: latency.sync_ms,
             lasting_flush_ms: latency.data_sync_ms * u64::from(self.has_queues),
             read_ms: latency.read_ms,
+            read_ms_max: self.has_peers.then_some(REPLICATED_READ_MS_MAX),
             ..Pace::default()
         };
         for stage in DiskStage::ALL {

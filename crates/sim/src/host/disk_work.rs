@@ -18,6 +18,8 @@ pub(crate) struct Pace {
     pub(crate) lasting_flush_ms: u64,
     /// Duration of each read, which blocks the reader.
     pub(crate) read_ms: u64,
+    /// The longest duration of a background read.
+    pub(crate) read_ms_max: Option<u64>,
     /// Minimum duration of a background job.
     pub(crate) background_ms: u64,
 }

@@ -36,7 +36,8 @@ impl Readers {
             } else {
                 1
             };
-            let until = now.after_ms(random.between(0, 2 * pace.read_ms * factor));
+            let read_ms = random.between(0, 2 * pace.read_ms * factor);
+            let until = now.after_ms(read_ms.min(pace.read_ms_max.unwrap_or(u64::MAX)));
             self.jobs
                 .insert(random.index(self.jobs.len() + 1), (until, job));
         }

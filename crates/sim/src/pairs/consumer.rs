@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use tanda_model::{
-    Content, Event, GetSpec, LeaseMode, QueueEvent, QueueRequest, SettleBatch, SettleItem,
-    Settlement, SubscribeSpec, Take,
+    Content, Event, FrameLimit, GetSpec, LeaseMode, QueueEvent, QueueRequest, SettleBatch,
+    SettleItem, Settlement, SubscribeSpec, Take,
 };
 
 use super::client::{Client, held_in};
@@ -70,6 +70,8 @@ impl Consumer {
             client.send(QueueRequest::Get(GetSpec {
                 queue,
                 take,
+                // As in every session. Without a limit, an auto-ack get could hold no lease.
+                frame_limit: FrameLimit::amqp(128 << 10),
                 ..GetSpec::default()
             }))?;
         } else {
