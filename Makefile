@@ -20,7 +20,7 @@ export PROPTEST_RNG_SEED ?= 1
 
 .PHONY: run broker cluster example help
 .PHONY: test check test-build test-crates test-processes test-clients test-example conformance sim fuzz
-.PHONY: clients sdks ui lint lint-broker lint-sdks lint-containers lint-dependencies verify fix
+.PHONY: clients sdks ui lint lint-broker lint-docs lint-sdks lint-containers lint-dependencies verify fix
 
 ##@ Running
 
@@ -152,7 +152,7 @@ SCRIPTS := .ci/run .ci/report-time sdk/go/tools/install-check.sh tests/install-t
 	packaging/helm/check.sh packaging/licenses.sh crates/bench/peers/install.sh $(addprefix packaging/debian/,postinst prerm postrm) \
 	tests/build-release.sh tests/released-programs.sh tests/rustc-wrapper.sh crates/cli/tests/cluster/upgrade/workload.sh
 
-lint: lint-broker lint-sdks ## format, linters and documentation, warnings are errors
+lint: lint-broker lint-docs lint-sdks ## format, linters and documentation, warnings are errors
 
 lint-sdks:
 	$(call in_each,$(SDKS) conformance,lint)
@@ -162,8 +162,6 @@ lint-sdks:
 # Lint links nothing, so this replaces the build script that compiles Luau.
 WITHOUT_LUAU = --config 'target.$(shell rustc --print host-tuple).lua.rustc-link-lib=[]'
 
-# Rustdoc omits a library's private items by default. With tanda-bench, the CLI's dependencies have the
-# workspace's features, and are not compiled again.
 lint-broker: clients
 	$(CARGO) fmt --all --check
 	shellcheck $(SCRIPTS)
@@ -171,6 +169,11 @@ lint-broker: clients
 	$(CLIENTS)/bin/ruff format --no-cache --check $(PYTHON)
 	npm run --silent --prefix ui check
 	$(CARGO) clippy $(WITHOUT_LUAU) $(WORKSPACE) --all-targets -- -D warnings
+	RUSTDOCFLAGS="-D warnings" $(CARGO) doc -p tanda-client -p tanda-wire --no-deps
+
+# Rustdoc omits a library's private items by default. With tanda-bench, the CLI's dependencies have the
+# workspace's features, and are not compiled again.
+lint-docs:
 	RUSTDOCFLAGS="-D warnings" $(CARGO) doc $(WITHOUT_LUAU) --workspace --exclude tanda-test-features --no-deps
 	RUSTDOCFLAGS="-D warnings" $(CARGO) doc $(WITHOUT_LUAU) -p tanda-cli -p tanda-bench --no-deps --document-private-items
 
@@ -184,7 +187,7 @@ lint-containers: ## the Helm chart and the Compose files; needs helm and Docker 
 lint-dependencies: ## the licences, bans and sources of deny.toml; needs cargo-deny
 	$(CARGO) deny --locked --log-level error check licenses bans sources
 
-verify: lint test ## what CI runs
+verify: lint test ## lint and all tests
 
 fix: clients ## format, and apply the fixes that the linters are sure of
 	$(CLIENTS)/bin/ruff format --no-cache $(PYTHON)

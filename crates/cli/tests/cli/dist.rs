@@ -18,6 +18,7 @@ impl Dist {
         command.arg(TANDA).arg(dist.0.join("dist"));
         // xz would take a minute for an unoptimized binary.
         command.env("DPKG_DEB_COMPRESSOR_TYPE", "none");
+        command.env("GZIP", "-1");
         succeed(command);
         dist.shell("cd dist && sha256sum --check SHA256SUMS");
         dist
