@@ -2,9 +2,9 @@
 
 use tanda_model::settings::{Changes, QueueType, Setting, SettingValue, Source};
 
-use super::client::Client;
 use crate::clients::settings::requests::is_invalid;
 use crate::failure::{Violation, ensure};
+use crate::faultless::Client;
 use crate::history::settings::{FamilyHistory, Write, WriteState};
 use crate::invariants::protocol;
 use crate::random::Random;

@@ -7,11 +7,11 @@ use tanda_model::{
     SettleItem, Settlement, SubscribeSpec, Take,
 };
 
-use super::client::{Client, held_in};
 use super::config::SOURCE;
 use super::factor::Mode;
 use super::losses::Losses;
 use crate::failure::Check;
+use crate::faultless::{Client, held_in};
 use crate::history::settings::tag_in;
 use crate::invariants::recovers::stuck;
 use crate::random::Random;

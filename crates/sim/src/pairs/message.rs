@@ -9,10 +9,10 @@ use tanda_model::{
 };
 use tanda_wire::amqp::{ShortStr, TableWriter, Value};
 
-use super::client::Client;
 use super::config::SOURCE;
 use crate::clients::settings::requests::{self, append, encode_amqp, encode_fila, span};
 use crate::failure::Violation;
+use crate::faultless::Client;
 use crate::history::GROUP_HEADER;
 use crate::invariants::recovers::stuck;
 use crate::invariants::scripted;

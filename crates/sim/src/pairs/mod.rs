@@ -1,7 +1,6 @@
 //! The pair test: combines every setting, consumer mode and operator action with every other, and
 //! accounts for each message after each step (`docs/internals/simulator.md`).
 
-mod client;
 mod config;
 mod consumer;
 mod factor;
@@ -15,10 +14,9 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use tanda_node::NodeConfig;
 
-use self::client::Client;
 use self::workload::Workload;
 use crate::failure::Violation;
-use crate::faultless::{Broker, Layout};
+use crate::faultless::{Broker, Client, Layout};
 use crate::random::Random;
 use crate::trace::Trace;
 use crate::world::text_of;

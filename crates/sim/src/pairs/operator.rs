@@ -7,13 +7,13 @@ use tanda_model::manage::messages::{Action, ForgettingPurge, OnMessage, RemovalS
 use tanda_model::settings::{Changes, Setting};
 use tanda_model::{AdminCall, AdminReply, GroupRequest, VhostId};
 
-use super::client::Client;
 use super::config::{self, SOURCE};
 use super::losses::Losses;
 use crate::clients::SCRIPT;
 use crate::clients::settings::operator::{Step, unblock};
 use crate::clients::settings::requests::redrive_step;
 use crate::failure::{Check, Violation};
+use crate::faultless::Client;
 use crate::history::settings::{FamilyHistory, tag_of};
 use crate::invariants::recovers::stuck;
 use crate::random::Random;

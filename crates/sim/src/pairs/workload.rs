@@ -6,7 +6,6 @@ use tanda_model::manage::messages;
 use tanda_model::settings::Setting;
 use tanda_model::{PublishResult, Settlement};
 
-use super::client::Client;
 use super::config::{self, SOURCE};
 use super::consumer::{Consumer, draw_modes, draw_subscription};
 use super::factor::{Action, Factor, Reached};
@@ -16,7 +15,7 @@ use super::message::{self, Message};
 use super::operator::Operator;
 use crate::clients::settings::requests::settlement;
 use crate::failure::{Check, Violation, ensure};
-use crate::faultless::Latency;
+use crate::faultless::{Client, Latency};
 use crate::history::settings::{FamilyHistory, tag_of};
 use crate::random::Random;
 use crate::settings::Listing;

@@ -8,8 +8,8 @@ use tanda_model::{
     SettleQueue, Settlement, SubId, SubRequest, SubscribeSpec,
 };
 
+use super::Broker;
 use crate::failure::{Check, Violation};
-use crate::faultless::Broker;
 use crate::invariants::recovers::stuck;
 use crate::settings::Listing;
 use crate::trace::Trace;
@@ -17,20 +17,20 @@ use crate::trace::Trace;
 const CONN: ConnId = ConnId(1);
 const REPLY_MS_MAX: u64 = 120_000;
 
-pub(super) struct Client<'a> {
-    pub(super) broker: Broker,
+pub(crate) struct Client<'a> {
+    pub(crate) broker: Broker,
     /// The unread deliveries, each with the token of its subscription or get.
-    pub(super) deliveries: Vec<(u32, DeliveryBatch)>,
+    pub(crate) deliveries: Vec<(u32, DeliveryBatch)>,
     /// The tokens of the subscriptions and gets without acknowledgements.
-    pub(super) auto_acks: BTreeSet<u32>,
+    pub(crate) auto_acks: BTreeSet<u32>,
     /// The token of the newest request.
-    pub(super) token: u32,
+    pub(crate) token: u32,
     reply: Option<Event>,
     trace: &'a mut Trace,
 }
 
 impl<'a> Client<'a> {
-    pub(super) fn connect(broker: Broker, trace: &'a mut Trace) -> Result<Self, Violation> {
+    pub(crate) fn connect(broker: Broker, trace: &'a mut Trace) -> Result<Self, Violation> {
         let mut client = Self {
             broker,
             deliveries: Vec::new(),
@@ -48,15 +48,15 @@ impl<'a> Client<'a> {
         Ok(client)
     }
 
-    pub(super) fn note(&mut self, text: impl FnOnce() -> String) {
+    pub(crate) fn note(&mut self, text: impl FnOnce() -> String) {
         self.trace.note(self.broker.now, text);
     }
 
-    pub(super) fn list(&mut self, queue: &str) -> Result<Listing, Violation> {
+    pub(crate) fn list(&mut self, queue: &str) -> Result<Listing, Violation> {
         Listing::read(queue, &mut |it| self.ask(it))
     }
 
-    pub(super) fn call<C: AdminCall>(&mut self, call: C) -> Result<C::Reply, Violation> {
+    pub(crate) fn call<C: AdminCall>(&mut self, call: C) -> Result<C::Reply, Violation> {
         let request = call.into_request();
         self.note(|| format!("{request:?}"));
         let reply = self.ask(request)?;
@@ -64,7 +64,7 @@ impl<'a> Client<'a> {
         C::from_reply(reply).ok_or_else(|| stuck("a reply does not match its request"))
     }
 
-    pub(super) fn ask(&mut self, request: AdminRequest) -> Result<AdminReply, Violation> {
+    pub(crate) fn ask(&mut self, request: AdminRequest) -> Result<AdminReply, Violation> {
         let event = self.request(|reply| Request::Admin { reply, request })?;
         let Event::Admin { reply, .. } = event else {
             return Err(stuck(&format!("a request fails with {event:?}")));
@@ -72,12 +72,12 @@ impl<'a> Client<'a> {
         Ok(*reply)
     }
 
-    pub(super) fn send(&mut self, request: QueueRequest) -> Result<Event, Violation> {
+    pub(crate) fn send(&mut self, request: QueueRequest) -> Result<Event, Violation> {
         self.request(|reply| Request::Queue(reply, request))
     }
 
     /// Returns the token of the subscription.
-    pub(super) fn subscribe(&mut self, spec: SubscribeSpec) -> Result<u32, Violation> {
+    pub(crate) fn subscribe(&mut self, spec: SubscribeSpec) -> Result<u32, Violation> {
         let event = self.request(|ReplyTo { conn, token }| {
             Request::Sub(SubId { conn, token }, SubRequest::Subscribe(spec))
         })?;
@@ -87,12 +87,12 @@ impl<'a> Client<'a> {
         Ok(token)
     }
 
-    pub(super) fn unsubscribe(&mut self, token: u32) {
+    pub(crate) fn unsubscribe(&mut self, token: u32) {
         let id = SubId { conn: CONN, token };
         self.submit(Request::Sub(id, SubRequest::Unsubscribe(Held::Keep)));
     }
 
-    pub(super) fn pass(&mut self, ms: u64) -> Check {
+    pub(crate) fn pass(&mut self, ms: u64) -> Check {
         self.reply = None;
         let end = self.broker.now.after_ms(ms);
         while self.advance(end)? {}
@@ -174,7 +174,7 @@ impl<'a> Client<'a> {
     }
 }
 
-pub(super) fn held_in(batch: &DeliveryBatch) -> SettleQueue {
+pub(crate) fn held_in(batch: &DeliveryBatch) -> SettleQueue {
     SettleQueue::Held {
         queue: batch.queue_id,
         holder: batch.holder(),
