@@ -147,6 +147,14 @@ canaries! {
     IgnoredTenants,
     /// Debounce replaces no message that its publisher has delayed.
     KeptPredecessors,
+    /// Every tenant has weight 1.
+    EqualWeights,
+    /// A queue with `fairness: time` shares deliveries.
+    IgnoredJobTimes,
+    /// A worker's credit is one lower than its prefetch.
+    LoweredCredit,
+    /// A tenant that needs a trial gets its oldest job, as if it had no cooldown.
+    SkippedTrials,
 }
 
 impl Canary {

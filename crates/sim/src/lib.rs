@@ -34,6 +34,7 @@ pub mod round_trips;
 #[doc(hidden)]
 pub mod self_tests;
 mod settings;
+pub mod shares;
 mod situation;
 mod trace;
 mod world;

@@ -7,6 +7,7 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use tanda_sim::pairs::{self, PairCounts};
+use tanda_sim::shares::{self, ShareCounts};
 use tanda_sim::{Canary, Coverage, Failure, Options, differential, run};
 
 const USAGE: &str = "\
@@ -15,6 +16,7 @@ usage: tanda-sim [OPTIONS]
   --cluster      runs clusters instead of single nodes
   --differential compares a single node with groups, without faults
   --pairs        combines all settings, consumer modes and operator actions, with slow disks
+  --shares       checks that every tenant gets its share of the deliveries or the workers' time
   --shards N     data groups per node of a cluster (default: 1 or 2, by the seed)
   --seeds A..B   runs the seeds from A up to B, B left out (default 0..100); A.. has no end
   --seed N       runs one seed
@@ -40,6 +42,7 @@ enum Test {
     Faults,
     Differential,
     Pairs,
+    Shares,
 }
 
 #[derive(Default)]
@@ -49,6 +52,7 @@ struct Summary {
     totals: BTreeMap<&'static str, u64>,
     coverage: Coverage,
     pairs: PairCounts,
+    shares: ShareCounts,
 }
 
 #[expect(
@@ -77,6 +81,7 @@ impl Summary {
     fn run(&mut self, seed: u64, arguments: &Arguments) {
         let outcome = match arguments.test {
             Test::Pairs => pairs::run(seed, &arguments.options).map(|it| self.pairs.add(&it)),
+            Test::Shares => shares::run(seed, &arguments.options).map(|it| self.shares.add(&it)),
             Test::Differential => self.compare(seed, &arguments.options),
             Test::Faults => self.simulate(seed, arguments),
         };
@@ -132,6 +137,9 @@ impl Summary {
         if arguments.test == Test::Pairs {
             println!("{}", self.pairs);
         }
+        if self.passed > 0 && arguments.test == Test::Shares {
+            println!("{}", self.shares);
+        }
         // The minimums assume the default workload.
         let usual = if options.is_cluster {
             Options::for_cluster()
@@ -144,6 +152,7 @@ impl Summary {
             _ if self.passed < COVERAGE_SEEDS_MIN => Vec::new(),
             Test::Faults if is_usual => self.coverage.shortfalls(),
             Test::Pairs => self.pairs.shortfalls(),
+            Test::Shares => self.shares.shortfalls(),
             Test::Faults | Test::Differential => Vec::new(),
         };
         for line in &shortfalls {
@@ -187,6 +196,7 @@ fn parse(mut arguments: impl Iterator<Item = String>) -> Option<Arguments> {
             "--cluster" => parsed.options.is_cluster = true,
             "--differential" => parsed.test = Test::Differential,
             "--pairs" => parsed.test = Test::Pairs,
+            "--shares" => parsed.test = Test::Shares,
             "--shards" => parsed.options.shards = Some(arguments.next()?.parse().ok()?),
             "--plain" => parsed.options.draws_settings = false,
             "--log" => parsed.options.keeps_log = true,

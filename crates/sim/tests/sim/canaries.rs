@@ -33,7 +33,7 @@ fn a_disk_that_loses_data_is_found_often() {
 
 #[test]
 fn every_canary_is_found_with_data_groups() {
-    let applies = |it: &&Canary| !HARMLESS.contains(it) && !OF_PAIR_TEST.contains(it);
+    let applies = |it: &&Canary| !HARMLESS.contains(it) && !OF_OTHER_TESTS.contains(it);
     for &canary in Canary::ALL.iter().filter(applies) {
         let listed = IN_CLUSTER.iter().find(|it| it.0 == canary);
         let &(_, hint, steps, invariants) =
@@ -149,11 +149,15 @@ const IN_CLUSTER: &[(Canary, u64, u64, &[&str])] = &[
 /// A cluster commits transient messages and unconfirmed publishes like all others.
 const HARMLESS: &[Canary] = &[Canary::EarlyConfirms, Canary::TransientFire];
 
-/// These apply only to the pair test.
-const OF_PAIR_TEST: &[Canary] = &[
+/// These apply only to the pair test or the share test.
+const OF_OTHER_TESTS: &[Canary] = &[
+    Canary::EqualWeights,
+    Canary::IgnoredJobTimes,
     Canary::IgnoredTenants,
     Canary::KeptPredecessors,
+    Canary::LoweredCredit,
     Canary::MergedGroups,
+    Canary::SkippedTrials,
     Canary::StalledThrottles,
     Canary::WithheldDeliveries,
 ];

@@ -7,5 +7,6 @@ mod pairs;
 mod round_trips;
 mod search;
 mod self_tests;
+mod shares;
 mod single_node;
 mod situations;

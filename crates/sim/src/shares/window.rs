@@ -1,0 +1,262 @@
+//! Computes the weighted max-min shares of a window from its deliveries, and checks them.
+
+use std::fmt;
+use std::ops::Range;
+
+use tanda_model::Millis;
+
+use super::counts::ShareCounts;
+use super::scenario::Scenario;
+use super::tenant::Tenant;
+use super::worker::Delivery;
+use crate::failure::{Violation, ensure};
+
+/// The part of its share that a tenant must get.
+const PART_MIN: f64 = 0.9;
+
+pub(super) struct Window {
+    start: Millis,
+    samples: Vec<Sample>,
+}
+
+struct Sample {
+    at: Millis,
+    tenant: usize,
+    job_ms: u64,
+}
+
+/// All amounts are in the queue's unit of fairness.
+pub(super) struct Shares<'a> {
+    scenario: &'a Scenario,
+    samples: &'a [Sample],
+    accounts: Vec<Account<'a>>,
+    length_ms: u64,
+    total: f64,
+    /// The share of a tenant that has weight 1 and no cap.
+    level: f64,
+}
+
+struct Account<'a> {
+    tenant: &'a Tenant<'a>,
+    weight: f64,
+    received: f64,
+    /// The most that its limit, ordering and throttle allow.
+    cap: f64,
+    /// The part of the window in which it could have started a job.
+    eligible: f64,
+}
+
+impl Window {
+    pub(super) const fn new(start: Millis) -> Self {
+        Self {
+            start,
+            samples: Vec::new(),
+        }
+    }
+
+    pub(super) const fn len(&self) -> usize {
+        self.samples.len()
+    }
+
+    pub(super) fn on_delivery(&mut self, delivery: &Delivery) {
+        self.samples.push(Sample {
+            at: delivery.received_at,
+            tenant: delivery.job.tenant.into(),
+            job_ms: delivery.job_ms,
+        });
+    }
+
+    pub(super) fn shares<'a>(
+        &'a self,
+        now: Millis,
+        scenario: &'a Scenario,
+        tenants: &'a [Tenant<'a>],
+    ) -> Shares<'a> {
+        let mut sums = vec![[0_u64; 3]; tenants.len()];
+        for sample in &self.samples {
+            if let Some([jobs, ms, received]) = sums.get_mut(sample.tenant) {
+                *jobs += 1;
+                *ms += sample.job_ms;
+                *received += scenario.queue.cost(sample.job_ms);
+            }
+        }
+        let length_ms = self.start.until(now);
+        let accounts = tenants
+            .iter()
+            .zip(sums)
+            .map(|(tenant, [jobs, ms, received])| {
+                let eligible_ms: u64 = tenant
+                    .eligible
+                    .iter()
+                    .map(|it| it.start.until(it.end))
+                    .sum();
+                let mean = |sum: u64| sum.max(1) as f64 / jobs.max(1) as f64;
+                Account {
+                    tenant,
+                    weight: tenant.spec.weight as f64,
+                    received: received as f64,
+                    cap: tenant.rate_max(mean(ms)) * length_ms as f64 * mean(received),
+                    eligible: eligible_ms as f64 / length_ms as f64,
+                }
+            });
+        let accounts: Vec<_> = accounts.collect();
+        let total = accounts.iter().map(|it| it.received).sum();
+        Shares {
+            scenario,
+            samples: &self.samples,
+            level: level(&accounts, total),
+            accounts,
+            length_ms,
+            total,
+        }
+    }
+}
+
+impl Account<'_> {
+    /// The most that the tenant could have used. The rest of its share belongs to the others.
+    fn usable(&self) -> f64 {
+        let has_waited = self.tenant.inactive.is_empty() && self.eligible > 1.0 - PART_MIN;
+        if has_waited { self.cap } else { self.received }
+    }
+}
+
+/// Raises a common level until the shares add up to `total`.
+fn level(accounts: &[Account<'_>], total: f64) -> f64 {
+    let mut limits: Vec<_> = accounts
+        .iter()
+        .map(|it| (it.usable() / it.weight, it.weight))
+        .collect();
+    limits.sort_by(|a, b| a.0.total_cmp(&b.0));
+    let mut weights: f64 = accounts.iter().map(|it| it.weight).sum();
+    let mut left = total;
+    let mut level = 0.0;
+    for (limit, weight) in limits {
+        level = limit.min(left / weights);
+        left -= level * weight;
+        weights -= weight;
+    }
+    level
+}
+
+impl Shares<'_> {
+    /// Whether the window is long enough that correct shares mean something.
+    pub(super) fn may_pass(&self) -> bool {
+        self.jobs_due_min() >= 10.0 && self.samples.len() as u64 >= 4 * self.scenario.prefetch()
+    }
+
+    /// Whether the window is so long that no round, job, buffer or throttle explains a wrong share.
+    pub(super) fn may_fail(&self) -> bool {
+        let Scenario { queue, tenants, .. } = self.scenario;
+        let job_ms = tenants.iter().map(|it| it.job_ms).max().unwrap_or(0);
+        let buffered = self.scenario.prefetch() * queue.cost(job_ms);
+        self.jobs_due_min() >= 150.0
+            && self.total >= 40.0 * buffered as f64
+            && self.length_ms >= 150 * job_ms
+            && queue
+                .throttle
+                .is_none_or(|it| self.length_ms >= 40 * it.1.window_ms)
+    }
+
+    /// The fewest jobs that any tenant's share would hold without a cap.
+    fn jobs_due_min(&self) -> f64 {
+        let cost = |it: &Account<'_>| self.scenario.queue.cost(it.tenant.spec.job_ms) as f64;
+        let jobs = self
+            .backlogged()
+            .map(|it| it.weight * self.level / cost(it));
+        jobs.fold(f64::INFINITY, f64::min)
+    }
+
+    pub(super) fn check(&self) -> Result<ShareCounts, Violation> {
+        let mut counts = ShareCounts {
+            windows: 1,
+            ..ShareCounts::default()
+        };
+        let to_all = self.running_totals(|_| true);
+        let to_served = self.running_totals(|it| it.received >= PART_MIN * it.weight * self.level);
+        for account in self.backlogged() {
+            let Account {
+                tenant, received, ..
+            } = account;
+            let active = 1.0 - self.part_during(&tenant.inactive, &to_all);
+            let share = account.cap.min(account.weight * self.level * active);
+            if *received >= PART_MIN * share {
+                counts.shares += 1;
+                continue;
+            }
+            let percent = 100.0 * received / share;
+            let shortfall = format!(
+                "tenant {} gets {percent:.0}% of its share of {share:.0}",
+                tenant.number
+            );
+            ensure(
+                account.eligible < 1.0,
+                "every tenant gets its share",
+                || shortfall.clone(),
+            )?;
+            let passed = self.part_during(&tenant.eligible, &to_served);
+            ensure(
+                passed <= 1.0 - PART_MIN,
+                "a capped tenant that is behind goes first",
+                || {
+                    format!(
+                        "{shortfall}, and is passed over for {:.0}% of the work",
+                        100.0 * passed
+                    )
+                },
+            )?;
+            counts.capped_shares += 1;
+        }
+        Ok(counts)
+    }
+
+    fn backlogged(&self) -> impl Iterator<Item = &Account<'_>> {
+        self.accounts.iter().filter(|it| it.tenant.is_backlogged)
+    }
+
+    /// What the selected tenants had received before each delivery, and after the last.
+    fn running_totals(&self, selects: impl Fn(&Account<'_>) -> bool) -> Vec<u64> {
+        let totals = self.samples.iter().scan(0, |total, it| {
+            if self.accounts.get(it.tenant).is_some_and(&selects) {
+                *total += self.scenario.queue.cost(it.job_ms);
+            }
+            Some(*total)
+        });
+        [0].into_iter().chain(totals).collect()
+    }
+
+    /// The growth of the running totals in the periods, as a part of the window's total.
+    fn part_during(&self, periods: &[Range<Millis>], totals: &[u64]) -> f64 {
+        let before = |time| totals.get(self.samples.partition_point(|it| it.at < time));
+        let amounts = periods
+            .iter()
+            .filter_map(|it| Some(before(it.end)? - before(it.start)?));
+        amounts.sum::<u64>() as f64 / self.total
+    }
+}
+
+impl fmt::Display for Shares<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "{} deliveries in {} ms",
+            self.samples.len(),
+            self.length_ms
+        )?;
+        for Account {
+            tenant,
+            weight,
+            received,
+            cap,
+            ..
+        } in &self.accounts
+        {
+            let Tenant { number, spec, .. } = tenant;
+            let due = weight * self.level;
+            write!(
+                f,
+                "\ntenant {number} gets {received} of {due:.0}, cap {cap:.0}: {spec:?}"
+            )?;
+        }
+        Ok(())
+    }
+}
