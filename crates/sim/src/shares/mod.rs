@@ -4,6 +4,7 @@
 mod backlog;
 mod cooldown;
 mod counts;
+mod levels;
 mod queue;
 mod scenario;
 mod tenant;

@@ -157,7 +157,7 @@ impl Scenario {
 }
 
 impl QueueSpec {
-    /// The settings of `docs/guides/production.md`, with a tenth of its cooldowns for the short jobs.
+    /// The settings of `docs/guides/production.md`, with shorter cooldowns for the short jobs.
     const PRODUCTION: Self = Self {
         shares_time: true,
         limit: None,

@@ -1,11 +1,13 @@
 //! Computes the weighted max-min shares of a window from its deliveries, and checks them.
 
+use std::cell::LazyCell;
 use std::fmt;
 use std::ops::Range;
 
 use tanda_model::Millis;
 
 use super::counts::ShareCounts;
+use super::levels::{Demand, Levels};
 use super::scenario::Scenario;
 use super::tenant::Tenant;
 use super::worker::Delivery;
@@ -120,22 +122,17 @@ impl Account<'_> {
     }
 }
 
-/// Raises a common level until the shares add up to `total`.
+/// The share of weight 1 for a tenant that can start a job throughout the window.
 fn level(accounts: &[Account<'_>], total: f64) -> f64 {
-    let mut limits: Vec<_> = accounts
+    let demand = |weight, cap| Demand {
+        weight,
+        cap,
+        inactive: Vec::new(),
+    };
+    let demands = accounts
         .iter()
-        .map(|it| (it.usable() / it.weight, it.weight))
-        .collect();
-    limits.sort_by(|a, b| a.0.total_cmp(&b.0));
-    let mut weights: f64 = accounts.iter().map(|it| it.weight).sum();
-    let mut left = total;
-    let mut level = 0.0;
-    for (limit, weight) in limits {
-        level = limit.min(left / weights);
-        left -= level * weight;
-        weights -= weight;
-    }
-    level
+        .map(|it| demand(it.weight, it.usable() / total));
+    total * Levels::new(demands.collect(), 1).share_of(&demand(1.0, 1.0))
 }
 
 impl Shares<'_> {
@@ -172,13 +169,16 @@ impl Shares<'_> {
             ..ShareCounts::default()
         };
         let to_all = self.running_totals(|_| true);
+        let levels = LazyCell::new(|| self.levels(&to_all));
         let to_served = self.running_totals(|it| it.received >= PART_MIN * it.weight * self.level);
         for account in self.backlogged() {
             let Account {
                 tenant, received, ..
             } = account;
-            let active = 1.0 - self.part_during(&tenant.inactive, &to_all);
-            let share = account.cap.min(account.weight * self.level * active);
+            let mut share = account.cap.min(account.weight * self.level);
+            if account.eligible < 1.0 && *received < PART_MIN * share {
+                share = share.min(self.share_while_active(account, &levels, &to_all));
+            }
             if *received >= PART_MIN * share {
                 counts.shares += 1;
                 continue;
@@ -193,7 +193,8 @@ impl Shares<'_> {
                 "every tenant gets its share",
                 || shortfall.clone(),
             )?;
-            let passed = self.part_during(&tenant.eligible, &to_served);
+            let spans = self.spans(&tenant.eligible, &to_served);
+            let passed = spans.iter().map(|it| it.end - it.start).sum::<u64>() as f64 / self.total;
             ensure(
                 passed <= 1.0 - PART_MIN,
                 "a capped tenant that is behind goes first",
@@ -207,6 +208,39 @@ impl Shares<'_> {
             counts.capped_shares += 1;
         }
         Ok(counts)
+    }
+
+    fn levels(&self, totals: &[u64]) -> Levels {
+        let demands = self.accounts.iter().map(|it| {
+            let cap = if it.tenant.inactive.is_empty() {
+                it.usable()
+            } else {
+                it.cap
+            };
+            self.demand(it, cap, totals)
+        });
+        Levels::new(demands.collect(), totals.last().copied().unwrap_or(0))
+    }
+
+    /// The level rises while tenants are inactive, which is of no use to an inactive or capped one.
+    fn share_while_active(&self, account: &Account<'_>, levels: &Levels, totals: &[u64]) -> f64 {
+        let Tenant { spec, inactive, .. } = account.tenant;
+        // A tenant that becomes active may wait for one round.
+        let turn = if self.scenario.queue.shares_time {
+            spec.job_ms
+        } else {
+            spec.weight
+        };
+        levels.share_of(&self.demand(account, account.cap, totals))
+            - (turn * inactive.len() as u64) as f64
+    }
+
+    fn demand(&self, account: &Account<'_>, cap: f64, totals: &[u64]) -> Demand {
+        Demand {
+            weight: account.weight,
+            cap: cap / self.total,
+            inactive: self.spans(&account.tenant.inactive, totals),
+        }
     }
 
     fn backlogged(&self) -> impl Iterator<Item = &Account<'_>> {
@@ -224,13 +258,13 @@ impl Shares<'_> {
         [0].into_iter().chain(totals).collect()
     }
 
-    /// The growth of the running totals in the periods, as a part of the window's total.
-    fn part_during(&self, periods: &[Range<Millis>], totals: &[u64]) -> f64 {
+    /// The running totals at both ends of each period.
+    fn spans(&self, periods: &[Range<Millis>], totals: &[u64]) -> Vec<Range<u64>> {
         let before = |time| totals.get(self.samples.partition_point(|it| it.at < time));
-        let amounts = periods
+        periods
             .iter()
-            .filter_map(|it| Some(before(it.end)? - before(it.start)?));
-        amounts.sum::<u64>() as f64 / self.total
+            .filter_map(|it| Some(*before(it.start)?..*before(it.end)?))
+            .collect()
     }
 }
 

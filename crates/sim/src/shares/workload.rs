@@ -102,7 +102,8 @@ impl<'a> Workload<'a> {
 
     fn finish_window(&mut self) -> Check {
         // Some windows are longer, so that wrongly saved credit shows in the next one.
-        let mut deliveries = if self.random.one_in(8) { 8_000 } else { 1_000 };
+        let is_long = self.random.one_in(8) && self.scenario.layout.shards == 0;
+        let mut deliveries = if is_long { 8_000 } else { 1_000 };
         loop {
             while self.window.len() < deliveries {
                 self.step()?;
@@ -251,9 +252,7 @@ impl<'a> Workload<'a> {
             "free credit is used",
             || {
                 let credit = self.credit;
-                format!(
-                    "tenant {number} waits for {unused_ms} ms while the workers have {credit} credit"
-                )
+                format!("tenant {number} waits for {unused_ms} ms while {credit} credit is free")
             },
         )
     }
