@@ -25,6 +25,11 @@ impl World {
                 leave_turns_out(&mut seen);
                 leave_turns_out(&mut expected);
             }
+            if self.model.named(name).keeps_credit() {
+                for key in seen.keys.iter_mut().chain(&mut expected.keys) {
+                    key.deficit = 0;
+                }
+            }
             expected.keys.sort_by_key(order);
             assert_eq!(seen, expected, "statistics of {name}");
             // Explain a different message each time.

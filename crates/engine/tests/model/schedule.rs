@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use tanda_model::{DeliveryDurability, MessageId, Millis};
+use tanda_model::{DeliveryDurability, MessageId, Millis, Ordering};
 
 use crate::model::reference::{Lease, Location, Message, Model, Sub, Turn};
 
@@ -262,6 +262,12 @@ impl Model {
 }
 
 impl crate::model::reference::Queue {
+    /// A key makes up for the turns that it has missed behind an ordering group. The model does not
+    /// predict when; the scenarios in `weighted_shares` check the resulting shares.
+    pub(crate) fn keeps_credit(&self) -> bool {
+        self.config.ordering != Ordering::None && !self.is_dead_letter
+    }
+
     /// The next key to serve: the first of the highest priority, or one tied with it.
     fn next_turn(&mut self, seen: MessageId) -> Turn {
         let top = self.turns.iter().map(|t| t.priority).max().unwrap();
@@ -275,10 +281,10 @@ impl crate::model::reference::Queue {
             .turns
             .iter()
             .filter(ring)
-            .take_while(|t| t.tie == first.tie);
+            .take_while(|t| t.tie == first.tie || self.keeps_credit());
         let tied: Vec<_> = tied.cloned().collect();
         match tied.into_iter().find(|t| t.key == message.key) {
-            Some(turn) if first.tie != 0 => turn,
+            Some(turn) if first.tie != 0 || self.keeps_credit() => turn,
             _ => first,
         }
     }

@@ -305,7 +305,7 @@ impl Scheduler<'_> {
         // The throttle that woke a message may have been withdrawn since.
         let has_woken = queue.throttled.has_woken();
         if has_tenants {
-            TenantGate(queue).on_delivery(slot);
+            TenantGate(queue).on_delivery(cx.now, recipient.number, slot);
         }
         Accounting::new(self.core).on_taken(index, slot);
         self.core

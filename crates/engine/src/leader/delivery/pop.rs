@@ -165,7 +165,10 @@ impl Pops<'_> {
         for _ in 0..=READS_MAX {
             slots.clear();
             let queue = self.core.queue(index);
-            match queue.lanes.peek(queue, most, &mut slots) {
+            match queue
+                .lanes
+                .peek(queue, queue.tenants.as_deref(), most, &mut slots)
+            {
                 PeekResult::InPage(lane) if self.core.load_page(cx, index, lane) => {}
                 PeekResult::InPage(_) | PeekResult::Done => break,
             }

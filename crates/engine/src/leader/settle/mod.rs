@@ -130,7 +130,11 @@ impl Settlements<'_> {
                     let outcome = Outcome::of(item.settlement, data);
                     outcomes.count_for_cooldown(cx.now, index, lease, outcome);
                     let end = end.unwrap_or(JobEnd::Failed);
-                    Jobs::on_end(self.core.queue_mut(index), cx.now, lease, end);
+                    let queue = self.core.queue_mut(index);
+                    Jobs::on_end(queue, cx.now, lease, end);
+                    if let Some(tenants) = &mut queue.tenants {
+                        tenants.on_finish(lease.slot);
+                    }
                     self.defer_nack_to_script(index, lease, pending_item, item, data);
                     // Placeholder until the script decides.
                     results.push(Ok(Millis(0)));

@@ -100,6 +100,9 @@ impl LeaseOutcomes<'_> {
             queue = self.core.store.queue_mut(index);
         }
         if queue.tenants.is_some() || matches!(item.settlement, Settlement::Postpone { .. }) {
+            if let Some(tenants) = queue.tenants.as_mut().filter(|_| end.is_some()) {
+                tenants.on_finish(slot);
+            }
             self.count_for_cooldown(now, index, lease, Outcome::of(item.settlement, data));
             queue = self.core.store.queue_mut(index);
         }

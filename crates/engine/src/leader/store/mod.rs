@@ -246,9 +246,7 @@ impl QueueStore {
         if !queue.placement().is_here() {
             return Accounting::new(self).count_queue(index);
         }
-        if queue.tenants.is_some() {
-            TenantGate(queue).catch_up(self.metrics.now);
-        }
+        TenantGate(queue).on_change(self.metrics.now, &self.config);
         queue.sweep();
         queue.follow_work(self.metrics.now);
         let may_reorder = queue.awaits_empty && queue.messages() == 0;

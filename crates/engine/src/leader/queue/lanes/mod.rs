@@ -127,12 +127,12 @@ pub(crate) struct Lanes {
     blocked_ready: u64,
     /// Those of them in held lanes.
     pub(super) held_ready: u64,
-    /// The ring that a ranking has put before those of higher priorities.
+    /// The ring that a ranking has chosen for the next delivery.
     pub(super) chosen_ring: Option<usize>,
     /// Only with `drop-largest`.
     backlogs: Option<Box<Backlogs>>,
-    /// With a ranking: lanes that have joined or left a ring since they were ranked.
-    pub(super) unranked: Option<Vec<u32>>,
+    /// Only with a ranking.
+    pub(super) changes: Option<Box<LaneChanges>>,
     page_messages: u32,
     /// Lane length from which paging starts; `u32::MAX` disables paging.
     pub(super) lane_hot: u32,
@@ -142,6 +142,15 @@ pub(crate) struct Lanes {
     paged: u64,
     pub(super) returned: ReturnedIndex,
     oldest: Oldest,
+}
+
+/// What has happened to the lanes since they were ranked.
+#[derive(Debug)]
+pub(super) struct LaneChanges {
+    /// Lanes that have joined or left a ring.
+    pub(super) moved: Vec<u32>,
+    /// Lanes whose last message has left.
+    pub(super) released: Vec<u32>,
 }
 
 /// The settings from which [`Lanes`] is created.
@@ -206,7 +215,7 @@ impl Lanes {
             held_ready: 0,
             chosen_ring: None,
             backlogs: None,
-            unranked: None,
+            changes: None,
             page_messages: rules.page_messages,
             lane_hot: u32::MAX,
             returned: ReturnedIndex::default(),
@@ -329,6 +338,9 @@ impl Lanes {
         self.size_classes.remove_message(key.size_class);
         if key.held > 1 {
             return;
+        }
+        if let Some(changes) = &mut self.changes {
+            changes.released.push(lane);
         }
         if key.size_class != 0 {
             self.size_classes.remove_lane(key.size_class);

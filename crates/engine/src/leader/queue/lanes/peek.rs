@@ -1,6 +1,6 @@
 //! Peeks at the next messages without taking them.
 
-use std::collections::BTreeMap;
+use std::collections::VecDeque;
 
 use super::Lanes;
 use super::oldest::Subset;
@@ -31,10 +31,6 @@ struct Reader<'a> {
     paged_from: u64,
     /// Deliveries left in the simulated turn.
     deficit: i64,
-    /// The next lane on the ring.
-    next: u32,
-    /// All in-memory messages were visited.
-    is_over: bool,
 }
 
 impl Lanes {
@@ -76,28 +72,30 @@ impl Lanes {
 
     /// Finds at most `most` ready messages in delivery order. A lane is skipped once its in-memory
     /// messages are exhausted, even if it has lane pages.
-    pub(crate) fn peek(&self, queue: &QueueState, most: u32, found: &mut Vec<Slot>) -> PeekResult {
+    /// With a ranking, only the order of the first turns is known.
+    pub(crate) fn peek(
+        &self,
+        queue: &QueueState,
+        tenants: Option<&Tenants>,
+        most: u32,
+        found: &mut Vec<Slot>,
+    ) -> PeekResult {
         let entries = &queue.entries;
-        for ring in &self.rings {
-            if ring.lanes == 0 {
-                continue;
-            }
-            let mut readers = BTreeMap::new();
-            let (mut lane, mut over) = (ring.current, 0);
-            while over < ring.lanes {
+        let lanes: Vec<_> = match tenants.and_then(|it| it.ranked_lanes()) {
+            Some(_) => self.upcoming_lanes(tenants, most as usize),
+            None => self.on_rings().take(most as usize).collect(),
+        };
+        for ring in lanes.chunk_by(|a, b| self.ring_of(*a) == self.ring_of(*b)) {
+            let mut turns: VecDeque<_> = ring.iter().map(|it| (*it, self.reader(*it))).collect();
+            while let Some(&mut (lane, ref mut reader)) = turns.front_mut() {
                 if found.len() >= most as usize {
                     return PeekResult::Done;
                 }
-                let reader = readers.entry(lane).or_insert_with(|| self.reader(lane));
                 if self
                     .first(entries, lane)
                     .is_some_and(|it| it.slot.is_none())
                 {
                     return PeekResult::InPage(lane);
-                }
-                if reader.is_over {
-                    lane = reader.next;
-                    continue;
                 }
                 if reader.deficit <= 0 {
                     let weight = queue.weight_of(lane).min(self.weight_max).max(1);
@@ -108,14 +106,13 @@ impl Lanes {
                     return PeekResult::InPage(lane);
                 }
                 let Some(slot) = next else {
-                    (reader.is_over, over) = (true, over + 1);
-                    lane = reader.next;
+                    turns.pop_front();
                     continue;
                 };
                 found.push(slot);
                 reader.deficit -= 1;
                 if reader.deficit <= 0 {
-                    lane = reader.next;
+                    turns.rotate_left(1);
                 }
             }
         }
@@ -132,8 +129,6 @@ impl Lanes {
             returned_from: 0,
             paged_from: self.first_in_mixed_page(lane).unwrap_or(u64::MAX),
             deficit: state.deficit,
-            next: state.next,
-            is_over: false,
         }
     }
 }

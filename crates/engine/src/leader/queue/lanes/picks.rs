@@ -191,6 +191,7 @@ impl Lanes {
         };
         let state = self.at(lane);
         let (next, is_empty) = (state.next, state.ready == 0);
+        self.chosen_ring = None;
         if turn_over || is_empty {
             self.end_turn(ring);
         }

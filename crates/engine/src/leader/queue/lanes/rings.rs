@@ -25,8 +25,8 @@ pub(crate) struct Ring {
 impl Lanes {
     /// Adds a lane at the end of the round, so it waits at most one turn of every other lane.
     pub(super) fn join_ring(&mut self, lane: u32) {
-        if let Some(unranked) = &mut self.unranked {
-            unranked.push(lane);
+        if let Some(changes) = &mut self.changes {
+            changes.moved.push(lane);
         }
         let state = self.at(lane);
         let (priority, size_class) = (state.priority, state.size_class);
@@ -72,8 +72,8 @@ impl Lanes {
 
     /// Unlinks a lane and resets its deficit.
     pub(in crate::leader::queue) fn unlink(&mut self, ring: usize, lane: u32) {
-        if let Some(unranked) = &mut self.unranked {
-            unranked.push(lane);
+        if let Some(changes) = &mut self.changes {
+            changes.moved.push(lane);
         }
         let state = self.at_mut(lane);
         state.deficit = 0;
@@ -140,6 +140,10 @@ impl Lanes {
         if let Some(ring) = self.chosen_ring.and_then(|it| self.rings.get_mut(it)) {
             ring.current = lane;
         }
+    }
+
+    pub(in crate::leader::queue) const fn has_size_classes(&self) -> bool {
+        !self.size_classes.is_empty()
     }
 
     /// The size classes that a consumer with this frame limit can take.

@@ -107,22 +107,14 @@ impl TenantLimits<'_> {
         for (_, lease) in queue.leases.iter() {
             *leases.entry(queue.key_of(lease.slot)).or_insert(0) += 1;
         }
-        let keys = tenants
-            .keys
-            .iter()
-            .inspect(|(_, key)| assert!(!key.is_idle(), "{key:?} was not removed"));
-        let counted = keys.map(|(_, key)| (&*key.name, key.leases));
-        assert_eq!(
-            leases,
-            counted.filter(|(_, leases)| *leases > 0).collect(),
-            "leases by key"
-        );
+        let counted = tenants.keys.iter().map(|key| (&*key.name, key.leases));
+        assert_eq!(leases, counted.collect(), "leases by key");
         tenants.cooldowns.assert_invariants(|key, slot| {
             let entry = queue.entries.live(slot);
             entry.is_some_and(|it| it.location == Location::Leased) && queue.key_of(slot) == key
         });
         if let Some(ranking) = &tenants.ranking {
-            ranking.assert_invariants(&queue.lanes, queue, &tenants.keys);
+            ranking.assert_invariants(&queue.lanes, queue);
         }
     }
 }

@@ -3,10 +3,17 @@
 //! A key is checked when its lane's turn comes, so a new limit visits no backlog. A lane that may
 //! not deliver is *held*: it leaves its ring, and stays paged.
 
+mod account;
+mod accounts;
 mod active;
+mod concurrency;
 pub(crate) mod cooldown;
+mod debts;
+mod job_times;
 mod limits;
+mod order;
 mod ranking;
+mod rules;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,14 +21,18 @@ use std::sync::Arc;
 use ahash::RandomState;
 use tanda_model::{EngineConfig, FrameLimit, Millis};
 
+use self::account::Standing;
 use self::active::ActiveKeys;
 use self::cooldown::{Cooldowns, Outcome};
+use self::job_times::End;
 pub(crate) use self::limits::TenantLimits;
-use self::ranking::{RankRules, Ranking};
+use self::ranking::Ranking;
+use self::rules::{RankRules, withholds_messages};
 use super::Queue;
+use super::lanes::Lane;
 use super::leases::Lease;
 use crate::state::queue::QueueState;
-use crate::state::queue::entries::{Location, NIL, Slot};
+use crate::state::queue::entries::{Location, Slot};
 
 /// Approximate memory of a key with held lanes, without its text.
 const KEY_BYTES: usize = 96;
@@ -34,54 +45,53 @@ pub(crate) struct Tenants {
     held: BTreeMap<Arc<str>, Vec<u32>>,
     /// The text of those keys.
     key_bytes: usize,
-    /// The key of each lease that has ended since the last step, and its start if a consumer
-    /// held it.
-    ended: Vec<(u32, Option<Millis>)>,
-    ranking: Option<Ranking>,
+    /// The key of each lease that has ended since the last step.
+    ended: Vec<u32>,
+    /// The message whose consumer has reported a result, until its lease ends.
+    finished: Option<Slot>,
+    /// A limit has held a key back, so the rings alone would not give it its share.
+    has_reached_limit: bool,
+    ranking: Option<Box<Ranking>>,
     pub(crate) cooldowns: Cooldowns,
 }
 
 impl Tenants {
     pub(crate) fn leases_of(&self, key: &str) -> u32 {
-        self.keys
-            .find(key, NIL)
-            .map_or(0, |it| self.keys.at(it).leases)
+        self.keys.find(key).map_or(0, |it| self.keys.at(it).leases)
     }
 
     /// With a ranking: the lanes in the order of their next turns.
     pub(super) fn ranked_lanes(&self) -> Option<impl Iterator<Item = u32>> {
-        self.ranking.as_ref().map(Ranking::lanes)
+        self.ranking.as_ref()?.lanes()
     }
 
     pub(super) fn memory_bytes(&self) -> usize {
         let keys = self.keys.memory_bytes() + self.held.len() * KEY_BYTES + self.key_bytes;
-        let ranking = self.ranking.as_ref().map_or(0, Ranking::memory_bytes);
+        let ranking = self.ranking.as_deref().map_or(0, Ranking::memory_bytes);
         size_of::<Self>() + keys + ranking + self.cooldowns.memory_bytes()
     }
 
     pub(super) fn on_lease(&mut self, key: &str) {
-        let key = self.keys.find_or_add(key, NIL);
-        let key = self.keys.at_mut(key);
-        match &mut self.ranking {
-            Some(ranking) => ranking.change(key, |it| it.leases += 1),
-            None => key.leases += 1,
-        }
+        self.keys.add_lease(key);
+    }
+
+    /// Call before a lease ends because its consumer has run the job.
+    pub(crate) const fn on_finish(&mut self, slot: Slot) {
+        self.finished = Some(slot);
     }
 
     pub(super) fn on_lease_end(&mut self, queue: &QueueState, lease: Lease) {
         if !self.cooldowns.is_empty() {
             (self.cooldowns).on_lease_end(queue.key_of(lease.slot), lease.slot);
         }
-        if let Some(key) = self.key_of(queue, lease.slot) {
-            self.ended
-                .push((key, (!lease.is_reclaim()).then_some(lease.since)));
+        self.ended.extend(self.keys.find(queue.key_of(lease.slot)));
+        if let Some(ranking) = &mut self.ranking {
+            let finished = self.finished.take().filter(|it| *it == lease.slot);
+            ranking.on_lease_end(
+                lease.slot,
+                finished.map_or(End::Returned, |_| End::Finished),
+            );
         }
-    }
-
-    fn key_of(&self, queue: &QueueState, slot: Slot) -> Option<u32> {
-        let lane = queue.entries.at(slot).lane;
-        let guess = self.ranking.as_ref().map_or(NIL, |it| it.last_key_of(lane));
-        self.keys.find(queue.key_of(slot), guess)
     }
 
     fn take_held(&mut self, key: &str) -> Vec<u32> {
@@ -106,39 +116,56 @@ pub(crate) struct TenantGate<'a>(pub(crate) &'a mut Queue);
 impl TenantGate<'_> {
     /// Call after a change of the settings, or of the control of `key`.
     pub(crate) fn follow_changes(&mut self, key: Option<&str>, hasher: RandomState) {
-        let rules = RankRules::of(self.0.settings());
-        let ranked_by = |it: &Tenants| it.ranking.as_ref().map(Ranking::rules);
-        let is_outdated = (self.0.tenants.as_deref()).is_some_and(|it| ranked_by(it) != rules);
         let has_cooldown_rule = self.0.settings().cooldown.is_some();
         if let Some(it) = self.0.tenants.as_mut().filter(|_| key.is_none())
             && !has_cooldown_rule
         {
             it.cooldowns.forget_failures();
         }
-        self.end_holds(key.filter(|_| !is_outdated));
-        let queue = &mut *self.0;
-        if is_outdated && let Some(lanes) = queue.lanes.allocated_mut() {
-            (lanes.unranked, lanes.chosen_ring) = (None, None);
+        self.end_holds(key);
+        self.follow_rules(hasher);
+    }
+
+    /// Call after any change of the queue. A ranking that is no longer needed stays until the queue
+    /// is empty, because each start visits all leases and lanes.
+    #[inline]
+    pub(crate) fn on_change(&mut self, now: Millis, config: &EngineConfig) {
+        if self.0.tenants.is_none() && self.0.keys.len() < 2 {
+            return;
         }
-        let settings = queue.settings();
-        let limit = settings.max_in_flight.or(settings.max_key_in_flight);
-        let is_needed =
-            rules.is_some() || limit.is_some() || has_cooldown_rule || queue.controls.is_some();
-        // The keys carry their ranks, so a change of the ranking counts the leases again.
-        let old =
-            (queue.tenants).take_if(|it| is_outdated || !is_needed && it.cooldowns.is_empty());
-        let cooldowns = old.map(|it| it.cooldowns).filter(|it| !it.is_empty());
-        if is_needed || cooldowns.is_some() {
-            let tenants = self.start(hasher);
-            if let Some(it) = cooldowns {
-                tenants.cooldowns = it;
+        self.catch_up(now);
+        let rules = self.rules();
+        if (rules.is_none() || self.0.messages() == 0) && rules != RankRules::of(self.0) {
+            self.follow_rules(config.hasher());
+            self.catch_up(now);
+        }
+    }
+
+    fn rules(&self) -> Option<RankRules> {
+        Some(self.0.tenants.as_ref()?.ranking.as_ref()?.rules())
+    }
+
+    /// Starts or ends the counting of leases and the ranking.
+    fn follow_rules(&mut self, hasher: RandomState) {
+        let rules = RankRules::of(self.0);
+        if rules != self.rules() {
+            if let Some(lanes) = self.0.lanes.allocated_mut() {
+                (lanes.changes, lanes.chosen_ring) = (None, None);
             }
+            let ranking = rules.map(|it| Box::new(Ranking::new(it, hasher.clone())));
+            self.start(hasher.clone()).ranking = ranking;
+        }
+        let settings = self.0.settings();
+        let limit = settings.max_in_flight.or(settings.max_key_in_flight);
+        if limit.is_some() || settings.cooldown.is_some() || self.0.controls.is_some() {
+            self.start(hasher);
+        } else if rules.is_none() {
+            self.0.tenants.take_if(|it| it.cooldowns.is_empty());
         }
     }
 
     /// Begins to count the leases of each key, unless the queue does.
     fn start(&mut self, hasher: RandomState) -> &mut Tenants {
-        let rules = RankRules::of(self.0.settings());
         let (state, leases) = (&self.0.state, &self.0.leases);
         self.0.tenants.get_or_insert_with(|| {
             let mut new = Tenants {
@@ -146,7 +173,9 @@ impl TenantGate<'_> {
                 held: BTreeMap::new(),
                 key_bytes: 0,
                 ended: Vec::new(),
-                ranking: rules.map(Ranking::new),
+                finished: None,
+                has_reached_limit: false,
+                ranking: None,
                 cooldowns: Cooldowns::default(),
             };
             for (_, lease) in leases.iter() {
@@ -185,13 +214,13 @@ impl TenantGate<'_> {
             return;
         }
         // The count of leases must not include those that the same batch has ended.
-        self.catch_up(now);
+        self.uncount_ended();
         let key = self.0.state.key_of(lease.slot);
         if let Some(Tenants {
             keys, cooldowns, ..
         }) = self.0.tenants.as_deref_mut()
         {
-            let has_others = || keys.find(key, NIL).is_some_and(|it| keys.at(it).leases > 1);
+            let has_others = || keys.find(key).is_some_and(|it| keys.at(it).leases > 1);
             cooldowns.on_outcome(now, (key, lease), outcome, rule, has_others);
         }
     }
@@ -215,27 +244,32 @@ impl TenantGate<'_> {
     }
 
     /// Takes account of the leases that have ended, and of the lanes that have changed.
-    pub(crate) fn catch_up(&mut self, now: Millis) {
+    fn catch_up(&mut self, now: Millis) {
+        self.uncount_ended();
+        let queue = &mut *self.0;
+        let ranking = queue.tenants.as_ref().and_then(|it| it.ranking.as_ref());
+        if !ranking.is_some_and(|it| it.is_outdated(&queue.lanes)) {
+            return;
+        }
+        let withholds = withholds_messages(queue);
+        let ranking = queue.tenants.as_mut().and_then(|it| it.ranking.as_mut());
+        if let Some((ranking, lanes)) = ranking.zip(queue.lanes.allocated_mut()) {
+            let has_backlog = |it: &Lane| it.is_blocked() || withholds && it.pending() > 0;
+            ranking.follow(now, lanes, &queue.state, has_backlog);
+        }
+    }
+
+    fn uncount_ended(&mut self) {
         let queue = &mut *self.0;
         let Some(tenants) = queue.tenants.as_deref_mut() else {
             return;
         };
-        while let Some((key, since)) = tenants.ended.pop() {
+        while let Some(key) = tenants.ended.pop() {
             if let Some((name, held)) = tenants.held.remove_entry(&*tenants.keys.at(key).name) {
                 tenants.key_bytes -= name.len();
                 held.into_iter().for_each(|lane| queue.lanes.end_hold(lane));
             }
-            if let Some(ranking) = &mut tenants.ranking {
-                // First, so that a key whose lane is back keeps its total.
-                ranking.follow(&mut queue.lanes, &queue.state, &mut tenants.keys);
-                ranking.charge(&mut tenants.keys, key, since.map_or(0, |it| it.until(now)));
-            } else {
-                tenants.keys.at_mut(key).leases -= 1;
-                tenants.keys.remove_if_idle(key);
-            }
-        }
-        if let Some((ranking, lanes)) = tenants.ranking.as_mut().zip(queue.lanes.allocated_mut()) {
-            ranking.follow(lanes, &queue.state, &mut tenants.keys);
+            tenants.keys.remove_lease(key);
         }
     }
 
@@ -243,23 +277,29 @@ impl TenantGate<'_> {
     pub(crate) fn admit(&mut self, now: Millis, limit: FrameLimit) -> Verdict {
         self.catch_up(now);
         let queue = &mut *self.0;
-        let Some((ring, mut lane)) = queue
-            .lanes
-            .turn(queue, limit)
-            .filter(|_| TenantLimits(queue).is_open())
-        else {
+        if let Some(lanes) = queue.lanes.allocated_mut() {
+            lanes.chosen_ring = None;
+        }
+        let next = queue.lanes.turn_lane(queue, limit);
+        let Some(mut lane) = next.filter(|_| TenantLimits(queue).is_open()) else {
             return Verdict::Nothing;
         };
-        if let Some(ranking) = queue.tenants.as_ref().and_then(|it| it.ranking.as_ref()) {
-            lane = ranking
-                .choose(&mut queue.lanes, ring, limit)
-                .unwrap_or(lane);
+        if let Some(ranking) = queue.tenants.as_mut().and_then(|it| it.ranking.as_mut()) {
+            let priority = queue.lanes.at(lane).priority;
+            lane =
+                (ranking.choose(now, &queue.lanes, &queue.state, priority, limit)).unwrap_or(lane);
+            queue.lanes.give_turn_to(lane);
         }
         let key = &*queue.state.keys.at(lane).name;
         let may_deliver = TenantLimits(queue).may_deliver_key(key);
         let Some(tenants) = queue.tenants.as_deref_mut().filter(|_| !may_deliver) else {
             return Verdict::Deliver;
         };
+        if queue.state.control(Some(key)).pause.is_none() && tenants.cooldowns.may_deliver(key) {
+            tenants.has_reached_limit = true;
+        } else if let Some(ranking) = &mut tenants.ranking {
+            ranking.leave(lane, Standing::Idle);
+        }
         let mut held = tenants.take_held(key);
         held.retain(|it| {
             queue.lanes.lane(*it).is_some_and(|it| it.held)
@@ -273,7 +313,7 @@ impl TenantGate<'_> {
     }
 
     /// Call after a message was taken for a consumer.
-    pub(crate) fn on_delivery(&mut self, slot: Slot) {
+    pub(crate) fn on_delivery(&mut self, now: Millis, consumer: u64, slot: Slot) {
         let queue = &mut *self.0;
         let trials_max = (queue.settings().cooldown.as_ref()).map_or(0, |it| it.trials_max);
         let Some(tenants) = queue.tenants.as_deref_mut() else {
@@ -283,12 +323,10 @@ impl TenantGate<'_> {
         if !tenants.cooldowns.is_empty() {
             (tenants.cooldowns).on_delivery(state.key_of(slot), (slot, entry), trials_max);
         }
-        if tenants.ranking.is_some()
-            && let Some(key) = tenants.key_of(state, slot)
-            && let Some(ranking) = &mut tenants.ranking
-        {
-            ranking.on_delivery(tenants.keys.at_mut(key), entry, &queue.lanes, state);
-        } else if entry.location == Location::Leased {
+        if let Some(ranking) = &mut tenants.ranking {
+            ranking.on_delivery(now, consumer, slot, &queue.lanes, state);
+        }
+        if entry.location == Location::Leased {
             tenants.on_lease(state.key_of(slot));
         }
     }

@@ -1,98 +1,76 @@
-//! Orders lanes by what their keys have had, in place of the turns of a ring.
+//! Orders lanes by what their keys have been charged, in place of the turns of a ring
+//! ([ADR 36](../../../../../../docs/adr/0036-shares.md)).
 //!
-//! Time fairness orders the lanes of each ring by their keys' leases per weight, and then by their
-//! total lease time per weight. With `priority-scope: key`, the lanes of all priorities share one
-//! order, in which the highest lane of a key precedes its others.
+//! A key's *round* is its charge divided by its weight, and the lowest round goes next. Each
+//! priority is a *tier* with its own rounds. With `priority-scope: key` there is only one tier.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
-use tanda_base::collections::Chunks;
-use tanda_model::FrameLimit;
-use tanda_model::settings::QueueSettings;
+use ahash::RandomState;
+use tanda_model::{FrameLimit, Millis};
 
-use super::active::{ActiveKey, ActiveKeys, RankedLane};
-use crate::leader::queue::lanes::Lanes;
+use super::account::{Account, Estimate, MS, Standing};
+use super::accounts::Accounts;
+use super::concurrency::Job;
+use super::debts::{Debt, Debts};
+use super::job_times::{End, JobTime, JobTimes};
+use super::order::{LaneOrder, Rank};
+use super::rules::RankRules;
+use crate::leader::queue::lanes::{Lane, LaneChanges, Lanes};
 use crate::state::queue::QueueState;
-use crate::state::queue::entries::{Entry, Location, NIL};
+use crate::state::queue::entries::{Location, Slot};
 
-/// The units of one millisecond at weight 1.
-const SCALE: u128 = 1 << 20;
-/// The most time that a key is owed, so that one that could not be served does not shut others out.
-const CREDIT_MAX: u128 = 60_000 * SCALE;
+/// The most turns that a key can make up for, so that it does not shut others out.
+const CREDIT_TURNS: u64 = 32;
 /// Lanes that one step ranks after the ranking has begun.
 const STEP_LANES: u32 = 64;
-/// Approximate memory of a ranked lane.
-const LANE_BYTES: usize = 112;
+/// Outdated ranks that one delivery corrects.
+const REFRESHES_MAX: usize = 64;
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct RankRules {
-    /// Otherwise only deliveries count.
-    shares_time: bool,
-    spans_priorities: bool,
-}
-
-impl RankRules {
-    /// `None` if the rings decide alone.
-    pub(super) fn of(settings: &QueueSettings) -> Option<Self> {
-        let rules = Self {
-            shares_time: settings.shares_time,
-            spans_priorities: settings.prioritizes_by_key,
-        };
-        (rules != Self::default()).then_some(rules)
-    }
-
-    /// The highest priority sorts first, so the next lane is usually the first of its set.
-    const fn ring_number(self, priority: u8, size_class: u8) -> u16 {
-        u16::from_be_bytes([
-            if self.spans_priorities { 0 } else { !priority },
-            size_class,
-        ])
-    }
-
-    fn ranks(self, key: &ActiveKey) -> impl Iterator<Item = Rank> {
-        let leases = if self.shares_time { key.leases } else { 0 };
-        key.lanes.iter().map(move |it| Rank {
-            ring: it.ring,
-            leases: (u64::from(leases) << 32) / u64::from(key.weight),
-            total: key.total,
-            precedence: it.precedence,
-            lane: it.lane,
-        })
-    }
-}
-
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Ranking {
     rules: RankRules,
-    /// The key under which each lane was last ranked. Both numbers may have been reused since.
-    lane_keys: Chunks<u32>,
-    /// The lanes of keys without a lease, which go first.
-    unleased: BTreeSet<Rank>,
-    /// The other lanes. Their own set is small, so a delivery need not search the large one.
-    leased: BTreeSet<Rank>,
-    /// The total of a key that has had exactly its share. A key that becomes active starts here, so
-    /// idleness earns nothing, and a stream of new keys cannot starve an old one.
-    fair_total: u128,
-    weights: u128,
+    hasher: RandomState,
+    accounts: Accounts,
+    order: LaneOrder,
+    tiers: BTreeMap<u8, Tier>,
+    times: JobTimes,
+    debts: Debts,
     /// The next of the lanes that preceded the ranking.
     backlog: Option<u32>,
 }
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-struct Rank {
-    ring: u16,
-    leases: u64,
-    total: u128,
-    /// The inverse of the priority.
-    precedence: u8,
-    lane: u32,
+#[derive(Debug, Default)]
+struct Tier {
+    /// The round of the last delivery to a key that nothing has held back.
+    level: u64,
+    /// The rounds that one job of that key takes.
+    job_rounds: u64,
+    /// Advances with the first jobs of keys, so that a stream of new keys cannot starve an old one.
+    arrival_round: u64,
+    /// The estimate for a key that has finished no job.
+    estimate: Estimate,
+}
+
+impl Tier {
+    fn limit_credit(&self, now: Millis, account: &mut Account) {
+        let turn = self.job_rounds.max(account.rounds_of(account.estimate.us));
+        let credit = turn.max(1).saturating_mul(CREDIT_TURNS);
+        account.advance_to(now, self.level.saturating_sub(credit));
+    }
 }
 
 impl Ranking {
-    pub(super) fn new(rules: RankRules) -> Self {
+    pub(super) fn new(rules: RankRules, hasher: RandomState) -> Self {
         Self {
             rules,
-            ..Self::default()
+            times: JobTimes::new(hasher.clone()),
+            hasher,
+            accounts: Accounts::default(),
+            order: LaneOrder::default(),
+            tiers: BTreeMap::new(),
+            debts: Debts::default(),
+            backlog: None,
         }
     }
 
@@ -100,200 +78,342 @@ impl Ranking {
         self.rules
     }
 
-    /// Gives the turn to the lane that goes next, and returns it; `None` while older lanes are
-    /// still being ranked. `ring` would go next without a ranking.
-    pub(super) fn choose(&self, lanes: &mut Lanes, ring: usize, limit: FrameLimit) -> Option<u32> {
-        if !self.rules.spans_priorities {
-            let ring = lanes.rings.get_mut(ring)?;
-            ring.current = self.first_of(ring.priority, ring.size_class)?.lane;
-            return Some(ring.current);
+    /// `None` while older lanes are still being ranked.
+    pub(super) fn lanes(&self) -> Option<impl Iterator<Item = u32>> {
+        self.backlog.is_none().then(|| self.order.lanes())
+    }
+
+    /// The lane that goes next, if `priority` is the highest that has one; `None` while older lanes
+    /// are still being ranked.
+    pub(super) fn choose(
+        &mut self,
+        now: Millis,
+        lanes: &Lanes,
+        queue: &QueueState,
+        priority: u8,
+        limit: FrameLimit,
+    ) -> Option<u32> {
+        if self.backlog.is_some() {
+            return None;
         }
-        let firsts = (lanes.size_classes_for(limit)).filter_map(|it| self.first_of(0, it));
-        let lane = firsts.min_by_key(|it| Rank { ring: 0, ..*it })?.lane;
-        lanes.give_turn_to(lane);
-        Some(lane)
-    }
-
-    fn first_of(&self, priority: u8, size_class: u8) -> Option<Rank> {
-        let ring = self.rules.ring_number(priority, size_class);
-        let first_in = |ranks: &BTreeSet<Rank>| {
-            let first = ranks.first().filter(|it| it.ring >= ring);
-            let first = first.or_else(|| {
-                ranks
-                    .range(
-                        Rank {
-                            ring,
-                            ..Rank::default()
-                        }..,
-                    )
-                    .next()
-            })?;
-            (first.ring == ring && self.backlog.is_none()).then_some(*first)
-        };
-        first_in(&self.unleased).or_else(|| first_in(&self.leased))
-    }
-
-    pub(super) fn lanes(&self) -> impl Iterator<Item = u32> {
-        self.unleased.iter().chain(&self.leased).map(|it| it.lane)
-    }
-
-    /// The key under which a lane was last ranked, or [`NIL`].
-    pub(super) fn last_key_of(&self, lane: u32) -> u32 {
-        self.lane_keys.get(lane as usize).copied().unwrap_or(NIL)
-    }
-
-    /// Ranks the lanes that have joined a ring, and forgets those that have left.
-    pub(super) fn follow(&mut self, lanes: &mut Lanes, queue: &QueueState, keys: &mut ActiveKeys) {
-        if self.backlog.is_none() && lanes.unranked.as_ref().is_some_and(Vec::is_empty) {
-            return;
+        let tier = self.rules.tier(priority);
+        if !self.rules.spans_priorities && !lanes.has_size_classes() {
+            return self.first(now, tier, 0).map(|it| it.1);
         }
-        let mut changed = lanes.unranked.take().unwrap_or_else(|| {
+        let firsts = (lanes.size_classes_for(limit)).filter_map(|it| self.first(now, tier, it));
+        let (_, lane) = firsts.min()?;
+        let own = self.accounts.lanes_of(self.accounts.of_lane(lane)?);
+        own.filter(|it| self.order.rank_of(*it).is_some() && lanes.fits_any(*it, &[limit]))
+            .min_by_key(|it| {
+                (
+                    !lanes.at(*it).priority,
+                    lanes.oldest_of(&queue.entries, &[*it]),
+                )
+            })
+    }
+
+    /// Rounds grow while jobs run, so the first lane is right once its own round is up to date.
+    fn first(&mut self, now: Millis, tier: u8, size_class: u8) -> Option<(u64, u32)> {
+        let mut best = (u64::MAX, u32::MAX);
+        for _ in 0..REFRESHES_MAX {
+            let (ranked, lane) = self.order.first(tier, size_class)?;
+            let account = self.accounts.at_mut(self.accounts.of_lane(lane)?);
+            if account.open == 0 {
+                return Some((ranked, lane));
+            }
+            account.estimate.default_to(self.tiers.get(&tier)?.estimate);
+            let round = account.round(now);
+            if round <= ranked {
+                return Some((ranked, lane));
+            }
+            self.order.set_round(lane, round);
+            best = best.min((round, lane));
+        }
+        Some(best)
+    }
+
+    pub(super) fn is_outdated(&self, lanes: &Lanes) -> bool {
+        self.backlog.is_some()
+            || self.times.has_ended()
+            || (lanes.changes.as_ref()).is_none_or(|it| it.moved.len() + it.released.len() > 0)
+    }
+
+    /// Charges the leases that have ended, and follows the lanes that have joined or left a ring.
+    /// `has_backlog` says whether a lane that has left is only held back.
+    pub(super) fn follow(
+        &mut self,
+        now: Millis,
+        lanes: &mut Lanes,
+        queue: &QueueState,
+        has_backlog: impl Fn(&Lane) -> bool,
+    ) {
+        let mut changes = lanes.changes.take().unwrap_or_else(|| {
             self.backlog = Some(0);
-            Vec::new()
+            let moved = lanes.on_rings().take(STEP_LANES as usize).collect();
+            Box::new(LaneChanges {
+                moved,
+                released: Vec::new(),
+            })
         });
         if let Some(from) = self.backlog {
             let (some, next) = lanes.some(from, STEP_LANES);
-            changed.extend(some.map(|(lane, _)| lane));
+            changes.moved.extend(some.map(|(lane, _)| lane));
             self.backlog = next;
         }
-        for lane in changed.drain(..) {
-            let old = self.last_key_of(lane);
-            let was_ranked = keys
-                .get(old)
-                .is_some_and(|key| key.lanes.iter().any(|it| it.lane == lane));
-            if was_ranked {
-                self.change(keys.at_mut(old), |key| {
-                    key.lanes.retain(|it| it.lane != lane)
-                });
-            }
-            if let Some(it) = lanes.lane(lane).filter(|it| it.is_on_ring()) {
-                let key = keys.find_or_add(&queue.keys.at(lane).name, old);
-                let (rules, fair) = (self.rules, self.fair_total);
-                let ranked = RankedLane {
-                    ring: rules.ring_number(it.priority, it.size_class),
-                    precedence: !it.priority,
-                    lane,
-                };
-                self.change(keys.at_mut(key), |it| {
-                    // A key that waits for its turn with another priority keeps its place.
-                    if it.lanes.is_empty() || !rules.spans_priorities {
-                        it.total = it.total.max(fair);
-                    }
-                    it.weight = weight_of(lane, lanes, queue);
-                    it.lanes.push(ranked);
-                });
-                self.set_key_of(lane, key);
-            }
-            if was_ranked {
-                self.forget_if_idle(keys, old);
+        for time in self.times.take_ended(now, &mut self.accounts) {
+            self.charge(now, time);
+        }
+        // These go first, because another key may already have the number of a released lane.
+        for lane in changes.released.drain(..) {
+            self.leave(lane, Standing::Idle);
+            if let Some(account) = self.accounts.detach(lane) {
+                self.close_if_unused(now, account);
             }
         }
-        lanes.unranked = Some(changed);
-    }
-
-    /// A delivery counts as a millisecond, so that the fastest and unleased ones take turns too.
-    pub(super) fn on_delivery(
-        &mut self,
-        key: &mut ActiveKey,
-        entry: &Entry,
-        lanes: &Lanes,
-        queue: &QueueState,
-    ) {
-        let (fair, lane) = (self.fair_total, entry.lane);
-        let total = key.total.max(fair.saturating_sub(CREDIT_MAX));
-        self.change(key, |it| {
-            it.leases += u32::from(entry.location == Location::Leased);
-            it.weight = weight_of(lane, lanes, queue);
-            it.total = total.saturating_add(SCALE / u128::from(it.weight));
-            // Saves a rank that `follow` would remove at once.
-            if it.leases > 0 && !lanes.lane(lane).is_some_and(|it| it.is_on_ring()) {
-                it.lanes.retain(|it| it.lane != lane);
-            }
-        });
-        self.fair_total = fair.max(total).saturating_add(SCALE / self.weights.max(1));
-    }
-
-    /// Ends a lease, and adds its time.
-    pub(super) fn charge(&mut self, keys: &mut ActiveKeys, key: u32, ms: u64) {
-        let time = u128::from(ms) * SCALE * u128::from(self.rules.shares_time);
-        self.change(keys.at_mut(key), |it| {
-            it.leases -= 1;
-            let share = time.checked_div(it.weight.into()).unwrap_or(0);
-            it.total = it.total.saturating_add(share);
-        });
-        self.fair_total = self.fair_total.saturating_add(time / self.weights.max(1));
-        self.forget_if_idle(keys, key);
-    }
-
-    /// Changes a key, and ranks its lanes again.
-    pub(super) fn change(&mut self, key: &mut ActiveKey, change: impl FnOnce(&mut ActiveKey)) {
-        let (rules, set) = (self.rules, self.set_of(key));
-        for rank in rules.ranks(key) {
-            if set.first() == Some(&rank) {
-                set.pop_first();
-            } else {
-                set.remove(&rank);
+        for lane in changes.moved.drain(..) {
+            match lanes.lane(lane) {
+                Some(it) if it.is_on_ring() => self.join(now, lane, lanes, queue),
+                Some(it) if has_backlog(it) => self.leave(lane, Standing::Behind),
+                Some(_) | None => self.leave(lane, Standing::Idle),
             }
         }
-        self.weights -= u128::from(key.weight);
-        change(key);
-        self.weights += u128::from(key.weight);
-        self.set_of(key).extend(rules.ranks(key));
+        lanes.changes = Some(changes);
+        if self.accounts.len() == 0 && self.backlog.is_none() {
+            *self = Self::new(self.rules, self.hasher.clone());
+        }
     }
 
-    pub(super) fn memory_bytes(&self) -> usize {
-        (self.unleased.len() + self.leased.len()) * LANE_BYTES
-    }
-
-    pub(super) fn assert_invariants(&self, lanes: &Lanes, queue: &QueueState, keys: &ActiveKeys) {
-        let mut expected = Self::new(self.rules);
-        for (number, key) in keys.iter() {
-            expected.weights += u128::from(key.weight);
-            expected.set_of(key).extend(self.rules.ranks(key));
-            for &RankedLane { lane, .. } in &key.lanes {
-                assert!(
-                    lanes.at(lane).is_on_ring(),
-                    "{key:?} is ranked without a turn"
-                );
-                assert_eq!(queue.keys.at(lane).name, key.name, "key of a ranked lane");
-                assert_eq!(self.last_key_of(lane), number, "number of {key:?}");
+    pub(super) fn leave(&mut self, lane: u32, standing: Standing) {
+        if let Some(account) = self.order.rank_of(lane).and(self.accounts.of_lane(lane)) {
+            self.order.remove(lane);
+            if !(self.accounts.lanes_of(account)).any(|it| self.order.rank_of(it).is_some()) {
+                self.accounts.at_mut(account).standing = standing;
             }
         }
-        assert_eq!(self.unleased, expected.unleased, "ranks without leases");
-        assert_eq!(self.leased, expected.leased, "ranks with leases");
-        assert_eq!(self.weights, expected.weights, "weights");
-        let ranked = self.unleased.len() + self.leased.len();
-        assert!(
-            self.backlog.is_some() || ranked == lanes.on_rings as usize,
-            "a lane has no rank"
+    }
+
+    fn join(&mut self, now: Millis, lane: u32, lanes: &Lanes, queue: &QueueState) {
+        if self.order.rank_of(lane).is_some() {
+            return;
+        }
+        let number = self.account_for(now, lane, lanes, queue);
+        let account = self.accounts.at_mut(number);
+        let tier = account.tier;
+        let round = if account.standing == Standing::Idle {
+            self.arrive(now, number)
+        } else {
+            if account.standing == Standing::Behind {
+                self.tiers
+                    .entry(tier)
+                    .or_default()
+                    .limit_credit(now, account);
+            }
+            account.round(now)
+        };
+        let size_class = lanes.at(lane).size_class;
+        self.order.push(
+            lane,
+            Rank {
+                tier,
+                size_class,
+                round,
+            },
         );
     }
 
-    const fn set_of(&mut self, key: &ActiveKey) -> &mut BTreeSet<Rank> {
-        if key.leases == 0 || !self.rules.shares_time {
-            &mut self.unleased
+    /// Moves a key that was idle to the next round. Returns the round of its first delivery, which
+    /// does not wait until other keys have caught up.
+    fn arrive(&mut self, now: Millis, number: u32) -> u64 {
+        let tier = self.accounts.at(number).tier;
+        let first = self.order.first(tier, 0);
+        let first = first.and_then(|it| Some(self.accounts.at(self.accounts.of_lane(it.1)?)));
+        let tier = self.tiers.entry(tier).or_default();
+        // The level stands still while long jobs occupy all workers.
+        let elapsed = first
+            .filter(|it| it.standing != Standing::Arrived)
+            .map_or(0, |it| it.elapsed_round(now).saturating_sub(1));
+        let start = (tier.level.saturating_add(1))
+            .max(tier.arrival_round)
+            .max(elapsed);
+        let behind = first.filter(|it| it.standing == Standing::Behind);
+        let early = behind.map_or(start, |it| it.round(now).saturating_add(1).min(start));
+        let account = self.accounts.at_mut(number);
+        account.standing = Standing::Arrived;
+        account.advance_to(now, start);
+        Some(account.round(now))
+            .filter(|it| *it > start)
+            .unwrap_or(early)
+    }
+
+    /// Finds or creates the account of a lane, and updates its weight.
+    fn account_for(&mut self, now: Millis, lane: u32, lanes: &Lanes, queue: &QueueState) -> u32 {
+        let number =
+            (self.accounts.of_lane(lane)).unwrap_or_else(|| self.attach(now, lane, lanes, queue));
+        let weight = u64::from(queue.weight_of(lane).min(lanes.weight_max).max(1));
+        let quantum = if self.rules.shares_time {
+            1
         } else {
-            &mut self.leased
+            lanes.quantum().unsigned_abs()
+        };
+        (self.accounts.at_mut(number)).set_round_us((weight * MS).saturating_mul(quantum));
+        number
+    }
+
+    fn attach(&mut self, now: Millis, lane: u32, lanes: &Lanes, queue: &QueueState) -> u32 {
+        let key = queue.keys.at(lane);
+        let tier = self.rules.tier(key.priority);
+        let mut found = None;
+        if self.rules.spans_priorities || lanes.has_size_classes() {
+            queue.keys.visit_lanes(&key.name, |other, it| {
+                if self.rules.tier(it.priority) == tier {
+                    found = found.or_else(|| self.accounts.of_lane(other));
+                }
+            });
+        }
+        let number = found.unwrap_or_else(|| {
+            let mut account = Account::default();
+            account.tier = tier;
+            if self.rules.shares_time {
+                account.hash = self.hasher.hash_one((&key.name, tier));
+                if let Some(debt) = self.debts.take(account.hash) {
+                    account.advance_to(now, debt.round);
+                    account.estimate = debt.estimate;
+                }
+            }
+            self.accounts.add(account)
+        });
+        self.accounts.attach(lane, number);
+        number
+    }
+
+    pub(super) fn on_delivery(
+        &mut self,
+        now: Millis,
+        consumer: u64,
+        slot: Slot,
+        lanes: &Lanes,
+        queue: &QueueState,
+    ) {
+        let entry = queue.entries.at(slot);
+        // The rings choose until all lanes are ranked, and their choice must not set the level.
+        if self.backlog.is_some() {
+            return;
+        }
+        let number = self.account_for(now, entry.lane, lanes, queue);
+        let account = self.accounts.at_mut(number);
+        let tier = self.tiers.entry(account.tier).or_default();
+        account.estimate.default_to(tier.estimate);
+        let round = account.round(now);
+        let rank = self.order.rank_of(entry.lane).unwrap_or_default();
+        let is_first = account.standing == Standing::Arrived;
+        // A lane of oversized messages may have had no consumer.
+        if round < tier.level && (account.standing == Standing::Behind || rank.size_class != 0) {
+            account.standing = Standing::Behind;
+            tier.limit_credit(now, account);
+        } else {
+            account.standing = Standing::Level;
+            if rank.round >= round {
+                tier.level = round;
+                tier.job_rounds = account.rounds_of(account.estimate.us);
+            }
+        }
+        let job = Job {
+            number: 0,
+            delivered_at: now,
+            account: number,
+            is_first,
+        };
+        let is_measured = self.rules.shares_time
+            && entry.location == Location::Leased
+            && (self.times).on_delivery(consumer, slot, job, &mut self.accounts);
+        if !is_measured {
+            let account = self.accounts.at_mut(number);
+            account.charge(account.estimate.us);
+        }
+        self.rank_again(now, number);
+    }
+
+    pub(super) fn on_lease_end(&mut self, slot: Slot, end: End) {
+        if self.rules.shares_time {
+            self.times.on_lease_end(slot, end);
         }
     }
 
-    fn set_key_of(&mut self, lane: u32, key: u32) {
-        while self.lane_keys.len() <= lane as usize {
-            self.lane_keys.push(NIL);
+    /// Replaces the estimate of a job with its time.
+    fn charge(&mut self, now: Millis, JobTime { job, us, end }: JobTime) {
+        let us = us.max(MS);
+        let account = self.accounts.at_mut(job.account);
+        let tier = self.tiers.entry(account.tier).or_default();
+        account.open -= 1;
+        account.charge(us);
+        if end == End::Finished || us > account.estimate.us {
+            account.estimate.add(us);
+            tier.estimate.add(us);
         }
-        if let Some(known) = self.lane_keys.get_mut(lane as usize) {
-            *known = key;
+        if job.is_first {
+            let rounds = account.rounds_of(us) / (u64::from(self.order.len()) + 1);
+            tier.arrival_round = tier.arrival_round.max(tier.level).saturating_add(rounds);
+        }
+        self.rank_again(now, job.account);
+        self.close_if_unused(now, job.account);
+    }
+
+    fn rank_again(&mut self, now: Millis, account: u32) {
+        let round = self.accounts.at(account).round(now);
+        for lane in self.accounts.lanes_of(account) {
+            self.order.set_round(lane, round);
         }
     }
 
-    fn forget_if_idle(&mut self, keys: &mut ActiveKeys, key: u32) {
-        self.weights -= u128::from(keys.remove_if_idle(key));
-        if self.weights == 0 {
-            (self.lane_keys, self.fair_total) = (Chunks::new(), 0);
+    fn close_if_unused(&mut self, now: Millis, account: u32) {
+        if let Some(it) = self.accounts.remove_if_unused(account)
+            && it.estimate.us > MS
+        {
+            let debt = Debt {
+                round: it.round(now),
+                estimate: it.estimate,
+            };
+            if self
+                .tiers
+                .get(&it.tier)
+                .is_some_and(|it| debt.round > it.level)
+            {
+                self.debts.insert(it.hash, debt);
+            }
         }
     }
-}
 
-fn weight_of(lane: u32, lanes: &Lanes, queue: &QueueState) -> u32 {
-    queue.weight_of(lane).min(lanes.weight_max).max(1)
+    pub(super) fn memory_bytes(&self) -> usize {
+        size_of::<Self>()
+            + self.accounts.memory_bytes()
+            + self.order.memory_bytes()
+            + self.times.memory_bytes()
+            + self.debts.memory_bytes()
+    }
+
+    pub(super) fn assert_invariants(&self, lanes: &Lanes, queue: &QueueState) {
+        for lane in self.order.lanes() {
+            let key = queue.keys.at(lane);
+            assert!(
+                lanes.at(lane).is_on_ring(),
+                "{key:?} is ranked without a turn"
+            );
+            let rank = self.order.rank_of(lane).map(|it| (it.tier, it.size_class));
+            assert_eq!(rank, Some((self.rules.tier(key.priority), key.size_class)));
+            let account = self.accounts.of_lane(lane);
+            assert!(account.is_some(), "{key:?} has no account");
+            for other in account.iter().flat_map(|it| self.accounts.lanes_of(*it)) {
+                assert_eq!(queue.keys.at(other).name, key.name, "keys of one account");
+            }
+        }
+        assert_eq!(self.order.lanes().count(), self.order.len() as usize);
+        assert!(
+            self.backlog.is_some() || self.order.len() == lanes.on_rings,
+            "a lane has no rank"
+        );
+        assert_eq!(self.accounts.open_deliveries(), self.times.len());
+        for slot in self.times.slots() {
+            assert_eq!(queue.entries.at(slot).location, Location::Leased);
+        }
+    }
 }

@@ -1,0 +1,190 @@
+//! Infers how many jobs a consumer runs at once, and thus when each job started.
+//!
+//! A consumer that runs `c` jobs in order of delivery starts its `n`th job at settlement `n - c`.
+//! If it settles the third of its open deliveries, `c` is at least 3. Jobs of similar lengths
+//! overtake too few others to reveal all of `c`. However, a wrong `c` adds unrelated intervals to
+//! the job times, so the best candidate is the one with which each key's times vary least.
+
+use std::collections::VecDeque;
+
+use tanda_model::Millis;
+
+/// The concurrency of a consumer that starts every delivery at once.
+const UNBUFFERED: usize = usize::MAX;
+const CANDIDATES: [usize; 40] = [
+    2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 20, 22, 24, 26, 28, 30, 32, 36, 40,
+    44, 50, 56, 64, 72, 80, 90, 100, 128, 160, 200, 256, 512, UNBUFFERED,
+];
+/// The jobs of one comparison of the candidates.
+const SAMPLE_JOBS: usize = 48;
+/// Limits the CPU time that a fast consumer's comparisons take.
+const SAMPLE_PAUSE_MS: u64 = 250;
+/// The part of a candidate's penalty that remains after the next comparison.
+const PENALTY_DECAY: f64 = 0.95;
+/// A smaller difference of penalties can be chance.
+const PENALTY_MARGIN: f64 = 8.0;
+/// The greatest position is kept for at least this many jobs.
+const WINDOW_JOBS_MIN: usize = 128;
+
+/// A delivery to one consumer.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Job {
+    /// Counts the consumer's deliveries from 0.
+    pub(super) number: usize,
+    pub(super) delivered_at: Millis,
+    pub(super) account: u32,
+    /// The first delivery after its key was idle.
+    pub(super) is_first: bool,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Concurrency {
+    /// The jobs that run beside the oldest one.
+    others: usize,
+    /// The most deliveries that a job has overtaken, in this window and in the previous one.
+    overtaken: (usize, usize),
+    window_jobs: usize,
+    open_max: usize,
+    /// The times of the latest settlements, and the number of those before them.
+    ends: VecDeque<Millis>,
+    forgotten: usize,
+    /// Jobs with their ends.
+    sample: Vec<(Job, Millis)>,
+    sample_from: Millis,
+    /// How much worse than the best each candidate has explained the samples.
+    penalties: Vec<f64>,
+}
+
+impl Concurrency {
+    pub(super) const fn jobs(&self) -> usize {
+        self.others + 1
+    }
+
+    /// `None` if the job waits in the consumer's buffer, or started too long ago.
+    pub(super) fn start_of(&self, job: &Job) -> Option<Millis> {
+        self.start_with(self.jobs(), job)
+    }
+
+    /// Call when a job has finished before `overtaken` earlier ones, of `open` deliveries in all.
+    pub(super) fn on_finish(&mut self, now: Millis, job: Job, overtaken: usize, open: usize) {
+        let before = (self.lower_bound(), self.open_max);
+        self.window_jobs += 1;
+        if self.window_jobs > WINDOW_JOBS_MIN + 16 * self.lower_bound() {
+            self.overtaken = (0, self.overtaken.0);
+            (self.window_jobs, self.open_max) = (0, 0);
+        }
+        self.overtaken.0 = self.overtaken.0.max(overtaken);
+        self.open_max = self.open_max.max(open);
+        if self.lower_bound() > 1 && now >= self.sample_from {
+            self.sample.push((job, now));
+        }
+        if self.sample.len() >= SAMPLE_JOBS {
+            self.compare_candidates();
+            self.sample_from = now.after_ms(SAMPLE_PAUSE_MS);
+        } else if before == (self.lower_bound(), self.open_max) {
+            return;
+        }
+        self.others = self.choose() - 1;
+    }
+
+    /// Call when a delivery has ended in any way.
+    pub(super) fn on_end(&mut self, now: Millis) {
+        self.ends.push_back(now);
+        if self.ends.len() > 2 * (self.open_max + SAMPLE_JOBS) {
+            self.ends.pop_front();
+            self.forgotten += 1;
+        }
+    }
+
+    pub(super) fn memory_bytes(&self) -> usize {
+        (self.ends.len() + self.penalties.len()) * size_of::<u64>() + size_of_val(&*self.sample)
+    }
+
+    fn lower_bound(&self) -> usize {
+        self.overtaken.0.max(self.overtaken.1) + 1
+    }
+
+    fn start_with(&self, concurrency: usize, job: &Job) -> Option<Millis> {
+        let Some(end) = job.number.checked_sub(concurrency) else {
+            return Some(job.delivered_at);
+        };
+        let at = self.ends.get(end.checked_sub(self.forgotten)?)?;
+        Some(job.delivered_at.max(*at))
+    }
+
+    /// Prefers the lower bound, or no buffer if that bound is over half of the prefetch.
+    fn choose(&self) -> usize {
+        let least = self.lower_bound();
+        if least == 1 {
+            return 1;
+        }
+        let preferred = if 2 * least > self.open_max {
+            UNBUFFERED
+        } else {
+            least
+        };
+        let from = |least| {
+            let all = CANDIDATES.into_iter().zip(self.penalties.iter().copied());
+            all.filter(move |it| it.0 >= least)
+        };
+        let best = from(least).min_by(|a, b| a.1.total_cmp(&b.1));
+        match best.zip(from(preferred).next()) {
+            Some((best, (_, penalty))) if best.1 + PENALTY_MARGIN < penalty => best.0,
+            Some(_) | None => preferred,
+        }
+    }
+
+    fn compare_candidates(&mut self) {
+        let mut sample = core::mem::take(&mut self.sample);
+        // All candidates are compared on the same jobs.
+        sample.retain(|it| it.0.number.saturating_sub(self.open_max) >= self.forgotten);
+        sample.sort_by_key(|it| it.0.account);
+        let keys = || sample.chunk_by(|a, b| a.0.account == b.0.account);
+        let singles: Vec<_> = keys()
+            .filter(|it| it.len() < 4)
+            .flatten()
+            .copied()
+            .collect();
+        let least = self.lower_bound();
+        self.penalties.resize(CANDIDATES.len(), 0.0);
+        self.penalties
+            .iter_mut()
+            .for_each(|it| *it *= PENALTY_DECAY);
+        for jobs in keys().chain([&*singles]).filter(|it| it.len() >= 4) {
+            let mut previous = (0, 0.0);
+            let variances = CANDIDATES.map(|it| {
+                let it = it.min(self.open_max).max(least);
+                if it != previous.0 {
+                    previous = (it, self.variance(it, jobs));
+                }
+                previous.1
+            });
+            let best = variances.into_iter().fold(f64::MAX, f64::min);
+            for (penalty, variance) in self.penalties.iter_mut().zip(variances) {
+                // This approximates the logarithm of the likelihood ratio, and bounds an outlier.
+                *penalty +=
+                    float(jobs.len() as u64 - 1) * 2.0 * (variance - best) / (variance + best);
+            }
+        }
+    }
+
+    /// The variance of the jobs' times, plus that of the clock's resolution.
+    fn variance(&self, concurrency: usize, jobs: &[(Job, Millis)]) -> f64 {
+        let mut sum = 0.0;
+        let mut squares = 0.0;
+        for (job, end) in jobs {
+            let ms = float(
+                self.start_with(concurrency, job)
+                    .map_or(0, |it| it.until(*end)),
+            );
+            sum += ms;
+            squares += ms * ms;
+        }
+        let count = float(jobs.len() as u64);
+        ((squares - sum * sum / count) / count).max(0.0) + 0.25
+    }
+}
+
+fn float(value: u64) -> f64 {
+    u32::try_from(value).unwrap_or(u32::MAX).into()
+}

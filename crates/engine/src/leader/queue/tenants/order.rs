@@ -1,0 +1,116 @@
+//! Lanes in the order of their rounds, and within a round in the order of their arrival.
+//!
+//! The tree has one entry for each round, so its depth does not grow with the lanes of a round.
+
+use std::collections::BTreeMap;
+
+use tanda_base::collections::Chunks;
+
+use crate::state::queue::entries::NIL;
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Rank {
+    /// Lanes compete only within a tier, and the lowest tier goes first.
+    pub(super) tier: u8,
+    pub(super) size_class: u8,
+    pub(super) round: u64,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct LaneOrder {
+    /// The first and the last lane of each rank.
+    lists: BTreeMap<Rank, (u32, u32)>,
+    links: Chunks<Option<Link>>,
+    len: u32,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Link {
+    rank: Rank,
+    prev: u32,
+    next: u32,
+}
+
+impl LaneOrder {
+    pub(super) const fn len(&self) -> u32 {
+        self.len
+    }
+
+    pub(super) fn rank_of(&self, lane: u32) -> Option<Rank> {
+        self.link(lane).map(|it| it.rank)
+    }
+
+    /// The lowest round of a tier and size class, and its first lane.
+    pub(super) fn first(&self, tier: u8, size_class: u8) -> Option<(u64, u32)> {
+        let from = Rank {
+            tier,
+            size_class,
+            round: 0,
+        };
+        let first = self.lists.first_key_value().filter(|it| *it.0 >= from);
+        let (rank, list) = first.or_else(|| self.lists.range(from..).next())?;
+        (rank.tier == tier && rank.size_class == size_class).then_some((rank.round, list.0))
+    }
+
+    pub(super) fn lanes(&self) -> impl Iterator<Item = u32> {
+        let next = |lane: &u32| Some(self.link(*lane)?.next).filter(|it| *it != NIL);
+        (self.lists.values()).flat_map(move |it| core::iter::successors(Some(it.0), next))
+    }
+
+    pub(super) fn push(&mut self, lane: u32, rank: Rank) {
+        let list = self.lists.entry(rank).or_insert((lane, NIL));
+        let prev = core::mem::replace(&mut list.1, lane);
+        if let Some(Some(it)) = self.links.get_mut(prev as usize) {
+            it.next = lane;
+        }
+        while self.links.len() <= lane as usize {
+            self.links.push(None);
+        }
+        if let Some(link) = self.links.get_mut(lane as usize) {
+            *link = Some(Link {
+                rank,
+                prev,
+                next: NIL,
+            });
+        }
+        self.len += 1;
+    }
+
+    pub(super) fn remove(&mut self, lane: u32) {
+        let link = self.links.get_mut(lane as usize).and_then(Option::take);
+        let Some(Link { rank, prev, next }) = link else {
+            return;
+        };
+        self.len -= 1;
+        if prev == NIL && next == NIL {
+            self.lists.remove(&rank);
+            return;
+        }
+        if let Some(Some(it)) = self.links.get_mut(prev as usize) {
+            it.next = next;
+        } else if let Some(list) = self.lists.get_mut(&rank) {
+            list.0 = next;
+        }
+        if let Some(Some(it)) = self.links.get_mut(next as usize) {
+            it.prev = prev;
+        } else if let Some(list) = self.lists.get_mut(&rank) {
+            list.1 = prev;
+        }
+    }
+
+    /// A lane keeps its place if its round is the same.
+    pub(super) fn set_round(&mut self, lane: u32, round: u64) {
+        if let Some(rank) = self.rank_of(lane).filter(|it| it.round != round) {
+            self.remove(lane);
+            self.push(lane, Rank { round, ..rank });
+        }
+    }
+
+    pub(super) fn memory_bytes(&self) -> usize {
+        (self.len as usize + self.lists.len()) * size_of::<Option<Link>>()
+    }
+
+    fn link(&self, lane: u32) -> Option<&Link> {
+        self.links.get(lane as usize)?.as_ref()
+    }
+}
