@@ -36,10 +36,11 @@ impl Estimate {
         self.us = self.us.saturating_mul(jobs - 1).saturating_add(us) / jobs;
     }
 
-    /// Uses `other` until the first job has ended.
+    /// Uses twice `other` until the first job has ended. An estimate that is too high is refunded,
+    /// but a worker that a long job occupies cannot be taken back.
     pub(super) fn default_to(&mut self, other: Self) {
         if self.jobs == 0 {
-            self.us = other.us.max(MS);
+            self.us = other.us.saturating_mul(2).max(MS);
         }
     }
 }

@@ -118,7 +118,8 @@ impl Concurrency {
         if least == 1 {
             return 1;
         }
-        let preferred = if 2 * least > self.open_max {
+        // Before the first comparison, the bound rests on few jobs and is probably too low.
+        let preferred = if 2 * least + usize::from(self.penalties.is_empty()) > self.open_max {
             UNBUFFERED
         } else {
             least
