@@ -457,6 +457,7 @@ fn beside_a_lease(b: &mut Broker) -> String {
     three(b);
     b.offer(job("d").header("t", "y"));
     b.get(CLIENT, "jobs");
+    b.advance(10);
     b.take_all("jobs")
 }
 

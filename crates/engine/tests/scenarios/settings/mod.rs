@@ -15,6 +15,7 @@ mod ledger;
 mod lifetimes;
 mod messages;
 mod outcomes;
+mod pools;
 mod presets;
 mod random;
 mod retry_delays;
@@ -23,6 +24,7 @@ mod stuck_overflow;
 mod tenant_keys;
 mod tenant_shares;
 mod update_order;
+mod weighted_shares;
 
 use bytes::Bytes;
 use tanda_model::manage::policy::SetPolicy;

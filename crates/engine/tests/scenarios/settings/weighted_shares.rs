@@ -1,0 +1,220 @@
+//! Each tenant gets its weighted share, whatever the settings and the workers are.
+
+use super::pools::{Pools, Tenant, tenant};
+use crate::scenarios::throttles::{by_header, by_key, per};
+
+const SLOW_AND_FAST: [Tenant; 2] = [tenant(1, 400), tenant(1, 20)];
+
+/// The least percentage of its share that a tenant of the queue `jobs` gets.
+fn least_share(pools: &Pools, tenants: &[Tenant]) -> u64 {
+    let used = pools.run(tenants);
+    let all = || tenants.iter().zip(&used).filter(|it| it.0.queue == "jobs");
+    let weights: u64 = all().map(|it| u64::from(it.0.weight)).sum();
+    let total: u64 = all().map(|it| it.1).sum();
+    all()
+        .map(|(it, ms)| 100 * ms * weights / (total * u64::from(it.weight)))
+        .min()
+        .unwrap()
+}
+
+#[track_caller]
+fn assert_fair(shares: &[u64]) {
+    assert!(shares.iter().all(|it| *it >= 90), "{shares:?}");
+}
+
+fn paid_and_free() -> Vec<Tenant> {
+    let weights = core::iter::once(4).chain([1; 24]);
+    weights
+        .map(|it| Tenant {
+            backlog: 12,
+            ..tenant(it, 40)
+        })
+        .collect()
+}
+
+#[test]
+fn weights_hold_under_limits_and_ordering() {
+    assert_fair(
+        &[
+            "max-in-flight-per-key=1",
+            "max-in-flight=3",
+            "ordering-key=g",
+            "fairness=time",
+            "fairness=time max-in-flight-per-key=1",
+            "fairness=time ordering-key=g",
+        ]
+        .map(|settings| {
+            least_share(
+                &Pools {
+                    settings,
+                    ..Pools::new(1, 4, 4)
+                },
+                &paid_and_free(),
+            )
+        }),
+    );
+}
+
+#[test]
+fn weights_hold_under_throttles() {
+    let throttles = [
+        per("t", 8, 100),
+        by_key(per("t", 1, 40)),
+        by_header(per("t", 1, 40), "g"),
+    ];
+    assert_fair(&throttles.map(|it| {
+        let pools = Pools {
+            settings: "",
+            throttles: vec![it],
+            ..Pools::new(1, 4, 4)
+        };
+        least_share(&pools, &paid_and_free())
+    }));
+}
+
+#[test]
+fn more_groups_or_priorities_give_a_tenant_no_larger_share() {
+    let cases = [
+        ("ordering-key=g", 12, 1),
+        (
+            "max-priority=9 priority-scope=key max-in-flight-per-key=2",
+            1,
+            5,
+        ),
+    ];
+    assert_fair(&cases.map(|(settings, groups, priorities)| {
+        let tenants = [
+            [Tenant {
+                groups,
+                priorities,
+                ..tenant(1, 100)
+            }; 6],
+            [tenant(1, 100); 6],
+        ];
+        least_share(
+            &Pools {
+                settings,
+                ..Pools::new(1, 8, 8)
+            },
+            &tenants.concat(),
+        )
+    }));
+}
+
+#[test]
+fn time_is_shared_at_any_prefetch() {
+    let shapes = [
+        (8, 1, 1),
+        (8, 1, 10),
+        (1, 8, 8),
+        (1, 8, 10),
+        (1, 8, 32),
+        (2, 4, 16),
+    ];
+    for spread_percent in [0, 50] {
+        assert_fair(&shapes.map(|(count, concurrency, prefetch)| {
+            least_share(
+                &Pools {
+                    spread_percent,
+                    ..Pools::new(count, concurrency, prefetch)
+                },
+                &SLOW_AND_FAST,
+            )
+        }));
+    }
+    let pools = Pools {
+        duration_ms: 600_000,
+        ..Pools::new(1, 1, 250)
+    };
+    assert_fair(&[least_share(
+        &pools,
+        &SLOW_AND_FAST.map(|it| Tenant { backlog: 300, ..it }),
+    )]);
+}
+
+#[test]
+fn time_is_shared_between_jobs_that_overtake_few_others() {
+    let cases = [(16, 0), (16, 10), (16, 50), (64, 0), (64, 10), (64, 50)];
+    assert_fair(&cases.map(|(prefetch, spread_percent)| {
+        let pools = Pools {
+            spread_percent,
+            ..Pools::new(1, 16, prefetch)
+        };
+        least_share(&pools, &[tenant(1, 100), tenant(1, 170)])
+    }));
+}
+
+#[test]
+fn time_is_shared_with_cumulative_acknowledgements() {
+    assert_fair(&[2, 5, 10].map(|ack_batch| {
+        let pools = Pools {
+            ack_batch,
+            duration_ms: 100_000,
+            ..Pools::new(1, 1, 20)
+        };
+        least_share(&pools, &SLOW_AND_FAST)
+    }));
+}
+
+#[test]
+fn a_held_job_costs_its_tenant_one_worker_at_most() {
+    for pools in [Pools::new(8, 1, 10), Pools::new(1, 8, 32)] {
+        // The tenant has 4.5 of 9 workers, so 3.5 of the 8 real ones.
+        let share = least_share(
+            &Pools {
+                holds_one: true,
+                duration_ms: 60_000,
+                ..pools
+            },
+            &SLOW_AND_FAST,
+        );
+        assert_fair(&[share * 8 / 7]);
+    }
+}
+
+#[test]
+fn time_is_shared_in_a_pool_that_consumes_several_queues() {
+    let tenants = [
+        SLOW_AND_FAST[0],
+        SLOW_AND_FAST[1],
+        Tenant {
+            queue: "other",
+            ..tenant(1, 100)
+        },
+    ];
+    let share = |prefetch| least_share(&Pools::new(1, 8, prefetch), &tenants);
+    assert_fair(&[share(4)]);
+    // In a shared buffer, the other queue's jobs distort the times. Turns by delivery would give 9.
+    assert!(share(8) >= 25);
+}
+
+#[test]
+fn a_new_tenant_gets_its_share_and_no_more() {
+    assert_fair(
+        &[
+            (20, 3_600_000, 8),
+            (20, 400, 32),
+            (400, 20, 8),
+            (400, 20, 32),
+        ]
+        .map(|(old_ms, new_ms, prefetch)| {
+            let new = Tenant {
+                arrives_ms: 2_000,
+                ..tenant(1, new_ms)
+            };
+            least_share(&Pools::new(1, 8, prefetch), &[tenant(1, old_ms), new])
+        }),
+    );
+}
+
+#[test]
+fn a_tenant_that_leaves_after_each_job_still_pays_for_it() {
+    let tenants = [
+        [Tenant {
+            backlog: 1,
+            ..tenant(1, 400)
+        }; 3],
+        [tenant(1, 20); 3],
+    ];
+    assert_fair(&[least_share(&Pools::new(2, 1, 1), &tenants.concat())]);
+}
