@@ -26,9 +26,9 @@ bench-sdks: ## each SDK beside its language's usual AMQP client
 	$(CARGO) build --release
 	TANDA=$(abspath $(TARGET_DIR))/release/tanda $(MAKE) -C sdk/conformance bench
 
-bench-workers: $(CLIENTS)/installed ## two tenants' shares of worker time, with pika, Celery and the Python SDK
-	$(CARGO) build --profile $(PROFILE)
-	TANDA=$(BUILT)/tanda PYTHONDONTWRITEBYTECODE=1 PYTHONPATH="$(CURDIR)/tests/amaquet:$(CURDIR)/sdk/python/src" \
+bench-workers: $(CLIENTS)/installed ## two tenants' shares of worker time, with pika, Celery and the Python SDK; TANDA=FILE skips the build
+	$(if $(TANDA),,$(CARGO) build --profile $(PROFILE))
+	TANDA=$(or $(TANDA),$(BUILT)/tanda) PYTHONDONTWRITEBYTECODE=1 PYTHONPATH="$(CURDIR)/tests/amaquet:$(CURDIR)/sdk/python/src" \
 		$(CLIENTS)/bin/python crates/bench/workers/measure.py $(OPTIONS)
 
 bench-attention: $(CLIENTS)/installed ## the attention list and deliveries with 100,000 stuck queues; TANDA=FILE skips the build

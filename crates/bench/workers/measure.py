@@ -15,10 +15,7 @@ import requests
 
 import workers
 from broker import TARGET, Broker
-from checks import until
 
-WARM_UP_S = 0.5
-MEASURE_S = 4
 LISTENERS = [f"--{it}=127.0.0.1:0" for it in ("fila", "amqp", "firemq", "amaquet", "http")]
 POLICIES: dict[str, dict[str, object]] = {
     "Default": {},
@@ -39,14 +36,20 @@ def main() -> None:
     print("| policy | client | slow tenant's share | fast jobs/s |\n|---|---|---:|---:|")
     for title, policy in POLICIES.items():
         for client in options.clients:
-            runs = [summarize(run(client, policy)) for _ in range(options.runs)]
+            _, prefetch = workers.CLIENTS[client]
+            if prefetch > 1 and "fairness" not in policy:
+                continue
+            # The buffers fill before any job time is known, and the fast tenant then catches up.
+            warm_up_s = 0.5 * prefetch
+            measure_s = min(4 * prefetch, 60)
+            logs = (run(client, policy, warm_up_s + measure_s) for _ in range(options.runs))
+            runs = [summarize(it, warm_up_s, measure_s) for it in logs]
             share, rate = (statistics.median(it) for it in zip(*runs, strict=True))
             print(f"| {title} | {client} | {share:.0%} | {rate:.0f} |", flush=True)
 
 
-def run(client: str, policy: dict[str, object]) -> list[tuple[str, float]]:
+def run(client: str, policy: dict[str, object], seconds: float) -> list[tuple[str, float]]:
     """Runs the workers on a new broker, and returns each job's tenant and start time."""
-    seconds = WARM_UP_S + MEASURE_S
     with ExitStack() as stack:
         directory = Path(stack.enter_context(TemporaryDirectory(dir=TARGET)))
         broker = QueueBroker(directory)
@@ -63,17 +66,20 @@ def run(client: str, policy: dict[str, object]) -> list[tuple[str, float]]:
         stack.enter_context(process)
         stack.callback(os.killpg, process.pid, signal.SIGKILL)
         log = directory / workers.LOG
-        until(log.exists, f"{client} has started a job")
+        while not log.exists() and process.poll() is None:
+            time.sleep(0.05)
         time.sleep(seconds)
         if process.poll() is not None:
             sys.exit(f"{client} exited with {process.returncode}; see its output above")
         return [(it, float(start)) for it, start in map(str.split, log.read_text().splitlines())]
 
 
-def summarize(jobs: list[tuple[str, float]]) -> tuple[float, float]:
+def summarize(
+    jobs: list[tuple[str, float]], warm_up_s: float, measure_s: float
+) -> tuple[float, float]:
     """Returns the slow tenant's share of the workers' time, and the fast jobs per second."""
-    first = min(start for _, start in jobs) + WARM_UP_S
-    last = first + MEASURE_S
+    first = min(start for _, start in jobs) + warm_up_s
+    last = first + measure_s
     slow_s, fast_jobs = 0.0, 0
     for tenant, start in jobs:
         end = start + workers.JOB_S[tenant]
@@ -81,7 +87,7 @@ def summarize(jobs: list[tuple[str, float]]) -> tuple[float, float]:
             slow_s += max(0, min(end, last) - max(start, first))
         elif first <= end < last:
             fast_jobs += 1
-    return slow_s / (workers.WORKERS * MEASURE_S), fast_jobs / MEASURE_S
+    return slow_s / (workers.WORKERS * measure_s), fast_jobs / measure_s
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-//! The delivery rate under a million fairness keys with `fairness: time`, beside the default's.
+//! The delivery rate under many fairness keys with `fairness: time`, beside the default's.
 
 use super::Workload;
 use crate::counters::Limits;
@@ -17,8 +17,17 @@ pub(super) const WORKLOAD: Workload = Workload {
     run,
 };
 
+const TIME: &str = r#"{"fairness": "time"}"#;
+const LIMITED: &str = r#"{"fairness": "time", "max-in-flight-per-key": 4}"#;
+
+/// The name, the settings, the divisor of a million keys, and the messages of each key.
 /// A key leaves the schedule with its last message, and is ranked again after any other.
-const CASES: [(&str, u64); 2] = [("1 per key", 1), ("3 per key", 3)];
+const CASES: [(&str, &str, u32, u64); 4] = [
+    ("1 per key", TIME, 1, 1),
+    ("3 per key", TIME, 1, 3),
+    ("limit, 10,000 keys", LIMITED, 100, 100),
+    ("limit, 100,000 keys", LIMITED, 10, 10),
+];
 
 /// Acknowledgements are included, because time fairness also works at the end of a lease.
 const READING: Reading = Reading {
@@ -28,10 +37,12 @@ const READING: Reading = Reading {
 };
 
 fn run(lab: &Lab, case: &str) -> Result<Vec<CaseResult>, BenchError> {
-    let per_key = CASES.iter().find(|it| it.0 == case).map_or(1, |it| it.1);
-    let messages = per_key * u64::from(lab.scale.keyed_backlog);
-    let default = drain(lab, "deliveries", messages)?;
-    let time = drain(lab, "time", messages)?;
+    let found = CASES.into_iter().find(|it| it.0 == case);
+    let (_, settings, divisor, per_key) = found.unwrap_or(CASES[0]);
+    let keys = lab.scale.keyed_backlog / divisor;
+    let messages = per_key * u64::from(keys);
+    let default = drain(lab, r#"{"fairness": "deliveries"}"#, keys, messages)?;
+    let time = drain(lab, settings, keys, messages)?;
     let mut result = CaseResult::new(case);
     result.push("default_per_s", default.rate(messages));
     result.push("time_per_s", time.rate(messages));
@@ -47,22 +58,24 @@ fn run(lab: &Lab, case: &str) -> Result<Vec<CaseResult>, BenchError> {
         "time_cpu_s_per_million",
         time.server_cpu_per_million(messages),
     );
+    let cpu = (time.server_cpu_per_million(messages)).zip(default.server_cpu_per_million(messages));
+    result.push_some("cpu_of_default", cpu.map(|(time, default)| time / default));
     Ok(vec![result])
 }
 
-fn drain(lab: &Lab, fairness: &str, messages: u64) -> Result<Lap, BenchError> {
+fn drain(lab: &Lab, settings: &str, keys: u32, messages: u64) -> Result<Lap, BenchError> {
     let server = lab.server()?;
     let queue = lab.queue(&server)?;
     http::call(
         server.endpoint("http")?,
         &format!("PATCH /api/tanda/queues/{queue}/settings"),
-        &format!(r#"{{"fairness": "{fairness}"}}"#),
+        settings,
     )?;
     let shape = Shape {
         queue: &queue,
         batch: 1000,
         payload_bytes: 100,
-        keys: lab.scale.keyed_backlog,
+        keys,
     };
     preload(lab, &server, &shape, messages)?;
     let mut pump = Pump::new(Limits {
