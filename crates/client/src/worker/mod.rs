@@ -114,7 +114,7 @@ impl Worker {
 
     /// Sets the maximum number of leased messages, which is at least the concurrency (the default).
     /// A higher value keeps short handlers busy, but withholds messages from other consumers, and
-    /// defeats a queue's `fairness: time`.
+    /// makes a new tenant wait behind them.
     pub const fn prefetch(mut self, messages: u32) -> Self {
         self.prefetch = messages;
         self

@@ -1,7 +1,6 @@
 //! Findings about consumers: why they take no message, and what they hold.
 
 use tanda_api::explain::{Finding, ObjectKind, Severity};
-use tanda_model::settings::Setting;
 use tanda_model::{
     MessageStatus, Millis,
     manage::consumers::{ConsumerInfo, ConsumerStatus},
@@ -122,15 +121,11 @@ fn at_prefetch(facts: &Facts<'_>, consumer: &ConsumerInfo) -> Finding {
             ack_timeout(facts, consumer)
         ),
     };
-    // A prefetched message would count as the time of its fairness key.
-    let relief = match facts.text(Setting::Fairness) {
-        Some("time") => "start more consumers",
-        Some(_) | None => "raise its prefetch or start more consumers",
-    };
     blocked(facts, "prefetch_limit", consumer, &limit)
-        .advice(format!(
-            "Check that the consumer acknowledges its messages. If it is only slow, {relief}."
-        ))
+        .advice(
+            "Check that the consumer acknowledges its messages. If it is only slow, raise its \
+             prefetch or start more consumers.",
+        )
         .ends(ends)
 }
 
