@@ -18,7 +18,7 @@ pub(super) enum Standing {
     /// The key waits for its first delivery after it was idle.
     Arrived,
     Level,
-    /// A limit, a throttle or an ordering has held the key back, and it has not caught up.
+    /// A limit, cooldown, throttle or ordering has held the key back, and it has not caught up.
     Behind,
 }
 

@@ -49,8 +49,8 @@ pub(crate) struct Tenants {
     ended: Vec<u32>,
     /// The message whose consumer has reported a result, until its lease ends.
     finished: Option<Slot>,
-    /// A limit has held a key back, so the rings alone would not give it its share.
-    has_reached_limit: bool,
+    /// A limit or a cooldown has held a key back, so the rings alone would not give it its share.
+    has_held_back: bool,
     ranking: Option<Box<Ranking>>,
     pub(crate) cooldowns: Cooldowns,
 }
@@ -174,7 +174,7 @@ impl TenantGate<'_> {
                 key_bytes: 0,
                 ended: Vec::new(),
                 finished: None,
-                has_reached_limit: false,
+                has_held_back: false,
                 ranking: None,
                 cooldowns: Cooldowns::default(),
             };
@@ -295,8 +295,8 @@ impl TenantGate<'_> {
         let Some(tenants) = queue.tenants.as_deref_mut().filter(|_| !may_deliver) else {
             return Verdict::Deliver;
         };
-        if queue.state.control(Some(key)).pause.is_none() && tenants.cooldowns.may_deliver(key) {
-            tenants.has_reached_limit = true;
+        if queue.state.control(Some(key)).pause.is_none() {
+            tenants.has_held_back = true;
         } else if let Some(ranking) = &mut tenants.ranking {
             ranking.leave(lane, Standing::Idle);
         }

@@ -36,10 +36,7 @@ impl RankRules {
 fn disturbs_rounds(queue: &Queue) -> bool {
     let settings = queue.settings();
     (settings.max_key_in_flight.or(settings.key_in_flight_cap)).is_some()
-        || queue
-            .tenants
-            .as_ref()
-            .is_some_and(|it| it.has_reached_limit)
+        || queue.tenants.as_ref().is_some_and(|it| it.has_held_back)
         || queue.lanes.has_size_classes()
         || withholds_messages(queue)
 }
