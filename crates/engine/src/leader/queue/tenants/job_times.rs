@@ -9,6 +9,7 @@ use tanda_model::Millis;
 use super::account::MS;
 use super::accounts::Accounts;
 use super::concurrency::{Concurrency, Job};
+use super::streak::Streak;
 use crate::state::queue::entries::Slot;
 
 /// The deliveries that are measured for one consumer, which bounds the work of a settlement.
@@ -25,6 +26,7 @@ pub(super) struct JobTimes {
     ended: Vec<Ended>,
     /// The memory of all [`Concurrency`] values.
     history_bytes: usize,
+    pub(super) streak: Streak,
 }
 
 /// How a lease has ended.
@@ -51,13 +53,14 @@ pub(super) struct JobTime {
 }
 
 impl JobTimes {
-    pub(super) const fn new(hasher: RandomState) -> Self {
+    pub(super) fn new(hasher: RandomState) -> Self {
         Self {
             workers: BTreeMap::new(),
             idle: BTreeSet::new(),
             open: IncrementalMap::new(hasher),
             ended: Vec::new(),
             history_bytes: 0,
+            streak: Streak::default(),
         }
     }
 
@@ -110,7 +113,7 @@ impl JobTimes {
                 continue;
             };
             self.history_bytes -= worker.concurrency.memory_bytes();
-            worker.end_jobs(now, batch, accounts, &mut times);
+            self.streak = worker.end_jobs(now, batch, accounts, &mut times);
             self.history_bytes += worker.concurrency.memory_bytes();
             if worker.open.is_empty() {
                 worker.open.shrink_to(4);
@@ -173,7 +176,7 @@ impl Worker {
         batch: &[Ended],
         accounts: &mut Accounts,
         times: &mut Vec<JobTime>,
-    ) {
+    ) -> Streak {
         let first = times.len();
         let open = self.open.len();
         let mut is_cumulative = false;
@@ -198,10 +201,15 @@ impl Worker {
             self.concurrency.on_end(now);
             times.push(JobTime { job, us, end });
         }
+        self.start_jobs(accounts);
         if is_cumulative && let Some(times) = times.get_mut(first..) {
             divide_by_estimates(times, accounts);
+            if self.concurrency.jobs() == 1 {
+                let total_us = times.iter().map(|it| it.us).fold(0, u64::saturating_add);
+                return Streak::after(times.len() as u64, total_us);
+            }
         }
-        self.start_jobs(accounts);
+        Streak::default()
     }
 }
 

@@ -14,6 +14,7 @@ mod limits;
 mod order;
 mod ranking;
 mod rules;
+mod streak;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -114,6 +114,12 @@ impl Ranking {
 
     /// Rounds grow while jobs run, so the first lane is right once its own round is up to date.
     fn first(&mut self, now: Millis, tier: u8, size_class: u8) -> Option<(u64, u32)> {
+        if let Some(lane) = self.times.streak.lane()
+            && let Some(rank) = self.order.rank_of(lane)
+            && (rank.tier, rank.size_class) == (tier, size_class)
+        {
+            return Some((rank.round, lane));
+        }
         let mut best = (u64::MAX, u32::MAX);
         for _ in 0..REFRESHES_MAX {
             let (ranked, lane) = self.order.first(tier, size_class)?;
@@ -306,13 +312,14 @@ impl Ranking {
         let round = account.round(now);
         let rank = self.order.rank_of(entry.lane).unwrap_or_default();
         let is_first = account.standing == Standing::Arrived;
+        let is_out_of_turn = self.times.streak.on_delivery(entry.lane);
         // A lane of oversized messages may have had no consumer.
         if round < tier.level && (account.standing == Standing::Behind || rank.size_class != 0) {
             account.standing = Standing::Behind;
             tier.limit_credit(now, account);
         } else {
             account.standing = Standing::Level;
-            if rank.round >= round {
+            if rank.round >= round && !is_out_of_turn {
                 tier.level = round;
                 tier.job_rounds = account.rounds_of(account.estimate.us);
             }
