@@ -238,9 +238,9 @@ impl Gets<'_> {
             }
             match Scheduler::new(self.core).pick_for(cx, index, recipient, pass) {
                 Picked::Again => {}
-                Picked::InPage(lane) if pass.reads > 0 => {
+                Picked::InPage(page) if pass.reads > 0 => {
                     pass.reads -= 1;
-                    self.core.load_page(cx, index, lane);
+                    self.core.pager(index).load_for_delivery(cx, page);
                     if self.core.queue(index).has_expired(cx.now) {
                         return None;
                     }

@@ -33,7 +33,10 @@ use crate::leader::paging::READS_MAX;
 use crate::leader::paging::prefetch::Prefetcher;
 use crate::leader::paging::reads::ReadWait;
 use crate::leader::queue::consumers::turns::Turn;
+use crate::leader::queue::lanes::oldest::Subset;
+use crate::leader::queue::lanes::peek::LanePage;
 use crate::leader::queue::lanes::picks::Taken;
+use crate::leader::queue::tenants::trial::{Trial, TrialWait};
 use crate::leader::queue::tenants::{TenantGate, Verdict};
 use crate::leader::store::access::QueueParts;
 use crate::leader::store::accounting::Accounting;
@@ -54,8 +57,8 @@ pub(crate) enum Picked {
     Message(Delivery),
     /// The next message was throttled; try again for another.
     Again,
-    /// The next message is in a page of this lane.
-    InPage(u32),
+    /// The next message is in this page.
+    InPage(LanePage),
     Nothing,
 }
 
@@ -64,8 +67,8 @@ pub(crate) enum Picked {
 enum Served {
     /// A message was delivered or throttled, or a consumer was descheduled.
     One,
-    /// The next message is in a page of this lane.
-    InPage(u32),
+    /// The next message is in this page.
+    InPage(LanePage),
     /// There is no message or no consumer.
     Nothing,
 }
@@ -172,9 +175,9 @@ impl Scheduler<'_> {
         for _ in 0..TURN_MESSAGES {
             match self.serve_one(cx, index, &mut pass) {
                 Served::One => {}
-                Served::InPage(lane) if pass.reads > 0 => {
+                Served::InPage(page) if pass.reads > 0 => {
                     pass.reads -= 1;
-                    if !self.core.load_page(cx, index, lane)
+                    if !self.core.pager(index).load_for_delivery(cx, page)
                         || self.core.queue(index).has_expired(expired_by)
                     {
                         break;
@@ -251,7 +254,7 @@ impl Scheduler<'_> {
         };
         match self.pick_for(cx, index, recipient, pass) {
             Picked::Again => Served::One,
-            Picked::InPage(lane) => Served::InPage(lane),
+            Picked::InPage(page) => Served::InPage(page),
             Picked::Nothing => Served::Nothing,
             Picked::Message(delivery) => {
                 self.put_delivery(cx.now, index, turn, delivery, pass);
@@ -270,6 +273,7 @@ impl Scheduler<'_> {
     ) -> Picked {
         let queue = self.core.queue_mut(index);
         let (throttled, has_tenants) = (queue.throttled.is_any(), queue.tenants.is_some());
+        let mut trial = None;
         // Before the throttles, so that a message that must wait uses none of their capacity.
         if has_tenants {
             match TenantGate(queue).admit(cx.now, recipient.frame_limit) {
@@ -282,24 +286,31 @@ impl Scheduler<'_> {
                 }
                 Verdict::Nothing => return Picked::Nothing,
             }
+            trial = match Trial::choose(queue, cx.now, recipient.frame_limit).transpose() {
+                Ok(trial) => trial,
+                Err(TrialWait::InPage(page)) => return Picked::InPage(page),
+                Err(TrialWait::Paused) => return Picked::Again,
+            };
         }
         if throttled {
-            match self
-                .core
-                .gate()
-                .admit(cx, index, recipient.frame_limit, &mut pass.throttle)
-            {
+            match self.core.gate().admit(
+                cx,
+                index,
+                recipient.frame_limit,
+                trial,
+                &mut pass.throttle,
+            ) {
                 Admission::Go => {}
                 Admission::Again => return Picked::Again,
-                Admission::InPage(lane) => return Picked::InPage(lane),
+                Admission::InPage(lane) => return self.in_next_page(index, lane),
                 Admission::Nothing => return Picked::Nothing,
             }
         }
         let queue = self.core.queue_mut(index);
-        let (expires_at, taken) = take_for(cx, queue, recipient, pass);
+        let (expires_at, taken) = take_for(cx, queue, recipient, trial, pass);
         let slot = match taken {
             Taken::Message(slot) => slot,
-            Taken::InPage(lane) => return Picked::InPage(lane),
+            Taken::InPage(lane) => return self.in_next_page(index, lane),
             Taken::Nothing => return Picked::Nothing,
         };
         // The throttle that woke a message may have been withdrawn since.
@@ -323,6 +334,11 @@ impl Scheduler<'_> {
             permit,
             expires_at,
         })
+    }
+
+    fn in_next_page(&self, index: QueueIndex, lane: u32) -> Picked {
+        let lanes = &self.core.queue(index).lanes;
+        Picked::InPage(LanePage::next(lanes, lane, Subset::All))
     }
 
     /// Adds a message to its consumer's batch for this turn.

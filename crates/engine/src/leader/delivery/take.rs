@@ -7,6 +7,7 @@ use crate::leader::context::Cx;
 use crate::leader::queue::Queue;
 use crate::leader::queue::lanes::picks::Taken;
 use crate::leader::queue::leases::{Holder, Lease};
+use crate::leader::queue::tenants::trial::Trial;
 use crate::state::queue::entries::{Entry, Flags};
 
 /// Takes the next message for a consumer, with the end of its lease.
@@ -18,6 +19,7 @@ pub(super) fn take_for(
     cx: &mut Cx<'_>,
     queue: &mut Queue,
     recipient: Recipient,
+    trial: Option<Trial>,
     pass: &mut PassScratch,
 ) -> (Millis, Taken) {
     let expires_at = match recipient.lease {
@@ -28,7 +30,10 @@ pub(super) fn take_for(
         ),
         LeaseMode::Connection | LeaseMode::NoAck => Millis::NEVER,
     };
-    let taken = queue.take_next(recipient.frame_limit);
+    let taken = match trial {
+        Some(it) => Taken::Message(it.take(queue)),
+        None => queue.take_next(recipient.frame_limit),
+    };
     let Taken::Message(slot) = taken else {
         return (expires_at, taken);
     };

@@ -10,6 +10,7 @@ use crate::leader::context::Cx;
 use crate::leader::queue::Queue;
 use crate::leader::queue::browse::found::Found;
 use crate::leader::queue::lanes::oldest::Subset;
+use crate::leader::queue::lanes::peek::LanePage;
 use crate::leader::queue::pages::placement::Placement;
 use crate::leader::queue::pages::sweep::{Choice, Sweep};
 use crate::leader::queue::throttled::wait_pages::WaitPages;
@@ -58,14 +59,24 @@ impl Pager<'_> {
         subset: Subset,
         reads: &mut PageReads,
     ) -> bool {
+        self.load(cx, LanePage::next(&self.queue().lanes, lane, subset), reads)
+    }
+
+    /// Like [`Self::load_next`], for the page that the queue's next delivery waits for.
+    pub(crate) fn load_for_delivery(&mut self, cx: &mut Cx<'_>, wanted: LanePage) -> bool {
+        self.load(cx, wanted, &mut PageReads::new(Waiter::Queue(self.index)))
+    }
+
+    fn load(&mut self, cx: &mut Cx<'_>, wanted: LanePage, reads: &mut PageReads) -> bool {
+        let LanePage { lane, mixed } = wanted;
         let queue = self.state.queues.at(self.index);
-        let Some(page) = queue.lanes.page_to_load(queue, lane, subset) else {
+        let Some(page) = wanted.find(queue) else {
             return false;
         };
         if !reads.take(cx.journal, &mut self.storage.fetches, queue, lane, page) {
             return false;
         }
-        let is_loaded = if let Some(page) = queue.lanes.next_mixed_page(lane, subset) {
+        let is_loaded = if let Some(page) = mixed {
             self.load_mixed(cx, page).is_some()
         } else if let Some(slots) = self.page_in(cx, lane, 0) {
             let queue = self.queue_mut();

@@ -378,7 +378,7 @@ impl Queue {
         }
     }
 
-    fn remove_pending(&mut self, slot: Slot) {
+    pub(super) fn remove_pending(&mut self, slot: Slot) {
         self.lanes.remove_pending(self.state.entries.at(slot).lane);
         if self.limits().counts_bytes() {
             let bytes = self.limits().body_bytes(slot);

@@ -14,6 +14,7 @@ use crate::leader::context::Cx;
 use crate::leader::paging::prefetch::Prefetcher;
 use crate::leader::queue::activity::key_matches::KeyMatches;
 use crate::leader::queue::lanes::picks::Taken;
+use crate::leader::queue::tenants::trial::Trial;
 use crate::leader::queue::throttled::BucketRef;
 use crate::leader::queue::throttled::waking::Waker;
 use crate::leader::store::QueueStore;
@@ -91,6 +92,7 @@ impl ThrottleGate<'_> {
         cx: &mut Cx<'_>,
         index: QueueIndex,
         limit: FrameLimit,
+        trial: Option<Trial>,
         scratch: &mut Scratch,
     ) -> Admission {
         scratch.clear();
@@ -112,7 +114,8 @@ impl ThrottleGate<'_> {
         }
         let queue = self.store.queue_mut(index);
         let by_message = queue.throttled.applying().any(|it| it.1 == Scope::Message);
-        match queue.lanes.head_of(&queue.state.entries, lane) {
+        let head = || queue.lanes.head_of(&queue.state.entries, lane);
+        match trial.map_or_else(head, |it| Taken::Message(it.slot)) {
             Taken::Message(_) if !by_message => Admission::Go,
             Taken::Message(slot) => {
                 let admission = self.admit_message(cx, index, slot, Waiter::Queue(index), scratch);
@@ -380,7 +383,7 @@ impl ThrottleGate<'_> {
             return None;
         }
         let QueueParts { queue, config, .. } = self.store.queue_parts(index);
-        queue.lanes.take_first(&queue.state.entries, lane);
+        queue.lanes.take_slot(&queue.state.entries, slot);
         let woken_by = queue.throttled.unwake(lane, slot);
         let signature = scratch.signature(first, &config.hasher());
         let is_new = Waker::new(queue).add_to_wait_list(hold, slot, signature);
@@ -395,7 +398,7 @@ impl ThrottleGate<'_> {
         Some(Admission::Again)
     }
 
-    /// Reads what the keys need of a lane's first message, or says what happens instead.
+    /// Reads what the keys need of a lane's next message, or says what happens instead.
     fn read_headers(
         &mut self,
         cx: &mut Cx<'_>,
@@ -424,7 +427,7 @@ impl ThrottleGate<'_> {
             Some(ContentRead::FromDisk) => scratch.reads = scratch.reads.saturating_sub(1),
             Some(ContentRead::Unavailable) => {
                 let queue = self.store.queue_mut(index);
-                queue.lanes.take_first(&queue.state.entries, lane);
+                queue.lanes.take_slot(&queue.state.entries, slot);
                 self.unwake(cx.now, index, slot);
                 let due = cx.now.after_ms(RETRY_MS);
                 self.store.queue_mut(index).postpone(slot, due);

@@ -376,7 +376,7 @@ impl QueueState {
         }
     }
 
-    fn has_consumer_delay(&self, slot: Slot) -> bool {
+    pub(crate) fn has_consumer_delay(&self, slot: Slot) -> bool {
         matches!(self.timings.get(slot), Some(Timing::ConsumerDelay(_)))
     }
 

@@ -122,17 +122,17 @@ fn an_outage_costs_one_trial_for_each_cooldown() {
     b.settle("jobs", &[("a1", NACK), ("a2", NACK)]);
     // These leases began before the cooldown, so they neither end nor double it.
     b.settle("jobs", &[("a3", Settlement::Ack), ("a4", NACK)]);
-    for wait_ms in [100, 200, 300, 300] {
+    for (wait_ms, trial) in [(100, "a1"), (200, "a2"), (300, "a4"), (300, "a1")] {
         b.advance(wait_ms - 1);
         assert_eq!(b.order(), [""; 0]);
         b.advance(1);
-        assert_eq!(b.order(), ["a1"]);
-        b.nack("jobs", "a1");
+        assert_eq!(b.order(), [trial]);
+        b.nack("jobs", trial);
     }
     b.advance(300);
-    assert_eq!(b.order(), ["a1"]);
-    b.ack("jobs", ["a1"]);
-    assert_eq!(b.order(), ["a2", "a4"]);
+    assert_eq!(b.order(), ["a2"]);
+    b.ack("jobs", ["a2"]);
+    assert_eq!(b.order(), ["a1", "a4"]);
     assert_eq!(b.work().stats.cooling_keys, 0);
 }
 

@@ -23,6 +23,7 @@ mod schedules;
 mod stuck_overflow;
 mod tenant_keys;
 mod tenant_shares;
+mod trials;
 mod update_order;
 mod weighted_shares;
 

@@ -1,5 +1,6 @@
 //! Under one leader, a fairness key that cools down starts no lease, and then has one trial at a
-//! time. The settlement of an ended lease starts no cooldown.
+//! time, of an untried message if it has one.
+//! The settlement of an ended lease starts no cooldown.
 
 use tanda_model::{SettleResult, Settlement};
 
@@ -55,6 +56,20 @@ pub(super) fn on_lease(run: &History, history: &TimingHistory, lease: &Lease) ->
     let failed = failures().filter(is_recent).find(|it| is_trial(&it.lease));
     ensure(failed.is_none(), NAME, || {
         format!("{lease:?} follows the trial {failed:?}")
+    })?;
+    // Only its first lease proves that a message was untried, because deliveries can get lost.
+    let stored = lease.id.enqueued_at();
+    let was_ready = stored > since && lease.message.delay_ms == 0 && lease.message.due.is_none();
+    if !was_ready || lease.deliveries > 1 || history.leases.iter().any(|it| it.tag == lease.tag) {
+        return Ok(());
+    }
+    let is_meanwhile = |it: &&Lease| is_trial(it) && stored < it.start && it.start < lease.start;
+    let mut trials: Vec<_> = history.leases.iter().filter(is_meanwhile).collect();
+    trials.sort_by_key(|it| it.start);
+    // The first may have been chosen before the message arrived, and have waited for a throttle.
+    let retry = trials.iter().skip(1).find(|it| it.deliveries > 1);
+    ensure(retry.is_none(), NAME, || {
+        format!("the trial {retry:?} went before the untried {lease:?}")
     })
 }
 

@@ -6,6 +6,7 @@
 //! lane leaves its ring and loses its deficit. Every step is O(1) in the number of keys.
 
 pub(crate) mod backlogs;
+pub(super) mod cursor;
 pub(crate) mod extract;
 mod invariants;
 mod long_lane;

@@ -18,6 +18,29 @@ pub(crate) enum PeekResult {
     InPage(u32),
 }
 
+/// A page with ready messages of a lane.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct LanePage {
+    pub(crate) lane: u32,
+    /// `None` for the first of the lane's own pages.
+    pub(crate) mixed: Option<u64>,
+}
+
+impl LanePage {
+    /// The page that a subset of a lane needs next.
+    pub(crate) fn next(lanes: &Lanes, lane: u32, subset: Subset) -> Self {
+        let mixed = lanes.next_mixed_page(lane, subset);
+        Self { lane, mixed }
+    }
+
+    pub(crate) fn find(self, state: &QueueState) -> Option<&PageRef> {
+        match self.mixed {
+            Some(id) => state.mixed.get(id),
+            None => state.keys.at(self.lane).pages().front(),
+        }
+    }
+}
+
 /// A peek's cursor in one lane.
 struct Reader<'a> {
     /// The next message of the in-memory FIFO.
@@ -55,10 +78,7 @@ impl Lanes {
         lane: u32,
         subset: Subset,
     ) -> Option<&'a PageRef> {
-        match self.next_mixed_page(lane, subset) {
-            Some(id) => state.mixed.get(id),
-            None => state.keys.at(lane).pages().front(),
-        }
+        LanePage::next(self, lane, subset).find(state)
     }
 
     /// The next messages of a lane, up to its first page.

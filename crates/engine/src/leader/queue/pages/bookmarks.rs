@@ -59,8 +59,26 @@ impl Bookmarks {
 
     /// The position and page of a list's first paged message.
     pub(in crate::leader::queue) fn first(&self, list: u32) -> Option<(u64, u64)> {
-        let (at, bookmark) = self.0.range(ListPosition { list, position: 0 }..).next()?;
+        self.first_from(list, 0)
+    }
+
+    /// Like [`Self::first`], among the pages that begin at or after `position`.
+    pub(in crate::leader::queue) fn first_from(
+        &self,
+        list: u32,
+        position: u64,
+    ) -> Option<(u64, u64)> {
+        let (at, bookmark) = self.0.range(ListPosition { list, position }..).next()?;
         (at.list == list).then_some((at.position, bookmark.page))
+    }
+
+    /// The last page of a list that begins before `position`.
+    pub(in crate::leader::queue) fn last_before(&self, list: u32, position: u64) -> Option<u64> {
+        let (at, bookmark) = self
+            .0
+            .range(..ListPosition { list, position })
+            .next_back()?;
+        (at.list == list).then_some(bookmark.page)
     }
 
     /// Counts a list's messages in the pages that begin before `position`.

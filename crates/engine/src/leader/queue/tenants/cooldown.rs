@@ -17,12 +17,13 @@ use tanda_model::manage::work::Cooldown;
 use tanda_model::settings::CooldownRule;
 use tanda_model::{Millis, Settlement};
 
+use super::trial::TrialSearch;
 use crate::leader::queue::leases::{Lease, error_text};
 use crate::state::queue::entries::{Entry, Location, Slot};
 
 const REQUESTED_MS_MAX: u64 = 24 * 3_600_000;
-/// Approximate memory of a key, with its name and error.
-const KEY_BYTES: usize = 512;
+/// Approximate memory of a key, with its name, error and search.
+const KEY_BYTES: usize = 768;
 
 /// How a lease has ended.
 #[derive(Clone, Copy, Debug)]
@@ -78,6 +79,7 @@ struct KeyState {
     /// The length of the last cooldown by failures; `None` once a trial has succeeded.
     backoff_ms: Option<u64>,
     trial: Option<Slot>,
+    search: Option<Box<TrialSearch>>,
     /// The position of the last trial's message, and how often in a row it was the trial.
     repeated: (u64, u32),
     /// The start of that cooldown. The results of earlier leases are ignored.
@@ -111,6 +113,7 @@ impl KeyState {
     fn forget_failures(&mut self) {
         (self.failures, self.backoff_ms, self.trial) = (0, None, None);
         self.repeated = (0, 0);
+        self.search = None;
         self.until = self.until.and(self.requested_until);
     }
 }
@@ -126,6 +129,19 @@ impl Cooldowns {
 
     pub(super) fn needs_trial(&self, key: &str) -> bool {
         self.keys.get(key).is_some_and(|it| it.backoff_ms.is_some())
+    }
+
+    /// `None` if the key needs no trial.
+    pub(super) fn search_of(&mut self, key: &str) -> Option<&mut TrialSearch> {
+        let it = self
+            .keys
+            .get_mut(key)
+            .filter(|it| it.backoff_ms.is_some())?;
+        Some(it.search.get_or_insert_default())
+    }
+
+    pub(super) fn extend(&mut self, key: &str, until: Millis) {
+        self.change(key, |it| it.until = it.until.max(Some(until)));
     }
 
     pub(crate) fn next_end(&self) -> Option<Millis> {
@@ -171,7 +187,7 @@ impl Cooldowns {
     }
 
     /// A delivery without a lease counts as a successful trial. So does one of a message whose
-    /// failures evidently use no attempt, which would otherwise be every later trial.
+    /// failures evidently use no attempt, if the key offers no other, as behind a busy throttle.
     pub(super) fn on_delivery(&mut self, key: &str, (slot, entry): (Slot, &Entry), most: u32) {
         if !self.needs_trial(key) {
             return;
@@ -180,6 +196,9 @@ impl Cooldowns {
             let earlier = u32::from(it.repeated.0 == entry.position) * it.repeated.1;
             if entry.location == Location::Leased && earlier < most {
                 (it.trial, it.repeated) = (Some(slot), (entry.position, earlier + 1));
+                it.search
+                    .get_or_insert_default()
+                    .on_delivery(entry.position);
             } else {
                 it.forget_failures();
             }

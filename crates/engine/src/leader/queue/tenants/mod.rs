@@ -15,6 +15,7 @@ mod order;
 mod ranking;
 mod rules;
 mod streak;
+pub(crate) mod trial;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
