@@ -39,7 +39,7 @@ pub struct ScheduleMessage {
     pub headers: Map<String, Value>,
     pub content_type: Option<String>,
     pub ttl_ms: Option<u64>,
-    /// 1 by default.
+    /// Null leaves the weight of the fairness key unchanged.
     pub weight: Option<u32>,
     pub priority: u8,
 }

@@ -33,7 +33,7 @@ type ScheduledMessage struct {
 	Headers     map[string]any
 	ContentType string
 	TTL         time.Duration
-	Weight      uint32
+	Weight      uint32 // 0 leaves the weight of the fairness key unchanged.
 	Priority    uint8
 }
 

@@ -51,7 +51,7 @@ pub struct ScheduledMessage {
     pub content_type: Option<String>,
     /// Counted from the time at which the message is stored.
     pub ttl_ms: Option<u64>,
-    /// The weight of the fairness key; 1 by default.
+    /// The weight of the fairness key; `None` leaves it unchanged.
     pub weight: Option<u32>,
     /// Higher priorities are delivered first.
     pub priority: u8,

@@ -163,8 +163,7 @@ fn read_message(mut entry: Entry) -> Result<ScheduledMessage, String> {
     let weight: Option<std::num::NonZeroU32> = number(&mut entry, "weight", "a positive integer")?;
     let message = ScheduledMessage {
         fairness_key: fairness_key(entry.text_or("fairness_key", "")?, &headers)?,
-        // The default has one form, so that a schedule that is sent back is unchanged.
-        weight: weight.map(u32::from).filter(|it| *it > 1).unwrap_or(0),
+        weight: weight.map_or(0, u32::from),
         priority: number(&mut entry, "priority", "an integer from 0 to 255")?.unwrap_or(0),
         ttl_ms: number(&mut entry, "ttl_ms", MILLISECONDS)?,
         content_type: entry.optional_text("content_type")?,
@@ -243,7 +242,7 @@ pub(crate) fn to_json(report: &ScheduleReport) -> api::ScheduleSpec {
                 .unwrap_or_default(),
             content_type: message.content_type.clone(),
             ttl_ms: message.ttl_ms,
-            weight: Some(message.weight.max(1)),
+            weight: Some(message.weight).filter(|it| *it > 0),
             priority: message.priority,
         },
     }

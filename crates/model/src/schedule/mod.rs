@@ -127,7 +127,7 @@ impl Rule {
 pub struct ScheduledMessage {
     /// Empty = none.
     pub fairness_key: String,
-    /// The key's weight; 0 means 1.
+    /// The key's weight; 0 leaves it unchanged.
     pub weight: u32,
     /// 0 = none.
     pub priority: u8,

@@ -154,7 +154,8 @@ export interface ScheduledMessage {
   headers: Record<string, unknown>;
   contentType: string | null;
   ttlMs: number | null;
-  weight: number;
+  /** Null leaves the weight of the fairness key unchanged. */
+  weight: number | null;
   priority: number;
 }
 

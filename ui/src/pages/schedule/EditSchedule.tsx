@@ -122,7 +122,7 @@ function Message({ schedule }: { schedule?: Schedule }) {
       </div>
       <div class="fields">
         <Duration name="TTL" label="TTL" ms={it?.ttl_ms} placeholder="none" />
-        <Input name="weight" type="number" label="Weight" initial={it?.weight ?? 1} />
+        <Input name="weight" type="number" label="Weight" hint="If empty, the tenant keeps its weight." initial={it?.weight ?? ""} />
         <Input name="priority" type="number" label="Priority" initial={it?.priority ?? 0} />
       </div>
     </>

@@ -61,7 +61,7 @@ pub(crate) struct SetArgs {
     /// Group that gets a fair share of deliveries, such as a tenant
     #[arg(long, value_name = "KEY")]
     fairness_key: Option<String>,
-    /// Share of the fairness key relative to other keys [default: 1]
+    /// Share of the fairness key relative to other keys [default: unchanged]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     weight: Option<u32>,
     /// The message's priority, from 0 to 255

@@ -33,6 +33,8 @@ pub(crate) struct Target {
     pub(super) parked: Option<NewParked>,
     /// The message is no duplicate, and replaces no other.
     pub(crate) adds_message: bool,
+    /// The message is a letter that has been in the queue before.
+    pub(crate) is_return: bool,
 }
 
 /// What the messages of a step add that were checked but are not stored yet.
@@ -206,6 +208,7 @@ impl Admitter<'_> {
         planned: &mut Planned,
     ) -> Result<Target, PublishError> {
         let mut target = self.keyed_target(index, new)?;
+        target.is_return = is_return;
         self.plan_room(index, new, None, Some(planned))?;
         let queues = self.store.queues();
         // A message can return while its letter still waits here, and has the key.
@@ -235,6 +238,7 @@ impl Admitter<'_> {
             keys,
             parked,
             adds_message: true,
+            is_return: false,
         })
     }
 

@@ -5,6 +5,7 @@ mod blocked;
 mod growth;
 pub(crate) mod import;
 pub(crate) mod key_limits;
+mod key_weight;
 pub(crate) mod message_ids;
 pub(crate) mod open_record;
 mod replacements;

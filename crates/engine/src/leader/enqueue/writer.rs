@@ -8,13 +8,14 @@ use tanda_model::{Lsn, MessageId, Millis, PublishError, PublishResult};
 
 use super::Inbound;
 use super::admission::{Admitter, Target};
+use super::key_weight::{KeptWeight, message_weight};
 use super::open_record::SharedBody;
 use crate::leader::context::Cx;
 use crate::leader::core::LeaderCore;
 use crate::leader::delivery::trim::Trimmer;
 use crate::leader::queue::activity::key_matches::KeyMatches;
 use crate::leader::queue::activity::timing::TimingWatch;
-use crate::leader::queue::incoming::{Incoming, MessageKeys};
+use crate::leader::queue::incoming::{Incoming, MessageKeys, Origin};
 use crate::leader::queue::ordering::bursts::Successor;
 use crate::leader::store::RECORD_BYTES;
 use crate::leader::store::accounting::Accounting;
@@ -136,7 +137,7 @@ impl Writer<'_> {
         )]
         let message = &StoredMessage {
             key: &key,
-            weight: new.weight,
+            weight: message_weight(queue, new, &key),
             due,
             dedup: keys.dedup,
             group: keys.group,
@@ -267,6 +268,11 @@ impl Writer<'_> {
         for target in targets {
             let new = Incoming {
                 parked: target.parked,
+                origin: if target.is_return {
+                    Origin::Returned
+                } else {
+                    new.origin
+                },
                 ..new.clone()
             };
             self.store_shared(cx, target.index, &target.keys, &new, &mut body);
@@ -283,8 +289,12 @@ impl Writer<'_> {
         body: &mut SharedBody,
     ) -> MessageId {
         self.finish_store(cx);
+        let kept = KeptWeight::before(self.core.queue(index), new);
         let id = self.store_message(cx, index, new, keys, Some(body));
         let at = self.finish_store(cx);
+        if let Some(it) = kept {
+            it.restore(cx, self.core, index);
+        }
         body.at = body.at.or(at);
         // The bookkeeping runs only after the step, which may check the same quota again.
         Accounting::new(self.core).count_bytes(index);

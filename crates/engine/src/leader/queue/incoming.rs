@@ -47,6 +47,8 @@ pub(crate) enum Origin {
     Imported,
     /// As a dead letter, or by a redrive.
     Letter,
+    /// Likewise, to a queue that the message has been in before.
+    Returned,
 }
 
 /// The state of a new message whose script failed.
@@ -151,7 +153,7 @@ impl<'a> Incoming<'a> {
     #[inline]
     pub(crate) fn due_time_in(&self, queue: &Queue) -> DueTime {
         match &queue.settings().due_header {
-            Some(name) if self.origin != Origin::Letter => {
+            Some(name) if !matches!(self.origin, Origin::Letter | Origin::Returned) => {
                 DueTime::of_header(Content::new(self.form, self.content), name)
             }
             Some(_) | None => DueTime::Absent,

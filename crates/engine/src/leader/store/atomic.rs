@@ -12,7 +12,7 @@ use tanda_model::{EngineConfig, Lsn, Millis, Output, PageSlot, PublishError, Que
 use super::QueueStore;
 use crate::leader::context::Cx;
 use crate::leader::queue::Queue;
-use crate::leader::queue::incoming::Incoming;
+use crate::leader::queue::incoming::{Incoming, Origin};
 use crate::record::atomic::{HEADER, LENGTH, RELATIVE, is_relative};
 use crate::record::{Kind, begin, put_long};
 use crate::state::queue::entries::Slot;
@@ -22,6 +22,8 @@ use crate::{ContentRead, Journal};
 /// Maximum record bytes per message and queue, excluding content and keys (a record of its own with
 /// every field). Also bounds a settlement.
 const MESSAGE_BYTES_MAX: usize = 176;
+/// The record that restores the weight of a message's lane, without the key.
+const WEIGHTS_BYTES_MAX: usize = 64;
 
 /// Bytes remaining in an atomic step's record. An oversized record fails the log, so any step whose
 /// size a client controls must reserve here first.
@@ -42,8 +44,12 @@ impl AtomicBudget {
     ) -> Result<(), PublishError> {
         self.take(new.content.len() + new.attributes.len())?;
         targets.into_iter().try_for_each(|index| {
-            let keys = new.fairness_key_in(queues.at(index)).len() + new.idempotency_key.len();
-            self.take(MESSAGE_BYTES_MAX + keys)
+            let queue = queues.at(index);
+            let key = new.fairness_key_in(queue).len();
+            if new.origin == Origin::Letter || queue.holds_publishes() {
+                self.take(WEIGHTS_BYTES_MAX + key)?;
+            }
+            self.take(MESSAGE_BYTES_MAX + key + new.idempotency_key.len())
         })
     }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use tanda_model::manage::controls::ControlChange::{self, Limit, Pause, Resume, Weight};
 use tanda_model::manage::controls::SetControl;
-use tanda_model::{ApplyTo, PolicyKind};
+use tanda_model::{ApplyTo, PolicyKind, Settlement};
 
 use super::{VHOST, scripted};
 use crate::harness::Msg;
@@ -176,4 +176,27 @@ fn wrong_controls_change_nothing_and_an_operator_policy_caps_limits() {
     );
     b.worker("w", "jobs", None);
     assert_eq!(b.order(), ["a0", "a1"]);
+}
+
+#[test]
+fn a_message_that_returns_leaves_the_newer_weight_of_its_key() {
+    for target in ["true", "retry"] {
+        let mut b = super::scripted();
+        b.define_queue("retry", "queue-type=classic message-ttl=100")
+            .unwrap();
+        b.declare_jobs(&format!("dead-letter-queue={target}"))
+            .unwrap();
+        b.change("retry", "dead-letter-queue=jobs").unwrap();
+        b.send(&[job("old").key("a").weight(2), job("new").key("a").weight(9)]);
+        b.take("jobs", Settlement::Reject);
+        b.advance(200);
+        if target == "true" {
+            b.redrive("jobs.dlq", 1);
+        }
+        for _ in 0..2 {
+            let key = &b.stats("jobs").keys[0];
+            assert_eq!((key.pending, key.weight), (2, 9), "{target}");
+            b.restart(0);
+        }
+    }
 }

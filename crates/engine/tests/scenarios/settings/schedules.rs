@@ -508,3 +508,26 @@ fn schedules_leave_memory_for_the_messages_of_their_queue() {
     });
     assert!(counts[0].abs_diff(counts[1]) <= 1, "{counts:?}");
 }
+
+#[test]
+fn only_a_schedule_that_names_a_weight_changes_that_of_its_key() {
+    for (weight, priority, expected) in [(0, 0, 9), (0, 5, 9), (1, 0, 1), (3, 0, 3)] {
+        let mut spec = every(10_000);
+        spec.message.fairness_key = "acme".to_owned();
+        spec.message.weight = weight;
+        spec.message.priority = priority;
+        let mut b = with_schedule("max-priority=9", spec);
+        b.send(&[job("backlog").key("acme").weight(9)]);
+        b.advance(10_000);
+        b.send(&[job("copy").key("acme").header("x-schedule", "s").weight(0)]);
+        for _ in 0..2 {
+            let stats = b.stats("jobs");
+            assert_eq!(stats.counts.ready, 3);
+            assert!(
+                stats.keys.iter().all(|it| it.weight == expected),
+                "{stats:?}"
+            );
+            b.restart(0);
+        }
+    }
+}

@@ -20,7 +20,8 @@ class ScheduledMessage:
     headers: Mapping[str, Any] = field(repr=False)
     content_type: str | None
     ttl: timedelta | None
-    weight: int
+    weight: int | None
+    """None leaves the weight of the fairness key unchanged."""
     priority: int
 
 

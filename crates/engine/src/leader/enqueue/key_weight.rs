@@ -1,0 +1,62 @@
+//! A key has the weight of its newest message. This module exempts the messages that say nothing
+//! about the key's present weight.
+
+use tanda_model::Content;
+use tanda_model::ids::QueueIndex;
+use tanda_model::schedule::NAME_HEADER;
+
+use crate::leader::context::Cx;
+use crate::leader::queue::Queue;
+use crate::leader::queue::incoming::{Incoming, Origin};
+use crate::leader::store::QueueStore;
+use crate::record::page::{PagedLane, encode_weights};
+use crate::state::messages::MessageChange;
+
+/// The weight of a new message. A scheduled message without one gets that of its key, and so does
+/// a copy that a consumer has republished.
+#[inline]
+pub(super) fn message_weight(queue: &Queue, new: &Incoming<'_>, key: &str) -> u32 {
+    let header = || Content::new(new.form, new.content).header(NAME_HEADER.as_bytes());
+    if queue.schedules.is_none() || new.weight != 0 || header().is_none() {
+        return new.weight;
+    }
+    let lane = queue.keys.find(key, new.priority_in(queue));
+    let lane = lane.unwrap_or_else(|| queue.keys.held_by(key).1);
+    queue.keys.get(lane).map_or(0, |it| it.weight)
+}
+
+/// The weight of a lane before it gets a message that must keep another weight of its own.
+pub(super) struct KeptWeight {
+    lane: u32,
+    weight: u32,
+}
+
+impl KeptWeight {
+    /// A returning message has an old weight, and a script has yet to give a parked message one.
+    #[inline]
+    pub(super) fn before(queue: &Queue, new: &Incoming<'_>) -> Option<Self> {
+        if new.origin != Origin::Returned && (new.parked.is_none() || new.weight != 0) {
+            return None;
+        }
+        let lane = queue
+            .keys
+            .find(&new.fairness_key_in(queue), new.priority_in(queue))?;
+        let weight = queue.keys.at(lane).weight;
+        (weight != new.weight.max(1)).then_some(Self { lane, weight })
+    }
+
+    /// Call in the atomic step that has stored the message.
+    pub(super) fn restore(self, cx: &mut Cx<'_>, store: &mut QueueStore, index: QueueIndex) {
+        let queue = store.queue(index);
+        let lane = PagedLane {
+            key: &queue.keys.at(self.lane).name.clone(),
+            priority: queue.keys.priority(self.lane),
+            weight: self.weight,
+        };
+        if !queue.is_transient() {
+            cx.journal
+                .append(&encode_weights(queue.identity().id, [lane].into_iter()));
+        }
+        store.apply(index, MessageChange::Weight(lane));
+    }
+}
