@@ -254,3 +254,13 @@ def test_permissions_and_the_audit_log(start_broker: Start) -> None:
     for action in ("Set", "Run", "Pause", "Resume", "Delete"):
         lines = [it for it in log.splitlines() if f"audit: {action}Schedule" in it]
         assert any('user="owner" object="jobs, schedule a" outcome="done"' in it for it in lines)
+
+
+def test_a_schedule_that_is_sent_back_names_the_same_weight(start_broker: Start) -> None:
+    broker = start_broker()
+    broker.tanda("queue", "create", "jobs")
+    path = "vhosts/%2F/queues/jobs/schedules/s"
+    for message in ({}, {"weight": 1}):
+        broker.api("PUT", path, {**YEARLY, "message": message})
+        broker.api("PUT", path, {**YEARLY, "message": broker.api("GET", path)["message"]})
+        assert broker.api("GET", path)["message"]["weight"] == message.get("weight")

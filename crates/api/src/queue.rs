@@ -168,6 +168,7 @@ pub struct MaxLength {
     pub overflow: Overflow,
 }
 
+string_enum! { Fairness { Deliveries, Time } }
 string_enum! { OrderBy { None, Queue, Key } }
 string_enum! { MissingOrderingKey { Reject, Unordered } }
 string_enum! { KeyKind { Header, FairnessKey, Attribute, IdempotencyKey, Payload, AllHeaders } }
@@ -184,6 +185,10 @@ pub struct Stats {
     pub counts: Counts,
     /// Quantum of the deficit round robin.
     pub quantum: u32,
+    /// The unit of `received_share` and `due_share`. All three are absent until the cluster is
+    /// finalized at version 4.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub fairness: Option<Fairness>,
     pub fairness_keys: Vec<FairnessKey>,
     /// Keys that `top` left out.
     pub fairness_keys_omitted: u64,
@@ -206,6 +211,13 @@ pub struct FairnessKey {
     pub delivery_rate: f64,
     /// The key's part of the queue's recent deliveries, 0 to 1.
     pub share: f64,
+    /// The key's part of the recent deliveries or worker time, 0 to 1. Absent if the queue has too
+    /// many busy keys to count this one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub received_share: Option<f64>,
+    /// The key's weighted max-min share of the same, 0 to 1.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub due_share: Option<f64>,
     /// Absent if the queue does not count the key's jobs, and until the cluster is finalized at
     /// version 3.
     #[serde(skip_serializing_if = "Option::is_none")]

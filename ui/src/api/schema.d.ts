@@ -7326,14 +7326,17 @@ export interface components {
             users?: components["schemas"]["User"][] | null;
             vhosts?: components["schemas"]["Vhost"][] | null;
         };
+        Fairness: ("deliveries" | "time") | string;
         FairnessKey: {
             deficit: number;
             delivered: number;
             delivery_rate: number;
+            due_share?: number | null;
             jobs?: components["schemas"]["TenantJobs"] | null;
             key: string;
             longest_wait_ms?: number | null;
             pending: number;
+            received_share?: number | null;
             share: number;
             weight: number;
         };
@@ -8324,6 +8327,7 @@ export interface components {
         State2: ("running" | "done" | "cancelled" | "failed") | string;
         Stats: {
             counts: components["schemas"]["Counts"];
+            fairness?: components["schemas"]["Fairness"] | null;
             fairness_keys: components["schemas"]["FairnessKey"][];
             fairness_keys_omitted: number;
             quantum: number;

@@ -163,6 +163,36 @@ fn fairness_keys_report_their_deliveries() {
 }
 
 #[test]
+fn due_shares_count_the_keys_that_a_response_omits() {
+    let server = TestServer::start(&[]);
+    let mut peer = server.connect();
+    peer.create_queue("jobs");
+    for (key, weight) in [("a", 3), ("a", 3), ("b", 1), ("paused", 9)] {
+        peer.enqueue_item(&EnqueueItem {
+            queue: "jobs",
+            fairness_key: Some(key),
+            weight: Some(weight),
+            ..EnqueueItem::default()
+        });
+    }
+    send(
+        &server,
+        "PUT /api/queues/%2F/jobs/pause",
+        &json!({"fairness_key": "paused"}),
+    );
+    for (query, due) in [
+        ("top=1", 0.75),
+        ("fairness_key=b", 0.25),
+        ("fairness_key=paused", 0.0),
+    ] {
+        let (_, stats) = server.get(&format!("/api/tanda/vhosts/%2F/queues/jobs/stats?{query}"));
+        let found = stats["fairness_keys"][0]["due_share"].as_f64().unwrap();
+        assert!((found - due).abs() < 0.001, "{stats}");
+        assert_eq!(stats["fairness"], "deliveries");
+    }
+}
+
+#[test]
 fn tags_decide_what_a_user_may_monitor() {
     let server = TestServer::start(&[]);
     with_queues(&server);

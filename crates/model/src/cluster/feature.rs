@@ -113,6 +113,8 @@ features! {
     RouteVersions since 4,
     /// Requests can read [`crate::manage::work::TimingFaults`].
     TimingFaults since 4,
+    /// Requests can read a [`crate::manage::shares::ShareReport`].
+    DueShares since 4,
     /// A slow data group can get throttle tokens that last longer.
     TokenTerms since 4,
 }

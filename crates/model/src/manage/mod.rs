@@ -67,6 +67,7 @@ pub mod routing;
 pub mod sample_changes;
 pub mod schedules;
 pub mod settings;
+pub mod shares;
 pub mod throttles;
 pub mod work;
 

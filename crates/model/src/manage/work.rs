@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::monitor::Slice;
 use super::outcomes::JobReport;
+use super::shares::ShareReport;
 use crate::{MessageId, QueueNotFound, VhostId};
 
 /// The most cooldowns in a [`WorkReport`].
@@ -46,6 +47,15 @@ family! { Work:
         /// 0, or the `next` of the previous slice.
         from: u32,
     } -> Slice<Vec<TimingFaults>>;
+    /// Reports what the fairness keys of one queue could use. Needs [`crate::Feature::DueShares`].
+    ShowShares {
+        /// The virtual host.
+        vhost: VhostId,
+        /// The queue's name.
+        name: String,
+        /// 0, or the `next` of the previous report.
+        from: u32,
+    } -> Result<Box<ShareReport>, QueueNotFound>;
 }
 
 /// The queues of a [`SampleWork`].
@@ -159,6 +169,10 @@ impl Reply {
         match self {
             Self::ShowWork(it) => (it.as_ref()).map_or(0, |it| it.cooldowns.len() * KEY_BYTES),
             Self::ShowJobs(it) => (it.as_ref()).map_or(0, |it| it.keys.len() * KEY_BYTES),
+            Self::ShowShares(it) => {
+                let lanes = it.iter().flat_map(|it| &it.lanes);
+                lanes.map(|it| size_of_val(it) + it.key.len()).sum()
+            }
             Self::SampleTimingFaults(slice) => size_of_val(slice.part.as_slice()),
             Self::SampleWork(slice) => size_of_val(slice.part.as_slice()),
         }

@@ -122,7 +122,13 @@ function Message({ schedule }: { schedule?: Schedule }) {
       </div>
       <div class="fields">
         <Duration name="TTL" label="TTL" ms={it?.ttl_ms} placeholder="none" />
-        <Input name="weight" type="number" label="Weight" hint="If empty, the tenant keeps its weight." initial={it?.weight ?? ""} />
+        <Input
+          name="weight"
+          type="number"
+          label="Weight"
+          hint="If empty, the tenant keeps its weight."
+          initial={it?.weight ?? ""}
+        />
         <Input name="priority" type="number" label="Priority" initial={it?.priority ?? 0} />
       </div>
     </>

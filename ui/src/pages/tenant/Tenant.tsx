@@ -22,7 +22,7 @@ import { useControls, useWorkerShares } from "./controls";
 import { type Means, MeanValue, meanDuration, useMeans } from "./jobs";
 import { type Summary, summaryOf } from "./summary";
 import { TenantMessages, useTenantMessages } from "./TenantMessages";
-import { Failing, inFlightText } from "./Tenants";
+import { Failing, inFlightText, shareText } from "./Tenants";
 
 /** A key has an entry for each priority. `top` also lists a key that has only deliveries. */
 const PRIORITIES = 256;
@@ -147,7 +147,10 @@ function Totals(props: {
       <Stat label="Backlog" value={format.count(tenant.backlog)} />
       <Stat label="Oldest waiting" value={age} />
       <Stat label="In flight" value={inFlightText(tenant)} />
-      <Stat label="Share of worker time" value={format.percent(props.workerShare)} />
+      <Stat
+        label="Share of worker time"
+        value={shareText(tenant.sharesTime ? tenant.receivedShare : props.workerShare)}
+      />
       <Stat label="Share of deliveries" value={format.percent(tenant.deliveryShare)} />
       <Stat label="Delivered" value={format.rate(tenant.deliveryRate)} />
       <Stat label="Failures" value={<MeanValue of={means.failureShare} unit={format.percent} />} />

@@ -1,5 +1,6 @@
 // The tenants of a queue: each fairness key's backlog, share of the workers and jobs.
 
+import type { Schemas } from "../../api/client";
 import { useApi } from "../../api/polling";
 import { useSubmit } from "../../components/form";
 import { Card } from "../../components/layout";
@@ -39,7 +40,7 @@ export function Tenants({ queue }: { queue: QueueId }) {
           <Table
             rows={keys.some(Boolean) ? keys.map((key) => summaryOf(key, data, controls)) : []}
             rowKey={(it) => it.key}
-            columns={columnsOf(queue, data.counts.depth, workerShare, means)}
+            columns={columnsOf(queue, data, workerShare, means)}
             empty={
               <Empty icon="user" title="No tenant has messages here">
                 Messages with a fairness key, such as the header <code>x-fairness-key</code>, take
@@ -69,7 +70,7 @@ function Others({ queue, count }: { queue: QueueId; count: number }) {
 
 function columnsOf(
   queue: QueueId,
-  backlog: number,
+  stats: Schemas["Stats"],
   workerShare: (key: string) => number,
   means: (key: string) => Means,
 ): Column<Summary>[] {
@@ -90,19 +91,13 @@ function columnsOf(
     { label: "Weight", minor: true, cell: (it) => it.weight || "–" },
     {
       label: "Backlog",
-      cell: (it) => <Bar fraction={it.backlog / backlog}>{format.count(it.backlog)}</Bar>,
-    },
-    {
-      label: "Worker time",
-      minor: true,
       cell: (it) => (
-        <Bar fraction={workerShare(it.key)} color="violet">
-          {format.percent(workerShare(it.key))}
-        </Bar>
+        <Bar fraction={it.backlog / stats.counts.depth}>{format.count(it.backlog)}</Bar>
       ),
     },
+    ...shareColumns(stats, workerShare),
     { label: "In flight", numeric: true, minor: true, cell: inFlightText },
-    { label: "Delivered", numeric: true, minor: true, cell: (it) => format.rate(it.deliveryRate) },
+    { label: "Rate", numeric: true, minor: true, cell: (it) => format.rate(it.deliveryRate) },
     {
       label: "Failures",
       numeric: true,
@@ -132,6 +127,39 @@ function columnsOf(
       cell: (it) => <MeanValue of={means(it.key).jobTime} unit={meanDuration} />,
     },
   ];
+}
+
+/** The due share follows the share in the queue's unit of fairness. */
+function shareColumns(
+  stats: Schemas["Stats"],
+  workerShare: (key: string) => number,
+): Column<Summary>[] {
+  const time: Column<Summary> = {
+    label: "Worker time",
+    minor: true,
+    cell: (it) => {
+      const share = it.sharesTime ? it.receivedShare : workerShare(it.key);
+      return (
+        <Bar fraction={share ?? 0} color="violet">
+          {shareText(share)}
+        </Bar>
+      );
+    },
+  };
+  const column = (label: string, field: "receivedShare" | "dueShare"): Column<Summary> => ({
+    label,
+    numeric: true,
+    minor: true,
+    cell: (it) => shareText(it[field]),
+  });
+  const due = column("Due", "dueShare");
+  return stats.fairness === "time"
+    ? [time, due]
+    : [time, column("Deliveries", "receivedShare"), due];
+}
+
+export function shareText(share?: number | null): string {
+  return share == null ? "–" : format.percent(share);
 }
 
 export function Failing({ tenant }: { tenant: Summary }) {

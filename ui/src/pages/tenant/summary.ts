@@ -21,6 +21,9 @@ export function summaryOf(key: string, stats: Schemas["Stats"], controls?: Schem
     limit: control?.max_in_flight ?? controls?.max_in_flight_per_key,
     weight: control?.weight ?? entries[0]?.weight,
     deliveryShare: entries[0]?.share ?? 0,
+    receivedShare: entries[0]?.received_share,
+    dueShare: entries[0]?.due_share ?? (control?.pause || control?.cooldown ? 0 : undefined),
+    sharesTime: stats.fairness === "time",
     deliveryRate: entries[0]?.delivery_rate ?? 0,
     control,
   };

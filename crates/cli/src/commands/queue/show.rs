@@ -3,8 +3,8 @@
 use clap::Args;
 use serde_json::{Value, json};
 use tanda_api::controls::{Controls, Cooldown, Pause};
-use tanda_api::queue::{Config, Demand, Details, FairnessKey, Script, Stats};
-use tanda_client::admin::{FairnessKeyStats, ThrottleSummary};
+use tanda_api::queue::{Config, Demand, Details, Fairness, FairnessKey, Script, Stats};
+use tanda_client::admin::ThrottleSummary;
 use tanda_text::durations;
 
 use super::{declaration::Declaration, ledger};
@@ -42,14 +42,10 @@ pub(super) async fn run(args: ShowArgs, mut target: Target) -> Result<(), Failur
     let declaration = Declaration::read(&api, &details.vhost, &name).await?;
     let settings = Effective::read(&api, &path).await?;
     let controls = api.read(&format!("{path}/controls")).await?;
-    let (mut keys, throttles) = if vhost.is_none() && !target.is_user() && !target.has_url() {
-        fila_stats(&target, &name).await?
-    } else {
-        let vhost = vhost.unwrap_or_else(|| details.vhost.clone());
-        let path = queue_path(Some(&vhost), &name);
-        let stats: Stats = decode(&api.read(&format!("{path}/stats")).await?)?;
-        (keys(&stats), summaries(&stats.throttles))
-    };
+    let stats_path = format!("{}/stats", queue_path(Some(&details.vhost), &name));
+    let stats: Stats = decode(&api.read(&stats_path).await?)?;
+    let throttles = summaries(&stats.throttles);
+    let mut keys = stats.fairness_keys;
     keys.sort_by(|a, b| b.pending.cmp(&a.pending).then_with(|| a.key.cmp(&b.key)));
     let mut out = Output::new();
     if target.json {
@@ -76,7 +72,11 @@ pub(super) async fn run(args: ShowArgs, mut target: Target) -> Result<(), Failur
     print_controls(&mut out, &controls)?;
     print_cooldowns(&mut out, &controls)?;
     out.section(&throttles_table(&throttles))?;
-    print_keys(&mut out, &keys_table(&keys), keys.len())?;
+    print_keys(
+        &mut out,
+        &keys_table(&keys, stats.fairness.as_ref()),
+        keys.len(),
+    )?;
     if args.show_scripts {
         for (hook, script) in hooks(&details.config) {
             if let Some(Script { text, .. }) = script {
@@ -171,30 +171,6 @@ fn key_name(key: &str) -> String {
     }
 }
 
-/// Fetches the fairness keys and throttles over Fila.
-async fn fila_stats(
-    target: &Target,
-    name: &str,
-) -> Result<(Vec<FairnessKeyStats>, Vec<ThrottleSummary>), Failure> {
-    let admin = target.admin().await?;
-    let stats = admin
-        .queue_stats(name)
-        .await
-        .map_err(|error| Failure::request(format!("read the counts of queue {name:?}"), &error))?;
-    Ok((stats.fairness_keys, stats.throttles))
-}
-
-/// Parses the fairness keys from an HTTP API response.
-fn keys(stats: &Stats) -> Vec<FairnessKeyStats> {
-    let key = |it: &FairnessKey| FairnessKeyStats {
-        key: it.key.clone(),
-        pending: it.pending,
-        deficit: it.deficit,
-        weight: it.weight,
-    };
-    stats.fairness_keys.iter().map(key).collect()
-}
-
 const fn hooks(config: &Config) -> [(&'static str, Option<&Script>); 2] {
     [
         ("on_enqueue", config.on_enqueue.as_ref()),
@@ -223,20 +199,33 @@ fn throttles_table(throttles: &[ThrottleSummary]) -> Table {
     table
 }
 
-fn key_json(key: &FairnessKeyStats) -> Value {
+fn key_json(key: &FairnessKey) -> Value {
     json!({
         "key": key.key,
         "pending": key.pending,
         "weight": key.weight,
         "deficit": key.deficit,
+        "received_share": key.received_share,
+        "due_share": key.due_share,
     })
 }
 
-fn keys_table(keys: &[FairnessKeyStats]) -> Table {
-    let mut table = Table::new(&["FAIRNESS KEY"], &["WAITING", "WEIGHT"]);
+fn keys_table(keys: &[FairnessKey], unit: Option<&Fairness>) -> Table {
+    let received = match unit == Some(&Fairness::Time) {
+        true => "WORKER TIME",
+        false => "DELIVERIES",
+    };
+    let mut table = Table::new(&["FAIRNESS KEY"], &["WAITING", "WEIGHT", received, "DUE"]);
+    let percent =
+        |it: Option<f64>| it.map_or_else(|| "-".to_owned(), |it| format!("{:.1}%", 100.0 * it));
     for key in keys.iter().take(KEYS_SHOWN) {
-        let name = key_name(&key.key);
-        table.row([name, grouped(key.pending), grouped(u64::from(key.weight))]);
+        table.row([
+            key_name(&key.key),
+            grouped(key.pending),
+            grouped(key.weight.into()),
+            percent(key.received_share),
+            percent(key.due_share),
+        ]);
     }
     table
 }

@@ -15,6 +15,7 @@ pub(crate) mod metrics;
 pub(crate) mod routes;
 pub(crate) mod sample_changes;
 mod sampler;
+mod shares;
 pub(crate) mod stats;
 pub(crate) mod throttles;
 pub(crate) mod work;

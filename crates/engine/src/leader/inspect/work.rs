@@ -10,6 +10,7 @@ use tanda_model::{Millis, QueueNotFound};
 use super::demand::DemandCount;
 use super::jobs::JobSearch;
 use super::sampler::{QUEUE_COST, SLICE_BUDGET};
+use super::shares;
 use crate::leader::core::LeaderCore;
 use crate::leader::queue::Queue;
 use crate::leader::queue::activity::Activity;
@@ -38,6 +39,13 @@ impl<'a> WorkQueries<'a> {
             Request::SampleWork(it) => Reply::SampleWork(self.sample(it)),
             Request::SampleTimingFaults(it) => {
                 Reply::SampleTimingFaults(self.timing_faults(it.from))
+            }
+            Request::ShowShares(it) => {
+                let index = self.core.find_in(it.vhost, &it.name).ok_or(QueueNotFound);
+                Reply::ShowShares(index.map(|index| {
+                    let queue = self.core.queue(index);
+                    Box::new(shares::report(self.core, queue, it.from, self.now))
+                }))
             }
             Request::ShowJobs(it) => {
                 let index = self.core.find_in(it.vhost, &it.name).ok_or(QueueNotFound);

@@ -181,7 +181,7 @@ fn wrong_controls_change_nothing_and_an_operator_policy_caps_limits() {
 #[test]
 fn a_message_that_returns_leaves_the_newer_weight_of_its_key() {
     for target in ["true", "retry"] {
-        let mut b = super::scripted();
+        let mut b = scripted();
         b.define_queue("retry", "queue-type=classic message-ttl=100")
             .unwrap();
         b.declare_jobs(&format!("dead-letter-queue={target}"))

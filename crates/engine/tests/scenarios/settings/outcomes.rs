@@ -1,7 +1,7 @@
 //! The outcomes of queues, and the jobs of fairness keys.
 
 use tanda_model::manage::outcomes::{Durations, JobCounts, JobReport, KeyUse};
-use tanda_model::manage::work::ShowJobs;
+use tanda_model::manage::work::{ShowJobs, ShowShares};
 use tanda_model::{
     EngineConfig, KeyKind, MissingThrottleKey, PublishError, Settlement, ThrottleLimit,
     ThrottleSpec,
@@ -184,4 +184,23 @@ fn a_key_that_only_scheduled_messages_have_is_not_unmatched() {
         (0..20).for_each(|it| b.send(&[job(&it.to_string())]));
         assert_eq!(unmatched(&mut b), expected);
     }
+}
+
+#[test]
+fn worker_time_counts_ended_and_running_jobs_but_no_buffered_ones() {
+    let mut b = Broker::with_settings("fairness=time");
+    b.send(&["a", "b", "c"].map(|it| job(it).key(it)));
+    b.worker("w", "jobs", Some(3));
+    b.advance(17_000);
+    b.ack("jobs", ["a"]);
+    b.advance(3_000);
+    let request = ShowShares {
+        vhost: VHOST,
+        name: "jobs".to_owned(),
+        from: 0,
+    };
+    let time = b.call(request).unwrap().worker_time.unwrap();
+    let keys: Vec<_> = time.keys.iter().map(|it| (&*it.0, it.1 / 10_000)).collect();
+    assert_eq!(keys, [("", 0), ("a", 40), ("b", 60), ("c", 0)]);
+    assert_eq!(time.all, 1_000_000);
 }

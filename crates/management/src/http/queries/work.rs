@@ -6,7 +6,8 @@ use tanda_model::{
     manage::{
         outcomes::JobReport,
         schedules::{ListSchedules, ScheduleReport},
-        work::{Demand, ShowJobs, ShowWork, WorkReport},
+        shares::ShareReport,
+        work::{Demand, ShowJobs, ShowShares, ShowWork, WorkReport},
     },
 };
 
@@ -48,6 +49,30 @@ pub(crate) async fn jobs(
     };
     let report = deps.client.ask(request).await?.map(Some);
     report.map_err(|QueueNotFound| Problem::queue_not_found(name))
+}
+
+/// One report with all lanes; `None` until the cluster is finalized.
+pub(crate) async fn shares(
+    deps: &ApiDeps,
+    vhost: VhostId,
+    name: &str,
+) -> Result<Option<Box<ShareReport>>, Problem> {
+    if !deps.client.supports(Feature::DueShares) {
+        return Ok(None);
+    }
+    let request = |from| ShowShares {
+        vhost,
+        name: name.to_owned(),
+        from,
+    };
+    let not_found = |QueueNotFound| Problem::queue_not_found(name);
+    let mut all = deps.client.ask(request(0)).await?.map_err(not_found)?;
+    while let Some(from) = all.next {
+        let part = deps.client.ask(request(from)).await?.map_err(not_found)?;
+        all.next = part.next;
+        all.lanes.extend(part.lanes);
+    }
+    Ok(Some(all))
 }
 
 /// The first schedule that has a miss. Call this only if a report has counted one.

@@ -1,7 +1,10 @@
 //! Counts the jobs of a queue and of its fairness keys.
 
+use std::collections::BTreeMap;
+
 use ahash::RandomState;
 use tanda_model::manage::outcomes::{JobCounts, KeyJobs};
+use tanda_model::manage::shares::WorkerTime;
 use tanda_model::{Millis, Settlement};
 
 use super::Activity;
@@ -10,6 +13,9 @@ use super::tally::{JobEnd, Tally};
 use crate::leader::queue::Queue;
 use crate::leader::queue::leases::Lease;
 use crate::state::queue::entries::{Location, Slot};
+
+/// The leases whose time so far a report includes.
+const REPORTED_LEASES_MAX: usize = 16_384;
 
 /// Allocated at a queue's first delivery.
 #[derive(Debug, Default)]
@@ -80,16 +86,26 @@ impl Jobs {
         let id = queue.entries.at(lease.slot).id;
         // The start of an inherited lease is unknown.
         let run_ms = (lease.consumer != 0).then(|| lease.since.until(now));
+        let busy_ms = queue
+            .settings()
+            .shares_time
+            .then(|| busy_ms(queue, &lease, now));
         let Some((jobs, key)) = Self::with_key(queue, now, lease.slot) else {
             return;
         };
-        jobs.all.on_end(now, id, end, run_ms);
+        let count = |it: &mut Tally| {
+            it.on_end(now, id, end, run_ms);
+            if let Some(ms) = busy_ms {
+                it.busy.get_or_insert_default().add(now, ms);
+            }
+        };
+        count(&mut jobs.all);
         let own = match key.is_empty() {
             true => Some(&mut jobs.unkeyed),
             false => jobs.keys.as_mut().and_then(|it| it.find(now, key, end)),
         };
         if let Some(it) = own {
-            it.on_end(now, id, end, run_ms);
+            count(it);
         }
     }
 
@@ -134,11 +150,45 @@ impl Jobs {
         keys
     }
 
+    /// The time of the jobs that have ended recently, and of those that still run.
+    pub(crate) fn worker_time(queue: &Queue, now: Millis) -> WorkerTime {
+        let Some(jobs) = Self::of(queue) else {
+            return WorkerTime::default();
+        };
+        let ended = |it: &Tally| it.busy.as_deref().copied().unwrap_or_default();
+        let mut all = ended(&jobs.all);
+        let mut keys = BTreeMap::from([("", ended(&jobs.unkeyed))]);
+        let keyed = jobs.keys.iter().flat_map(|it| it.tallies());
+        keys.extend(keyed.map(|(key, it)| (key, ended(it))));
+        for (_, lease) in queue.leases.iter().take(REPORTED_LEASES_MAX) {
+            let ms = busy_ms(queue, lease, now);
+            all.add(now, ms);
+            keys.entry(queue.key_of(lease.slot))
+                .and_modify(|it| it.add(now, ms));
+        }
+        let keys = keys
+            .into_iter()
+            .map(|(key, it)| (key.to_owned(), it.workers(now)));
+        WorkerTime {
+            all: all.workers(now),
+            keys: keys.collect(),
+        }
+    }
+
     pub(super) fn memory_bytes(&self) -> usize {
         let keys = self.keys.as_ref();
         let (count, bytes) = keys.map_or((0, 0), |it| (it.len(), it.memory_bytes()));
         size_of::<Self>() + bytes + self.all.extra_bytes(count + 2)
     }
+}
+
+/// How long a job has run, as time fairness counts it.
+fn busy_ms(queue: &Queue, lease: &Lease, now: Millis) -> u64 {
+    let start = queue
+        .tenants
+        .as_ref()
+        .and_then(|it| it.running_since(lease.slot));
+    start.map_or(0, |it| it.until(now))
 }
 
 /// When a pending message was published, or became due.

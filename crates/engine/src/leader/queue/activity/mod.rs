@@ -1,5 +1,6 @@
 //! The counters of one queue.
 
+mod busy_time;
 pub(crate) mod jobs;
 pub(crate) mod key_matches;
 mod served_keys;

@@ -3,6 +3,8 @@
 use tanda_model::manage::outcomes::{Durations, JobCounts, Streak};
 use tanda_model::{MessageId, Millis};
 
+use super::busy_time::BusyTime;
+
 /// The usual time is the longest one in the current and the previous window of this many jobs.
 const WINDOW_JOBS: u64 = 100;
 
@@ -24,6 +26,8 @@ pub(super) struct Tally {
     longest_ms: (u32, u32),
     pub(super) delivered_at: Millis,
     incomplete: Option<Box<Incomplete>>,
+    /// Only with `fairness: time`.
+    pub(super) busy: Option<Box<BusyTime>>,
 }
 
 /// The jobs that have ended without an acknowledgement.
@@ -120,7 +124,11 @@ impl Tally {
             .incomplete
             .as_ref()
             .map_or(0, |it| it.failed + it.deferred);
-        tallies.min(ends.try_into().unwrap_or(usize::MAX)) * size_of::<Incomplete>()
+        let busy = self
+            .busy
+            .as_ref()
+            .map_or(0, |_| tallies * size_of::<BusyTime>());
+        busy + tallies.min(ends.try_into().unwrap_or(usize::MAX)) * size_of::<Incomplete>()
     }
 }
 

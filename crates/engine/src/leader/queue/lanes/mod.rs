@@ -86,6 +86,10 @@ impl Lane {
         self.is_on_ring() || self.blocked
     }
 
+    pub(crate) const fn ready(&self) -> u32 {
+        self.ready
+    }
+
     pub(crate) const fn pending(&self) -> u32 {
         self.pending
     }

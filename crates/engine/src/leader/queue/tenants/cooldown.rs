@@ -131,6 +131,10 @@ impl Cooldowns {
         self.keys.get(key).is_some_and(|it| it.backoff_ms.is_some())
     }
 
+    pub(crate) fn restricts(&self, key: &str) -> bool {
+        !self.may_deliver(key) || self.needs_trial(key)
+    }
+
     /// `None` if the key needs no trial.
     pub(super) fn search_of(&mut self, key: &str) -> Option<&mut TrialSearch> {
         let it = self

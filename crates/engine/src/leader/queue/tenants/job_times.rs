@@ -128,6 +128,17 @@ impl JobTimes {
         self.open.len() + self.ended.len()
     }
 
+    pub(super) fn running_since(&self, slot: Slot) -> Option<Millis> {
+        let (consumer, number) = self.open.get(&slot)?;
+        let worker = self.workers.get(consumer)?;
+        let is_next = |it: &Job| it.number == *number;
+        let position = match worker.open.front().is_some_and(is_next) {
+            true => 0,
+            false => worker.open.partition_point(|it| it.number < *number),
+        };
+        worker.starts.get(position).copied()
+    }
+
     pub(super) fn slots(&self) -> impl Iterator<Item = Slot> {
         self.open.iter().map(|it| *it.0)
     }

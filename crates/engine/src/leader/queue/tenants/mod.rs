@@ -62,6 +62,11 @@ impl Tenants {
         self.keys.find(key).map_or(0, |it| self.keys.at(it).leases)
     }
 
+    /// With time fairness: when a leased job began to run; `None` while it waits in a buffer.
+    pub(super) fn running_since(&self, slot: Slot) -> Option<Millis> {
+        self.ranking.as_ref()?.running_since(slot)
+    }
+
     /// With a ranking: the lanes in the order of their next turns.
     pub(super) fn ranked_lanes(&self) -> Option<impl Iterator<Item = u32>> {
         self.ranking.as_ref()?.lanes()

@@ -390,6 +390,10 @@ impl Ranking {
         }
     }
 
+    pub(super) fn running_since(&self, slot: Slot) -> Option<Millis> {
+        self.times.running_since(slot)
+    }
+
     pub(super) fn memory_bytes(&self) -> usize {
         size_of::<Self>()
             + self.accounts.memory_bytes()

@@ -86,6 +86,7 @@ pub(super) fn stats(stats: &QueueStats) -> queue::Stats {
     queue::Stats {
         counts: counts(&stats.counts),
         quantum: stats.quantum,
+        fairness: None,
         fairness_keys_omitted: 0,
         fairness_keys: stats.keys.iter().map(key).collect(),
         throttles: stats.throttles.iter().map(throttles::describe).collect(),

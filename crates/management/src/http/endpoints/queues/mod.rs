@@ -14,6 +14,7 @@ mod queue_ref;
 mod recent;
 pub(crate) mod samples;
 pub(super) mod settings;
+mod shares;
 
 use axum::{
     extract::{Path, RawQuery},
@@ -193,12 +194,17 @@ async fn stats(
         served,
         jobs: jobs.unwrap_or_default(),
     };
+    let report = work::shares(&state, queue.vhost, &name).await?;
     // A queue may have a million keys.
     let stats = blocking::run(move || {
         let mut stats = json::stats(&stats);
+        let shares = report.map(|it| shares::Shares::new(*it, &activity));
         match key {
             Some(key) => activity.select(&mut stats, &key),
             None => activity.add_to(&mut stats, top),
+        }
+        if let Some(it) = shares {
+            it.add_to(&mut stats);
         }
         stats
     });
