@@ -23,6 +23,17 @@ def test_stored_objects_keep_their_meaning(start_broker, tmp_path, source, fixtu
             check_postponement(clients, f"postponed-{suffix}", is_new)
 
 
+@pytest.mark.parametrize("source", ["data", "backup"])
+def test_throttles_of_data_groups_keep_their_deliveries(start_broker, tmp_path, source):
+    unpack("throttles-7", source, tmp_path)
+    broker = start_broker("--clock-trust-after-reboot=false", "--shards=2")
+    with Clients(broker) as clients:
+        for name in ["owned", "shared"]:
+            clients.get(name, auto_ack=True)
+            (bucket,) = broker.api("GET", f"throttles/{name}")["buckets"]
+            assert bucket["counted"] == [3]
+
+
 def check_keys(clients, queue, is_new):
     for tenant in "ab":
         clients.publish(queue, tenant, headers={"tenant": tenant, "x-idempotency-key": "k"})

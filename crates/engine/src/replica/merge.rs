@@ -2,8 +2,9 @@
 //! salvage.
 //!
 //! The meta group supplies the catalog and names the group of each queue. A data group supplies
-//! only its queues and the dead letters of its deleted ones. The records of a dead-letter queue may
-//! precede the `Queue` record that describes it, so messages are selected by queue ID alone.
+//! only its queues, the dead letters of its deleted ones, and the throttles that it owns. The
+//! records of a dead-letter queue may precede the `Queue` record that describes it, so messages are
+//! selected by queue ID alone.
 
 #[cfg(test)]
 mod tests;
@@ -23,6 +24,7 @@ use crate::record::queue::QueueRecord;
 use crate::record::reader::{Header, Reader};
 use crate::record::relay::RelayRecord;
 use crate::record::{Kind, schedule};
+use crate::throttle::backup::ThrottleMerge;
 
 /// The position of the queue's ID in a record's header.
 const QUEUE_ID: core::ops::Range<usize> = 2..6;
@@ -67,6 +69,7 @@ pub struct Merge {
     next_queue_id: u32,
     rebalancing: Option<(Rebalancing, Millis)>,
     newest: Millis,
+    throttles: ThrottleMerge,
 }
 
 impl Merge {
@@ -99,6 +102,9 @@ impl Merge {
         let header = Header::decode(reader)?;
         self.read.insert(group);
         self.newest = self.newest.max(header.time);
+        if header.kind == Kind::Throttle {
+            return self.throttles.push(group, record);
+        }
         if header.kind == Kind::Relay {
             let (mut relay, mut record) = (RelayRecord::decode(reader)?, Vec::new());
             // The source's stamps begin again in the new log.

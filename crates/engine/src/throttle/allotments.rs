@@ -7,8 +7,7 @@ use tanda_model::cluster::allotment::{Allotment, HeldTokens};
 use tanda_model::{Millis, ThrottleLimit};
 
 use super::buckets::Buckets;
-use super::history::{History, NextAvailable};
-use super::lead::Lead;
+use super::history::History;
 use super::term::TERM_MS_MIN;
 use super::tokens::Need;
 
@@ -22,14 +21,14 @@ const HELD_MAX: usize = 256;
 /// An unused allotment keeps one token for this long, for a polling client and for a message that
 /// waits for another bucket.
 const LINGER_MS: u64 = 1_000;
-/// After a refusal, a throttle gets single-use tokens for this long.
+/// After a refusal, a throttle gets single-use tokens for this time and this many windows.
 const REFUSED_MS: u64 = 1_000;
+const REFUSED_WINDOWS: u64 = 4;
 
 #[derive(Debug, Default)]
 pub(crate) struct Allotments {
     /// The cluster version allows them.
     pub(crate) are_supported: bool,
-    pub(crate) lead: Lead,
     /// By bucket. Such a bucket is never dropped.
     held: BTreeMap<u32, Held>,
     /// The sum of their limits.
@@ -69,40 +68,17 @@ pub(super) struct Renewal {
     pub(super) held: Option<HeldTokens>,
 }
 
-/// The capacity that an allotment gives its bucket.
-#[derive(Clone, Copy)]
-pub(super) struct AllottedCapacity<'a> {
-    history: &'a History,
-    limit: ThrottleLimit,
-    tokens: u64,
-    now: Millis,
-    lead_ms: u64,
-}
-
 impl Allotments {
-    pub(super) fn on_used(&mut self, now: Millis, bucket: u32) {
-        if self.held.contains_key(&bucket) {
-            self.lead.on_leased(now);
-        }
-    }
-
     /// `None` if the bucket has no allotment. `limit` is that of [`Need::sole_limit`].
-    pub(super) fn capacity<'a>(
+    pub(super) fn usable(
         &self,
         now: Millis,
         bucket: u32,
-        history: &'a History,
         limit: Option<ThrottleLimit>,
-    ) -> Option<AllottedCapacity<'a>> {
+    ) -> Option<u64> {
         let it = self.held.get(&bucket)?;
         let is_valid = now < it.usable_until && limit == Some(it.limit);
-        Some(AllottedCapacity {
-            history,
-            limit: it.limit,
-            tokens: if is_valid { it.usable } else { 0 },
-            now,
-            lead_ms: self.lead.ms(),
-        })
+        Some(if is_valid { it.usable } else { 0 })
     }
 
     /// The limit of the allotment that a bucket could begin now.
@@ -208,8 +184,10 @@ impl Allotments {
             it.on_answer(asked_at, answer);
             if answer.fair_count.is_none() {
                 let throttle = buckets.at(bucket).throttle;
-                self.refused_until
-                    .insert(throttle, now.after_ms(REFUSED_MS));
+                self.refused_until.insert(
+                    throttle,
+                    now.after_ms(REFUSED_MS + REFUSED_WINDOWS * it.limit.window_ms),
+                );
             }
             if it.count == 0 && (it.is_ending || it.wanted == 0) {
                 self.limits_total -= it.limit.max_deliveries;
@@ -267,20 +245,5 @@ impl Held {
         self.count = answer.count.into();
         self.usable = self.wanted.min(usable);
         self.usable_until = asked_at.after_ms(TERM_MS_MIN);
-    }
-}
-
-impl AllottedCapacity<'_> {
-    pub(super) fn available(self) -> u64 {
-        let send_at = self.now.after_ms(self.lead_ms);
-        (self.tokens).saturating_sub(self.history.counted(self.limit, send_at))
-    }
-
-    pub(super) fn next_available(self) -> NextAvailable {
-        let send_at = self.now.after_ms(self.lead_ms);
-        match self.history.next_below(self.limit, self.tokens, send_at) {
-            NextAvailable::At(at) => NextAvailable::At(self.now.after_ms(send_at.until(at))),
-            next @ (NextAvailable::Now | NextAvailable::OnRelease) => next,
-        }
     }
 }

@@ -336,6 +336,11 @@ impl Bucket {
         (first != last).then_some(first)
     }
 
+    pub(crate) fn waiting_queues(&self) -> u32 {
+        let queues: BTreeSet<_> = self.waiters.iter().map(|(index, _)| *index).collect();
+        u32::try_from(queues.len()).unwrap_or(u32::MAX)
+    }
+
     pub(crate) fn key(&self) -> BucketKey<'_> {
         BucketKey {
             throttle: self.throttle,

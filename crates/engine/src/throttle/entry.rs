@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use tanda_model::cluster::throttle::{HistoryCursor, ThrottleId};
 use tanda_model::ids::QueueIndex;
-use tanda_model::{KeyKind, KeyPart, ThrottleLimit, ThrottleName, VhostId};
+use tanda_model::{GroupId, KeyKind, KeyPart, Millis, ThrottleLimit, ThrottleName, VhostId};
 
 use super::rules::Rules;
 
@@ -17,6 +18,30 @@ pub(crate) enum Scope {
     Lane,
     /// Headers or attributes: each message waits individually.
     Message,
+}
+
+/// Which group has a throttle's complete history.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Ownership {
+    /// The meta group, or the only engine of a single node.
+    Meta,
+    /// In the meta group: this data group may have deliveries that only it knows.
+    Delegated(GroupId),
+    /// In a data group: the history has arrived up to here.
+    Receiving(HistoryCursor),
+    /// In a data group: it delivers without tokens.
+    Owned { since: Millis },
+}
+
+impl Ownership {
+    /// The meaning of an *owner* record.
+    pub(crate) fn of(owner: GroupId) -> Self {
+        if owner.is_meta() {
+            Self::Meta
+        } else {
+            Self::Delegated(owner)
+        }
+    }
 }
 
 /// One throttle.
@@ -34,7 +59,8 @@ pub(crate) struct Throttle {
     pub(crate) queues: BTreeMap<QueueIndex, u32>,
     pub(crate) subscribers: u32,
     /// The data groups that declare it.
-    pub(crate) remote: u32,
+    pub(crate) remote: Vec<GroupId>,
+    pub(crate) ownership: Ownership,
     pub(crate) buckets: u32,
 }
 
@@ -44,7 +70,35 @@ impl Throttle {
     }
 
     pub(crate) const fn is_declared(&self) -> bool {
-        self.subscribers > 0 || self.remote > 0
+        self.subscribers > 0 || !self.remote.is_empty()
+    }
+
+    pub(crate) fn id(&self) -> ThrottleId {
+        ThrottleId {
+            name: self.name.to_string(),
+            key: self.key.to_vec(),
+        }
+    }
+
+    /// In the meta group: whether this data group, and nothing else, needs the history.
+    pub(crate) fn is_only_for(&self, group: GroupId) -> bool {
+        self.remote == [group] && self.subscribers == 0 && self.overlapping.is_empty()
+    }
+
+    pub(crate) const fn owner(&self) -> Option<GroupId> {
+        if let Ownership::Delegated(group) = self.ownership {
+            Some(group)
+        } else {
+            None
+        }
+    }
+
+    pub(crate) const fn owned_since(&self) -> Option<Millis> {
+        if let Ownership::Owned { since } = self.ownership {
+            Some(since)
+        } else {
+            None
+        }
     }
 
     /// The limit, if no other one counts this throttle's deliveries. An allotment needs that,

@@ -93,25 +93,26 @@ impl History {
         }
     }
 
-    /// Grants a delivery.
-    pub(crate) fn reserve(&mut self, rules: &Rules, now: Millis) {
+    /// Grants an amount.
+    pub(crate) fn reserve(&mut self, rules: &Rules, now: Millis, amount: u64) {
         self.follow(rules, now);
-        self.reserved += 1;
+        self.reserved += amount;
     }
 
-    /// Refunds a granted delivery that was never sent.
-    pub(crate) fn refund(&mut self) {
-        self.reserved = self.reserved.saturating_sub(1);
+    /// Refunds a granted amount that was never sent.
+    pub(crate) fn refund(&mut self, amount: u64) {
+        self.reserved = self.reserved.saturating_sub(amount);
     }
 
     /// Records a granted delivery as sent now.
     pub(crate) fn release(&mut self, rules: &Rules, now: Millis) {
-        self.refund();
+        self.refund(1);
         self.add(rules, now, 1);
     }
 
-    /// Records deliveries sent at `at`, which must not decrease.
+    /// Records deliveries sent at `at`, or with the newest one if a merge has added a later one.
     pub(crate) fn add(&mut self, rules: &Rules, at: Millis, count: u64) {
+        let at = self.instants.back().map_or(at, |last| at.max(*last));
         self.follow(rules, at);
         let exact = usize::try_from(count).unwrap_or(usize::MAX);
         for _ in 0..exact.min(rules.instants_max()) {
@@ -120,6 +121,45 @@ impl History {
         self.trim(rules, at);
         for coarse in &mut self.coarse {
             coarse.add(at, count);
+        }
+    }
+
+    /// Converts the times to another clock. `convert` must keep their order.
+    pub(super) fn convert_times(&mut self, convert: impl Fn(Millis) -> Millis) {
+        self.instants.iter_mut().for_each(|at| *at = convert(*at));
+        for coarse in &mut self.coarse {
+            let slot_ms = coarse.slot_ms().max(1);
+            for (slot, _) in &mut coarse.slots {
+                let last = slot.saturating_add(1).saturating_mul(slot_ms) - 1;
+                *slot = convert(Millis(last)).0 / slot_ms;
+            }
+        }
+    }
+
+    /// Raises the number of deliveries since any time to that of `other`.
+    pub(super) fn merge(&mut self, mut other: Self, rules: &Rules, now: Millis) {
+        self.follow(rules, now);
+        other.follow(rules, now);
+        if self.instants.len() < other.instants.len() {
+            core::mem::swap(&mut self.instants, &mut other.instants);
+        }
+        for (own, other) in self
+            .instants
+            .iter_mut()
+            .rev()
+            .zip(other.instants.iter().rev())
+        {
+            *own = (*own).max(*other);
+        }
+        for other in other.coarse {
+            match self
+                .coarse
+                .iter_mut()
+                .find(|it| it.window_ms == other.window_ms)
+            {
+                Some(own) => own.merge(other),
+                None => self.coarse.push(other),
+            }
         }
     }
 
@@ -242,6 +282,24 @@ impl Coarse {
             _ => self.slots.push_back((slot, count)),
         }
         self.inside = self.inside.saturating_add(count);
+    }
+
+    fn merge(&mut self, other: Self) {
+        // Each side has its remaining slots, and the sum of the newer ones.
+        let mut sides = [(core::mem::take(&mut self.slots), 0_u64), (other.slots, 0)];
+        self.inside = 0;
+        while let Some(slot) = sides.iter().filter_map(|it| Some(it.0.back()?.0)).max() {
+            let before = self.inside;
+            for (slots, sum) in &mut sides {
+                while let Some((_, count)) = slots.pop_back_if(|it| it.0 == slot) {
+                    *sum = sum.saturating_add(count);
+                }
+                self.inside = self.inside.max(*sum);
+            }
+            if self.inside > before {
+                self.slots.push_front((slot, self.inside - before));
+            }
+        }
     }
 
     fn expire(&mut self, now: Millis) {

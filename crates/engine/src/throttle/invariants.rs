@@ -8,9 +8,9 @@ impl Throttles {
     pub(crate) fn assert_invariants(&self) {
         self.buckets.assert_invariants();
         let mut reserved = vec![0_u64; self.buckets.end() as usize];
-        for bucket in self.permits.charged() {
+        for (bucket, amount) in self.permits.charged() {
             if let Some(count) = reserved.get_mut(bucket as usize) {
-                *count += 1;
+                *count += u64::from(amount);
             }
         }
         let mut buckets = BTreeMap::<u32, u32>::new();
@@ -40,7 +40,7 @@ impl Throttles {
                 "subscribers of {name}"
             );
             assert!(
-                it.is_declared() || it.buckets > 0,
+                it.is_declared() || it.buckets > 0 || it.owner().is_some(),
                 "idle throttle {name} was not dropped"
             );
         }

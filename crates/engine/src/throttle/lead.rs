@@ -1,13 +1,14 @@
-//! The time by which a data group leases a message before its allotment has capacity.
+//! The time by which a data group leases a message before its bucket has capacity.
 //!
-//! A delivery waits for the commit of its lease, and would otherwise occupy its token for that long
+//! A delivery waits for the commit of its lease, and would otherwise occupy capacity for that long
 //! in addition to the window. If the commit is faster than expected, the node holds the delivery.
 
 use std::collections::BTreeMap;
 
-use tanda_model::Millis;
+use tanda_model::{Millis, ThrottleLimit};
 
 use super::allotments::WINDOW_MS_MAX;
+use super::history::{History, NextAvailable};
 
 /// Leaves most of a term for a slow commit.
 const LEAD_MS_MAX: u64 = 250;
@@ -48,5 +49,54 @@ impl Lead {
         }
         *current = Some(leased_at.until(now).min(current.unwrap_or(u64::MAX)));
         self.send_times.get(&leased_at).copied().unwrap_or(now)
+    }
+}
+
+/// The capacity that an owned or allotted bucket will have when a new lease is committed.
+#[derive(Clone, Copy)]
+pub(super) struct LeadCapacity<'a> {
+    pub(super) history: &'a History,
+    pub(super) limits: &'a [ThrottleLimit],
+    /// The most that this group may use of a limit.
+    pub(super) tokens: u64,
+    /// This leader has measured the commits of all deliveries since then.
+    pub(super) since: Millis,
+    pub(super) now: Millis,
+    pub(super) lead_ms: u64,
+}
+
+impl LeadCapacity<'_> {
+    pub(super) fn available(self) -> u64 {
+        let left = self.limits.iter().map(|it| {
+            let counted = self.history.counted(*it, self.send_at(*it));
+            self.tokens.min(it.max_deliveries).saturating_sub(counted)
+        });
+        left.min().unwrap_or(u64::MAX)
+    }
+
+    pub(super) fn next_available(self) -> NextAvailable {
+        let next = self.limits.iter().map(|it| {
+            let send_at = self.send_at(*it);
+            match self
+                .history
+                .next_below(*it, self.tokens.min(it.max_deliveries), send_at)
+            {
+                NextAvailable::At(at) => NextAvailable::At(self.now.after_ms(send_at.until(at))),
+                next @ (NextAvailable::Now | NextAvailable::OnRelease) => next,
+            }
+        });
+        next.max().unwrap_or(NextAvailable::Now)
+    }
+
+    /// Whether the next delivery has no capacity yet, so that the node may have to hold it.
+    pub(super) fn is_early(self, amount: u32) -> bool {
+        Self { lead_ms: 0, ..self }.available() < u64::from(amount)
+    }
+
+    /// A window gets no lead if it may hold a delivery whose commit was faster.
+    fn send_at(self, limit: ThrottleLimit) -> Millis {
+        let is_measured = limit.window_ms <= WINDOW_MS_MAX.min(self.since.until(self.now));
+        self.now
+            .after_ms(if is_measured { self.lead_ms } else { 0 })
     }
 }

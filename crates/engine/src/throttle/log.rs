@@ -5,9 +5,10 @@
 //! as an upper bound for all charges up to a position. Recovery counts a charge at that bound, or
 //! at startup if the log has none.
 
-use tanda_model::{Lsn, Millis, QueueId};
+use tanda_model::{GroupId, Lsn, Millis, QueueId};
 
 use super::buckets::BucketKey;
+use super::entry::Throttle;
 use super::permits::Released;
 use super::registry::Throttles;
 use super::rules::Rules;
@@ -18,12 +19,14 @@ use crate::record::{Kind, RecordWriter, begin, put_len, put_long, put_short, put
 /// Subkinds of the `Throttle` record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
-enum Subkind {
+pub(super) enum Subkind {
     Charged = 0,
     Refunded = 1,
     Released = 2,
     State = 3,
     Term = 4,
+    Owner = 5,
+    Merged = 6,
 }
 
 /// The bytes of a state record that hold its offset from the snapshot position.
@@ -40,12 +43,23 @@ impl Throttles {
         charged: &mut Vec<u32>,
         permits: u32,
     ) {
+        self.write_amounts(log, charged, 1, permits);
+    }
+
+    /// Like [`Self::write_charges`], for charges of `amount` each.
+    pub(crate) fn write_amounts(
+        &mut self,
+        log: &mut RecordWriter<'_>,
+        charged: &mut Vec<u32>,
+        amount: u32,
+        permits: u32,
+    ) {
         if charged.is_empty() {
             return;
         }
         let at = log.journal.order();
         let released = self.permits.released();
-        self.write_buckets(log, charged, |record, rules| {
+        self.write_buckets(log, charged, amount, |record, rules| {
             record.push(Subkind::Charged as u8);
             put_released(record, released);
             if let Some(rules) = rules {
@@ -58,14 +72,19 @@ impl Throttles {
         permits_out.end_turn(at, log.journal.order(), permits);
     }
 
-    /// Logs refunds for unsent deliveries. `buckets` lists each bucket once per charge; all must
+    /// Logs refunds of `amount` each. `buckets` lists each bucket once per charge; all must
     /// still exist.
-    pub(crate) fn write_refunded(&mut self, log: &mut RecordWriter<'_>, buckets: &mut [u32]) {
-        if buckets.is_empty() {
+    pub(crate) fn write_refunded(
+        &mut self,
+        log: &mut RecordWriter<'_>,
+        buckets: &mut [u32],
+        amount: u32,
+    ) {
+        if buckets.is_empty() || amount == 0 {
             return;
         }
         let head = |record: &mut Vec<u8>, _: Option<&Rules>| record.push(Subkind::Refunded as u8);
-        self.write_buckets(log, buckets, head);
+        self.write_buckets(log, buckets, amount, head);
         self.permits.on_written(log.journal.order());
     }
 
@@ -74,6 +93,7 @@ impl Throttles {
         &mut self,
         log: &mut RecordWriter<'_>,
         buckets: &mut [u32],
+        amount: u32,
         head: impl Fn(&mut Vec<u8>, Option<&Rules>),
     ) {
         let all = &self.buckets;
@@ -94,7 +114,7 @@ impl Throttles {
             for same in of_throttle.chunk_by(|a, b| a == b) {
                 let Some(bucket) = same.first() else { continue };
                 put_bucket(record, all.at(*bucket).key());
-                put_varint(record, same.len() as u64);
+                put_varint(record, same.len() as u64 * u64::from(amount));
             }
             log.journal.append(record);
         }
@@ -120,6 +140,13 @@ impl Throttles {
         log.journal.append(log.record);
     }
 
+    pub(crate) fn write_owner(&self, log: &mut RecordWriter<'_>, throttle: u32, owner: GroupId) {
+        if let Some(it) = self.at(throttle) {
+            put_owner(log.record, log.now, it, owner);
+            log.journal.append(log.record);
+        }
+    }
+
     /// Writes snapshot records for the buckets from `from` on. Returns the next index, or `None` at
     /// the end.
     pub(crate) fn snapshot_buckets(
@@ -131,6 +158,11 @@ impl Throttles {
     ) -> Option<u32> {
         if from == 0 && self.term_ms_max > TERM_MS_MIN {
             put_term(out.push_mut(Vec::new()), now, self.term_ms_max);
+        }
+        for (_, it) in self.iter().take_while(|_| from == 0) {
+            if let Some(owner) = it.owner() {
+                put_owner(out.push_mut(Vec::new()), now, it, owner);
+            }
         }
         let end = self.buckets.end();
         let to = from.saturating_add(STATE_BUCKETS).min(end);
@@ -148,10 +180,7 @@ impl Throttles {
             begin(&mut record, Kind::Throttle, QueueId(0), now);
             record.push(Subkind::State as u8);
             record.extend_from_slice(&distance.to_be_bytes());
-            put_limits(&mut record, &it.rules);
-            put_short(&mut record, it.name.as_bytes());
-            encode_key(&mut record, &it.key);
-            put_len(&mut record, of_throttle.len());
+            put_state_head(&mut record, it, of_throttle.len());
             for bucket in of_throttle {
                 self.put_state(&mut record, *bucket);
             }
@@ -160,7 +189,7 @@ impl Throttles {
         (to < end).then_some(to)
     }
 
-    fn put_state(&self, record: &mut Vec<u8>, bucket: u32) {
+    pub(super) fn put_state(&self, record: &mut Vec<u8>, bucket: u32) {
         let it = self.buckets.at(bucket);
         put_bucket(record, it.key());
         put_varint(
@@ -195,6 +224,26 @@ pub(crate) fn detach_state(record: &mut [u8]) {
     if is_state && let Some(distance) = record.get_mut(DISTANCE) {
         distance.fill(0);
     }
+}
+
+pub(super) fn put_state_head(record: &mut Vec<u8>, throttle: &Throttle, buckets: usize) {
+    put_limits(record, &throttle.rules);
+    put_short(record, throttle.name.as_bytes());
+    encode_key(record, &throttle.key);
+    put_len(record, buckets);
+}
+
+pub(super) fn put_merged(record: &mut Vec<u8>, now: Millis, fields: &[u8]) {
+    begin(record, Kind::Throttle, QueueId(0), now);
+    record.push(Subkind::Merged as u8);
+    record.extend_from_slice(fields);
+}
+
+fn put_owner(record: &mut Vec<u8>, now: Millis, throttle: &Throttle, owner: GroupId) {
+    begin(record, Kind::Throttle, QueueId(0), now);
+    record.extend([Subkind::Owner as u8, owner.0]);
+    put_short(record, throttle.name.as_bytes());
+    encode_key(record, &throttle.key);
 }
 
 fn put_term(record: &mut Vec<u8>, now: Millis, term_ms: u64) {

@@ -11,12 +11,14 @@
 //! ```
 
 pub(crate) mod allotments;
+pub(crate) mod backup;
 pub(crate) mod buckets;
 pub(crate) mod capacity;
 pub(crate) mod entry;
 pub(crate) mod history;
 mod invariants;
 pub(crate) mod lead;
+pub(crate) mod lines;
 pub(crate) mod log;
 pub(crate) mod permits;
 pub(crate) mod registry;
@@ -24,5 +26,6 @@ pub(crate) mod replay;
 pub(crate) mod rules;
 pub(crate) mod term;
 pub(crate) mod tokens;
+pub(crate) mod transfer;
 pub(crate) mod unsent;
 pub(crate) mod values;

@@ -36,6 +36,7 @@ pub(crate) struct Permits {
 #[derive(Clone, Copy, Debug)]
 struct Charge {
     bucket: u32,
+    amount: u32,
     /// The permit's next charge; `NIL` = none.
     next: u32,
     turn: u64,
@@ -56,13 +57,14 @@ pub(crate) struct Released {
 }
 
 impl Permits {
-    /// Creates a permit for `buckets` in the current turn. Returns 0 if there are none.
-    pub(crate) fn grant(&mut self, buckets: impl Iterator<Item = u32>) -> u32 {
+    /// Creates a permit for an amount of each bucket in the current turn; 0 if there are none.
+    pub(crate) fn grant(&mut self, buckets: impl Iterator<Item = u32>, amount: u32) -> u32 {
         let turn = self.first_turn + self.turns.len() as u64;
         let mut head = NIL;
         for bucket in buckets {
             let charge = Charge {
                 bucket,
+                amount,
                 next: head,
                 turn,
             };
@@ -165,13 +167,14 @@ impl Permits {
             + self.turns.capacity() * size_of::<Turn>()
     }
 
-    /// The buckets of all outstanding permits, with repeats.
-    pub(crate) fn charged(&self) -> Vec<u32> {
+    /// The buckets and amounts of all outstanding permits, with repeats.
+    pub(crate) fn charged(&self) -> Vec<(u32, u32)> {
         let mut free = self.free.clone();
         free.sort_unstable();
         let charges = (0..).zip(&self.charges);
         let out = charges.filter(|(at, _)| free.binary_search(at).is_err());
-        out.map(|(_, charge)| charge.bucket).collect()
+        out.map(|(_, charge)| (charge.bucket, charge.amount))
+            .collect()
     }
 }
 
@@ -185,8 +188,8 @@ pub(crate) enum Outcome {
 }
 
 impl Throttles {
-    /// Ends permits and returns their buckets, once per charge. The buckets exist until passed to
-    /// [`Self::follow_buckets`].
+    /// Ends the permits of deliveries and returns their buckets, once per charge. The buckets exist
+    /// until passed to [`Self::follow_buckets`].
     pub(crate) fn end_permits(
         &mut self,
         now: Millis,
@@ -203,10 +206,7 @@ impl Throttles {
         for bucket in &buckets {
             match outcome {
                 Outcome::Sent => self.release(*bucket, now),
-                Outcome::Refunded => {
-                    let change = crate::throttle::history::History::refund;
-                    self.buckets.change(*bucket, change);
-                }
+                Outcome::Refunded => self.buckets.change(*bucket, |it| it.refund(1)),
             }
         }
         buckets

@@ -3,18 +3,19 @@
 //! A throttle is identified by its qualified name and its key. Only one key per name can be
 //! declared at a time, but the histories of earlier keys apply again if they are redeclared.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use ahash::RandomState;
 use tanda_model::ids::{NIL, QueueIndex};
-use tanda_model::{KeyPart, Millis, SubscribeError, ThrottleName, ThrottleSpec, VhostId};
+use tanda_model::{GroupId, KeyPart, Millis, SubscribeError, ThrottleName, ThrottleSpec, VhostId};
 
-use super::allotments::AllottedCapacity;
 use super::buckets::Buckets;
 use super::capacity::Capacity;
-use super::entry::{Scope, Throttle};
+use super::entry::{Ownership, Scope, Throttle};
 use super::history::NextAvailable;
+use super::lead::LeadCapacity;
+use super::lines::Lines;
 use super::permits::Permits;
 use super::rules::Rules;
 use super::term::TERM_MS_MIN;
@@ -39,6 +40,10 @@ pub(crate) struct Throttles {
     pub(crate) migrate_from: Option<QueueIndex>,
     /// In the meta group: no open grant has a longer term. The log keeps this for the next leader.
     pub(crate) term_ms_max: u64,
+    /// In the meta group: the throttles whose owner may no longer be their only user.
+    pub(crate) redeclared: BTreeSet<u32>,
+    /// Only in the meta group.
+    pub(crate) lines: Lines,
     /// Only in a data group.
     pub(crate) tokens: Option<Box<Tokens>>,
 }
@@ -56,6 +61,8 @@ impl Throttles {
             has_freed_name: false,
             migrate_from: None,
             term_ms_max: TERM_MS_MIN,
+            redeclared: BTreeSet::new(),
+            lines: Lines::default(),
             tokens: None,
         }
     }
@@ -122,7 +129,8 @@ impl Throttles {
             rules: Rules::default(),
             queues: BTreeMap::new(),
             subscribers: 0,
-            remote: 0,
+            remote: Vec::new(),
+            ownership: Ownership::Meta,
             buckets: 0,
         };
         let at = match self.slots.iter().position(Option::is_none) {
@@ -224,21 +232,23 @@ impl Throttles {
     }
 
     /// Adds a data group's declaration, whose name is qualified.
-    pub(crate) fn declare_remote(&mut self, spec: &ThrottleSpec, now: Millis) {
+    pub(crate) fn declare_remote(&mut self, group: GroupId, spec: &ThrottleSpec, now: Millis) {
         let at = self.find_or_add(&spec.name, &spec.key);
         if let Some(it) = self.at_mut(at) {
-            it.remote += 1;
+            it.remote.push(group);
             it.rules.declare(spec, now);
         }
         self.on_subscribers_changed(at);
     }
 
-    pub(crate) fn withdraw_remote(&mut self, spec: &ThrottleSpec, now: Millis) {
+    pub(crate) fn withdraw_remote(&mut self, group: GroupId, spec: &ThrottleSpec, now: Millis) {
         let Some(at) = self.find(&spec.name, &spec.key) else {
             return;
         };
         if let Some(it) = self.at_mut(at) {
-            it.remote -= 1;
+            if let Some(position) = it.remote.iter().position(|it| *it == group) {
+                it.remote.remove(position);
+            }
             it.rules.withdraw(spec, now);
         }
         self.on_subscribers_changed(at);
@@ -249,19 +259,36 @@ impl Throttles {
         if let Some(tokens) = &mut self.tokens {
             tokens.on_declarations_changed();
         }
-        let Some(it) = self.at(at) else { return };
-        let (is_free, has_buckets) = (!it.is_declared(), it.buckets > 0);
-        self.has_freed_name |= is_free;
-        // One pass from the start covers all changes, however many queues a policy has.
-        if has_buckets && !self.recheck.contains(&(at, 0)) {
-            self.recheck.push_back((at, 0));
+        self.has_freed_name |= self.at(at).is_some_and(|it| !it.is_declared());
+        self.on_changed(at);
+    }
+
+    pub(crate) fn set_ownership(&mut self, at: u32, ownership: Ownership) {
+        if let Some(it) = self.at_mut(at).filter(|it| it.ownership != ownership) {
+            it.ownership = ownership;
+            self.on_changed(at);
+        }
+        self.drop_idle(at);
+    }
+
+    /// Schedules a check of the buckets and the owner of a throttle, and of those that it overlaps.
+    fn on_changed(&mut self, at: u32) {
+        let overlapping = self.at(at).map(|it| it.overlapping.clone());
+        for at in overlapping.into_iter().flatten().chain([at]) {
+            if self.at(at).is_some_and(|it| it.owner().is_some()) {
+                self.redeclared.insert(at);
+            }
+            // One pass from the start covers all changes, however many queues a policy has.
+            if self.at(at).is_some_and(|it| it.buckets > 0) && !self.recheck.contains(&(at, 0)) {
+                self.recheck.push_back((at, 0));
+            }
         }
     }
 
-    /// Drops a throttle without subscribers and buckets.
+    /// Drops a throttle without subscribers, buckets and owner.
     pub(crate) fn drop_idle(&mut self, at: u32) {
         let Some(it) = self.at(at) else { return };
-        if it.is_declared() || it.buckets > 0 {
+        if it.is_declared() || it.buckets > 0 || it.owner().is_some() {
             return;
         }
         let name = Arc::clone(&it.name);
@@ -286,30 +313,74 @@ impl Throttles {
         self.at(self.buckets.at(bucket).throttle)
     }
 
-    /// `None` unless the bucket has an allotment and its throttle is still declared.
-    fn allotted(&self, bucket: u32, now: Millis) -> Option<AllottedCapacity<'_>> {
-        let allotments = &self.tokens.as_ref()?.allotments;
-        let throttle = self.of_bucket(bucket).filter(|it| it.is_declared())?;
-        let history = &self.buckets.at(bucket).history;
-        allotments.capacity(now, bucket, history, throttle.sole_limit())
+    /// Whether another group has deliveries that count in this throttle.
+    pub(crate) fn lacks_history(&self, throttle: &Throttle) -> bool {
+        if self.tokens.is_some() {
+            return throttle.owned_since().is_none();
+        }
+        let mut overlapping = throttle.overlapping.iter().filter_map(|at| self.at(*at));
+        throttle.owner().is_some() || overlapping.any(|it| it.owner().is_some())
     }
 
+    /// `None` unless the bucket is owned or allotted, and its throttle is still declared.
+    fn lead_capacity(&self, bucket: u32, now: Millis) -> Option<LeadCapacity<'_>> {
+        let it = self.tokens.as_ref()?;
+        let throttle = self.of_bucket(bucket).filter(|it| it.is_declared())?;
+        let tokens = match throttle.owned_since() {
+            Some(_) => throttle.overlapping.is_empty().then_some(u64::MAX)?,
+            None => it.allotments.usable(now, bucket, throttle.sole_limit())?,
+        };
+        Some(LeadCapacity {
+            history: &self.buckets.at(bucket).history,
+            limits: throttle.rules.limits(),
+            tokens,
+            since: throttle.owned_since().unwrap_or_default(),
+            now,
+            lead_ms: it.lead.ms(),
+        })
+    }
+
+    /// The amount that this group's queues may take now.
     pub(crate) fn available(&self, bucket: u32, now: Millis) -> u64 {
-        if let Some(it) = self.allotted(bucket, now) {
+        if let Some(it) = self.lead_capacity(bucket, now) {
             return it.available();
         }
-        let own = Capacity::of_bucket(self, bucket).map_or(u64::MAX, |it| it.available(now));
-        match &self.tokens {
-            Some(tokens) if own != u64::MAX => own.min(tokens.available(bucket, now)),
-            Some(_) | None => own,
+        let Some(it) = Capacity::of_bucket(self, bucket).filter(|it| it.throttle.is_declared())
+        else {
+            return u64::MAX;
+        };
+        if self.lacks_history(it.throttle) {
+            let tokens = self
+                .tokens
+                .as_ref()
+                .map_or(0, |it| it.available(bucket, now));
+            tokens.min(it.available(now))
+        } else if self
+            .lines
+            .yields_until(now, bucket, GroupId::META)
+            .is_some()
+        {
+            0
+        } else {
+            it.available(now)
         }
     }
 
+    /// When this group's queues may take more, provided that they get any tokens that they need.
     pub(crate) fn next_available(&self, bucket: u32, now: Millis) -> NextAvailable {
-        if let Some(it) = self.allotted(bucket, now) {
+        if let Some(it) = self.lead_capacity(bucket, now) {
             return it.next_available();
         }
-        Capacity::of_bucket(self, bucket).map_or(NextAvailable::Now, |it| it.next_available(now))
+        let Some(it) = Capacity::of_bucket(self, bucket).filter(|it| it.throttle.is_declared())
+        else {
+            return NextAvailable::Now;
+        };
+        if self.tokens.is_none() && self.lacks_history(it.throttle) {
+            return NextAvailable::OnRelease;
+        }
+        let turn = self.lines.yields_until(now, bucket, GroupId::META);
+        it.next_available(now)
+            .max(turn.map_or(NextAvailable::Now, NextAvailable::At))
     }
 
     /// Finds or creates a bucket.
@@ -338,16 +409,22 @@ impl Throttles {
         };
         if let Some(tokens) = &mut self.tokens {
             let own = self.buckets.at(bucket);
+            let needs_tokens = it.owned_since().is_none();
+            let inherited = tokens.inherited.get(&bucket).copied().unwrap_or(0);
             let need = Need {
                 throttle,
-                sole_limit: it.sole_limit(),
-                has_waiters: has_waiters && it.subscribers > 0,
+                sole_limit: it.sole_limit().filter(|_| needs_tokens),
+                has_waiters: has_waiters && it.subscribers > 0 && needs_tokens,
+                has_several_waiters: own.waiters.len() > 1,
                 has_capacity: next == Some(NextAvailable::Now),
-                has_unsent: own.history.reserved() > 0,
+                has_unsent: own.history.reserved() > inherited,
             };
             if tokens.follow(now, bucket, need) && !has_waiters {
                 return;
             }
+        }
+        if !has_waiters && self.lines.has(bucket) {
+            return;
         }
         if self.buckets.follow(bucket, &it.rules, next, now) {
             it.buckets -= 1;
@@ -355,17 +432,29 @@ impl Throttles {
         }
     }
 
-    /// Grants one delivery from a bucket.
-    pub(crate) fn reserve(&mut self, bucket: u32, now: Millis) {
+    /// Grants an amount of a bucket to a queue of this group.
+    pub(crate) fn charge(&mut self, bucket: u32, now: Millis, amount: u32) {
+        let is_early = self
+            .lead_capacity(bucket, now)
+            .is_some_and(|it| it.is_early(amount));
         if let Some(tokens) = &mut self.tokens {
-            tokens.on_used(now, bucket);
+            tokens.on_used(bucket, amount);
+            if is_early {
+                tokens.lead.on_leased(now);
+            }
         }
+        self.lines.on_served(now, bucket, GroupId::META, amount);
+        self.reserve(bucket, now, amount);
+    }
+
+    /// Counts an amount as being sent until it is released or refunded.
+    pub(crate) fn reserve(&mut self, bucket: u32, now: Millis, amount: u32) {
         let throttle = self.buckets.at(bucket).throttle;
         let slot = self.slots.get(throttle as usize);
         if let Some(it) = slot.and_then(Option::as_ref) {
             let rules = &it.rules;
             self.buckets
-                .change(bucket, |history| history.reserve(rules, now));
+                .change(bucket, |history| history.reserve(rules, now, amount.into()));
         }
     }
 
@@ -380,7 +469,7 @@ impl Throttles {
         }
     }
 
-    /// In replay: records deliveries sent at `at`.
+    /// Records deliveries sent at `at`.
     pub(crate) fn add(&mut self, bucket: u32, at: Millis, count: u64) {
         let throttle = self.buckets.at(bucket).throttle;
         let slot = self.slots.get(throttle as usize);

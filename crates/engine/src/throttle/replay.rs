@@ -3,12 +3,15 @@
 use std::collections::BTreeSet;
 
 use ahash::RandomState;
-use tanda_model::{KeyPart, Lsn, Millis, ReplayError, ThrottleLimit};
+use tanda_model::{GroupId, KeyPart, Lsn, Millis, ReplayError, ThrottleLimit};
 
 use super::buckets::BucketKey;
+use super::entry::Ownership;
+use super::history::History;
 use super::permits::Released;
 use super::registry::Throttles;
 use super::term::{TERM_MS_MAX, TERM_MS_MIN};
+use super::transfer::HistoryTransfer;
 use crate::record::definition::decode_key;
 use crate::record::reader::{Header, Reader};
 use crate::throttle::values;
@@ -45,11 +48,9 @@ impl ThrottleReplay {
             0 => {
                 let released = read_released(reader)?;
                 self.apply_released(released);
-                let limits = read_limits(reader)?;
-                let throttle = self.read_throttle(reader)?;
-                self.keep_limits(throttle, &limits, header.time);
+                let throttle = read_limited_throttle(&mut self.throttles, reader, header.time)?;
                 for _ in 0..reader.u32()? {
-                    let (bucket, count) = self.read_bucket(throttle, reader)?;
+                    let (bucket, count) = read_bucket(&mut self.throttles, throttle, reader)?;
                     let known = self.throttled_until.get(bucket as usize).copied();
                     if known.is_some_and(|until| at < until) {
                         continue;
@@ -59,9 +60,9 @@ impl ThrottleReplay {
                 Ok(())
             }
             1 => {
-                let throttle = self.read_throttle(reader)?;
+                let throttle = read_throttle(&mut self.throttles, reader)?;
                 for _ in 0..reader.u32()? {
-                    let (bucket, count) = self.read_bucket(throttle, reader)?;
+                    let (bucket, count) = read_bucket(&mut self.throttles, throttle, reader)?;
                     let known = self.throttled_until.get(bucket as usize).copied();
                     if known.is_none_or(|until| at >= until) {
                         refund_charges(&mut self.charges, bucket, count);
@@ -79,6 +80,23 @@ impl ThrottleReplay {
                 self.throttles.term_ms_max = reader.u64()?.clamp(TERM_MS_MIN, TERM_MS_MAX);
                 Ok(())
             }
+            5 => {
+                let ownership = Ownership::of(GroupId(reader.u8()?));
+                let throttle = read_throttle(&mut self.throttles, reader)?;
+                self.throttles.set_ownership(throttle, ownership);
+                Ok(())
+            }
+            6 => {
+                let mut transfer = HistoryTransfer {
+                    throttles: &mut self.throttles,
+                    now: header.time,
+                };
+                for bucket in transfer.merge(reader)? {
+                    let instants = self.throttles.buckets.at(bucket).history.instants();
+                    self.newest_time = instants.fold(self.newest_time, Millis::max);
+                }
+                Ok(())
+            }
             n => Err(reader.problem(&format!("throttle record {n} is unknown"))),
         }
     }
@@ -90,11 +108,9 @@ impl ThrottleReplay {
         reader: &mut Reader<'_>,
     ) -> Result<(), ReplayError> {
         let until = Lsn(at.0.saturating_add(reader.u64()?));
-        let limits = read_limits(reader)?;
-        let throttle = self.read_throttle(reader)?;
-        self.keep_limits(throttle, &limits, header.time);
+        let throttle = read_limited_throttle(&mut self.throttles, reader, header.time)?;
         for _ in 0..reader.u32()? {
-            let (bucket, reserved) = self.read_bucket(throttle, reader)?;
+            let (bucket, reserved) = read_bucket(&mut self.throttles, throttle, reader)?;
             let known = &mut self.throttled_until;
             if known.len() <= bucket as usize {
                 known.resize(bucket as usize + 1, Lsn::ZERO);
@@ -117,36 +133,12 @@ impl ThrottleReplay {
     }
 
     fn read_state(&mut self, bucket: u32, reader: &mut Reader<'_>) -> Result<(), ReplayError> {
-        let mut at = 0_u64;
-        for _ in 0..reader.varint()? {
-            at = at.saturating_add(reader.varint()?);
-            self.newest_time = self.newest_time.max(Millis(at));
-            self.throttles
-                .buckets
-                .change(bucket, |history| history.load_instant(Millis(at)));
+        let mut history = read_history(reader)?;
+        self.newest_time = history.instants().fold(self.newest_time, Millis::max);
+        if let Some(it) = self.throttles.of_bucket(bucket) {
+            history.loaded(it.rules.version());
         }
-        for _ in 0..reader.varint()? {
-            let window_ms = reader.varint()?;
-            let mut slot = 0_u64;
-            for _ in 0..reader.varint()? {
-                slot = slot.saturating_add(reader.varint()?);
-                let count = reader.varint()?;
-                let load = (slot, count);
-                self.throttles
-                    .buckets
-                    .change(bucket, |history| history.load_slot(window_ms, load));
-            }
-        }
-        let Some(version) = self
-            .throttles
-            .of_bucket(bucket)
-            .map(|it| it.rules.version())
-        else {
-            return Ok(());
-        };
-        self.throttles
-            .buckets
-            .change(bucket, |history| history.loaded(version));
+        self.throttles.buckets.change(bucket, |it| *it = history);
         Ok(())
     }
 
@@ -201,7 +193,7 @@ impl ThrottleReplay {
         self.throttles.permits.start(now, end, logged);
         for it in self.charges.drain(..) {
             if keeps_open && it.count > 0 {
-                self.throttles.reserve(it.bucket, now);
+                self.throttles.reserve(it.bucket, now, 1);
                 open.push((it.bucket, it.count));
             } else {
                 self.throttles.add(it.bucket, now, it.count);
@@ -212,44 +204,6 @@ impl ThrottleReplay {
         }
         self.throttles.drop_all_idle();
         (self.throttles, open)
-    }
-
-    fn keep_limits(&mut self, throttle: u32, limits: &[ThrottleLimit], now: Millis) {
-        if let Some(it) = self.throttles.at_mut(throttle) {
-            for limit in limits {
-                it.rules.keep(*limit, now);
-            }
-        }
-    }
-
-    fn read_throttle(&mut self, reader: &mut Reader<'_>) -> Result<u32, ReplayError> {
-        let name = reader.short()?;
-        let key: Vec<KeyPart> = decode_key(reader)?;
-        Ok(self.throttles.find_or_add(name, &key))
-    }
-
-    /// Reads a bucket and its count.
-    fn read_bucket(
-        &mut self,
-        throttle: u32,
-        reader: &mut Reader<'_>,
-    ) -> Result<(u32, u64), ReplayError> {
-        let shared = match reader.u8()? {
-            0 => false,
-            1 => true,
-            n => return Err(reader.problem(&format!("bucket kind {n} is unknown"))),
-        };
-        let len = reader.u32()?;
-        let values = reader.bytes(len)?;
-        if values::iter(values).map(|it| it.len() + 2).sum::<usize>() != values.len() {
-            return Err(reader.problem("a bucket's values are truncated"));
-        }
-        let bucket = self.throttles.bucket(BucketKey {
-            throttle,
-            shared,
-            values,
-        });
-        Ok((bucket, reader.varint()?))
     }
 }
 
@@ -279,7 +233,7 @@ fn read_released(reader: &mut Reader<'_>) -> Result<Released, ReplayError> {
     })
 }
 
-fn read_limits(reader: &mut Reader<'_>) -> Result<Vec<ThrottleLimit>, ReplayError> {
+pub(super) fn read_limits(reader: &mut Reader<'_>) -> Result<Vec<ThrottleLimit>, ReplayError> {
     let mut limits = Vec::new();
     for _ in 0..reader.varint()? {
         let (max_deliveries, window_ms) = (reader.varint()?, reader.varint()?);
@@ -292,4 +246,68 @@ fn read_limits(reader: &mut Reader<'_>) -> Result<Vec<ThrottleLimit>, ReplayErro
         });
     }
     Ok(limits)
+}
+
+fn read_throttle(throttles: &mut Throttles, reader: &mut Reader<'_>) -> Result<u32, ReplayError> {
+    let name = reader.short()?;
+    let key: Vec<KeyPart> = decode_key(reader)?;
+    Ok(throttles.find_or_add(name, &key))
+}
+
+/// Reads a bucket and its count.
+pub(super) fn read_bucket(
+    throttles: &mut Throttles,
+    throttle: u32,
+    reader: &mut Reader<'_>,
+) -> Result<(u32, u64), ReplayError> {
+    let shared = match reader.u8()? {
+        0 => false,
+        1 => true,
+        n => return Err(reader.problem(&format!("bucket kind {n} is unknown"))),
+    };
+    let len = reader.u32()?;
+    let values = reader.bytes(len)?;
+    if values::iter(values).map(|it| it.len() + 2).sum::<usize>() != values.len() {
+        return Err(reader.problem("a bucket's values are truncated"));
+    }
+    let bucket = throttles.bucket(BucketKey {
+        throttle,
+        shared,
+        values,
+    });
+    Ok((bucket, reader.varint()?))
+}
+
+/// Reads limits and their throttle, which then keeps the history that they need.
+pub(super) fn read_limited_throttle(
+    throttles: &mut Throttles,
+    reader: &mut Reader<'_>,
+    now: Millis,
+) -> Result<u32, ReplayError> {
+    let limits = read_limits(reader)?;
+    let throttle = read_throttle(throttles, reader)?;
+    if let Some(it) = throttles.at_mut(throttle) {
+        for limit in limits {
+            it.rules.keep(limit, now);
+        }
+    }
+    Ok(throttle)
+}
+
+pub(super) fn read_history(reader: &mut Reader<'_>) -> Result<History, ReplayError> {
+    let mut history = History::default();
+    let mut at = 0_u64;
+    for _ in 0..reader.varint()? {
+        at = at.saturating_add(reader.varint()?);
+        history.load_instant(Millis(at));
+    }
+    for _ in 0..reader.varint()? {
+        let window_ms = reader.varint()?;
+        let mut slot = 0_u64;
+        for _ in 0..reader.varint()? {
+            slot = slot.saturating_add(reader.varint()?);
+            history.load_slot(window_ms, (slot, reader.varint()?));
+        }
+    }
+    Ok(history)
 }

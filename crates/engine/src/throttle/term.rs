@@ -15,7 +15,7 @@ const REMEMBER_MS: u64 = 10_000;
 #[derive(Debug, Default)]
 pub(crate) struct Delays {
     /// The time of a call to the grantor. Each faster call halves it at most.
-    call_ms: u64,
+    pub(crate) call_ms: u64,
     /// The most buckets that a message has needed. It asks for them one after another.
     buckets_max: u64,
     /// By throttle, so that the fast deliveries of other throttles do not hide a slow one.

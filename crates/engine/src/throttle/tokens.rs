@@ -1,14 +1,17 @@
-//! The tokens of a data group. Its buckets have capacity only while they hold tokens from the meta
-//! group, which counts the deliveries of all groups (docs/internals/groups.md).
+//! The tokens of a data group. Unless the group owns a throttle, its buckets have capacity only
+//! while they hold tokens from the meta group (docs/internals/groups.md).
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use tanda_model::cluster::allotment::{Allotment, AllotmentAsk};
 use tanda_model::cluster::call::{Ask, CallKind, Grant, TokenRequest};
+use tanda_model::cluster::throttle::{AllotmentRequest, GrantRequest, HistoryCursor, ThrottleId};
 use tanda_model::{GroupId, KeyPart, Millis, ThrottleLimit, ThrottleSpec};
 
-use super::allotments::{Allotments, Renewal};
+use super::allotments::Allotments;
+use super::entry::Ownership;
+use super::lead::Lead;
 use super::registry::Throttles;
 use super::term::{Delays, TERM_MS_MIN};
 
@@ -24,8 +27,13 @@ const ASKS_MAX: usize = 4096;
 pub(crate) struct Tokens {
     pub(crate) allotments: Allotments,
     pub(crate) delays: Delays,
-    /// The cluster version allows a term above the minimum.
-    pub(crate) has_terms: bool,
+    pub(crate) lead: Lead,
+    /// The cluster version allows a [`GrantRequest`].
+    pub(crate) may_own: bool,
+    /// By bucket, the open charges of the previous leader.
+    pub(crate) inherited: BTreeMap<u32, u64>,
+    /// The throttles that were recalled after the last request was sent.
+    recalled: BTreeSet<u32>,
     /// The term of the request in flight.
     term_ms: u64,
     /// The other buckets that have tokens or want some. Such a bucket is never dropped.
@@ -78,12 +86,11 @@ impl Tokens {
         }
     }
 
-    pub(super) fn on_used(&mut self, now: Millis, bucket: u32) {
-        self.allotments.on_used(now, bucket);
+    pub(super) fn on_used(&mut self, bucket: u32, amount: u32) {
         if let Some(State::Holding { count, used, .. }) =
             self.supplies.get_mut(&bucket).map(|it| &mut it.state)
         {
-            *used = (*used + 1).min(*count);
+            *used = used.saturating_add(amount).min(*count);
         }
     }
 
@@ -102,6 +109,15 @@ impl Tokens {
         {
             *used = used.saturating_sub(1);
         }
+    }
+
+    pub(crate) fn on_recalled(&mut self, throttle: u32) {
+        self.recalled.insert(throttle);
+    }
+
+    /// Whether a recall may have overtaken the answer that hands over this throttle.
+    pub(crate) fn was_recalled(&self, throttle: u32) -> bool {
+        self.recalled.contains(&throttle)
     }
 
     pub(super) fn foreign_key(&self, name: &str) -> Option<&[KeyPart]> {
@@ -150,9 +166,12 @@ impl Tokens {
             }
             Some(State::Waiting { .. }) | None => {}
         }
+        // The next turn may belong to another queue of this group, which must then be in the line.
+        let was_served = supply.is_some_and(|it| matches!(it.state, State::Holding { .. }));
+        let may_ask = need.has_capacity || was_served && need.has_several_waiters;
         if let Some(limit) = allotted {
             self.allotments.begin(now, bucket, limit, demand);
-        } else if need.has_waiters && need.has_capacity && !need.has_unsent {
+        } else if need.has_waiters && may_ask && !need.has_unsent {
             // The deliveries of a former allotment go first, because they have a shorter term.
             let supply = Supply {
                 demand: demand.min(ASK_TOKENS_MAX),
@@ -218,6 +237,7 @@ pub(super) struct Need {
     /// See `Throttle::sole_limit`.
     pub(super) sole_limit: Option<ThrottleLimit>,
     pub(super) has_waiters: bool,
+    pub(super) has_several_waiters: bool,
     /// This group's own deliveries leave room in the windows.
     pub(super) has_capacity: bool,
     /// A delivery has a permit and has not been sent.
@@ -279,13 +299,15 @@ impl Throttles {
         );
         it.asked = Some((buckets.clone(), now));
         let throttles = buckets.iter().map(|at| self.buckets.at(*at).throttle);
-        let term_ms = if it.has_terms {
+        let term_ms = if it.may_own {
             it.delays.term_ms(throttles)
         } else {
             TERM_MS_MIN
         };
         it.term_ms = term_ms;
-        let asks = buckets.into_iter().zip(demands);
+        it.recalled.clear();
+        let may_own = it.may_own;
+        let asks = buckets.iter().copied().zip(demands);
         let request = TokenRequest {
             group,
             declared: must_declare.then(|| self.declarations()),
@@ -294,21 +316,61 @@ impl Throttles {
                 .map(|(bucket, tokens)| self.ask(bucket, tokens))
                 .collect(),
         };
-        Some(match term_ms {
-            TERM_MS_MIN => CallKind::Tokens(request),
-            _ => CallKind::TokensWithTerm(request, term_ms),
-        })
+        if !may_own {
+            return Some(CallKind::Tokens(request));
+        }
+        let queues = buckets
+            .iter()
+            .map(|at| self.buckets.at(*at).waiting_queues());
+        Some(CallKind::Grants(Box::new(GrantRequest {
+            tokens: request,
+            term_ms,
+            queues: queues.collect(),
+            cursors: self.cursors(&buckets),
+        })))
     }
 
-    /// The asks of the next request for allotments; none if no request is due.
-    pub(crate) fn take_allotment_asks(&mut self, now: Millis) -> Vec<AllotmentAsk> {
-        let due = (self.tokens.as_mut()).map(|it| it.allotments.take_due(now, &self.buckets));
-        let ask = |(bucket, it): (u32, Renewal)| AllotmentAsk {
-            ask: self.ask(bucket, it.wanted),
+    fn cursors(&self, buckets: &[u32]) -> Vec<(ThrottleId, HistoryCursor)> {
+        let throttles: BTreeSet<_> = buckets
+            .iter()
+            .map(|at| self.buckets.at(*at).throttle)
+            .collect();
+        let cursors = throttles.into_iter().filter_map(|at| {
+            let it = self.at(at)?;
+            let Ownership::Receiving(cursor) = it.ownership else {
+                return None;
+            };
+            Some((it.id(), cursor))
+        });
+        cursors.collect()
+    }
+
+    /// The next request for allotments, if one is due.
+    pub(crate) fn take_allotment_request(
+        &mut self,
+        now: Millis,
+        group: GroupId,
+    ) -> Option<CallKind> {
+        let due = self
+            .tokens
+            .as_mut()?
+            .allotments
+            .take_due(now, &self.buckets);
+        let tokens = self.tokens.as_ref().filter(|_| !due.is_empty())?;
+        let asks = due.iter().map(|(bucket, it)| AllotmentAsk {
+            ask: self.ask(*bucket, it.wanted),
             limit: it.limit,
             held: it.held,
-        };
-        due.into_iter().flatten().map(ask).collect()
+        });
+        if !tokens.may_own {
+            return Some(CallKind::Allot(group, asks.collect()));
+        }
+        let queues = due.iter().map(|it| self.buckets.at(it.0).waiting_queues());
+        Some(CallKind::Allotments(AllotmentRequest {
+            group,
+            asks: asks.zip(queues).collect(),
+            call_ms: tokens.delays.call_ms,
+        }))
     }
 
     fn declarations(&self) -> Vec<ThrottleSpec> {
@@ -377,7 +439,9 @@ impl Throttles {
                     )
                 }
                 Grant::Wait { ms } => {
-                    let until = now.after_ms(ms.min(WAIT_MS_MAX));
+                    // The next ask takes as long to arrive as this one did.
+                    let left_ms = now.until(asked_at.after_ms(ms));
+                    let until = now.after_ms(left_ms.clamp(ms.min(RETRY_MS), WAIT_MS_MAX));
                     (State::Waiting { until }, until)
                 }
             };

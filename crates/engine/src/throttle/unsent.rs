@@ -2,6 +2,7 @@
 
 use tanda_model::{DeliveryBatch, Millis};
 
+use super::entry::Throttle;
 use super::registry::Throttles;
 use super::term::{Delays, TERM_MS_MIN};
 
@@ -27,12 +28,16 @@ impl UnsentTokens<'_> {
                 .throttles
                 .at(throttle)
                 .map_or(0, |it| it.rules.longest_ms());
+            // An owner keeps its throttle until it has sent every delivery.
+            let since = self.throttles.at(throttle).and_then(Throttle::owned_since);
+            let is_owned = since.is_some_and(|since| since <= leased_at);
             if let Some(tokens) = &mut self.throttles.tokens {
                 tokens
                     .delays
                     .on_slow_delivery(now, throttle, leased_at, window_ms);
                 let send_by = tokens.send_by(bucket);
-                are_counted &= now <= send_by.unwrap_or_else(|| leased_at.after_ms(TERM_MS_MIN));
+                are_counted &=
+                    is_owned || now <= send_by.unwrap_or_else(|| leased_at.after_ms(TERM_MS_MIN));
             }
         }
         are_counted

@@ -3,4 +3,5 @@
 mod moves;
 mod network;
 mod policies;
+mod throttle_owners;
 mod throttles;

@@ -34,6 +34,8 @@ struct Link {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Delivery {
     pub(super) group: usize,
+    /// Identifies the subscription.
+    pub(super) token: u32,
     pub(super) leased_at: Millis,
     pub(super) sent_at: Millis,
 }
@@ -259,6 +261,7 @@ impl Network {
             }
             let delivery = Delivery {
                 group,
+                token,
                 leased_at: batch.leased_at,
                 sent_at: h.now,
             };

@@ -14,13 +14,13 @@ use crate::harness::{CONN, Msg, batch, build};
 use crate::scenarios::throttles::{and, by_header, per};
 
 const QUEUES: [&str; 3] = ["a", "b", "c"];
-const SUB: SubId = SubId {
+pub(super) const SUB: SubId = SubId {
     conn: CONN,
     token: 7,
 };
 
 /// The data groups have one queue each.
-fn network(cluster_version: u16) -> Network {
+pub(super) fn network(cluster_version: u16) -> Network {
     let config = EngineConfig {
         cluster_version,
         ..EngineConfig::default()
@@ -30,20 +30,20 @@ fn network(cluster_version: u16) -> Network {
     net
 }
 
-fn publish(net: &mut Network, group: usize, count: u64) {
+pub(super) fn publish(net: &mut Network, group: usize, count: u64) {
     let messages = vec![Msg::to(QUEUES[group - 1]); count.try_into().unwrap()];
     let request = QueueRequest::Publish(batch(&messages));
     net.handle(group, Request::Queue(build::reply_to(CONN, 0), request));
 }
 
-fn subscribe(net: &mut Network, group: usize, throttle: &ThrottleSpec) {
+pub(super) fn subscribe(net: &mut Network, group: usize, throttle: &ThrottleSpec) {
     let throttles = vec![throttle.clone()];
     let spec = build::subscribe_spec(QUEUES[group - 1], None, LeaseMode::Timed, throttles);
     net.handle(group, Request::Sub(SUB, SubRequest::Subscribe(spec)));
 }
 
 /// Checks the times at which the messages were leased, and those at which they were sent.
-fn assert_within_limits(deliveries: &[Delivery], throttle: &ThrottleSpec) {
+pub(super) fn assert_within_limits(deliveries: &[Delivery], throttle: &ThrottleSpec) {
     let clocks: [fn(&Delivery) -> Millis; 2] = [|it| it.leased_at, |it| it.sent_at];
     for clock in clocks {
         let mut times: Vec<_> = deliveries.iter().map(clock).collect();
@@ -58,7 +58,7 @@ fn assert_within_limits(deliveries: &[Delivery], throttle: &ThrottleSpec) {
 }
 
 /// The deliveries of the next `ms`.
-fn measure(net: &mut Network, ms: u64) -> Vec<Delivery> {
+pub(super) fn measure(net: &mut Network, ms: u64) -> Vec<Delivery> {
     let start = net.deliveries.len();
     net.advance(ms);
     net.deliveries[start..].to_vec()
@@ -73,8 +73,9 @@ fn a_throttle_reaches_nine_tenths_of_its_limit() {
         (5, 1_000, 2, 20_000),
         (2, 4_000, 1, 80_000),
     ];
-    for (max, window_ms, groups, ms) in cases {
-        let (mut net, throttle) = (network(3), per("api", max, window_ms));
+    let cases = cases.into_iter().flat_map(|it| [(3, it), (4, it)]);
+    for (version, (max, window_ms, groups, ms)) in cases {
+        let (mut net, throttle) = (network(version), per("api", max, window_ms));
         let (allowed, warm_up_ms) = (max * ms / window_ms, 2_000 + 2 * window_ms);
         for group in 1..=groups {
             publish(&mut net, group, allowed + max * warm_up_ms / window_ms);
@@ -82,7 +83,10 @@ fn a_throttle_reaches_nine_tenths_of_its_limit() {
         }
         net.advance(warm_up_ms);
         let sent = measure(&mut net, ms);
-        let case = format!("{} of {allowed} in {groups} groups", sent.len());
+        let case = format!(
+            "{} of {allowed} in {groups} groups of v{version}",
+            sent.len()
+        );
         assert!(sent.len() as u64 * 10 >= allowed * 9, "{case}");
         for group in 1..=groups {
             let own = sent.iter().filter(|it| it.group == group).count();
@@ -166,6 +170,9 @@ fn a_message_with_several_throttles_gets_all_its_tokens_despite_slow_commits() {
     publish(&mut net, 1, 5);
     let throttles = ["w", "x", "y", "z"].map(|it| per(it, 10, 1_000)).into();
     let spec = build::subscribe_spec("a", None, LeaseMode::Connection, throttles);
+    // An owner would need no tokens.
+    let idle = build::subscribe_spec("b", None, LeaseMode::Connection, spec.throttles.clone());
+    net.handle(2, Request::Sub(SUB, SubRequest::Subscribe(idle)));
     net.handle(1, Request::Sub(SUB, SubRequest::Subscribe(spec)));
     assert_eq!(measure(&mut net, 120_000).len(), 5);
 }
@@ -189,7 +196,7 @@ fn a_new_grantor_counts_open_tokens_for_their_whole_term() {
 
 #[test]
 fn a_delivery_waits_if_its_commit_is_faster_than_the_earlier_ones() {
-    let (mut net, throttle) = (network(3), per("api", 2, 400));
+    let (mut net, throttle) = (network(4), per("api", 2, 400));
     net.extra_commit_ms[1] = 150;
     publish(&mut net, 1, 100);
     subscribe(&mut net, 1, &throttle);
@@ -289,5 +296,51 @@ fn a_group_declares_its_throttles_again_after_a_late_request_has_replaced_them()
         net.admin(0, GroupRequest::Call(Call(CallKind::Tokens(late))));
         publish(&mut net, 1, 1);
         assert_eq!(measure(&mut net, 10_000).len(), 1, "version {version}");
+    }
+}
+
+#[test]
+fn queues_in_different_groups_take_turns() {
+    for (max, window_ms, round_trip_ms) in [
+        (1, 1_000, 40),
+        (1, 200, 2),
+        (1, 5_000, 40),
+        (2, 1_000, 40),
+        (8, 1_000, 40),
+    ] {
+        // The queues `a`, `d` and `g` share a group.
+        for names in [&["a", "b", "c"][..], &["a", "d", "g", "b"]] {
+            let mut net = network(4);
+            assert_eq!(["d", "e", "f", "g"].map(|it| net.create(it)), [1, 2, 3, 1]);
+            net.round_trip_ms = round_trip_ms;
+            let throttle = per("api", max, window_ms);
+            for (token, name) in (0..).zip(names) {
+                let group = net.home(name);
+                let request = QueueRequest::Publish(batch(&vec![Msg::to(name); 150]));
+                net.handle(group, Request::Queue(build::reply_to(CONN, 0), request));
+                let spec = build::subscribe_spec(
+                    *name,
+                    None,
+                    LeaseMode::Connection,
+                    vec![throttle.clone()],
+                );
+                net.handle(
+                    group,
+                    Request::Sub(SubId { conn: CONN, token }, SubRequest::Subscribe(spec)),
+                );
+            }
+            net.advance(5 * window_ms);
+            let sent = measure(&mut net, 36 * window_ms);
+            let order: Vec<_> = sent.iter().map(|it| it.token).collect();
+            let case = format!("{max} in {window_ms} ms: {order:?}");
+            assert!(order.len() as u64 >= 27 * max, "{case}");
+            for (token, _) in (0..).zip(names) {
+                let gaps: Vec<_> = order.split(|it| *it == token).map(<[_]>::len).collect();
+                let round = max * names.len() as u64;
+                assert!(gaps.iter().all(|it| *it as u64 <= round + max), "{case}");
+                assert!(gaps.len() * names.len() * 10 >= order.len() * 9, "{case}");
+            }
+            assert_within_limits(&net.deliveries, &throttle);
+        }
     }
 }

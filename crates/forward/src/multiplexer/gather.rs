@@ -120,7 +120,7 @@ fn add_summary(sum: &mut ThrottleSummary, more: ThrottleSummary) {
     sum.limits.dedup();
 }
 
-/// Delivery counts are not added, because the meta group's already cover all groups.
+/// Delivery counts are not added, because the meta group's or the owner's cover all groups.
 fn add_throttle(sum: &mut ThrottleStats, more: ThrottleStats) {
     // A group may have found the name in another virtual host.
     if more.summary.name != sum.summary.name {
@@ -141,6 +141,12 @@ fn add_throttle(sum: &mut ThrottleStats, more: ThrottleStats) {
 }
 
 fn add_bucket(sum: &mut BucketStats, more: &BucketStats) {
+    // Another group may declare only some of the limits, but an owner declares all.
+    if sum.counted.len() == more.counted.len() {
+        for (sum, more) in sum.counted.iter_mut().zip(&more.counted) {
+            *sum = (*sum).max(*more);
+        }
+    }
     sum.waiting += more.waiting;
     sum.next_room_at = sum.next_room_at.max(more.next_room_at);
 }

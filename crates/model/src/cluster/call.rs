@@ -8,6 +8,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::cluster::allotment::{Allotment, AllotmentAsk};
 use crate::cluster::copy::{CopyChunk, CopyRequest};
+use crate::cluster::throttle::{
+    AllotmentRequest, GrantRequest, HistoryChunk, HistoryCursor, ThrottleId,
+};
 use crate::dead_letter::relay::{Batch, BatchStamp, LetterOptions, Outcome, RouteVersion};
 use crate::{
     ConfigChange, DeadLetterProblem, DeadLetterReason, Form, GroupId, KeyPart, MessageId, Millis,
@@ -59,9 +62,10 @@ pub enum CallKind {
     Settings(SettingsReport),
     /// To the meta group, from this group. Needs [`crate::Feature::Allotments`].
     Allot(GroupId, Vec<AllotmentAsk>),
-    /// Like `Tokens`, for tokens that may be used for this many milliseconds. Needs
-    /// [`crate::Feature::TokenTerms`].
-    TokensWithTerm(TokenRequest, u64),
+    /// Replaces `Tokens` from [`crate::Feature::ThrottleOwners`] on.
+    Grants(Box<GrantRequest>),
+    /// Replaces `Allot` from [`crate::Feature::ThrottleOwners`] on.
+    Allotments(AllotmentRequest),
     /// Like `RelayBatch`, unless a letter has a route that is newer than this version. Needs
     /// [`crate::Feature::RouteVersions`].
     RelayIfUnchanged(Box<Batch<Letter>>, RouteVersion),
@@ -126,6 +130,9 @@ pub enum Order {
     EndCopy(QueueId),
     /// Updates a copy of the catalog. Needs [`crate::Feature::CatalogChanges`].
     ShareChanges(Box<CatalogChanges>),
+    /// Ends the ownership of a throttle, and reads a chunk of its history. Needs
+    /// [`crate::Feature::ThrottleOwners`].
+    RecallThrottle(ThrottleId, HistoryCursor),
 }
 
 /// The contents of a [`Return`].
@@ -171,6 +178,11 @@ pub enum ReturnKind {
     Allotted(Vec<Allotment>),
     /// [`CallKind::RelayIfUnchanged`] has stored nothing, and the routes have this version now.
     RoutesChanged(RouteVersion),
+    /// Like `Granted`, for [`CallKind::Grants`]. The group owns a throttle once it has the last
+    /// chunk of its history.
+    Delegated(Vec<Grant>, bool, Vec<(ThrottleId, HistoryChunk)>),
+    /// The result of [`Order::RecallThrottle`].
+    Recalled(HistoryChunk),
 }
 
 /// The part of the catalog that data groups need.
@@ -460,6 +472,7 @@ impl Call {
                 | Order::Activate { .. }
                 | Order::ReadCopy(_)
                 | Order::EndCopy(_)
+                | Order::RecallThrottle(..)
                 | Order::Drop(_) => 0,
             },
             CallKind::Arrive(all) => all.iter().map(|it| of(&it.message)).sum(),
@@ -469,7 +482,9 @@ impl Call {
                 all.items.iter().map(|it| of(&it.message)).sum()
             }
             CallKind::CheckReceipts(_, positions) => size_of_val(positions.as_slice()),
-            CallKind::Tokens(it) | CallKind::TokensWithTerm(it, _) => it.asks.len() * ENTRY_BYTES,
+            CallKind::Tokens(it) => it.asks.len() * ENTRY_BYTES,
+            CallKind::Grants(it) => it.tokens.asks.len() * ENTRY_BYTES,
+            CallKind::Allotments(it) => it.asks.len() * ENTRY_BYTES,
             CallKind::Allot(_, asks) => asks.len() * ENTRY_BYTES,
             CallKind::Deleted(_) | CallKind::RenewLease { .. } => 0,
             CallKind::Settings(it) => it
@@ -514,6 +529,10 @@ impl Return {
     pub fn weight_bytes(&self) -> usize {
         if let ReturnKind::Copied(chunk) = &self.0 {
             chunk.bytes()
+        } else if let ReturnKind::Recalled(chunk) = &self.0 {
+            chunk.fields.len()
+        } else if let ReturnKind::Delegated(_, _, chunks) = &self.0 {
+            chunks.iter().map(|(_, it)| it.fields.len()).sum()
         } else {
             0
         }

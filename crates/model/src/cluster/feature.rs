@@ -115,8 +115,8 @@ features! {
     TimingFaults since 4,
     /// Requests can read a [`crate::manage::shares::ShareReport`].
     DueShares since 4,
-    /// A slow data group can get throttle tokens that last longer.
-    TokenTerms since 4,
+    /// A data group can own a throttle, and its tokens follow its queues and its speed.
+    ThrottleOwners since 4,
 }
 
 impl Feature {

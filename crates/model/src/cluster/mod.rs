@@ -8,6 +8,7 @@ pub mod copy;
 pub mod feature;
 pub mod group;
 pub mod local_routes;
+pub mod throttle;
 
 use crate::{Feature, GroupId};
 use core::fmt;

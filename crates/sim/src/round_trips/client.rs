@@ -67,6 +67,13 @@ impl<'a> Client<'a> {
         self.connection.publish([exchange, key], PERSISTENT, b"m");
     }
 
+    /// Publishes a persistent message with an encoded table of headers.
+    pub(super) fn publish_with_headers(&mut self, queue: &str, headers: &[u8]) {
+        let len = u32::try_from(headers.len()).unwrap_or(0).to_be_bytes();
+        let properties = [&[0x30, 0][..], &len, headers, &[2]].concat();
+        self.connection.publish(["", queue], &properties, b"m");
+    }
+
     pub(super) fn ack(&mut self, delivery_tag: u64) {
         self.connection.send(&basic::Ack {
             delivery_tag,

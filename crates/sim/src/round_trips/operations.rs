@@ -266,11 +266,11 @@ fn delete(client: &mut Client<'_>, name: &str) -> Check {
     })
 }
 
-fn select_confirms(client: &mut Client<'_>) -> Check {
+pub(super) fn select_confirms(client: &mut Client<'_>) -> Check {
     client.call::<confirm::SelectOk>(&confirm::Select { no_wait: false })
 }
 
-pub(super) fn fill(client: &mut Client<'_>, queue: &str, messages: usize) -> Check {
+fn fill(client: &mut Client<'_>, queue: &str, messages: usize) -> Check {
     select_confirms(client)?;
     (0..messages).try_for_each(|_| confirm(client, DEFAULT_EXCHANGE, queue))
 }

@@ -4,17 +4,17 @@ use tanda_model::Millis;
 use tanda_wire::amqp::{Array, ShortStr, Table, TableWriter, Value, basic};
 
 use super::client::Client;
-use super::operations::{CLASSIC, fill};
+use super::operations::{CLASSIC, select_confirms};
 use crate::failure::{Check, Violation};
 use crate::faultless::Latency;
 
 /// A backlog, and the throttle of its consumer.
 #[derive(Clone, Copy, Debug)]
 pub struct ThrottledRun<'a> {
-    /// The throttle's limit.
-    pub max_deliveries: u32,
-    /// The throttle's window.
-    pub window_ms: u32,
+    /// Each is a number of deliveries, and its window in ms.
+    pub limits: &'a [(u32, u32)],
+    /// With more than one, the throttle has a bucket for each.
+    pub tenants: usize,
     /// Each is a round trip between nodes in ms, and the number of messages to receive with it.
     pub phases: &'a [(u64, usize)],
 }
@@ -22,7 +22,17 @@ pub struct ThrottledRun<'a> {
 impl ThrottledRun<'_> {
     /// Returns the times at which the client receives the messages.
     pub(super) fn run(self, client: &mut Client<'_>) -> Result<Vec<Millis>, Violation> {
-        fill(client, CLASSIC, self.phases.iter().map(|it| it.1).sum())?;
+        select_confirms(client)?;
+        let count: usize = self.phases.iter().map(|it| it.1).sum();
+        for tenant in (0..self.tenants).cycle().take(count) {
+            let mut headers = Vec::new();
+            TableWriter::new(&mut headers).value(
+                ShortStr::clip("x-fairness-key"),
+                &Value::text(&tenant.to_string()),
+            );
+            client.publish_with_headers(CLASSIC, &headers);
+            client.receive::<basic::Ack>()?;
+        }
         let mut arrivals = Vec::new();
         for &(round_trip_ms, messages) in self.phases {
             client.cluster.broker.latency = Latency {
@@ -52,16 +62,31 @@ impl ThrottledRun<'_> {
     }
 
     fn arguments(self) -> Vec<u8> {
-        let (mut throttle, mut arguments) = (Vec::new(), Vec::new());
-        let [limit, window] = [self.max_deliveries, self.window_ms].map(|it| Value::I64(it.into()));
+        let mut limits = Vec::new();
+        for &(max, window_ms) in self.limits {
+            let mut limit = Vec::new();
+            TableWriter::new(&mut limit)
+                .value(ShortStr::clip("max_deliveries"), &Value::I64(max.into()))
+                .value(ShortStr::clip("window_ms"), &Value::I64(window_ms.into()));
+            Value::Table(Table::new(&limit).unwrap_or_default()).write(&mut limits);
+        }
+        let mut key = Vec::new();
+        if self.tenants > 1 {
+            Value::text("fairness-key").write(&mut key);
+        }
+        let mut throttle = Vec::new();
         TableWriter::new(&mut throttle)
             .value(ShortStr::clip("name"), &Value::text("api"))
-            .value(ShortStr::clip("max_deliveries"), &limit)
-            .value(ShortStr::clip("window_ms"), &window);
+            .value(ShortStr::clip("key"), &array(&key))
+            .value(ShortStr::clip("limits"), &array(&limits));
         let mut items = Vec::new();
         Value::Table(Table::new(&throttle).unwrap_or_default()).write(&mut items);
-        let list = Value::Array(Array::new(&items).unwrap_or_default());
-        TableWriter::new(&mut arguments).value(ShortStr::clip("x-throttles"), &list);
+        let mut arguments = Vec::new();
+        TableWriter::new(&mut arguments).value(ShortStr::clip("x-throttles"), &array(&items));
         arguments
     }
+}
+
+fn array(items: &[u8]) -> Value<'_> {
+    Value::Array(Array::new(items).unwrap_or_default())
 }

@@ -80,30 +80,40 @@ fn an_added_round_trip_exceeds_the_budget() {
     }
 }
 
-/// Checks every window of a throttle of 10 in 100 ms, and returns the time of each delivery.
-fn throttled(phases: &[(u64, usize)]) -> Vec<u64> {
+/// Checks every window of a throttle, and returns the time of each delivery.
+fn throttled(limits: &[(u32, u32)], tenants: usize, phases: &[(u64, usize)]) -> Vec<u64> {
     let run = ThrottledRun {
-        max_deliveries: 10,
-        window_ms: 100,
+        limits,
+        tenants,
         phases,
     };
     let times = Meter::start(CLUSTER_VERSION).unwrap().consume(run).unwrap();
     let times: Vec<_> = times.iter().map(|it| it.0).collect();
-    for (first, eleventh) in times.iter().zip(times.iter().skip(10)) {
-        assert!(eleventh - first >= 100, "{first} and {eleventh}");
+    for &(max, window_ms) in limits {
+        for (first, next) in times.iter().zip(times.iter().skip(max as usize * tenants)) {
+            assert!(next - first >= u64::from(window_ms), "{first} and {next}");
+        }
     }
     times
 }
 
 #[test]
 fn a_throttle_reaches_nine_tenths_of_its_limit_between_distant_nodes() {
-    let times = throttled(&[(40, 501)]);
-    let took_ms = times[500] - times[200];
-    assert!(took_ms * 9 <= 3_000 * 10, "{times:?}");
+    // Each allows 100 deliveries a second.
+    for (limits, tenants) in [
+        (&[(10, 100)][..], 1),
+        (&[(10, 100), (5_000, 60_000)], 1),
+        (&[(15, 100), (100, 1_000)], 1),
+        (&[(2, 100), (500, 60_000)], 5),
+    ] {
+        let times = throttled(limits, tenants, &[(40, 501)]);
+        let took_ms = times[500] - times[200];
+        assert!(took_ms * 9 <= 3_000 * 10, "{limits:?}: {times:?}");
+    }
 }
 
 /// A group leases messages ahead by its recent commit time, so the node must hold them back.
 #[test]
 fn a_throttle_holds_when_commits_become_faster() {
-    throttled(&[(80, 650), (2, 100), (40, 100)]);
+    throttled(&[(10, 100)], 1, &[(80, 650), (2, 100), (40, 100)]);
 }

@@ -16,7 +16,7 @@ use crate::leader::groups::moves::frozen::{FreezeCheck, Freezer};
 use crate::leader::groups::moves::import::Importer;
 use crate::leader::groups::moves::table::LocalStep;
 use crate::leader::groups::throttle_grants::allotter::Allotter;
-use crate::throttle::term::TERM_MS_MIN;
+use crate::leader::groups::throttle_grants::handover::{Delegator, Owner};
 
 impl Engine {
     /// Tells the meta group's engine about the data groups. Queues move between them by themselves
@@ -131,15 +131,12 @@ impl Engine {
                 sharer!(self).on_lease_request(cx, to, group, is_applying);
                 None
             }
-            CallKind::Tokens(request) => {
-                Some(granting!(self).grant_tokens(cx, request, TERM_MS_MIN))
-            }
-            CallKind::TokensWithTerm(request, term_ms) => {
-                Some(granting!(self).grant_tokens(cx, request, term_ms))
-            }
+            CallKind::Tokens(request) => Some(granting!(self).grant_tokens(cx, request)),
+            CallKind::Grants(request) => Some(Delegator(granting!(self)).on_request(cx, *request)),
             CallKind::Allot(group, asks) => {
-                Some(Allotter(granting!(self)).allot_all(cx, group, &asks))
+                Some(Allotter(granting!(self)).allot_by_group(cx, group, asks))
             }
+            CallKind::Allotments(it) => Some(Allotter(granting!(self)).allot_all(cx, &it)),
         }
     }
 
@@ -185,7 +182,10 @@ impl Engine {
                 let job = departure_sender!(self).on_redrive_relayed(cx, *job, result);
                 self.jobs.push_back(job);
             }
-            CallPurpose::Tokens => granting!(self).on_granted(cx.now, result),
+            CallPurpose::Tokens => Owner(granting!(self)).on_granted(cx, result),
+            CallPurpose::Recall(throttle, from) => {
+                Delegator(granting!(self)).on_recalled(cx, throttle, from, result);
+            }
             CallPurpose::Allotments => granting!(self).on_allotted(cx.now, result),
         }
     }
@@ -255,6 +255,7 @@ impl Engine {
                     ReturnKind::Done
                 }
             },
+            Order::RecallThrottle(id, from) => Owner(granting!(self)).on_recall(cx.now, &id, from),
             Order::Drop(id) => {
                 let frozen = index_of(id).filter(|it| self.core.placement(*it).is_frozen());
                 self.delete_queues(cx, frozen);
@@ -387,6 +388,7 @@ impl Engine {
             mover!(self).run_moves(cx);
             self.run_local_steps(cx);
             granting!(self).run_grantor(cx);
+            Delegator(granting!(self)).run_recalls(cx);
         }
     }
 

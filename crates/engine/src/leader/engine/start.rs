@@ -61,9 +61,13 @@ impl Engine {
         // The log has grown by more than one byte for each page id of earlier runs.
         replica.storage.last_page_id = replica.storage.last_page_id.max(end.0);
         let numbers_used = numbers_used(&replica.config, now, journal);
-        // The tokens that the previous leader granted may still be used.
-        let is_grantor = replica.config.has_groups && replica.config.group.is_meta();
-        let (throttles, granted) = replica.throttles.finish(now, journal.order(), is_grantor);
+        // The tokens that the previous leader granted may still be used, and a deposed owner of a
+        // throttle may still send what it has leased.
+        let may_own = replica
+            .config
+            .supports(tanda_model::Feature::ThrottleOwners);
+        let keeps_open = replica.config.has_groups && (replica.config.group.is_meta() || may_own);
+        let (throttles, granted) = replica.throttles.finish(now, journal.order(), keeps_open);
         let out = &mut Vec::new();
         let cx = &mut Cx { now, journal, out };
         let config = replica.config;

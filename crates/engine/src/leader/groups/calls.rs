@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use tanda_model::cluster::call::{Call, CallKind, Letter, Order, ReturnKind};
+use tanda_model::cluster::throttle::HistoryCursor;
 use tanda_model::dead_letter::relay::Batch;
 use tanda_model::{CALLS, Event, GroupId, GroupReply, Lsn, Millis, QueueId};
 
@@ -36,6 +37,8 @@ pub(crate) enum CallPurpose {
     Redrive(Box<Job>),
     Tokens,
     Allotments,
+    /// A chunk of the history of the throttle with this number.
+    Recall(u32, HistoryCursor),
 }
 
 /// The calls that this engine has sent.

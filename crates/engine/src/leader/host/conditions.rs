@@ -31,7 +31,7 @@ impl Conditions<'_> {
         }
         let mut core = self.core.change();
         core.throttles.tokens.as_mut().map_or(0, |it| {
-            now.until(it.allotments.lead.on_committed(now, batch.leased_at))
+            now.until(it.lead.on_committed(now, batch.leased_at))
         })
     }
 

@@ -253,9 +253,11 @@ impl Requeuer<'_> {
             .core
             .throttles
             .end_permits(cx.now, permits, Outcome::Refunded);
-        self.core
-            .throttles
-            .write_refunded(&mut cx.writer(self.core.store.record_mut()), &mut buckets);
+        self.core.throttles.write_refunded(
+            &mut cx.writer(self.core.store.record_mut()),
+            &mut buckets,
+            1,
+        );
         self.core.throttles.follow_buckets(cx.now, buckets);
         if let Some(consumer) = self.core.consumers.index_of(batch.consumer)
             && let Some((it, own)) = self.core.consumers.with_conn(consumer)

@@ -165,12 +165,12 @@ impl ThrottleGate<'_> {
         let before = scratch.charged.len();
         for wanted in &scratch.wanted {
             let bucket = self.throttles.bucket(wanted.key(&scratch.bytes));
-            self.throttles.reserve(bucket, now);
+            self.throttles.charge(bucket, now, 1);
             self.throttles.buckets.at_mut(bucket).served = index;
             scratch.charged.push(bucket);
         }
         let charged = scratch.charged.get(before..).unwrap_or_default();
-        let permit = self.throttles.permits.grant(charged.iter().copied());
+        let permit = self.throttles.permits.grant(charged.iter().copied(), 1);
         scratch.permits += u32::from(permit != 0);
         for (wanted, bucket) in scratch.wanted.iter().zip(charged) {
             if self.throttles.available(*bucket, now) == 0 {
@@ -235,7 +235,7 @@ impl ThrottleGate<'_> {
         true
     }
 
-    /// A bucket that does not exist can lack capacity: in a data group it has no tokens, and an
+    /// A bucket that does not exist can lack capacity: another group may have its history, or an
     /// overlapping throttle may have used it up. This creates the first such bucket, so that the
     /// message can wait for it.
     fn add_first_missing(&mut self, now: Millis, first: usize, scratch: &mut Scratch) {
@@ -246,8 +246,9 @@ impl ThrottleGate<'_> {
         for wanted in wanted.filter(|it| it.bucket.is_none()) {
             let key = wanted.key(&scratch.bytes);
             let capacity = Capacity::of_missing(self.throttles, key);
-            if self.throttles.tokens.is_some() || capacity.is_some_and(|it| it.available(now) == 0)
-            {
+            if capacity.is_some_and(|it| {
+                self.throttles.lacks_history(it.throttle) || it.available(now) == 0
+            }) {
                 let bucket = self.throttles.bucket(key);
                 wanted.bucket = Some(bucket);
                 return self.throttles.follow_soon(bucket, now);

@@ -7,11 +7,13 @@ use std::collections::BTreeMap;
 
 use tanda_model::cluster::allotment::{Allotment, AllotmentAsk};
 use tanda_model::cluster::call::ReturnKind;
-use tanda_model::{GroupId, Millis, ThrottleLimit};
+use tanda_model::cluster::throttle::AllotmentRequest;
+use tanda_model::{Feature, GroupId, Millis, ThrottleLimit};
 
 use super::{Granting, RETRY_MS};
 use crate::leader::context::Cx;
 use crate::throttle::allotments::ALLOTTED_MAX;
+use crate::throttle::capacity::Capacity;
 use crate::throttle::entry::Throttle;
 use crate::throttle::history::NextAvailable;
 use crate::throttle::term::TERM_MS_MIN;
@@ -24,13 +26,21 @@ const POLL_MS: u64 = 50;
 /// windows. Each such change costs a token up to a window and a few calls.
 const TURN_MS: u64 = 4_000;
 const TURN_WINDOWS: u64 = 8;
+/// Queues that outnumber the tokens take turns with single-use tokens if the window lasts this many
+/// calls. In a shorter window, those turns would cost over a quarter of the rate.
+const WINDOW_CALLS_MIN: u64 = 4;
+/// Polling makes a turn take this long even if calls are faster.
+const CALL_MS_MIN: u64 = 25;
+/// Assumed for a group that does not report the duration of its calls.
+const CALL_MS_DEFAULT: u64 = 125;
 
 /// How many tokens each group wants from each bucket.
 #[derive(Debug, Default)]
 pub(super) struct Demands(BTreeMap<u32, BTreeMap<GroupId, Demand>>);
 
-#[derive(Debug)]
+#[derive(Clone, Copy, Debug)]
 struct Demand {
+    queues: u64,
     tokens: u64,
     until: Millis,
 }
@@ -48,23 +58,37 @@ impl Demands {
 pub(crate) struct Allotter<'a>(pub(crate) Granting<'a>);
 
 impl Allotter<'_> {
-    pub(crate) fn allot_all(
+    /// Answers a group that does not have [`Feature::ThrottleOwners`] yet.
+    pub(crate) fn allot_by_group(
         &mut self,
         cx: &mut Cx<'_>,
         group: GroupId,
-        asks: &[AllotmentAsk],
+        asks: Vec<AllotmentAsk>,
     ) -> ReturnKind {
+        let request = AllotmentRequest {
+            group,
+            asks: asks.into_iter().map(|it| (it, 1)).collect(),
+            call_ms: CALL_MS_DEFAULT,
+        };
+        self.allot_all(cx, &request)
+    }
+
+    pub(crate) fn allot_all(&mut self, cx: &mut Cx<'_>, request: &AllotmentRequest) -> ReturnKind {
         let mut left = ALLOTTED_MAX;
-        let answers = asks.iter().map(|it| self.allot(cx, group, it, &mut left));
+        let answers = request
+            .asks
+            .iter()
+            .map(|(ask, queues)| self.allot(cx, request, ask, *queues, &mut left));
         ReturnKind::Allotted(answers.map(Option::unwrap_or_default).collect())
     }
 
-    /// `None` if the throttle is unknown.
+    /// `None` if the throttle is unknown or has an owner.
     fn allot(
         &mut self,
         cx: &mut Cx<'_>,
-        group: GroupId,
+        request: &AllotmentRequest,
         ask: &AllotmentAsk,
+        queues: u32,
         left: &mut u64,
     ) -> Option<Allotment> {
         // An unknown grant has expired, or has been reopened by this leader and will expire.
@@ -72,15 +96,30 @@ impl Allotter<'_> {
             .held
             .and_then(|it| Some((it, self.0.grantor.open.get(&it.id)?)));
         let (bucket, held) = match old {
-            Some((_, grant)) => (grant.bucket, grant.permits.len() as u64),
+            Some((_, grant)) => (grant.bucket, u64::from(grant.amount)),
             None => (self.0.bucket_of(&ask.ask)?, 0),
         };
         let kept = ask.held.map_or(0, |it| held.min(it.kept.into()));
         let used = ask.held.map_or(0, |it| (held - kept).min(it.used.into()));
+        let demand = Demand {
+            queues: queues.max(1).into(),
+            tokens: ask.ask.tokens.into(),
+            until: cx.now.after_ms(TERM_MS_MIN),
+        };
+        self.0
+            .grantor
+            .demands
+            .0
+            .entry(bucket)
+            .or_default()
+            .insert(request.group, demand);
+        // After a refusal, the only user of a throttle asks for tokens, and becomes the owner.
+        let may_own = self.0.store.config().supports(Feature::ThrottleOwners);
         let limit = (self.0.throttles.of_bucket(bucket))
+            .filter(|it| it.owner().is_none() && !(may_own && it.is_only_for(request.group)))
             .and_then(Throttle::sole_limit)
             .filter(|it| *it == ask.limit);
-        let fair = limit.map(|it| self.fair_count(cx.now, bucket, it, (group, ask.ask.tokens)));
+        let fair = limit.and_then(|it| self.fair_count(cx.now, bucket, it, request));
         let history = &self.0.throttles.buckets.at(bucket).history;
         let taken = history
             .counted(ask.limit, cx.now)
@@ -108,65 +147,88 @@ impl Allotter<'_> {
         })
     }
 
-    /// Notes a group's demand, and returns its part of the limit.
+    /// A group's part of the limit; `None` if the queues must take turns with single-use tokens.
     fn fair_count(
-        &mut self,
+        &self,
         now: Millis,
         bucket: u32,
         limit: ThrottleLimit,
-        (group, tokens): (GroupId, u32),
-    ) -> u64 {
-        let grantor = &mut *self.0.grantor;
-        let demands = grantor.demands.0.entry(bucket).or_default();
-        let (tokens, until) = (tokens.into(), now.after_ms(TERM_MS_MIN));
-        demands.insert(group, Demand { tokens, until });
+        request: &AllotmentRequest,
+    ) -> Option<u64> {
+        let throttles = &*self.0.throttles;
+        let whole = |queues: u32, until| Demand {
+            queues: queues.into(),
+            tokens: limit.max_deliveries,
+            until,
+        };
         // The groups that wait for single-use tokens, and this group's own queues, need a part too.
-        let line = grantor.lines.get(&bucket).into_iter().flatten();
+        let line = throttles.lines.recent(now, bucket);
+        let mut wanted: BTreeMap<_, _> = line
+            .map(|it| (it.group, whole(it.queues, it.waits_until)))
+            .collect();
         // Messages that leave capacity unused wait for a consumer, and not for a token.
-        let has_waiters = !self.0.throttles.buckets.at(bucket).waiters.is_empty()
-            && self.0.throttles.available(bucket, now) == 0;
-        let others = (line.filter(|it| now < it.until).map(|it| it.group))
-            .chain(has_waiters.then_some(GroupId::META));
-        let mut wanted: BTreeMap<_, _> = others.map(|it| (it, limit.max_deliveries)).collect();
-        let current = demands
-            .iter()
-            .filter(|(_, it)| now < it.until && it.tokens > 0);
-        wanted.extend(current.map(|(group, it)| (*group, it.tokens)));
+        let own = throttles.buckets.at(bucket).waiting_queues();
+        if own > 0 && throttles.available(bucket, now) == 0 {
+            wanted.insert(GroupId::META, whole(own, Millis::NEVER));
+        }
+        let demands = self.0.grantor.demands.0.get(&bucket)?;
+        wanted.extend(
+            demands
+                .iter()
+                .filter(|(_, it)| now < it.until && it.tokens > 0),
+        );
+        if wanted.values().map(|it| it.queues).sum::<u64>() > limit.max_deliveries {
+            let calls = limit.window_ms / request.call_ms.max(CALL_MS_MIN);
+            if wanted.len() > 1 && calls >= WINDOW_CALLS_MIN {
+                return None;
+            }
+            // A group with few queues would get no token.
+            wanted.values_mut().for_each(|it| it.queues = 1);
+        }
+        wanted.retain(|_, it| now < it.until);
         let turn = now.0 / (TURN_MS + TURN_WINDOWS * limit.window_ms);
-        let part = divide(limit.max_deliveries, wanted, turn).find(|(to, _)| *to == group);
-        part.map_or(0, |(_, part)| part.min(tokens))
+        let part = divide(limit.max_deliveries, wanted, turn).find(|it| it.0 == request.group);
+        Some(
+            part.map_or(0, |it| it.1)
+                .min(demands.get(&request.group)?.tokens),
+        )
     }
 
     /// The time until the bucket may have another token.
     fn wait_ms(&self, now: Millis, bucket: u32) -> u64 {
         let throttles = &self.0.throttles;
         let live = throttles.buckets.live(bucket);
-        match live.map(|_| throttles.next_available(bucket, now)) {
+        match live
+            .and_then(|_| Capacity::of_bucket(throttles, bucket))
+            .map(|it| it.next_available(now))
+        {
             Some(NextAvailable::At(at)) => now.until(at).clamp(RETRY_MS, RENEW_MS),
             Some(NextAvailable::Now | NextAvailable::OnRelease) | None => POLL_MS,
         }
     }
 }
 
-/// Divides `total` with max-min fairness. `turn` selects the groups that get the remainder.
+/// Divides `total` among queues with max-min fairness. `turn` selects the groups that get the
+/// remainder.
 fn divide(
     total: u64,
-    wanted: BTreeMap<GroupId, u64>,
+    wanted: BTreeMap<GroupId, Demand>,
     turn: u64,
 ) -> impl Iterator<Item = (GroupId, u64)> {
     let (count, mut groups) = (wanted.len() as u64, Vec::from_iter(wanted));
     groups.rotate_left(usize::try_from(turn % count.max(1)).unwrap_or(0));
-    // With more groups than tokens, the larger demands would never get a turn.
-    if count <= total {
-        groups.sort_by_key(|(_, wanted)| *wanted);
-    }
     let mut left = total;
-    (1..=count)
-        .rev()
-        .zip(groups)
-        .map(move |(sharers, (group, wanted))| {
-            let part = wanted.min(left.div_ceil(sharers));
-            left -= part;
-            (group, part)
-        })
+    let mut queues: u64 = groups.iter().map(|(_, it)| it.queues).sum();
+    (0..count).map(move |_| {
+        // A demand below its share goes first, so that the others get the rest of that share.
+        let is_met = |it: &Demand| it.tokens <= left.saturating_mul(it.queues) / queues;
+        let next = groups.iter().position(|(_, it)| is_met(it));
+        let (group, it) = groups.remove(next.unwrap_or(0));
+        let part = it
+            .tokens
+            .min(left.saturating_mul(it.queues).div_ceil(queues));
+        left -= part;
+        queues -= it.queues;
+        (group, part)
+    })
 }

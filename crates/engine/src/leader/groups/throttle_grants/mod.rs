@@ -1,25 +1,29 @@
-//! The meta group holds the history of every throttle, and grants tokens to the data groups.
+//! The meta group holds the history of the throttles that groups share, and grants them tokens.
 //!
-//! A token is a permit that stays open until its group reports whether it was used. It counts from
-//! the grant until one window after the report, so no window can hold too many deliveries.
+//! A grant is a permit for an amount, and stays open until its group reports how much it has used.
+//! That part counts until one window after the report, so no window can hold too many deliveries.
 
 pub(crate) mod allotter;
+pub(crate) mod handover;
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 
-use tanda_model::cluster::call::{Ask, CallKind, Grant, ReturnKind, TokenRequest};
+use tanda_model::cluster::call::{Ask, Grant, ReturnKind, TokenRequest};
+use tanda_model::cluster::throttle::GrantRequest;
 use tanda_model::{Feature, GroupId, KeyPart, Millis, ThrottleSpec};
 
 use self::allotter::Demands;
+use self::handover::Recalls;
 use super::calls::{CallPurpose, Calls};
 use crate::leader::context::Cx;
 use crate::leader::store::QueueStore;
 use crate::leader::store::shared_changes::SharedKey;
 use crate::throttle::buckets::BucketKey;
+use crate::throttle::capacity::Capacity;
 use crate::throttle::history::NextAvailable;
-use crate::throttle::permits::Outcome;
 use crate::throttle::registry::Throttles;
 use crate::throttle::term::{TERM_MS_MAX, TERM_MS_MIN};
+use crate::throttle::tokens::Tokens;
 
 /// After this part of its term, no token can be used or sent any more, even on a slower clock.
 const OPEN_PERCENT: u64 = 210;
@@ -28,8 +32,6 @@ const SWEEP_MS: u64 = 2_100;
 const RETRY_MS: u64 = 10;
 /// How late a group may ask again without losing its turn.
 const TURN_MS: u64 = 200;
-/// The tokens that one request may get.
-const TOKENS_MAX: u32 = 64 << 10;
 
 #[derive(Debug, Default)]
 pub(crate) struct Grantor {
@@ -39,56 +41,37 @@ pub(crate) struct Grantor {
     /// The end and the id of each.
     ends: BTreeSet<(Millis, u64)>,
     next_id: u64,
-    /// The groups that wait for a bucket, in order.
-    lines: BTreeMap<u32, VecDeque<Turn>>,
+    recalls: Recalls,
     demands: Demands,
     sweep_at: Millis,
+    /// Lines keep their buckets, so they need a sweep even if no request arrives.
+    has_lines: bool,
 }
 
 #[derive(Debug)]
 struct OpenGrant {
     bucket: u32,
     ends_at: Millis,
-    permits: Vec<u32>,
+    amount: u32,
+    permit: u32,
 }
 
-/// The group that asks for tokens, and their term.
+/// The group that asks for tokens, its waiting queues, and the term.
 #[derive(Clone, Copy)]
 struct Requester {
     group: GroupId,
+    queues: u32,
     term_ms: u64,
-}
-
-/// A group's place in a line, which it loses unless it asks again before `until`.
-#[derive(Debug)]
-struct Turn {
-    group: GroupId,
-    until: Millis,
 }
 
 impl Grantor {
     pub(crate) fn next_time(&self) -> Option<Millis> {
-        self.ends.first().map(|(at, _)| *at)
-    }
-
-    /// Whether a group that would have to wait for `wait_ms` gets tokens now. Otherwise it keeps
-    /// its place in the bucket's line.
-    fn take_turn(&mut self, now: Millis, bucket: u32, requester: Requester, wait_ms: u64) -> bool {
-        let Requester { group, term_ms } = requester;
-        let line = self.lines.entry(bucket).or_default();
-        line.retain(|it| now < it.until);
-        let is_served = wait_ms == 0 && line.front().is_none_or(|it| it.group == group);
-        // A slow group also needs longer to ask again.
-        let until = now.after_ms(wait_ms.saturating_add(TURN_MS + term_ms - TERM_MS_MIN));
-        match line.iter_mut().find(|it| it.group == group) {
-            _ if is_served => _ = line.pop_front(),
-            Some(turn) => turn.until = until,
-            None => line.push_back(Turn { group, until }),
-        }
-        if line.is_empty() {
-            self.lines.remove(&bucket);
-        }
-        is_served
+        let end = self.ends.first().map(|(at, _)| *at);
+        let sweep = self.has_lines.then_some(self.sweep_at);
+        [end, sweep, self.recalls.next_time()]
+            .into_iter()
+            .flatten()
+            .min()
     }
 
     /// The names and keys that other data groups declare.
@@ -111,50 +94,72 @@ pub(crate) struct Granting<'a> {
 impl Granting<'_> {
     /// Reopens the grants that the previous leader had not ended.
     pub(crate) fn start_tokens(&mut self, cx: &mut Cx<'_>, granted: Vec<(u32, u64)>) {
-        for (bucket, count) in granted {
+        for &(bucket, count) in &granted {
             self.open_grant(
                 cx,
                 bucket,
                 u32::try_from(count).unwrap_or(u32::MAX),
                 self.throttles.term_ms_max,
             );
-            self.throttles
-                .buckets
-                .change(bucket, crate::throttle::history::History::refund);
+            self.throttles.buckets.change(bucket, |it| it.refund(1));
         }
         if self.store.is_data_group() {
-            self.throttles.tokens = Some(Box::default());
+            let mut tokens = Box::<Tokens>::default();
+            for (bucket, count) in granted {
+                *tokens.inherited.entry(bucket).or_default() += count;
+            }
+            self.throttles.tokens = Some(tokens);
         }
     }
 
-    pub(crate) fn grant_tokens(
-        &mut self,
-        cx: &mut Cx<'_>,
-        request: TokenRequest,
-        term_ms: u64,
-    ) -> ReturnKind {
-        let term_ms = term_ms.clamp(TERM_MS_MIN, TERM_MS_MAX);
-        let group = request.group;
-        if let Some(declared) = request.declared {
-            self.redeclare(cx.now, group, declared);
+    /// Answers a group that does not have [`Feature::ThrottleOwners`] yet.
+    pub(crate) fn grant_tokens(&mut self, cx: &mut Cx<'_>, mut tokens: TokenRequest) -> ReturnKind {
+        let is_unknown = self.take_reports(cx, &mut tokens);
+        let request = GrantRequest {
+            tokens,
+            ..GrantRequest::default()
+        };
+        ReturnKind::Granted(self.grant_all(cx, &request), is_unknown)
+    }
+
+    /// Applies the declarations and reports. Returns whether the group must declare again.
+    fn take_reports(&mut self, cx: &mut Cx<'_>, request: &mut TokenRequest) -> bool {
+        if let Some(declared) = request.declared.take() {
+            self.redeclare(cx.now, request.group, declared);
         }
-        for (id, used) in request.reports {
+        for (id, used) in request.reports.drain(..) {
             self.end_grant(cx, id, used);
         }
         // A late request of the group's former leader may have replaced its declarations.
-        let is_unknown = !self.grantor.declared.contains_key(&group)
-            || request.asks.iter().any(|it| self.declared(it).is_none());
-        let mut left = TOKENS_MAX;
-        let asks = request.asks.iter();
-        let grants = asks
-            .map(|ask| self.grant(cx, Requester { group, term_ms }, ask, &mut left))
-            .collect();
-        ReturnKind::Granted(grants, is_unknown)
+        let is_known = |ask| {
+            let throttle = self.declared(ask).and_then(|at| self.throttles.at(at));
+            throttle.is_some_and(|it| it.remote.contains(&request.group))
+        };
+        !self.grantor.declared.contains_key(&request.group) || !request.asks.iter().all(is_known)
+    }
+
+    fn grant_all(&mut self, cx: &mut Cx<'_>, request: &GrantRequest) -> Vec<Grant> {
+        let group = request.tokens.group;
+        let term_ms = request.term_ms.clamp(TERM_MS_MIN, TERM_MS_MAX);
+        let queues = request.queues.iter().copied().chain(core::iter::repeat(1));
+        let grants = request.tokens.asks.iter().zip(queues).map(|(ask, queues)| {
+            let grant = self.grant(
+                cx,
+                Requester {
+                    group,
+                    queues,
+                    term_ms,
+                },
+                ask,
+            );
+            grant.unwrap_or(Grant::Wait { ms: RETRY_MS })
+        });
+        grants.collect()
     }
 
     fn redeclare(&mut self, now: Millis, group: GroupId, declared: Vec<ThrottleSpec>) {
         for spec in &declared {
-            self.throttles.declare_remote(spec, now);
+            self.throttles.declare_remote(group, spec, now);
         }
         let names = |all: &[ThrottleSpec]| -> Vec<_> {
             all.iter()
@@ -164,45 +169,67 @@ impl Granting<'_> {
         let new = names(&declared);
         let old = self.grantor.declared.insert(group, declared);
         for spec in old.iter().flatten() {
-            self.throttles.withdraw_remote(spec, now);
+            self.throttles.withdraw_remote(group, spec, now);
         }
         if names(&old.unwrap_or_default()) != new {
             self.store.shared_mut().add(SharedKey::Throttles);
         }
     }
 
-    fn grant(&mut self, cx: &mut Cx<'_>, requester: Requester, ask: &Ask, left: &mut u32) -> Grant {
-        let Some(bucket) = (*left > 0).then(|| self.bucket_of(ask)).flatten() else {
-            return Grant::Wait { ms: RETRY_MS };
-        };
-        let (now, throttles) = (cx.now, &mut self.throttles);
-        let wait_ms = match throttles.next_available(bucket, now) {
-            NextAvailable::Now => 0,
+    /// `None` if the throttle is unknown or has an owner.
+    fn grant(&mut self, cx: &mut Cx<'_>, requester: Requester, ask: &Ask) -> Option<Grant> {
+        let Requester {
+            group,
+            queues,
+            term_ms,
+        } = requester;
+        let now = cx.now;
+        let bucket = self.bucket_of(ask)?;
+        let capacity = Capacity::of_bucket(self.throttles, bucket)?;
+        let available = u32::try_from(capacity.available(now)).unwrap_or(u32::MAX);
+        let ms = match capacity.next_available(now) {
             NextAvailable::At(at) => now.until(at),
-            NextAvailable::OnRelease => RETRY_MS,
+            NextAvailable::Now | NextAvailable::OnRelease => RETRY_MS,
         };
-        if !self.grantor.take_turn(now, bucket, requester, wait_ms) {
-            throttles.follow(bucket, now);
-            let ms = if wait_ms == 0 { RETRY_MS } else { wait_ms };
-            return Grant::Wait { ms };
+        let count = ask.tokens.min(available);
+        let lines = &mut self.throttles.lines;
+        let waits = count == 0 || lines.yields_until(now, bucket, group).is_some();
+        if waits {
+            // A slow group also needs longer to ask again.
+            lines.wait(
+                bucket,
+                group,
+                now.after_ms(ms).after_ms(TURN_MS + term_ms - TERM_MS_MIN),
+            );
         }
-        let available = u32::try_from(throttles.available(bucket, now)).unwrap_or(u32::MAX);
-        let count = ask.tokens.min(available).min(*left);
-        *left -= count;
-        let id = self.open_grant(cx, bucket, count, requester.term_ms);
-        Grant::Tokens { id, count }
+        lines.set_queues(bucket, group, queues);
+        lines.set_queues(
+            bucket,
+            GroupId::META,
+            self.throttles.buckets.at(bucket).waiting_queues(),
+        );
+        if waits {
+            self.throttles.follow(bucket, now);
+            return Some(Grant::Wait { ms });
+        }
+        lines.on_served(now, bucket, group, count);
+        let id = self.open_grant(cx, bucket, count, term_ms);
+        Some(Grant::Tokens { id, count })
     }
 
     /// The throttle of an ask; `None` if no data group is known to declare it.
     fn declared(&self, ask: &Ask) -> Option<u32> {
         let throttles = &self.throttles;
-        let is_declared = |at: &u32| throttles.at(*at).is_some_and(|it| it.remote > 0);
+        let is_declared = |at: &u32| throttles.at(*at).is_some_and(|it| !it.remote.is_empty());
         throttles.find(&ask.name, &ask.key).filter(is_declared)
     }
 
-    /// Finds or creates the bucket of a declared throttle.
+    /// Finds or creates the bucket of a declared throttle that has no owner.
     fn bucket_of(&mut self, ask: &Ask) -> Option<u32> {
         let throttle = self.declared(ask)?;
+        if self.throttles.lacks_history(self.throttles.at(throttle)?) {
+            return None;
+        }
         Some(self.throttles.bucket(BucketKey {
             throttle,
             shared: ask.shared,
@@ -210,22 +237,17 @@ impl Granting<'_> {
         }))
     }
 
-    /// Logs tokens as charged, and returns the id of their grant.
-    fn open_grant(&mut self, cx: &mut Cx<'_>, bucket: u32, count: u32, term_ms: u64) -> u64 {
+    /// Logs an amount as charged, and returns the id of its grant.
+    fn open_grant(&mut self, cx: &mut Cx<'_>, bucket: u32, amount: u32, term_ms: u64) -> u64 {
         if term_ms > self.throttles.term_ms_max {
             self.throttles
                 .write_term(&mut cx.writer(self.store.record_mut()), term_ms);
         }
-        let mut take = |_| {
-            self.throttles.reserve(bucket, cx.now);
-            self.throttles.permits.grant([bucket].into_iter())
-        };
-        let permits: Vec<_> = (0..count).map(&mut take).collect();
-        let (log, charged) = (
-            &mut cx.writer(self.store.record_mut()),
-            &mut vec![bucket; permits.len()],
-        );
-        self.throttles.write_charges(log, charged, count);
+        self.throttles.reserve(bucket, cx.now, amount);
+        let permit = self.throttles.permits.grant([bucket].into_iter(), amount);
+        let log = &mut cx.writer(self.store.record_mut());
+        self.throttles
+            .write_amounts(log, &mut vec![bucket], amount, 1);
         self.throttles.follow(bucket, cx.now);
         // A report that was meant for an earlier leader must match no grant.
         let grantor = &mut self.grantor;
@@ -238,39 +260,54 @@ impl Granting<'_> {
             OpenGrant {
                 bucket,
                 ends_at,
-                permits,
+                amount,
+                permit,
             },
         );
         id
     }
 
     fn end_grant(&mut self, cx: &mut Cx<'_>, id: u64, used: u32) {
-        let Some(OpenGrant {
-            permits, ends_at, ..
-        }) = self.grantor.open.remove(&id)
-        else {
+        let Some(grant) = self.grantor.open.remove(&id) else {
             return;
         };
-        self.grantor.ends.remove(&(ends_at, id));
-        let (throttles, mut permits) = (&mut self.throttles, permits.into_iter());
-        let sent = permits.by_ref().take(used as usize);
-        let mut buckets = throttles.end_permits(cx.now, sent, Outcome::Sent);
-        let mut unused = throttles.end_permits(cx.now, permits, Outcome::Refunded);
-        throttles.write_refunded(&mut cx.writer(self.store.record_mut()), &mut unused);
-        buckets.append(&mut unused);
-        throttles.follow_buckets(cx.now, buckets);
+        self.grantor.ends.remove(&(grant.ends_at, id));
+        let throttles = &mut *self.throttles;
+        let used = used.min(grant.amount);
+        throttles.permits.finish(grant.permit, &mut Vec::new());
+        throttles.permits.on_release(cx.now);
+        throttles
+            .buckets
+            .change(grant.bucket, |it| it.refund(grant.amount.into()));
+        if used > 0 {
+            throttles.add(grant.bucket, cx.now, used.into());
+        }
+        let log = &mut cx.writer(self.store.record_mut());
+        throttles.write_refunded(log, &mut [grant.bucket], grant.amount - used);
+        throttles.follow(grant.bucket, cx.now);
     }
 
-    pub(crate) fn run_grantor(&mut self, cx: &mut Cx<'_>) {
+    fn expire_grants(&mut self, cx: &mut Cx<'_>) {
         while let Some(&(ends_at, id)) = self.grantor.ends.first()
             && ends_at <= cx.now
         {
+            // A data group has only inherited grants, which all end together.
+            if let Some(tokens) = &mut self.throttles.tokens {
+                tokens.inherited.clear();
+            }
             self.end_grant(cx, id, u32::MAX);
         }
+    }
+
+    pub(crate) fn run_grantor(&mut self, cx: &mut Cx<'_>) {
+        self.expire_grants(cx);
+        self.grantor.has_lines = !self.throttles.lines.is_empty();
         let grantor = &mut self.grantor;
         if grantor.sweep_at <= cx.now {
             grantor.sweep_at = cx.now.after_ms(SWEEP_MS);
-            (grantor.lines).retain(|_, line| line.iter().any(|it| cx.now < it.until));
+            for bucket in self.throttles.lines.expire(cx.now) {
+                self.throttles.follow_soon(bucket, cx.now);
+            }
             grantor.demands.expire(cx.now);
             // The next leader must wait only for the rest of the longest grant.
             let left_ms = grantor.ends.last().map_or(0, |(at, _)| cx.now.until(*at));
@@ -283,21 +320,17 @@ impl Granting<'_> {
     }
 
     pub(crate) fn run_tokens(&mut self, cx: &mut Cx<'_>) {
-        if let Some(request) = self
-            .throttles
-            .take_token_request(cx.now, self.store.config().group)
-        {
-            self.calls
-                .call(cx, GroupId::META, request, CallPurpose::Tokens);
-        }
+        self.expire_grants(cx);
         let config = self.store.config();
         if let Some(tokens) = &mut self.throttles.tokens {
-            tokens.has_terms = config.supports(Feature::TokenTerms);
+            tokens.may_own = config.supports(Feature::ThrottleOwners);
             tokens.allotments.are_supported = config.supports(Feature::Allotments);
         }
-        let asks = self.throttles.take_allotment_asks(cx.now);
-        if !asks.is_empty() {
-            let call = CallKind::Allot(config.group, asks);
+        if let Some(call) = self.throttles.take_token_request(cx.now, config.group) {
+            self.calls
+                .call(cx, GroupId::META, call, CallPurpose::Tokens);
+        }
+        if let Some(call) = self.throttles.take_allotment_request(cx.now, config.group) {
             self.calls
                 .call(cx, GroupId::META, call, CallPurpose::Allotments);
         }
@@ -310,16 +343,6 @@ impl Granting<'_> {
             Vec::new()
         };
         self.throttles.on_allotted(now, answers);
-        self.store.agenda_mut().gets.on_tokens();
-    }
-
-    pub(crate) fn on_granted(&mut self, now: Millis, result: Option<ReturnKind>) {
-        let answer = if let Some(ReturnKind::Granted(grants, is_unknown)) = result {
-            Some((grants, is_unknown))
-        } else {
-            None
-        };
-        self.throttles.on_granted(now, answer);
         self.store.agenda_mut().gets.on_tokens();
     }
 }

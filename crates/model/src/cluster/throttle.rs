@@ -1,0 +1,59 @@
+//! The calls about throttles that need [`crate::Feature::ThrottleOwners`].
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use crate::cluster::allotment::AllotmentAsk;
+use crate::cluster::call::TokenRequest;
+use crate::{GroupId, KeyPart};
+
+/// A request for tokens, which the meta group may answer by handing over their throttle.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct GrantRequest {
+    /// The declarations, reports and asks.
+    pub tokens: TokenRequest,
+    /// The time for which the tokens may be used.
+    pub term_ms: u64,
+    /// For each ask, the number of queues that wait for its bucket.
+    pub queues: Vec<u32>,
+    /// The histories of which the group has received a part.
+    pub cursors: Vec<(ThrottleId, HistoryCursor)>,
+}
+
+/// A request for allotments.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct AllotmentRequest {
+    /// The requesting group.
+    pub group: GroupId,
+    /// Each ask, and the number of queues that wait for its bucket.
+    pub asks: Vec<(AllotmentAsk, u32)>,
+    /// The recent duration of the group's calls.
+    pub call_ms: u64,
+}
+
+/// Identifies a throttle in every group.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct ThrottleId {
+    /// The qualified name.
+    pub name: String,
+    /// The definition of the key.
+    pub key: Vec<KeyPart>,
+}
+
+/// A position among the buckets of one leader. Any other leader begins at its first bucket.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HistoryCursor {
+    /// The epoch of that leader.
+    pub epoch: u64,
+    /// The next bucket to read.
+    pub bucket: u32,
+}
+
+/// A part of a throttle's history.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HistoryChunk {
+    /// The fields of a *merged* record; empty if the chunk has no bucket.
+    pub fields: Bytes,
+    /// Where the next chunk begins; `None` in the last.
+    pub next: Option<HistoryCursor>,
+}
