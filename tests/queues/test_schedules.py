@@ -263,4 +263,5 @@ def test_a_schedule_that_is_sent_back_names_the_same_weight(start_broker: Start)
     for message in ({}, {"weight": 1}):
         broker.api("PUT", path, {**YEARLY, "message": message})
         broker.api("PUT", path, {**YEARLY, "message": broker.api("GET", path)["message"]})
-        assert broker.api("GET", path)["message"]["weight"] == message.get("weight")
+        stored = broker.api("GET", path)["message"]
+        assert (stored["weight"], "keeps_weight" in stored) == (1, not message)

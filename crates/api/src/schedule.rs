@@ -39,8 +39,11 @@ pub struct ScheduleMessage {
     pub headers: Map<String, Value>,
     pub content_type: Option<String>,
     pub ttl_ms: Option<u64>,
-    /// Null leaves the weight of the fairness key unchanged.
+    /// Null leaves the weight of the fairness key unchanged; a response then has 1.
     pub weight: Option<u32>,
+    /// The schedule names no weight. A `weight` of 1 then counts as none.
+    #[serde(skip_serializing_if = "core::ops::Not::not")]
+    pub keeps_weight: bool,
     pub priority: u8,
 }
 

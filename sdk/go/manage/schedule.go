@@ -35,6 +35,7 @@ type ScheduledMessage struct {
 	TTL         time.Duration
 	Weight      uint32 // 0 leaves the weight of the fairness key unchanged.
 	Priority    uint8
+	KeepsWeight bool // The schedule names no weight. A Weight of 1 then counts as none.
 }
 
 // Schedule is a schedule and its state.
@@ -85,6 +86,7 @@ type messageJSON struct {
 	TTLMS       int64          `json:"ttl_ms,omitempty"`
 	Weight      uint32         `json:"weight,omitempty"`
 	Priority    uint8          `json:"priority,omitempty"`
+	KeepsWeight bool           `json:"keeps_weight,omitempty"`
 }
 
 func (s ScheduleSpec) request() specJSON {
@@ -95,6 +97,7 @@ func (s ScheduleSpec) request() specJSON {
 		Message: messageJSON{
 			Payload: base64.StdEncoding.EncodeToString(m.Payload), Encoding: "base64", FairnessKey: m.FairnessKey,
 			Headers: m.Headers, ContentType: m.ContentType, TTLMS: ms(m.TTL), Weight: m.Weight, Priority: m.Priority,
+			KeepsWeight: m.KeepsWeight,
 		},
 	}
 }
@@ -108,7 +111,7 @@ func (s specJSON) spec() (ScheduleSpec, error) {
 		CatchUp: duration(s.CatchUpMS), IDHeader: s.IDHeader, Paused: s.Paused,
 		Message: ScheduledMessage{
 			Payload: payload, FairnessKey: m.FairnessKey, Headers: m.Headers, ContentType: m.ContentType,
-			TTL: duration(m.TTLMS), Weight: m.Weight, Priority: m.Priority,
+			TTL: duration(m.TTLMS), Weight: m.Weight, Priority: m.Priority, KeepsWeight: m.KeepsWeight,
 		},
 	}, err
 }

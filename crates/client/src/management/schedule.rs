@@ -53,6 +53,9 @@ pub struct ScheduledMessage {
     pub ttl_ms: Option<u64>,
     /// The weight of the fairness key; `None` leaves it unchanged.
     pub weight: Option<u32>,
+    /// The schedule names no weight. A `weight` of 1 then counts as none.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub keeps_weight: bool,
     /// Higher priorities are delivered first.
     pub priority: u8,
 }
@@ -142,6 +145,7 @@ impl ScheduleSpec {
     /// Sets the weight of the message's fairness key.
     pub const fn weight(mut self, weight: u32) -> Self {
         self.message.weight = Some(weight);
+        self.message.keeps_weight = false;
         self
     }
 

@@ -161,6 +161,9 @@ fn read_message(mut entry: Entry) -> Result<ScheduledMessage, String> {
         ));
     }
     let weight: Option<std::num::NonZeroU32> = number(&mut entry, "weight", "a positive integer")?;
+    // Responses have always had a number, and a schedule that is sent back must stay unchanged.
+    let keeps_weight = entry.flag("keeps_weight")? == Some(true);
+    let weight = weight.filter(|it| it.get() > 1 || !keeps_weight);
     let message = ScheduledMessage {
         fairness_key: fairness_key(entry.text_or("fairness_key", "")?, &headers)?,
         weight: weight.map_or(0, u32::from),
@@ -242,7 +245,8 @@ pub(crate) fn to_json(report: &ScheduleReport) -> api::ScheduleSpec {
                 .unwrap_or_default(),
             content_type: message.content_type.clone(),
             ttl_ms: message.ttl_ms,
-            weight: Some(message.weight).filter(|it| *it > 0),
+            weight: Some(message.weight.max(1)),
+            keeps_weight: message.weight == 0,
             priority: message.priority,
         },
     }

@@ -154,8 +154,9 @@ export interface ScheduledMessage {
   headers: Record<string, unknown>;
   contentType: string | null;
   ttlMs: number | null;
-  /** Null leaves the weight of the fairness key unchanged. */
-  weight: number | null;
+  weight: number;
+  /** The schedule names no weight, so its key keeps its own. A `weight` of 1 then counts as none. */
+  keepsWeight?: boolean;
   priority: number;
 }
 

@@ -127,7 +127,7 @@ function Message({ schedule }: { schedule?: Schedule }) {
           type="number"
           label="Weight"
           hint="If empty, the tenant keeps its weight."
-          initial={it?.weight ?? ""}
+          initial={it?.keeps_weight ? "" : (it?.weight ?? "")}
         />
         <Input name="priority" type="number" label="Priority" initial={it?.priority ?? 0} />
       </div>

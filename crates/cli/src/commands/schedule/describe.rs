@@ -46,7 +46,13 @@ pub(super) fn all(out: &mut Output, schedule: &Schedule) -> Result<(), Failure> 
         ("catch-up", spec.catch_up_ms.map(exact)),
         ("id header", spec.id_header.clone()),
         ("fairness key", text(&message.fairness_key)),
-        ("weight", message.weight.map(|it| it.to_string())),
+        (
+            "weight",
+            message
+                .weight
+                .filter(|_| !message.keeps_weight)
+                .map(|it| it.to_string()),
+        ),
         (
             "priority",
             (message.priority > 0).then(|| message.priority.to_string()),

@@ -99,6 +99,7 @@ pub(super) async fn run(args: SetArgs, target: Target) -> Result<(), Failure> {
             content_type: args.content_type,
             ttl_ms: args.ttl,
             weight: args.weight,
+            keeps_weight: false,
             priority: args.priority.unwrap_or(0),
         },
     });

@@ -20,9 +20,10 @@ class ScheduledMessage:
     headers: Mapping[str, Any] = field(repr=False)
     content_type: str | None
     ttl: timedelta | None
-    weight: int | None
-    """None leaves the weight of the fairness key unchanged."""
+    weight: int
     priority: int
+    keeps_weight: bool = False
+    """The schedule names no weight, so its key keeps its own. `weight` is then 1."""
 
 
 @dataclass(frozen=True)
@@ -119,6 +120,7 @@ def _decode_message(body: Any) -> ScheduledMessage:
         content_type=body["content_type"],
         ttl=_duration(body["ttl_ms"]),
         weight=body["weight"],
+        keeps_weight=body.get("keeps_weight", False),
         priority=body["priority"],
     )
 
