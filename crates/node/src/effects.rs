@@ -19,8 +19,10 @@ use tanda_model::{
     AdminReply, ConnId, DeliveryBatch, Event, KvReply, Lsn, Output, QueueEvent, SubId, VhostId,
     WatchEvent, manage,
 };
+use tanda_wal::Disk;
 
 pub use self::size::event_bytes;
+use crate::Store;
 
 /// Fixed seeds: the map is never iterated, its keys are the broker's own numbers.
 const SEEDS: [u64; 4] = [
@@ -224,6 +226,20 @@ pub(crate) struct Floors {
 }
 
 impl Floors {
+/// On a single node, this writes the step's deliveries to their journal.
+#[inline]
+pub(crate) fn after_step<D: Disk>(store: &mut Store<D>, settled: Lsn, end: Lsn) -> Self {
+        let (for_all, for_ordered) = match store.entries {
+            Some(_) => (end, end),
+            None => (Lsn::ZERO, store.delivery_journal.write(settled, end)),
+        };
+        let is_applied = (store.entries.as_ref()).is_some_and(|it| it.applied() == it.last());
+        Self {
+            for_all,
+            for_ordered,
+            is_applied,
+        }}
+
     #[inline]
     pub(crate) fn position_of(&self, output: &Output) -> Lsn {
         if is_ordered(&output.event) {

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use tanda_engine::{Engine, Journal, Replica};
 use tanda_model::{
-    ConnId, ConnRequest, Event, Lsn, Millis, Output, PublishBatch, ReplayError, Request,
+    ConnId, ConnRequest, Event, Millis, Output, PublishBatch, ReplayError, Request,
     SubRequest, WallOffset,
 };
 use tanda_wal::{Disk, FlushJob, FlushOutcome};
@@ -461,16 +461,7 @@ impl<D: Disk> Node<D> {
         }
         let (settled, end) = (self.store.settled(), self.store.end());
         self.tables.take_from(&mut self.engine, end, settled);
-        let (for_all, for_ordered) = match self.store.entries {
-            Some(_) => (end, end),
-            None => (Lsn::ZERO, self.store.delivery_journal.write(settled, end)),
-        };
-        let is_applied = (self.store.entries.as_ref()).is_some_and(|it| it.applied() == it.last());
-        let floors = Floors {
-            for_all,
-            for_ordered,
-            is_applied,
-        };
+let floors = Floors::after_step(&mut self.store, settled, end);
         let mut outputs = core::mem::take(&mut self.outputs);
         for mut output in outputs.drain(..) {
             output.after = floors.position_of(&output);
