@@ -226,9 +226,9 @@ pub(crate) struct Floors {
 }
 
 impl Floors {
-/// On a single node, this writes the step's deliveries to their journal.
-#[inline]
-pub(crate) fn after_step<D: Disk>(store: &mut Store<D>, settled: Lsn, end: Lsn) -> Self {
+    /// On a single node, this writes the step's deliveries to their journal.
+    #[inline]
+    pub(crate) fn after_step<D: Disk>(store: &mut Store<D>, settled: Lsn, end: Lsn) -> Self {
         let (for_all, for_ordered) = match store.entries {
             Some(_) => (end, end),
             None => (Lsn::ZERO, store.delivery_journal.write(settled, end)),
@@ -238,7 +238,8 @@ pub(crate) fn after_step<D: Disk>(store: &mut Store<D>, settled: Lsn, end: Lsn) 
             for_all,
             for_ordered,
             is_applied,
-        }}
+        }
+    }
 
     #[inline]
     pub(crate) fn position_of(&self, output: &Output) -> Lsn {

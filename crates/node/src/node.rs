@@ -4,8 +4,8 @@ use std::collections::VecDeque;
 
 use tanda_engine::{Engine, Journal, Replica};
 use tanda_model::{
-    ConnId, ConnRequest, Event, Millis, Output, PublishBatch, ReplayError, Request,
-    SubRequest, WallOffset,
+    ConnId, ConnRequest, Event, Millis, Output, PublishBatch, ReplayError, Request, SubRequest,
+    WallOffset,
 };
 use tanda_wal::{Disk, FlushJob, FlushOutcome};
 
@@ -461,7 +461,7 @@ impl<D: Disk> Node<D> {
         }
         let (settled, end) = (self.store.settled(), self.store.end());
         self.tables.take_from(&mut self.engine, end, settled);
-let floors = Floors::after_step(&mut self.store, settled, end);
+        let floors = Floors::after_step(&mut self.store, settled, end);
         let mut outputs = core::mem::take(&mut self.outputs);
         for mut output in outputs.drain(..) {
             output.after = floors.position_of(&output);

@@ -63,7 +63,7 @@ pub(crate) enum MessageChange<'a> {
     MixedPage(PageRef),
     /// From a snapshot: a lane has this many more messages in mixed pages.
     MixedLane(PagedLane<'a>, u32),
-    /// From a snapshot: the weight of a lane.
+    /// The weight of a lane.
     Weight(PagedLane<'a>),
     /// From a snapshot: a deduplication key.
     Remembered(KeyImage),

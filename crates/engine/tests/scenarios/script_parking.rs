@@ -389,3 +389,24 @@ fn unclassified_dead_letters_of_a_snapshot_go_into_pages() {
     s.h.engine.assert_invariants();
     assert_eq!(s.counts("jobs").depth, 120);
 }
+
+#[test]
+fn a_message_that_is_classified_late_sets_the_weight_of_its_key() {
+    let mut s = Scripted::with(parking("jobs", "v1"));
+    one(&mut s, msg("a").header("tenant", "t"));
+    one(
+        &mut s,
+        msg("b")
+            .weight(4)
+            .header("tenant", "t")
+            .header("fails", "v1"),
+    );
+    s.set_script(Some("v2"));
+    for _ in 0..2 {
+        let AdminReply::Stats(Ok(stats)) = s.h.admin(build::queue_stats("jobs")) else {
+            panic!("the queue has no statistics");
+        };
+        assert_eq!((stats.keys.len(), stats.keys[0].weight), (1, 4));
+        s.h.restart(0);
+    }
+}

@@ -225,7 +225,7 @@ export class Delivery {
       throw leaseLost();
     }
     try {
-      // Credit follows the settlement, because time fairness counts the messages in flight.
+      // Credit follows the settlement, so that the next pick knows this job's time.
       await send(() => this.release());
       this.lease.ended = true;
     } catch (error) {

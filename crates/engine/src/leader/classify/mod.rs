@@ -19,6 +19,7 @@ use crate::leader::queue::Queue;
 use crate::leader::queue::incoming::{Incoming, MessageKeys, Origin};
 use crate::leader::queue::scripts::hooks::Hooks;
 use crate::leader::queue::scripts::parking::NextTry;
+use crate::leader::store::lane_weight::LaneWeight;
 use crate::leader::store::{QueueStore, RECORD_BYTES};
 use crate::record::Kind;
 use crate::record::classified::{Classified, ClassifiedFields, FailedTry, add_classified};
@@ -178,6 +179,22 @@ impl Classifier<'_> {
             .lanes
             .add_pending(queue.state.entries.at(slot).lane, &queue.state.keys);
         self.add_classified(cx, index, slot, entry, out);
+    }
+
+    /// Gives a lane the weight of a message that was just classified. A `Classified` record sets
+    /// only the weight of a new lane.
+    pub(crate) fn adopt_weight(
+        &mut self,
+        cx: &mut Cx<'_>,
+        MessageRef { index, slot }: MessageRef,
+        out: &mut ClassifiedRecord,
+    ) {
+        let queue = self.store.queue(index);
+        let Entry { lane, weight, .. } = *queue.entries.at(slot);
+        if queue.keys.at(lane).weight != weight {
+            self.finish_classified(cx, index, out);
+            LaneWeight { lane, weight }.store(cx, self.store, index);
+        }
     }
 
     fn add_classified(

@@ -19,9 +19,7 @@ use ahash::RandomState;
 use hashbrown::HashMap;
 use tanda_model::ids::QueueIndex;
 use tanda_model::manage::messages::EventConsumer;
-use tanda_model::{
-    ConnId, ConnLimits, ConsumerState, EngineConfig, Millis, Origin, SubId,
-};
+use tanda_model::{ConnId, ConnLimits, ConsumerState, EngineConfig, Millis, Origin, SubId};
 
 use self::budget::outbound::{Body, Outbound};
 use self::budget::{Budgets, Shortage};
@@ -408,4 +406,3 @@ impl Consumers {
         self.conn(conn)?.origin
     }
 }
-

@@ -2,15 +2,11 @@
 //! about the key's present weight.
 
 use tanda_model::Content;
-use tanda_model::ids::QueueIndex;
 use tanda_model::schedule::NAME_HEADER;
 
-use crate::leader::context::Cx;
 use crate::leader::queue::Queue;
 use crate::leader::queue::incoming::{Incoming, Origin};
-use crate::leader::store::QueueStore;
-use crate::record::page::{PagedLane, encode_weights};
-use crate::state::messages::MessageChange;
+use crate::leader::store::lane_weight::LaneWeight;
 
 /// The weight of a new message. A scheduled message without one gets that of its key, and so does
 /// a copy that a consumer has republished.
@@ -25,38 +21,16 @@ pub(super) fn message_weight(queue: &Queue, new: &Incoming<'_>, key: &str) -> u3
     queue.keys.get(lane).map_or(0, |it| it.weight)
 }
 
-/// The weight of a lane before it gets a message that must keep another weight of its own.
-pub(super) struct KeptWeight {
-    lane: u32,
-    weight: u32,
-}
-
-impl KeptWeight {
-    /// A returning message has an old weight, and a script has yet to give a parked message one.
-    #[inline]
-    pub(super) fn before(queue: &Queue, new: &Incoming<'_>) -> Option<Self> {
-        if new.origin != Origin::Returned && (new.parked.is_none() || new.weight != 0) {
-            return None;
-        }
-        let lane = queue
-            .keys
-            .find(&new.fairness_key_in(queue), new.priority_in(queue))?;
-        let weight = queue.keys.at(lane).weight;
-        (weight != new.weight.max(1)).then_some(Self { lane, weight })
+/// The weight to restore in the atomic step that stores the message.
+/// A returning message has an old weight, and a script has yet to give a parked message one.
+#[inline]
+pub(super) fn kept_weight(queue: &Queue, new: &Incoming<'_>) -> Option<LaneWeight> {
+    if new.origin != Origin::Returned && (new.parked.is_none() || new.weight != 0) {
+        return None;
     }
-
-    /// Call in the atomic step that has stored the message.
-    pub(super) fn restore(self, cx: &mut Cx<'_>, store: &mut QueueStore, index: QueueIndex) {
-        let queue = store.queue(index);
-        let lane = PagedLane {
-            key: &queue.keys.at(self.lane).name.clone(),
-            priority: queue.keys.priority(self.lane),
-            weight: self.weight,
-        };
-        if !queue.is_transient() {
-            cx.journal
-                .append(&encode_weights(queue.identity().id, [lane].into_iter()));
-        }
-        store.apply(index, MessageChange::Weight(lane));
-    }
+    let lane = queue
+        .keys
+        .find(&new.fairness_key_in(queue), new.priority_in(queue))?;
+    let weight = queue.keys.at(lane).weight;
+    (weight != new.weight.max(1)).then_some(LaneWeight { lane, weight })
 }

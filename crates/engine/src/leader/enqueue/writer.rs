@@ -8,7 +8,7 @@ use tanda_model::{Lsn, MessageId, Millis, PublishError, PublishResult};
 
 use super::Inbound;
 use super::admission::{Admitter, Target};
-use super::key_weight::{KeptWeight, message_weight};
+use super::key_weight::{kept_weight, message_weight};
 use super::open_record::SharedBody;
 use crate::leader::context::Cx;
 use crate::leader::core::LeaderCore;
@@ -289,11 +289,11 @@ impl Writer<'_> {
         body: &mut SharedBody,
     ) -> MessageId {
         self.finish_store(cx);
-        let kept = KeptWeight::before(self.core.queue(index), new);
+        let kept = kept_weight(self.core.queue(index), new);
         let id = self.store_message(cx, index, new, keys, Some(body));
         let at = self.finish_store(cx);
         if let Some(it) = kept {
-            it.restore(cx, self.core, index);
+            it.store(cx, self.core, index);
         }
         body.at = body.at.or(at);
         // The bookkeeping runs only after the step, which may check the same quota again.

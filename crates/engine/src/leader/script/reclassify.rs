@@ -208,6 +208,14 @@ impl Reclassifier<'_> {
             content,
             &mut tried.record,
         );
+        // Without a content, no script has run.
+        if content.is_some() {
+            Classifier::new(self.store).adopt_weight(
+                cx,
+                MessageRef { index, slot },
+                &mut tried.record,
+            );
+        }
         self.store.queue_mut(index).unpark(slot);
     }
 

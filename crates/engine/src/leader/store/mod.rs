@@ -6,6 +6,7 @@ pub(crate) mod accounting;
 pub(crate) mod atomic;
 pub(crate) mod dedup_keys;
 pub(crate) mod guard;
+pub(crate) mod lane_weight;
 pub(crate) mod lease_budget;
 pub(crate) mod lease_log;
 pub(crate) mod ledgers;

@@ -18,6 +18,8 @@ pub(super) struct Tenant {
     /// Each job that ends is replaced, so the tenant always has this many.
     pub(super) backlog: u64,
     pub(super) arrives_ms: u64,
+    /// Its jobs are not replaced.
+    pub(super) leaves: bool,
     /// The values of the header `g`, and the priorities, that its messages have in turn.
     pub(super) groups: u64,
     pub(super) priorities: u64,
@@ -30,6 +32,7 @@ pub(super) const fn tenant(weight: u32, job_ms: u64) -> Tenant {
         job_ms,
         backlog: 100,
         arrives_ms: 0,
+        leaves: false,
         groups: 1,
         priorities: 1,
     }
@@ -141,7 +144,9 @@ impl Pools {
                         &Vec::from_iter(jobs.iter().map(|it| it.id)),
                     );
                     for job in jobs {
-                        send(h, job.tenant);
+                        if !tenants[job.tenant].leaves {
+                            send(h, job.tenant);
+                        }
                         h.handle(Request::Sub(job.sub, SubRequest::Grant(1)));
                     }
                 }

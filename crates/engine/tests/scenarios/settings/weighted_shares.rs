@@ -1,6 +1,7 @@
 //! Each tenant gets its weighted share, whatever the settings and the workers are.
 
 use super::pools::{Pools, Tenant, tenant};
+use crate::scenarios::broker::job;
 use crate::scenarios::throttles::{by_header, by_key, per};
 
 const SLOW_AND_FAST: [Tenant; 2] = [tenant(1, 400), tenant(1, 20)];
@@ -217,4 +218,46 @@ fn a_tenant_that_leaves_after_each_job_still_pays_for_it() {
         [tenant(1, 20); 3],
     ];
     assert_fair(&[least_share(&Pools::new(2, 1, 1), &tenants.concat())]);
+}
+
+#[test]
+fn a_new_tenant_does_not_pay_for_the_long_job_of_another() {
+    let cases = [
+        ("fairness=time", 1, 1),
+        ("fairness=time", 2, 1),
+        ("fairness=time ordering-key=g", 1, 2),
+    ];
+    assert_fair(&cases.map(|(settings, count, backlog)| {
+        let pools = Pools {
+            settings,
+            spread_percent: 0,
+            duration_ms: 40_000,
+            ..Pools::new(count, 1, 1)
+        };
+        let long = Tenant {
+            backlog,
+            leaves: true,
+            arrives_ms: 200,
+            ..tenant(1, 29_000)
+        };
+        let new = Tenant {
+            arrives_ms: 30_010,
+            ..tenant(1, 20)
+        };
+        100 * pools.run(&[tenant(1, 20), long, new])[2] / (5_000 * count as u64)
+    }));
+}
+
+#[test]
+fn a_delayed_job_earns_its_tenant_no_credit() {
+    let mut b = super::scripted();
+    b.declare_jobs("ordering-key=g").unwrap();
+    b.send(&[job("later").key("a").delay(60_000), job("a").key("a")]);
+    b.send(&vec![job("b").key("b"); 30]);
+    for _ in 0..21 {
+        b.take("jobs", tanda_model::Settlement::Ack);
+    }
+    b.send(&vec![job("a").key("a"); 10]);
+    b.worker("w", "jobs", Some(10));
+    assert_eq!(b.order().iter().filter(|it| **it == "a").count(), 5);
 }

@@ -101,8 +101,13 @@ async fn list(
         limit: limit.unwrap_or(PAGE_SCHEDULES_DEFAULT),
     };
     let (page, now) = (target.ask(request).await?, state.clock.wall_now());
+    let is_finalized = state.client.supports(Feature::CronBothDays);
     let page = blocking::run(move || SchedulePage {
-        schedules: page.schedules.iter().map(|it| describe(it, now)).collect(),
+        schedules: page
+            .schedules
+            .iter()
+            .map(|it| describe(it, now, is_finalized))
+            .collect(),
         next_cursor: page.next,
         total: page.total,
     });
@@ -113,7 +118,10 @@ async fn show(state: Api, auth: AuthContext, path: Params) -> Answer<Schedule> {
     let target = Target::open(&state, auth, "ShowSchedule", path.0, may_read).await?;
     let report = target.ask(target.action(ScheduleAction::Show)).await?;
     let now = state.clock.wall_now();
-    Ok(Json(blocking::run(move || describe(&report, now)).await?))
+    let is_finalized = state.client.supports(Feature::CronBothDays);
+    Ok(Json(
+        blocking::run(move || describe(&report, now, is_finalized)).await?,
+    ))
 }
 
 async fn set(
@@ -128,9 +136,14 @@ async fn set(
     let name = target.name.clone();
     let new = blocking::run(move || NewSchedule::parse(&name, object(&body)?).map_err(bad));
     let mut new = new.await??;
-    // An older leader cannot decode the rule.
-    if !state.client.supports(Feature::CronBothDays) {
+    let is_finalized = state.client.supports(Feature::CronBothDays);
+    if !is_finalized {
+        // An older leader cannot decode the rule.
         new.spec.rule.downgrade();
+        // Without `keeps_weight`, this may be a schedule that names none and was sent back.
+        if new.spec.message.weight == 1 {
+            new.spec.message.weight = 0;
+        }
     }
     let request = SetSchedule {
         vhost: target.vhost,
@@ -147,7 +160,7 @@ async fn set(
     let now = state.clock.wall_now();
     Ok((
         status,
-        Json(blocking::run(move || describe(&report, now)).await?),
+        Json(blocking::run(move || describe(&report, now, is_finalized)).await?),
     ))
 }
 
@@ -326,14 +339,17 @@ fn needs_finalize() -> Problem {
 }
 
 /// Searches the calendar, so this needs a thread that may block.
-fn describe(report: &ScheduleReport, now: Millis) -> Schedule {
+fn describe(report: &ScheduleReport, now: Millis, is_finalized: bool) -> Schedule {
+    let mut spec = to_json(report);
+    // An older node would refuse the field in a schedule that is sent back.
+    spec.message.keeps_weight &= is_finalized;
     let progress = report.progress;
     let passed = Millis(progress.next.0.saturating_sub(1)).max(progress.cursor);
     let times = report.spec.times_after(&report.name, now.max(passed));
     let count = if progress.is_paused { 0 } else { 3 };
     Schedule {
         name: report.name.clone(),
-        spec: to_json(report),
+        spec,
         next_times: times.take(count).map(|it| it.0).collect(),
         last_time: progress.last.map(|it| it.0),
         missed: progress.miss.map(|it| api::ScheduleMiss {

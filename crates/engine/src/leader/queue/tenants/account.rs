@@ -77,9 +77,12 @@ impl Account {
         self.round_with(running.saturating_add(estimated(self.open - self.running)))
     }
 
-    /// Like [`Self::round`], without the time that jobs are still expected to take.
-    pub(super) fn elapsed_round(&self, now: Millis) -> u64 {
-        self.round_with(self.ages_us(now))
+    /// Like [`Self::round`], without the time that jobs are still expected to take, and without
+    /// what finished jobs have used beyond `level`.
+    pub(super) fn elapsed_round(&self, now: Millis, level: u64) -> u64 {
+        let ages = self.ages_us(now);
+        self.round_with(ages)
+            .min(level.saturating_add(self.rounds_of(ages)))
     }
 
     pub(super) fn rounds_of(&self, us: u64) -> u64 {

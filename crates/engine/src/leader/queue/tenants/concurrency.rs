@@ -33,8 +33,8 @@ pub(super) struct Job {
     pub(super) number: usize,
     pub(super) delivered_at: Millis,
     pub(super) account: u32,
-    /// The first delivery after its key was idle.
-    pub(super) is_first: bool,
+    /// The level of its tier, if this is the first delivery after its key was idle.
+    pub(super) arrival_level: Option<u64>,
 }
 
 #[derive(Debug, Default)]

@@ -15,6 +15,7 @@ mod order;
 mod ranking;
 mod rules;
 mod streak;
+mod tier;
 pub(crate) mod trial;
 
 use std::collections::BTreeMap;
@@ -31,7 +32,7 @@ pub(crate) use self::limits::TenantLimits;
 use self::ranking::Ranking;
 use self::rules::{RankRules, withholds_messages};
 use super::Queue;
-use super::lanes::Lane;
+use super::lanes::{Lane, Lanes};
 use super::leases::Lease;
 use crate::state::queue::QueueState;
 use crate::state::queue::entries::{Location, Slot};
@@ -47,8 +48,10 @@ pub(crate) struct Tenants {
     held: BTreeMap<Arc<str>, Vec<u32>>,
     /// The text of those keys.
     key_bytes: usize,
-    /// The key of each lease that has ended since the last step.
-    ended: Vec<u32>,
+    /// The key and the lane of each lease that has ended since the last step.
+    ended: Vec<(u32, u32)>,
+    /// With a ranking: the lanes without a turn whose keys have just ended their last lease.
+    drained: Vec<u32>,
     /// The message whose consumer has reported a result, until its lease ends.
     finished: Option<Slot>,
     /// A limit or a cooldown has held a key back, so the rings alone would not give it its share.
@@ -91,7 +94,9 @@ impl Tenants {
         if !self.cooldowns.is_empty() {
             (self.cooldowns).on_lease_end(queue.key_of(lease.slot), lease.slot);
         }
-        self.ended.extend(self.keys.find(queue.key_of(lease.slot)));
+        let key = self.keys.find(queue.key_of(lease.slot));
+        self.ended
+            .extend(key.map(|it| (it, queue.entries.at(lease.slot).lane)));
         if let Some(ranking) = &mut self.ranking {
             let finished = self.finished.take().filter(|it| *it == lease.slot);
             ranking.on_lease_end(
@@ -180,6 +185,7 @@ impl TenantGate<'_> {
                 held: BTreeMap::new(),
                 key_bytes: 0,
                 ended: Vec::new(),
+                drained: Vec::new(),
                 finished: None,
                 has_held_back: false,
                 ranking: None,
@@ -253,6 +259,22 @@ impl TenantGate<'_> {
     /// Takes account of the leases that have ended, and of the lanes that have changed.
     fn catch_up(&mut self, now: Millis) {
         self.uncount_ended();
+        self.update_ranking(now);
+        let queue = &mut *self.0;
+        // What such a key still has waits for a time, for which it must earn no credit.
+        while let Some(tenants) = &mut queue.tenants
+            && let Some(lane) = tenants.drained.pop()
+        {
+            if let Some(ranking) = &mut tenants.ranking
+                && is_drained(&queue.lanes, lane)
+                && queue.throttled.in_wait_lists() == 0
+            {
+                ranking.set_standing(lane, Standing::Idle);
+            }
+        }
+    }
+
+    fn update_ranking(&mut self, now: Millis) {
         let queue = &mut *self.0;
         let ranking = queue.tenants.as_ref().and_then(|it| it.ranking.as_ref());
         if !ranking.is_some_and(|it| it.is_outdated(&queue.lanes)) {
@@ -271,10 +293,16 @@ impl TenantGate<'_> {
         let Some(tenants) = queue.tenants.as_deref_mut() else {
             return;
         };
-        while let Some(key) = tenants.ended.pop() {
+        while let Some((key, lane)) = tenants.ended.pop() {
             if let Some((name, held)) = tenants.held.remove_entry(&*tenants.keys.at(key).name) {
                 tenants.key_bytes -= name.len();
                 held.into_iter().for_each(|lane| queue.lanes.end_hold(lane));
+            }
+            if tenants.ranking.is_some()
+                && tenants.keys.at(key).leases == 1
+                && is_drained(&queue.lanes, lane)
+            {
+                tenants.drained.push(lane);
             }
             tenants.keys.remove_lease(key);
         }
@@ -337,4 +365,8 @@ impl TenantGate<'_> {
             tenants.on_lease(state.key_of(slot));
         }
     }
+}
+
+fn is_drained(lanes: &Lanes, lane: u32) -> bool {
+    lanes.lane(lane).is_some_and(|it| it.ready() == 0)
 }

@@ -9,19 +9,18 @@ use std::collections::BTreeMap;
 use ahash::RandomState;
 use tanda_model::{FrameLimit, Millis};
 
-use super::account::{Account, Estimate, MS, Standing};
+use super::account::{Account, MS, Standing};
 use super::accounts::Accounts;
 use super::concurrency::Job;
 use super::debts::{Debt, Debts};
 use super::job_times::{End, JobTime, JobTimes};
 use super::order::{LaneOrder, Rank};
 use super::rules::RankRules;
+use super::tier::Tier;
 use crate::leader::queue::lanes::{Lane, LaneChanges, Lanes};
 use crate::state::queue::QueueState;
 use crate::state::queue::entries::{Location, Slot};
 
-/// The most turns that a key can make up for, so that it does not shut others out.
-const CREDIT_TURNS: u64 = 32;
 /// Lanes that one step ranks after the ranking has begun.
 const STEP_LANES: u32 = 64;
 /// Outdated ranks that one delivery corrects.
@@ -38,26 +37,6 @@ pub(super) struct Ranking {
     debts: Debts,
     /// The next of the lanes that preceded the ranking.
     backlog: Option<u32>,
-}
-
-#[derive(Debug, Default)]
-struct Tier {
-    /// The round of the last delivery to a key that nothing has held back.
-    level: u64,
-    /// The rounds that one job of that key takes.
-    job_rounds: u64,
-    /// Advances with the first jobs of keys, so that a stream of new keys cannot starve an old one.
-    arrival_round: u64,
-    /// The estimate for a key that has finished no job.
-    estimate: Estimate,
-}
-
-impl Tier {
-    fn limit_credit(&self, now: Millis, account: &mut Account) {
-        let turn = self.job_rounds.max(account.rounds_of(account.estimate.us));
-        let credit = turn.max(1).saturating_mul(CREDIT_TURNS);
-        account.advance_to(now, self.level.saturating_sub(credit));
-    }
 }
 
 impl Ranking {
@@ -190,11 +169,18 @@ impl Ranking {
     }
 
     pub(super) fn leave(&mut self, lane: u32, standing: Standing) {
-        if let Some(account) = self.order.rank_of(lane).and(self.accounts.of_lane(lane)) {
+        if self.order.rank_of(lane).is_some() {
             self.order.remove(lane);
-            if !(self.accounts.lanes_of(account)).any(|it| self.order.rank_of(it).is_some()) {
-                self.accounts.at_mut(account).standing = standing;
-            }
+            self.set_standing(lane, standing);
+        }
+    }
+
+    /// Has no effect while another lane of the key is ranked.
+    pub(super) fn set_standing(&mut self, lane: u32, standing: Standing) {
+        if let Some(account) = self.accounts.of_lane(lane)
+            && !(self.accounts.lanes_of(account)).any(|it| self.order.rank_of(it).is_some())
+        {
+            self.accounts.at_mut(account).standing = standing;
         }
     }
 
@@ -234,13 +220,7 @@ impl Ranking {
         let first = self.order.first(tier, 0);
         let first = first.and_then(|it| Some(self.accounts.at(self.accounts.of_lane(it.1)?)));
         let tier = self.tiers.entry(tier).or_default();
-        // The level stands still while long jobs occupy all workers.
-        let elapsed = first
-            .filter(|it| it.standing != Standing::Arrived)
-            .map_or(0, |it| it.elapsed_round(now).saturating_sub(1));
-        let start = (tier.level.saturating_add(1))
-            .max(tier.arrival_round)
-            .max(elapsed);
+        let start = tier.start_round(now, first.filter(|it| it.standing != Standing::Arrived));
         let behind = first.filter(|it| it.standing == Standing::Behind);
         let early = behind.map_or(start, |it| it.round(now).saturating_add(1).min(start));
         let account = self.accounts.at_mut(number);
@@ -321,14 +301,16 @@ impl Ranking {
             account.standing = Standing::Level;
             if rank.round >= round && !is_out_of_turn {
                 tier.level = round;
-                tier.job_rounds = account.rounds_of(account.estimate.us);
+                if !is_first {
+                    tier.job_rounds = account.rounds_of(account.estimate.us);
+                }
             }
         }
         let job = Job {
             number: 0,
             delivered_at: now,
             account: number,
-            is_first,
+            arrival_level: is_first.then_some(tier.level),
         };
         let is_measured = self.rules.shares_time
             && entry.location == Location::Leased
@@ -357,9 +339,9 @@ impl Ranking {
             account.estimate.add(us);
             tier.estimate.add(us);
         }
-        if job.is_first {
+        if let Some(level) = job.arrival_level {
             let rounds = account.rounds_of(us) / (u64::from(self.order.len()) + 1);
-            tier.arrival_round = tier.arrival_round.max(tier.level).saturating_add(rounds);
+            tier.on_first_job_end(level, rounds);
         }
         self.rank_again(now, job.account);
         self.close_if_unused(now, job.account);

@@ -22,7 +22,7 @@ const PAUSE_MS: u64 = 1;
 const RECENT_MAX: usize = 16;
 
 /// The priority and size class of one of a key's lanes. `None` precedes all lanes.
-type LaneOrder = Option<(Reverse<u8>, u8)>;
+type SearchOrder = Option<(Reverse<u8>, u8)>;
 
 /// The message that a key delivers instead of its first.
 #[derive(Clone, Copy, Debug)]
@@ -90,11 +90,11 @@ impl Trial {
 #[derive(Debug, Default)]
 pub(super) struct TrialSearch {
     phase: Phase,
-    lane: LaneOrder,
+    lane: SearchOrder,
     cursor: LaneCursor,
     visits: u32,
     /// Where the round of the tried messages continues.
-    round_next: (LaneOrder, u64),
+    round_next: (SearchOrder, u64),
     /// Messages from this position on wait for the next round, so that every round ends.
     round_end: u64,
     /// The positions of the last trials, because a release leaves no trace in a message.
@@ -126,7 +126,7 @@ impl TrialSearch {
         &mut self,
         lanes: &mut Lanes,
         queue: &QueueState,
-        candidates: &[(LaneOrder, u32)],
+        candidates: &[(SearchOrder, u32)],
     ) -> Result<Slot, TrialWait> {
         loop {
             let first = self.lane;
@@ -185,7 +185,7 @@ impl TrialSearch {
             || self.recent.contains(&entry.position)
     }
 
-    fn begin(&mut self, phase: Phase, (lane, from): (LaneOrder, u64)) {
+    fn begin(&mut self, phase: Phase, (lane, from): (SearchOrder, u64)) {
         self.phase = phase;
         self.lane = lane;
         self.cursor = LaneCursor::at(from);

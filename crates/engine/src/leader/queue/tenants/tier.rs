@@ -1,0 +1,45 @@
+//! How far the rounds of the keys that compete with each other have advanced.
+
+use tanda_model::Millis;
+
+use super::account::{Account, Estimate};
+
+/// The most turns that a key can make up for, so that it does not shut others out.
+const CREDIT_TURNS: u64 = 32;
+
+#[derive(Debug, Default)]
+pub(super) struct Tier {
+    /// The round of the last delivery to a key that nothing has held back.
+    pub(super) level: u64,
+    /// The rounds that one job takes, of the last such key that had not just arrived.
+    pub(super) job_rounds: u64,
+    /// Advances with the first jobs of keys, so that a stream of new keys cannot starve an old one.
+    arrival_round: u64,
+    /// The estimate for a key that has finished no job.
+    pub(super) estimate: Estimate,
+}
+
+impl Tier {
+    pub(super) fn limit_credit(&self, now: Millis, account: &mut Account) {
+        let turn = self.job_rounds.max(account.rounds_of(account.estimate.us));
+        let credit = turn.max(1).saturating_mul(CREDIT_TURNS);
+        account.advance_to(now, self.level.saturating_sub(credit));
+    }
+
+    /// The round at which an idle key starts, if `first` is the key that goes next.
+    pub(super) fn start_round(&self, now: Millis, first: Option<&Account>) -> u64 {
+        // The level stands still while long jobs occupy all workers.
+        let elapsed = first.map_or(0, |it| it.elapsed_round(now, self.level));
+        (self.level.saturating_add(1))
+            .max(self.arrival_round)
+            .max(elapsed.saturating_sub(1))
+    }
+
+    /// Call when a key's first job ends, which was delivered at `level`. The waiting keys are owed
+    /// `rounds` for it, except for those that they have received meanwhile.
+    pub(super) fn on_first_job_end(&mut self, level: u64, rounds: u64) {
+        let credit = self.job_rounds.max(1).saturating_mul(CREDIT_TURNS);
+        let owed = self.arrival_round.max(level).saturating_add(rounds);
+        self.arrival_round = owed.min(self.level.saturating_add(credit));
+    }
+}
