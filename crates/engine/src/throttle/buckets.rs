@@ -9,6 +9,7 @@ use tanda_model::{Millis, UsageByVhost, VhostId};
 
 use super::history::{History, NextAvailable};
 use super::rules::Rules;
+use super::turns::QueueTurns;
 
 /// Identifies a bucket: a throttle and the values of its key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,8 +36,7 @@ pub(crate) struct Bucket {
     pub(crate) history: History,
     /// In wake-up order.
     pub(crate) waiters: VecDeque<Waiter>,
-    /// The queue charged last; the others go before it.
-    pub(crate) served: QueueIndex,
+    pub(super) turns: QueueTurns,
     /// Whether the bucket is in `open`.
     is_open: bool,
     /// The timer's deadline.
@@ -120,7 +120,7 @@ impl Buckets {
             values: key.values.into(),
             history: History::default(),
             waiters: VecDeque::new(),
-            served: NIL,
+            turns: QueueTurns::NEW,
             is_open: false,
             armed: None,
         };
@@ -248,6 +248,7 @@ impl Buckets {
         it.values = Box::default();
         it.history = History::default();
         it.waiters = VecDeque::new();
+        it.turns = QueueTurns::NEW;
         it.is_open = false;
         let vhost = it.vhost;
         self.held_bytes.remove(&vhost, freed);
@@ -328,12 +329,8 @@ impl Buckets {
 
 impl Bucket {
     /// Sorts the waiting queues into turn order. Returns the first if there are several.
-    pub(crate) fn take_turns(&mut self) -> Option<QueueIndex> {
-        let served = self.served;
-        let waiters = self.waiters.make_contiguous();
-        waiters.sort_by_key(|(index, _)| (*index <= served, *index));
-        let (first, last) = (waiters.first()?.0, waiters.last()?.0);
-        (first != last).then_some(first)
+    pub(crate) fn take_turns(&mut self, available: u64) -> Option<QueueIndex> {
+        self.turns.sort(self.waiters.make_contiguous(), available)
     }
 
     pub(crate) fn waiting_queues(&self) -> u32 {

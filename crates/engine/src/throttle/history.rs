@@ -56,7 +56,7 @@ impl History {
             let left = |at: &Millis| at.after_ms(limit.window_ms) <= now;
             (self.instants.len() - self.instants.partition_point(left)) as u64
         });
-        inside + self.reserved
+        inside.saturating_add(self.reserved)
     }
 
     fn coarse_of(&self, limit: ThrottleLimit) -> Option<&Coarse> {
@@ -128,7 +128,7 @@ impl History {
     pub(super) fn convert_times(&mut self, convert: impl Fn(Millis) -> Millis) {
         self.instants.iter_mut().for_each(|at| *at = convert(*at));
         for coarse in &mut self.coarse {
-            let slot_ms = coarse.slot_ms().max(1);
+            let slot_ms = coarse.slot_ms();
             for (slot, _) in &mut coarse.slots {
                 let last = slot.saturating_add(1).saturating_mul(slot_ms) - 1;
                 *slot = convert(Millis(last)).0 / slot_ms;
@@ -313,7 +313,7 @@ impl Coarse {
 
     fn inside_at(&self, now: Millis) -> u64 {
         let left = self.slots.iter().take_while(|it| self.end(it.0) <= now);
-        let left = left.map(|(_, count)| *count).sum::<u64>();
+        let left = left.map(|(_, count)| *count).fold(0, u64::saturating_add);
         self.inside.saturating_sub(left)
     }
 

@@ -11,6 +11,7 @@
 //! ```
 
 pub(crate) mod allotments;
+mod availability;
 pub(crate) mod backup;
 pub(crate) mod buckets;
 pub(crate) mod capacity;
@@ -27,5 +28,6 @@ pub(crate) mod rules;
 pub(crate) mod term;
 pub(crate) mod tokens;
 pub(crate) mod transfer;
+mod turns;
 pub(crate) mod unsent;
 pub(crate) mod values;

@@ -205,7 +205,7 @@ impl Throttles {
         }
         for bucket in &buckets {
             match outcome {
-                Outcome::Sent => self.release(*bucket, now),
+                Outcome::Sent => self.change_history(*bucket, |it, rules| it.release(rules, now)),
                 Outcome::Refunded => self.buckets.change(*bucket, |it| it.refund(1)),
             }
         }

@@ -10,11 +10,10 @@ use ahash::RandomState;
 use tanda_model::ids::{NIL, QueueIndex};
 use tanda_model::{GroupId, KeyPart, Millis, SubscribeError, ThrottleName, ThrottleSpec, VhostId};
 
+use super::availability::Availability;
 use super::buckets::Buckets;
-use super::capacity::Capacity;
 use super::entry::{Ownership, Scope, Throttle};
-use super::history::NextAvailable;
-use super::lead::LeadCapacity;
+use super::history::{History, NextAvailable};
 use super::lines::Lines;
 use super::permits::Permits;
 use super::rules::Rules;
@@ -322,65 +321,12 @@ impl Throttles {
         throttle.owner().is_some() || overlapping.any(|it| it.owner().is_some())
     }
 
-    /// `None` unless the bucket is owned or allotted, and its throttle is still declared.
-    fn lead_capacity(&self, bucket: u32, now: Millis) -> Option<LeadCapacity<'_>> {
-        let it = self.tokens.as_ref()?;
-        let throttle = self.of_bucket(bucket).filter(|it| it.is_declared())?;
-        let tokens = match throttle.owned_since() {
-            Some(_) => throttle.overlapping.is_empty().then_some(u64::MAX)?,
-            None => it.allotments.usable(now, bucket, throttle.sole_limit())?,
-        };
-        Some(LeadCapacity {
-            history: &self.buckets.at(bucket).history,
-            limits: throttle.rules.limits(),
-            tokens,
-            since: throttle.owned_since().unwrap_or_default(),
-            now,
-            lead_ms: it.lead.ms(),
-        })
-    }
-
-    /// The amount that this group's queues may take now.
     pub(crate) fn available(&self, bucket: u32, now: Millis) -> u64 {
-        if let Some(it) = self.lead_capacity(bucket, now) {
-            return it.available();
-        }
-        let Some(it) = Capacity::of_bucket(self, bucket).filter(|it| it.throttle.is_declared())
-        else {
-            return u64::MAX;
-        };
-        if self.lacks_history(it.throttle) {
-            let tokens = self
-                .tokens
-                .as_ref()
-                .map_or(0, |it| it.available(bucket, now));
-            tokens.min(it.available(now))
-        } else if self
-            .lines
-            .yields_until(now, bucket, GroupId::META)
-            .is_some()
-        {
-            0
-        } else {
-            it.available(now)
-        }
+        Availability::new(self, bucket, now).amount()
     }
 
-    /// When this group's queues may take more, provided that they get any tokens that they need.
     pub(crate) fn next_available(&self, bucket: u32, now: Millis) -> NextAvailable {
-        if let Some(it) = self.lead_capacity(bucket, now) {
-            return it.next_available();
-        }
-        let Some(it) = Capacity::of_bucket(self, bucket).filter(|it| it.throttle.is_declared())
-        else {
-            return NextAvailable::Now;
-        };
-        if self.tokens.is_none() && self.lacks_history(it.throttle) {
-            return NextAvailable::OnRelease;
-        }
-        let turn = self.lines.yields_until(now, bucket, GroupId::META);
-        it.next_available(now)
-            .max(turn.map_or(NextAvailable::Now, NextAvailable::At))
+        Availability::new(self, bucket, now).next_time()
     }
 
     /// Finds or creates a bucket.
@@ -433,9 +379,9 @@ impl Throttles {
     }
 
     /// Grants an amount of a bucket to a queue of this group.
-    pub(crate) fn charge(&mut self, bucket: u32, now: Millis, amount: u32) {
-        let is_early = self
-            .lead_capacity(bucket, now)
+    pub(crate) fn charge(&mut self, bucket: u32, queue: QueueIndex, now: Millis, amount: u32) {
+        let is_early = Availability::new(self, bucket, now)
+            .lead_capacity()
             .is_some_and(|it| it.is_early(amount));
         if let Some(tokens) = &mut self.tokens {
             tokens.on_used(bucket, amount);
@@ -443,40 +389,29 @@ impl Throttles {
                 tokens.lead.on_leased(now);
             }
         }
+        self.buckets.at_mut(bucket).turns.on_charged(queue, amount);
         self.lines.on_served(now, bucket, GroupId::META, amount);
         self.reserve(bucket, now, amount);
     }
 
     /// Counts an amount as being sent until it is released or refunded.
     pub(crate) fn reserve(&mut self, bucket: u32, now: Millis, amount: u32) {
-        let throttle = self.buckets.at(bucket).throttle;
-        let slot = self.slots.get(throttle as usize);
-        if let Some(it) = slot.and_then(Option::as_ref) {
-            let rules = &it.rules;
-            self.buckets
-                .change(bucket, |history| history.reserve(rules, now, amount.into()));
-        }
-    }
-
-    /// Records a granted delivery as sent now.
-    pub(crate) fn release(&mut self, bucket: u32, now: Millis) {
-        let throttle = self.buckets.at(bucket).throttle;
-        let slot = self.slots.get(throttle as usize);
-        if let Some(it) = slot.and_then(Option::as_ref) {
-            let rules = &it.rules;
-            self.buckets
-                .change(bucket, |history| history.release(rules, now));
-        }
+        self.change_history(bucket, |it, rules| it.reserve(rules, now, amount.into()));
     }
 
     /// Records deliveries sent at `at`.
     pub(crate) fn add(&mut self, bucket: u32, at: Millis, count: u64) {
-        let throttle = self.buckets.at(bucket).throttle;
-        let slot = self.slots.get(throttle as usize);
-        if let Some(it) = slot.and_then(Option::as_ref) {
-            let rules = &it.rules;
+        self.change_history(bucket, |it, rules| it.add(rules, at, count));
+    }
+
+    pub(super) fn change_history(
+        &mut self,
+        bucket: u32,
+        change: impl FnOnce(&mut History, &Rules),
+    ) {
+        if let Some(Some(it)) = self.slots.get(self.buckets.at(bucket).throttle as usize) {
             self.buckets
-                .change(bucket, |history| history.add(rules, at, count));
+                .change(bucket, |history| change(history, &it.rules));
         }
     }
 

@@ -179,22 +179,22 @@ impl ThrottleReplay {
 
     /// Ends recovery, counting the remaining charges as sent now.
     ///
-    /// With `keeps_open`, those charges are returned by bucket instead, and each entry leaves one
-    /// reservation that keeps its bucket.
+    /// With `keeps_open`, those charges stay reserved instead, and are returned by bucket.
     pub(crate) fn finish(
         mut self,
         now: Millis,
         end: Lsn,
         keeps_open: bool,
-    ) -> (Throttles, Vec<(u32, u64)>) {
+    ) -> (Throttles, Vec<(u32, u32)>) {
         let mut open = Vec::new();
         self.throttles.unreleased.clear();
         let logged = self.charges.is_empty();
         self.throttles.permits.start(now, end, logged);
         for it in self.charges.drain(..) {
             if keeps_open && it.count > 0 {
-                self.throttles.reserve(it.bucket, now, 1);
-                open.push((it.bucket, it.count));
+                let amount = u32::try_from(it.count).unwrap_or(u32::MAX);
+                self.throttles.reserve(it.bucket, now, amount);
+                open.push((it.bucket, amount));
             } else {
                 self.throttles.add(it.bucket, now, it.count);
             }
@@ -303,6 +303,9 @@ pub(super) fn read_history(reader: &mut Reader<'_>) -> Result<History, ReplayErr
     }
     for _ in 0..reader.varint()? {
         let window_ms = reader.varint()?;
+        if window_ms == 0 {
+            return Err(reader.problem("a window of a throttle is 0"));
+        }
         let mut slot = 0_u64;
         for _ in 0..reader.varint()? {
             slot = slot.saturating_add(reader.varint()?);
@@ -310,4 +313,15 @@ pub(super) fn read_history(reader: &mut Reader<'_>) -> Result<History, ReplayErr
         }
     }
     Ok(history)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Reader, read_history};
+
+    #[test]
+    fn a_history_with_a_window_of_zero_is_refused() {
+        let read = |window_ms| read_history(&mut Reader::new(&[0, 1, window_ms, 1, 1, 1])).is_ok();
+        assert_eq!([0, 1].map(read), [false, true]);
+    }
 }

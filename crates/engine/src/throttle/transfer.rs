@@ -78,18 +78,17 @@ impl HistoryTransfer<'_> {
         let read_at = reader.millis()?;
         let convert = |at: Millis| Millis(at.after_ms(now.0).0.saturating_sub(read_at.0));
         let throttle = read_limited_throttle(self.throttles, reader, now)?;
-        let rules = self.throttles.at(throttle).map(|it| it.rules.clone());
-        let rules = rules.unwrap_or_default();
         let mut buckets = Vec::new();
         for _ in 0..reader.u32()? {
             let (bucket, unsent) = read_bucket(self.throttles, throttle, reader)?;
             let mut other = read_history(reader)?;
             other.convert_times(convert);
-            if unsent > 0 {
-                other.add(&rules, now, unsent);
-            }
-            let all = &mut self.throttles.buckets;
-            all.change(bucket, |it| it.merge(other, &rules, now));
+            self.throttles.change_history(bucket, |it, rules| {
+                if unsent > 0 {
+                    other.add(rules, now, unsent);
+                }
+                it.merge(other, rules, now);
+            });
             buckets.push(bucket);
         }
         Ok(buckets)

@@ -93,6 +93,24 @@ fn a_large_limit_counts_each_delivery_once_after_several_handovers() {
 }
 
 #[test]
+fn repeated_elections_count_a_delivery_without_a_release_time_once() {
+    for pause_ms in [500, 5_000] {
+        let mut net = network(4);
+        let throttle = per("api", 9, 600_000);
+        publish(&mut net, 1, 3);
+        subscribe(&mut net, 1, &throttle);
+        assert!((0..100).any(|_| measure(&mut net, 10).len() == 3));
+        for _ in 0..3 {
+            net.restart(1);
+            net.advance(pause_ms);
+        }
+        publish(&mut net, 1, 9);
+        subscribe(&mut net, 1, &throttle);
+        assert_eq!(measure(&mut net, 5_000).len(), 6);
+    }
+}
+
+#[test]
 fn an_undeclared_throttle_returns_to_the_meta_group() {
     let mut net = network(4);
     let throttle = per("api", 3, 600_000);
@@ -138,7 +156,8 @@ fn a_throttle_holds_across_handovers_failovers_and_an_upgrade() {
                         subscribe(&mut net, group, &throttle);
                     }
                 }
-                2..5 => net.unreachable = random.chance(20).then_some(group),
+                2 => net.groups[group].take_snapshot(),
+                3..5 => net.unreachable = random.chance(20).then_some(group),
                 5..7 => net.read_ms = random.pick(&[0, 0, 0, 300, 2_500]),
                 7..14 => net.extra_commit_ms[group] = random.pick(&[0, 0, 20, 150]),
                 14..24 if is_subscribed[group] => {

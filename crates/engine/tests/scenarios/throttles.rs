@@ -201,6 +201,33 @@ fn queues_with_backlogs_take_turns_at_a_bucket() {
 }
 
 #[test]
+fn queues_get_equal_shares_of_unequal_bursts() {
+    let names = ["jobs", "mails"];
+    let plain = || per("api", 4, 1_000);
+    for throttle in [plain(), by_key(plain()), by_header(plain(), "to")] {
+        let mut b = Broker::with(queue("other"));
+        let message = |name| Msg::to(name).key("k").header("to", "x").payload(name);
+        for name in names {
+            b.h.create(patient(name));
+            b.throttled(name, name, None, std::slice::from_ref(&throttle));
+        }
+        // Every window then has a burst of one delivery and a burst of three.
+        b.send(&[message("jobs")]);
+        b.advance(500);
+        for name in names {
+            b.send(&vec![message(name); 50]);
+        }
+        let mut order = b.order();
+        for _ in 0..24 {
+            b.advance(500);
+            order.extend(b.order());
+        }
+        let shares = names.map(|name| order.iter().filter(|it| it.starts_with(name)).count());
+        assert!(shares.iter().all(|it| *it >= 23), "{shares:?} {throttle:?}");
+    }
+}
+
+#[test]
 fn a_throttle_with_all_the_buckets_does_not_stop_another() {
     let mut config = EngineConfig::default();
     config.limits.throttle_buckets_max = 1_024;

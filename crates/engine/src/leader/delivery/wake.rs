@@ -57,8 +57,10 @@ impl ThrottleWaker<'_> {
             let Some(bucket) = self.core.throttles.buckets.pop_open() else {
                 break;
             };
-            let first = self.core.throttles.buckets.at_mut(bucket).take_turns();
-            self.open(cx.now, bucket, &mut left);
+            let throttles = &mut self.core.throttles;
+            let available = throttles.available(bucket, cx.now);
+            let first = throttles.buckets.at_mut(bucket).take_turns(available);
+            self.open(cx.now, bucket, available, &mut left);
             // Serve it now; otherwise a busy queue that is already scheduled would always take the
             // capacity first.
             if let Some(index) = first.filter(|it| self.core.queues().get(*it).is_some()) {
@@ -144,13 +146,12 @@ impl ThrottleWaker<'_> {
 
     /// Wakes as many messages as fit in each waiting queue. The first to deliver takes the
     /// capacity; the others wait again.
-    fn open(&mut self, now: Millis, bucket: u32, left: &mut u64) {
+    fn open(&mut self, now: Millis, bucket: u32, available: u64, left: &mut u64) {
         let Some(it) = self.core.throttles.buckets.live(bucket) else {
             return;
         };
         let (throttle, waiters) = (it.throttle, it.waiters.len());
         let hold = BucketRef { throttle, bucket };
-        let available = self.core.throttles.available(bucket, now);
         let woken_max = self.core.config().throttled_hot as usize;
         let mut more = false;
         for _ in 0..waiters {

@@ -117,7 +117,7 @@ impl Engine {
             .change()
             .route_changes_mut()
             .start(engine.calls.epoch);
-        granting!(engine).start_tokens(cx, granted);
+        granting!(engine).start_tokens(now, granted);
         reconfigurer!(engine).match_exchanges();
         engine.start_queues(cx)?;
         for slot in replica.freed {

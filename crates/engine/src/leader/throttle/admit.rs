@@ -165,8 +165,7 @@ impl ThrottleGate<'_> {
         let before = scratch.charged.len();
         for wanted in &scratch.wanted {
             let bucket = self.throttles.bucket(wanted.key(&scratch.bytes));
-            self.throttles.charge(bucket, now, 1);
-            self.throttles.buckets.at_mut(bucket).served = index;
+            self.throttles.charge(bucket, index, now, 1);
             scratch.charged.push(bucket);
         }
         let charged = scratch.charged.get(before..).unwrap_or_default();

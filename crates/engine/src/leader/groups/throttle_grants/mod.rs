@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use tanda_model::cluster::call::{Ask, Grant, ReturnKind, TokenRequest};
 use tanda_model::cluster::throttle::GrantRequest;
-use tanda_model::{Feature, GroupId, KeyPart, Millis, ThrottleSpec};
+use tanda_model::{Feature, GroupId, KeyPart, Lsn, Millis, ThrottleSpec};
 
 use self::allotter::Demands;
 use self::handover::Recalls;
@@ -23,7 +23,6 @@ use crate::throttle::capacity::Capacity;
 use crate::throttle::history::NextAvailable;
 use crate::throttle::registry::Throttles;
 use crate::throttle::term::{TERM_MS_MAX, TERM_MS_MIN};
-use crate::throttle::tokens::Tokens;
 
 /// After this part of its term, no token can be used or sent any more, even on a slower clock.
 const OPEN_PERCENT: u64 = 210;
@@ -56,14 +55,6 @@ struct OpenGrant {
     permit: u32,
 }
 
-/// The group that asks for tokens, its waiting queues, and the term.
-#[derive(Clone, Copy)]
-struct Requester {
-    group: GroupId,
-    queues: u32,
-    term_ms: u64,
-}
-
 impl Grantor {
     pub(crate) fn next_time(&self) -> Option<Millis> {
         let end = self.ends.first().map(|(at, _)| *at);
@@ -93,22 +84,16 @@ pub(crate) struct Granting<'a> {
 
 impl Granting<'_> {
     /// Reopens the grants that the previous leader had not ended.
-    pub(crate) fn start_tokens(&mut self, cx: &mut Cx<'_>, granted: Vec<(u32, u64)>) {
-        for &(bucket, count) in &granted {
-            self.open_grant(
-                cx,
-                bucket,
-                u32::try_from(count).unwrap_or(u32::MAX),
-                self.throttles.term_ms_max,
-            );
-            self.throttles.buckets.change(bucket, |it| it.refund(1));
-        }
-        if self.store.is_data_group() {
-            let mut tokens = Box::<Tokens>::default();
-            for (bucket, count) in granted {
-                *tokens.inherited.entry(bucket).or_default() += count;
+    pub(crate) fn start_tokens(&mut self, now: Millis, granted: Vec<(u32, u32)>) {
+        self.throttles.tokens = self.store.is_data_group().then(Box::default);
+        for (bucket, amount) in granted {
+            self.add_grant(now, bucket, amount, self.throttles.term_ms_max);
+            // The log has the charge already, and must report no release until the grant ends.
+            let permits = &mut self.throttles.permits;
+            permits.end_turn(Lsn::ZERO, permits.end(), 1);
+            if let Some(tokens) = &mut self.throttles.tokens {
+                *tokens.inherited.entry(bucket).or_default() += u64::from(amount);
             }
-            self.throttles.tokens = Some(tokens);
         }
     }
 
@@ -139,19 +124,9 @@ impl Granting<'_> {
     }
 
     fn grant_all(&mut self, cx: &mut Cx<'_>, request: &GrantRequest) -> Vec<Grant> {
-        let group = request.tokens.group;
-        let term_ms = request.term_ms.clamp(TERM_MS_MIN, TERM_MS_MAX);
         let queues = request.queues.iter().copied().chain(core::iter::repeat(1));
         let grants = request.tokens.asks.iter().zip(queues).map(|(ask, queues)| {
-            let grant = self.grant(
-                cx,
-                Requester {
-                    group,
-                    queues,
-                    term_ms,
-                },
-                ask,
-            );
+            let grant = self.grant(cx, request, ask, queues);
             grant.unwrap_or(Grant::Wait { ms: RETRY_MS })
         });
         grants.collect()
@@ -177,12 +152,15 @@ impl Granting<'_> {
     }
 
     /// `None` if the throttle is unknown or has an owner.
-    fn grant(&mut self, cx: &mut Cx<'_>, requester: Requester, ask: &Ask) -> Option<Grant> {
-        let Requester {
-            group,
-            queues,
-            term_ms,
-        } = requester;
+    fn grant(
+        &mut self,
+        cx: &mut Cx<'_>,
+        request: &GrantRequest,
+        ask: &Ask,
+        queues: u32,
+    ) -> Option<Grant> {
+        let group = request.tokens.group;
+        let term_ms = request.term_ms.clamp(TERM_MS_MIN, TERM_MS_MAX);
         let now = cx.now;
         let bucket = self.bucket_of(ask)?;
         let capacity = Capacity::of_bucket(self.throttles, bucket)?;
@@ -244,16 +222,21 @@ impl Granting<'_> {
                 .write_term(&mut cx.writer(self.store.record_mut()), term_ms);
         }
         self.throttles.reserve(bucket, cx.now, amount);
-        let permit = self.throttles.permits.grant([bucket].into_iter(), amount);
+        let id = self.add_grant(cx.now, bucket, amount, term_ms);
         let log = &mut cx.writer(self.store.record_mut());
         self.throttles
             .write_amounts(log, &mut vec![bucket], amount, 1);
         self.throttles.follow(bucket, cx.now);
+        id
+    }
+
+    fn add_grant(&mut self, now: Millis, bucket: u32, amount: u32, term_ms: u64) -> u64 {
+        let permit = self.throttles.permits.grant([bucket].into_iter(), amount);
         // A report that was meant for an earlier leader must match no grant.
         let grantor = &mut self.grantor;
         grantor.next_id += 1;
         let id = (self.calls.epoch << 32).wrapping_add(grantor.next_id);
-        let ends_at = cx.now.after_ms(term_ms * OPEN_PERCENT / 100);
+        let ends_at = now.after_ms(term_ms * OPEN_PERCENT / 100);
         grantor.ends.insert((ends_at, id));
         grantor.open.insert(
             id,
