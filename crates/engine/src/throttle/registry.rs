@@ -361,7 +361,6 @@ impl Throttles {
                 throttle,
                 sole_limit: it.sole_limit().filter(|_| needs_tokens),
                 has_waiters: has_waiters && it.subscribers > 0 && needs_tokens,
-                has_several_waiters: own.waiters.len() > 1,
                 has_capacity: next == Some(NextAvailable::Now),
                 has_unsent: own.history.reserved() > inherited,
             };

@@ -166,12 +166,9 @@ impl Tokens {
             }
             Some(State::Waiting { .. }) | None => {}
         }
-        // The next turn may belong to another queue of this group, which must then be in the line.
-        let was_served = supply.is_some_and(|it| matches!(it.state, State::Holding { .. }));
-        let may_ask = need.has_capacity || was_served && need.has_several_waiters;
         if let Some(limit) = allotted {
             self.allotments.begin(now, bucket, limit, demand);
-        } else if need.has_waiters && may_ask && !need.has_unsent {
+        } else if need.has_waiters && need.has_capacity && !need.has_unsent {
             // The deliveries of a former allotment go first, because they have a shorter term.
             let supply = Supply {
                 demand: demand.min(ASK_TOKENS_MAX),
@@ -237,7 +234,6 @@ pub(super) struct Need {
     /// See `Throttle::sole_limit`.
     pub(super) sole_limit: Option<ThrottleLimit>,
     pub(super) has_waiters: bool,
-    pub(super) has_several_waiters: bool,
     /// This group's own deliveries leave room in the windows.
     pub(super) has_capacity: bool,
     /// A delivery has a permit and has not been sent.

@@ -13,9 +13,7 @@ use tanda_model::{Feature, GroupId, Millis, ThrottleLimit};
 use super::{Granting, RETRY_MS};
 use crate::leader::context::Cx;
 use crate::throttle::allotments::ALLOTTED_MAX;
-use crate::throttle::capacity::Capacity;
 use crate::throttle::entry::Throttle;
-use crate::throttle::history::NextAvailable;
 use crate::throttle::term::TERM_MS_MIN;
 
 /// The interval of renewals. It leaves two of them time to complete within a term.
@@ -140,7 +138,7 @@ impl Allotter<'_> {
             count: tokens(count),
             fair_count: fair.map(tokens),
             renew_ms: match count.cmp(&fair.unwrap_or(0)) {
-                core::cmp::Ordering::Less => self.wait_ms(cx.now, bucket),
+                core::cmp::Ordering::Less => POLL_MS,
                 core::cmp::Ordering::Equal => RENEW_MS,
                 core::cmp::Ordering::Greater => RETRY_MS,
             },
@@ -192,19 +190,6 @@ impl Allotter<'_> {
             part.map_or(0, |it| it.1)
                 .min(demands.get(&request.group)?.tokens),
         )
-    }
-
-    /// The time until the bucket may have another token.
-    fn wait_ms(&self, now: Millis, bucket: u32) -> u64 {
-        let throttles = &self.0.throttles;
-        let live = throttles.buckets.live(bucket);
-        match live
-            .and_then(|_| Capacity::of_bucket(throttles, bucket))
-            .map(|it| it.next_available(now))
-        {
-            Some(NextAvailable::At(at)) => now.until(at).clamp(RETRY_MS, RENEW_MS),
-            Some(NextAvailable::Now | NextAvailable::OnRelease) | None => POLL_MS,
-        }
     }
 }
 
