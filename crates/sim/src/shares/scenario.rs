@@ -125,13 +125,17 @@ impl Scenario {
             8..=19 => random.between(5, 20),
             _ => random.between(2, 4),
         };
-        let workers = WorkerSpec::draw_all(random);
+        let mut workers = WorkerSpec::draw_all(random);
         let job_ms = one_of(random, &[10, 20, 50]);
         let slots = workers.iter().map(|it| it.concurrency).sum();
         let queue = match random.one_in(5) {
             true => QueueSpec::PRODUCTION,
             false => QueueSpec::draw(random, slots, count, job_ms),
         };
+        if queue.shares_time {
+            // A delayed acknowledgement hides the end of its job, so the guarantee excludes it.
+            workers.iter_mut().for_each(|it| it.ack_batch = None);
+        }
         let tenants = TenantSpec::draw_all(random, &queue, count, job_ms);
         Self {
             layout,
