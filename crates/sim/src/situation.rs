@@ -9,4 +9,8 @@ pub enum Situation {
     RestrictedClient,
     /// A resent settlement of the timing workload finds no lease.
     ResentSettlement,
+    /// During the faults, a group becomes the owner of a throttle within a checked window.
+    ThrottleDelegated,
+    /// During the faults, the meta group recalls a throttle within a checked window.
+    ThrottleRecalled,
 }

@@ -6,6 +6,8 @@ use std::collections::BTreeSet;
 use tanda_model::cluster::call::{CallKind, Order};
 use tanda_model::{AdminRequest, GroupRequest, Millis, Request};
 
+use super::throttle_owners::Handovers;
+
 #[derive(Debug, Default)]
 pub(crate) struct Leaders {
     /// The broker is a cluster.
@@ -24,6 +26,7 @@ pub(crate) struct Leaders {
     pub(crate) imports: Vec<(Millis, u64)>,
     /// See [`crate::cluster::ClusterCounts::copied_removals`].
     pub(crate) copied_removals: u64,
+    pub(crate) throttles: Handovers,
 }
 
 /// Whether a record has the kind `Removed`.

@@ -17,6 +17,7 @@ mod resends;
 pub(crate) mod schedules;
 pub(crate) mod settings;
 mod settled;
+pub(crate) mod throttle_owners;
 pub(crate) mod timing;
 mod wall_errors;
 

@@ -6,7 +6,9 @@
 
 use tanda_wire::fila::delivery::DeliveryMessage;
 
+use crate::Situation;
 use crate::failure::{Check, ensure};
+use crate::history::throttle_owners::Handover;
 use crate::history::{GROUP_HEADER, History, main_of};
 
 pub(crate) const NAME: &str = "throttles hold in every window";
@@ -39,6 +41,17 @@ pub(crate) fn on_delivery(history: &mut History, message: &DeliveryMessage<'_>) 
     let limit = usize::try_from(throttle.deliveries).unwrap_or(usize::MAX);
     let from = position.saturating_sub(limit);
     let around = leases.get(from..).unwrap_or_default();
+    if let Some(first) = around.first().filter(|_| position >= limit) {
+        // The delivery that this one had to wait for still counted at the handover.
+        let span = first + 1..leased_at.min(first + throttle.window_ms);
+        for (kind, situation) in [
+            (Handover::Delegation, Situation::ThrottleDelegated),
+            (Handover::Recall, Situation::ThrottleRecalled),
+        ] {
+            let is_reached = history.leaders.throttles.has(&throttle.name, kind, &span);
+            history.checks.note(situation, is_reached);
+        }
+    }
     let of_window = around.windows(limit + 1).find(|window| {
         let (first, last) = (window.first(), window.last());
         first

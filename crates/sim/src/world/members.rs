@@ -148,6 +148,10 @@ impl World {
                 checked = self.cluster.on_committed(self.now, GroupId::META, events);
                 self.history.amqp.on_committed(events);
                 self.history.amqp.on_meta_committed(events);
+                let handovers = &mut self.history.leaders.throttles;
+                for (_, event) in events.iter().filter(|_| !self.is_healed) {
+                    handovers.on_meta_committed(self.now, event);
+                }
             }
         });
         checked?;
@@ -262,6 +266,12 @@ impl World {
                     );
                 }
                 self.history.leaders.on_request(self.now, &request);
+                if !self.is_healed {
+                    self.history
+                        .leaders
+                        .throttles
+                        .on_request(self.now, &request);
+                }
             }
             self.history.on_forwarded(self.now, &request);
             host.handle_forwarded(group, self.now, request);

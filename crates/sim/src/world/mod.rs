@@ -166,7 +166,7 @@ impl World {
         amqp.may_be_full = is_small || plan.has_disk_faults();
         let clients = clients(seed, &amqp, &amaquet);
         let history = History {
-            queues: queues(seed),
+            queues: queues(seed, options.is_cluster && cluster.settings.shards > 0),
             checks: amqp.checks.clone(),
             is_small,
             has_postponements: options.draws_settings && options.canary.draws_settings(),

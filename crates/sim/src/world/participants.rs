@@ -14,7 +14,7 @@ use crate::history::{QueueDraw, QueueFacts, ThrottleDraw};
 use crate::random::Random;
 
 /// Generates up to four permanent queues and sometimes a scratch queue.
-pub(super) fn queues(seed: u64) -> BTreeMap<String, QueueFacts> {
+pub(super) fn queues(seed: u64, has_groups: bool) -> BTreeMap<String, QueueFacts> {
     let mut random = Random::stream(seed, "queues");
     let count = random.between(1, 4);
     let mut queues = BTreeMap::new();
@@ -27,6 +27,9 @@ pub(super) fn queues(seed: u64) -> BTreeMap<String, QueueFacts> {
         queues.insert("scratch".to_owned(), facts);
     }
     throttle(seed, &mut queues);
+    if has_groups {
+        throttle_all(seed, &mut queues);
+    }
     queues
 }
 
@@ -45,6 +48,22 @@ fn throttle(seed: u64, queues: &mut BTreeMap<String, QueueFacts>) {
                 ..shared.clone().unwrap_or(own)
             });
         }
+    }
+}
+
+/// In some runs, gives every queue one of two throttles whose windows outlast an election. Their
+/// owners change as consumers come and go, and as queues move.
+fn throttle_all(seed: u64, queues: &mut BTreeMap<String, QueueFacts>) {
+    let mut random = Random::stream(seed, "long owners");
+    if !random.one_in(8) {
+        return;
+    }
+    let throttles = ["first", "second"].map(|name| ThrottleDraw {
+        window_ms: random.between(3_000, 10_000),
+        ..ThrottleDraw::draw(&mut random, name.to_owned())
+    });
+    for facts in queues.values_mut() {
+        facts.throttle = random.pick(&throttles).cloned();
     }
 }
 

@@ -24,3 +24,12 @@ fn runs_reach_every_situation() {
         });
     }
 }
+
+#[test]
+fn the_window_check_spans_handovers_of_a_throttle_during_faults() {
+    let situations = [Situation::ThrottleDelegated, Situation::ThrottleRecalled];
+    find_seed("handovers of a throttle", 17, SEEDS_MAX, |seed| {
+        let coverage = passes(seed, &Options::for_cluster()).coverage;
+        situations.iter().all(|it| coverage.has_reached(*it))
+    });
+}
