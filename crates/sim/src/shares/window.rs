@@ -196,7 +196,7 @@ impl Shares<'_> {
             let spans = self.spans(&tenant.eligible, &to_served);
             let passed = spans.iter().map(|it| it.end - it.start).sum::<u64>() as f64 / self.total;
             ensure(
-                passed <= 1.0 - PART_MIN,
+                passed <= 1.0 - PART_MIN || self.passed_while_behind(account) <= 1.0 - PART_MIN,
                 "a capped tenant that is behind goes first",
                 || {
                     format!(
@@ -208,6 +208,30 @@ impl Shares<'_> {
             counts.capped_shares += 1;
         }
         Ok(counts)
+    }
+
+    /// The part of the work that went to tenants who had already received more for their weight,
+    /// while this one could start a job.
+    fn passed_while_behind(&self, account: &Account<'_>) -> f64 {
+        let mut so_far = vec![0.0; self.accounts.len()];
+        let periods = &account.tenant.eligible;
+        let mut passed = 0.0;
+        for sample in self.samples {
+            let own = so_far.get(usize::from(account.tenant.number)).copied();
+            let Some((other, it)) = so_far
+                .get_mut(sample.tenant)
+                .zip(self.accounts.get(sample.tenant))
+            else {
+                continue;
+            };
+            let cost = self.scenario.queue.cost(sample.job_ms) as f64;
+            let period = periods.get(periods.partition_point(|it| it.end <= sample.at));
+            if own < Some(*other) && period.is_some_and(|it| it.contains(&sample.at)) {
+                passed += cost;
+            }
+            *other += cost / it.weight;
+        }
+        passed / self.total
     }
 
     fn levels(&self, totals: &[u64]) -> Levels {
