@@ -113,6 +113,10 @@ impl ThrottleGate<'_> {
             return Admission::Again;
         }
         let queue = self.store.queue_mut(index);
+        let has_capacity = |bucket| self.throttles.available(bucket, cx.now) > 0;
+        if trial.is_some_and(|it| it.wake_untried(queue, has_capacity)) {
+            return Admission::Again;
+        }
         let by_message = queue.throttled.applying().any(|it| it.1 == Scope::Message);
         let head = || queue.lanes.head_of(&queue.state.entries, lane);
         match trial.map_or_else(head, |it| Taken::Message(it.slot)) {
@@ -361,6 +365,11 @@ impl ThrottleGate<'_> {
         let queue = self.store.queue(index);
         let priority = queue.keys.priority(lane);
         let (throttled, position) = (&queue.throttled, queue.entries.at(slot).position);
+        // A trial overtakes the waiting messages, of which the oldest have usually failed.
+        let is_trial = queue
+            .tenants
+            .as_ref()
+            .is_some_and(|it| it.cooldowns.needs_trial(queue.key_of(slot)));
         let woken_from = throttled.woken_from(lane, slot);
         let wanted = scratch.wanted.get(first..).unwrap_or_default();
         let full = wanted.iter().find_map(|it| {
@@ -369,9 +378,10 @@ impl ThrottleGate<'_> {
             let hold = BucketRef { throttle, bucket };
             let available = self.throttles.available(bucket, cx.now);
             let waits = available == 0
-                || woken_from.is_none() && throttled.is_claimed(hold, priority, available)
-                || throttled.has_earlier(hold, lane, position)
-                || throttled.is_outranked(hold, priority);
+                || !is_trial
+                    && (woken_from.is_none() && throttled.is_claimed(hold, priority, available)
+                        || throttled.has_earlier(hold, lane, position)
+                        || throttled.is_outranked(hold, priority));
             waits.then_some((hold, available))
         });
         let Some((hold, available)) = full else {

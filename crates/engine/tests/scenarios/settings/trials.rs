@@ -3,8 +3,9 @@
 use tanda_model::{EngineConfig, LeaseMode, Settlement};
 
 use super::cooldowns::postpone;
-use crate::harness::{Harness, Msg};
+use crate::harness::{Harness, Msg, build};
 use crate::scenarios::broker::{Broker, NACK, job, jobs};
+use crate::scenarios::throttles::{by_header, by_key, per};
 
 const RETRIES: &str = "max-attempts=99 retry-backoff=none";
 const RULE: &str = "cooldown-after=1 cooldown-max=100";
@@ -103,5 +104,21 @@ fn trials_pass_any_number_of_tried_jobs_in_any_kind_of_page() {
         for name in names[tried..].iter().chain(&names[..12]) {
             assert_eq!(trials(&mut b, 1, NACK), *name, "{tried} {has_ttl}");
         }
+    }
+}
+
+#[test]
+fn trials_reach_the_jobs_that_wait_for_a_throttle() {
+    for throttle in [by_key(per("t", 1, 300)), by_header(per("t", 1, 300), "h")] {
+        let mut b = with_jobs(
+            "",
+            &["a", "b", "c"].map(|it| job(it).key("k").header("h", "1")),
+        );
+        let conn = b.connect(build::conn_limits(1 << 30, 8));
+        b.h.subscribe_with(
+            conn,
+            build::subscribe_spec("jobs", Some(0), LeaseMode::Timed, vec![throttle]),
+        );
+        assert_eq!(trials(&mut b, 3, NACK), "a b c");
     }
 }

@@ -261,3 +261,17 @@ fn a_delayed_job_earns_its_tenant_no_credit() {
     b.worker("w", "jobs", Some(10));
     assert_eq!(b.order().iter().filter(|it| **it == "a").count(), 5);
 }
+
+#[test]
+fn weights_hold_if_each_job_of_a_group_has_another_priority() {
+    let tenants = paid_and_free().into_iter().map(|it| Tenant {
+        priorities: 9,
+        backlog: 4,
+        ..it
+    });
+    let pools = Pools {
+        settings: "ordering-key=g max-priority=9 priority-scope=key",
+        ..Pools::new(1, 4, 4)
+    };
+    assert_fair(&[least_share(&pools, &Vec::from_iter(tenants))]);
+}

@@ -26,6 +26,7 @@ pub(super) enum Standing {
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Estimate {
     pub(super) us: u64,
+    mean_us: u64,
     jobs: u8,
 }
 
@@ -33,7 +34,9 @@ impl Estimate {
     pub(super) fn add(&mut self, us: u64) {
         self.jobs = AVERAGED_JOBS.min(self.jobs + 1);
         let jobs = u64::from(self.jobs);
-        self.us = self.us.saturating_mul(jobs - 1).saturating_add(us) / jobs;
+        self.mean_us = self.mean_us.saturating_mul(jobs - 1).saturating_add(us) / jobs;
+        // One short job must not let its key fill the buffers with long ones.
+        self.us = self.mean_us.max(self.us / 2);
     }
 
     /// Uses twice `other` until the first job has ended. An estimate that is too high is refunded,

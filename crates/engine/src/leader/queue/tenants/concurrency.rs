@@ -23,6 +23,8 @@ const SAMPLE_PAUSE_MS: u64 = 250;
 const PENALTY_DECAY: f64 = 0.95;
 /// A smaller difference of penalties can be chance.
 const PENALTY_MARGIN: f64 = 8.0;
+/// The margin grows by this for each compared job, because the errors of nearby jobs are related.
+const JOB_MARGIN: f64 = 0.1;
 /// The greatest position is kept for at least this many jobs.
 const WINDOW_JOBS_MIN: usize = 128;
 
@@ -53,6 +55,8 @@ pub(super) struct Concurrency {
     sample_from: Millis,
     /// How much worse than the best each candidate has explained the samples.
     penalties: Vec<f64>,
+    /// The jobs on which the penalties rest, with the same decay.
+    compared_jobs: f64,
 }
 
 impl Concurrency {
@@ -128,9 +132,10 @@ impl Concurrency {
             let all = CANDIDATES.into_iter().zip(self.penalties.iter().copied());
             all.filter(move |it| it.0 >= least)
         };
+        let margin = PENALTY_MARGIN + JOB_MARGIN * self.compared_jobs;
         let best = from(least).min_by(|a, b| a.1.total_cmp(&b.1));
         match best.zip(from(preferred).next()) {
-            Some((best, (_, penalty))) if best.1 + PENALTY_MARGIN < penalty => best.0,
+            Some((best, (_, penalty))) if best.1 + margin < penalty => best.0,
             Some(_) | None => preferred,
         }
     }
@@ -147,6 +152,7 @@ impl Concurrency {
             .copied()
             .collect();
         let least = self.lower_bound();
+        self.compared_jobs = self.compared_jobs * PENALTY_DECAY + float(sample.len() as u64);
         self.penalties.resize(CANDIDATES.len(), 0.0);
         self.penalties
             .iter_mut()

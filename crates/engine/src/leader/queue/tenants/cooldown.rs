@@ -127,7 +127,7 @@ impl Cooldowns {
         self.keys.get(key).is_none_or(KeyState::may_deliver)
     }
 
-    pub(super) fn needs_trial(&self, key: &str) -> bool {
+    pub(crate) fn needs_trial(&self, key: &str) -> bool {
         self.keys.get(key).is_some_and(|it| it.backoff_ms.is_some())
     }
 

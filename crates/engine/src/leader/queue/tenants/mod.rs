@@ -29,10 +29,10 @@ use self::active::ActiveKeys;
 use self::cooldown::{Cooldowns, Outcome};
 use self::job_times::End;
 pub(crate) use self::limits::TenantLimits;
-use self::ranking::Ranking;
+use self::ranking::{Ranking, find_sibling};
 use self::rules::{RankRules, withholds_messages};
 use super::Queue;
-use super::lanes::{Lane, Lanes};
+use super::lanes::Lane;
 use super::leases::Lease;
 use crate::state::queue::QueueState;
 use crate::state::queue::entries::{Location, Slot};
@@ -266,7 +266,7 @@ impl TenantGate<'_> {
             && let Some(lane) = tenants.drained.pop()
         {
             if let Some(ranking) = &mut tenants.ranking
-                && is_drained(&queue.lanes, lane)
+                && find_sibling(&queue.lanes, &queue.state, lane, |it| it.ready() > 0).is_none()
                 && queue.throttled.in_wait_lists() == 0
             {
                 ranking.set_standing(lane, Standing::Idle);
@@ -300,7 +300,7 @@ impl TenantGate<'_> {
             }
             if tenants.ranking.is_some()
                 && tenants.keys.at(key).leases == 1
-                && is_drained(&queue.lanes, lane)
+                && queue.lanes.lane(lane).is_some_and(|it| it.ready() == 0)
             {
                 tenants.drained.push(lane);
             }
@@ -365,8 +365,4 @@ impl TenantGate<'_> {
             tenants.on_lease(state.key_of(slot));
         }
     }
-}
-
-fn is_drained(lanes: &Lanes, lane: u32) -> bool {
-    lanes.lane(lane).is_some_and(|it| it.ready() == 0)
 }

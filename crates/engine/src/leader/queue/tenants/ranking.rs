@@ -159,6 +159,14 @@ impl Ranking {
             match lanes.lane(lane) {
                 Some(it) if it.is_on_ring() => self.join(now, lane, lanes, queue),
                 Some(it) if has_backlog(it) => self.leave(lane, Standing::Behind),
+                Some(_)
+                    if self.rules.spans_priorities
+                        && let Some(other) = find_sibling(lanes, queue, lane, &has_backlog) =>
+                {
+                    // The account must outlast this lane.
+                    self.account_for(now, other, lanes, queue);
+                    self.leave(lane, Standing::Behind);
+                }
                 Some(_) | None => self.leave(lane, Standing::Idle),
             }
         }
@@ -409,4 +417,22 @@ impl Ranking {
             assert_eq!(queue.entries.at(slot).location, Location::Leased);
         }
     }
+}
+
+/// Any lane with the same key that matches, which can be `lane` itself.
+pub(super) fn find_sibling(
+    lanes: &Lanes,
+    queue: &QueueState,
+    lane: u32,
+    matches: impl Fn(&Lane) -> bool,
+) -> Option<u32> {
+    let mut found = None;
+    queue
+        .keys
+        .visit_lanes(&queue.keys.get(lane)?.name, |other, _| {
+            if lanes.lane(other).is_some_and(&matches) {
+                found = Some(other);
+            }
+        });
+    found
 }

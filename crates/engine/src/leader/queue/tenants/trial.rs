@@ -12,6 +12,7 @@ use crate::leader::queue::Queue;
 use crate::leader::queue::lanes::Lanes;
 use crate::leader::queue::lanes::cursor::{LaneCursor, Step};
 use crate::leader::queue::lanes::peek::LanePage;
+use crate::leader::queue::throttled::waking::Waker;
 use crate::state::queue::QueueState;
 use crate::state::queue::entries::{Location, Slot};
 use crate::throttle::entry::Scope;
@@ -30,6 +31,7 @@ pub(crate) struct Trial {
     pub(crate) slot: Slot,
     /// The lane that has the turn. The message can be in another lane of the key.
     turn: u32,
+    is_tried: bool,
 }
 
 /// Why a trial cannot start yet.
@@ -65,11 +67,61 @@ impl Trial {
             }
         });
         candidates.sort_unstable();
+        // A throttle may have delayed the last result, and untried messages may have become ready.
+        if !search.is_long {
+            search.restart();
+        }
         let found = search.run(&mut queue.lanes, &queue.state, &candidates);
+        search.is_long |= found.is_err();
+        let is_tried = search.phase != Phase::Untried;
         if matches!(found, Err(TrialWait::Paused)) {
             cooldowns.extend(key, now.after_ms(PAUSE_MS));
         }
-        Some(found.map(|slot| Self { slot, turn }))
+        Some(found.map(|slot| Self {
+            slot,
+            turn,
+            is_tried,
+        }))
+    }
+
+    /// In place of a tried message, moves an untried one from a throttle's wait list to its lane.
+    /// Returns whether the search must run again.
+    pub(crate) fn wake_untried(
+        self,
+        queue: &mut Queue,
+        has_capacity: impl Fn(u32) -> bool,
+    ) -> bool {
+        if !self.is_tried || queue.throttled.in_wait_lists() == 0 {
+            return false;
+        }
+        let key = &*queue.state.keys.at(self.turn).name;
+        let Some(search) = queue
+            .tenants
+            .as_mut()
+            .and_then(|it| it.cooldowns.search_of(key))
+        else {
+            return false;
+        };
+        let mut found = None;
+        queue.state.keys.visit_lanes(key, |lane, _| {
+            for (throttle, _) in queue.throttled.applying() {
+                let lists = queue
+                    .throttled
+                    .lists
+                    .of_lane(throttle, lane)
+                    .take(VISITS_MAX as usize);
+                let mut waiting = lists
+                    .filter(|it| has_capacity(it.0))
+                    .flat_map(|it| it.1)
+                    .take(VISITS_MAX as usize);
+                found = found.or_else(|| waiting.find(|it| !search.is_tried(&queue.state, *it)));
+            }
+        });
+        if let Some(slot) = found {
+            search.restart();
+            Waker::new(queue).rejoin_lane(slot);
+        }
+        found.is_some()
     }
 
     /// Like [`Queue::take_next`]. A trial uses the whole turn of its key.
@@ -93,6 +145,8 @@ pub(super) struct TrialSearch {
     lane: SearchOrder,
     cursor: LaneCursor,
     visits: u32,
+    /// The search has needed several steps, so it keeps its position.
+    is_long: bool,
     /// Where the round of the tried messages continues.
     round_next: (SearchOrder, u64),
     /// Messages from this position on wait for the next round, so that every round ends.
@@ -117,6 +171,11 @@ impl TrialSearch {
         }
         self.recent.truncate(RECENT_MAX - 1);
         self.recent.push_front(position);
+        self.restart();
+    }
+
+    fn restart(&mut self) {
+        self.is_long = false;
         self.visits = 0;
         self.begin(Phase::Untried, (None, 0));
     }

@@ -135,6 +135,24 @@ impl WaitLists {
         self.by_key.range(key..).map(|(key, list)| (*key, *list))
     }
 
+    /// Each bucket for which messages of a lane wait, with those of them that are in memory.
+    pub(crate) fn of_lane(
+        &self,
+        throttle: u32,
+        lane: u32,
+    ) -> impl Iterator<Item = (u32, impl Iterator<Item = Slot>)> {
+        let key = |bucket| ListKey {
+            throttle,
+            lane,
+            bucket,
+        };
+        self.by_key.range(key(0)..=key(NIL)).map(|(key, list)| {
+            let pageable = self.pageable.range(ListPosition::all_of(*list));
+            let all = pageable.chain(self.pinned.range(ListPosition::all_of(*list)));
+            (key.bucket, all.map(|it| *it.1))
+        })
+    }
+
     /// Finds or creates a list.
     pub(super) fn open(&mut self, key: ListKey, priority: u8) -> u32 {
         *self.by_key.entry(key).or_insert_with(|| {

@@ -157,7 +157,7 @@ impl<'a> Waker<'a> {
     }
 
     /// Moves a message from its wait list to its lane.
-    fn rejoin_lane(&mut self, slot: Slot) {
+    pub(crate) fn rejoin_lane(&mut self, slot: Slot) {
         self.take_from_wait_list(slot);
         self.state.entries.set_location(slot, Location::Ready);
         self.lanes.push_returned(&self.state.entries, slot);
