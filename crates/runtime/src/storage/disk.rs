@@ -307,11 +307,12 @@ impl RealFile {
             AHEAD_BYTES_MAX
         };
         let len = left.clamp(batch.len(), batch.len() + zeros);
-        let mut buffer = Vec::<u8>::with_capacity(len + DIRECT_ALIGNMENT);
+        // In the `quick` profile, `resize` can write one byte at a time.
+        let mut buffer = vec![0_u8; len + DIRECT_ALIGNMENT];
         let start = buffer.as_ptr().align_offset(DIRECT_ALIGNMENT);
-        buffer.resize(start, 0);
-        buffer.extend_from_slice(batch);
-        buffer.resize(start + len, 0);
+        buffer.truncate(start + len);
+        #[expect(clippy::indexing_slicing, reason = "`len` includes the batch")]
+        buffer[start..start + batch.len()].copy_from_slice(batch);
         self.write_all_direct(offset, buffer.get(start..).unwrap_or_default())?;
         self.written_to
             .store(offset + len as u64, Ordering::Relaxed);
