@@ -246,6 +246,7 @@ impl QueueState {
     }
 
     /// The fairness key of a message.
+    #[inline]
     pub(crate) fn key_of(&self, slot: Slot) -> &str {
         &self.keys.at(self.entries.at(slot).lane).name
     }

@@ -77,6 +77,7 @@ impl ActiveKeys {
         self.table.len() * (size_of::<ActiveKey>() + 4 * size_of::<u32>()) + self.name_bytes
     }
 
+    #[inline]
     fn find_hashed(&self, name: &str, hash: u64) -> Option<u32> {
         self.table
             .find(hash, |key| self.at(*key).name == name)

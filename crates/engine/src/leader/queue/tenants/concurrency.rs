@@ -23,8 +23,10 @@ const SAMPLE_PAUSE_MS: u64 = 250;
 const PENALTY_DECAY: f64 = 0.95;
 /// A smaller difference of penalties can be chance.
 const PENALTY_MARGIN: f64 = 8.0;
-/// The margin grows by this for each compared job, because the errors of nearby jobs are related.
+/// With a large buffer, a wrong choice costs much more, so each compared job adds this margin.
 const JOB_MARGIN: f64 = 0.1;
+/// Jobs of different keys are weak evidence, because their estimates have errors too.
+const MIXED_WEIGHT: f64 = 0.5;
 /// The greatest position is kept for at least this many jobs.
 const WINDOW_JOBS_MIN: usize = 128;
 
@@ -35,6 +37,8 @@ pub(super) struct Job {
     pub(super) number: usize,
     pub(super) delivered_at: Millis,
     pub(super) account: u32,
+    /// The estimate of its key at delivery.
+    pub(super) expected_ms: u32,
     /// The level of its tier, if this is the first delivery after its key was idle.
     pub(super) arrival_level: Option<u64>,
 }
@@ -132,7 +136,10 @@ impl Concurrency {
             let all = CANDIDATES.into_iter().zip(self.penalties.iter().copied());
             all.filter(move |it| it.0 >= least)
         };
-        let margin = PENALTY_MARGIN + JOB_MARGIN * self.compared_jobs;
+        let margin = match preferred {
+            UNBUFFERED => PENALTY_MARGIN,
+            _ => PENALTY_MARGIN + JOB_MARGIN * self.compared_jobs,
+        };
         let best = from(least).min_by(|a, b| a.1.total_cmp(&b.1));
         match best.zip(from(preferred).next()) {
             Some((best, (_, penalty))) if best.1 + margin < penalty => best.0,
@@ -157,22 +164,53 @@ impl Concurrency {
         self.penalties
             .iter_mut()
             .for_each(|it| *it *= PENALTY_DECAY);
-        for jobs in keys().chain([&*singles]).filter(|it| it.len() >= 4) {
+        let sets = keys().map(|it| (it, false)).chain([(&*singles, true)]);
+        for (jobs, is_mixed) in sets.filter(|it| it.0.len() >= 4) {
             let mut previous = (0, 0.0);
             let variances = CANDIDATES.map(|it| {
                 let it = it.min(self.open_max).max(least);
                 if it != previous.0 {
-                    previous = (it, self.variance(it, jobs));
+                    previous = (
+                        it,
+                        if is_mixed {
+                            self.mixed_variance(it, jobs)
+                        } else {
+                            self.variance(it, jobs)
+                        },
+                    );
                 }
                 previous.1
             });
+            let weight = if is_mixed { MIXED_WEIGHT } else { 1.0 };
             let best = variances.into_iter().fold(f64::MAX, f64::min);
             for (penalty, variance) in self.penalties.iter_mut().zip(variances) {
                 // This approximates the logarithm of the likelihood ratio, and bounds an outlier.
-                *penalty +=
-                    float(jobs.len() as u64 - 1) * 2.0 * (variance - best) / (variance + best);
+                *penalty += weight * float(jobs.len() as u64 - 1) * 2.0 * (variance - best)
+                    / (variance + best);
             }
         }
+    }
+
+    /// Like [`Self::variance`] for jobs of different keys. It uses the mean deviation from their
+    /// estimates, so that one key with irregular jobs does not hide the others.
+    fn mixed_variance(&self, concurrency: usize, jobs: &[(Job, Millis)]) -> f64 {
+        let errors = jobs
+            .iter()
+            .map(|(job, end)| self.job_ms(concurrency, job, *end) - f64::from(job.expected_ms));
+        let mut errors: Vec<_> = errors.collect();
+        let median = *errors
+            .select_nth_unstable_by(jobs.len() / 2, f64::total_cmp)
+            .1;
+        let sum: f64 = errors.iter().map(|it| (it - median).abs()).sum();
+        let deviation = sum / float(jobs.len() as u64);
+        deviation * deviation + 0.25
+    }
+
+    fn job_ms(&self, concurrency: usize, job: &Job, end: Millis) -> f64 {
+        float(
+            self.start_with(concurrency, job)
+                .map_or(0, |it| it.until(end)),
+        )
     }
 
     /// The variance of the jobs' times, plus that of the clock's resolution.
@@ -180,10 +218,7 @@ impl Concurrency {
         let mut sum = 0.0;
         let mut squares = 0.0;
         for (job, end) in jobs {
-            let ms = float(
-                self.start_with(concurrency, job)
-                    .map_or(0, |it| it.until(*end)),
-            );
+            let ms = self.job_ms(concurrency, job, *end);
             sum += ms;
             squares += ms * ms;
         }

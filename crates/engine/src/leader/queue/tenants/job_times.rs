@@ -121,6 +121,9 @@ impl JobTimes {
                 self.on_idle(consumer);
             }
         }
+        ended.clear();
+        ended.shrink_to(16);
+        self.ended = ended;
         times
     }
 

@@ -58,7 +58,11 @@ impl LaneOrder {
     }
 
     pub(super) fn push(&mut self, lane: u32, rank: Rank) {
-        let list = self.lists.entry(rank).or_insert((lane, NIL));
+        // Keys with equal jobs all move to the last round.
+        let list = match self.lists.last_entry().filter(|it| *it.key() == rank) {
+            Some(last) => last.into_mut(),
+            None => self.lists.entry(rank).or_insert((lane, NIL)),
+        };
         let prev = core::mem::replace(&mut list.1, lane);
         if let Some(Some(it)) = self.links.get_mut(prev as usize) {
             it.next = lane;

@@ -318,6 +318,7 @@ impl Ranking {
             number: 0,
             delivered_at: now,
             account: number,
+            expected_ms: u32::try_from(account.estimate.us / MS).unwrap_or(u32::MAX),
             arrival_level: is_first.then_some(tier.level),
         };
         let is_measured = self.rules.shares_time
