@@ -19,6 +19,8 @@ const CANDIDATES: [usize; 40] = [
 const SAMPLE_JOBS: usize = 48;
 /// Limits the CPU time that a fast consumer's comparisons take.
 const SAMPLE_PAUSE_MS: u64 = 250;
+/// The first comparisons need no pause, so that a wrong guess is corrected soon.
+const UNPAUSED_JOBS: f64 = 500.0;
 /// The part of a candidate's penalty that remains after the next comparison.
 const PENALTY_DECAY: f64 = 0.95;
 /// A smaller difference of penalties can be chance.
@@ -88,7 +90,9 @@ impl Concurrency {
         }
         if self.sample.len() >= SAMPLE_JOBS {
             self.compare_candidates();
-            self.sample_from = now.after_ms(SAMPLE_PAUSE_MS);
+            if self.compared_jobs > UNPAUSED_JOBS {
+                self.sample_from = now.after_ms(SAMPLE_PAUSE_MS);
+            }
         } else if before == (self.lower_bound(), self.open_max) {
             return;
         }

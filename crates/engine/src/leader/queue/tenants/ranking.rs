@@ -310,7 +310,7 @@ impl Ranking {
             if rank.round >= round && !is_out_of_turn {
                 tier.level = round;
                 if !is_first {
-                    tier.job_rounds = account.rounds_of(account.estimate.us);
+                    tier.set_job_rounds(account.rounds_of(account.estimate.us));
                 }
             }
         }

@@ -12,7 +12,7 @@ pub(super) struct Tier {
     /// The round of the last delivery to a key that nothing has held back.
     pub(super) level: u64,
     /// The rounds that one job takes, of the last such key that had not just arrived.
-    pub(super) job_rounds: u64,
+    job_rounds: Option<u64>,
     /// Advances with the first jobs of keys, so that a stream of new keys cannot starve an old one.
     arrival_round: u64,
     /// The estimate for a key that has finished no job.
@@ -21,7 +21,10 @@ pub(super) struct Tier {
 
 impl Tier {
     pub(super) fn limit_credit(&self, now: Millis, account: &mut Account) {
-        let turn = self.job_rounds.max(account.rounds_of(account.estimate.us));
+        let turn = self
+            .job_rounds
+            .unwrap_or(0)
+            .max(account.rounds_of(account.estimate.us));
         let credit = turn.max(1).saturating_mul(CREDIT_TURNS);
         account.advance_to(now, self.level.saturating_sub(credit));
     }
@@ -38,8 +41,16 @@ impl Tier {
     /// Call when a key's first job ends, which was delivered at `level`. The waiting keys are owed
     /// `rounds` for it, except for those that they have received meanwhile.
     pub(super) fn on_first_job_end(&mut self, level: u64, rounds: u64) {
-        let credit = self.job_rounds.max(1).saturating_mul(CREDIT_TURNS);
-        let owed = self.arrival_round.max(level).saturating_add(rounds);
-        self.arrival_round = owed.min(self.level.saturating_add(credit));
+        self.arrival_round = self.arrival_round.max(level).saturating_add(rounds);
+        if let Some(rounds) = self.job_rounds {
+            self.set_job_rounds(rounds);
+        }
+    }
+
+    /// Also limits how long a new key waits for the others.
+    pub(super) fn set_job_rounds(&mut self, rounds: u64) {
+        self.job_rounds = Some(rounds);
+        let credit = rounds.max(1).saturating_mul(CREDIT_TURNS);
+        self.arrival_round = self.arrival_round.min(self.level.saturating_add(credit));
     }
 }
