@@ -309,6 +309,7 @@ impl Ranking {
             account.standing = Standing::Level;
             if rank.round >= round && !is_out_of_turn {
                 tier.level = round;
+                tier.elapsed_level = account.elapsed_round(now, round);
                 if !is_first {
                     tier.set_job_rounds(account.rounds_of(account.estimate.us));
                 }

@@ -11,6 +11,8 @@ const CREDIT_TURNS: u64 = 32;
 pub(super) struct Tier {
     /// The round of the last delivery to a key that nothing has held back.
     pub(super) level: u64,
+    /// That round without the estimates of open deliveries, which a settlement can refund.
+    pub(super) elapsed_level: u64,
     /// The rounds that one job takes, of the last such key that had not just arrived.
     job_rounds: Option<u64>,
     /// Advances with the first jobs of keys, so that a stream of new keys cannot starve an old one.
@@ -26,7 +28,7 @@ impl Tier {
             .unwrap_or(0)
             .max(account.rounds_of(account.estimate.us));
         let credit = turn.max(1).saturating_mul(CREDIT_TURNS);
-        account.advance_to(now, self.level.saturating_sub(credit));
+        account.advance_to(now, self.elapsed_level.saturating_sub(credit));
     }
 
     /// The round at which an idle key starts, if `first` is the key that goes next.
