@@ -918,6 +918,7 @@ export interface paths {
                                 headers?: {
                                     [key: string]: unknown;
                                 };
+                                keeps_weight?: boolean;
                                 payload?: string;
                                 payload_encoding?: (("string" | "base64") | string) | null;
                                 priority?: number;
@@ -1340,6 +1341,7 @@ export interface paths {
                                 headers?: {
                                     [key: string]: unknown;
                                 };
+                                keeps_weight?: boolean;
                                 payload?: string;
                                 payload_encoding?: (("string" | "base64") | string) | null;
                                 priority?: number;
@@ -3545,6 +3547,7 @@ export interface paths {
                                 headers?: {
                                     [key: string]: unknown;
                                 };
+                                keeps_weight?: boolean;
                                 payload?: string;
                                 payload_encoding?: (("string" | "base64") | string) | null;
                                 priority?: number;
@@ -3939,6 +3942,7 @@ export interface paths {
                                 headers?: {
                                     [key: string]: unknown;
                                 };
+                                keeps_weight?: boolean;
                                 payload?: string;
                                 payload_encoding?: (("string" | "base64") | string) | null;
                                 priority?: number;
@@ -5930,6 +5934,7 @@ export interface paths {
                             headers?: {
                                 [key: string]: unknown;
                             };
+                            keeps_weight?: boolean;
                             payload?: string;
                             payload_encoding?: (("string" | "base64") | string) | null;
                             priority?: number;
@@ -8229,6 +8234,7 @@ export interface components {
             headers: {
                 [key: string]: unknown;
             };
+            keeps_weight?: boolean;
             payload: string;
             payload_encoding: components["schemas"]["Encoding"] | null;
             priority: number;

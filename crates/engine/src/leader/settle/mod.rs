@@ -129,9 +129,8 @@ impl Settlements<'_> {
                     outcomes.record(index, lease, item.settlement, data);
                     let outcome = Outcome::of(item.settlement, data);
                     outcomes.count_for_cooldown(cx.now, index, lease, outcome);
-                    let end = end.unwrap_or(JobEnd::Failed);
                     let queue = self.core.queue_mut(index);
-                    Jobs::on_end(queue, cx.now, lease, end);
+                    Jobs::on_end(queue, cx.now, lease, end.unwrap_or(JobEnd::Failed));
                     if let Some(tenants) = &mut queue.tenants {
                         tenants.on_finish(lease.slot);
                     }

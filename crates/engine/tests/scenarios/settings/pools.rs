@@ -127,11 +127,7 @@ impl Pools {
         let (start, mut now) = (h.now, 0);
         while now < self.duration_ms {
             h.now = start.after_ms(now);
-            for (n, it) in tenants
-                .iter()
-                .enumerate()
-                .filter(|it| it.1.arrives_ms == now)
-            {
+            for (n, it) in (0..).zip(tenants).filter(|it| it.1.arrives_ms == now) {
                 (0..it.backlog).for_each(|_| send(h, n));
             }
             for pool in &mut pools {
