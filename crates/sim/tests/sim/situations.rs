@@ -17,7 +17,7 @@ fn runs_reach_every_situation() {
     for (situation, hint, options) in [
         (Situation::ExpiryDuringRestore, 0, cluster),
         (Situation::RestrictedClient, 16_284, plain),
-        (Situation::ResentSettlement, 10, cluster),
+        (Situation::ResentSettlement, 0, cluster),
     ] {
         find_seed(&format!("{situation:?}"), hint, SEEDS_MAX, |seed| {
             passes(seed, &options).coverage.has_reached(situation)
