@@ -96,7 +96,7 @@ impl Jobs {
         let count = |it: &mut Tally| {
             it.on_end(now, id, end, run_ms);
             if let Some(ms) = busy_ms {
-                it.busy.get_or_insert_default().add(now, ms);
+                it.busy_mut().add(now, ms);
             }
         };
         count(&mut jobs.all);
@@ -155,7 +155,7 @@ impl Jobs {
         let Some(jobs) = Self::of(queue) else {
             return WorkerTime::default();
         };
-        let ended = |it: &Tally| it.busy.as_deref().copied().unwrap_or_default();
+        let ended = |it: &Tally| it.busy().unwrap_or_default();
         let mut all = ended(&jobs.all);
         let mut keys = BTreeMap::from([("", ended(&jobs.unkeyed))]);
         let keyed = jobs.keys.iter().flat_map(|it| it.tallies());

@@ -25,23 +25,34 @@ pub(super) struct Tally {
     /// Of the current and the previous window.
     longest_ms: (u32, u32),
     pub(super) delivered_at: Millis,
-    incomplete: Option<Box<Incomplete>>,
-    /// Only with `fairness: time`.
-    pub(super) busy: Option<Box<BusyTime>>,
+    details: Option<Box<Details>>,
 }
 
-/// The jobs that have ended without an acknowledgement.
+/// What most queues never need: the jobs that ended without an acknowledgement, and worker time.
 #[derive(Debug, Default)]
-struct Incomplete {
+struct Details {
     failed: u64,
     deferred: u64,
     /// The next two fields describe these failures.
     failures_in_row: u64,
     failed_at: (Millis, Millis),
     failed_message: MessageId,
+    /// Only with `fairness: time`.
+    busy: Option<BusyTime>,
 }
 
 impl Tally {
+    pub(super) fn busy(&self) -> Option<BusyTime> {
+        self.details.as_ref()?.busy
+    }
+
+    pub(super) fn busy_mut(&mut self) -> &mut BusyTime {
+        self.details
+            .get_or_insert_default()
+            .busy
+            .get_or_insert_default()
+    }
+
     #[inline]
     pub(super) fn on_delivery(&mut self, now: Millis, wait_ms: Option<u64>, needs_ack: bool) {
         self.delivered_at = now;
@@ -58,11 +69,11 @@ impl Tally {
         match end {
             JobEnd::Completed => self.complete(run_ms),
             JobEnd::Deferred => {
-                let it = self.incomplete.get_or_insert_default();
+                let it = self.details.get_or_insert_default();
                 (it.deferred, it.failures_in_row) = (it.deferred + 1, 0);
             }
             JobEnd::Failed => {
-                let it = self.incomplete.get_or_insert_default();
+                let it = self.details.get_or_insert_default();
                 if it.failures_in_row == 0 {
                     it.failed_at.0 = now;
                 }
@@ -76,7 +87,7 @@ impl Tally {
     #[inline]
     fn complete(&mut self, run_ms: Option<u64>) {
         self.completed += 1;
-        if let Some(it) = &mut self.incomplete {
+        if let Some(it) = &mut self.details {
             it.failures_in_row = 0;
         }
         if let Some(ms) = run_ms {
@@ -89,11 +100,11 @@ impl Tally {
     }
 
     pub(super) fn counts(&self) -> JobCounts {
-        let (incomplete, (current_ms, previous_ms)) = (self.incomplete.as_ref(), self.longest_ms);
+        let (details, (current_ms, previous_ms)) = (self.details.as_ref(), self.longest_ms);
         JobCounts {
             completed: self.completed,
-            failed: incomplete.map_or(0, |it| it.failed),
-            deferred: incomplete.map_or(0, |it| it.deferred),
+            failed: details.map_or(0, |it| it.failed),
+            deferred: details.map_or(0, |it| it.deferred),
             wait: self.wait,
             run: self.run,
             usual_ms: (self.run.count > 0).then(|| current_ms.max(previous_ms).into()),
@@ -101,14 +112,11 @@ impl Tally {
     }
 
     pub(super) fn failures_in_row(&self) -> u64 {
-        self.incomplete.as_ref().map_or(0, |it| it.failures_in_row)
+        self.details.as_ref().map_or(0, |it| it.failures_in_row)
     }
 
     pub(super) fn streak(&self, now: Millis) -> Option<Streak> {
-        let it = self
-            .incomplete
-            .as_ref()
-            .filter(|it| it.failures_in_row > 0)?;
+        let it = self.details.as_ref().filter(|it| it.failures_in_row > 0)?;
         Some(Streak {
             failures: it.failures_in_row,
             first_ago_ms: it.failed_at.0.until(now),
@@ -121,14 +129,11 @@ impl Tally {
     /// jobs of `self`.
     pub(super) fn extra_bytes(&self, tallies: usize) -> usize {
         let ends = self
-            .incomplete
+            .details
             .as_ref()
             .map_or(0, |it| it.failed + it.deferred);
-        let busy = self
-            .busy
-            .as_ref()
-            .map_or(0, |_| tallies * size_of::<BusyTime>());
-        busy + tallies.min(ends.try_into().unwrap_or(usize::MAX)) * size_of::<Incomplete>()
+        let ends = self.busy().map_or(ends, |_| u64::MAX);
+        tallies.min(ends.try_into().unwrap_or(usize::MAX)) * size_of::<Details>()
     }
 }
 
