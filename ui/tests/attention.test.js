@@ -213,7 +213,7 @@ test("a tenant is paused, weighted, emptied and resumed", async () => {
   await stat("Backlog", "0");
   await ui.act("Resume");
   await ui.button("Pause").waitFor();
-  await renders.channel.close();
+  await renders.close();
   // Only the removed messages are neither processed nor queued.
   await eventually(async () => 2 * JOBS - renders.done.length - (await depth("renders")), backlog);
   await first.api("DELETE", "/api/queues/%2F/renders");

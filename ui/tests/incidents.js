@@ -89,7 +89,12 @@ export async function slowTenant(node) {
     if (oldest) client.ack(oldest);
   }, 200);
   client.channel.on("close", () => clearInterval(timer));
-  return client;
+  const close = () => {
+    // An acknowledgement would throw while the channel closes.
+    clearInterval(timer);
+    return client.channel.close();
+  };
+  return Object.assign(client, { close });
 }
 
 /** @param {Broker} node */
