@@ -126,6 +126,15 @@ impl<D: Disk> Member<D> {
         }
     }
 
+    /// Passes on what the links have observed about an address. Call it on the meta group's member.
+    pub fn on_link_report(
+        &mut self,
+        _now: Millis,
+        _address: &str,
+        _report: tanda_model::LinkReport,
+    ) {
+    }
+
     /// Handles a message from another member of this node.
     pub fn on_handoff(&mut self, now: Millis, handoff: Handoff) {
         self.now = self.now.max(now);

@@ -153,6 +153,8 @@ pub(crate) fn describe<D: Disk>(
         suspended_groups: suspended_groups(now, role, config, published),
         relays: it.reachability.relays(),
         timings: it.timings.describe(it.id),
+        faulty_links: Vec::new(),
+        unfit: Default::default(),
         is_disk_stalled: is_disk_stalled(role, published),
     }
 }

@@ -117,6 +117,8 @@ features! {
     DueShares since 4,
     /// A data group can own a throttle, and its tokens follow its queues and its speed.
     ThrottleOwners since 4,
+    /// Nodes probe their links, and exchange their faults and their fitness to lead.
+    Fitness since 4,
 }
 
 impl Feature {

@@ -5,12 +5,13 @@ pub mod attach;
 pub mod call;
 pub mod call_probe;
 pub mod copy;
+pub mod faults;
 pub mod feature;
 pub mod group;
 pub mod local_routes;
 pub mod throttle;
 
-use crate::{Feature, GroupId};
+use crate::{FaultyLink, Feature, GroupId, Unfitness};
 use core::fmt;
 use std::collections::BTreeMap;
 
@@ -129,6 +130,10 @@ pub struct ClusterView {
     pub relays: Vec<(NodeId, NodeId)>,
     /// The timings of this node, and of those that have reported in the last seconds.
     pub timings: BTreeMap<NodeId, NodeTimings>,
+    /// The faulty links that this node has noticed, or that other nodes have reported lately.
+    pub faulty_links: Vec<FaultyLink>,
+    /// The nodes that have lately reported that they are unfit to lead, which may include this one.
+    pub unfit: BTreeMap<NodeId, Unfitness>,
 }
 
 /// The speed of a node's disk, and of the link to that node.
@@ -253,7 +258,8 @@ pub enum OwnState {
     /// The node is a member, but has no complete copy of the state yet.
     #[default]
     CatchingUp,
-    /// No leader has confirmed lately that the node's users and keys are current.
+    /// No leader has confirmed lately that the node's users and keys are current, or the node's
+    /// links cannot carry requests.
     Stale,
     /// The node serves requests.
     Current,
