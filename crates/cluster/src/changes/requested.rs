@@ -3,7 +3,7 @@
 use tanda_model::{ClusterChange, ClusterChangeError, GroupId, GroupView, Membership, NodeId};
 
 use super::{Action, LeaderView, refused};
-use crate::configuration::{ClusterConfiguration, ConfiguredNode};
+use crate::membership::configuration::{ClusterConfiguration, ConfiguredNode};
 
 pub(super) struct RequestedSteps<'a> {
     pub(super) view: LeaderView<'a>,

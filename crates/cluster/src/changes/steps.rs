@@ -5,11 +5,11 @@ use tanda_model::{GroupView, Membership, Millis, NodeId, NodeInfo, NodeRole};
 use tanda_node::Entries;
 
 use crate::MemberConfig;
-use crate::configuration::{ClusterConfiguration, NODES_MAX};
+use crate::changes::voters::{Health, MemberSummary, VoterChange, VoterSelection};
 use crate::groups::{GroupPlan, Host, Planner};
-use crate::packet::{Applicant, Outbox};
-use crate::peers::{Peers, Status};
-use crate::voters::{Health, MemberSummary, VoterChange, VoterSelection};
+use crate::membership::configuration::{ClusterConfiguration, NODES_MAX};
+use crate::network::packet::{Applicant, Outbox};
+use crate::network::peers::{Peers, Status};
 
 /// A member may become a voter or the leader only if its log lags by at most this much.
 const LAG_BYTES_MAX: u64 = 64 << 20;

@@ -11,8 +11,8 @@ use super::{
     ReplicaSpec,
 };
 use crate::PeerAlarms;
-use crate::configuration::ClusterConfiguration;
-use crate::peers::Peers;
+use crate::membership::configuration::ClusterConfiguration;
+use crate::network::peers::Peers;
 
 #[derive(Debug, Default)]
 pub(crate) struct Hosting {

@@ -7,8 +7,8 @@ use tanda_model::{ClusterView, GroupId, NodeId, NodeView, OwnState, ReplicaView}
 
 use super::{Assignment, Handoff, HandoffBody, LedGroup, ReplicaReport};
 use crate::PeerAlarms;
-use crate::packet::{self, Envelope, Outbox};
-use crate::stop::Stop;
+use crate::member::stop::Stop;
+use crate::network::packet::{self, Envelope, Outbox};
 
 #[derive(Debug)]
 pub(crate) struct MetaLink {

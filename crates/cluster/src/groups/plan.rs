@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use tanda_model::{GroupId, GroupView, NodeId};
 
-use crate::voters::Health;
+use crate::changes::voters::Health;
 
 /// The intended replicas and leader of a data group. The group's leader changes the membership to
 /// match.

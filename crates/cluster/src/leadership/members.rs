@@ -5,11 +5,11 @@ use tanda_model::{GroupHint, GroupView, Membership, Millis, NodeId, ReplicaView}
 use tanda_wal::Disk;
 
 use crate::changes::LeaderView;
-use crate::configuration::ClusterConfiguration;
 use crate::groups::GroupPlan;
 use crate::membership::GroupMembership;
-use crate::peers::Peers;
-use crate::published::PublishedState;
+use crate::membership::configuration::ClusterConfiguration;
+use crate::network::peers::Peers;
+use crate::view::published::PublishedState;
 
 /// What the leader's node knows about the members, including itself.
 pub(crate) struct MemberStates<'a> {

@@ -5,14 +5,14 @@ use tanda_node::Entries;
 use tanda_wal::Disk;
 
 use crate::MemberConfig;
-use crate::disk_health::DiskHealth;
+use crate::fitness::disk_health::DiskHealth;
+use crate::fitness::slow_disk::SlowDiskDetector;
 use crate::groups::{GroupPlan, HandoffBody};
-use crate::packet::{Body, Outbox};
-use crate::peers::{Peers, Status};
-use crate::published::PublishedState;
+use crate::member::role::Role;
+use crate::network::packet::{Body, Outbox};
+use crate::network::peers::{Peers, Status};
 use crate::replication::Io;
-use crate::role::Role;
-use crate::slow_disk::SlowDiskDetector;
+use crate::view::published::PublishedState;
 
 /// A follower drops new entries while its unsynced bytes exceed this.
 const UNDURABLE_BYTES_MAX: usize = 64 << 20;

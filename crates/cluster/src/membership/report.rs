@@ -4,7 +4,7 @@ use tanda_consensus::{Group, TICK_MS};
 use tanda_model::{Millis, NodeId};
 use tanda_node::NodeStats;
 
-use crate::peers::Status;
+use crate::network::peers::Status;
 use crate::transfer::Received;
 
 const STATUS_TICKS: u64 = 2;

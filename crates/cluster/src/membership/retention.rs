@@ -5,8 +5,8 @@ use tanda_model::{Millis, NodeId, NodeRole};
 use tanda_node::{Entries, Store};
 use tanda_wal::Disk;
 
-use crate::packet::Outbox;
-use crate::peers::Peers;
+use crate::network::packet::Outbox;
+use crate::network::peers::Peers;
 
 /// Converts the byte limit to a limit on the number of entries, each of which takes 36 bytes of
 /// memory.

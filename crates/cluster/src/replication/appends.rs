@@ -10,7 +10,7 @@ use tanda_node::ReadFailure;
 use tanda_wal::Disk;
 
 use super::Io;
-use crate::packet::Body;
+use crate::network::packet::Body;
 
 /// Further appends to a member are dropped, and Raft repeats them.
 const WAITING_MAX: usize = 1024;

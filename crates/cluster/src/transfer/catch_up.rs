@@ -7,7 +7,7 @@ use tanda_node::Follower;
 use tanda_wal::Disk;
 
 use super::receiver::{Received, SnapshotReceiver};
-use crate::packet::Transfer;
+use crate::network::packet::Transfer;
 
 pub(crate) struct CatchUp {
     own_id: NodeId,

@@ -9,8 +9,8 @@ use tanda_node::{Base, Follower};
 use tanda_wal::Disk;
 
 use super::{WINDOW_BYTES, WINDOW_PARTS};
-use crate::configuration::ClusterConfiguration;
-use crate::packet::{PartHead, Transfer, split};
+use crate::membership::configuration::ClusterConfiguration;
+use crate::network::packet::{PartHead, Transfer, split};
 
 /// Interval at which an unanswered request is repeated.
 const FETCH_MS: u64 = 200;

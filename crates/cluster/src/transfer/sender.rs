@@ -7,7 +7,7 @@ use tanda_node::{BackupRefused, BackupSource, SnapshotPart};
 use tanda_wal::Disk;
 
 use super::window::{Part, SendWindow};
-use crate::packet::{Body, PartHead, Transfer};
+use crate::network::packet::{Body, PartHead, Transfer};
 use crate::replication::Io;
 
 /// A transfer ends when its receiver has been silent for this long.

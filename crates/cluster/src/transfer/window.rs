@@ -6,7 +6,7 @@ use bytes::Bytes;
 use tanda_model::Millis;
 
 use super::{WINDOW_BYTES, WINDOW_PARTS};
-use crate::packet::PartHead;
+use crate::network::packet::PartHead;
 
 /// A part counts as lost after this time, and a further millisecond for each
 /// [`RESEND_BYTES_PER_MS`].

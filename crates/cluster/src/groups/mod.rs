@@ -18,7 +18,7 @@ use tanda_model::{Call, GroupId, NodeId, ReplicaView, Return};
 pub(crate) use self::hosting::Hosting;
 pub(crate) use self::meta_link::MetaLink;
 pub(crate) use self::plan::{GroupPlan, Host, Planner};
-use crate::slow_disk::SyncSample;
+use crate::fitness::slow_disk::SyncSample;
 use crate::{MemberConfig, PeerAlarms};
 
 /// A message between two members of one node. None may be lost or reordered while both run.

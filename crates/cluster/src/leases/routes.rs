@@ -10,8 +10,8 @@ use tanda_model::Millis;
 use tanda_model::cluster::local_routes::LeaderRoutes;
 use tanda_wal::Disk;
 
-use crate::lease::NodeLease;
-use crate::role::Role;
+use crate::leases::node::NodeLease;
+use crate::member::role::Role;
 
 /// A change waits this long for a node that has failed. It covers two renewals.
 pub(crate) const ROUTE_LEASE_MS: u64 = 1_000;

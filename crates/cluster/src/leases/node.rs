@@ -13,7 +13,7 @@ use std::collections::VecDeque;
 use tanda_consensus::ReadId;
 use tanda_model::{GroupId, Millis};
 
-use crate::published::PublishedState;
+use crate::view::published::PublishedState;
 
 pub(crate) const LEASE_MS: u64 = tanda_model::NODE_LEASE_MS;
 const RENEW_MS: u64 = 400;

@@ -7,8 +7,10 @@ use tanda_model::Millis;
 use tanda_node::Node;
 use tanda_wal::Disk;
 
-use crate::configuration::{ClusterConfiguration, check_version, is_plain, is_valid_info};
-use crate::packet::{Applicant, Body, Outbox};
+use crate::membership::configuration::{
+    ClusterConfiguration, check_version, is_plain, is_valid_info,
+};
+use crate::network::packet::{Applicant, Body, Outbox};
 use crate::{MemberConfig, OpenError};
 
 const ASK_MS: u64 = 100;

@@ -1,11 +1,13 @@
 //! An operator's backup of one member. It starts once the member has caught up.
 
+pub(crate) mod packet;
+
 use tanda_model::Millis;
 use tanda_node::{BackupRefused, BackupSource, Entries};
 use tanda_wal::Disk;
 
+use crate::member::role::Role;
 use crate::membership::GroupMembership;
-use crate::role::Role;
 
 /// A backup waits this long for the node to catch up.
 const BACKUP_WAIT_MS: u64 = 5_000;

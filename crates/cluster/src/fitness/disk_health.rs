@@ -2,7 +2,7 @@
 
 use tanda_consensus::TICK_MS;
 
-use crate::slow_disk::SyncSample;
+use crate::fitness::slow_disk::SyncSample;
 
 /// A flush that takes this long has stalled. The time is counted in ticks, so that a pause of the
 /// whole process does not look like a stall.

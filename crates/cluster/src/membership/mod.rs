@@ -1,7 +1,11 @@
 //! A node that belongs to a cluster: elections, changes of role, and catching up.
 
 mod candidacy;
+pub(crate) mod configuration;
 mod context;
+pub(crate) mod engine_clock;
+pub(crate) mod forced;
+pub(crate) mod joining;
 mod report;
 mod retention;
 
@@ -13,22 +17,22 @@ use tanda_node::{BackgroundJob, Entries, Follower};
 use tanda_wal::Disk;
 
 use self::candidacy::Candidacy;
+use self::configuration::ClusterConfiguration;
 pub(crate) use self::context::Cx;
+use self::engine_clock::EngineClock;
 use self::report::{StatusReporter, next_tick};
-use crate::configuration::ClusterConfiguration;
-use crate::disk_health::DiskHealth;
-use crate::engine_clock::EngineClock;
+use crate::fitness::disk_health::DiskHealth;
+use crate::leadership::pending_reads::PendingReads;
 use crate::leadership::{Leadership, MemberStates};
-use crate::lease::NodeLease;
-use crate::packet::{Body, Transfer};
-use crate::peers::{Peers, Status};
-use crate::pending_reads::PendingReads;
-use crate::relay::Reachability;
+use crate::leases::node::NodeLease;
+use crate::leases::routes::RouteLease;
+use crate::member::role::Role;
+use crate::member::stop::Stop;
+use crate::network::packet::{Body, Transfer};
+use crate::network::peers::{Peers, Status};
+use crate::network::relay::Reachability;
+use crate::network::timings::Timings;
 use crate::replication::Replication;
-use crate::role::Role;
-use crate::route_lease::RouteLease;
-use crate::stop::Stop;
-use crate::timings::Timings;
 use crate::transfer::{CatchUp, SnapshotSender};
 use crate::{MemberConfig, view};
 

@@ -8,13 +8,13 @@ use tanda_wal::Disk;
 
 use crate::MemberConfig;
 use crate::groups::Hosting;
-use crate::joining::{HAS_DATA, recover_single_node};
+use crate::member::role::Role;
+use crate::member::stage::Stage;
+use crate::member::stop::{REMOVED, Stop};
 use crate::membership::Cx;
-use crate::packet::Outbox;
-use crate::published::PublishedState;
-use crate::role::Role;
-use crate::stage::Stage;
-use crate::stop::{REMOVED, Stop};
+use crate::membership::joining::{HAS_DATA, recover_single_node};
+use crate::network::packet::Outbox;
+use crate::view::published::PublishedState;
 
 /// Why a member cannot start.
 #[derive(Debug, thiserror::Error)]

@@ -5,8 +5,8 @@ use tanda_model::{Millis, NodeId};
 use tanda_node::Entries;
 use tanda_wal::Disk;
 
-use crate::role::Role;
-use crate::stage::Stage;
+use crate::member::role::Role;
+use crate::member::stage::Stage;
 
 /// Read access to a [`Member`](crate::Member)'s internals.
 pub struct Probe<'a, D: Disk> {

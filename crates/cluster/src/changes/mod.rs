@@ -4,6 +4,7 @@
 
 mod requested;
 mod steps;
+pub(crate) mod voters;
 
 use std::collections::VecDeque;
 
@@ -13,7 +14,7 @@ use tanda_model::{ClusterChange, ClusterChangeError, Millis, ReplyTo};
 use self::requested::RequestedSteps;
 pub(crate) use self::steps::{Action, LeaderView};
 use crate::MemberConfig;
-use crate::packet::{Applicant, Outbox};
+use crate::network::packet::{Applicant, Outbox};
 
 /// A change that has not taken effect after this time is refused.
 const CHANGE_MS: u64 = 4_000;

@@ -1,15 +1,19 @@
 //! Describes a member to the other nodes, and the cluster to its clients and operators.
 
+pub(crate) mod progress;
+pub(crate) mod published;
+pub(crate) mod readiness;
+
 use tanda_model::{ClusterView, GroupId, GroupView, Millis, NodeId, NodeRole, NodeView, OwnState};
 use tanda_node::{Entries, Store};
 use tanda_wal::Disk;
 
+use self::published::PublishedState;
 use crate::MemberConfig;
 use crate::leadership::Leadership;
+use crate::member::role::Role;
 use crate::membership::GroupMembership;
-use crate::peers::{PeerAlarms, Status};
-use crate::published::PublishedState;
-use crate::role::Role;
+use crate::network::peers::{PeerAlarms, Status};
 
 pub(crate) fn own_state<D: Disk>(
     now: Millis,

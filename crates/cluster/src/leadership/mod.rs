@@ -1,6 +1,8 @@
 //! The state of a leading member: the engine, and the gateway through which requests reach it.
 
 mod members;
+pub(crate) mod pending_reads;
+pub(crate) mod suspension;
 
 use std::collections::VecDeque;
 
@@ -15,15 +17,15 @@ use tanda_node::{Node, is_read_reply};
 use tanda_wal::Disk;
 
 pub(crate) use self::members::MemberStates;
+use self::pending_reads::PendingReads;
+use self::suspension::{SuspendedRequests, is_for_lease};
 use crate::MemberConfig;
 use crate::changes::{Action, Changes, LeaderView};
-use crate::commit_watch::CommitWatch;
-use crate::lease::LEASE_MS;
-use crate::packet::{Body, Outbox, TrafficClass};
-use crate::peers::{Peer, Peers};
-use crate::pending_reads::PendingReads;
-use crate::route_notifier::RouteNotifier;
-use crate::suspension::{SuspendedRequests, is_for_lease};
+use crate::fitness::commit_watch::CommitWatch;
+use crate::leases::node::LEASE_MS;
+use crate::leases::route_notifier::RouteNotifier;
+use crate::network::packet::{Body, Outbox, TrafficClass};
+use crate::network::peers::{Peer, Peers};
 use tanda_model::{CALLS, ClusterChange, GroupReply, GroupRequest, GroupView, RemainingGraces};
 
 /// The engine gets no requests while more of the log than this is uncommitted or unsynced.

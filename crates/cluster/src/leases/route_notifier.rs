@@ -1,4 +1,4 @@
-//! The meta leader's side of [`crate::route_lease`]: notifies the nodes of changed routes, and
+//! The meta leader's side of [`crate::leases::routes`]: notifies the nodes of changed routes, and
 //! holds the reply to a change until no node can use the old routes.
 
 use std::collections::{BTreeMap, VecDeque};
@@ -9,9 +9,9 @@ use tanda_model::{AdminReply, ConnId, Event, GroupReply, Millis, NodeId, WatchEv
 use tanda_node::{Entries, Node};
 use tanda_wal::Disk;
 
-use crate::packet::{Body, Outbox};
-use crate::peers::Peers;
-use crate::route_lease::{ROUTE_LEASE_MS, RouteNotice, RouteRevision};
+use crate::leases::routes::{ROUTE_LEASE_MS, RouteNotice, RouteRevision};
+use crate::network::packet::{Body, Outbox};
+use crate::network::peers::Peers;
 
 /// The least time before an unacknowledged notice is repeated.
 const RESEND_MS: u64 = 50;

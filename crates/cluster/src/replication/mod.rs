@@ -13,9 +13,9 @@ use tanda_wal::Disk;
 
 use self::appends::Appends;
 use self::window::AppendWindows;
-use crate::configuration::ClusterConfiguration;
-use crate::packet::{Body, Outbox, split};
-use crate::peers::Peers;
+use crate::membership::configuration::ClusterConfiguration;
+use crate::network::packet::{Body, Outbox, split};
+use crate::network::peers::Peers;
 
 /// The log and the network, borrowed for the Raft group's writes and messages.
 pub(crate) struct Io<'a, D: Disk> {

@@ -9,9 +9,9 @@ use bytes::Bytes;
 use tanda_consensus::TICK_MS;
 use tanda_model::{ClusterView, Millis, NodeId};
 
-use crate::configuration::NODES_MAX;
-use crate::packet::{Body, Envelope, Outbox};
-use crate::peers::Peers;
+use crate::membership::configuration::NODES_MAX;
+use crate::network::packet::{Body, Envelope, Outbox};
+use crate::network::peers::Peers;
 use crate::{Packet, TrafficClass};
 
 /// The first byte of a relayed packet. A member's packets start with a lower group number.

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use tanda_model::{Millis, NodeId, NodeRole};
 
-use crate::peers::{Peers, Status};
+use crate::network::peers::{Peers, Status};
 
 /// A member has fallen behind if it lacks an entry that was committed this long ago.
 const BEHIND_MS: u64 = 5_000;

@@ -6,9 +6,9 @@ use std::collections::{BTreeMap, VecDeque};
 use serde::{Deserialize, Serialize};
 use tanda_model::{Millis, NodeId, NodeTimings};
 
-use crate::packet::{Body, Outbox};
-use crate::peers::Peers;
-use crate::slow_disk::SlowDiskDetector;
+use crate::fitness::slow_disk::SlowDiskDetector;
+use crate::network::packet::{Body, Outbox};
+use crate::network::peers::Peers;
 
 const REPORT_MS: u64 = 1_000;
 /// A node's timings are forgotten after this long without a report.

@@ -4,8 +4,8 @@
 use tanda_model::{Millis, NodeRole};
 
 use crate::MemberConfig;
-use crate::configuration::ClusterConfiguration;
-use crate::peers::{Peers, Status};
+use crate::membership::configuration::ClusterConfiguration;
+use crate::network::peers::{Peers, Status};
 
 /// The newest term whose engine time is known, and that time minus this node's clock.
 #[derive(Clone, Copy, Debug, Default)]

@@ -11,10 +11,10 @@ use tanda_wal::Disk;
 use crate::MemberConfig;
 use crate::groups::{Handoff, HandoffBody, MetaLink};
 use crate::leadership::Leadership;
+use crate::member::role::Role;
 use crate::membership::GroupMembership;
-use crate::packet::{Body, Outbox};
-use crate::published::PublishedState;
-use crate::role::Role;
+use crate::network::packet::{Body, Outbox};
+use crate::view::published::PublishedState;
 
 pub(crate) struct Forwarding {
     /// Unused in a data group, which has no connections.

@@ -8,7 +8,7 @@ use tanda_node::{Follower, NodeConfig};
 use tanda_wal::Disk;
 
 use crate::OpenError;
-use crate::configuration::ClusterConfiguration;
+use crate::membership::configuration::ClusterConfiguration;
 
 /// The node that a forced recovery keeps.
 #[derive(Clone, Debug, PartialEq, Eq)]

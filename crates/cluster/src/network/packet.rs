@@ -8,11 +8,11 @@ use tanda_consensus::{Message, Position, ReadId};
 use tanda_forward::{Downstream, Upstream};
 use tanda_model::{NodeId, NodeInfo, RemainingGraces};
 
-use crate::configuration::ClusterConfiguration;
 use crate::groups::{Handoff, HandoffBody};
-use crate::peers::Status;
-use crate::route_lease::{RouteNotice, RouteRevision};
-use crate::timings::TimingReport;
+use crate::leases::routes::{RouteNotice, RouteRevision};
+use crate::membership::configuration::ClusterConfiguration;
+use crate::network::peers::Status;
+use crate::network::timings::TimingReport;
 use tanda_model::GroupId;
 
 /// The version of the link protocol. Links reject a peer with another version, so adjacent releases

@@ -1,5 +1,13 @@
 //! The public interface of a member.
 
+pub(crate) mod config;
+pub(crate) mod forwarding;
+pub(crate) mod opening;
+pub(crate) mod probe;
+pub(crate) mod role;
+pub(crate) mod stage;
+pub(crate) mod stop;
+
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -13,16 +21,16 @@ use tanda_node::{
 };
 use tanda_wal::{Disk, FlushJob, FlushOutcome};
 
+use self::forwarding::Forwarding;
+use self::opening::{OpenError, Opened};
+use self::probe::Probe;
+use self::role::Role;
+use self::stage::{PacketContext, Stage};
 use crate::backup::BackupState;
-use crate::forwarding::Forwarding;
 use crate::groups::{Handoff, HandoffBody, ReplicaCommand, ReplicaReport};
 use crate::membership::Cx;
-use crate::opening::{OpenError, Opened};
-use crate::packet::Outbox;
-use crate::probe::Probe;
-use crate::published::PublishedState;
-use crate::role::Role;
-use crate::stage::{PacketContext, Stage};
+use crate::network::packet::Outbox;
+use crate::view::published::PublishedState;
 use crate::{MemberConfig, Packet, PeerAlarms};
 
 const DIVERGED: &str = "bug: this node's state differs from the leader's; stop the node and \

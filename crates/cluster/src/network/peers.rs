@@ -8,10 +8,10 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use tanda_model::{Millis, NodeId, NodeInfo, NodeRole};
 
-use crate::configuration::{ClusterConfiguration, NODES_MAX};
 use crate::groups::LedGroup;
-use crate::packet::{Body, Outbox};
-use crate::route_lease::RouteRevision;
+use crate::leases::routes::RouteRevision;
+use crate::membership::configuration::{ClusterConfiguration, NODES_MAX};
+use crate::network::packet::{Body, Outbox};
 use tanda_model::GroupId;
 
 /// A node that has sent nothing for this long is unreachable.

@@ -9,21 +9,21 @@ use serde::{Serialize, de::DeserializeOwned};
 use tanda_forward::{ForwarderMessage, GatewayMessage};
 
 use crate::BackupPacket;
-use crate::packet::{Body, Envelope, Transfer, split};
+use crate::network::packet::{Body, Envelope, Transfer, split};
 
 #[test]
 fn packets_of_0_1_1_keep_their_kind_and_their_bytes() {
-    check(include_str!("../tests/fixtures/packets-0.1.1.tsv"));
+    check(include_str!("../../tests/fixtures/packets-0.1.1.tsv"));
 }
 
 #[test]
 fn packets_of_0_1_2_keep_their_kind_and_their_bytes() {
-    check(include_str!("../tests/fixtures/packets-0.1.2.tsv"));
+    check(include_str!("../../tests/fixtures/packets-0.1.2.tsv"));
 }
 
 #[test]
 fn packets_of_0_1_3_keep_their_kind_and_their_bytes() {
-    check(include_str!("../tests/fixtures/packets-0.1.3.tsv"));
+    check(include_str!("../../tests/fixtures/packets-0.1.3.tsv"));
 }
 
 fn check(fixture: &str) {

@@ -16,11 +16,11 @@ use tanda_node::{Entries, Store, Tables};
 use tanda_wal::Disk;
 
 use crate::groups::Hosting;
+use crate::member::role::Role;
+use crate::member::stage::Stage;
 use crate::membership::GroupMembership;
-use crate::progress::GroupProgress;
-use crate::readiness::Readiness;
-use crate::role::Role;
-use crate::stage::Stage;
+use crate::view::progress::GroupProgress;
+use crate::view::readiness::Readiness;
 use crate::{MemberConfig, view};
 
 #[derive(Default)]

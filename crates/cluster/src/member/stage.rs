@@ -10,14 +10,14 @@ use tanda_node::{BackgroundJob, BackgroundOutcome, Base, Follower};
 use tanda_wal::Disk;
 
 use crate::MemberConfig;
-use crate::configuration::{is_plain, is_valid_info};
 use crate::groups::MetaLink;
-use crate::joining::{Joined, Joining};
+use crate::leases::routes::RouteNotice;
+use crate::member::role::Role;
+use crate::member::stop::Stop;
+use crate::membership::configuration::{is_plain, is_valid_info};
+use crate::membership::joining::{Joined, Joining};
 use crate::membership::{Cx, GroupMembership};
-use crate::packet::{Applicant, Body, Envelope};
-use crate::role::Role;
-use crate::route_lease::RouteNotice;
-use crate::stop::Stop;
+use crate::network::packet::{Applicant, Body, Envelope};
 
 /// A member stops if only nodes of another cluster have answered it for this long after its start.
 const OTHER_CLUSTER_MS: u64 = 3_000;

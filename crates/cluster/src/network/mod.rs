@@ -1,0 +1,8 @@
+//! The packets between members, and what a member knows about its peers and their links.
+
+pub(crate) mod packet;
+pub(crate) mod peers;
+pub(crate) mod relay;
+#[cfg(test)]
+mod released_packets;
+pub(crate) mod timings;
