@@ -97,6 +97,8 @@ canaries! {
     IgnoredAnchor,
     /// A drain pauses the leader instead of handing its leadership over.
     AbruptDrain,
+    /// The nodes stay at a cluster version in which they do not judge their links.
+    UnfitLeaders,
     /// The target of a move confirms a part without storing its messages.
     DroppedPart,
     /// The target of a move keeps the messages that its source removes during the copy.

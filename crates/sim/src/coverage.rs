@@ -53,6 +53,7 @@ skippable! {
     FAIR_IN_WINDOWS "fair_in_windows" (9, 15) (10, 15);
     GROUP_ORDER "one_per_group: order" (3000, 10) (5000, 10);
     HANDOVER "handover" (0, 0) (2000, 15);
+    LIVENESS "liveness" (0, 0) (1000, 50);
     LOG_SHRINKS "log_shrinks" (100, 100) (2, 5);
     NOTHING_LOST "nothing_lost" (1300, 35) (2300, 35);
     ONE_MOMENT "one_moment" (35, 35) (30, 25);

@@ -28,6 +28,7 @@ mod faults;
 mod history;
 mod host;
 mod invariants;
+mod liveness;
 pub mod pairs;
 mod random;
 pub mod round_trips;
@@ -65,6 +66,8 @@ pub struct Options {
     /// Draws the creators of queues, and adds the settings workload. Most canaries run without
     /// both, so that a new setting does not change their events.
     pub draws_settings: bool,
+    /// Every cluster with data groups and without a memory limit has a liveness phase.
+    pub checks_liveness: bool,
 }
 
 impl Default for Options {
@@ -76,6 +79,7 @@ impl Default for Options {
             is_cluster: false,
             shards: None,
             draws_settings: true,
+            checks_liveness: false,
         }
     }
 }
@@ -88,6 +92,16 @@ impl Options {
             steps: 4_000,
             is_cluster: true,
             ..Self::default()
+        }
+    }
+
+    /// A short fault phase before a liveness phase.
+    #[must_use]
+    pub fn for_liveness() -> Self {
+        Self {
+            steps: 1_000,
+            checks_liveness: true,
+            ..Self::for_cluster()
         }
     }
 }

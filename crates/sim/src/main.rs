@@ -14,6 +14,7 @@ const USAGE: &str = "\
 usage: tanda-sim [OPTIONS]
 
   --cluster      runs clusters instead of single nodes
+  --liveness     runs clusters in which a minority keeps its faults, and the others must serve
   --differential compares a single node with groups, without faults
   --pairs        combines all settings, consumer modes and operator actions, with slow disks
   --shares       checks that every tenant gets its share of the deliveries or the workers' time
@@ -21,7 +22,7 @@ usage: tanda-sim [OPTIONS]
   --seeds A..B   runs the seeds from A up to B, B left out (default 0..100); A.. has no end
   --seed N       runs one seed
   --seconds N    starts no further seed after this time
-  --steps N      steps of the phase with faults (default 6000, or 4000 for clusters)
+  --steps N      steps of the phase with faults (default 6000; clusters 4000; liveness 1000)
   --plain        leaves out the settings workload, and has each protocol create its own queues
   --log          prints every event of a seed that fails; with --differential, shortens its script
   --canary NAME  builds one of these bugs in, to see it found:";
@@ -194,6 +195,11 @@ fn parse(mut arguments: impl Iterator<Item = String>) -> Option<Arguments> {
             }
             "--steps" => steps = Some(arguments.next()?.parse().ok()?),
             "--cluster" => parsed.options.is_cluster = true,
+            "--liveness" => {
+                parsed.options.is_cluster = true;
+                parsed.options.checks_liveness = true;
+                steps.get_or_insert_with(|| Options::for_liveness().steps);
+            }
             "--differential" => parsed.test = Test::Differential,
             "--pairs" => parsed.test = Test::Pairs,
             "--shares" => parsed.test = Test::Shares,

@@ -1,10 +1,12 @@
 //! The network between the members: it loses, repeats, delays and reorders packets.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use tanda_cluster::{Packet, TrafficClass};
+use tanda_model::LinkReport;
 
+use super::lasting::{FaultyPath, LastingFault};
 use crate::random::Random;
 
 /// A host, and whether the packet is for one of its data groups.
@@ -17,6 +19,11 @@ pub(crate) struct Links {
     sent: u64,
     cuts: Vec<Cut>,
     noise: Noise,
+    /// By sender and receiver.
+    lasting: BTreeMap<(usize, usize), FaultyPath>,
+    /// The directions that report their segments, because they have had a lasting fault.
+    reporting: BTreeSet<(usize, usize)>,
+    reported_ms: u64,
     random: Random,
 }
 
@@ -46,6 +53,9 @@ impl Links {
             sent: 0,
             cuts: Vec::new(),
             noise: Noise::default(),
+            lasting: BTreeMap::new(),
+            reporting: BTreeSet::new(),
+            reported_ms: 0,
             random: Random::stream(seed, "links"),
         }
     }
@@ -61,7 +71,37 @@ impl Links {
     /// Ends all faults. Delayed packets still arrive late.
     pub(crate) fn heal(&mut self) {
         self.cuts.clear();
+        self.lasting.clear();
         self.noise = Noise::default();
+    }
+
+    /// Heals the links between these hosts, and keeps the other cuts for good. A cut of one traffic
+    /// class then covers all, because a link replaces a single connection that has stalled.
+    pub(crate) fn heal_between(&mut self, now_ms: u64, hosts: &[usize]) {
+        self.noise = Noise::default();
+        for cut in core::mem::take(&mut self.cuts) {
+            if cut.until_ms > now_ms && !(hosts.contains(&cut.from) && hosts.contains(&cut.to)) {
+                self.impair((cut.from, cut.to), LastingFault::Blocked);
+            }
+        }
+    }
+
+    pub(crate) fn impair(&mut self, path: (usize, usize), fault: LastingFault) {
+        self.lasting.insert(path, FaultyPath::new(fault));
+        self.reporting.insert(path);
+    }
+
+    /// Once a second, the reports with their senders and receivers.
+    pub(crate) fn take_reports(&mut self, now_ms: u64) -> Vec<((usize, usize), LinkReport)> {
+        if now_ms < self.reported_ms + 1_000 {
+            return Vec::new();
+        }
+        self.reported_ms = now_ms;
+        let take = |path: &(usize, usize)| {
+            let report = self.lasting.get_mut(path).map(|it| &mut it.report);
+            (*path, report.map(core::mem::take).unwrap_or_default())
+        };
+        self.reporting.iter().map(take).collect()
     }
 
     /// A process has ended, and with it the connections of its links.
@@ -86,18 +126,26 @@ impl Links {
         if self.cuts.iter().any(drops) || random.percent(noise.lost_percent) {
             return;
         }
+        let arrival_ms = (self.lasting.get_mut(&(from, to))).map_or(Some(now_ms), |it| {
+            it.send(now_ms, packet.0, packet.1.len(), random)
+        });
+        let Some(arrival_ms) = arrival_ms else {
+            return;
+        };
         for _ in 0..=u8::from(random.percent(noise.repeated_percent)) {
             let is_delayed = random.percent(noise.delayed_percent);
             let delay_ms = u64::from(is_delayed) * random.below(noise.delay_ms_max);
             self.sent += 1;
             let receiver = (to, !Packet::group_of(&packet.1).is_meta());
             self.packets
-                .insert((receiver, now_ms + delay_ms, self.sent), packet.clone());
+                .insert((receiver, arrival_ms + delay_ms, self.sent), packet.clone());
         }
     }
 
     pub(crate) fn is_healthy(&self, now_ms: u64) -> bool {
-        self.noise.until_ms <= now_ms && self.cuts.iter().all(|cut| cut.until_ms <= now_ms)
+        self.lasting.is_empty()
+            && self.noise.until_ms <= now_ms
+            && self.cuts.iter().all(|cut| cut.until_ms <= now_ms)
     }
 
     pub(crate) fn has_arrived(&self, now_ms: u64, to: usize) -> bool {

@@ -2,6 +2,7 @@
 
 mod attachments;
 mod faults;
+mod lasting;
 mod links;
 mod moved_consumers;
 mod operator;
@@ -18,7 +19,8 @@ use crate::invariants::replicas_equal::Digests;
 use attachments::Attachments;
 pub(crate) use attachments::GRACE_MS;
 pub(crate) use faults::{ClusterFault, ClusterPlan};
-use links::Links;
+pub(crate) use lasting::LastingFault;
+pub(crate) use links::Links;
 use moved_consumers::MovedConsumers;
 pub(crate) use operator::Operator;
 

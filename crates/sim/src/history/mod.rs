@@ -120,6 +120,7 @@ pub(crate) struct History {
     pub(crate) late_settlements: invariants::late_settlements::LateSettlements,
     pub(crate) leaders: leaders::Leaders,
     pub(crate) placements: placements::Placements,
+    pub(crate) liveness_queues: Vec<String>,
     pub(crate) resends: resends::Resends,
     pub(crate) wall_errors: wall_errors::WallErrors,
     pub(crate) checks: CheckCounter,
@@ -176,7 +177,8 @@ impl History {
 
     /// Follows the engine of the meta group's newest leader.
     pub(crate) fn observe_placements(&mut self, now: Millis, engine: &Engine) {
-        for name in self.queues.keys().chain(self.amqp.queues.keys()) {
+        let names = self.queues.keys().chain(self.amqp.queues.keys());
+        for name in names.chain(&self.liveness_queues) {
             self.placements.observe(now, engine, name);
         }
     }

@@ -178,6 +178,17 @@ impl Host {
         }
     }
 
+    /// Ends the faults of the disks, the memory and the scripts.
+    pub(crate) fn mend(&mut self) {
+        for disk in self.disks() {
+            disk.set_capacity(None);
+            disk.mend();
+        }
+        self.hurry();
+        self.passes = None;
+        self.drop_backup();
+    }
+
     /// Removes disk latency and script faults.
     pub(crate) fn hurry(&mut self) {
         self.scripts.disable_faults();

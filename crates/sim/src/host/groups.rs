@@ -1,7 +1,7 @@
 //! Finds a host's member of each group, starts and discards replicas, and carries handoffs.
 
 use tanda_cluster::{Member, OpenError, ReplicaCommand};
-use tanda_model::{GroupId, Millis};
+use tanda_model::{GroupId, LinkReport, Millis};
 use tanda_wal::mem_disk::MemDisk;
 
 use super::{Clock, Host, Input, Replica};
@@ -40,6 +40,13 @@ impl Host {
             self.replicas
                 .values_mut()
                 .for_each(|it| it.send(Input::PeerClosed(address.clone())));
+        }
+    }
+
+    pub(crate) fn on_link_report(&mut self, now: Millis, peer: usize, report: LinkReport) {
+        let local = self.clock.local(now);
+        if let Some(member) = self.member_mut() {
+            member.on_link_report(local, &super::member::address_of(peer), report);
         }
     }
 

@@ -18,24 +18,22 @@ const GRACE_MS: u64 = 8_000;
 const HANDOVER_STEPS: u64 = 200;
 
 impl World {
-    /// Ends the faults, and waits until nothing that they caused is left.
     pub(super) fn heal_cluster(&mut self) -> Check {
+        self.recover_cluster()?;
+        self.hand_over()
+    }
+
+    /// Ends the faults, and waits until nothing that they caused is left.
+    pub(super) fn recover_cluster(&mut self) -> Check {
         self.cluster.plan.end();
         self.cluster.links.heal();
-        // A restart cancels planned faults that have not triggered yet.
-        let has_disk_faults = self.plan.has_disk_faults();
         for index in 0..self.hosts.len() {
-            self.hosts[index].paused_until = None;
             // Damage that no read has found yet would disturb the checks that follow.
             if self.hosts[index].is_damaged {
                 let now_ms = self.cluster.elapsed_ms(self.now);
                 self.cluster.operator.replace(index, now_ms);
             }
-            if has_disk_faults || self.hosts[index].process.is_none() {
-                let death = self.draw_death();
-                self.die(index, death)?;
-                self.start(index, true)?;
-            }
+            self.revive(index)?;
         }
         self.is_healed = true;
         loop {
@@ -51,8 +49,19 @@ impl World {
                 "the leader changes without a fault".to_owned()
             })?;
         }
-        self.compare_members()?;
-        self.hand_over()
+        self.compare_members()
+    }
+
+    /// Continues or starts the process of a host whose disks are mended.
+    pub(super) fn revive(&mut self, index: usize) -> Check {
+        self.hosts[index].paused_until = None;
+        // A restart cancels planned faults that have not triggered yet.
+        if self.plan.has_disk_faults() || self.hosts[index].process.is_none() {
+            let death = self.draw_death();
+            self.die(index, death)?;
+            self.start(index, true)?;
+        }
+        Ok(())
     }
 
     /// Waits for the replies to changes of keys and quotas, which need a status from every member,

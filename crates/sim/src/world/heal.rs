@@ -72,6 +72,7 @@ impl World {
         self.drain_amaquet()?;
         self.drain_settings()?;
         self.remove_binder()?;
+        self.delete_liveness_queues()?;
         self.clear_policies()?;
         for (queue, counted) in &counted {
             statistics::after_drain(&self.history, queue, *counted)?;
@@ -141,14 +142,8 @@ impl World {
     fn end_faults(&mut self) -> Check {
         let mut had_quotas = false;
         for host in self.hosts.iter_mut() {
-            for disk in host.disks() {
-                disk.set_capacity(None);
-                disk.mend();
-            }
-            host.hurry();
-            host.passes = None;
+            host.mend();
             had_quotas |= host.quotas.lift();
-            host.drop_backup();
         }
         if had_quotas {
             // Paused publishers notice within this time.

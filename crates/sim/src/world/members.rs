@@ -318,6 +318,10 @@ impl World {
             self.now = self.now.after_ms(left_ms.min(slice_ms));
             self.history.amqp.on_time(self.now);
             self.operate()?;
+            let now_ms = self.cluster.elapsed_ms(self.now);
+            for ((from, to), report) in self.cluster.links.take_reports(now_ms) {
+                self.hosts[from].on_link_report(self.now, to, report);
+            }
             for index in 0..self.hosts.len() {
                 self.keep_process(index)?;
             }

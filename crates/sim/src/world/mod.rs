@@ -13,6 +13,7 @@ mod examine;
 mod heal;
 mod keys;
 mod leaders;
+mod liveness;
 mod lives;
 mod members;
 mod network;
@@ -45,6 +46,7 @@ use crate::history::amqp::Amqp;
 use crate::history::{History, Keys, QueueGroups};
 use crate::host::{Death, GroupBackup, Hosts};
 use crate::invariants::one_moment::Span;
+use crate::liveness::Liveness;
 use crate::random::Random;
 use crate::trace::Trace;
 use crate::{Canary, Options, invariants};
@@ -63,7 +65,7 @@ use step::{DRAWS_MAX, Step, Weights};
 /// A violated invariant or a panic. The failure includes the seed.
 pub fn run(seed: u64, options: &Options) -> Result<Report, Box<Failure>> {
     let mut world = World::new(seed, options);
-    let outcome = catch_unwind(AssertUnwindSafe(|| world.live(options)));
+    let outcome = catch_unwind(AssertUnwindSafe(|| world.live(seed, options)));
     let (invariant, detail) = match outcome {
         Ok(Ok(())) => return Ok(world.report(seed)),
         Ok(Err(violation)) => (violation.invariant, violation.detail),
@@ -235,7 +237,7 @@ impl World {
         }
     }
 
-    fn live(&mut self, options: &Options) -> Check {
+    fn live(&mut self, seed: u64, options: &Options) -> Check {
         for (name, facts) in &self.history.queues {
             self.trace
                 .note(self.now, || format!("  {name}: {:?}", facts.draw));
@@ -245,16 +247,21 @@ impl World {
                 .note(self.now, || format!("  {name}: {:?}", queue.draw));
         }
         let mut steps = options.steps;
+        // A memory limit may block publishers.
+        let liveness = Liveness::draw(seed, options, self.cluster.settings);
+        let liveness = liveness.filter(|_| !self.history.is_small);
+        self.history.liveness_queues = liveness.iter().flat_map(|it| it.queues.clone()).collect();
         if options.is_cluster {
             // Some clusters are founded on the directory of a single node. That node would find a
             // canary before the cluster does.
-            if self.placement.one_in(4) && self.canary == Canary::None {
+            if self.placement.one_in(4) && self.canary == Canary::None && liveness.is_none() {
                 self.run_faults(steps / 4)?;
                 steps -= steps / 4;
             }
             self.found_cluster()?;
         }
         self.run_faults(steps)?;
+        liveness.map_or(Ok(()), |it| self.check_liveness(it))?;
         self.heal()
     }
 

@@ -74,9 +74,10 @@ impl World {
     /// Starts the broker and creates the queues before the first fault, in the runs that draw their
     /// creators. No client may see a queue between its creation and its update.
     pub(super) fn provision(&mut self) -> Check {
-        let Some(mut random) = self.settings.creators.take() else {
+        let creators = self.settings.creators.take();
+        if creators.is_none() && self.history.liveness_queues.is_empty() {
             return Ok(());
-        };
+        }
         let clients = core::mem::take(&mut self.clients);
         // As after the faults, scripts finish by themselves and memory is not squeezed.
         self.is_healed = true;
@@ -85,7 +86,9 @@ impl World {
         if self.history.leaders.exist {
             self.converge()?;
         }
-        for (name, operation) in provision(&mut random, &mut self.history) {
+        self.create_liveness_queues()?;
+        let operations = creators.map(|mut it| provision(&mut it, &mut self.history));
+        for (name, operation) in operations.into_iter().flatten() {
             self.apply(&name, &operation)?;
             self.settings
                 .policies
