@@ -106,6 +106,7 @@ SEEDS ?= $(shell now=$$(date +%s); echo $${now}000..$${now}100)
 sim: ## run the simulator in each of its modes on 100 fresh seeds, or on given ones: make sim SEEDS=0..10000
 	$(CARGO) run --release -p tanda-sim -- --seeds $(SEEDS)
 	$(CARGO) run --release -p tanda-sim -- --cluster --seeds $(SEEDS)
+	$(CARGO) run --release -p tanda-sim -- --liveness --seeds $(SEEDS)
 	$(CARGO) run --release -p tanda-sim -- --differential --seeds $(SEEDS)
 	$(CARGO) run --release -p tanda-sim -- --pairs --seeds $(SEEDS)
 	$(CARGO) run --release -p tanda-sim -- --shares --seeds $(SEEDS)

@@ -310,6 +310,12 @@ impl Group {
         self.settle(0, &[]);
     }
 
+    /// Gives the leadership up without a successor.
+    pub fn step_down(&mut self) {
+        self.follow(0);
+        self.settle(0, &[]);
+    }
+
     /// Forgets the entries up to `index`, which must be applied.
     pub fn compact(&mut self, index: u64) {
         let index = index.min(self.raw.raft.raft_log.applied);

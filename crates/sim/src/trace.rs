@@ -72,7 +72,8 @@ impl Trace {
             .collect();
         let text = format!(
             "  h{host}.{group} is {id:?}, {state:?}, term {term} of {leader:?}: \
-             {nodes:?} {groups:?}"
+             {nodes:?} {groups:?} {:?} {:?} {:?}",
+            view.unfit, view.faulty_links, view.relays
         );
         if self.views.insert((host, group), text.clone()).as_ref() != Some(&text) {
             self.note(now, || text);

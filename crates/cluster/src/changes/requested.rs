@@ -35,6 +35,7 @@ impl RequestedSteps<'_> {
                  cancel its drain"
             );
             self.view
+                .succession
                 .successor()
                 .map(Action::HandOver)
                 .ok_or_else(|| refused(problem))
@@ -61,8 +62,8 @@ impl RequestedSteps<'_> {
                     "node {id} is drained; cancel its drain first"
                 )));
             }
-            MoveLeader(_) if self.view.is_slow(id) => return Err(slow_disk(id)),
-            MoveLeader(_) if self.view.would_keep_leading(id) => {
+            MoveLeader(_) if self.is_unfit(id) => return Err(self.unfit(id)),
+            MoveLeader(_) if self.view.succession.would_keep_leading(id) => {
                 return Ok(Some(Action::HandOver(id)));
             }
             MoveLeader(_) => {
@@ -100,11 +101,12 @@ impl RequestedSteps<'_> {
         let (plan, seen) = found
             .filter(|it| it.0.replicas.contains(&id))
             .ok_or(ClusterChangeError::NodeNotFound)?;
-        if self.view.is_slow(id) && seen.leader != Some(id) {
-            return Err(slow_disk(id));
+        if self.is_unfit(id) && seen.leader != Some(id) {
+            return Err(self.unfit(id));
         }
         // The planner would undo a move to a node that is not up.
-        let is_up = self.view.is_up(id) && seen.replicas.iter().any(|it| it.node == id && it.is_up);
+        let is_up = self.view.succession.is_up(id)
+            && seen.replicas.iter().any(|it| it.node == id && it.is_up);
         if self.view.configuration.is_draining(id) || !is_up {
             return Err(refused(format!(
                 "node {id} is drained, unreachable or catching up; try again once it is up"
@@ -114,6 +116,19 @@ impl RequestedSteps<'_> {
             true => (seen.leader != Some(id)).then_some(Action::Wait),
             false => Some(Action::Commit(configuration)),
         })
+    }
+
+    /// Whether a node runs, but is a worse leader than this one.
+    fn is_unfit(&self, id: NodeId) -> bool {
+        let members = self.view.succession;
+        members.is_caught_up(id) && members.grade(id) > members.own_grade
+    }
+
+    fn unfit(&self, id: NodeId) -> ClusterChangeError {
+        let fault = self.view.succession.grade(id).describe();
+        refused(format!(
+            "node {id} {fault}, and would hand the leadership over again; choose another node"
+        ))
     }
 
     /// Whether data groups must move their replicas off a node before it is removed.
@@ -196,12 +211,6 @@ fn may_need(group: &GroupView, retiring: NodeId) -> bool {
 /// A group can still list a node as its leader when that node becomes unreachable.
 fn needs_election_without(group: &GroupView, unreachable: NodeId) -> bool {
     group.leader.is_none_or(|it| it == unreachable) && group.planned.len() > 1
-}
-
-fn slow_disk(id: NodeId) -> ClusterChangeError {
-    refused(format!(
-        "node {id} has a slow disk, and would hand the leadership over again; choose another node"
-    ))
 }
 
 #[cfg(test)]

@@ -1,18 +1,14 @@
 //! The cluster as its leader sees it, and the membership changes that follow from that view.
 
-use tanda_consensus::Group;
-use tanda_model::{GroupView, Membership, Millis, NodeId, NodeInfo, NodeRole};
-use tanda_node::Entries;
+use tanda_model::{GroupView, Membership, Millis, NodeId, NodeInfo};
 
 use crate::MemberConfig;
 use crate::changes::voters::{Health, MemberSummary, VoterChange, VoterSelection};
+use crate::fitness::Succession;
 use crate::groups::{GroupPlan, Host, Planner};
 use crate::membership::configuration::{ClusterConfiguration, NODES_MAX};
 use crate::network::packet::{Applicant, Outbox};
-use crate::network::peers::{Peers, Status};
-
-/// A member may become a voter or the leader only if its log lags by at most this much.
-const LAG_BYTES_MAX: u64 = 64 << 20;
+use crate::network::peers::Peers;
 
 /// The cluster as its leader sees it.
 #[derive(Clone, Copy)]
@@ -22,16 +18,9 @@ pub(crate) struct LeaderView<'a> {
     /// When this node began to lead.
     pub(crate) since: Millis,
     pub(crate) is_rebalancing: bool,
-    /// This node is not stopping, and its disk is neither damaged, full nor stalled.
-    pub(crate) is_intact: bool,
-    /// This node's disk is short of space or stalled.
-    pub(crate) has_bad_disk: bool,
-    /// The nodes whose disks are slow, by their IDs in the meta group.
-    pub(crate) slow_disks: &'a [NodeId],
+    pub(crate) succession: Succession<'a>,
     pub(crate) configuration: &'a ClusterConfiguration,
     pub(crate) peers: &'a Peers,
-    pub(crate) group: &'a Group,
-    pub(crate) entries: &'a Entries,
     pub(crate) groups: &'a [GroupView],
     pub(crate) plan: Option<&'a GroupPlan>,
 }
@@ -45,76 +34,6 @@ pub(crate) enum Action {
 }
 
 impl LeaderView<'_> {
-    /// The voter that should lead in place of this node.
-    pub(crate) fn successor(&self) -> Option<NodeId> {
-        let able = self
-            .configuration
-            .voters()
-            .filter(|id| self.can_lead(*id) && !self.configuration.is_draining(*id));
-        let has_space = |id: NodeId| self.peers.status(id).is_some_and(|it| !it.alarms.disk);
-        able.max_by_key(|id| {
-            (
-                has_space(*id),
-                !self.is_slow(*id),
-                self.group.matched(id.0),
-                core::cmp::Reverse(*id),
-            )
-        })
-    }
-
-    /// Whether this node has a bad disk, and a node with a good one can lead.
-    pub(crate) fn has_healthier_successor(&self) -> bool {
-        self.has_bad_disk
-            && self.has_intact_majority()
-            && self.successor().is_some_and(|id| self.is_up(id))
-    }
-
-    /// Whether this node's disk is slow, and the group could commit without any slow disk.
-    pub(crate) fn has_faster_successor(&self) -> bool {
-        let is_fast = |id: &NodeId| self.can_lead(*id) && !self.is_slow(*id);
-        let voters = || self.configuration.voters();
-        self.is_slow(self.own_id)
-            && 2 * voters().filter(is_fast).count() > voters().count()
-            && self
-                .successor()
-                .filter(is_fast)
-                .is_some_and(|id| self.is_up(id))
-    }
-
-    pub(crate) fn is_slow(&self, id: NodeId) -> bool {
-        let host = self.configuration.nodes.get(&id).map(|it| it.info.host);
-        let host = host.filter(|it| *it != NodeId(0));
-        self.slow_disks.contains(&host.unwrap_or(id))
-    }
-
-    /// Whether a node would keep the leadership if it got it. A node that is short of disk space
-    /// hands it over again unless all others are short too.
-    pub(super) fn would_keep_leading(&self, id: NodeId) -> bool {
-        self.is_up(id) || self.can_lead(id) && self.has_bad_disk && !self.has_healthier_successor()
-    }
-
-    pub(crate) fn has_intact_majority(&self) -> bool {
-        let is_intact = |id: &NodeId| *id == self.own_id && self.is_intact || self.can_lead(*id);
-        2 * self.configuration.voters().filter(is_intact).count()
-            > self.configuration.voters().count()
-    }
-
-    fn can_lead(&self, id: NodeId) -> bool {
-        self.is_caught_up(id)
-            && self
-                .peers
-                .status(id)
-                .is_some_and(|it| !it.is_leaving && !it.is_damaged)
-    }
-
-    fn is_caught_up(&self, id: NodeId) -> bool {
-        let status = self.peers.live_status(self.now, id);
-        let matched = self.group.matched(id.0);
-        status.is_some_and(|it| it.role == NodeRole::Follower)
-            && matched >= self.entries.base().1
-            && self.entries.bytes_from(matched + 1) <= LAG_BYTES_MAX
-    }
-
     /// In the meta group, the configuration with updated plans for the data groups, if any plan
     /// must change.
     pub(super) fn with_next_plans(
@@ -132,7 +51,7 @@ impl LeaderView<'_> {
             zone: &node.info.zone,
             shards: node.info.shards,
             is_draining: node.is_draining,
-            is_disk_slow: self.is_slow(*id),
+            grade: self.succession.grade(*id),
             health: self.health(*id, config),
         });
         // The view lags behind the configuration, so plan only once it shows the current plans.
@@ -163,11 +82,12 @@ impl LeaderView<'_> {
     pub(super) fn toward_plan(&self) -> Option<Action> {
         let (plan, nodes) = (self.plan?, &self.configuration.nodes);
         let voter_on = |host| self.configuration.voter_on(host);
-        // The plan names a node with a slow disk until the meta leader sees its successor.
+        // The plan names an unfit node until the meta leader sees its successor.
         let may_stay = nodes
             .get(&self.own_id)
             .is_some_and(|it| self.is_planned(&it.info));
-        let is_fit = |id| self.would_keep_leading(id) && !(may_stay && self.is_slow(id));
+        let is_worse = |id| self.succession.grade(id) > self.succession.own_grade;
+        let is_fit = |id| self.succession.would_keep_leading(id) && !(may_stay && is_worse(id));
         if let Some(id) = voter_on(plan.leader).filter(|id| *id != self.own_id && is_fit(*id)) {
             return Some(Action::HandOver(id));
         }
@@ -189,7 +109,7 @@ impl LeaderView<'_> {
     pub(super) fn without(&self, id: NodeId) -> Result<ClusterConfiguration, String> {
         let mut configuration = self.configuration.clone();
         configuration.nodes.remove(&id);
-        let is_up = |id: &NodeId| *id == self.own_id || self.is_caught_up(*id);
+        let is_up = |id: &NodeId| *id == self.own_id || self.succession.is_caught_up(*id);
         let up = configuration.voters().filter(is_up).count();
         let voters = configuration.voters().count();
         if 2 * up <= voters {
@@ -215,7 +135,7 @@ impl LeaderView<'_> {
         let can_spare = |it: &GroupView| {
             it.leader.is_some() && (self.configuration.replication() < 3 || it.can_spare(id))
         };
-        if !self.has_intact_majority() || !self.groups.iter().all(can_spare) {
+        if !self.succession.has_intact_majority() || !self.groups.iter().all(can_spare) {
             return None;
         }
         let node = self.peers.describe(id);
@@ -279,7 +199,7 @@ impl LeaderView<'_> {
         let (plan, mut configuration) = (self.plan?, self.configuration.clone());
         let (_, node) = configuration.nodes.iter_mut().find(|(id, it)| {
             let is_planned = plan.replicas.contains(&it.info.host);
-            is_planned && it.membership == Membership::Learner && self.is_up(**id)
+            is_planned && it.membership == Membership::Learner && self.succession.is_up(**id)
         })?;
         node.membership = Membership::Voter;
         Some(configuration)
@@ -313,16 +233,10 @@ impl LeaderView<'_> {
         Some(configuration)
     }
 
-    pub(super) fn is_up(&self, id: NodeId) -> bool {
-        // A voter that cannot store entries would raise the quorum without counting toward it.
-        let has_space = |it: &Status| !it.is_disk_full && !it.alarms.disk;
-        id == self.own_id || self.can_lead(id) && self.peers.status(id).is_some_and(has_space)
-    }
-
     fn health(&self, id: NodeId, config: &MemberConfig) -> Health {
         let heard_at = self.peers.get(id).and_then(|it| it.heard_at);
         let silent_since = heard_at.map_or(self.since, |it| it.max(self.since));
-        if self.is_up(id) {
+        if self.succession.is_up(id) {
             Health::Up
         } else if silent_since.after_ms(config.replace_after_ms) <= self.now {
             Health::Lost

@@ -7,6 +7,8 @@
 use tanda_model::Millis;
 use tanda_node::Entries;
 
+use super::{Grade, Succession};
+
 /// A request that its node has not sent yet then waits 5 s for a session, so every request is
 /// answered within 15 s.
 const WAIT_MS: u64 = 9_000;
@@ -14,8 +16,12 @@ const WAIT_MS: u64 = 9_000;
 const BYTES_PER_MS: u64 = 4 << 10;
 /// A longer time between two updates is a pause of this process, and counts only this much.
 const STEP_MS_MAX: u64 = 1_000;
+/// An unfit leader that has waited this long could not commit the last records of a handover.
+const UNFIT_WAIT_MS: u64 = 2_000;
+/// The time that followers get to store the entries once they have recovered.
+const CONFIRM_MS: u64 = 500;
 
-#[derive(Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct CommitWatch {
     applied: u64,
     /// For how long the next entry has been the oldest that is uncommitted or unsynced.
@@ -23,20 +29,12 @@ pub(crate) struct CommitWatch {
     /// The last update, if an entry was waiting then.
     waiting_at: Option<Millis>,
     is_overdue: bool,
+    /// Since when the others could have served instead.
+    replaceable_at: Option<Millis>,
 }
 
 impl CommitWatch {
-    pub(crate) const fn new() -> Self {
-        Self {
-            applied: 0,
-            waited_ms: 0,
-            waiting_at: None,
-            is_overdue: false,
-        }
-    }
-
-    /// Returns whether [`Self::is_overdue`] has changed.
-    pub(crate) fn update(&mut self, now: Millis, entries: &Entries) -> bool {
+    pub(crate) fn update(&mut self, now: Millis, entries: &Entries) {
         let has_advanced =
             core::mem::replace(&mut self.applied, entries.applied()) != entries.applied();
         self.waited_ms = match self.waiting_at.filter(|_| !has_advanced) {
@@ -45,9 +43,22 @@ impl CommitWatch {
         };
         let next = entries.get(self.applied + 1);
         self.waiting_at = next.map(|_| now);
-        let is_overdue =
+        self.is_overdue =
             next.is_some_and(|it| self.waited_ms >= WAIT_MS.max(u64::from(it.len) / BYTES_PER_MS));
-        core::mem::replace(&mut self.is_overdue, is_overdue) != is_overdue
+    }
+
+    /// Whether the leader should step down, so that the others elect one of themselves. A transfer
+    /// would wait for entries that do not reach them.
+    pub(crate) fn must_step_down(&mut self, now: Millis, mut members: Succession<'_>) -> bool {
+        if self.is_overdue {
+            members.own_grade = members.own_grade.max(Grade::Stuck);
+        }
+        let is_replaceable = self.waited_ms >= UNFIT_WAIT_MS
+            && members.own_grade >= Grade::Stuck
+            && members.can_others_elect();
+        self.replaceable_at = is_replaceable.then(|| self.replaceable_at.unwrap_or(now));
+        self.replaceable_at
+            .is_some_and(|at| at.until(now) >= CONFIRM_MS)
     }
 
     pub(crate) const fn is_overdue(&self) -> bool {

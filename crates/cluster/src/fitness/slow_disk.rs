@@ -18,14 +18,8 @@ const WRITE_BYTES_PER_MS: usize = 16 << 10;
 const SAMPLES: usize = 5;
 /// The verdict changes after this many samples against it, while the median agrees with them.
 const CONFIRMATIONS: u32 = 3;
-/// Those samples must span this time for a disk to count as slow, and `RECOVERY_MS` for it to
-/// recover.
-const ONSET_MS: u64 = 5_000;
-const RECOVERY_MS: u64 = 30_000;
-/// A relapse within this time of a recovery doubles the next recovery, at most `DOUBLINGS_MAX`
-/// times.
-const RELAPSE_MS: u64 = 600_000;
-const DOUBLINGS_MAX: u32 = 5;
+/// Those samples must span this time.
+const CONFIRM_MS: u64 = 5_000;
 /// A slow disk that has been idle for this long gets a write, so that it can recover.
 const PROBE_MS: u64 = 2_000;
 
@@ -45,8 +39,6 @@ pub(crate) struct SlowDiskDetector {
     is_slow: bool,
     /// The time of the first sample against the verdict, and the number of such samples.
     doubt: Option<(Millis, u32)>,
-    recovered_at: Option<Millis>,
-    doublings: u32,
 }
 
 impl SyncSample {
@@ -84,22 +76,8 @@ impl SlowDiskDetector {
     fn confirm_doubt(&mut self, now: Millis) {
         let (since, count) = self.doubt.unwrap_or((now, 0));
         self.doubt = Some((since, count.saturating_add(1)));
-        let needed_ms = if self.is_slow {
-            RECOVERY_MS << self.doublings
-        } else {
-            ONSET_MS
-        };
-        if count < CONFIRMATIONS || since.until(now) < needed_ms {
-            return;
-        }
-        (self.is_slow, self.doubt) = (!self.is_slow, None);
-        if self.is_slow {
-            let is_relapse = self
-                .recovered_at
-                .is_some_and(|at| at.until(now) < RELAPSE_MS);
-            self.doublings = u32::from(is_relapse) * DOUBLINGS_MAX.min(self.doublings + 1);
-        } else {
-            self.recovered_at = Some(now);
+        if count >= CONFIRMATIONS && since.until(now) >= CONFIRM_MS {
+            (self.is_slow, self.doubt) = (!self.is_slow, None);
         }
     }
 
@@ -178,16 +156,10 @@ mod tests {
     }
 
     #[test]
-    fn a_disk_recovers_only_well_below_the_limit_and_later_after_each_relapse() {
+    fn a_disk_recovers_only_well_below_the_limit() {
         let mut disk = Disk::beside(Some(1));
-        let seconds = [(); 7].map(|()| {
-            disk.run(&[300], 100).unwrap();
-            assert_eq!(disk.run(&[60], 100), None);
-            disk.run(&[1], 100).unwrap()
-        });
-        assert_eq!(seconds, [30, 60, 120, 240, 480, 960, 960]);
-        assert_eq!(disk.run(&[1], 100), None);
         disk.run(&[300], 100).unwrap();
-        assert_eq!(disk.run(&[1], 100), Some(30));
+        assert_eq!(disk.run(&[60], 100), None);
+        assert_eq!(disk.run(&[1], 100), Some(5));
     }
 }

@@ -11,6 +11,7 @@ use super::{
     ReplicaSpec,
 };
 use crate::PeerAlarms;
+use crate::fitness::{Grade, Grades};
 use crate::membership::configuration::ClusterConfiguration;
 use crate::network::peers::Peers;
 
@@ -26,7 +27,6 @@ pub(crate) struct Hosting {
 #[derive(Debug, Default)]
 struct Hosted {
     is_started: bool,
-    is_disk_impaired: bool,
     report: ReplicaReport,
     assignment: Option<Arc<Assignment>>,
 }
@@ -57,16 +57,6 @@ impl Hosting {
         };
         let old = core::mem::replace(&mut it.report, report);
         essence(&old) != essence(&it.report)
-    }
-
-    pub(crate) fn on_disk_impaired(&mut self, group: GroupId, is_impaired: bool) {
-        self.hosted
-            .entry(group)
-            .and_modify(|it| it.is_disk_impaired = is_impaired);
-    }
-
-    pub(crate) fn is_disk_impaired(&self) -> bool {
-        self.hosted.values().any(|it| it.is_disk_impaired)
     }
 
     /// The groups that this node leads.
@@ -144,6 +134,7 @@ impl Hosting {
         (view, configuration): (&ClusterView, &ClusterConfiguration),
         meta_offset_ms: Option<i64>,
         is_disk_impaired: bool,
+        grades: &Grades,
         out: &mut Vec<Handoff>,
     ) -> Result<(), String> {
         let (own_id, is_current) = (
@@ -196,7 +187,7 @@ impl Hosting {
                 addresses: addresses.clone(),
                 plan: is_current.then(|| plan.clone()),
                 is_disk_impaired,
-                slow_disks: avoidable_slow_disks(view, plan),
+                grades: avoidable_grades(grades, view, plan),
             };
             if it.assignment.as_deref() != Some(&assignment) {
                 let body =
@@ -208,19 +199,17 @@ impl Hosting {
     }
 }
 
-/// The nodes with slow disks, unless no other node of the plan may lead. A data group does not know
-/// which nodes are drained.
-fn avoidable_slow_disks(view: &ClusterView, plan: &GroupPlan) -> Vec<NodeId> {
-    let slow: Vec<_> = view.slow_disks().map(|it| it.id).collect();
-    let mut fast = plan.replicas.iter().filter(|id| !slow.contains(id));
-    let may_lead = |id: &NodeId| {
-        view.node(*id)
-            .is_some_and(|it| it.is_reachable && !it.is_draining)
-    };
-    match !slow.is_empty() && fast.any(may_lead) {
-        true => slow,
-        false => Vec::new(),
-    }
+/// The grades for a data group, which does not know which nodes are drained. A tolerable grade
+/// counts as fit unless a better node of the plan may lead.
+fn avoidable_grades(grades: &Grades, view: &ClusterView, plan: &GroupPlan) -> Grades {
+    let planned = plan.replicas.iter().filter_map(|id| view.node(*id));
+    let able = planned.filter(|it| it.is_reachable && !it.is_draining);
+    let best = able
+        .map(|it| grades.of_node(it.id))
+        .fold(Grade::TOLERABLE, Grade::min);
+    let mut grades = grades.clone();
+    grades.0.retain(|_, it| *it > best);
+    grades
 }
 
 /// Whether a group lists a replica on a removed node. After a rebuild, that may be this node under

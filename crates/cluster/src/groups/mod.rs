@@ -13,12 +13,12 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use tanda_forward::{CallOrigin, Downstream, Upstream};
-use tanda_model::{Call, GroupId, NodeId, ReplicaView, Return};
+use tanda_model::{Call, GroupId, NodeFault, NodeId, ReplicaView, Return};
 
 pub(crate) use self::hosting::Hosting;
 pub(crate) use self::meta_link::MetaLink;
 pub(crate) use self::plan::{GroupPlan, Host, Planner};
-use crate::fitness::slow_disk::SyncSample;
+use crate::fitness::{Grades, SyncSample};
 use crate::{MemberConfig, PeerAlarms};
 
 /// A message between two members of one node. None may be lost or reordered while both run.
@@ -37,8 +37,8 @@ pub(crate) enum HandoffBody {
     Downstream(GroupId, Downstream),
     Call(CallOrigin, GroupId, Call),
     Report(GroupId, Box<ReplicaReport>),
-    /// Whether a replica finds the disk full or stalled.
-    DiskImpaired(GroupId, bool),
+    /// A fault that a replica has observed.
+    Fault(NodeFault),
     /// One of a replica's flushes.
     Synced(SyncSample),
 }
@@ -91,8 +91,7 @@ pub(crate) struct Assignment {
     pub(crate) plan: Option<GroupPlan>,
     /// One of the node's members finds the disk full or stalled.
     pub(crate) is_disk_impaired: bool,
-    /// The nodes that should not lead the group, because their disks are slow.
-    pub(crate) slow_disks: Vec<NodeId>,
+    pub(crate) grades: Grades,
 }
 
 /// The state that a data group's member reports to the meta group's member on the same node.

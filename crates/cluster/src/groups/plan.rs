@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 use tanda_model::{GroupId, GroupView, NodeId};
 
 use crate::changes::voters::Health;
+use crate::fitness::Grade;
 
 /// The intended replicas and leader of a data group. The group's leader changes the membership to
 /// match.
@@ -23,7 +24,7 @@ pub(crate) struct Host<'a> {
     pub(crate) zone: &'a str,
     pub(crate) shards: u8,
     pub(crate) is_draining: bool,
-    pub(crate) is_disk_slow: bool,
+    pub(crate) grade: Grade,
     pub(crate) health: Health,
 }
 
@@ -70,7 +71,7 @@ impl Planner<'_> {
 
     fn can_lead(&self, id: NodeId) -> bool {
         self.up()
-            .any(|it| it.id == id && !it.is_draining && !it.is_disk_slow)
+            .any(|it| it.id == id && !it.is_draining && it.grade == Grade::Fit)
     }
 
     fn replicas_on(&self, id: NodeId) -> usize {
@@ -106,7 +107,7 @@ impl Planner<'_> {
     fn add_groups(&mut self) {
         let wanted: usize = self.hosts.iter().map(|it| usize::from(it.shards)).sum();
         while self.plans.len() < wanted.min(GroupId::COUNT_MAX - 1) {
-            let able = self.up().map(|it| it.id).filter(|id| self.can_lead(*id));
+            let able = self.up().filter(|it| !it.is_draining).map(|it| it.id);
             let founder = able.min_by_key(|id| (self.surplus(*id), *id));
             let Some(leader) = founder.filter(|id| self.surplus(*id) < 0) else {
                 return;
@@ -175,7 +176,7 @@ impl Planner<'_> {
         let is_fit = |id: &NodeId| plan.replicas.contains(id) && self.can_lead(*id);
         let must_change = !plan.replicas.contains(&plan.leader)
             || self.host(plan.leader).is_some_and(|it| it.is_draining);
-        // A slow or restarting node stays the planned leader until the group elects another.
+        // An unfit or restarting node stays the planned leader until the group elects another.
         if is_fit(&plan.leader) || !must_change && actual.is_none_or(|it| it == plan.leader) {
             return;
         }
@@ -183,10 +184,10 @@ impl Planner<'_> {
             let all = plan.replicas.iter().copied().filter(is_eligible);
             (actual.filter(is_eligible)).or_else(|| all.min_by_key(|id| (self.surplus(*id), *id)))
         };
-        // A node with a slow disk is a better leader than a drained or missing one.
-        let is_able = |id: &NodeId| {
-            plan.replicas.contains(id) && self.up().any(|it| it.id == *id && !it.is_draining)
-        };
+        // An unfit node that is up is a better leader than a drained or missing one.
+        let able = || (self.up()).filter(|it| plan.replicas.contains(&it.id) && !it.is_draining);
+        let best_grade = able().map(|it| it.grade).min();
+        let is_able = |id: &NodeId| able().any(|it| it.id == *id && Some(it.grade) == best_grade);
         // The surplus counts this plan, so a choice among such nodes must not be repeated.
         let present = actual.into_iter().chain([plan.leader]).find(is_able);
         let best = best_of(&is_fit).or(present).or_else(|| best_of(&is_able));

@@ -21,7 +21,7 @@ use self::pending_reads::PendingReads;
 use self::suspension::{SuspendedRequests, is_for_lease};
 use crate::MemberConfig;
 use crate::changes::{Action, Changes, LeaderView};
-use crate::fitness::commit_watch::CommitWatch;
+use crate::fitness::{Grade, Succession};
 use crate::leases::node::LEASE_MS;
 use crate::leases::route_notifier::RouteNotifier;
 use crate::network::packet::{Body, Outbox, TrafficClass};
@@ -53,7 +53,7 @@ pub(crate) struct Leadership<D: Disk> {
     backlog_bytes_max: usize,
     /// The commit index, and the time when it last advanced or covered the whole log.
     progress: (u64, Millis),
-    commits: CommitWatch,
+    is_serving: bool,
     handover: Option<Handover>,
     /// The commit index and time of the last change to users, keys or quotas, until every node has
     /// applied it or lost its lease.
@@ -101,7 +101,7 @@ impl<D: Disk> Leadership<D> {
             since: now,
             backlog_bytes_max: config.backlog_bytes_max,
             progress: (0, now),
-            commits: CommitWatch::new(),
+            is_serving: true,
             handover: None,
             table_change: None,
             held: VecDeque::new(),
@@ -117,10 +117,10 @@ impl<D: Disk> Leadership<D> {
         self.progress.1.after_ms(STALL_MS) <= now
     }
 
-    /// False while the group cannot commit. The node then does not report itself as the leader, but
-    /// it keeps its engine: stepping down would restart the snapshot that the group may wait for.
+    /// False while the group cannot commit. The node then does not report itself as the leader. It
+    /// keeps its engine unless the others can serve, because they may wait for its snapshot.
     pub(crate) const fn is_serving(&self) -> bool {
-        !self.commits.is_overdue()
+        self.is_serving
     }
 
     /// Whether the engine may take more requests.
@@ -267,55 +267,49 @@ impl<D: Disk> Leadership<D> {
     pub(crate) fn run(
         &mut self,
         now: Millis,
-        members: &MemberStates<'_>,
+        members: &MemberStates<'_, D>,
         config: &MemberConfig,
         out: &mut Outbox,
     ) -> Option<NodeId> {
-        let commit = members.group.commit();
-        if commit != self.progress.0 || commit == members.group.last().index {
+        let commit = members.own.group().commit();
+        if commit != self.progress.0 || commit == members.own.group().last().index {
             self.progress = (commit, now);
         }
-        self.watch_commits(now, out);
+        self.set_serving(!members.own.commits.is_overdue(), out);
         self.gateway.run(now);
         self.node
             .note_followers_full(members.are_followers_full(now));
         if self.handover.is_some() {
             return self.advance_handover(now, members, out);
         }
-        if self.changes.is_due(now) && !members.groups.is_empty() {
+        if self.changes.is_due(now) && !members.groups().is_empty() {
             self.hint_groups(members);
         }
+        let entries = self.node.store().entries()?;
+        let mut succession = Succession::new(now, members.own, members.published, entries);
+        succession.has_bad_disk |= self.is_short_of_space();
+        // Transfer at once: a stalled disk could not commit the last records of a planned handover.
+        if members.own.disk.is_stalled() && succession.successor().is_some() {
+            return succession.successor();
+        }
         let cluster = LeaderView {
-            groups: members.groups,
+            groups: members.groups(),
             plan: members.plan,
             now,
-            own_id: members.own_id,
+            own_id: members.own.id,
             since: self.since,
             is_rebalancing: self.node.is_rebalancing(),
-            is_intact: !members.is_leaving && !members.is_damaged && !members.is_disk_impaired,
-            has_bad_disk: members.is_disk_impaired || self.is_short_of_space(),
-            slow_disks: members.slow_disks,
-            configuration: members.configuration,
-            peers: members.peers,
-            group: members.group,
-            entries: self.node.store().entries()?,
+            succession,
+            configuration: &members.own.configuration,
+            peers: &members.own.peers,
         };
-        // Transfer at once: a stalled disk could not commit the last records of a planned handover.
-        if let Some(successor) = members
-            .is_flush_stalled
-            .then(|| cluster.successor())
-            .flatten()
-        {
-            return Some(successor);
-        }
-        let may_change = cluster.group.can_change_members()
-            && cluster.entries.is_configuration_recoverable()
+        let may_change = members.own.group().can_change_members()
+            && entries.is_configuration_recoverable()
             && self.changes.is_due(now);
-        let must_leave = members.must_leave(&cluster);
-        let step_ms = handover_step_ms(&cluster);
+        let step_ms = handover_step_ms(succession.own_grade);
         let change = may_change.then(|| self.changes.next(cluster, config, out));
-        let leave = || must_leave.then(|| cluster.successor().map(Action::HandOver));
-        match change.flatten().or_else(|| leave().flatten())? {
+        let leave = || members.due_successor(&succession).map(Action::HandOver);
+        match change.flatten().or_else(leave)? {
             Action::Commit(configuration) => {
                 let mut log = self.node.store_mut().replicated_log();
                 log.append_configuration(&configuration.encode());
@@ -326,9 +320,8 @@ impl<D: Disk> Leadership<D> {
         None
     }
 
-    fn watch_commits(&mut self, now: Millis, out: &mut Outbox) {
-        let entries = self.node.store().entries();
-        if !entries.is_some_and(|it| self.commits.update(now, it)) {
+    fn set_serving(&mut self, is_serving: bool, out: &mut Outbox) {
+        if core::mem::replace(&mut self.is_serving, is_serving) == is_serving {
             return;
         }
         self.gateway.set_accepting(self.is_serving());
@@ -353,8 +346,8 @@ impl<D: Disk> Leadership<D> {
     }
 
     /// Tells the engine which groups may get queues.
-    fn hint_groups(&mut self, members: &MemberStates<'_>) {
-        let is_calm = members.groups.iter().all(GroupView::is_settled);
+    fn hint_groups(&mut self, members: &MemberStates<'_, D>) {
+        let is_calm = members.groups().iter().all(GroupView::is_settled);
         let may_balance = is_calm && self.node.is_rebalancing();
         self.node.set_groups(members.hints(), may_balance);
     }
@@ -373,7 +366,7 @@ impl<D: Disk> Leadership<D> {
     fn advance_handover(
         &mut self,
         now: Millis,
-        members: &MemberStates<'_>,
+        members: &MemberStates<'_, D>,
         out: &mut Outbox,
     ) -> Option<NodeId> {
         let it = self.handover.as_mut()?;
@@ -401,11 +394,12 @@ impl<D: Disk> Leadership<D> {
             // The graces must arrive before the election starts, so they must fit in a control
             // packet.
             let fits = graces.weight_bytes() <= TrafficClass::Control.packet_bytes_max() / 2;
-            if Feature::GraceHandover.is_in(members.configuration.version)
+            if Feature::GraceHandover.is_in(members.own.configuration.version)
                 && !graces.is_empty()
                 && fits
             {
                 members
+                    .own
                     .peers
                     .send(out, it.to, Body::Graces(self.term, graces));
             }
@@ -421,8 +415,8 @@ impl<D: Disk> Leadership<D> {
     }
 }
 
-fn handover_step_ms(cluster: &LeaderView<'_>) -> u64 {
-    if cluster.is_slow(cluster.own_id) {
+fn handover_step_ms(grade: Grade) -> u64 {
+    if grade == Grade::Slow {
         SLOW_HANDOVER_STEP_MS
     } else {
         HANDOVER_STEP_MS

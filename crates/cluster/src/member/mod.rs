@@ -12,8 +12,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use tanda_model::{
-    ApiKeyTable, ClusterView, ConnId, Event, GroupId, Millis, ReplyTo, Request, ScriptJob,
-    UserTable, VhostId, WallOffset,
+    ApiKeyTable, ClusterView, ConnId, Event, GroupId, LinkReport, Millis, ReplyTo, Request,
+    ScriptJob, UserTable, VhostId, WallOffset,
 };
 use tanda_node::{
     BackgroundJob, BackgroundOutcome, BackupRefused, BackupSource, Entries, FetchOutcome, Node,
@@ -135,12 +135,10 @@ impl<D: Disk> Member<D> {
     }
 
     /// Passes on what the links have observed about an address. Call it on the meta group's member.
-    pub fn on_link_report(
-        &mut self,
-        _now: Millis,
-        _address: &str,
-        _report: tanda_model::LinkReport,
-    ) {
+    pub fn on_link_report(&mut self, now: Millis, address: &str, report: LinkReport) {
+        if let Some(it) = self.parts(now).1.membership_mut() {
+            it.fitness.links.on_report(&it.peers, address, report);
+        }
     }
 
     /// Handles a message from another member of this node.
@@ -149,20 +147,23 @@ impl<D: Disk> Member<D> {
         if let HandoffBody::Report(group, report) = handoff.body {
             return self.on_report(group, *report);
         }
-        if let HandoffBody::DiskImpaired(group, is_impaired) = handoff.body {
-            return self.published.hosting.on_disk_impaired(group, is_impaired);
-        }
-        if let HandoffBody::Synced(sample) = handoff.body {
-            if let Some(it) = self.stage.membership_mut() {
-                it.timings.disk.on_sample(self.now, sample);
+        match (
+            &handoff.body,
+            self.stage.membership_mut().map(|it| &mut it.fitness),
+        ) {
+            (HandoffBody::Fault(fault), Some(it)) => {
+                return it.on_fault(self.now, *fault, &mut self.out);
             }
-            return;
+            (HandoffBody::Synced(sample), Some(it)) => {
+                return it.slow_disk.on_sample(self.now, *sample);
+            }
+            _ => {}
         }
         if let HandoffBody::Assign(it) = &handoff.body {
             self.config.implied_version = Some(it.version);
             self.config.meta_offset_ms = it.meta_offset_ms;
             self.published.is_disk_impaired = it.is_disk_impaired;
-            self.published.slow_disks.clone_from(&it.slow_disks);
+            self.published.grades.clone_from(&it.grades);
         }
         let (own_id, leadership) = (self.out.from, self.role.leadership_mut());
         self.forwarding
@@ -311,10 +312,10 @@ impl<D: Disk> Member<D> {
             self.out.note(DIVERGED.to_owned());
         }
         if in_full {
-            let (view, offset_ms) = (&*self.published.view, it.engine_clock.offset_ms());
-            let (hosting, out) = (&mut self.published.hosting, &mut self.out.handoffs);
-            let is_impaired = self.published.is_disk_impaired;
-            let result = hosting.reconcile((view, &it.configuration), offset_ms, is_impaired, out);
+            self.published.has_meta_session = self.forwarding.multiplexer.has_meta_session();
+            let result = self
+                .published
+                .reconcile_replicas(it, &mut self.out.handoffs);
             let (mut cx, stage, _) = self.parts(now);
             stage.stop_on(&mut cx, result.map_err(Into::into));
         }

@@ -200,8 +200,7 @@ impl<D: Disk> Stage<D> {
 fn begin_reopening<D: Disk>(it: &mut GroupMembership<D>, cx: &mut Cx<'_, D>, disk: &Arc<D>) {
     let is_done =
         |it: &Follower<D>| it.is_deposed() && it.is_idle() && it.store().undurable_bytes() == 0;
-    let is_transferring = it.group().is_leader() && !it.group().can_propose();
-    if cx.role.follower().is_some_and(is_done) && !is_transferring && !it.is_leaving {
+    if cx.role.follower().is_some_and(is_done) && !it.group().is_leader() && !it.is_leaving {
         drop(cx.role.take());
         let (disk, config) = (Arc::clone(disk), cx.config.node.clone());
         it.reopening = Some(BackgroundJob::reopen(disk, config, cx.now));
@@ -227,6 +226,10 @@ fn on_other_cluster<D: Disk>(
     Ok(())
 }
 
+#[expect(
+    clippy::wildcard_enum_match_arm,
+    reason = "all other packets are ignored"
+)]
 fn receive<D: Disk>(
     it: &mut GroupMembership<D>,
     cx: &mut Cx<'_, D>,
@@ -239,6 +242,7 @@ fn receive<D: Disk>(
     let is_for_us =
         is_own_cluster && [it.id, NodeId(0)].contains(&to) && ![it.id, NodeId(0)].contains(&from);
     let is_member = is_for_us && !it.configuration.was_removed(from);
+    let is_peer = is_member && it.peers.get(from).is_some();
     let may_forward = context.meta_link.map_or_else(
         || is_member && it.configuration.nodes.contains_key(&from),
         |it| it.admits(cluster_id, from) && to == it.host,
@@ -265,10 +269,12 @@ fn receive<D: Disk>(
         Body::Digest(id, digest) if is_member && it.group().leader() == Some(from.0) => {
             it.lease.on_digest(id, digest);
         }
-        Body::Heard(nodes) if is_member => it.reachability.on_report(cx.now, from, nodes),
-        Body::Timings(report) if is_member && it.peers.get(from).is_some() => {
-            it.timings.on_report(cx.now, from, report);
+        Body::Heard(nodes) if is_peer => it.fitness.reachability.on_report(from, nodes),
+        Body::Timings(report) if is_peer => it.fitness.timings.on_report(cx.now, from, report),
+        Body::Fitness(report, ms) if is_peer => {
+            it.fitness.reports.on_report(cx.now, from, report, ms)
         }
+        Body::LinkProbe if is_peer => it.fitness.links.on_probe(from),
         Body::Graces(term, graces) if is_member => it.graces = Some((term, graces)),
         Body::Routes(id, notice) if is_member => on_routes(it, cx, from, id, notice),
         Body::RoutesSeen(revision) if is_member => it.peers.on_routes_seen(from, revision),
@@ -283,24 +289,7 @@ fn receive<D: Disk>(
         Body::Downstream(group, downstream) if is_member => {
             (context.multiplexer).on_downstream(cx.now, (group, from), downstream);
         }
-        Body::Raft(_)
-        | Body::Status(_)
-        | Body::Upstream(_)
-        | Body::Downstream(..)
-        | Body::Transfer(_)
-        | Body::Join(_)
-        | Body::NoCluster(_)
-        | Body::NotYet(_)
-        | Body::Welcome(_)
-        | Body::Removed
-        | Body::Digest(..)
-        | Body::OtherVersion(_)
-        | Body::Heard(_)
-        | Body::Graces(..)
-        | Body::Routes(..)
-        | Body::RoutesSeen(_)
-        | Body::Timings(_)
-        | Body::OtherCluster(_) => {}
+        _ => {}
     }
     Ok(())
 }

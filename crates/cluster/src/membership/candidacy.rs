@@ -4,10 +4,13 @@ use tanda_consensus::Group;
 use tanda_model::{Millis, NodeId};
 use tanda_wal::Disk;
 
-use super::Cx;
+use super::{Cx, GroupMembership};
+use crate::fitness::Grade;
 
 /// A node that should not lead starts an election only if no other has won one within this time.
 const DRAINED_WAIT_MS: u64 = 1_500;
+/// The same while a fitter majority is up, which may need several rounds after this node's term.
+const UNFIT_WAIT_MS: u64 = 8_000;
 /// The longest that a follower postpones elections while a leader starts its engine.
 const BUSY_MS_MAX: u32 = 120_000;
 /// Time for the other voters to notice the end too. Until then, they refuse their votes.
@@ -47,9 +50,18 @@ impl Candidacy {
         self.quiet_until = now.after_ms(busy_ms.min(BUSY_MS_MAX).into());
     }
 
-    pub(crate) fn is_allowed<D: Disk>(&self, cx: &Cx<'_, D>, is_drained: bool) -> bool {
-        let wait_ms = u64::from(is_drained || cx.published.is_unfit_to_lead()) * DRAINED_WAIT_MS;
-        self.quiet_until.max(self.led_at.after_ms(wait_ms)) <= cx.now
+    pub(crate) fn is_allowed<D: Disk>(&self, cx: &Cx<'_, D>, own: &GroupMembership<D>) -> bool {
+        let grade = |id| cx.published.grades.of_member(&own.configuration, id);
+        let is_fitter = |id| grade(id) < grade(own.id) && own.peers.is_reachable(cx.now, id);
+        let wait_ms =
+            if grade(own.id) > Grade::TOLERABLE && own.configuration.has_majority(is_fitter) {
+                UNFIT_WAIT_MS
+            } else {
+                let is_drained = own.configuration.is_draining(own.id);
+                u64::from(is_drained || cx.published.has_unusable_disk()) * DRAINED_WAIT_MS
+            };
+        !own.is_leaving
+            && self.quiet_until.max(self.led_at.after_ms(wait_ms)) <= cx.now
             && cx.role.follower().is_some_and(|it| it.replica().is_some())
     }
 

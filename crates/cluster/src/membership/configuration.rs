@@ -122,6 +122,11 @@ impl ClusterConfiguration {
         (1..=u8::MAX).map(GroupId).zip(&self.groups)
     }
 
+    /// Whether a condition holds for a majority of the voters.
+    pub(crate) fn has_majority(&self, holds: impl Fn(NodeId) -> bool) -> bool {
+        2 * self.voters().filter(|id| holds(*id)).count() > self.voters().count()
+    }
+
     pub(crate) fn voters(&self) -> impl Iterator<Item = NodeId> {
         self.with(Membership::Voter)
     }

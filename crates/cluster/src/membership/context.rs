@@ -1,12 +1,11 @@
 //! The context of one step of a member.
 
-use tanda_model::Millis;
+use tanda_model::{Millis, NodeFault};
 use tanda_node::Entries;
 use tanda_wal::Disk;
 
 use crate::MemberConfig;
-use crate::fitness::disk_health::DiskHealth;
-use crate::fitness::slow_disk::SlowDiskDetector;
+use crate::fitness::{DiskHealth, Fitness};
 use crate::groups::{GroupPlan, HandoffBody};
 use crate::member::role::Role;
 use crate::network::packet::{Body, Outbox};
@@ -58,27 +57,15 @@ impl<D: Disk> Cx<'_, D> {
         Ok(())
     }
 
-    /// Updates the disk's health at each tick. A data group's member reports changes to the meta
-    /// group's, because all members of a node share the disk.
-    pub(super) fn check_disk(&mut self, disk: &mut DiskHealth) {
+    /// Passes the disk's state and this tick's flush to the meta group's member, because all
+    /// members of a node share the disk.
+    pub(super) fn check_disk(&mut self, disk: &mut DiskHealth, fitness: &mut Fitness) {
+        disk.on_tick();
         let error = self.role.store().and_then(|it| it.storage_error());
-        disk.on_tick(error.is_some_and(|it| !it.is_out_of_descriptors()));
-        let Some(is_impaired) = disk.take_change() else {
-            return;
-        };
-        if is_impaired {
-            self.out.note(
-                "the disk is full or has stalled; this node leads only if no other can".to_owned(),
-            );
+        if disk.is_stalled() || error.is_some_and(|it| !it.is_out_of_descriptors()) {
+            fitness.on_fault(self.now, NodeFault::StalledDisk, self.out);
         }
-        if !self.out.group.is_meta() {
-            self.out
-                .hand_to_meta(HandoffBody::DiskImpaired(self.out.group, is_impaired));
-        }
-    }
-
-    /// Passes this tick's flush to the meta group's member, which judges the disk for the node.
-    pub(super) fn sample_disk(&mut self, disk: &mut DiskHealth, detector: &mut SlowDiskDetector) {
+        let detector = &mut fitness.slow_disk;
         match disk.sample.take() {
             Some(sample) if self.out.group.is_meta() => detector.on_sample(self.now, sample),
             Some(sample) => self.out.hand_to_meta(HandoffBody::Synced(sample)),

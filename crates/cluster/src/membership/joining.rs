@@ -124,6 +124,8 @@ impl Joining {
             | Body::Routes(..)
             | Body::RoutesSeen(_)
             | Body::Timings(_)
+            | Body::Fitness(..)
+            | Body::LinkProbe
             | Body::OtherCluster(_) => {}
         }
         None

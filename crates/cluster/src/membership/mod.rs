@@ -12,7 +12,7 @@ mod retention;
 use bytes::Bytes;
 use tanda_consensus::{Body as Raft, Group, Message};
 use tanda_forward::Gateway;
-use tanda_model::{Feature, Millis, NodeId, RemainingGraces};
+use tanda_model::{Feature, Millis, NodeFault, NodeId, RemainingGraces};
 use tanda_node::{BackgroundJob, Entries, Follower};
 use tanda_wal::Disk;
 
@@ -21,7 +21,7 @@ use self::configuration::ClusterConfiguration;
 pub(crate) use self::context::Cx;
 use self::engine_clock::EngineClock;
 use self::report::{StatusReporter, next_tick};
-use crate::fitness::disk_health::DiskHealth;
+use crate::fitness::{CommitWatch, DiskHealth, Fitness, Succession};
 use crate::leadership::pending_reads::PendingReads;
 use crate::leadership::{Leadership, MemberStates};
 use crate::leases::node::NodeLease;
@@ -30,8 +30,6 @@ use crate::member::role::Role;
 use crate::member::stop::Stop;
 use crate::network::packet::{Body, Transfer};
 use crate::network::peers::{Peers, Status};
-use crate::network::relay::Reachability;
-use crate::network::timings::Timings;
 use crate::replication::Replication;
 use crate::transfer::{CatchUp, SnapshotSender};
 use crate::{MemberConfig, view};
@@ -53,8 +51,8 @@ pub(crate) struct GroupMembership<D: Disk> {
     tick_at: Millis,
     candidacy: Candidacy,
     pub(crate) disk: DiskHealth,
-    pub(crate) reachability: Reachability,
-    pub(crate) timings: Timings,
+    pub(crate) commits: CommitWatch,
+    pub(crate) fitness: Fitness,
     /// A term, and the remaining grace periods that its leader handed over to this node.
     pub(crate) graces: Option<(u32, RemainingGraces)>,
     pub(crate) is_leaving: bool,
@@ -92,8 +90,8 @@ impl<D: Disk> GroupMembership<D> {
             tick_at: now,
             candidacy: Candidacy::new(now),
             disk: DiskHealth::default(),
-            reachability: Reachability::default(),
-            timings: Timings::default(),
+            commits: CommitWatch::default(),
+            fitness: Fitness::default(),
             graces: None,
             is_leaving: false,
             engine_epoch: 0,
@@ -203,6 +201,9 @@ impl<D: Disk> GroupMembership<D> {
         if !self.peers.on_status(now, from, status) {
             return;
         }
+        if is_new {
+            self.fitness.reports.on_restart(from);
+        }
         if wants_reply || is_new {
             self.reporter.report_soon();
         }
@@ -288,7 +289,9 @@ impl<D: Disk> GroupMembership<D> {
             self.tick(cx);
         }
         // A follower's state may have changed since the tick that allowed it to campaign.
-        if self.candidacy.take_turn(cx.now, &self.replication.group) && self.may_campaign(cx) {
+        if self.candidacy.take_turn(cx.now, &self.replication.group)
+            && self.candidacy.is_allowed(cx, self)
+        {
             self.with_group(cx, Group::campaign);
         }
         self.synchronize(cx)?;
@@ -297,6 +300,7 @@ impl<D: Disk> GroupMembership<D> {
             Role::Follower(it) => it.run(cx.now, self.replication.group.synced()),
             Role::Closed(_) => false,
         };
+        self.watch_commits(cx);
         self.synchronize(cx)?;
         has_work |= self.receive_snapshot(cx)?;
         has_work |= self.start_engine(cx)?;
@@ -327,15 +331,17 @@ impl<D: Disk> GroupMembership<D> {
         self.tick_at = next_tick(cx.now, host.unwrap_or(self.id));
         self.reporter.on_tick(self.tick_at);
         self.candidacy.on_tick(cx.now, &self.replication.group);
-        cx.check_disk(&mut self.disk);
-        cx.sample_disk(&mut self.disk, &mut self.timings.disk);
-        if host.is_none() && Feature::Timings.is_in(self.configuration.version) {
-            self.timings.on_tick(cx.now, &self.peers, cx.out);
+        cx.check_disk(&mut self.disk, &mut self.fitness);
+        if host.is_none() {
+            (self.fitness).on_tick(
+                cx.now,
+                &self.configuration,
+                &self.peers,
+                cx.published,
+                cx.out,
+            );
         }
-        if host.is_none() && Feature::RelayedLinks.is_in(self.configuration.version) {
-            self.reachability.on_tick(cx.now, &self.peers, cx.out);
-        }
-        let may_campaign = self.may_campaign(cx);
+        let may_campaign = self.candidacy.is_allowed(cx, self);
         self.with_group(cx, |group| {
             group.set_may_campaign(may_campaign);
             group.tick();
@@ -347,9 +353,24 @@ impl<D: Disk> GroupMembership<D> {
         }
     }
 
-    fn may_campaign(&self, cx: &Cx<'_, D>) -> bool {
-        let is_drained = self.configuration.is_draining(self.id);
-        !self.is_leaving && self.candidacy.is_allowed(cx, is_drained)
+    /// Steps down if this member cannot commit while the others could, or its transfer has failed.
+    /// An elected member may fail to commit before its engine starts.
+    fn watch_commits(&mut self, cx: &mut Cx<'_, D>) {
+        let mut commits = core::mem::take(&mut self.commits);
+        let Some(entries) = cx.role.entries().filter(|_| self.group().can_propose()) else {
+            return;
+        };
+        commits.update(cx.now, entries);
+        let is_stuck = Feature::Fitness.is_in(self.configuration.version)
+            && commits.must_step_down(cx.now, Succession::new(cx.now, self, cx.published, entries));
+        if is_stuck && commits.is_overdue() {
+            self.fitness
+                .on_fault(cx.now, NodeFault::CannotCommit, cx.out);
+        }
+        if is_stuck || cx.role.is_deposed() {
+            self.with_group(cx, Group::step_down);
+        }
+        self.commits = commits;
     }
 
     /// Fetches and installs a snapshot if one is needed. Returns whether there is more work.
@@ -418,7 +439,11 @@ impl<D: Disk> GroupMembership<D> {
         let Some(it) = cx.role.leadership_mut() else {
             return;
         };
-        let members = MemberStates::new(self, cx.published, cx.plan);
+        let members = MemberStates {
+            own: self,
+            published: cx.published,
+            plan: cx.plan,
+        };
         let successor = it.run(cx.now, &members, cx.config, cx.out);
         if let Some(to) = successor {
             self.with_group(cx, |group| group.transfer(to.0));

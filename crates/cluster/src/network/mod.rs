@@ -1,5 +1,6 @@
 //! The packets between members, and what a member knows about its peers and their links.
 
+pub(crate) mod link_faults;
 pub(crate) mod packet;
 pub(crate) mod peers;
 pub(crate) mod relay;

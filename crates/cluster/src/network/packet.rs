@@ -8,6 +8,7 @@ use tanda_consensus::{Message, Position, ReadId};
 use tanda_forward::{Downstream, Upstream};
 use tanda_model::{NodeId, NodeInfo, RemainingGraces};
 
+use crate::fitness::FitnessReport;
 use crate::groups::{Handoff, HandoffBody};
 use crate::leases::routes::{RouteNotice, RouteRevision};
 use crate::membership::configuration::ClusterConfiguration;
@@ -29,7 +30,7 @@ pub enum TrafficClass {
     Replication,
     /// Clients' requests and their responses.
     Forwarding,
-    /// Snapshots.
+    /// Snapshots, and the probes of links.
     Snapshot,
 }
 
@@ -67,6 +68,14 @@ impl Packet {
     /// The group of the member that an incoming packet is for.
     pub fn group_of(bytes: &[u8]) -> GroupId {
         GroupId(bytes.first().copied().unwrap_or(0))
+    }
+
+    /// Whether a packet tests the direct link to its recipient, so that no relay may carry it.
+    pub fn tests_link(class: TrafficClass, bytes: &Bytes) -> bool {
+        matches!(class, TrafficClass::Control | TrafficClass::Snapshot)
+            && Self::group_of(bytes).is_meta()
+            && Envelope::decode(bytes)
+                .is_some_and(|it| matches!(it.0.body, Body::Heard(_) | Body::LinkProbe))
     }
 }
 
@@ -118,6 +127,10 @@ pub(crate) enum Body {
     RoutesSeen(RouteRevision),
     /// Needs cluster version 3.
     Timings(TimingReport),
+    /// With the milliseconds for which the sender has reached a majority. Needs cluster version 4.
+    Fitness(FitnessReport, u64),
+    /// Padding follows the envelope. Needs cluster version 4.
+    LinkProbe,
 }
 
 /// A node without a cluster.
@@ -226,7 +239,7 @@ impl Outbox {
                 ..
             }) => TrafficClass::Replication,
             Body::Upstream(_) | Body::Downstream(..) => TrafficClass::Forwarding,
-            Body::Transfer(Transfer::Part { .. }) => TrafficClass::Snapshot,
+            Body::Transfer(Transfer::Part { .. }) | Body::LinkProbe => TrafficClass::Snapshot,
             Body::Raft(_)
             | Body::Status(_)
             | Body::Transfer(_)
@@ -242,6 +255,7 @@ impl Outbox {
             | Body::Routes(..)
             | Body::RoutesSeen(_)
             | Body::Timings(_)
+            | Body::Fitness(..)
             | Body::OtherCluster(_) => TrafficClass::Control,
         };
 

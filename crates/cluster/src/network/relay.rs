@@ -1,4 +1,4 @@
-//! Sends packets through a third node while the link between two nodes is down.
+//! Sends packets through a third node while the link between two nodes is down or impaired.
 //!
 //! Each node regularly tells every other node whose reports reach it directly. [`Reachability`]
 //! chooses relays from these reports, and the caller passes all packets through [`RelayRoutes`].
@@ -7,10 +7,11 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use tanda_consensus::TICK_MS;
-use tanda_model::{ClusterView, Millis, NodeId};
+use tanda_model::{ClusterView, FaultyLink, Millis, NodeId};
 
 use crate::membership::configuration::NODES_MAX;
-use crate::network::packet::{Body, Envelope, Outbox};
+use crate::network::link_faults::is_impaired;
+use crate::network::packet::{Body, Outbox};
 use crate::network::peers::Peers;
 use crate::{Packet, TrafficClass};
 
@@ -18,7 +19,7 @@ use crate::{Packet, TrafficClass};
 const TAG: u8 = 253;
 const REPORT_MS: u64 = 2 * TICK_MS;
 /// A link without a report for this long is down.
-const SILENT_MS: u64 = 800;
+const SILENT_TICKS: u64 = 800 / TICK_MS;
 /// The delay before a failed route is replaced; `WORKING_TICKS` is that for a working one. A switch
 /// may fail the requests in flight, but must happen before the node's lease ends.
 const FAILED_TICKS: u64 = 600 / TICK_MS;
@@ -27,8 +28,8 @@ const WORKING_TICKS: u64 = 3_000 / TICK_MS;
 /// The state of this node's direct links. Only the meta group's member tracks it.
 #[derive(Debug, Default)]
 pub(crate) struct Reachability {
-    /// Each peer's last report of the nodes that reach it directly, and when that arrived.
-    reports: BTreeMap<NodeId, (Vec<NodeId>, Millis)>,
+    /// Each peer's last report of the nodes that reach it directly, and its age in ticks.
+    reports: BTreeMap<NodeId, (Vec<NodeId>, u64)>,
     routes: BTreeMap<NodeId, PeerRoute>,
     report_at: Millis,
 }
@@ -41,17 +42,26 @@ struct PeerRoute {
 }
 
 impl Reachability {
-    pub(crate) fn on_report(&mut self, now: Millis, from: NodeId, heard: Vec<NodeId>) {
+    pub(crate) fn on_report(&mut self, from: NodeId, heard: Vec<NodeId>) {
         if self.routes.contains_key(&from) && heard.len() <= 2 * NODES_MAX {
-            self.reports.insert(from, (heard, now));
+            self.reports.insert(from, (heard, 0));
         }
     }
 
-    pub(crate) fn on_tick(&mut self, now: Millis, peers: &Peers, out: &mut Outbox) {
+    pub(crate) fn on_tick(
+        &mut self,
+        now: Millis,
+        faults: &[FaultyLink],
+        peers: &Peers,
+        out: &mut Outbox,
+    ) {
         self.routes.retain(|id, _| peers.get(*id).is_some());
-        self.reports.retain(|_, it| now < it.1.after_ms(SILENT_MS));
+        self.reports.retain(|_, it| {
+            it.1 += 1;
+            it.1 <= SILENT_TICKS
+        });
         for id in peers.ids() {
-            self.choose_route(out.from, id);
+            self.choose_route(out.from, id, faults);
         }
         if self.report_at <= now {
             self.report_at = Millis((now.0 + 1).next_multiple_of(REPORT_MS));
@@ -61,25 +71,45 @@ impl Reachability {
         }
     }
 
-    fn choose_route(&mut self, own_id: NodeId, to: NodeId) {
-        let hears = |id, other| {
-            self.reports
-                .get(&id)
-                .is_some_and(|it| it.0.contains(&other))
+    /// Whether a peer's reports reach this node directly.
+    pub(crate) fn is_heard(&self, id: NodeId) -> bool {
+        self.reports.contains_key(&id)
+    }
+
+    /// Whether a peer reports that the reports of `other` reach it directly.
+    pub(crate) fn hears(&self, id: NodeId, other: NodeId) -> bool {
+        self.reports
+            .get(&id)
+            .is_some_and(|it| it.0.contains(&other))
+    }
+
+    fn choose_route(&mut self, own_id: NodeId, to: NodeId, faults: &[FaultyLink]) {
+        let current = self.routes.get(&to).and_then(|it| it.relay);
+        let works = |relay: Option<NodeId>, faults: &[FaultyLink]| {
+            let first = relay.unwrap_or(to);
+            // Without a report from `to`, assume that its links work in both directions.
+            let reaches = |id| self.hears(to, id) || !self.is_heard(to) && self.hears(id, to);
+            self.hears(first, own_id)
+                && !is_impaired(faults, own_id, first)
+                && relay.is_none_or(|id| reaches(id) && !is_impaired(faults, id, to))
         };
-        // Without a report from `to`, assume that its links work in both directions.
-        let reaches = |id| hears(to, id) || !self.reports.contains_key(&to) && hears(id, to);
+        let routes = || {
+            [None, current]
+                .into_iter()
+                .chain(self.reports.keys().map(|id| Some(*id)))
+        };
+        // An impaired route is better than none.
+        let best = routes().find(|it| works(*it, faults));
+        let best = best
+            .or_else(|| routes().find(|it| works(*it, &[])))
+            .flatten();
+        let is_working = current.is_some() && works(current, faults);
         let route = self.routes.entry(to).or_default();
-        let mut relays = route.relay.into_iter().chain(self.reports.keys().copied());
-        let best = relays.find(|id| !hears(to, own_id) && hears(*id, own_id) && reaches(*id));
         route.worse_ticks = if best == route.relay {
             0
         } else {
             route.worse_ticks + 1
         };
-        let is_working = route
-            .relay
-            .is_some_and(|id| hears(id, own_id) && reaches(id));
         let needed = if is_working {
             WORKING_TICKS
         } else {
@@ -116,12 +146,8 @@ impl RelayRoutes<'_> {
             .relays
             .iter()
             .find(|it| self.address(it.0) == Some(&packet.to))?;
-        let (class, is_meta) = (packet.class, Packet::group_of(&packet.bytes).is_meta());
-        // `Heard` packets test the direct link, so they are never relayed.
-        if class == TrafficClass::Control
-            && is_meta
-            && matches!(Envelope::decode(&packet.bytes)?.0.body, Body::Heard(_))
-        {
+        let class = packet.class;
+        if Packet::tests_link(class, &packet.bytes) {
             return None;
         }
         let bytes = [&[TAG, class as u8][..], &to.0.to_be_bytes(), &packet.bytes].concat();

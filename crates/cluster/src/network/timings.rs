@@ -6,7 +6,6 @@ use std::collections::{BTreeMap, VecDeque};
 use serde::{Deserialize, Serialize};
 use tanda_model::{Millis, NodeId, NodeTimings};
 
-use crate::fitness::slow_disk::SlowDiskDetector;
 use crate::network::packet::{Body, Outbox};
 use crate::network::peers::Peers;
 
@@ -28,7 +27,6 @@ pub(crate) struct TimingReport {
 
 #[derive(Debug, Default)]
 pub(crate) struct Timings {
-    pub(crate) disk: SlowDiskDetector,
     peers: BTreeMap<NodeId, PeerTimings>,
     /// When this process sent its first report.
     began_at: Option<Millis>,
@@ -65,14 +63,15 @@ impl Timings {
         }
     }
 
-    pub(crate) fn on_tick(&mut self, now: Millis, peers: &Peers, out: &mut Outbox) {
+    pub(crate) fn on_tick(
+        &mut self,
+        now: Millis,
+        own: NodeTimings,
+        peers: &Peers,
+        out: &mut Outbox,
+    ) {
         self.peers
             .retain(|id, it| peers.get(*id).is_some() && now < it.received_at.after_ms(FORGET_MS));
-        let others = self.peers.values().filter_map(|it| it.report.sync_ms);
-        let mut others: Vec<_> = others.collect();
-        others.sort_unstable();
-        let majority = peers.ids().count().div_ceil(2) + 1;
-        self.disk.majority_ms = others.get(majority - 1).copied();
         if now < self.report_at {
             return;
         }
@@ -83,29 +82,28 @@ impl Timings {
             let report = TimingReport {
                 sent_at: now,
                 echo: self.peers.get(&id).map(echo),
-                sync_ms: self.disk.sync_ms(),
-                is_disk_slow: self.disk.is_slow(),
+                sync_ms: own.sync_ms,
+                is_disk_slow: own.is_disk_slow,
             };
             peers.send(out, id, Body::Timings(report));
         }
     }
 
-    /// See [`tanda_model::ClusterView::timings`].
-    pub(crate) fn describe(&self, own_id: NodeId) -> BTreeMap<NodeId, NodeTimings> {
-        let own = NodeTimings {
-            round_trip_ms: None,
-            sync_ms: self.disk.sync_ms(),
-            is_disk_slow: self.disk.is_slow(),
-        };
+    /// The sync time that a majority of the nodes achieves without this one, if it is known.
+    pub(crate) fn majority_sync_ms(&self, peers: &Peers) -> Option<u32> {
+        let others = self.peers.values().filter_map(|it| it.report.sync_ms);
+        let mut others: Vec<_> = others.collect();
+        others.sort_unstable();
+        others.get(peers.ids().count().div_ceil(2)).copied()
+    }
+
+    /// The timings of the peers.
+    pub(crate) fn describe(&self) -> impl Iterator<Item = (NodeId, NodeTimings)> {
         let of_peer = |it: &PeerTimings| NodeTimings {
             round_trip_ms: it.round_trips_ms.iter().min().copied(),
             sync_ms: it.report.sync_ms,
             is_disk_slow: it.report.is_disk_slow,
         };
-        let mut all = BTreeMap::from([(own_id, own)]);
-        for (id, it) in &self.peers {
-            all.insert(*id, of_peer(it));
-        }
-        all
+        self.peers.iter().map(move |(id, it)| (*id, of_peer(it)))
     }
 }

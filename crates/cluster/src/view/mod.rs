@@ -23,6 +23,7 @@ pub(crate) fn own_state<D: Disk>(
 ) -> OwnState {
     // There are no entries while the log is being reopened.
     match role.entries().map(Entries::is_stable) {
+        _ if it.fitness.is_cut_off() => OwnState::Stale,
         Some(true) | None if it.lease.is_valid(now, published) => OwnState::Current,
         Some(true) => OwnState::Stale,
         Some(false) | None => OwnState::CatchingUp,
@@ -155,10 +156,10 @@ pub(crate) fn describe<D: Disk>(
         nodes: nodes.collect(),
         groups: groups(now, it, published),
         suspended_groups: suspended_groups(now, role, config, published),
-        relays: it.reachability.relays(),
-        timings: it.timings.describe(it.id),
-        faulty_links: Vec::new(),
-        unfit: Default::default(),
+        relays: it.fitness.reachability.relays(),
+        timings: it.fitness.describe_timings(now, it.id),
+        faulty_links: it.fitness.faulty_links(),
+        unfit: it.fitness.unfit(now, it.id),
         is_disk_stalled: is_disk_stalled(role, published),
     }
 }

@@ -9,13 +9,12 @@ use std::sync::Arc;
 use ahash::RandomState;
 use tanda_engine::ExchangeKinds;
 use tanda_forward::Leader;
-use tanda_model::{
-    ApiKeyTable, ClusterView, Millis, NodeId, OwnState, QuotaTable, UserTable, VhostId,
-};
+use tanda_model::{ApiKeyTable, ClusterView, Millis, OwnState, QuotaTable, UserTable, VhostId};
 use tanda_node::{Entries, Store, Tables};
 use tanda_wal::Disk;
 
-use crate::groups::Hosting;
+use crate::fitness::Grades;
+use crate::groups::{Handoff, Hosting};
 use crate::member::role::Role;
 use crate::member::stage::Stage;
 use crate::membership::GroupMembership;
@@ -35,8 +34,8 @@ pub(crate) struct PublishedState {
     pub(crate) damage: Option<String>,
     /// One of the node's members finds the disk full or stalled.
     pub(crate) is_disk_impaired: bool,
-    /// The nodes whose disks are slow, by their IDs in the meta group.
-    pub(crate) slow_disks: Vec<NodeId>,
+    pub(crate) grades: Grades,
+    pub(crate) has_meta_session: bool,
     /// See [`crate::Member::lease`].
     pub(crate) lease: Range<Millis>,
     pub(crate) view: Arc<ClusterView>,
@@ -51,7 +50,7 @@ pub(crate) struct PublishedState {
 }
 
 impl PublishedState {
-    pub(crate) const fn is_unfit_to_lead(&self) -> bool {
+    pub(crate) const fn has_unusable_disk(&self) -> bool {
         self.damage.is_some() || self.is_disk_impaired
     }
 
@@ -100,7 +99,7 @@ impl PublishedState {
         let (own_state, leader) = (view::own_state(now, it, role, self), view::leader(it, role));
         self.update_lease(now, it, own_state == OwnState::Current);
         if config.group().is_meta() {
-            self.is_disk_impaired = it.disk.is_impaired() || self.hosting.is_disk_impaired();
+            self.is_disk_impaired = it.fitness.is_disk_impaired(now);
         }
         let has_moved = (&self.view.own_state, self.view.leader) != (&own_state, leader);
         if in_full {
@@ -112,7 +111,7 @@ impl PublishedState {
             let mut view = view::describe(now, it, role, &own, config, self);
             view.has_caught_up = self.readiness.update(now, &view);
             if config.group().is_meta() {
-                self.slow_disks = view.slow_disks().map(|it| it.id).collect();
+                self.grades = it.fitness.grades(now, it.id);
             }
             self.set_view(view);
             self.update_vhosts(role.vhosts(), role.entries().map_or(0, Entries::applied));
@@ -123,6 +122,17 @@ impl PublishedState {
             term: it.group().term().into(),
             is_local: id == it.id,
         })
+    }
+
+    /// See [`Hosting::reconcile`].
+    pub(crate) fn reconcile_replicas<D: Disk>(
+        &mut self,
+        it: &GroupMembership<D>,
+        out: &mut Vec<Handoff>,
+    ) -> Result<(), String> {
+        let cluster = (&*self.view, &it.configuration);
+        let offset_ms = it.engine_clock.offset_ms();
+        (self.hosting).reconcile(cluster, offset_ms, self.is_disk_impaired, &self.grades, out)
     }
 
     fn update_lease<D: Disk>(&mut self, now: Millis, it: &GroupMembership<D>, is_current: bool) {
@@ -149,6 +159,8 @@ impl PublishedState {
             damage: self.damage.clone(),
             leader: None,
             timings: BTreeMap::new(),
+            faulty_links: Vec::new(),
+            unfit: BTreeMap::new(),
             ..ClusterView::clone(&self.view)
         });
     }

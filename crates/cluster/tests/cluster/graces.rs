@@ -144,7 +144,9 @@ fn a_connected_consumer_keeps_its_lease_however_late_it_finds_the_moved_queue() 
         assert!(!it.net.has_answer(0, it.waiter));
         if lacks_meta {
             it.net.drops = Box::new(|_, _, _| false);
-            it.net.pass(1_000);
+            // The node has lacked its policy lease, and waits before it leads again.
+            it.net.until(|net| net.view(0).unfit.is_empty());
+            it.net.until_balanced();
         }
         assert!(matches!(it.commit(HOLDER), (Ok(_), true)));
     }

@@ -14,6 +14,7 @@ mod consumers;
 mod damage;
 mod early_election;
 mod failover;
+mod fitness;
 mod fixture;
 mod graces;
 mod membership;

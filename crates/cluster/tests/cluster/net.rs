@@ -220,6 +220,16 @@ impl Net {
         led.map(|it| *it.0).collect()
     }
 
+    pub(crate) fn leads(&self, host: usize) -> bool {
+        !self.led_by(host).is_empty() || self.leader() == Some(host)
+    }
+
+    /// Grows with each election in any group of the second host.
+    pub(crate) fn terms(&self) -> u64 {
+        let replicas = self.hosts[1].replicas.values();
+        replicas.map(|it| it.view().term).sum::<u64>() + self.view(1).term
+    }
+
     pub(crate) fn start_all(&mut self) {
         (0..self.hosts.len()).for_each(|host| self.start(host));
         self.until_healthy();

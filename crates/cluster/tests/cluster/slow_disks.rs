@@ -31,16 +31,6 @@ fn publish_for(net: &mut Net, ms: u64) -> u64 {
     }
 }
 
-fn leads(net: &Net, host: usize) -> bool {
-    !net.led_by(host).is_empty() || net.leader() == Some(host)
-}
-
-/// Grows with each election in any group of the second host.
-fn terms(net: &Net) -> u64 {
-    let replicas = net.hosts[1].replicas.values();
-    replicas.map(|it| it.view().term).sum::<u64>() + net.view(1).term
-}
-
 fn slow_disks(net: &Net, host: usize) -> Vec<NodeId> {
     net.view(host).slow_disks().map(|it| it.id).collect()
 }
@@ -50,10 +40,10 @@ fn a_node_with_a_slow_disk_hands_over_once_and_leads_again_after_it_has_recovere
     let disks: [(FlushMs, u64); 2] = [(|_| 300, 10_000), (|_| 2_000, 22_000)];
     for (flush_ms, within_ms) in disks {
         let mut net = with_queue(3);
-        let (before, id) = (terms(&net), net.id(0));
+        let (before, id) = (net.terms(), net.id(0));
         net.hosts[0].flush_ms = flush_ms;
         assert!(publish_for(&mut net, within_ms) < 50);
-        assert_eq!((leads(&net, 0), terms(&net)), (false, before + 2));
+        assert_eq!((net.leads(0), net.terms()), (false, before + 2));
         for host in 0..3 {
             assert_eq!(slow_disks(&net, host), [id]);
             let sync_ms = net.view(host).timings_of(id).sync_ms;
@@ -74,7 +64,7 @@ fn a_node_with_a_slow_disk_hands_over_once_and_leads_again_after_it_has_recovere
             };
             assert!(text.contains("slow disk"), "{text}");
         }
-        assert_eq!((leads(&net, 0), terms(&net)), (false, before + 2));
+        assert_eq!((net.leads(0), net.terms()), (false, before + 2));
         let mut replicas = net.view(1).groups.iter().flat_map(|it| &it.replicas);
         assert!(replicas.all(|it| it.is_up));
 
@@ -95,26 +85,26 @@ fn the_leaders_stay_unless_a_majority_is_much_faster() {
     ];
     for disks in disks {
         let mut net = with_queue(3);
-        let before = terms(&net);
+        let before = net.terms();
         for (host, flush_ms) in net.hosts.iter_mut().zip(disks) {
             host.flush_ms = flush_ms;
         }
         publish_for(&mut net, 30_000);
-        assert_eq!((terms(&net), slow_disks(&net, 0)), (before, Vec::new()));
+        assert_eq!((net.terms(), slow_disks(&net, 0)), (before, Vec::new()));
     }
 }
 
 #[test]
 fn single_slow_syncs_move_no_leader() {
     let mut net = with_queue(3);
-    let before = terms(&net);
+    let before = net.terms();
     for _ in 0..6 {
         net.hosts[0].flush_ms = |_| 3_000;
         assert!(publish_for(&mut net, 0) >= 3_000);
         net.hosts[0].flush_ms = |_| 0;
         publish_for(&mut net, 1_000);
     }
-    assert_eq!((terms(&net), slow_disks(&net, 0)), (before, Vec::new()));
+    assert_eq!((net.terms(), slow_disks(&net, 0)), (before, Vec::new()));
 }
 
 #[test]
@@ -122,14 +112,14 @@ fn a_node_with_a_slow_disk_still_leads_if_no_other_may() {
     let mut net = with_queue(3);
     net.hosts[0].flush_ms = |_| 300;
     publish_for(&mut net, 10_000);
-    assert!(!leads(&net, 0));
+    assert!(!net.leads(0));
     assert_eq!(net.change(1, ClusterChange::Drain(net.id(1))), Ok(()));
     net.crash(2);
     net.until(|net| net.led_by(0).len() == 3 && net.leader() == Some(0));
     net.pass(2_000);
-    let before = terms(&net);
+    let before = net.terms();
     publish_for(&mut net, 10_000);
-    assert_eq!(terms(&net), before);
+    assert_eq!(net.terms(), before);
 }
 
 #[test]
@@ -143,9 +133,9 @@ fn all_other_nodes_can_be_drained() {
         net.until(|net| net.change(0, ClusterChange::Drain(id)).is_ok());
     }
     net.until(|net| net.led_by(0).len() == 3 && net.leader() == Some(0));
-    let before = terms(&net);
+    let before = net.terms();
     publish_for(&mut net, 10_000);
-    assert_eq!(terms(&net), before);
+    assert_eq!(net.terms(), before);
 }
 
 #[test]

@@ -41,7 +41,9 @@ fn delay(net: &mut Net, mut part_ms: impl FnMut(u64) -> u64 + 'static) -> Rc<Cel
     let (bytes, mut count) = (Rc::new(Cell::new(0)), 0);
     let sent = Rc::clone(&bytes);
     net.delay_ms = Box::new(move |_, _, packet| {
-        if packet.class != TrafficClass::Snapshot {
+        if packet.class != TrafficClass::Snapshot
+            || tanda_cluster::Packet::tests_link(packet.class, &packet.bytes)
+        {
             return 50;
         }
         sent.set(sent.get() + packet.bytes.len());

@@ -370,6 +370,12 @@ impl Multiplexer {
         self.forwarders.is_congested()
     }
 
+    /// Whether this node exchanges requests with the meta leader.
+    pub fn has_meta_session(&mut self) -> bool {
+        let forwarder = self.forwarders.existing(GroupId::META);
+        forwarder.is_some_and(|it| it.has_session())
+    }
+
     /// Whether no request is unsent or unacknowledged.
     pub fn is_idle(&self) -> bool {
         self.forwarders.is_idle()

@@ -195,10 +195,11 @@ impl World {
                 bytes = altered(&bytes).into();
             }
             self.trace.packet(self.now, index, class, &bytes);
+            let is_part = class == TrafficClass::Snapshot && !Packet::tests_link(class, &bytes);
             if let Some(member) = self.hosts[index].member_mut() {
                 member.on_packet(local, bytes);
             }
-            if class == TrafficClass::Snapshot && self.cluster.plan.interrupts_transfer() {
+            if is_part && self.cluster.plan.interrupts_transfer() {
                 self.interrupt_transfer(index)?;
             }
         }

@@ -141,6 +141,7 @@ const IN_CLUSTER: &[(Canary, u64, u64, &[&str])] = &[
     (Canary::TurnedBits, 0, SHORT, &["what is delivered was sent"]),
     (Canary::UncommittedConfirms, 10, LONG, &["no effect precedes its commit"]),
     (Canary::UnfilteredRemovals, 21, LONG, &["a removal takes only what it selects"]),
+    (Canary::UnfitLeaders, 29, SHORT, &["a healthy majority serves"]),
     (Canary::UnsyncedPages, 8, LONG, &["the broker recovers"]),
     (Canary::UnsyncedSnapshots, 2, LONG, &["the broker recovers"]),
     (Canary::UnusedSlots, 8, LONG, &["a free slot is used"]),

@@ -6,7 +6,7 @@ const ZONES: [&str; 3] = ["a", "b", "c"];
 
 fn host(id: u64, zones: usize) -> Host<'static> {
     Host {
-        is_disk_slow: false,
+        grade: Grade::Fit,
         id: NodeId(id),
         zone: ZONES[usize::try_from(id).unwrap() % zones],
         shards: 1,
@@ -166,7 +166,7 @@ fn a_plan_keeps_its_leader_while_the_group_has_not_followed_it() {
         let hosts = [1, 2, 3].map(|id| {
             let state = (states >> (2 * (id - 1))) & 3;
             Host {
-                is_disk_slow: state == 1,
+                grade: if state == 1 { Grade::Slow } else { Grade::Fit },
                 is_draining: state == 2,
                 health: if state == 3 { Health::Down } else { Health::Up },
                 ..host(id, 1)

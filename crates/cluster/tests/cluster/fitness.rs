@@ -1,0 +1,190 @@
+//! A node stays in contact, but its links make it a poor leader.
+
+use tanda_cluster::{Packet, TrafficClass};
+use tanda_model::{
+    ClusterChange, Event, LinkFault, LinkReport, NodeFault, OwnState, QueueEvent, QueueRequest,
+    Request,
+};
+
+use crate::client::{QUEUE, batch_of};
+use crate::net::{Net, address};
+
+/// The first host leads the meta group, and `leader` leads the queue.
+fn with_queue(leader: usize) -> Net {
+    let mut net = Net::with_groups(3);
+    net.create(0);
+    net.move_queue(QUEUE, leader);
+    net
+}
+
+fn confirms(net: &mut Net, host: usize) -> bool {
+    let publish = QueueRequest::Publish(batch_of(0..1, 0, 2_000));
+    let conn = net.send(host, |reply| Request::Queue(reply, publish));
+    matches!(
+        net.answer(host, conn),
+        Event::Queue(_, QueueEvent::Published(_))
+    )
+}
+
+/// The fault of `host`, as the last host knows it.
+fn fault_of(net: &Net, host: usize) -> Option<NodeFault> {
+    net.view(2).unfit.get(&net.id(host)).map(|it| it.fault)
+}
+
+fn faulty_links(net: &Net, observer: usize) -> Vec<(usize, usize, LinkFault)> {
+    let host = |id| (0..3).find(|it| net.id(*it) == id).unwrap();
+    let links = net.view(observer).faulty_links.iter();
+    links
+        .map(|it| (host(it.from), host(it.to), it.fault))
+        .collect()
+}
+
+fn is_large(packet: &Packet) -> bool {
+    packet.bytes.len() > 1_400
+}
+
+/// Every link reports for some seconds. Those that `is_lossy` selects lose a tenth.
+fn lose_packets(net: &mut Net, seconds: u64, is_lossy: fn(usize, usize) -> bool) {
+    for _ in 0..seconds {
+        for (from, to) in (0..9).map(|it| (it / 3, it % 3)) {
+            let report = LinkReport {
+                segments_sent: 30,
+                segments_lost: 3 * u32::from(is_lossy(from, to)),
+                ..LinkReport::default()
+            };
+            let now = net.now;
+            net.member(from).on_link_report(now, &address(to), report);
+        }
+        net.pass(1_000);
+    }
+}
+
+#[test]
+fn a_node_that_loses_large_packets_gives_up_its_groups_and_its_clients() {
+    // The faulty host, and whether it loses the packets that it sends and those that it receives.
+    for (bad, sent, received) in [(0, true, true), (1, true, false), (1, false, true)] {
+        let mut net = with_queue(bad);
+        let lease = net.member(2).lease().start;
+        net.drops = Box::new(move |from, to, it| {
+            is_large(it) && (sent && from == bad || received && to == bad)
+        });
+        assert!(net.until(|net| confirms(net, 2)) < 15_000);
+        net.pass(5_000);
+        let terms = net.terms();
+        for _ in 0..8 {
+            assert!(confirms(&mut net, 2) && confirms(&mut net, 1 - bad));
+            net.pass(5_000);
+        }
+        assert_eq!((net.leads(bad), net.terms()), (false, terms));
+        assert_eq!(fault_of(&net, bad), Some(NodeFault::LargePackets));
+        assert_eq!(net.view(2).unfit.len(), 1);
+        assert_eq!(net.view(bad).own_state, OwnState::Stale);
+        assert_eq!(net.member(2).lease().start, lease);
+
+        net.drops = Box::new(|_, _, _| false);
+        assert!(net.until(|net| confirms(net, bad)) < 5_000);
+        assert!(net.until(|net| net.leads(bad)) > 25_000);
+    }
+}
+
+#[test]
+fn a_leader_that_cannot_commit_or_get_its_policy_lease_gives_way() {
+    for (class, fault) in [
+        (TrafficClass::Replication, NodeFault::CannotCommit),
+        (TrafficClass::Forwarding, NodeFault::NoPolicyLease),
+    ] {
+        let mut net = with_queue(1);
+        net.drops = Box::new(move |from, _, it| from == 1 && it.class == class);
+        assert!(net.until(|net| confirms(net, 2)) < 15_000, "{fault:?}");
+        net.pass(20_000);
+        assert_eq!((fault_of(&net, 1), net.leads(1)), (Some(fault), false));
+    }
+}
+
+#[test]
+fn a_lossy_node_gives_way_even_to_drained_nodes() {
+    let mut net = with_queue(0);
+    for host in [1, 2] {
+        assert_eq!(net.change(0, ClusterChange::Drain(net.id(host))), Ok(()));
+    }
+    lose_packets(&mut net, 14, |from, _| from == 0);
+    assert_eq!(
+        (fault_of(&net, 0), net.leads(0)),
+        (Some(NodeFault::Loss), false)
+    );
+    let terms = net.terms();
+    lose_packets(&mut net, 10, |from, _| from == 0);
+    assert!(confirms(&mut net, 2) && net.terms() == terms);
+}
+
+#[test]
+fn the_leaders_stay_if_all_nodes_are_equally_bad() {
+    let mut net = with_queue(1);
+    let terms = net.terms();
+    lose_packets(&mut net, 15, |_, _| true);
+    net.drops = Box::new(|_, _, it| is_large(it));
+    assert!(!confirms(&mut net, 1));
+    net.pass(20_000);
+    assert_eq!((net.terms(), faulty_links(&net, 0).len()), (terms, 6));
+    for view in (0..3).map(|host| net.view(host)) {
+        assert!(view.unfit.is_empty() && view.own_state == OwnState::Current);
+    }
+}
+
+#[test]
+fn one_impaired_link_is_relayed_and_moves_no_leader() {
+    let mut net = with_queue(1);
+    let terms = net.terms();
+    net.drops = Box::new(|from, to, it| is_large(it) && (from, to) == (2, 1));
+    assert!(net.until(|net| confirms(net, 2)) < 10_000);
+    assert_eq!(faulty_links(&net, 0), [(2, 1, LinkFault::LargePackets)]);
+    net.drops = Box::new(|_, _, _| false);
+    lose_packets(&mut net, 8, |from, to| (from, to) == (1, 2));
+    assert_eq!(faulty_links(&net, 0), [(1, 2, LinkFault::Loss)]);
+    assert_eq!(net.view(1).relays, [(net.id(2), net.id(0))]);
+    assert!(net.view(2).relays.is_empty() && net.view(0).unfit.is_empty());
+    assert_eq!(net.terms(), terms);
+}
+
+#[test]
+fn a_node_leads_nothing_after_its_second_outage_unless_all_nodes_shared_them() {
+    for (hosts, fault) in [(&[1][..], Some(NodeFault::Flapping)), (&[0, 1, 2], None)] {
+        let mut net = Net::with_groups(3);
+        for outage in 0..4 {
+            net.cut.extend(hosts);
+            net.pass(3_000);
+            net.cut.clear();
+            let must_follow = fault.is_some() && outage > 0;
+            for _ in 0..90 {
+                net.pass(100);
+                assert!(!(must_follow && net.leads(1)), "{outage}");
+            }
+            assert_eq!(net.leads(1), !must_follow);
+        }
+        assert_eq!(fault_of(&net, 1), fault);
+        net.until_balanced();
+    }
+}
+
+#[test]
+fn the_other_nodes_name_a_blocked_port_or_its_more_specific_cause() {
+    let mut net = Net::formed();
+    net.drops = Box::new(|_, to, _| to == 2);
+    net.pass(5_000);
+    let blocked = [0, 1].map(|from| (from, 2, LinkFault::Blocked));
+    assert_eq!(faulty_links(&net, 0), blocked);
+    for host in [0, 1] {
+        let report = LinkReport {
+            is_name_unresolved: true,
+            is_wrong_peer: host == 0,
+            ..LinkReport::default()
+        };
+        let now = net.now;
+        net.member(host).on_link_report(now, &address(2), report);
+    }
+    net.pass(500);
+    let causes = [(0, 2, LinkFault::WrongPeer), (1, 2, LinkFault::Dns)];
+    assert_eq!(faulty_links(&net, 0), causes);
+    net.crash(2);
+    net.until(|net| net.view(0).faulty_links.is_empty());
+}
