@@ -11,6 +11,7 @@ mod linux;
 pub(crate) mod portable;
 #[cfg(target_os = "linux")]
 mod program_pages;
+mod tcp_info;
 
 #[cfg(target_os = "linux")]
 use linux as system;
@@ -21,3 +22,4 @@ pub use system::{
     memory_bytes, resident_bytes, unmap_program_pages,
 };
 pub(crate) use system::{allocate, boot, map_huge_page, open_direct, open_files_ceiling};
+pub use tcp_info::{TcpInfo, tcp_info};
