@@ -1,5 +1,7 @@
 //! An HTTP/1.1 client that follows no redirects. The caller opens the stream and sets the timeout.
 
+pub mod tcp;
+
 use std::pin::Pin;
 
 use bytes::Bytes;

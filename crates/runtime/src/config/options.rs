@@ -406,6 +406,9 @@ options! {
     /// Time after which a connection is closed if it stalls in the middle of a frame or reads none
     /// of its pending output.
     limits_frame_timeout: Duration = "limits.frame_timeout", "60s", "100ms" ..= "1h";
+    /// Idle time before TCP keepalive probes a client, rounded up to seconds. A connection is
+    /// closed if the client's machine answers nothing for twice this time. 0s disables both.
+    limits_tcp_keepalive: Duration = "limits.tcp_keepalive", "30s", "0s" ..= "2h";
     /// Idle time after which the broker pings a peer.
     limits_ping_idle: Duration = "limits.ping_idle", "15s", "100ms" ..= "1h";
     /// Time allowed for the reply to a ping before the connection is closed.

@@ -8,7 +8,7 @@ use tokio::{
 };
 use tokio_rustls::TlsAcceptor;
 
-use super::{ClientAddr, ListenerConfig, Proxies, Socket};
+use super::{ClientAddr, DeadPeerDetector, ListenerConfig, Proxies, Socket};
 
 pub(super) struct Handshake {
     listener: &'static str,
@@ -31,18 +31,22 @@ impl Handshake {
     }
 
     /// Returns the socket, ready for the protocol, or `None` if the handshake failed.
-    pub(super) async fn receive(self, mut stream: TcpStream) -> Option<Socket> {
+    pub(super) async fn receive(
+        self,
+        mut stream: TcpStream,
+        detector: DeadPeerDetector,
+    ) -> Option<Socket> {
         let client = match &self.proxies {
             Some(it) => it.identify(&mut stream, self.peer, self.deadline).await?,
             None => ClientAddr::direct(self.peer),
         };
         let Some(acceptor) = self.tls else {
-            return Some(Socket::plain(stream, client));
+            return Some(Socket::plain(stream, client, detector));
         };
         let shaken = timeout_at(self.deadline, acceptor.accept(stream)).await;
         let late = |_elapsed| Err(io::ErrorKind::TimedOut.into());
         match shaken.unwrap_or_else(late) {
-            Ok(stream) => Some(Socket::tls(stream, client)),
+            Ok(stream) => Some(Socket::tls(stream, client, detector)),
             Err(error) => {
                 let (listener, peer) = (self.listener, client.addr);
                 crate::log!(debug, %peer, %error, listener, "a TLS handshake failed");

@@ -9,6 +9,7 @@
 
 mod client_addr;
 pub mod connection_limit;
+mod dead_peer;
 mod eviction;
 mod handshake;
 mod proxies;
@@ -38,6 +39,7 @@ use crate::{
     listen::connection_limit::{ConnectionLimit, Permit, RejectionCounter},
 };
 
+use dead_peer::DeadPeerDetector;
 use eviction::IdleClock;
 use handshake::Handshake;
 
@@ -62,6 +64,7 @@ pub struct AcceptLoop<S> {
     config: ListenerConfig,
     service: Arc<S>,
     listener: TcpListener,
+    keepalive_idle: Duration,
     idle_clock: IdleClock,
     tasks: JoinSet<()>,
     connections: HashMap<Id, OpenConnection>,
@@ -110,12 +113,21 @@ impl<S: Service> AcceptLoop<S> {
             config,
             service,
             listener,
+            keepalive_idle: Duration::ZERO,
             idle_clock: IdleClock::default(),
             tasks: JoinSet::new(),
             connections: HashMap::new(),
             evicted: None,
             refusals: RejectionCounter::default(),
         }
+    }
+
+    /// Enables TCP keepalive after `idle`, and closes the connections of peers that answer nothing
+    /// for twice that time.
+    #[must_use]
+    pub const fn with_keepalive(mut self, idle: Duration) -> Self {
+        self.keepalive_idle = idle;
+        self
     }
 
     /// Accepts until `stop` is set, then gives open connections `grace` to finish.
@@ -166,17 +178,23 @@ impl<S: Service> AcceptLoop<S> {
             return;
         };
         // Responses are written whole, so Nagle's algorithm would only delay them.
-        if let Err(error) = stream.set_nodelay(true) {
-            crate::log!(debug, %peer, %error, "the connection closed right after it was accepted");
-            return;
-        }
+        let detector = stream
+            .set_nodelay(true)
+            .and_then(|()| DeadPeerDetector::new(&stream, self.keepalive_idle));
+        let detector = match detector {
+            Ok(detector) => detector,
+            Err(error) => {
+                crate::log!(debug, %peer, %error, "a connection closed as it was accepted");
+                return;
+            }
+        };
         let slot = self.idle_clock.slot(permit);
         let service = Arc::clone(&self.service);
         let stop = stop.clone();
         let tracked = Arc::clone(&slot);
         let handshake = Handshake::new(&self.config, peer);
         let task = self.tasks.spawn(async move {
-            if let Some(socket) = handshake.receive(stream).await {
+            if let Some(socket) = handshake.receive(stream, detector).await {
                 service.serve(socket, slot, stop).await;
             }
         });

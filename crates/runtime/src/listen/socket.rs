@@ -16,7 +16,11 @@ use tokio_rustls::{
     server::TlsStream,
 };
 
-use super::ClientAddr;
+use super::{
+    ClientAddr,
+    dead_peer::{DeadPeerDetector, Sample},
+};
+use crate::host::platform;
 
 /// An accepted connection, after its TLS handshake if it has one.
 #[derive(Debug)]
@@ -25,6 +29,8 @@ pub struct Socket {
     client: ClientAddr,
     /// TLS may have buffered input, for which the TCP socket does not signal readiness.
     unread: bool,
+    is_reading_paused: bool,
+    detector: DeadPeerDetector,
 }
 
 #[derive(Debug)]
@@ -43,20 +49,32 @@ pub struct TlsDetails {
 }
 
 impl Socket {
-    pub(super) const fn plain(stream: TcpStream, client: ClientAddr) -> Self {
+    pub(super) const fn plain(
+        stream: TcpStream,
+        client: ClientAddr,
+        detector: DeadPeerDetector,
+    ) -> Self {
         Self {
             client,
             kind: Kind::Plain(stream),
             unread: false,
+            is_reading_paused: false,
+            detector,
         }
     }
 
-    pub(super) fn tls(stream: TlsStream<TcpStream>, client: ClientAddr) -> Self {
+    pub(super) fn tls(
+        stream: TlsStream<TcpStream>,
+        client: ClientAddr,
+        detector: DeadPeerDetector,
+    ) -> Self {
         Self {
             client,
             kind: Kind::Tls(Box::new(stream)),
             // Data may have arrived with the end of the handshake.
             unread: true,
+            is_reading_paused: false,
+            detector,
         }
     }
 
@@ -110,6 +128,38 @@ impl Socket {
         matches!(polled, Poll::Ready(Ok(ready)) if ready.is_read_closed())
     }
 
+    /// Notes whether the task has stopped reading, for [`Socket::check_peer`].
+    pub fn set_reading_paused(&mut self, is_paused: bool) {
+        self.is_reading_paused = is_paused;
+        if is_paused {
+            self.detector.schedule();
+        }
+    }
+
+    /// Wakes the task when the peer must be checked again. A task that uses [`Socket::try_write`]
+    /// calls this whenever it waits; `AsyncRead` and `AsyncWrite` call it themselves.
+    ///
+    /// # Errors
+    /// If the peer's machine has stopped answering.
+    pub fn check_peer(&mut self, cx: &mut Context<'_>) -> io::Result<()> {
+        let socket = self.kind.socket();
+        let sample = || {
+            Some(Sample {
+                info: platform::tcp_info(socket)?,
+                is_closed: socket.peer_addr().is_err(),
+                is_reading_paused: self.is_reading_paused,
+            })
+        };
+        if self.detector.poll_dead(cx, sample).is_pending() {
+            return Ok(());
+        }
+        let peer = self.client.addr;
+        crate::log!(debug, %peer, "closed a connection whose peer stopped answering");
+        // The kernel would otherwise keep sending deliveries that the broker has requeued.
+        socket.set_zero_linger()?;
+        Err(io::ErrorKind::TimedOut.into())
+    }
+
     /// Ready when a write may make progress.
     pub fn poll_writable(&self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         self.socket().poll_write_ready(cx)
@@ -121,6 +171,7 @@ impl Socket {
     /// # Errors
     /// Also if the connection has failed.
     pub fn try_write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.detector.schedule();
         match &mut self.kind {
             Kind::Plain(socket) => socket.try_write(bytes),
             Kind::Tls(stream) => {
@@ -158,9 +209,15 @@ impl Socket {
     }
 
     fn socket(&self) -> &TcpStream {
-        match &self.kind {
-            Kind::Plain(socket) => socket,
-            Kind::Tls(stream) => stream.get_ref().0,
+        self.kind.socket()
+    }
+}
+
+impl Kind {
+    fn socket(&self) -> &TcpStream {
+        match self {
+            Self::Plain(socket) => socket,
+            Self::Tls(stream) => stream.get_ref().0,
         }
     }
 }
@@ -197,14 +254,18 @@ impl AsyncRead for Socket {
         cx: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        match &mut self.kind {
+        let polled = match &mut self.kind {
             Kind::Plain(socket) => Pin::new(socket).poll_read(cx, buffer),
             Kind::Tls(stream) => {
                 let polled = Pin::new(stream.as_mut()).poll_read(cx, buffer);
                 self.unread = polled.is_ready() && buffer.remaining() == 0;
                 polled
             }
+        };
+        if polled.is_pending() {
+            self.check_peer(cx)?;
         }
+        polled
     }
 }
 
@@ -214,6 +275,8 @@ impl AsyncWrite for Socket {
         cx: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
+        self.detector.schedule();
+        self.check_peer(cx)?;
         match &mut self.kind {
             Kind::Plain(socket) => Pin::new(socket).poll_write(cx, bytes),
             Kind::Tls(stream) => Pin::new(stream.as_mut()).poll_write(cx, bytes),
@@ -225,6 +288,8 @@ impl AsyncWrite for Socket {
         cx: &mut Context<'_>,
         bytes: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
+        self.detector.schedule();
+        self.check_peer(cx)?;
         match &mut self.kind {
             Kind::Plain(socket) => Pin::new(socket).poll_write_vectored(cx, bytes),
             Kind::Tls(stream) => Pin::new(stream.as_mut()).poll_write_vectored(cx, bytes),
@@ -236,6 +301,7 @@ impl AsyncWrite for Socket {
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.check_peer(cx)?;
         match &mut self.kind {
             Kind::Plain(socket) => Pin::new(socket).poll_flush(cx),
             Kind::Tls(stream) => Pin::new(stream.as_mut()).poll_flush(cx),

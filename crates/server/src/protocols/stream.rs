@@ -157,6 +157,13 @@ impl Stream {
         Ok(())
     }
 
+    pub(super) const fn socket_mut(&mut self) -> &mut Socket {
+        match self {
+            Self::Socket(socket) => socket,
+            Self::Web(web) => web.socket_mut(),
+        }
+    }
+
     const fn socket(&self) -> &Socket {
         match self {
             Self::Socket(socket) => socket,

@@ -112,6 +112,10 @@ impl WebSocket {
         &self.socket
     }
 
+    pub(super) const fn socket_mut(&mut self) -> &mut Socket {
+        &mut self.socket
+    }
+
     pub(super) fn trusted_addr(&self) -> Option<ClientAddr> {
         self.is_trusted.then(|| self.socket.client_addr())
     }

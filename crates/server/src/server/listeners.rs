@@ -186,7 +186,8 @@ impl Listeners<'_> {
         ));
         for (socket, limit) in sockets.into_iter().flatten().zip(limits) {
             let config = (self.deps).listener(&socket, limit, "the limit of HTTP connections");
-            let accepting = AcceptLoop::new(config, Arc::clone(&service), socket.listener);
+            let accepting = AcceptLoop::new(config, Arc::clone(&service), socket.listener)
+                .with_keepalive(self.deps.config.limits_tcp_keepalive);
             self.accept_loops
                 .spawn(accepting.run(self.deps.stop.clone(), GRACE));
         }
@@ -205,13 +206,15 @@ impl Listeners<'_> {
             let config = self.deps.listener(&socket, limit, "limits.connections_max");
             let (gate, mut stop) = (self.deps.gate.clone(), self.deps.stop.clone());
             let protocol = protocol(socket.addr);
+            let keepalive = self.deps.config.limits_tcp_keepalive;
             self.accept_loops.spawn(async move {
                 let fila_vhost = tokio::select! {
                     vhost = gate.fila_vhost() => vhost,
                     () = stop_requested(&mut stop) => return,
                 };
                 let service = Arc::new(context.service(protocol(fila_vhost)));
-                let accepting = AcceptLoop::new(config, service, socket.listener);
+                let accepting =
+                    AcceptLoop::new(config, service, socket.listener).with_keepalive(keepalive);
                 accepting.run(stop, GRACE).await;
             });
         }

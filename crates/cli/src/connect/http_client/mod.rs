@@ -22,7 +22,7 @@ use serde_json::{Value, json};
 use tanda_api::{ErrorResponse, RabbitError, definitions::ImportReport, partial};
 use tanda_client::Tls;
 use tanda_http::{Connection, Error, Stream, read_body};
-use tokio::{net::TcpStream, time::timeout};
+use tokio::time::timeout;
 
 use crate::{
     connect::{Guard, login::Credentials},
@@ -282,8 +282,7 @@ impl HttpClient {
     }
 
     async fn connect(&self) -> Result<Connection, Error> {
-        let socket = TcpStream::connect(&self.address.authority).await?;
-        socket.set_nodelay(true)?;
+        let socket = tanda_http::tcp::connect(&self.address.authority).await?;
         let stream: Box<dyn Stream> = match &self.tls {
             None => Box::new(socket),
             Some(tls) => Box::new(Box::pin(tls.encrypt(self.address.host(), socket)).await?),

@@ -10,7 +10,6 @@ use tanda_text::Endpoint;
 use tanda_wire::firemq::Scheme;
 use tokio::{
     io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader},
-    net::TcpStream,
     time::timeout,
 };
 
@@ -104,7 +103,7 @@ impl Listener {
     }
 
     async fn ask_identity(&self) -> io::Result<Option<Identity>> {
-        let socket = TcpStream::connect(&self.authority).await?;
+        let socket = tanda_http::tcp::connect(&self.authority).await?;
         let (host, _) = self.authority.rsplit_once(':').unwrap_or_default();
         let mut stream: Box<dyn Stream> = match &self.tls {
             Some(tls) => Box::new(tls.encrypt(host, socket).await?),

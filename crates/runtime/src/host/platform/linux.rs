@@ -4,6 +4,7 @@ use std::{
     fs::{self, File, OpenOptions},
     io,
     os::{
+        fd::{AsRawFd, BorrowedFd},
         linux::net::SocketAddrExt,
         unix::{fs::OpenOptionsExt, net::SocketAddr},
     },
@@ -70,6 +71,26 @@ pub fn file_system_name(path: &Path) -> Option<&'static str> {
 /// If the name is too long.
 pub fn abstract_address(name: &[u8]) -> io::Result<SocketAddr> {
     SocketAddr::from_abstract_name(name)
+}
+
+/// Limits the time between a socket's retransmissions or zero-window probes. Linux before 6.15
+/// refuses the option, and keeps its limit of two minutes.
+#[expect(unsafe_code, reason = "TCP_RTO_MAX_MS has no safe wrapper")]
+pub(crate) fn limit_tcp_backoff(socket: BorrowedFd<'_>, max: Duration) {
+    const TCP_RTO_MAX_MS: i32 = 44;
+    let max_ms = i32::try_from(max.as_millis()).unwrap_or(i32::MAX);
+    let max_ms = max_ms.clamp(1_000, 120_000);
+    let value = (&raw const max_ms).cast();
+    // SAFETY: The descriptor is open, and the kernel reads the four bytes of `max_ms`.
+    unsafe {
+        libc::setsockopt(
+            socket.as_raw_fd(),
+            libc::IPPROTO_TCP,
+            TCP_RTO_MAX_MS,
+            value,
+            4,
+        )
+    };
 }
 
 /// The highest soft limit of open files under this hard limit; `None` is unlimited.

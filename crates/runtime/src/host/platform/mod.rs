@@ -21,5 +21,7 @@ pub use system::{
     abstract_address, allow_huge_pages, allows_huge_pages, anonymous_bytes, file_system_name,
     memory_bytes, resident_bytes, unmap_program_pages,
 };
-pub(crate) use system::{allocate, boot, map_huge_page, open_direct, open_files_ceiling};
+pub(crate) use system::{
+    allocate, boot, limit_tcp_backoff, map_huge_page, open_direct, open_files_ceiling,
+};
 pub use tcp_info::{TcpInfo, tcp_info};

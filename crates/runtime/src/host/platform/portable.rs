@@ -8,7 +8,14 @@
     expect(missing_docs, clippy::missing_errors_doc, reason = "see `linux`")
 )]
 
-use std::{fs::File, io, os::unix::net::SocketAddr, path::Path, process::Command};
+use std::{
+    fs::File,
+    io,
+    os::{fd::BorrowedFd, unix::net::SocketAddr},
+    path::Path,
+    process::Command,
+    time::Duration,
+};
 
 use rustix::io::Errno;
 
@@ -32,6 +39,8 @@ pub fn abstract_address(_name: &[u8]) -> io::Result<SocketAddr> {
     let text = "only Linux has abstract sockets; use a path";
     Err(io::Error::new(io::ErrorKind::Unsupported, text))
 }
+
+pub(crate) const fn limit_tcp_backoff(_socket: BorrowedFd<'_>, _max: Duration) {}
 
 pub(crate) fn open_files_ceiling(hard_limit: Option<u64>) -> Option<u64> {
     hard_limit.or(Some(OPEN_MAX))
@@ -89,6 +98,7 @@ mod tests {
         assert_eq!(memory_bytes().is_some(), cfg!(target_os = "macos"));
         assert_eq!(boot(), None);
         allow_huge_pages(true);
+        limit_tcp_backoff(std::os::fd::AsFd::as_fd(&io::stdin()), Duration::ZERO);
         assert!(map_huge_page(2 << 20).is_none());
         unmap_program_pages();
         assert_eq!((anonymous_bytes(), allows_huge_pages()), (None, false));

@@ -19,7 +19,7 @@ use rustls::{
 };
 use serde::de::DeserializeOwned;
 use tanda_http::{Connection, Stream};
-use tokio::{net::TcpStream, task::spawn_blocking, time::timeout};
+use tokio::{task::spawn_blocking, time::timeout};
 use tokio_rustls::TlsConnector;
 
 use crate::config::{
@@ -106,7 +106,8 @@ impl HttpClient {
                 .body(body.into())?;
             let default_port = if is_https(url) { 443 } else { 80 };
             let socket =
-                TcpStream::connect((host(url), url.port_u16().unwrap_or(default_port))).await?;
+                tanda_http::tcp::connect((host(url), url.port_u16().unwrap_or(default_port)))
+                    .await?;
             let stream: Box<dyn Stream> = if is_https(url) {
                 let name = ServerName::try_from(host(url).to_owned())?;
                 let connector = TlsConnector::from(Arc::clone(&self.tls));

@@ -47,6 +47,7 @@ impl<P: Protocol> Connection<P> {
     pub(super) async fn wait(&mut self, mut timer: Pin<&mut Sleep>) -> io::Result<Woken> {
         let reads = self.session.wants_read() && !self.ended;
         let writes = !self.is_written();
+        self.stream.socket_mut().set_reading_paused(!reads);
         poll_fn(|cx| self.poll_woken(cx, reads, writes, timer.as_mut())).await
     }
 
@@ -58,6 +59,7 @@ impl<P: Protocol> Connection<P> {
         writes: bool,
         timer: Pin<&mut Sleep>,
     ) -> Poll<io::Result<Woken>> {
+        self.stream.socket_mut().check_peer(cx)?;
         let mut woken = Woken {
             mail: self.mailbox.poll_arrived(cx).is_ready(),
             ..Woken::default()

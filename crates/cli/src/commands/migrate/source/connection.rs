@@ -16,7 +16,6 @@ use tanda_wire::amqp::{
 };
 use tokio::{
     io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt},
-    net::TcpStream,
     time::timeout,
 };
 
@@ -60,8 +59,7 @@ impl Connection {
     pub(super) async fn dial(listener: &Listener) -> Result<Self, Error> {
         let authority = listener.authority();
         let connected = in_time(async {
-            let socket = TcpStream::connect(&authority).await?;
-            socket.set_nodelay(true)?;
+            let socket = tanda_http::tcp::connect(&authority).await?;
             Ok::<Box<dyn Stream>, _>(match &listener.tls {
                 Some(tls) => Box::new(tls.encrypt(&listener.host, socket).await?),
                 None => Box::new(socket),
