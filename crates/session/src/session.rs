@@ -176,6 +176,17 @@ pub trait Session {
     /// Closes gracefully, sending the reason, because the user was deleted or must log in again.
     fn on_dismissed(&mut self, now: Millis, reason: &str);
 
+    /// Closes with a retryable error, because the node has lacked its lease for too long. Waits at
+    /// most a second for the peer.
+    fn on_node_unavailable(&mut self, now: Millis);
+
+    /// Sets whether a handshake fails with a retryable error, because the node is unavailable.
+    fn refuse_handshakes(&mut self, is_refusing: bool);
+
+    /// Whether the connection may be an operator's, who can inspect a node that has no lease.
+    #[must_use]
+    fn is_administrative(&self) -> bool;
+
     /// Closes at an operator's request. Sends the reason, and waits at most a second for the peer,
     /// which may be stuck while it holds messages.
     fn on_forced_close(&mut self, now: Millis, reason: &str);

@@ -59,6 +59,22 @@ impl<P: Protocol> Peer<P> {
         self.event(Event::Queue(token, event));
     }
 
+    /// Lets time pass on a node whose lease ends now.
+    pub(crate) fn pass_ms_without_lease(&mut self, ms: u64) {
+        let mut guard = crate::LeaseGuard::default();
+        let lease = Millis(0)..self.now;
+        assert!(guard.check(self.now, &lease, &mut self.session));
+        self.pass_ms(ms);
+        assert!(guard.check(self.now, &lease, &mut self.session));
+    }
+
+    /// Checks a new connection on a node whose lease ended `ms` ago.
+    pub(crate) fn arrive_without_lease(&mut self, ms: u64) {
+        let lease = Millis(0)..self.now;
+        self.now = self.now.after_ms(ms);
+        assert!(crate::LeaseGuard::default().check(self.now, &lease, &mut self.session));
+    }
+
     pub(crate) fn pass_ms(&mut self, ms: u64) {
         self.now = self.now.after_ms(ms);
         self.session.on_timer(self.now);

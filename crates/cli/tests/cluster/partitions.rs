@@ -8,7 +8,7 @@ use super::{
 };
 
 #[test]
-fn a_node_uses_a_relay_without_one_link_and_closes_its_consumers_without_any() {
+fn a_node_uses_a_relay_without_one_link_and_closes_its_clients_without_any() {
     let cluster = Cluster::start();
     cluster.retry(0, "queue declare work");
     let leader = cluster.leader_of("work");
@@ -29,7 +29,10 @@ fn a_node_uses_a_relay_without_one_link_and_closes_its_consumers_without_any() {
     });
     assert_eq!(consumer.delivery().unwrap().body, "relayed");
 
+    let publisher = amqp(&cluster, index);
     cluster.cut(index, Cut::Both);
-    let close = wait_for("the close", || consumer.delivery().err());
-    assert!(close.contains("connect to another node"), "{close}");
+    for mut client in [consumer, publisher] {
+        let close = wait_for("the close", || client.delivery().err());
+        assert!(close.contains("connect to another node"), "{close}");
+    }
 }

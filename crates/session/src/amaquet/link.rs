@@ -20,6 +20,7 @@ use super::published;
 use super::subs::Subs;
 use super::undelivered::Undelivered;
 use crate::Actor;
+use crate::lease_guard::NODE_UNAVAILABLE;
 use crate::login::Authentication;
 use crate::pending::CONSUMER_BIT;
 use crate::quota::RateRefusal;
@@ -222,6 +223,10 @@ impl Link {
         match asked.opcode {
             Opcode::Command if is_published => {
                 published::on_command(self, asked.request_id, payload, reserved)
+            }
+            // A client of the HTTP port may be an operator who inspects this node.
+            Opcode::Hello if self.refuses_handshakes && !self.protocol.is_upgraded => {
+                Err(self.overloaded(NODE_UNAVAILABLE))
             }
             Opcode::Hello if is_published => published::on_hello(self, asked, payload),
             Opcode::Command => self.on_command(asked.request_id, payload, reserved),

@@ -20,6 +20,7 @@ use super::subs::Subs;
 use super::undelivered::Undelivered;
 use super::{AmaquetConfig, Dialect, long_work, published};
 use crate::Actor;
+use crate::lease_guard::NODE_UNAVAILABLE;
 use crate::lifecycle::{CloseReason, ClosingState, KeyAccess, OpenState, Protocol, Transition};
 use crate::login::{Identity, LoginResult};
 use crate::session::FORCED_CLOSE_MS;
@@ -193,7 +194,7 @@ impl OpenState<Amaquet> for Open {
 /// Finishes the commands in flight, and cancels blocking ones, whose results could be lost.
 #[derive(Debug)]
 pub(crate) struct Closing {
-    /// The error of a forced close. Clients stop reading at it, so it follows all replies.
+    /// Why the broker closes. Clients stop reading at it, so it follows all replies.
     last_frame: Option<Failure>,
 }
 
@@ -203,6 +204,9 @@ impl ClosingState<Amaquet> for Closing {
         if let CloseReason::Forced(reason) = reason {
             let text = format!("an operator closed the connection: {reason}");
             last_frame = Some(Failure::new(ErrorCode::Cancelled, text));
+            link.close_by = link.now.after_ms(FORCED_CLOSE_MS);
+        } else if matches!(reason, CloseReason::NodeUnavailable) {
+            last_frame = Some(link.overloaded(NODE_UNAVAILABLE));
             link.close_by = link.now.after_ms(FORCED_CLOSE_MS);
         } else if matches!(reason, CloseReason::EndOfInput) {
             input::report_truncated(link);

@@ -5,6 +5,7 @@ use tanda_model::{AdminRequest, Event, Held, QueueEvent};
 use tanda_wire::amqp::ReplyCode;
 
 use super::{AmqpFamily, Waiting};
+use crate::lease_guard::NODE_UNAVAILABLE;
 use crate::lifecycle::{CloseReason, ClosingState, Link};
 
 const OVERLOAD: &str = "connections hold too much memory, and this one holds most";
@@ -38,6 +39,7 @@ impl<P: AmqpFamily> ClosingState<P> for CloseHandshake {
                 Self::failed(link, &P::fault(ReplyCode::ResourceError, OVERLOAD.into()))
             }
             CloseReason::Shutdown => Self::forced(link, P::SHUTDOWN_REASON),
+            CloseReason::NodeUnavailable => Self::forced(link, NODE_UNAVAILABLE),
             CloseReason::Dismissed(text) | CloseReason::Forced(text) => Self::forced(link, &text),
         }
     }

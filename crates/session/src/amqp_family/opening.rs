@@ -8,7 +8,7 @@ use tanda_wire::amqp::ReplyCode;
 
 use super::{AmqpFamily, Waiting};
 use crate::lifecycle::{CloseReason, HandshakeState, Link, Transition};
-use crate::login::LoginResult;
+use crate::login::{LoginError, LoginResult};
 
 /// A protocol's own part of the handshake.
 pub(crate) trait Negotiation<P: AmqpFamily>: Debug + Sized {
@@ -71,6 +71,12 @@ impl<P: AmqpFamily, N: Negotiation<P>> HandshakeState<P> for Opening<N> {
     }
 
     fn on_login(&mut self, link: &mut Link<P>, answer: LoginResult) -> Transition<P> {
+        // The driver accepts a token without asking whether the node is current.
+        let answer = if link.refuses_handshakes {
+            Err(LoginError::Stale)
+        } else {
+            answer
+        };
         let negotiation = self.0.as_mut();
         negotiation.map_or(Transition::Stay, |it| it.on_login(link, answer))
     }

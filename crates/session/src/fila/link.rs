@@ -42,6 +42,8 @@ pub struct Fila {
     pub(super) caller: Actor,
     /// The connection began as an HTTP request, which chose the caller and the virtual host.
     pub(super) is_upgraded: bool,
+    /// The client has tried to publish, consume or settle.
+    pub(super) is_messaging: bool,
     /// The virtual host of all requests. It does not change after the handshake.
     pub(super) vhost: VhostInfo,
     /// The ID of the request whose token is being checked.

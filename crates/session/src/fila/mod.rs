@@ -81,6 +81,7 @@ impl FilaSession {
             listener: "fila",
             caller: Actor::ANYONE,
             is_upgraded: false,
+            is_messaging: false,
             vhost: config.default_vhost(),
             token_request: None,
             lost: None,

@@ -121,6 +121,10 @@ impl Open {
         reason = "on_admin_call handles the rest"
     )]
     fn on_call(&mut self, link: &mut Link, call: RawRequest) -> FrameEffect {
+        link.protocol.is_messaging |= matches!(
+            call.opcode,
+            Opcode::Enqueue | Opcode::Consume | Opcode::Ack | Opcode::Nack | Opcode::ExtendLease
+        );
         if link.protocol.cluster.is_some()
             && link.protocol.caller.has_credentials()
             && needs_current_keys(call.opcode)
@@ -132,6 +136,9 @@ impl Open {
             Opcode::Ping if access_token::is_renewal(&call) => {
                 access_token::on_renewal(link, &call)
             }
+            Opcode::Ping
+                if call.body == READY_PING
+                    && link.refuses(call.request_id, Cluster::key_refusal) => {}
             Opcode::Ping => self.name.on_ping(link, &call),
             Opcode::Pong => link.timer.on_pong(call.request_id),
             Opcode::Disconnect => return FrameEffect::Close,
@@ -148,6 +155,9 @@ impl Open {
         FrameEffect::Stay
     }
 }
+
+/// The body of a ping that asks whether the node can serve: one string.
+const READY_PING: &[u8] = b"\0\x0btanda:ready";
 
 /// Rejects the first request after the API key was revoked or expired, and closes.
 fn on_lost_key(link: &mut Link, header: FrameHeader, lost: LostKey) -> FrameEffect {

@@ -96,6 +96,10 @@ impl Protocol for Fila {
         link.check_leadership();
     }
 
+    fn is_administrative(link: &Link) -> bool {
+        !link.protocol.is_messaging
+    }
+
     fn withdraw_deliveries(link: &mut Link) {
         // A subscription that continued would have lost the credit of its deliveries.
         link.refuse_subscriptions(&ClusterRefusal::Unavailable(Outcome::NotExecuted));
@@ -151,7 +155,10 @@ impl ClosingState<Fila> for Closing {
                 link.invalid_frame(0, &problem);
             }
             (CloseReason::Overload, _) => link.channel_full(0),
-            (CloseReason::Shutdown | CloseReason::Dismissed(_), Some(_)) => disconnect(link),
+            (
+                CloseReason::Shutdown | CloseReason::Dismissed(_) | CloseReason::NodeUnavailable,
+                Some(_),
+            ) => disconnect(link),
             // `Disconnect` has no field for a reason, and the protocol has no code for this one.
             (CloseReason::Forced(reason), Some(_)) => {
                 let text = format!("an operator closed the connection: {reason}");

@@ -78,6 +78,8 @@ pub(crate) struct Link<P: Protocol> {
     pub(crate) close_by: Millis,
     /// See [`crate::Session::peer_closes_socket`].
     pub(crate) peer_closes_socket: bool,
+    /// See [`crate::Session::refuse_handshakes`].
+    pub(crate) refuses_handshakes: bool,
 }
 
 impl<P: Protocol> Link<P> {
@@ -111,6 +113,7 @@ impl<P: Protocol> Link<P> {
             was_connected: false,
             close_by: now,
             peer_closes_socket: false,
+            refuses_handshakes: false,
         }
     }
 

@@ -116,17 +116,8 @@ impl<P: Protocol> Session for Lifecycle<P> {
     fn on_timer(&mut self, now: Millis) {
         self.link.set_now(now);
         self.check_token();
-        match &mut self.state {
-            State::Handshake(_) if self.open_by <= self.link.now => {
-                self.begin_closing(CloseReason::HandshakeTimeout)
-            }
-            State::Handshake(_) | State::Open(_) => {
-                if let Some(reason) = P::Timer::on_timer(&mut self.link) {
-                    self.begin_closing(reason);
-                }
-            }
-            State::Closing(closing) => closing.on_timer(&mut self.link),
-            State::Gone => {}
+        if let Some(reason) = self.state.on_timer(&mut self.link, self.open_by) {
+            self.begin_closing(reason);
         }
         P::on_timer(&mut self.link);
         self.after_input();
@@ -208,6 +199,20 @@ impl<P: Protocol> Session for Lifecycle<P> {
 
     fn on_dismissed(&mut self, now: Millis, reason: &str) {
         self.close_by_server(now, CloseReason::Dismissed(reason.to_owned()));
+    }
+
+    fn on_node_unavailable(&mut self, now: Millis) {
+        self.close_by_server(now, CloseReason::NodeUnavailable);
+        // A closing session sends no second reason.
+        self.on_forced_close(now, "");
+    }
+
+    fn refuse_handshakes(&mut self, is_refusing: bool) {
+        self.link.refuses_handshakes = is_refusing;
+    }
+
+    fn is_administrative(&self) -> bool {
+        P::is_administrative(&self.link)
     }
 
     fn on_forced_close(&mut self, now: Millis, reason: &str) {

@@ -70,6 +70,10 @@ pub(crate) trait Protocol: Debug + Sized {
 
     fn on_cluster(_link: &mut Link<Self>, _view: &Arc<ClusterView>) {}
 
+    fn is_administrative(_link: &Link<Self>) -> bool {
+        false
+    }
+
     fn withdraw_deliveries(_link: &mut Link<Self>) {}
 
     /// Runs before the output is discarded and the engine is told of the disconnect.

@@ -4,9 +4,9 @@ use std::convert::Infallible;
 use std::fmt::Debug;
 
 use bytes::BytesMut;
-use tanda_model::Event;
+use tanda_model::{Event, Millis};
 
-use super::{Link, Protocol, Stall};
+use super::{Link, PeerTimer, Protocol, Stall};
 use crate::login::LoginResult;
 use crate::session::FORCED_CLOSE_MS;
 use crate::status::Summary;
@@ -38,6 +38,23 @@ impl<P: Protocol> State<P> {
             Self::Handshake(_) | Self::Open(_) => false,
             Self::Closing(it) => link.close_by <= link.now || it.is_done(link),
             Self::Gone => true,
+        }
+    }
+
+    /// Returns a reason if the connection must close. `open_by` is the handshake's deadline.
+    pub(super) fn on_timer(
+        &mut self,
+        link: &mut Link<P>,
+        open_by: Millis,
+    ) -> Option<CloseReason<P>> {
+        match self {
+            Self::Handshake(_) if open_by <= link.now => Some(CloseReason::HandshakeTimeout),
+            Self::Handshake(_) | Self::Open(_) => P::Timer::on_timer(link),
+            Self::Closing(closing) => {
+                closing.on_timer(link);
+                None
+            }
+            Self::Gone => None,
         }
     }
 
@@ -92,6 +109,8 @@ pub(crate) enum CloseReason<P: Protocol> {
     Shutdown,
     /// See [`crate::Session::on_dismissed`].
     Dismissed(String),
+    /// See [`crate::Session::on_node_unavailable`].
+    NodeUnavailable,
     /// See [`crate::Session::on_forced_close`].
     Forced(String),
 }

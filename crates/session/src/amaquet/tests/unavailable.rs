@@ -190,3 +190,25 @@ fn a_stale_node_checks_no_key() {
         assert!(peer.read()[0].contains(expected));
     }
 }
+
+#[test]
+fn a_node_without_a_lease_closes_connections_and_refuses_hello_after_a_wait() {
+    for (dialect, code) in [(Dialect::Tanda, "OVERLOADED"), (Dialect::Published, "BUSY")] {
+        for (ms, is_over) in [(6_999, false), (7_000, true)] {
+            let [mut old, mut new] = [(); 2].map(|()| {
+                Peer::with(AmaquetConfig {
+                    dialect,
+                    ..config()
+                })
+            });
+            old.pass_ms_without_lease(ms);
+            assert_eq!(old.session.is_closing(), is_over);
+            new.arrive_without_lease(ms);
+            new.say(Opcode::Hello, 1, "{}");
+            for told in [old.bytes(), new.bytes()] {
+                let told = String::from_utf8_lossy(&told);
+                assert_eq!(told.contains(code), is_over, "{told}");
+            }
+        }
+    }
+}

@@ -6,8 +6,9 @@ use super::Peer;
 use crate::{LeaseGuard, Session};
 
 #[test]
-fn only_a_consumer_is_closed_and_only_if_the_lease_does_not_return() {
-    for (is_consumer, has_returned) in [(true, false), (true, true), (false, false)] {
+fn a_connection_is_closed_only_if_the_lease_does_not_return() {
+    for (is_consumer, has_returned) in [(true, false), (true, true), (false, false), (false, true)]
+    {
         let (mut peer, mut guard) = (Peer::open(), LeaseGuard::default());
         if is_consumer {
             let sub = SubId {
@@ -22,7 +23,7 @@ fn only_a_consumer_is_closed_and_only_if_the_lease_does_not_return() {
         let end = peer.now;
         let mut lease = Millis(0)..end;
         assert!(guard.check(end, &lease, &mut peer.session));
-        assert_eq!(guard.deadline(), is_consumer.then_some(end.after_ms(7_000)));
+        assert_eq!(guard.deadline(), Some(end.after_ms(7_000)));
         if has_returned {
             lease = end.after_ms(3_000)..end.after_ms(6_000);
         }
@@ -30,7 +31,7 @@ fn only_a_consumer_is_closed_and_only_if_the_lease_does_not_return() {
         // The client does not confirm the close.
         peer.session.on_timer(end.after_ms(8_000));
         let is_told = peer.lines().concat().contains("connect to another node");
-        let closes = is_consumer && !has_returned;
+        let closes = !has_returned;
         assert_eq!((is_told, peer.session.is_closing()), (closes, closes));
     }
 }

@@ -345,3 +345,30 @@ fn another_virtual_host_has_no_configuration_before_the_upgrade_is_finalized() {
         }
     ));
 }
+
+#[test]
+fn a_node_without_a_lease_disconnects_a_publisher_but_not_an_operator() {
+    let mut peer = Peer::led_by(2);
+    peer.pass_ms_without_lease(7_000);
+    assert!(peer.frames().is_empty());
+    peer.enqueue_to(&["q"]);
+    peer.pass_ms_without_lease(7_000);
+    peer.frame()
+        .decode::<tanda_wire::fila::control::Disconnect>();
+    peer.pass_ms(1_000);
+    assert!(peer.session.is_closing());
+}
+
+#[test]
+fn a_ping_tells_whether_a_node_without_a_lease_is_ready() {
+    let ping = |body| super::raw_frame(0x03, 0, 9, body);
+    let mut peer = Peer::open();
+    peer.sees(None, Stale);
+    peer.send(&ping(b"\0\x0btanda:ready"));
+    peer.refusal(9, ErrorCode::NodeNotReady);
+    peer.send(&ping(b""));
+    peer.frame().decode::<Pong>();
+    peer.sees(Some(2), Current);
+    peer.send(&ping(b"\0\x0btanda:ready"));
+    peer.frame().decode::<Pong>();
+}

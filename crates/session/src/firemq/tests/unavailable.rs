@@ -36,3 +36,19 @@ fn each_request_fails_alone_with_the_code_of_its_outcome() {
         assert_eq!(fail(&mut peer), "ok rid=9");
     }
 }
+
+#[test]
+fn a_node_without_a_lease_closes_a_publisher_and_refuses_a_login() {
+    let mut peer = Peer::open();
+    peer.send(&message(1, "q", b"x"));
+    peer.pass_ms_without_lease(7_000);
+    let mut new = Peer::greeted(super::FireConfig::default(), &super::hello());
+    new.arrive_without_lease(7_000);
+    new.session.on_login(new.now, Ok(crate::test_peer::guest()));
+    for told in [peer.lines().concat(), new.lines().concat()] {
+        assert!(
+            told.contains("code=320") && told.contains("another node"),
+            "{told}"
+        );
+    }
+}

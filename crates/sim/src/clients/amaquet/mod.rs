@@ -184,6 +184,8 @@ impl AmaquetClient {
                 .note(cx.now, || format!("  {}: {received:?}", line.name));
             match received {
                 Received::Event(event) => answers::on_event(line, &event, cx)?,
+                // A node without a lease closes the connection after this error.
+                Received::Answer(0, Err(_)) if cx.history.leaders.cut_off.contains(&line.conn) => {}
                 Received::Answer(id, answer) => {
                     let Some(asked) = line.open.remove(&id) else {
                         let text = format!("a response to unknown request {id}: {answer:?}");
