@@ -12,7 +12,7 @@ use crate::consumer::Consumer;
 use crate::core::{ConnectionConfig, KeepaliveConfig};
 use crate::driver::connector::Servers;
 use crate::driver::dial::{Dial, TcpDial, TlsDial};
-use crate::driver::nodes::Nodes;
+use crate::driver::nodes::{Nodes, Resolver, SYSTEM_RESOLVER};
 use crate::driver::{Handle, TaskConfig, start, start_in_background};
 use crate::error::ConnectError;
 use crate::log::Log;
@@ -112,7 +112,7 @@ impl Default for ClientBuilder {
 
 impl ClientBuilder {
     /// Sets the server's `host:port`; `127.0.0.1:5555` by default. For a cluster, list several
-    /// nodes with commas between them; the client uses the first that accepts it.
+    /// nodes with commas between them; the client uses the first that is ready.
     pub fn address(mut self, address: impl Into<String>) -> Self {
         self.address = address.into();
         self
@@ -178,9 +178,25 @@ impl ClientBuilder {
         self
     }
 
-    /// Sets the timeout for connecting, including the handshake; 5 s by default.
+    /// Sets the timeout for each address, including the handshake; 5 s by default.
     pub fn connect_timeout(mut self, timeout: Duration) -> Self {
         self.config.connect_timeout_ms = whole_ms(timeout);
+        self
+    }
+
+    /// Sets how long a request may stay unanswered before the client treats the connection as lost;
+    /// 60 s by default, and zero for no limit.
+    ///
+    /// A redrive, a drain and a move have no timeout.
+    pub fn request_timeout(mut self, timeout: Duration) -> Self {
+        self.config.request_timeout_ms = whole_ms(timeout);
+        self
+    }
+
+    /// Sets the idle time before TCP keepalive probes the server; 30 s by default, and zero for no
+    /// probes. The connection is lost after twice that time without an answer.
+    pub const fn tcp_keepalive(mut self, idle: Duration) -> Self {
+        self.config.tcp_keepalive = idle;
         self
     }
 
@@ -245,20 +261,17 @@ impl ClientBuilder {
     /// Fails if a setting is invalid, or the server is unreachable, rejects the connection or fails
     /// certificate verification.
     pub async fn connect(mut self) -> Result<Client, ConnectError> {
-        let tcp = |address: &str| TcpDial {
-            address: address.to_owned(),
-        };
         let Some(tls) = self.tls.take() else {
-            return self.connect_to_nodes(tcp).await;
+            return self.connect_to_nodes(SYSTEM_RESOLVER, |tcp| tcp).await;
         };
-        self.connect_to_nodes(move |address| TlsDial {
-            tcp: tcp(address),
+        let dial = move |tcp| TlsDial {
+            tcp,
             tls: tls.clone(),
-        })
-        .await
+        };
+        self.connect_to_nodes(SYSTEM_RESOLVER, dial).await
     }
 
-    /// Connects over a custom transport, ignoring the address and TLS settings. Such a client
+    /// Connects over a custom transport, ignoring the address, TCP and TLS settings. Such a client
     /// cannot follow redirects.
     ///
     /// # Errors
@@ -269,11 +282,17 @@ impl ClientBuilder {
 
     pub(crate) async fn connect_to_nodes<D: Dial>(
         self,
-        dial: impl Fn(&str) -> D + Clone + Send + 'static,
+        resolver: Resolver,
+        dial: impl Fn(TcpDial) -> D + Clone + Send + 'static,
     ) -> Result<Client, ConnectError> {
-        let (nodes, settings) = (Nodes::new(&self.address, dial.clone()), self.clone());
+        let nodes = Nodes::new(&self.address, resolver, dial.clone());
+        let settings = self.clone();
         let siblings = Siblings::new(Box::new(move |leader, first| {
-            let nodes = Nodes::new(&format!("{leader},{}", settings.address), dial.clone());
+            let nodes = Nodes::new(
+                &format!("{leader},{}", settings.address),
+                resolver,
+                dial.clone(),
+            );
             let protocol = settings.protocol(true, Role::Sibling);
             let config = TaskConfig {
                 listener: StateListener::default(),
@@ -302,6 +321,7 @@ impl ClientBuilder {
     }
 
     fn check(&self) -> Result<(), String> {
+        self.config.check()?;
         let (bytes, max) = (self.name.len(), NamePing::NAME_BYTES_MAX);
         if bytes > max {
             return Err(format!(

@@ -282,7 +282,7 @@ impl ConnectError {
     }
 }
 
-shared_error::impl_shared!(RequestError, ConnectError::NotFila);
+shared_error::impl_shared!(RequestError, ConnectError::NotFila, Rejected);
 
 /// Why a subscription ended without being cancelled. No more deliveries follow.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -51,9 +51,9 @@ pub(crate) fn timed_out(timeout_ms: &u64, f: &mut fmt::Formatter<'_>) -> fmt::Re
 }
 
 /// Implements the methods for the variants that every client has. `$foreign` is the variant for a
-/// peer that uses another protocol.
+/// peer that uses another protocol, and `$refusal` that for an error from the broker.
 macro_rules! impl_shared {
-    ($request:ident, $connect:ident::$foreign:ident) => {
+    ($request:ident, $connect:ident::$foreign:ident, $refusal:ident) => {
         impl $crate::driver::LossError for $request {
             fn lost(outcome_unknown: bool, reason: &Arc<str>) -> Self {
                 Self::ConnectionLost {
@@ -93,6 +93,10 @@ macro_rules! impl_shared {
 
             fn is_retryable(&self) -> bool {
                 self.retryable()
+            }
+
+            fn is_refusal(&self) -> bool {
+                matches!(self, Self::$refusal(_))
             }
 
             fn is_login_refused(&self) -> bool {

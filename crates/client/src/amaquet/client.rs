@@ -16,7 +16,8 @@ use super::shell::subscriber::Topic;
 use super::subscription::Subscription;
 use super::watch::ConnectionWatch;
 use crate::driver::connector::Servers;
-use crate::driver::dial::{Dial, TcpDial, TlsDial};
+use crate::driver::dial::{Dial, TlsDial};
+use crate::driver::nodes::{Nodes, SYSTEM_RESOLVER};
 use crate::driver::{Handle, LossError, Response, TaskConfig, start};
 use crate::log::Log;
 use crate::message::whole_ms;
@@ -205,7 +206,8 @@ impl Default for AmaquetClientBuilder {
 }
 
 impl AmaquetClientBuilder {
-    /// Sets the server's `host:port`; 127.0.0.1:7272 by default.
+    /// Sets the server's `host:port`; 127.0.0.1:7272 by default. For a cluster, list several nodes
+    /// with commas between them; the client uses the first that is ready.
     pub fn address(mut self, address: impl Into<String>) -> Self {
         self.address = address.into();
         self
@@ -236,14 +238,31 @@ impl AmaquetClientBuilder {
     }
 
     /// Pins the node's public key ([`Hello::public_key`]). By default any key is accepted.
+    /// The client passes over the nodes that have another key.
     pub const fn server_key(mut self, public_key: [u8; 32]) -> Self {
         self.config.connection.server_key = Some(public_key);
         self
     }
 
-    /// Sets the timeout for connecting, including the handshake; 5 s by default.
+    /// Sets the timeout for each address, including the handshake; 5 s by default.
     pub fn connect_timeout(mut self, timeout: Duration) -> Self {
         self.config.connect_timeout_ms = whole_ms(timeout);
+        self
+    }
+
+    /// Sets how long a request may stay unanswered before the client treats the connection as lost;
+    /// 60 s by default, and zero for no limit.
+    ///
+    /// A blocking command's own wait is added to the timeout.
+    pub fn request_timeout(mut self, timeout: Duration) -> Self {
+        self.config.request_timeout_ms = whole_ms(timeout);
+        self
+    }
+
+    /// Sets the idle time before TCP keepalive probes the server; 30 s by default, and zero for no
+    /// probes. The connection is lost after twice that time without an answer.
+    pub const fn tcp_keepalive(mut self, idle: Duration) -> Self {
+        self.config.tcp_keepalive = idle;
         self
     }
 
@@ -273,13 +292,16 @@ impl AmaquetClientBuilder {
     /// # Errors
     /// Same as [`AmaquetClient::connect`], plus TLS failures.
     pub async fn connect(mut self) -> Result<AmaquetClient, ConnectError> {
-        let tcp = TcpDial {
-            address: std::mem::take(&mut self.address),
+        let Some(tls) = self.tls.take() else {
+            let nodes = Nodes::new(&self.address, SYSTEM_RESOLVER, |tcp| tcp);
+            return self.connect_to(Servers::Cluster(nodes)).await;
         };
-        match self.tls.take() {
-            Some(tls) => self.connect_through(TlsDial { tcp, tls }).await,
-            None => self.connect_through(tcp).await,
-        }
+        let dial = move |tcp| TlsDial {
+            tcp,
+            tls: tls.clone(),
+        };
+        let nodes = Nodes::new(&self.address, SYSTEM_RESOLVER, dial);
+        self.connect_to(Servers::Cluster(nodes)).await
     }
 
     /// Connects over a custom transport.
@@ -287,13 +309,18 @@ impl AmaquetClientBuilder {
     /// # Errors
     /// Fails if no stream can be opened or the server rejects the connection.
     pub async fn connect_through<D: Dial>(self, dial: D) -> Result<AmaquetClient, ConnectError> {
+        self.connect_to(Servers::One(dial)).await
+    }
+
+    async fn connect_to<D: Dial>(self, servers: Servers<D>) -> Result<AmaquetClient, ConnectError> {
+        self.config.check().map_err(ConnectError::InvalidOption)?;
         if self.config.tokens.is_some() && self.config.connection.api_key.is_some() {
             let problem = "the credentials are ambiguous: set an API key or a token";
             return Err(ConnectError::InvalidOption(problem.to_owned()));
         }
         let protocol = Amaquet::default();
         let shared = Arc::clone(&protocol.shared);
-        let commands = start(Servers::One(dial), self.config, protocol).await?;
+        let commands = start(servers, self.config, protocol).await?;
         let handle = Handle::new(commands, shared, self.commands_max);
         Ok(AmaquetClient { handle })
     }

@@ -200,7 +200,7 @@ impl ConnectError {
     }
 }
 
-shared_error::impl_shared!(RequestError, ConnectError::NotAmaquet);
+shared_error::impl_shared!(RequestError, ConnectError::NotAmaquet, Refused);
 
 /// Why a subscription ended without being cancelled. No more events follow.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -1,12 +1,10 @@
 //! The state of a Fila connection: pending request IDs, and which frames are valid in each phase.
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
-use std::fmt;
 
 use bytes::{Bytes, BytesMut};
 use tanda_wire::cursor::DecodeError;
 use tanda_wire::fila::consume::{CancelConsume, Credit};
-use tanda_wire::fila::continuation::ReassemblyLimits;
 use tanda_wire::fila::control::{Disconnect, Handshake, HandshakeOk, NamePing, Ping, Pong};
 use tanda_wire::fila::delivery::DeliveryBatch;
 use tanda_wire::fila::error::ErrorFrame;
@@ -15,9 +13,11 @@ use tanda_wire::fila::frame::{
 };
 use tanda_wire::fila::{Body, Capabilities, EncodeError, ErrorCode, Opcode, PROTOCOL_VERSION};
 
+use super::config::ConnectionConfig;
 use super::event::{Event, Failure, ProtocolError};
 use super::inbound::{Inbound, Splitter};
-use super::keepalive::{Due, Keepalive, KeepaliveConfig};
+use super::keepalive::{Due, Keepalive};
+use super::readiness::Readiness;
 use crate::error::Rejection;
 use crate::outbox::Outbox;
 use crate::token::TokenLogin;
@@ -26,28 +26,6 @@ use crate::token::TokenLogin;
 const HANDSHAKE_ID: u32 = 0;
 /// The highest request ID a client may use; the lowest is 1.
 const REQUEST_ID_MAX: u32 = 0x7FFF_FFFF;
-
-/// Connection settings.
-#[derive(Clone, Default, PartialEq, Eq)]
-pub struct ConnectionConfig {
-    /// The API key, if the server requires one.
-    pub api_key: Option<String>,
-    /// Keepalive timing.
-    pub keepalive: KeepaliveConfig,
-    /// Limits on partially received responses. Exceeding them closes the connection.
-    pub reassembly: ReassemblyLimits,
-}
-
-impl fmt::Debug for ConnectionConfig {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // Keep the secret out of logs.
-        f.debug_struct("ConnectionConfig")
-            .field("has_api_key", &self.api_key.is_some())
-            .field("keepalive", &self.keepalive)
-            .field("reassembly", &self.reassembly)
-            .finish()
-    }
-}
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Phase {
@@ -71,6 +49,7 @@ enum RequestState<C> {
 #[derive(Debug)]
 pub struct Connection<C> {
     phase: Phase,
+    readiness: Readiness,
     splitter: Splitter,
     keepalive: Keepalive,
     entries: HashMap<u32, RequestState<C>>,
@@ -96,6 +75,7 @@ impl<C> Connection<C> {
         write_body(output.buffer(), HANDSHAKE_ID, MAX_FRAME_DEFAULT, &handshake)?;
         Ok(Self {
             phase: Phase::Handshaking,
+            readiness: Readiness::Known { is_ready: true },
             splitter: Splitter::new(MAX_FRAME_DEFAULT, config.reassembly),
             keepalive: Keepalive::new(config.keepalive, now_ms),
             entries: HashMap::new(),
@@ -158,6 +138,26 @@ impl<C> Connection<C> {
     pub(crate) fn send_name(&mut self, name: &str) {
         let request_id = self.free_id();
         self.write_control(request_id, &NamePing::new(name));
+    }
+
+    /// Asks a node of a cluster whether it can serve.
+    pub(crate) fn ask_readiness(&mut self) {
+        if self.readiness == Readiness::Unasked {
+            let request_id = self.free_id();
+            self.readiness = Readiness::ask(self.output.buffer(), request_id);
+        }
+    }
+
+    pub(crate) const fn is_ready(&self) -> Option<bool> {
+        self.readiness.is_ready()
+    }
+
+    /// The ID and the expected response of each pending request.
+    pub(crate) fn awaited(&self) -> impl Iterator<Item = (u32, Opcode)> {
+        self.entries.iter().filter_map(|(id, entry)| match entry {
+            RequestState::Awaiting { answer, .. } => Some((*id, *answer)),
+            RequestState::Subscription => None,
+        })
     }
 
     /// Asks the server to replace the token of the login, and returns the request ID.
@@ -330,6 +330,7 @@ impl<C> Connection<C> {
         match header.opcode {
             Opcode::Delivery => self.on_delivery(request_id, body),
             Opcode::Ping => self.write_control(request_id, &Pong {}),
+            opcode if self.readiness.on_frame(opcode, request_id) => {}
             Opcode::Pong if self.token_login.on_reply(request_id.into()) => {}
             Opcode::Disconnect => {
                 self.phase = Phase::Closing;
@@ -364,6 +365,7 @@ impl<C> Connection<C> {
                 self.phase = Phase::Open;
                 if ok.node_id != 0 {
                     self.keepalive.on_cluster();
+                    self.readiness = Readiness::Unasked;
                 }
                 self.events.push_back(Event::Ready(ok));
                 Ok(())

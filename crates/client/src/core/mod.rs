@@ -36,13 +36,16 @@
 //! # example().unwrap();
 //! ```
 
+mod config;
 mod connection;
 mod credit;
 mod event;
 mod inbound;
 mod keepalive;
+mod readiness;
 
-pub use connection::{Connection, ConnectionConfig};
+pub use config::ConnectionConfig;
+pub use connection::Connection;
 pub use credit::CreditWindow;
 pub use event::{Event, Failure, ProtocolError};
 pub use keepalive::KeepaliveConfig;

@@ -8,16 +8,18 @@ use std::time::Duration;
 
 use tokio::time::timeout;
 
+use super::config::TaskConfig;
 use super::dial::Dial;
 use super::nodes::{Nodes, Redirect};
 use super::protocol::{ConnectionCore, OpenError};
+use super::round::Round;
 use super::stream::BufferedStream;
-use super::task::{Clock, TaskConfig};
+use super::task::Clock;
 use crate::token::RENEWAL_FAILED;
 
 /// A connection after its handshake.
 pub(super) type Opened<D, E> = (BufferedStream<<D as Dial>::Stream>, E);
-type OpenResult<D, E> = Result<Opened<D, E>, <E as ConnectionCore>::OpenError>;
+pub(super) type OpenResult<D, E> = Result<Opened<D, E>, <E as ConnectionCore>::OpenError>;
 type Opening<D, E> = Pin<Box<dyn Future<Output = OpenResult<D, E>> + Send>>;
 
 /// Where a client connects.
@@ -49,24 +51,18 @@ impl<D: Dial, E: ConnectionCore> Connector<D, E> {
         }
     }
 
-    /// Tries each server once. Prefers an error that permits another attempt.
+    /// Tries each server once.
     pub(super) async fn open(&mut self) -> OpenResult<D, E> {
         let nodes = match &mut self.servers {
             Servers::One(dial) => return open(dial, &self.config, self.clock).await,
             Servers::Cluster(nodes) => nodes,
         };
-        let mut dial = nodes.first();
-        let mut result = open::<D, E>(&mut dial, &self.config, self.clock).await;
-        for _ in 1..nodes.len() {
-            let Err(before) = result else {
-                break;
-            };
-            nodes.skip();
-            let mut dial = nodes.first();
-            let next = open(&mut dial, &self.config, self.clock).await;
-            result = next.map_err(|error| if before.is_retryable() { before } else { error });
-        }
-        result
+        let config = &*self.config;
+        let clock = self.clock;
+        with_login::<D, E, _>(config, |settings| {
+            Box::pin(Round::new(nodes, config, settings, clock).run())
+        })
+        .await
     }
 
     /// Starts to connect to another node, unless a redirect is in progress.
@@ -74,8 +70,9 @@ impl<D: Dial, E: ConnectionCore> Connector<D, E> {
         if let Servers::Cluster(nodes) = &mut self.servers
             && self.opening.is_none()
             && self.opened.is_none()
-            && let Some(mut dial) = nodes.prepare(redirect, self.clock.now_ms())
+            && let Some(address) = nodes.prepare(redirect, self.clock.now_ms())
         {
+            let mut dial = nodes.transport(&address, None, self.config.tcp_keepalive);
             let (config, clock) = (Arc::clone(&self.config), self.clock);
             self.opening = Some(Box::pin(
                 async move { open(&mut dial, &config, clock).await },
@@ -120,14 +117,24 @@ async fn open<D: Dial, E: ConnectionCore>(
     config: &TaskConfig<E::Config>,
     clock: Clock,
 ) -> OpenResult<D, E> {
-    let timeout_ms = config.connect_timeout_ms;
+    with_login::<D, E, _>(config, |settings| {
+        handshake(dial, settings, config.connect_timeout_ms, clock)
+    })
+    .await
+}
+
+/// Connects with the current token, if the client uses tokens.
+async fn with_login<D: Dial, E: ConnectionCore, F: Future<Output = OpenResult<D, E>>>(
+    config: &TaskConfig<E::Config>,
+    connect: impl FnOnce(E::Config) -> F,
+) -> OpenResult<D, E> {
     let Some(tokens) = &config.tokens else {
-        return handshake(dial, &config.connection, timeout_ms, clock).await;
+        return connect(config.connection.clone()).await;
     };
     let warn = |error| config.log.write(RENEWAL_FAILED, error);
     let token = Box::pin(tokens.current(warn)).await?;
     let settings = E::with_token(&config.connection, token.reveal());
-    let mut result = handshake::<D, E>(dial, &settings, timeout_ms, clock).await;
+    let mut result = connect(settings).await;
     match &mut result {
         Ok((_, connection)) => connection.token_login().token = Some(token),
         Err(error) if error.is_login_refused() => tokens.invalidate(&token),
@@ -138,13 +145,13 @@ async fn open<D: Dial, E: ConnectionCore>(
 
 async fn handshake<D: Dial, E: ConnectionCore>(
     dial: &mut D,
-    settings: &E::Config,
+    settings: E::Config,
     timeout_ms: u64,
     clock: Clock,
 ) -> OpenResult<D, E> {
     let opening = async {
         let stream = dial.dial().await?;
-        BufferedStream::open(stream, settings, clock.now_ms()).await
+        BufferedStream::open(stream, &settings, clock.now_ms()).await
     };
     // The handshake's state would otherwise enlarge the futures of the application.
     let opened = timeout(Duration::from_millis(timeout_ms), Box::pin(opening)).await;

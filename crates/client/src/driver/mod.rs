@@ -7,7 +7,9 @@
 //! ```
 
 mod backlog;
+mod config;
 pub(crate) mod connector;
+mod deadlines;
 pub(crate) mod dial;
 pub(crate) mod feed;
 pub(crate) mod handle;
@@ -16,6 +18,7 @@ pub(crate) mod nodes;
 pub(crate) mod pipe;
 mod protocol;
 mod renewer;
+mod round;
 mod stream;
 mod subscriptions;
 mod task;
@@ -23,10 +26,12 @@ mod task;
 use tokio::sync::oneshot;
 
 pub(crate) use backlog::Backlog;
+pub(crate) use config::TaskConfig;
+pub(crate) use deadlines::PendingRequest;
 pub(crate) use handle::{Handle, Permit, Response, TaskCommand};
 pub(crate) use protocol::{ConnectionCore, Loss, LossError, OpenError, Protocol};
 pub(crate) use subscriptions::{SubscriptionId, Subscriptions};
-pub(crate) use task::{TaskConfig, start, start_in_background};
+pub(crate) use task::{start, start_in_background};
 
 /// The I/O-free state of the task: its current connection, its queued jobs and its shutdown.
 struct Driver<P: Protocol> {

@@ -1,7 +1,15 @@
 //! The nodes that a client knows, and the order in which it tries them.
 
 use std::collections::VecDeque;
+use std::io;
+use std::net::SocketAddr;
+use std::pin::Pin;
 use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::net::lookup_host;
+
+use super::dial::TcpDial;
 
 /// The most addresses that a client keeps besides those that it was given.
 const LEARNED_MAX: usize = 16;
@@ -17,18 +25,32 @@ pub(crate) enum Redirect {
     Elsewhere,
 }
 
+/// Finds the IP addresses of a `host:port`.
+pub(crate) type Resolver =
+    fn(Arc<str>) -> Pin<Box<dyn Future<Output = io::Result<Vec<SocketAddr>>> + Send>>;
+
+pub(crate) const SYSTEM_RESOLVER: Resolver =
+    |address| Box::pin(async move { Ok(lookup_host(&*address).await?.collect()) });
+
 /// Addresses, and the way to dial them. The first is the node that the client uses.
 pub(crate) struct Nodes<D> {
     order: VecDeque<Arc<str>>,
     seeds: Vec<Arc<str>>,
-    dial: Box<dyn Fn(&str) -> D + Send>,
+    dial: Box<dyn Fn(TcpDial) -> D + Send>,
+    pub(super) resolver: Resolver,
+    /// The IP address that the client chose last.
+    pub(super) last_ip: Option<SocketAddr>,
     /// The last target of a redirect that failed, and when to try it again.
     unreachable: Option<(Arc<str>, u64)>,
 }
 
 impl<D> Nodes<D> {
     /// `addresses` is a list of `host:port`, separated by commas.
-    pub(crate) fn new(addresses: &str, dial: impl Fn(&str) -> D + Send + 'static) -> Self {
+    pub(crate) fn new(
+        addresses: &str,
+        resolver: Resolver,
+        dial: impl Fn(TcpDial) -> D + Send + 'static,
+    ) -> Self {
         let seeds: Vec<_> = addresses
             .split(',')
             .map(|it| Arc::from(it.trim()))
@@ -37,17 +59,34 @@ impl<D> Nodes<D> {
             order: seeds.iter().cloned().collect(),
             seeds,
             dial: Box::new(dial),
+            resolver,
+            last_ip: None,
             unreachable: None,
         }
     }
 
-    pub(super) fn len(&self) -> usize {
-        self.order.len()
+    pub(super) fn addresses(&self) -> impl Iterator<Item = Arc<str>> {
+        self.order.iter().cloned()
     }
 
-    /// The transport to the first node.
-    pub(super) fn first(&self) -> D {
-        (self.dial)(self.order.front().map_or("", |it| it))
+    pub(super) fn transport(
+        &self,
+        address: &str,
+        resolved: Option<SocketAddr>,
+        keepalive: Duration,
+    ) -> D {
+        (self.dial)(TcpDial {
+            resolved,
+            keepalive,
+            ..TcpDial::new(address.to_owned())
+        })
+    }
+
+    /// Makes a node the first, because the client has connected to it.
+    pub(super) fn select(&mut self, address: &str, ip: Option<SocketAddr>) {
+        let index = self.order.iter().position(|it| **it == *address);
+        self.order.rotate_left(index.unwrap_or(0));
+        self.last_ip = ip;
     }
 
     /// Moves the first node to the end, because it has failed.
@@ -55,9 +94,9 @@ impl<D> Nodes<D> {
         self.order.rotate_left(1);
     }
 
-    /// Makes the target of a redirect the second node, and returns its transport. `None` if the
+    /// Makes the target of a redirect the second node, and returns its address. `None` if the
     /// client should stay.
-    pub(super) fn prepare(&mut self, redirect: Redirect, now_ms: u64) -> Option<D> {
+    pub(super) fn prepare(&mut self, redirect: Redirect, now_ms: u64) -> Option<Arc<str>> {
         let address = match redirect {
             Redirect::To(address) => address,
             Redirect::Elsewhere => Arc::clone(self.order.get(1)?),
@@ -74,9 +113,8 @@ impl<D> Nodes<D> {
         {
             self.order.remove(oldest);
         }
-        let dial = (self.dial)(&address);
-        self.order.insert(1, address);
-        Some(dial)
+        self.order.insert(1, Arc::clone(&address));
+        Some(address)
     }
 
     /// Moves the prepared node to the end, and returns its address.
@@ -98,7 +136,7 @@ mod tests {
 
     #[test]
     fn a_redirect_to_the_present_or_an_unreachable_node_is_ignored() {
-        let mut nodes = Nodes::new("a:1, b:1", str::to_owned);
+        let mut nodes = Nodes::new("a:1, b:1", SYSTEM_RESOLVER, drop);
         assert_eq!(nodes.prepare(to("a:1"), 0), None);
         assert_eq!(nodes.prepare(to("c:1"), 0).as_deref(), Some("c:1"));
         nodes.on_unreachable(0);
@@ -112,12 +150,15 @@ mod tests {
 
     #[test]
     fn learned_addresses_are_limited_and_seeds_are_kept() {
-        let mut nodes = Nodes::new("a:1,b:1", str::to_owned);
+        let mut nodes = Nodes::new("a:1,b:1", SYSTEM_RESOLVER, drop);
         for port in 0..100 {
             nodes.prepare(to(&format!("c:{port}")), 0).unwrap();
             nodes.skip();
         }
-        assert_eq!((nodes.len(), &*nodes.first()), (2 + LEARNED_MAX, "c:99"));
+        assert_eq!(
+            (nodes.order.len(), &*nodes.order[0]),
+            (2 + LEARNED_MAX, "c:99")
+        );
         assert!(nodes.seeds.iter().all(|it| nodes.order.contains(it)));
     }
 }

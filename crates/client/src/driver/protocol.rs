@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use bytes::BytesMut;
 
-use super::Backlog;
 use super::nodes::Redirect;
+use super::{Backlog, PendingRequest};
 use crate::token::{TokenError, TokenLogin};
 
 /// Encoding pauses while this much output is unsent.
@@ -26,6 +26,11 @@ pub(crate) trait Protocol: Sized + Send + 'static {
 
     /// Starts to restore the subscriptions on a new connection.
     fn on_connected(&mut self, connection: &mut Self::Connection, backlog: &mut Backlog<Self::Job>);
+
+    /// Whether the client can report the new connection to the application.
+    fn is_restored(&self) -> bool {
+        true
+    }
 
     /// Called before a new job enters the backlog.
     fn on_queued(&mut self, _job: &mut Self::Job) {}
@@ -94,7 +99,7 @@ pub(crate) trait Protocol: Sized + Send + 'static {
 
 /// A sans-I/O connection.
 pub(crate) trait ConnectionCore: Sized + Send + 'static {
-    type Config: Send + Sync + 'static;
+    type Config: Clone + Send + Sync + 'static;
     type OpenError: OpenError;
     /// A fatal protocol error.
     type Fault: fmt::Display;
@@ -112,6 +117,20 @@ pub(crate) trait ConnectionCore: Sized + Send + 'static {
 
     /// Whether the peer has accepted the handshake.
     fn is_accepted(&mut self) -> Result<bool, Self::OpenError>;
+
+    /// Asks whether the node can serve, if the handshake has left that open.
+    fn ask_readiness(&mut self) {}
+
+    /// `None` while that question has no answer.
+    fn is_ready(&self) -> Option<bool> {
+        Some(true)
+    }
+
+    /// Pings the server if nothing else would show that it has received the latest output.
+    fn probe(&mut self) {}
+
+    /// The unanswered requests that the request timeout applies to.
+    fn pending_requests(&self) -> Vec<PendingRequest>;
 
     /// Whether requests can be sent.
     fn is_open(&self) -> bool;
@@ -147,7 +166,7 @@ pub(crate) trait ConnectionCore: Sized + Send + 'static {
 
 /// Why a connection could not be opened.
 pub(crate) trait OpenError:
-    fmt::Display + From<io::Error> + From<TokenError> + Send
+    fmt::Display + From<io::Error> + From<TokenError> + Send + 'static
 {
     fn timed_out(timeout_ms: u64) -> Self;
 
@@ -156,6 +175,9 @@ pub(crate) trait OpenError:
 
     /// Whether the same settings may succeed later.
     fn is_retryable(&self) -> bool;
+
+    /// Whether a broker answered the handshake with an error.
+    fn is_refusal(&self) -> bool;
 
     /// Whether other credentials may succeed.
     fn is_login_refused(&self) -> bool;

@@ -37,25 +37,55 @@ impl<S: AsyncRead + AsyncWrite + Unpin> BufferedStream<S> {
             is_flushed: true,
         };
         loop {
-            let bytes = connection.output().len();
-            if bytes > 0 {
-                opened.stream.write_all(connection.output()).await?;
-                opened.stream.flush().await?;
-                connection.on_sent(bytes, now_ms);
-            }
-            if opened.stream.read_buf(&mut opened.input).await? == 0 {
-                let error = io::Error::new(
-                    io::ErrorKind::UnexpectedEof,
-                    "the server closed the connection before it answered the handshake",
-                );
-                return Err(error.into());
-            }
+            opened.exchange(&mut connection, now_ms).await?;
             let received = connection.receive(now_ms, &mut opened.input);
             if connection.is_accepted()? {
                 return Ok((opened, connection));
             }
             received.map_err(|error| E::OpenError::foreign(error.to_string()))?;
         }
+    }
+
+    /// Waits until [`ConnectionCore::is_ready`] has the node's answer.
+    pub(super) async fn ask_readiness<E: ConnectionCore>(
+        &mut self,
+        connection: &mut E,
+        now_ms: u64,
+    ) -> io::Result<()> {
+        connection.ask_readiness();
+        while connection.is_ready().is_none() {
+            self.exchange(connection, now_ms).await?;
+            let received = connection.receive(now_ms, &mut self.input);
+            received.map_err(|error| io::Error::other(error.to_string()))?;
+        }
+        Ok(())
+    }
+
+    /// Sends all output, and reads once.
+    async fn exchange<E: ConnectionCore>(
+        &mut self,
+        connection: &mut E,
+        now_ms: u64,
+    ) -> io::Result<()> {
+        let bytes = connection.output().len();
+        if bytes > 0 {
+            self.stream.write_all(connection.output()).await?;
+            self.stream.flush().await?;
+            connection.on_sent(bytes, now_ms);
+        }
+        if self.stream.read_buf(&mut self.input).await? == 0 {
+            let error = io::Error::new(
+                io::ErrorKind::UnexpectedEof,
+                "the server closed the connection before it answered the handshake",
+            );
+            return Err(error);
+        }
+        Ok(())
+    }
+
+    /// Whether a large frame has arrived in part.
+    pub(super) fn is_downloading(&self) -> bool {
+        self.input.len() > READ_BYTES
     }
 
     /// Writes as much output as the stream accepts. Returns whether any was written.

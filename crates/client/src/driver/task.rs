@@ -9,16 +9,15 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, Sleep, sleep_until};
 
+use super::config::TaskConfig;
 use super::connector::{Connector, Opened, Servers};
+use super::deadlines::Deadlines;
 use super::dial::Dial;
 use super::handle::TaskSender;
 use super::renewer::Renewer;
 use super::stream::BufferedStream;
 use super::{ConnectionCore, Driver, Loss, OpenError, Protocol, TaskCommand};
-use crate::log::Log;
-use crate::policy::ReconnectPolicy;
-use crate::state::{ConnectionState, StateListener};
-use crate::token::TokenCache;
+use crate::state::ConnectionState;
 
 /// Commands processed per loop iteration.
 const COMMANDS_PER_TURN: usize = 1_024;
@@ -26,30 +25,6 @@ const COMMANDS_PER_TURN: usize = 1_024;
 const CLOSE_WAIT_MS: u64 = 5_000;
 /// Failed attempts to reconnect per log line.
 const FAILURES_PER_REMINDER: u32 = 8;
-
-/// Connection and reconnection settings.
-#[derive(Debug, Clone)]
-pub(crate) struct TaskConfig<C> {
-    pub(crate) connection: C,
-    pub(crate) tokens: Option<TokenCache>,
-    pub(crate) connect_timeout_ms: u64,
-    pub(crate) reconnect: ReconnectPolicy,
-    pub(crate) listener: StateListener,
-    pub(crate) log: Log,
-}
-
-impl<C: Default> Default for TaskConfig<C> {
-    fn default() -> Self {
-        Self {
-            connection: C::default(),
-            tokens: None,
-            connect_timeout_ms: 5_000,
-            reconnect: ReconnectPolicy::default(),
-            listener: StateListener::default(),
-            log: Log::default(),
-        }
-    }
-}
 
 type ConfigOf<P> = TaskConfig<<<P as Protocol>::Connection as ConnectionCore>::Config>;
 
@@ -173,6 +148,9 @@ struct Task<D: Dial, P: Protocol> {
     clock: Clock,
     driver: Driver<P>,
     inbox: Inbox<P>,
+    deadlines: Deadlines,
+    /// The state that was reported last is `Reconnecting`.
+    is_reconnecting: bool,
 }
 
 impl<D: Dial, P: Protocol> Task<D, P> {
@@ -185,6 +163,8 @@ impl<D: Dial, P: Protocol> Task<D, P> {
             connector: Connector::new(servers, config, clock),
             clock,
             driver: Driver::new(protocol),
+            deadlines: Deadlines::default(),
+            is_reconnecting: false,
             inbox: Inbox {
                 commands,
                 taken: Vec::new(),
@@ -232,10 +212,18 @@ impl<D: Dial, P: Protocol> Task<D, P> {
         self.connector.config.listener.report(state);
     }
 
+    fn report_restored(&mut self) {
+        if self.is_reconnecting && !self.driver.is_closing && self.driver.protocol.is_restored() {
+            self.is_reconnecting = false;
+            self.report(ConnectionState::Connected);
+        }
+    }
+
     /// Serves one connection until it is lost. Returns `None` after a graceful close.
     async fn serve(&mut self, stream: &mut BufferedStream<D::Stream>) -> Option<Loss> {
         let mut timer = Timer::new(self.clock);
         let mut close_by_ms = None;
+        self.deadlines = Deadlines::new(self.connector.config.request_timeout_ms);
         let TaskConfig { tokens, log, .. } = &*self.connector.config;
         let mut renewer = tokens.clone().map(|it| Renewer::new(it, log.clone()));
         poll_fn(|cx| {
@@ -269,10 +257,12 @@ impl<D: Dial, P: Protocol> Task<D, P> {
         let now_ms = self.clock.now_ms();
         let mut is_busy = !self.driver.is_congested() && self.inbox.poll(cx, &mut self.driver);
         self.driver.flush(now_ms);
+        self.report_restored();
         let Some(connection) = self.driver.connection.as_mut() else {
             return Ok(false);
         };
-        is_busy |= stream.poll_send(cx, connection, now_ms)?;
+        let has_sent = stream.poll_send(cx, connection, now_ms)?;
+        let is_uploading = has_sent && !connection.output().is_empty();
         let received = stream.poll_receive(cx, connection, now_ms);
         // Handle the events received before any error.
         let protocol = &mut self.driver.protocol;
@@ -282,7 +272,14 @@ impl<D: Dial, P: Protocol> Task<D, P> {
         if let Some(renewer) = renewer {
             is_busy |= renewer.poll(cx, connection)?;
         }
-        is_busy |= received?;
+        let has_received = received?;
+        if has_sent || has_received {
+            is_busy = true;
+            self.deadlines.schedule(now_ms);
+        }
+        if is_uploading || (has_received && stream.is_downloading()) {
+            self.deadlines.on_transfer();
+        }
         if let Poll::Ready(result) = self.connector.poll_redirect(cx) {
             protocol.on_redirected(connection, result);
             is_busy = true;
@@ -295,6 +292,7 @@ impl<D: Dial, P: Protocol> Task<D, P> {
             .next_deadline_ms()
             .into_iter()
             .chain(*close_by_ms)
+            .chain(self.deadlines.check_at_ms)
             .min();
         if let Some(deadline_ms) = deadline_ms
             && timer.poll_at(cx, deadline_ms).is_ready()
@@ -312,9 +310,15 @@ impl<D: Dial, P: Protocol> Task<D, P> {
                 "the server did not answer before the client closed",
             ));
         }
-        let connection = self.driver.connection.as_mut();
-        let alive = connection.map_or(Ok(()), |connection| connection.on_timer(now_ms));
-        alive.map_err(Loss::new)
+        let Some(connection) = &mut self.driver.connection else {
+            return Ok(());
+        };
+        if self.deadlines.check_at_ms.is_some_and(|at| at <= now_ms) {
+            connection.probe();
+            self.deadlines
+                .check(now_ms, &connection.pending_requests())?;
+        }
+        connection.on_timer(now_ms).map_err(Loss::new)
     }
 
     /// Reconnects according to the policy. Returns `None` if the client must stop.
@@ -336,7 +340,9 @@ impl<D: Dial, P: Protocol> Task<D, P> {
             }
             if attempt == 0 {
                 log.write("reconnecting", &loss.reason);
-                self.report(ConnectionState::Reconnecting);
+                if !std::mem::replace(&mut self.is_reconnecting, true) {
+                    self.report(ConnectionState::Reconnecting);
+                }
             } else if attempt % FAILURES_PER_REMINDER == 0 {
                 log.write("still reconnecting", &loss.reason);
             }
@@ -360,7 +366,7 @@ impl<D: Dial, P: Protocol> Task<D, P> {
                         "reconnected",
                         format_args!("attempt {}", attempt.saturating_add(1)),
                     );
-                    self.report(ConnectionState::Connected);
+                    self.report_restored();
                     return Some(stream);
                 }
                 Err(error) => {

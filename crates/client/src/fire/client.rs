@@ -14,6 +14,7 @@ use super::consume::Subscribe;
 use super::core::{Answer, ConnectionConfig};
 use super::delivery::{Delivery, Origin};
 use super::error::{ConnectError, Rejection, RequestError};
+use super::hosts::Hosts;
 use super::message::{Message, Published};
 use super::shell::job::{Call, Job, Outgoing, PublishJob};
 use super::shell::protocol::FireMq;
@@ -21,6 +22,7 @@ use super::shell::web_socket::WebDial;
 use super::topology::{Binding, DeclaredQueue, Exchange, Queue};
 use crate::driver::connector::Servers;
 use crate::driver::dial::{Dial, TcpDial, TlsDial};
+use crate::driver::nodes::{Nodes, SYSTEM_RESOLVER};
 use crate::driver::{Handle, Response, TaskConfig, start};
 use crate::log::Log;
 use crate::message::whole_ms;
@@ -47,7 +49,8 @@ impl FireClient {
     /// The URL is `fire://user:password@host:port/vhost`, or `fires://` for TLS, with
     /// percent-encoded parts. User and password default to `guest`, the virtual host to `/`, and
     /// the port to 5673 (5674 for TLS). For WebSocket, use
-    /// `ws://user:password@host:15672/fire?vhost=name`, or `wss://` and port 15671.
+    /// `ws://user:password@host:15672/fire?vhost=name`, or `wss://` and port 15671. For a cluster,
+    /// list several hosts, as in `fire://a:5673,b:5673/vhost`.
     ///
     /// # Errors
     /// Fails if the URL is invalid, or the server is unreachable or rejects the connection. The
@@ -385,15 +388,31 @@ impl FireClientBuilder {
     }
 
     /// Sets the heartbeat interval; 20 s by default. The server may choose a shorter one. 0
-    /// disables heartbeats, so a silently broken connection goes undetected.
+    /// disables heartbeats, so only TCP keepalive and the request timeout detect a dead server.
     pub const fn heartbeat_s(mut self, seconds: u16) -> Self {
         self.config.connection.heartbeat_s = seconds;
         self
     }
 
-    /// Sets the timeout for connecting, including the handshake; 5 s by default.
+    /// Sets the timeout for each address, including the handshake; 5 s by default.
     pub fn connect_timeout(mut self, timeout: Duration) -> Self {
         self.config.connect_timeout_ms = whole_ms(timeout);
+        self
+    }
+
+    /// Sets how long a request may stay unanswered before the client treats the connection as lost;
+    /// 60 s by default, and zero for no limit.
+    ///
+    /// The timeout applies neither to confirms nor while the server pauses publishers.
+    pub fn request_timeout(mut self, timeout: Duration) -> Self {
+        self.config.request_timeout_ms = whole_ms(timeout);
+        self
+    }
+
+    /// Sets the idle time before TCP keepalive probes the server; 30 s by default, and zero for no
+    /// probes. The connection is lost after twice that time without an answer.
+    pub const fn tcp_keepalive(mut self, idle: Duration) -> Self {
+        self.config.tcp_keepalive = idle;
         self
     }
 
@@ -433,18 +452,19 @@ impl FireClientBuilder {
     /// Fails if the URL is invalid, or the server is unreachable, rejects the connection or fails
     /// certificate verification.
     pub async fn connect(mut self) -> Result<FireClient, ConnectError> {
-        let url: Url = self.url.0.parse().map_err(ConnectError::Url)?;
-        let tcp = TcpDial {
-            address: address(&url),
-        };
-        if !url.scheme.is_tls() {
-            return self.connect_framed(&url, tcp).await;
+        let hosts = Hosts::parse(&self.url.0)?;
+        if !hosts.url.scheme.is_tls() {
+            return self.connect_framed(&hosts, |tcp| tcp).await;
         }
         let tls = match self.tls.take() {
             Some(tls) => tls,
             None => Tls::builder().build().map_err(ConnectError::Tls)?,
         };
-        self.connect_framed(&url, TlsDial { tcp, tls }).await
+        let dial = move |tcp| TlsDial {
+            tcp,
+            tls: tls.clone(),
+        };
+        self.connect_framed(&hosts, dial).await
     }
 
     /// Connects over a custom transport, using only the URL's user, password and virtual host.
@@ -452,23 +472,33 @@ impl FireClientBuilder {
     /// # Errors
     /// Fails if the URL is invalid, no stream can be opened, or the server rejects the connection.
     pub async fn connect_through<D: Dial>(self, dial: D) -> Result<FireClient, ConnectError> {
-        let url: Url = self.url.0.parse().map_err(ConnectError::Url)?;
-        self.connect_over(&url, dial).await
+        let hosts = Hosts::parse(&self.url.0)?;
+        self.connect_over(&hosts.url, Servers::One(dial)).await
     }
 
     async fn connect_framed<D: Dial>(
         self,
-        url: &Url,
-        below: D,
+        Hosts { url, addresses }: &Hosts,
+        below: impl Fn(TcpDial) -> D + Send + 'static,
     ) -> Result<FireClient, ConnectError> {
         if !url.scheme.is_websocket() {
-            return self.connect_over(url, below).await;
+            let nodes = Nodes::new(addresses, SYSTEM_RESOLVER, below);
+            return self.connect_over(url, Servers::Cluster(nodes)).await;
         }
-        let asked = format!("{}://{}{}", url.scheme.name(), address(url), url.target);
-        self.connect_over(url, WebDial { below, url: asked }).await
+        let Url { scheme, target, .. } = url.clone();
+        let nodes = Nodes::new(addresses, SYSTEM_RESOLVER, move |tcp| WebDial {
+            url: format!("{}://{}{target}", scheme.name(), tcp.address),
+            below: below(tcp),
+        });
+        self.connect_over(url, Servers::Cluster(nodes)).await
     }
 
-    async fn connect_over<D: Dial>(self, url: &Url, dial: D) -> Result<FireClient, ConnectError> {
+    async fn connect_over<D: Dial>(
+        self,
+        url: &Url,
+        servers: Servers<D>,
+    ) -> Result<FireClient, ConnectError> {
+        self.config.check().map_err(ConnectError::InvalidOption)?;
         let mut config = self.config;
         if config.tokens.is_some() && url.password != USER_DEFAULT {
             let problem = "the credentials are ambiguous: set a token or a password in the URL";
@@ -479,18 +509,8 @@ impl FireClientBuilder {
         config.connection.password.clone_from(&url.password);
         let protocol = FireMq::default();
         let shared = Arc::clone(&protocol.shared);
-        let commands = start(Servers::One(dial), config, protocol).await?;
+        let commands = start(servers, config, protocol).await?;
         let handle = Handle::new(commands, shared, self.publishes_max);
         Ok(FireClient { handle })
-    }
-}
-
-/// `host:port`, with the brackets of an IPv6 address.
-fn address(url: &Url) -> String {
-    let (host, port) = (&url.host, url.port);
-    if host.contains(':') {
-        format!("[{host}]:{port}")
-    } else {
-        format!("{host}:{port}")
     }
 }

@@ -240,7 +240,7 @@ impl ConnectError {
     }
 }
 
-shared_error::impl_shared!(RequestError, ConnectError::NotFireMq);
+shared_error::impl_shared!(RequestError, ConnectError::NotFireMq, Refused);
 
 /// Why a subscription ended without being cancelled. No more deliveries follow.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -56,6 +56,10 @@
 //! name, but this client still accepts the original one. If a redeclaration conflicts with existing
 //! settings, the subscriptions that would miss messages end.
 //!
+//! Until the broker notices the loss, the old connection keeps its exclusive queues and
+//! subscriptions. The client retries those for two heartbeat intervals plus 15 s, or for 105 s
+//! without heartbeats. Other subscriptions and requests continue meanwhile.
+//!
 //! Unconfirmed publishes fail with an unknown outcome, unless they are marked for
 //! [resending](Message::resend_after_loss). Pending declarations, bindings and subscriptions are
 //! retried; other requests fail with an unknown outcome. Messages sent with
@@ -79,6 +83,7 @@ mod consume;
 mod delivery;
 pub(crate) mod error;
 mod fields;
+mod hosts;
 mod message;
 mod shell;
 mod subscription;

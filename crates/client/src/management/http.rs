@@ -93,9 +93,7 @@ impl Http {
 
     async fn send(&self, request: Request<Bytes>) -> Result<(StatusCode, Bytes), ManagementError> {
         let (is_change, mut is_connected) = (request.method() != Method::GET, false);
-        let mut tcp = TcpDial {
-            address: self.address.clone(),
-        };
+        let mut tcp = TcpDial::new(self.address.clone());
         let response = async {
             let stream: Box<dyn Stream> = match self.tls.clone() {
                 None => Box::new(tcp.dial().await?),

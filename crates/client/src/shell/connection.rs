@@ -1,10 +1,11 @@
 //! Adapts the Fila connection to the shared connection task.
 
 use bytes::BytesMut;
+use tanda_wire::fila::Opcode;
 
 use super::job::InFlight;
 use crate::core::{Connection, ConnectionConfig, Event, ProtocolError};
-use crate::driver::ConnectionCore;
+use crate::driver::{ConnectionCore, PendingRequest};
 use crate::error::ConnectError;
 use crate::token::TokenLogin;
 
@@ -38,6 +39,26 @@ impl ConnectionCore for Connection<InFlight> {
             Some(Event::Refused(rejection)) => Err(ConnectError::Rejected(rejection)),
             Some(_) | None => Ok(false),
         }
+    }
+
+    fn ask_readiness(&mut self) {
+        self.ask_readiness();
+    }
+
+    fn is_ready(&self) -> Option<bool> {
+        self.is_ready()
+    }
+
+    fn pending_requests(&self) -> Vec<PendingRequest> {
+        // The time of these requests grows with the backlog.
+        let long =
+            [Opcode::Redrive, Opcode::DrainNode, Opcode::MoveQueueLeader].map(Opcode::answer);
+        let timed = self
+            .awaited()
+            .filter(|(_, answer)| !long.contains(&Some(*answer)));
+        timed
+            .map(|(id, _)| PendingRequest::immediate(id.into()))
+            .collect()
     }
 
     fn is_open(&self) -> bool {

@@ -15,7 +15,7 @@ use super::event::{ConnectionEvent, ProtocolError};
 use super::greeting::{self, GreetingProblem, Hello, Login, NONCE_BYTES};
 use crate::amaquet::ErrorCode;
 use crate::amaquet::error::{ConnectError, Rejection};
-use crate::driver::ConnectionCore;
+use crate::driver::{ConnectionCore, PendingRequest};
 use crate::outbox::Outbox;
 use crate::token::TokenLogin;
 
@@ -73,7 +73,12 @@ pub(crate) struct Connection<C> {
     is_closed: bool,
 }
 
-impl<C: Send + 'static> ConnectionCore for Connection<C> {
+/// The context of a request that may ask the server to wait.
+pub(crate) trait Blocking {
+    fn wait_ms(&self) -> Option<u64>;
+}
+
+impl<C: Blocking + Send + 'static> ConnectionCore for Connection<C> {
     type Config = ConnectionConfig;
     type OpenError = ConnectError;
     type Fault = ProtocolError;
@@ -124,6 +129,14 @@ impl<C: Send + 'static> ConnectionCore for Connection<C> {
             Some(error) => Err(error),
             None => Ok(matches!(self.state, State::Open { .. })),
         }
+    }
+
+    fn pending_requests(&self) -> Vec<PendingRequest> {
+        let pending = self.waiting.iter().map(|(&id, context)| PendingRequest {
+            id,
+            wait_ms: context.wait_ms().unwrap_or(0),
+        });
+        pending.collect()
     }
 
     fn is_open(&self) -> bool {

@@ -7,6 +7,6 @@ mod connection;
 mod event;
 mod greeting;
 
-pub(crate) use connection::{Connection, ConnectionConfig, FIRST_REQUEST_ID};
+pub(crate) use connection::{Blocking, Connection, ConnectionConfig, FIRST_REQUEST_ID};
 pub(crate) use event::ConnectionEvent;
 pub use greeting::{Hello, Login, parse_server_key};

@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use tanda_wire::amaquet::json::Writer;
+use tanda_wire::amaquet::json::{Json, Writer};
 use tanda_wire::amaquet::{ErrorCode, Opcode};
 use tokio::sync::oneshot;
 
 use super::client_state::ClientState;
 use super::subscriber::{Subscriber, Topic};
-use crate::amaquet::core::ConnectionEvent;
+use crate::amaquet::core::{Blocking, ConnectionEvent};
 use crate::amaquet::error::{Rejection, RequestError, SubscriptionError};
 use crate::amaquet::reply::Reply;
 use crate::amaquet::subscription::Event;
@@ -52,6 +52,17 @@ pub(crate) enum InFlight {
     Subscribe(SubscriptionId),
     /// CANCEL and UNSUBSCRIBE, whose responses are ignored.
     Ignored,
+}
+
+impl Blocking for InFlight {
+    fn wait_ms(&self) -> Option<u64> {
+        let Self::Call(job) = self else {
+            return None;
+        };
+        let arguments = Json::parse(&job.payload).ok()?.as_object()?;
+        let (_, wait) = arguments.filter(|(name, _)| name == "wait_ms").last()?;
+        wait.as_u64()
+    }
 }
 
 #[derive(Debug, Default)]

@@ -3,7 +3,7 @@
 use bytes::BytesMut;
 use tanda_wire::fila::ErrorCode;
 use tanda_wire::fila::consume::ConsumeOk;
-use tanda_wire::fila::continuation::ReassemblyError;
+use tanda_wire::fila::continuation::{ReassemblyError, ReassemblyLimits};
 use tanda_wire::fila::error::ErrorFrame;
 use tanda_wire::fila::frame::{FLAG_CONTINUATION, split_frame, write_frame};
 use tanda_wire::fila::settle::AckResult;

@@ -215,6 +215,23 @@ impl<C> Connection<C> {
         Ok(self.newest_rid)
     }
 
+    /// The negotiated interval; 0 without heartbeats.
+    pub(crate) const fn heartbeat_ms(&self) -> u64 {
+        self.heartbeat.interval_ms
+    }
+
+    pub(crate) fn probe(&mut self) {
+        if !self.is_paused && self.requests.is_empty() && self.heartbeat.take_probe() {
+            self.write_small(&Ping {});
+        }
+    }
+
+    /// The IDs of the pending requests. A probe has an ID above all of theirs.
+    pub(crate) fn awaited(&self) -> impl Iterator<Item = u64> {
+        let probe = self.heartbeat.probed_ms.map(|at_ms| u64::MAX - at_ms);
+        self.requests.keys().copied().chain(probe)
+    }
+
     /// Grants a subscription additional credit.
     pub fn credit(&mut self, sub: u64, credit: u32) {
         let credit = u64::from(credit);

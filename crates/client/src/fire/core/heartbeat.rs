@@ -13,9 +13,13 @@ pub(super) enum Due {
 #[derive(Debug)]
 pub(super) struct Heartbeat {
     /// 0 if disabled.
-    interval_ms: u64,
+    pub(super) interval_ms: u64,
     sent_at_ms: u64,
     heard_at_ms: u64,
+    /// Nothing has arrived since the latest output.
+    is_unanswered: bool,
+    /// When the output was sent for which a probe awaits an answer.
+    pub(super) probed_ms: Option<u64>,
 }
 
 impl Heartbeat {
@@ -25,6 +29,8 @@ impl Heartbeat {
             interval_ms: 0,
             sent_at_ms: now_ms,
             heard_at_ms: now_ms,
+            is_unanswered: false,
+            probed_ms: None,
         }
     }
 
@@ -34,10 +40,23 @@ impl Heartbeat {
 
     pub(super) const fn on_sent(&mut self, now_ms: u64) {
         self.sent_at_ms = now_ms;
+        self.is_unanswered = true;
     }
 
     pub(super) const fn on_heard(&mut self, now_ms: u64) {
         self.heard_at_ms = now_ms;
+        self.is_unanswered = false;
+        self.probed_ms = None;
+    }
+
+    /// Whether to ping although heartbeats are disabled. TCP keepalive does not run while output is
+    /// unacknowledged, and not every frame has a reply.
+    pub(super) const fn take_probe(&mut self) -> bool {
+        let is_due = self.interval_ms == 0 && self.is_unanswered && self.probed_ms.is_none();
+        if is_due {
+            self.probed_ms = Some(self.sent_at_ms);
+        }
+        is_due
     }
 
     const fn ping_at_ms(&self) -> u64 {

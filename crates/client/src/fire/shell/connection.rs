@@ -3,7 +3,7 @@
 use bytes::BytesMut;
 
 use super::job::InFlight;
-use crate::driver::ConnectionCore;
+use crate::driver::{ConnectionCore, PendingRequest};
 use crate::fire::core::{Connection, ConnectionConfig, Event, ProtocolError};
 use crate::fire::error::ConnectError;
 use crate::token::TokenLogin;
@@ -39,6 +39,16 @@ impl ConnectionCore for Connection<InFlight> {
             Some(Event::Refused(refusal)) => Err(ConnectError::Refused(refusal)),
             Some(_) | None => Ok(false),
         }
+    }
+
+    fn probe(&mut self) {
+        self.probe();
+    }
+
+    fn pending_requests(&self) -> Vec<PendingRequest> {
+        // The server may not read from a paused client.
+        let timed = self.awaited().filter(|_| !self.is_paused());
+        timed.map(PendingRequest::immediate).collect()
     }
 
     fn is_open(&self) -> bool {

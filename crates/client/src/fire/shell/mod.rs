@@ -4,6 +4,7 @@
 mod client_state;
 mod connection;
 pub(super) mod job;
+mod locks;
 pub(super) mod protocol;
 mod restore;
 mod restorer;

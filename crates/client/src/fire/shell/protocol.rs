@@ -9,6 +9,7 @@ use tokio::sync::oneshot;
 
 use super::client_state::ClientState;
 use super::job::{Call, CallJob, InFlight, Job, PublishJob, Replied, SettleKind, Settling};
+use super::locks::Locks;
 use super::restore::Restore;
 use super::restorer::Restorer;
 use super::subscriber::{Subscribers, grant, send_unsubscribe};
@@ -37,6 +38,8 @@ pub(crate) struct FireMq {
     subscriptions: Subscribers,
     /// Set while topology recovery is in progress.
     restore: Option<Restore>,
+    /// What the lost connection leaves to the next recovery.
+    locks: Locks,
     pub(crate) shared: Arc<ClientState>,
     /// The most recent error not tied to a request.
     async_error: Option<Rejection>,
@@ -63,7 +66,11 @@ impl Protocol for FireMq {
     fn on_connected(&mut self, _connection: &mut Connection, _backlog: &mut Backlog<Job>) {
         self.generation += 1;
         self.shared.begin(self.generation);
-        self.restore = Some(Restore::default());
+        self.restore = Some(Restore::new(take(&mut self.locks)));
+    }
+
+    fn is_restored(&self) -> bool {
+        self.restore.is_none()
     }
 
     fn on_control(
@@ -77,10 +84,12 @@ impl Protocol for FireMq {
 
     fn flush(&mut self, now_ms: u64, connection: &mut Connection, backlog: &mut Backlog<Job>) {
         let restorer = self.restorer(connection);
-        if restorer.is_some_and(|mut it| !it.flush(now_ms)) {
+        if restorer.is_some_and(|mut it| it.flush(now_ms)) {
+            self.restore = None;
+        }
+        if self.is_restoring() {
             return;
         }
-        self.restore = None;
         if !connection.is_paused() {
             backlog.prepend(take(&mut self.held));
         }
@@ -116,7 +125,8 @@ impl Protocol for FireMq {
     }
 
     fn close_when_idle(&mut self, connection: &mut Connection) {
-        if self.restore.is_none() && self.held.is_empty() && connection.is_idle() {
+        if !self.is_restoring() && self.held.is_empty() && connection.is_idle() {
+            self.restore = None;
             self.subscriptions.take_all();
             connection.close();
         }
@@ -125,6 +135,7 @@ impl Protocol for FireMq {
     fn on_lost(&mut self, connection: Connection, loss: Loss, backlog: &mut Backlog<Job>) -> Loss {
         let loss = loss.after(self.async_error.take());
         self.restore = None;
+        self.locks = Locks::new(connection.heartbeat_ms(), connection.is_paused());
         self.subscriptions.detach_all();
         for cancelled in self.subscriptions.remove_if(|_, it| it.feed.is_closed()) {
             self.on_unused(&cancelled.feed.queue);
@@ -174,6 +185,13 @@ impl Protocol for FireMq {
 }
 
 impl FireMq {
+    /// Whether jobs must wait. They do not wait for locked queues.
+    fn is_restoring(&self) -> bool {
+        self.restore
+            .as_ref()
+            .is_some_and(|it| !it.locks.is_retrying())
+    }
+
     fn restorer<'a>(&'a mut self, connection: &'a mut Connection) -> Option<Restorer<'a>> {
         Some(Restorer {
             restore: self.restore.as_mut()?,

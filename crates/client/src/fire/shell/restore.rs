@@ -1,21 +1,21 @@
 //! Topology recovery after a reconnect: exchanges and queues, then bindings, then subscriptions.
-//! Steps blocked by resources that the old connection still holds are retried.
+//! Queues that the old connection still locks are restored in later passes, beside other traffic.
 //!
 //! Each stage waits for all replies of the previous one: a binding needs its queue's new name, and
 //! a subscription needs its bindings.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
+use super::locks::Locks;
 use super::subscriber::Subscribers;
 use crate::driver::{Backlog, SubscriptionId};
 use crate::fire::core::declared::Declared;
 use crate::fire::error::{Rejection, SubscriptionError};
-use crate::fire::topology::Binding;
+use crate::fire::topology::{Binding, Destination};
 use crate::policy::exponential_ms;
 
-/// Retries of a step after a transient error. They span 26 s, enough for the server to detect the
-/// dead connection and release its exclusive queues.
+/// Retries of a step after a transient error. They span 26 s.
 const TRIES_MAX: u32 = 10;
 /// Backoff between retries.
 const DELAY_MS: u64 = 100;
@@ -28,6 +28,21 @@ pub(crate) enum Step {
     Queue(String),
     Binding(Binding),
     Subscription(SubscriptionId),
+}
+
+impl Step {
+    /// The queue that the step needs.
+    pub(super) fn queue<'a>(&'a self, subscriptions: &'a Subscribers) -> Option<&'a str> {
+        match self {
+            Self::Exchange(_) => None,
+            Self::Queue(name) => Some(name),
+            Self::Binding(binding) => match binding.destination() {
+                Destination::Queue(name) => Some(name),
+                Destination::Exchange(_) => None,
+            },
+            Self::Subscription(id) => Some(&subscriptions.get(*id)?.feed.queue),
+        }
+    }
 }
 
 /// The next recovery action.
@@ -44,6 +59,7 @@ pub(super) enum Action {
 enum Stage {
     #[default]
     Start,
+    RetriedQueues,
     Declarations,
     Bindings,
     Subscriptions,
@@ -53,6 +69,9 @@ enum Stage {
 #[derive(Debug, Default)]
 pub(super) struct Restore {
     stage: Stage,
+    pub(super) locks: Locks,
+    /// The server-named queues of this connection, which a later pass must not create again.
+    pub(super) renamed: HashSet<String>,
     /// The steps of this stage, each with the number of its earlier attempts.
     backlog: Backlog<(Step, u32)>,
     /// Requests awaiting a reply.
@@ -62,6 +81,19 @@ pub(super) struct Restore {
 }
 
 impl Restore {
+    pub(super) fn new(locks: Locks) -> Self {
+        Self {
+            locks,
+            ..Self::default()
+        }
+    }
+
+    /// Ends the delays that are over.
+    pub(super) fn wake(&mut self, now_ms: u64) {
+        self.backlog.wake_delayed(now_ms);
+        self.locks.retry_at_ms.take_if(|at| *at <= now_ms);
+    }
+
     /// Returns the next action, advancing to the next stage when one completes.
     pub(super) fn next(
         &mut self,
@@ -69,15 +101,35 @@ impl Restore {
         declared: &Declared,
         subscriptions: &Subscribers,
     ) -> Action {
-        self.backlog.wake_delayed(now_ms);
         loop {
             if let Some((step, tries)) = self.backlog.pop() {
                 return Action::Send(step, tries);
             }
-            if self.waiting > 0 || !self.backlog.is_empty() {
+            if self.waiting > 0 || !self.backlog.is_empty() || self.locks.retry_at_ms.is_some() {
                 return Action::Wait;
             }
             let steps: Vec<Step> = match self.stage {
+                Stage::Start if self.locks.is_retrying() => {
+                    self.stage = Stage::RetriedQueues;
+                    declared
+                        .queues_by_age()
+                        .into_iter()
+                        .map(Step::Queue)
+                        .collect()
+                }
+                Stage::RetriedQueues if self.locks.is_unchanged() => {
+                    self.stage = Stage::Subscriptions;
+                    Vec::new()
+                }
+                // Auto-delete exchanges may have been deleted with the old connection's queues.
+                Stage::RetriedQueues => {
+                    self.stage = Stage::Declarations;
+                    declared
+                        .exchanges_by_age()
+                        .into_iter()
+                        .map(Step::Exchange)
+                        .collect()
+                }
                 Stage::Start => {
                     self.stage = Stage::Declarations;
                     let exchanges = declared.exchanges_by_age().into_iter().map(Step::Exchange);
@@ -93,10 +145,19 @@ impl Restore {
                     self.stage = Stage::Subscriptions;
                     subscriptions.ids().map(Step::Subscription).collect()
                 }
+                Stage::Subscriptions if self.locks.schedule_retry(now_ms) => {
+                    self.stage = Stage::Start;
+                    Vec::new()
+                }
                 Stage::Subscriptions => return Action::Done,
             };
             for step in steps {
-                self.backlog.push((step, 0));
+                if step
+                    .queue(subscriptions)
+                    .is_none_or(|it| self.locks.includes(it))
+                {
+                    self.backlog.push((step, 0));
+                }
             }
         }
     }
@@ -111,7 +172,7 @@ impl Restore {
 
     /// When a delayed step is due.
     pub(super) fn next_deadline_ms(&self) -> Option<u64> {
-        self.backlog.next_due_ms()
+        self.backlog.next_due_ms().or(self.locks.retry_at_ms)
     }
 
     /// Schedules a retry of a rejected step, or returns the step if it cannot be retried.

@@ -24,6 +24,7 @@ pub(super) struct Restorer<'a> {
 impl Restorer<'_> {
     /// Sends as many requests as the output buffer allows. Returns whether recovery is complete.
     pub(super) fn flush(&mut self, now_ms: u64) -> bool {
+        self.restore.wake(now_ms);
         while !self.connection.is_congested() {
             match self.restore.next(now_ms, self.declared, self.subscriptions) {
                 Action::Send(step, tries) => self.redeclare(&step, tries),
@@ -36,6 +37,12 @@ impl Restorer<'_> {
 
     /// Sends one recovery step, skipping anything removed in the meantime.
     fn redeclare(&mut self, step: &Step, tries: u32) {
+        // An earlier pass may have restored it.
+        if let Step::Subscription(id) = *step
+            && self.subscriptions.get_open(id).is_some()
+        {
+            return;
+        }
         // Reopening a subscription is pointless if its queue or a binding was not restored.
         if let Step::Subscription(id) = *step
             && let Some(subscriber) = self.subscriptions.get(id)
@@ -55,6 +62,7 @@ impl Restorer<'_> {
                 .map(|it| call(Call::DeclareExchange(it.clone()))),
             Step::Queue(name) => declared
                 .queue(name)
+                .filter(|_| !self.restore.renamed.contains(name))
                 .map(|it| call(Call::DeclareQueue(it.clone()))),
             Step::Binding(binding) => Some(call(Call::Bind(binding.clone()))),
             Step::Subscription(id) => self
@@ -82,6 +90,7 @@ impl Restorer<'_> {
                 {
                     self.shared.rename(&name, &current);
                     self.declared.rename(&name, current);
+                    self.restore.renamed.insert(name);
                 }
             }
             Step::Subscription(id) => {
@@ -96,11 +105,38 @@ impl Restorer<'_> {
         }
     }
 
-    pub(super) fn on_refused(&mut self, now_ms: u64, step: Step, tries: u32, refusal: Rejection) {
+    pub(super) fn on_refused(
+        &mut self,
+        now_ms: u64,
+        step: Step,
+        tries: u32,
+        mut refusal: Rejection,
+    ) {
         self.restore.on_answered();
-        if let Some(step) = self.restore.delay(now_ms, step, tries, &refusal) {
+        if refusal.code == ReplyCode::NotFound && self.defer_vanished(&step) {
+            return;
+        }
+        if refusal.code == ReplyCode::ResourceLocked
+            && let Some(queue) = step.queue(self.subscriptions)
+        {
+            if !self.restore.locks.defer(now_ms, queue, &mut refusal) {
+                self.on_not_restored(&step, refusal);
+            }
+        } else if let Some(step) = self.restore.delay(now_ms, step, tries, &refusal) {
             self.on_not_restored(&step, refusal);
         }
+    }
+
+    /// Returns whether another pass will declare what the step has not found.
+    fn defer_vanished(&mut self, step: &Step) -> bool {
+        let Some(queue) = step.queue(self.subscriptions) else {
+            return false;
+        };
+        let has_queue =
+            self.declared.queue(queue).is_some() && !self.restore.renamed.contains(queue);
+        let has_exchange =
+            matches!(step, Step::Binding(it) if self.declared.exchange(it.source()).is_some());
+        (has_queue || has_exchange) && self.restore.locks.defer_vanished(queue)
     }
 
     /// Forgets a step that failed permanently, and fails the subscriptions that would miss

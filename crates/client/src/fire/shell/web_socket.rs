@@ -179,7 +179,7 @@ mod tests {
                 tokio_tungstenite::accept_async(stream).await.unwrap();
             }
         });
-        let (url, below) = (format!("ws://{address}/fire"), TcpDial { address });
+        let (url, below) = (format!("ws://{address}/fire"), TcpDial::new(address));
         WebDial { below, url }.dial().await.unwrap();
         broker.abort();
     }

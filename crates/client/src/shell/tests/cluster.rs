@@ -11,6 +11,8 @@ use tokio::io::duplex;
 use tokio::join;
 
 use super::*;
+use crate::driver::dial::TcpDial;
+use crate::driver::nodes::Resolver;
 use crate::{Dial, ReconnectPolicy, RequestError};
 
 const TO_B: &[(&str, &str)] = &[("leader_addr", "b")];
@@ -41,10 +43,32 @@ impl Cluster {
     /// Connects a client to node `a`.
     async fn connect(builder: ClientBuilder, seeds: &str) -> (Self, Client, Peer) {
         let cluster = Self::default();
-        let (mut a, dialed) = (cluster.listen("a"), cluster.clone());
-        let dial = move |it: &str| NodeDial(dialed.clone(), it.to_owned());
-        let (client, ()) = join!(builder.address(seeds).connect_to_nodes(dial), a.accept());
+        let mut a = cluster.listen("a");
+        let (client, ()) = join!(cluster.dial(builder.address(seeds)), a.accept());
         (cluster, client.unwrap(), a)
+    }
+
+    /// The name `all` resolves to the nodes `1`, `2` and `3`, and `slow` never resolves.
+    async fn dial(&self, builder: ClientBuilder) -> Result<Client, crate::ConnectError> {
+        let resolver: Resolver = |name| {
+            Box::pin(async move {
+                let ports = match &*name {
+                    "slow" => std::future::pending().await,
+                    "all" => 1..4,
+                    _ => 0..1,
+                };
+                Ok(ports.map(|port| ([127, 0, 0, 1], port).into()).collect())
+            })
+        };
+        let cluster = self.clone();
+        let dial = move |tcp: TcpDial| {
+            let port = tcp.resolved.map(|it| it.port()).filter(|it| *it > 0);
+            NodeDial(
+                cluster.clone(),
+                port.map_or(tcp.address, |it| it.to_string()),
+            )
+        };
+        builder.connect_to_nodes(resolver, dial).await
     }
 }
 
@@ -58,6 +82,19 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Peer<S> {
         let metadata = [("leader_addr", address)];
         self.error(sent.id(), ErrorCode::NotLeader, &metadata).await;
         true
+    }
+
+    /// Accepts the handshake as a node that has lost its cluster.
+    async fn accept_unready(&mut self) {
+        self.expect(Opcode::Handshake).await;
+        let ok = HandshakeOk {
+            negotiated_version: tanda_wire::fila::PROTOCOL_VERSION,
+            node_id: 1,
+            ..HandshakeOk::default()
+        };
+        self.send(0, &ok).await;
+        self.reject(Opcode::Ping, ErrorCode::NodeNotReady, &[])
+            .await;
     }
 
     async fn reject_all(&mut self, code: ErrorCode, metadata: &[(&str, &str)]) {
@@ -238,4 +275,81 @@ async fn an_open_subscription_leaves_the_others_when_its_queue_moves() {
     a.deliver(first, 1..2).await;
     assert!(moves.unwrap().next().await.unwrap().is_ok());
     assert!(stays.unwrap().next().await.unwrap().is_ok());
+}
+
+#[tokio::test(start_paused = true)]
+async fn slow_silent_and_unready_nodes_are_passed_and_closed() {
+    let cluster = Cluster::default();
+    let [mut silent, mut stale, mut unready, mut ready] =
+        ["a", "1", "2", "3"].map(|it| cluster.listen(it));
+    let start = tokio::time::Instant::now();
+    let (client, ()) = join!(
+        cluster.dial(Client::builder().address("slow,down,a,all")),
+        async {
+            silent.expect(Opcode::Handshake).await;
+            stale
+                .reject(Opcode::Handshake, ErrorCode::AuthStateStale, &[])
+                .await;
+            unready.accept_unready().await;
+            ready.accept().await;
+        }
+    );
+    let _client = client.unwrap();
+    assert!(silent.next().await.is_none() && unready.next().await.is_none());
+    assert_eq!(start.elapsed(), Duration::from_millis(1_250));
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_unready_node_is_the_last_resort_and_a_reconnect_starts_after_it() {
+    let cluster = Cluster::default();
+    let mut first = cluster.listen("1");
+    let (client, ()) = join!(cluster.dial(Client::builder().address("all")), async {
+        first.accept_unready().await;
+        first = cluster.listen("1");
+        first.accept().await;
+    });
+    let _client = client.unwrap();
+    let [_again, mut second] = ["1", "2"].map(|it| cluster.listen(it));
+    drop(first);
+    second.accept().await;
+    assert!(cluster.0.lock().unwrap().contains_key("1"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_refusal_is_reported_and_ends_the_round_unless_it_is_retryable() {
+    for (code, untried) in [(ErrorCode::Unauthorized, 1), (ErrorCode::NodeNotReady, 0)] {
+        let cluster = Cluster::default();
+        let [mut a, _b] = ["a", "b"].map(|it| cluster.listen(it));
+        let (client, ()) = join!(
+            cluster.dial(Client::builder().address("down,a,b")),
+            a.reject(Opcode::Handshake, code, &[])
+        );
+        assert!(matches!(client, Err(crate::ConnectError::Rejected(it)) if it.code == code));
+        assert_eq!(cluster.0.lock().unwrap().len(), untried);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_unanswered_request_ends_the_connection() {
+    let builder = Client::builder().request_timeout(Duration::from_secs(1));
+    let (_cluster, client, _a) = Cluster::connect(builder, "a").await;
+    let error = client.producer().send(Message::to("q")).await.unwrap_err();
+    assert!(
+        error.outcome_unknown() && error.to_string().contains("within 1000 ms"),
+        "{error}"
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_unready_node_is_tried_again_while_another_is_silent() {
+    let cluster = Cluster::default();
+    let mut a = cluster.listen("a");
+    let start = tokio::time::Instant::now();
+    let (client, ()) = join!(cluster.dial(Client::builder().address("a,slow")), async {
+        a.accept_unready().await;
+        a = cluster.listen("a");
+        a.accept().await;
+    });
+    client.unwrap();
+    assert_eq!(start.elapsed(), Duration::from_secs(1));
 }

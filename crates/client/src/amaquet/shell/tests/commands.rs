@@ -167,3 +167,12 @@ async fn frames_may_come_byte_by_byte() {
     });
     assert_eq!(pong.unwrap().bool("pong"), Ok(true));
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_unanswered_command_fails_after_its_wait_and_the_request_timeout() {
+    let (client, _peer, _network) = connected().await;
+    let start = tokio::time::Instant::now();
+    let pop = Command::new("list.pop").arg("wait_ms", 300_000_u64);
+    assert!(client.run(pop).await.unwrap_err().outcome_unknown());
+    assert_eq!(start.elapsed().as_secs(), 363);
+}

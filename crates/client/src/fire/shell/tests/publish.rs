@@ -160,7 +160,8 @@ async fn a_pause_holds_publishers_and_nothing_else() {
 
 #[tokio::test(start_paused = true)]
 async fn unconfirmed_publishes_never_exceed_the_window() {
-    let (client, mut peer, _network) = connect_with(builder().publishes_max(2)).await;
+    let (client, mut peer, _network) =
+        connect_with(builder().publishes_max(2).request_timeout(Duration::ZERO)).await;
     let _first = client.submit(message("1")).await.unwrap();
     let _second = client.submit(message("2")).await.unwrap();
     let third = client.submit(message("3"));

@@ -206,11 +206,48 @@ async fn resources_locked_by_the_old_connection_are_retried() {
     drop(peer);
     let mut peer = network.fire_accept().await;
     peer.grant(Op::DeclareExchange).await;
-    peer.refuse(Op::DeclareQueue, ReplyCode::ResourceLocked)
-        .await;
+    // The broker needs up to 90 s to notice the old connection.
+    for _ in 0..180 {
+        peer.refuse(Op::DeclareQueue, ReplyCode::ResourceLocked)
+            .await;
+    }
+    let _confirm = client.submit(message("meanwhile")).await.unwrap();
+    peer.published().await;
     peer.grant_as(Op::DeclareQueue, "gen-2").await;
+    peer.grant(Op::DeclareExchange).await;
+    // The exchange vanishes with the old connection.
+    peer.refuse(Op::Bind, ReplyCode::NotFound).await;
+    peer.grant(Op::DeclareExchange).await;
     peer.grant(Op::Bind).await;
     peer.grant(Op::Subscribe).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_lock_that_outlasts_the_old_connection_ends_the_subscription() {
+    let (client, mut peer, network) = connect().await;
+    let (subscription, _) = tokio::join!(client.subscribe("q").open(), peer.grant(Op::Subscribe));
+    let mut subscription = subscription.unwrap();
+    drop(peer);
+    let mut peer = network.fire_accept().await;
+    for _ in 0..=210 {
+        peer.refuse(Op::Subscribe, ReplyCode::ResourceLocked).await;
+    }
+    let error = subscription.next().await.unwrap().unwrap_err().to_string();
+    assert!(error.contains("still locked 105 s"), "{error}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn without_heartbeats_a_confirm_waits_only_while_the_server_answers_pings() {
+    let (client, mut peer, _network) = connect().await;
+    let confirm = client.submit(message("slow")).await.unwrap();
+    peer.published().await;
+    peer.expect(Op::Ping).await;
+    peer.send(&tanda_wire::firemq::session::Pong {}).await;
+    tokio::time::sleep(std::time::Duration::from_hours(1)).await;
+    let _next = client.submit(message("lost")).await.unwrap();
+    peer.published().await;
+    let error = confirm.await.unwrap_err();
+    assert!(error.to_string().contains("request_timeout"), "{error}");
 }
 
 #[tokio::test(start_paused = true)]
