@@ -1,79 +1,125 @@
-"""Opens a TCP connection to any address of a host."""
+"""Finds a node that serves, with overlapping attempts on every IP address of every host."""
 
 import asyncio
-import concurrent.futures
-import ipaddress
-import socket
-import threading
 from collections import deque
-from collections.abc import Sequence
-from contextlib import suppress
-from typing import Any
+from collections.abc import Awaitable, Callable, Collection, Sequence
+from dataclasses import dataclass
+from typing import Generic, NamedTuple, TypeVar
 
-_Address = tuple[int, int, int, str, Any]
+from ._errors import ConnectionLostError, ServerError, TandaError
+from ._socket import AddressInfo, resolve
 
-_ATTEMPT_DELAY = 0.25  # RFC 8305, section 5.
+S = TypeVar("S")
 
-
-async def dial(host: str, port: int) -> socket.socket:
-    """Return the first socket that connects. A silent address delays the next one only briefly."""
-    addresses = deque(await _resolve(host, port))
-    attempts: set[asyncio.Task[socket.socket]] = set()
-    failure = OSError(f"{host} has no address")
-    try:
-        while addresses or attempts:
-            if addresses:
-                attempts.add(asyncio.create_task(_connect(addresses.popleft())))
-            done, _ = await asyncio.wait(
-                attempts, timeout=_ATTEMPT_DELAY, return_when=asyncio.FIRST_COMPLETED
-            )
-            for attempt in done:
-                attempts.remove(attempt)
-                try:
-                    return attempt.result()
-                except OSError as error:
-                    failure = error
-        raise failure
-    finally:
-        for attempt in attempts:
-            if not attempt.cancel() and not attempt.cancelled() and not attempt.exception():
-                attempt.result().close()
+_CONNECT_DELAY = 0.25  # RFC 8305, section 5.
+# A password check takes time, and each overlapping attempt would be another login.
+_HANDSHAKE_DELAY = 1.0
 
 
-async def _resolve(host: str, port: int) -> Sequence[_Address]:
-    """asyncio's resolver uses an executor, which refuses work once the main thread has ended."""
-    with suppress(ValueError):
-        ipaddress.ip_address(host)
-        return socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)
-    result: concurrent.futures.Future[Sequence[_Address]] = concurrent.futures.Future()
-    result.set_running_or_notify_cancel()
+class Target(NamedTuple):
+    """An address as the application or the broker gave it, with one of its IP addresses."""
 
-    def look_up() -> None:
+    address: str
+    host: str
+    port: int
+    ip: AddressInfo | None = None
+
+
+@dataclass
+class Attempt:
+    target: Target
+    is_repeat: bool = False
+    accepted: bool = False
+    """Whether the node has accepted the TCP connection."""
+
+
+class Dialer(Generic[S]):
+    """Runs one round of attempts. `discard` receives each session that succeeds but loses."""
+
+    def __init__(
+        self, open: Callable[[Attempt], Awaitable[S]], discard: Callable[[S], None], timeout: float
+    ) -> None:
+        self._open = open
+        self._discard = discard
+        self._timeout = timeout
+        self._waiting: deque[Attempt] = deque()
+        self._running: dict[asyncio.Task[S | list[Target]], Attempt] = {}
+        self._not_ready: list[Attempt] = []
+        self._failure: tuple[int, TandaError] = 0, ConnectionLostError("no host has an IP address")
+
+    async def dial(
+        self, hosts: Sequence[Target], previous: Target | None, known: Collection[Target] = ()
+    ) -> S:
+        """Start after `previous`. The `known` targets need no look-up, so they work without DNS."""
+        known = [it for it in known if it != previous]
+        for host in _after(hosts, previous and previous._replace(ip=None)):
+            self._waiting += (Attempt(it) for it in (*known, host) if it.address == host.address)
         try:
-            result.set_result(socket.getaddrinfo(host, port, type=socket.SOCK_STREAM))
-        except (OSError, ValueError) as error:
-            result.set_exception(error)
+            while self._waiting or self._running:
+                for task in await self._advance():
+                    attempt = self._running.pop(task)
+                    try:
+                        result = task.result()
+                    except TandaError as error:
+                        self._on_failure(attempt, error)
+                        continue
+                    if not isinstance(result, list):
+                        return result
+                    targets = reversed(_after(result, previous))
+                    self._waiting.extendleft(Attempt(it) for it in targets if it not in known)
+            raise self._failure[1]
+        finally:
+            for task in self._running:
+                task.cancel()
+                task.add_done_callback(self._on_abandoned)
 
-    thread = threading.Thread(target=look_up, name="tanda-resolver", daemon=True)
-    try:
-        thread.start()
-    except RuntimeError:  # Blocking the loop is better than never reconnecting.
-        look_up()
-        return result.result()
-    try:
-        return await asyncio.wrap_future(result)
-    finally:
-        if result.done():
-            thread.join()
+    async def _advance(self) -> set[asyncio.Task[S | list[Target]]]:
+        """Start the next attempt, and wait until one has ended or another is due."""
+        attempt = self._waiting.popleft() if self._waiting else None
+        if attempt:
+            self._running[asyncio.create_task(self._run(attempt))] = attempt
+        for delay in _CONNECT_DELAY, _HANDSHAKE_DELAY - _CONNECT_DELAY:
+            done, _ = await asyncio.wait(
+                self._running, timeout=delay, return_when=asyncio.FIRST_COMPLETED
+            )
+            if done or (attempt and not attempt.accepted and self._waiting):
+                return done
+        # An election ends long before the attempt on a dead node does.
+        if not self._waiting and not all(it.is_repeat for it in self._running.values()):
+            self._waiting, self._not_ready = deque(self._not_ready), []
+        return set()
+
+    async def _run(self, attempt: Attempt) -> S | list[Target]:
+        target = attempt.target
+        try:
+            async with asyncio.timeout(self._timeout):
+                if target.ip:
+                    return await self._open(attempt)
+                found = await resolve(target.host, target.port)
+                return [target._replace(ip=it) for it in dict.fromkeys(found)]
+        except TandaError as error:
+            error.outcome_unknown = False
+            raise
+        except (OSError, UnicodeError) as error:
+            reason = str(error) or f"no answer within {self._timeout} s"
+            raise ConnectionLostError(f"cannot connect to {target.address}: {reason}") from error
+
+    def _on_failure(self, attempt: Attempt, error: TandaError) -> None:
+        if refused := isinstance(error, ServerError):
+            if not error.retryable:
+                raise error
+            self._not_ready.append(Attempt(attempt.target, is_repeat=True))
+        # The attempt that came furthest has the most useful error.
+        if (progress := 2 if refused else int(attempt.accepted)) >= self._failure[0]:
+            self._failure = progress, error
+
+    def _on_abandoned(self, task: asyncio.Task[S | list[Target]]) -> None:
+        if task.cancelled() or task.exception():
+            return
+        if not isinstance(result := task.result(), list):
+            self._discard(result)
 
 
-async def _connect(address: _Address) -> socket.socket:
-    family, kind, protocol, _, target = address
-    sock = socket.socket(family, kind, protocol)
-    try:
-        sock.setblocking(False)
-        await asyncio.get_running_loop().sock_connect(sock, target)
-    except BaseException:
-        sock.close()
-        raise
-    return sock
+def _after(targets: Sequence[Target], last: Target | None) -> list[Target]:
+    first = targets.index(last) + 1 if last in targets else 0
+    return [*targets[first:], *targets[:first]]

@@ -3,14 +3,15 @@
 import asyncio
 import os
 import socket
-import ssl
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from typing import Protocol, cast
 
-from ._dial import dial
+from ._dial import Attempt, Target
 from ._errors import ConnectionLostError, TandaError
 from ._fork import inherited_error, watch_forks
+from ._options import Settings
+from ._socket import connect
 
 _TICKS_PER_TIMEOUT = 8
 _CLOSE_TIMEOUT = 1
@@ -29,8 +30,11 @@ class Link(asyncio.Protocol):
     _receiver: Receiver
     _socket: socket.socket
 
-    def __init__(self, address: str) -> None:
-        self.address = address
+    def __init__(self, target: Target) -> None:
+        self.target = target
+        self.address = target.address
+        self.paused = False
+        """Whether the broker has announced that it may stop reading."""
         self.error: TandaError | None = None
         self.writable = asyncio.Event()
         self.writable.set()
@@ -39,31 +43,29 @@ class Link(asyncio.Protocol):
         self._output: list[bytes | bytearray] = []
         self._timer: asyncio.TimerHandle | None = None
         self._ticks_since_read = self._ticks_since_write = self._backlog = 0
+        self._wrote_since_read = False
 
     @asynccontextmanager
     async def opening(
-        self, receiver: Receiver, host: str, port: int, tls: ssl.SSLContext | None, timeout: float
+        self, receiver: Receiver, attempt: Attempt, settings: Settings
     ) -> AsyncIterator[None]:
         """Connect, and run the block as the handshake. Any failure closes the socket."""
         self._receiver = receiver
+        assert self.target.ip
         try:
-            async with asyncio.timeout(timeout):
-                self._socket, name = await dial(host, port), host if tls else None
-                watch_forks(self)
-                await self._loop.create_connection(
-                    lambda: self, sock=self._socket, ssl=tls, server_hostname=name
-                )
-                await self._upgrade()
-                yield
+            self._socket = await connect(self.target.ip, settings.tcp_keepalive)
+            attempt.accepted = True
+            watch_forks(self)
+            name = self.target.host if settings.tls else None
+            await self._loop.create_connection(
+                lambda: self, sock=self._socket, ssl=settings.tls, server_hostname=name
+            )
+            await self._upgrade()
+            yield
             if self.error:
                 raise self.error._copy()
-        except BaseException as error:
+        except BaseException:
             self.abort(ConnectionLostError(f"the handshake with {self.address} failed"))
-            if isinstance(error, TandaError):
-                error.outcome_unknown = False
-            elif isinstance(error, OSError | UnicodeError):
-                reason = str(error) or f"no answer within {timeout} s"
-                raise ConnectionLostError(f"cannot connect to {self.address}: {reason}") from error
             raise
 
     def write(self, data: bytes | bytearray) -> None:
@@ -71,10 +73,15 @@ class Link(asyncio.Protocol):
             self._loop.call_soon(self._flush)
         self._output.append(data)
 
-    def keep_alive(self, timeout: float) -> None:
-        """Ask for pings while the connection is idle, and abort after `timeout` of silence."""
+    def keep_alive(self, timeout: float, only_after_writes: bool = False) -> None:
+        """Ask for pings while the connection is idle, and abort after `timeout` of silence.
+
+        `only_after_writes` complements TCP keepalive, which stops while data is unacknowledged.
+        """
         if self.error:
             return
+        if only_after_writes and (self.paused or not self._wrote_since_read):
+            self._ticks_since_read = self._ticks_since_write = 0
         # A shrinking backlog shows that the peer reads, although its pong waits behind an upload.
         backlog = self._transport.get_write_buffer_size()
         if backlog < self._backlog:
@@ -88,7 +95,9 @@ class Link(asyncio.Protocol):
             return
         if max(self._ticks_since_read, self._ticks_since_write) >= 2:
             self._receiver.on_idle()
-        self._timer = self._loop.call_later(timeout / _TICKS_PER_TIMEOUT, self.keep_alive, timeout)
+        self._timer = self._loop.call_later(
+            timeout / _TICKS_PER_TIMEOUT, self.keep_alive, timeout, only_after_writes
+        )
 
     def abort(self, error: TandaError) -> None:
         self._fail(error)
@@ -123,6 +132,7 @@ class Link(asyncio.Protocol):
 
     def data_received(self, data: bytes) -> None:
         self._ticks_since_read = 0
+        self._wrote_since_read = False
         if self.error is None:
             try:
                 self._receive(data)
@@ -151,6 +161,7 @@ class Link(asyncio.Protocol):
         output, self._output = self._output, []
         if output and self.error is None:
             self._ticks_since_write = 0
+            self._wrote_since_read = True
             self._transport.write(b"".join(output))
 
     def _fail(self, error: TandaError) -> None:

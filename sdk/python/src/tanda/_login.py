@@ -1,13 +1,14 @@
 """Logs a client's connections in with tokens, and renews each login while its connection lasts."""
 
 import asyncio
-from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
-from typing import Any
+from collections.abc import Awaitable, Callable
+from typing import Any, TypeVar
 
 from ._errors import ConnectionLostError, ServerError, TandaError
 from ._session import Session
 from ._token import Token, TokenCache, TokenCallback
+
+S = TypeVar("S", bound=Session[Any])
 
 
 class TokenLogin:
@@ -16,15 +17,13 @@ class TokenLogin:
         self._refusal_code = refusal_code
         self._has_logged_in = False
 
-    @asynccontextmanager
-    async def opening(self, session: Session[Any]) -> AsyncIterator[str | None]:
-        """Run the block as the handshake. It receives the token, or None without a callback."""
+    async def open(self, dial: Callable[[str | None], Awaitable[S]]) -> S:
+        """Call `dial` with a token, or with None if the client has no callback."""
         if self._tokens is None:
-            yield None
-            return
+            return await dial(None)
         token = await self._tokens.current()
         try:
-            yield token.text
+            session = await dial(token.text)
         except ServerError as error:
             if error.code != self._refusal_code:
                 raise
@@ -34,9 +33,10 @@ class TokenLogin:
             # Unlike a password, the next token may be accepted, so the client keeps reconnecting.
             raise ConnectionLostError(f"the broker refused the token: {error}") from error
         self._has_logged_in = True
-        session.renewal = asyncio.create_task(
+        session.renewal = session.renewal or asyncio.create_task(
             _renew(session, self._tokens, token), name="tanda-token"
         )
+        return session
 
 
 async def _renew(session: Session[Any], tokens: TokenCache, accepted: Token) -> None:

@@ -12,6 +12,7 @@ from ._token import TokenCallback
 
 PRIORITY_HEADER = "tanda-priority"
 TTL_HEADER = "tanda-ttl-ms"
+_MAX_TCP_KEEPALIVE = 32767  # This is the limit of Linux.
 
 
 class State(enum.StrEnum):
@@ -38,10 +39,13 @@ class Options(TypedDict, total=False):
     """The CAs and the client certificate. For Fila, a context turns TLS on."""
 
     connect_timeout: Duration
-    """The limit for connecting to one address, with the handshake. Default 10."""
+    """The limit for connecting to one IP address, with the handshake. Default 10."""
 
     request_timeout: Duration
-    """The limit for a reply, except a FireMQ confirm, which a paused broker delays. Default 60."""
+    """The limit for a reply, except to a FireMQ publish, a redrive or a move. Default 60."""
+
+    tcp_keepalive: Duration
+    """The idle time after which TCP probes the broker. 0 turns the probes off. Default 30."""
 
     reconnect: bool
     """Whether to restore a lost connection. Default true."""
@@ -77,6 +81,7 @@ class Settings:
     tls: ssl.SSLContext | None = None
     connect_timeout: float = 10
     request_timeout: float = 60
+    tcp_keepalive: float = 30
     reconnect: bool = True
     reconnect_delay: tuple[float, float] = (0.1, 5)
     reconnect_wait: float = 10
@@ -88,6 +93,8 @@ class Settings:
     def __post_init__(self) -> None:
         require_count("max_in_flight", self.max_in_flight)
         require_count("max_receive_size", self.max_receive_size)
+        if not 0 <= self.tcp_keepalive <= _MAX_TCP_KEEPALIVE:
+            raise invalid("tcp_keepalive", self.tcp_keepalive, f"use 0 to {_MAX_TCP_KEEPALIVE} s")
         if self.name and (size := len(self.name.encode())) > 255:
             raise InvalidArgumentError(f"name has {size} bytes; the limit is 255")
 
@@ -96,8 +103,8 @@ class Settings:
         values: dict[str, Any] = dict(options)
         for name in values.keys() & {"connect_timeout", "request_timeout"}:
             values[name] = to_timeout(name, values[name])
-        if "reconnect_wait" in values:
-            values["reconnect_wait"] = to_seconds("reconnect_wait", values["reconnect_wait"])
+        for name in values.keys() & {"reconnect_wait", "tcp_keepalive"}:
+            values[name] = to_seconds(name, values[name])
         if "reconnect_delay" in values:
             if not isinstance(delays := values["reconnect_delay"], Sequence) or len(delays) != 2:
                 raise invalid("reconnect_delay", delays, "pass the first and the longest delay")

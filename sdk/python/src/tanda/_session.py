@@ -51,6 +51,7 @@ class Session(ABC, Generic[T]):
         self._loop = asyncio.get_running_loop()
         self._framer = Framer()
         self._requests: dict[int, asyncio.Future[T]] = {}
+        self._deadlines: dict[int, asyncio.TimerHandle] = {}
 
     def on_data(self, data: bytes) -> None:
         for frame in self._framer.feed(data):
@@ -62,6 +63,9 @@ class Session(ABC, Generic[T]):
             self.renewal.cancel()
         for future in self._requests.values():
             reject(future, error._copy(outcome_unknown=True))
+
+    def discard(self) -> None:
+        self.link.abort(ConnectionLostError("the client uses another connection"))
 
     @abstractmethod
     async def renew_token(self, token: str) -> None:
@@ -76,19 +80,33 @@ class Session(ABC, Generic[T]):
         if self.link.error:
             future.set_exception(self.link.error._copy())
             return future
-        timer = self._loop.call_later(self._settings.request_timeout, self._on_timeout)
-        if not timed:
-            timer.cancel()
+        if timed:
+            self._start_deadline(request_id)
 
         def forget(_: object) -> None:
-            timer.cancel()
+            if timed:
+                self._deadlines.pop(request_id).cancel()
             del self._requests[request_id]
 
         self._requests[request_id] = future
         future.add_done_callback(forget)
         return future
 
+    def _start_deadline(self, request_id: int) -> None:
+        timeout = self._settings.request_timeout
+        self._deadlines[request_id] = self._loop.call_later(timeout, self._on_timeout)
+
+    def _set_paused(self, paused: bool) -> None:
+        """A broker may read no request during a pause, so the deadlines start again after it."""
+        if self.link.paused and not paused:
+            for request_id, timer in self._deadlines.items():
+                timer.cancel()
+                self._start_deadline(request_id)
+        self.link.paused = paused
+
     def _on_timeout(self) -> None:
+        if self.link.paused:
+            return
         # After a missing reply, the two sides may disagree about the state of the connection.
         timeout = self._settings.request_timeout
         self.link.abort(ConnectionLostError(f"{self.link.address} gave no reply in {timeout} s"))

@@ -69,7 +69,7 @@ class AsyncClient:
         return self._router.supervisor.state
 
     async def connect(self) -> Self:
-        """Connect to the first address that accepts the client. Each address gets one attempt."""
+        """Connect to the first node that serves. The call fails once every address has failed."""
         try:
             await self._router.supervisor.start()
         except asyncio.CancelledError:

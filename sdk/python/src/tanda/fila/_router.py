@@ -6,6 +6,7 @@ from contextlib import suppress
 from time import monotonic
 from urllib.parse import urlsplit
 
+from .._dial import Target
 from .._errors import (
     ClosedError,
     ConnectionLostError,
@@ -13,10 +14,9 @@ from .._errors import (
     ServerError,
     TandaError,
 )
-from .._link import Link
-from .._login import TokenLogin
 from .._options import Settings
 from .._supervisor import Supervisor, cancel_all
+from ._pool import Pool
 from ._session import FilaSession
 from ._wire import FAILOVER, ErrorCode, Op, Reader
 
@@ -27,11 +27,11 @@ _REDIAL_DELAY = 1
 _FIRST_RETRY_DELAY, _LONGEST_RETRY_DELAY = 0.025, 0.5
 
 
-def split_address(address: str) -> tuple[str, int]:
+def _parse_address(address: str) -> Target:
     with suppress(ValueError):
         url = urlsplit(f"//{address}")
         if url.hostname and url.netloc == address and "@" not in address:
-            return url.hostname, url.port or _DEFAULT_PORT
+            return Target(address, url.hostname, url.port or _DEFAULT_PORT)
     shown = address.rpartition("@")[2]
     raise InvalidArgumentError(f"the address {shown!r} is not HOST or HOST:PORT")
 
@@ -72,7 +72,7 @@ def is_transient(error: TandaError) -> bool:
 
 
 class Router:
-    """Holds at most one connection to each node.
+    """Chooses among the connections to the nodes.
 
     The supervisor keeps one of them up. The others are opened when a hint, a redirect or a node
     that is not ready calls for them.
@@ -83,20 +83,14 @@ class Router:
     ) -> None:
         if not seeds:
             raise InvalidArgumentError("the list of addresses is empty")
-        for address in seeds:
-            split_address(address)
-        if api_key is not None and settings.token:
-            raise InvalidArgumentError("the credentials are ambiguous; pass api_key or token")
+        self._hosts = {address: _parse_address(address) for address in seeds}
+        self._pool = Pool(api_key, keepalive, settings)
         self.settings = settings
-        self.supervisor = Supervisor(self._dial_any, settings)
-        self._api_key = api_key
-        self._login = TokenLogin(settings.token, ErrorCode.UNAUTHORIZED)
-        self._keepalive = keepalive
-        self._addresses = list(seeds)
-        self._cursor = 0
-        """The index of the address for requests whose leader is unknown."""
+        self.supervisor = Supervisor(self._reconnect, settings)
+        self._default = seeds[0]
+        """The address for requests whose leader is unknown."""
         self._leaders: dict[str, str] = {}
-        self._sessions: dict[str, FilaSession] = {}
+        self._failover: asyncio.Task[None] | None = None
         self._dials: dict[str, asyncio.Task[FilaSession | TandaError]] = {}
         self._dialled_at: dict[str, float] = {}
 
@@ -130,13 +124,13 @@ class Router:
     async def any(self, deadline: float) -> FilaSession:
         """Return a connection for a request that every node takes."""
         supervised = await self.supervisor.wait(deadline)
-        return self._live(self._addresses[self._cursor]) or supervised
+        return self._pool.live(self._default) or supervised
 
     def shortcut(self, queue: str) -> FilaSession | None:
         """Return an open connection to the queue's leader, or prepare one for later requests."""
         if (address := self._leaders.get(queue)) is None:
             return None
-        if (session := self._live(address)) is None:
+        if (session := self._pool.live(address)) is None:
             self._prepare(address)
         return session
 
@@ -151,14 +145,13 @@ class Router:
 
     def learn(self, queue: str | None, address: str) -> bool:
         """Remember a leader, unless its address is invalid or there are too many nodes."""
-        if address not in self._addresses:
+        if address not in self._hosts:
+            if len(self._hosts) >= _MAX_NODES:
+                return False
             try:
-                split_address(address)
+                self._hosts[address] = _parse_address(address)
             except InvalidArgumentError:
                 return False
-            if len(self._addresses) >= _MAX_NODES:
-                return False
-            self._addresses.append(address)
         if queue is not None:
             if len(self._leaders) >= _MAX_ROUTES:
                 del self._leaders[next(iter(self._leaders))]
@@ -175,56 +168,44 @@ class Router:
             return
         leader = error.metadata.get("leader_addr", "")
         if error.code == ErrorCode.NOT_LEADER and self.learn(queue, leader):
-            if queue is not None:
-                return
-            self._cursor = self._addresses.index(leader)
-        elif self._live(self._addresses[self._cursor]) in (session, None):
-            self._cursor = (self._cursor + 1) % len(self._addresses)
-        self._prepare(self._addresses[self._cursor])
+            if queue is None:
+                self._default = leader
+                self._prepare(leader)
+        elif self._pool.live(self._default) in (session, None):
+            is_idle = self._failover is None or self._failover.done()
+            if is_idle and not self.supervisor.error:
+                self._failover = asyncio.create_task(self._fail_over(session))
 
     async def close(self) -> None:
         error = ClosedError("the client is closed")
         try:
             await self.supervisor.stop()
-            await cancel_all(self._dials.values())
-            live = [it for it in self._sessions.values() if not it.link.error]
-            for session in live:
-                session.send(Op.DISCONNECT, session.next_id())
-            await asyncio.gather(*(session.link.close(error) for session in live))
+            await cancel_all([self._failover, *self._dials.values()])
+            await self._pool.close(error)
         finally:
-            for session in self._sessions.values():
-                session.link.abort(error)
-
-    def _live(self, address: str) -> FilaSession | None:
-        session = self._sessions.get(address)
-        return session if session and not session.link.error else None
+            self._pool.abort(error)
 
     def _prepare(self, address: str) -> None:
         due = monotonic() > self._dialled_at.get(address, -_REDIAL_DELAY) + _REDIAL_DELAY
-        if due and not self._live(address) and not self.supervisor.error:
+        if due and not self._pool.live(address) and not self.supervisor.error:
             self._start_dial(address)
 
-    async def _dial_any(self) -> FilaSession:
-        addresses = self._addresses[self._cursor :] + self._addresses[: self._cursor]
-        if live := next(filter(None, map(self._live, addresses)), None):
-            return live
-        # The node that was just lost comes last, because it may take the whole timeout to fail.
-        lost = self.supervisor.session
-        addresses.sort(key=lambda it: lost is not None and it == lost.link.address)
-        for address in addresses:
-            try:
-                session = await self._connect(address)
-            except TandaError as error:
-                failure = error
-                if isinstance(error, ServerError) and not error.retryable:
-                    break
-            else:
-                self._cursor = self._addresses.index(address)
-                return session
-        raise failure
+    async def _reconnect(self) -> FilaSession:
+        return self._pool.live(self._default) or await self._dial_any(self.supervisor.session)
+
+    async def _fail_over(self, failed: FilaSession) -> None:
+        with suppress(TandaError):
+            await self._dial_any(failed)
+        await asyncio.sleep(_LONGEST_RETRY_DELAY)  # Many refused requests share one round.
+
+    async def _dial_any(self, previous: FilaSession | None) -> FilaSession:
+        hosts = list(self._hosts.values())
+        session = await self._pool.connect_any(hosts, previous.link.target if previous else None)
+        self._default = session.link.address
+        return session
 
     async def _connect(self, address: str) -> FilaSession:
-        if session := self._live(address):
+        if session := self._pool.live(address):
             return session
         if self.supervisor.error:
             raise self.supervisor.error._copy()
@@ -243,17 +224,7 @@ class Router:
         return dial
 
     async def _dial(self, address: str) -> FilaSession | TandaError:
-        link, settings = Link(address), self.settings
-        session = FilaSession(link, settings)
-        host, port = split_address(address)
         try:
-            async with (
-                self._login.opening(session) as token,
-                link.opening(session, host, port, settings.tls, settings.connect_timeout),
-            ):
-                await session.handshake(token or self._api_key)
+            return await self._pool.connect(self._hosts[address])
         except TandaError as error:
             return error
-        link.keep_alive(self._keepalive)
-        self._sessions[address] = session
-        return session

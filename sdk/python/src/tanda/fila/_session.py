@@ -15,6 +15,8 @@ _CREDIT_FLOW_CONTROL = 1
 _DEFAULT_MAX_FRAME = 16 << 20
 _MAX_REQUEST_ID = 2**31 - 1
 _MAX_PARTIAL_BODIES = 1024
+# The dialer limits the handshake. The time of the others grows with the size of the queue.
+_UNTIMED = Op.HANDSHAKE, Op.MOVE_QUEUE_LEADER, Op.REDRIVE
 
 
 class Sink(Protocol):
@@ -29,6 +31,7 @@ class FilaSession(Session[tuple[int, bytes]]):
         super().__init__(link, settings)
         self.max_frame = HANDSHAKE_FRAME_SIZE
         self.sinks: dict[int, Sink] = {}
+        self._node_id = 0
         self._last_id = 0
         self._renewal_id: int | None = None
         self._partial: dict[int, tuple[int, bytearray]] = {}
@@ -38,7 +41,7 @@ class FilaSession(Session[tuple[int, bytes]]):
         key = wire.optional(wire.string, api_key)
         body = wire.u16(_VERSION) + key + wire.u32(_CREDIT_FLOW_CONTROL)
         reply = await self.request(Op.HANDSHAKE, body, 0)
-        version, _node_id, max_frame, _capabilities = (
+        version, self._node_id, max_frame, _capabilities = (
             reply.u16(),
             reply.u64(),
             reply.u32(),
@@ -55,6 +58,11 @@ class FilaSession(Session[tuple[int, bytes]]):
         if name := self._settings.name:
             self.send(Op.PING, self.next_id(), wire.string("tanda:name") + wire.string(name))
 
+    async def check_ready(self) -> None:
+        """Without authentication, even a node that cannot serve completes the handshake."""
+        if self._node_id:
+            await self.request(Op.PING, wire.string("tanda:ready"))
+
     async def renew_token(self, token: str) -> None:
         self._renewal_id = self.next_id()
         body = wire.string("tanda:token") + wire.string(token)
@@ -69,7 +77,7 @@ class FilaSession(Session[tuple[int, bytes]]):
     async def request(self, op: Op, body: bytes = b"", request_id: int | None = None) -> Reader:
         if request_id is None:
             request_id = self.next_id()
-        reply = self._expect(request_id)
+        reply = self._expect(request_id, timed=op not in _UNTIMED)
         self.send(op, request_id, body)
         reply_op, data = await reply
         if reply_op != op.reply:

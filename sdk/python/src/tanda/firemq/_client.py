@@ -19,21 +19,21 @@ from .._errors import (
     TandaError,
 )
 from .._fork import keep_inherited
-from .._link import Link
-from .._login import TokenLogin
 from .._options import Options, Settings, State
 from .._supervisor import Supervisor
 from .._window import submit_all
-from ._endpoint import Endpoint, parse_url
+from ._connector import Connector
+from ._endpoint import parse_hosts
 from ._message import Delivery, Message
 from ._publisher import Publisher
+from ._recovery import Recovery
 from ._session import FireSession
 from ._subscription import AsyncSubscription
-from ._topology import Topology, blocks_restore
+from ._topology import Topology
 from ._wire import Header, Op
 
 DEFAULT_URL = "fire://127.0.0.1"
-_ACCESS_REFUSED, _NOT_FOUND = 403, 404
+_NOT_FOUND = 404
 
 Arguments = Mapping[str, Any] | None
 
@@ -55,6 +55,7 @@ class AsyncClient:
     Args:
         url: `fire://USER:PASSWORD@HOST:PORT/VHOST`, or `ws://...:PORT/fire?vhost=VHOST`;
             `fires` and `wss` add TLS. The user and the password default to `guest`.
+            For a cluster, list each `HOST:PORT`, with commas between them.
         heartbeat: The heartbeat interval to propose, in seconds.
         external_auth: Whether to log in with the client certificate, not with a password.
         options: See `tanda.Options`.
@@ -68,13 +69,14 @@ class AsyncClient:
         external_auth: bool = False,
         **options: Unpack[Options],
     ) -> None:
-        self._endpoint = parse_url(url)
+        self._endpoints = parse_hosts(url)
+        endpoint = self._endpoints[0]
         settings = Settings.of(options)
-        if settings.tls and not self._endpoint.secure:
+        if settings.tls and not endpoint.secure:
             raise InvalidArgumentError("tls is set, but the URL's scheme is not fires or wss")
-        if self._endpoint.secure and not settings.tls:
+        if endpoint.secure and not settings.tls:
             settings = replace(settings, tls=ssl.create_default_context())
-        if settings.token and (external_auth or self._endpoint.password != "guest"):
+        if settings.token and (external_auth or endpoint.password != "guest"):
             raise InvalidArgumentError(
                 "the credentials are ambiguous; pass token without a password or external_auth"
             )
@@ -85,7 +87,9 @@ class AsyncClient:
         self._create_parts()
 
     def _create_parts(self) -> None:
-        self._login = TokenLogin(self._settings.token, _ACCESS_REFUSED)
+        self._connector = Connector(
+            self._endpoints, self._heartbeat, self._external_auth, self._settings
+        )
         self._supervisor = Supervisor(self._dial, self._settings, self._on_closed)
         self._supervisor.replace = self._replace_parts
         self._topology = Topology()
@@ -102,7 +106,7 @@ class AsyncClient:
         return self._supervisor.state
 
     async def connect(self) -> Self:
-        """Connect, with one attempt."""
+        """Connect to the first node that serves. The call fails once every address has failed."""
         await self._supervisor.start()
         return self
 
@@ -315,21 +319,12 @@ class AsyncClient:
         return {"exchange": source, "key": key, "args": dict(arguments or {}), **target}
 
     async def _dial(self) -> FireSession:
-        endpoint, settings = self._endpoint, self._settings
-        link = _create_link(endpoint, settings)
-        session = FireSession(link, settings, self._publisher)
-        timeout = settings.connect_timeout
-        async with (
-            self._login.opening(session) as token,
-            link.opening(session, endpoint.host, endpoint.port, settings.tls, timeout),
-        ):
-            if token:
-                endpoint = replace(endpoint, user="", password=token)
-            heartbeat = await session.hello(endpoint, self._heartbeat, self._external_auth)
-        if heartbeat:
-            link.keep_alive(2 * heartbeat)
+        session = await self._connector.connect()
+        session.confirms = self._publisher
+        link = session.link
         try:
-            await self._restore(session)
+            if lost := self._supervisor.session:
+                await Recovery(self._topology, session, lost).run(list(self._subscriptions))
             if link.error:
                 raise link.error._copy()
         except BaseException:
@@ -337,19 +332,6 @@ class AsyncClient:
             raise
         self._publisher.resume(session)
         return session
-
-    async def _restore(self, session: FireSession) -> None:
-        failures = await self._topology.restore(session)
-        for subscription in list(self._subscriptions):
-            if failure := failures.get(subscription.queue):
-                subscription._end(failure)
-            elif not subscription._ended:
-                try:
-                    await subscription._open(session, self._topology.current(subscription.queue))
-                except ServerError as error:
-                    if blocks_restore(error):
-                        raise
-                    subscription._end(error)
 
     def _on_unsubscribed(self, subscription: AsyncSubscription) -> None:
         self._subscriptions = [it for it in self._subscriptions if it is not subscription]
@@ -363,14 +345,6 @@ class AsyncClient:
         for subscription in self._subscriptions:
             subscription._end(error)
         self._publisher.fail_all(error)
-
-
-def _create_link(endpoint: Endpoint, settings: Settings) -> Link:
-    if endpoint.websocket_path is None:
-        return Link(endpoint.address)
-    from ._websocket import WebSocketLink  # Only WebSocket users pay for importing websockets.
-
-    return WebSocketLink(endpoint, settings.max_receive_size)
 
 
 def _queue(reply: Header) -> Queue:

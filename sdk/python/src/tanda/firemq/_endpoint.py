@@ -1,5 +1,6 @@
 """FireMQ URLs."""
 
+import re
 from dataclasses import dataclass, field
 from urllib.parse import parse_qs, unquote, urlsplit
 
@@ -23,6 +24,15 @@ class Endpoint:
         return f"[{self.host}]:{self.port}" if ":" in self.host else f"{self.host}:{self.port}"
 
 
+def parse_hosts(text: str) -> list[Endpoint]:
+    """Return an endpoint for each of a URL's comma-separated hosts."""
+    if re.search(r",\s*\w+://", text):
+        raise InvalidArgumentError("the URL contains another URL; use SCHEME://HOST1,HOST2")
+    if match := re.fullmatch(r"([^/]*//(?:[^/?#]*@)?)([^/?#]*)(.*)", text, re.DOTALL):
+        return [parse_url(match[1] + host.strip() + match[3]) for host in match[2].split(",")]
+    return [parse_url(text)]
+
+
 def parse_url(text: str) -> Endpoint:
     try:
         url = urlsplit(text)
@@ -34,8 +44,8 @@ def parse_url(text: str) -> Endpoint:
     if not valid or not url.hostname:
         # The message omits the URL, because a malformed one may have its password anywhere.
         raise InvalidArgumentError(
-            "the URL is not SCHEME://[USER:PASSWORD@]HOST[:PORT][/PATH] with the scheme fire, "
-            "fires, ws or wss; percent-encode special characters"
+            "the URL is not SCHEME://[USER:PASSWORD@]HOST[:PORT][,...][/PATH] with the scheme "
+            "fire, fires, ws or wss; percent-encode special characters"
         )
     if url.scheme.startswith("ws"):
         path = url.path if url.path.strip("/") else "/fire"

@@ -40,7 +40,7 @@ class Confirms(Protocol):
 
 
 class FireSession(Session[tuple[Header, bytes]]):
-    def __init__(self, link: Link, settings: Settings, confirms: Confirms) -> None:
+    def __init__(self, link: Link, settings: Settings) -> None:
         super().__init__(link, settings)
         self.max_frame = 0
         """The broker's frame limit; 0 before `welcome`."""
@@ -49,14 +49,16 @@ class FireSession(Session[tuple[Header, bytes]]):
         self.sinks: dict[int, Sink] = {}
         self.unsettled: dict[int, Sink | None] = {}
         self.log = Log()
-        self._confirms = confirms
+        self.confirms: Confirms | None = None
+        """Only the session that wins its round of attempts gets the client's publisher."""
+        self.heartbeat = 0
         self._ids = itertools.count(1)
         self._thread = threading.get_ident()
 
-    async def hello(self, endpoint: Endpoint, heartbeat: int, external: bool) -> int:
-        """Log in, and return the negotiated heartbeat interval."""
+    async def hello(self, endpoint: Endpoint, heartbeat: int, external: bool) -> None:
+        """Log in, and negotiate the heartbeat interval."""
         plain = {"mech": "plain", "user": endpoint.user, "pass": endpoint.password}
-        reply = self._expect(_HELLO)
+        reply = self._expect(_HELLO, timed=False)  # The dialer limits the handshake.
         if endpoint.websocket_path is None:
             self.link.write(b"FMQ1")
         client = {"name": "tanda-client", "version": __version__, "lang": "python"}
@@ -74,13 +76,10 @@ class FireSession(Session[tuple[Header, bytes]]):
         if welcome.get("ver") != 1:
             raise ProtocolError(f"the broker speaks version {welcome.get('ver')}, not 1")
         offered: int = welcome.get("heartbeat", 0)
-        return min(offered, heartbeat) or offered or heartbeat
+        self.heartbeat = min(offered, heartbeat) or offered or heartbeat
 
     async def renew_token(self, token: str) -> None:
-        request_id = next(self._ids)
-        self.send(Op.HELLO, {"rid": request_id, "auth": {"mech": "plain", "pass": token}})
-        # A broker that has paused this publisher replies only after the pause.
-        await self._expect(request_id, timed=False)
+        await self.request(Op.HELLO, {"auth": {"mech": "plain", "pass": token}})
 
     async def request(self, op: Op, header: Header) -> tuple[Header, bytes]:
         request_id = next(self._ids)
@@ -113,7 +112,8 @@ class FireSession(Session[tuple[Header, bytes]]):
     def on_lost(self, error: TandaError) -> None:
         super().on_lost(error)
         self.flowing.set()
-        self._confirms.on_lost(error)
+        if self.confirms:
+            self.confirms.on_lost(error)
         for sink in self.sinks.values():
             sink._on_lost()
 
@@ -130,10 +130,10 @@ class FireSession(Session[tuple[Header, bytes]]):
         match op:
             case Op.DELIVER:
                 self._on_deliver(header, payload)
-            case Op.CONFIRM:
-                self._confirms.on_confirm(header)
-            case Op.RETURN:
-                self._confirms.on_return(header)
+            case Op.CONFIRM if self.confirms:
+                self.confirms.on_confirm(header)
+            case Op.RETURN if self.confirms:
+                self.confirms.on_return(header)
             case Op.ERROR:
                 self._on_error(header)
             case Op.WELCOME:
@@ -143,7 +143,8 @@ class FireSession(Session[tuple[Header, bytes]]):
             case Op.PING if self.link.writable.is_set():  # Pongs must not fill a blocked buffer.
                 self.send(Op.PONG, {})
             case Op.FLOW:
-                self.flowing.clear() if header.get("pause") else self.flowing.set()
+                self._set_paused(bool(header.get("pause")))
+                self.flowing.clear() if self.link.paused else self.flowing.set()
             case Op.CANCELLED if sink := self.sinks.pop(header.get("sub", 0), None):
                 sink._on_cancelled(wire.server_error(header))
             case Op.CLOSE if _CLOSE in self._requests:

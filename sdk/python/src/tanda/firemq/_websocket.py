@@ -9,6 +9,7 @@ from websockets.protocol import State
 from websockets.typing import Subprotocol
 from websockets.uri import WebSocketURI
 
+from .._dial import Target
 from .._errors import ConnectionLostError, ProtocolError, TandaError
 from .._link import Link
 from ._endpoint import Endpoint
@@ -21,11 +22,11 @@ _silent.disabled = True
 class WebSocketLink(Link):
     """Translates between length-prefixed frames, one for each `write`, and messages."""
 
-    def __init__(self, endpoint: Endpoint, max_size: int) -> None:
-        super().__init__(endpoint.address)
+    def __init__(self, target: Target, endpoint: Endpoint, max_size: int) -> None:
+        super().__init__(target)
         path = endpoint.websocket_path or ""
         self._protocol = ClientProtocol(
-            WebSocketURI(endpoint.secure, endpoint.host, endpoint.port, path, ""),
+            WebSocketURI(endpoint.secure, target.host, target.port, path, ""),
             subprotocols=[Subprotocol("firemq.v1")],
             max_size=max_size,
             logger=_silent,

@@ -1,0 +1,108 @@
+"""Restores a client's declarations and subscriptions on a new connection."""
+
+import asyncio
+from time import monotonic
+
+from .._errors import ServerError
+from ._session import FireSession
+from ._subscription import AsyncSubscription
+from ._topology import Topology
+from ._wire import Header, Op
+
+_NOT_FOUND, _RESOURCE_LOCKED = 404, 405
+_RETRY_DELAY = 0.5
+_DEAD_PEER_TIMEOUT = 90
+_RELEASE_MARGIN = 15  # A cluster keeps the locks of a lost node for a grace period.
+
+
+class Recovery:
+    """Retries locked queues for as long as the broker may need to notice the lost connection."""
+
+    def __init__(self, topology: Topology, session: FireSession, lost: FireSession) -> None:
+        self._topology = topology
+        self._session = session
+        # The broker does not expect heartbeats from a publisher that it has blocked.
+        floor = _DEAD_PEER_TIMEOUT if lost.link.paused or not lost.heartbeat else 0
+        self._lock_wait = max(2 * lost.heartbeat, floor) + _RELEASE_MARGIN
+        self._deadline = monotonic() + self._lock_wait
+        self._retried: set[str] = set()
+        """The queues of the current pass. It is empty in the first pass, which covers all."""
+        self._locked: set[str] = set()
+        self._missed: set[str] = set()
+        """The queues that have had their one retry after a 404."""
+        self._failures: dict[str, ServerError] = {}
+
+    async def run(self, subscriptions: list[AsyncSubscription]) -> None:
+        while True:
+            await self._declare_all()
+            for subscription in subscriptions:
+                await self._subscribe(subscription)
+            if not self._locked:
+                return
+            if not self._retried:
+                self._session.log.warning(
+                    "waiting for a locked or missing queue: %s", min(self._locked)
+                )
+            self._retried, self._locked = self._locked, set()
+            await asyncio.sleep(_RETRY_DELAY)
+
+    async def _declare_all(self) -> None:
+        topology = self._topology
+        for header in list(topology.exchanges.values()):
+            await self._declare(Op.DECLARE_EXCHANGE, header, None)
+        for name, header in list(topology.queues.items()):
+            reply = await self._declare(Op.DECLARE_QUEUE, header, name)
+            if reply and not header["name"]:
+                topology.renamed[name] = reply.get("name", name)
+        # The end of an old exclusive queue may just have deleted an auto-delete exchange.
+        for header in [it for it in topology.exchanges.values() if it["auto_delete"]]:
+            await self._declare(Op.DECLARE_EXCHANGE, header, None)
+        for header in list(topology.bindings):
+            await self._declare(Op.BIND, topology.resolved(header), header.get("queue"))
+
+    async def _declare(self, op: Op, header: Header, queue: str | None) -> Header | None:
+        try:
+            if queue is None or self._is_due(queue):
+                return (await self._session.request(op, header))[0]
+        except ServerError as error:
+            if failure := self._on_refusal(error, queue):
+                self._session.log.warning(
+                    "cannot repeat %s after a reconnect: %s", op.name, failure
+                )
+                if queue is not None:
+                    self._failures.setdefault(queue, failure)
+        return None
+
+    async def _subscribe(self, subscription: AsyncSubscription) -> None:
+        queue = subscription.queue
+        if subscription._ended or subscription._session or not self._is_due(queue):
+            return
+        try:
+            if not (failure := self._failures.get(queue)):
+                await subscription._open(self._session, self._topology.current(queue))
+        except ServerError as error:
+            failure = self._on_refusal(error, queue)
+        if failure:
+            subscription._end(failure)
+
+    def _is_due(self, queue: str) -> bool:
+        return queue not in self._locked and (not self._retried or queue in self._retried)
+
+    def _on_refusal(self, error: ServerError, queue: str | None) -> ServerError | None:
+        """Return the error if it is final, and raise it if the node cannot serve."""
+        if queue is not None and monotonic() < self._deadline:
+            # The end of the old connection can auto-delete what this pass has just declared.
+            if vanished := error.code == _NOT_FOUND and queue not in self._missed:
+                self._missed.add(queue)
+            if vanished or error.code == _RESOURCE_LOCKED:
+                self._locked.add(queue)
+                return None
+        if error.code != _RESOURCE_LOCKED:
+            if error.retryable:
+                raise error
+            return error
+        text = (
+            f"{error}; it was still locked {self._lock_wait} s after the reconnect, "
+            "so another client holds it: stop that client, or use another queue"
+        )
+        return ServerError(text, error.code, retryable=True)
