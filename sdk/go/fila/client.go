@@ -33,6 +33,12 @@ type Options struct {
 	TLS *tls.Config
 	// DialTimeout limits each attempt to connect to a node. The default is 10 s.
 	DialTimeout time.Duration
+	// RequestTimeout ends a connection whose broker has not answered a request in this time. It does
+	// not apply to a redrive or a move. The default is 60 s.
+	RequestTimeout time.Duration
+	// TCPKeepAlive is the idle time after which TCP probes the broker. The default is 30 s, and a
+	// negative value turns the probes off.
+	TCPKeepAlive time.Duration
 	// KeepAlive is how long a node may be silent, despite pings, before the client leaves it. The
 	// default is 5 s in a cluster, and otherwise 30 s.
 	KeepAlive time.Duration
@@ -60,7 +66,7 @@ type Client struct {
 	leases        leaseTable
 }
 
-// Dial connects to the first address that accepts it. addrs is a "host:port", or a comma-separated
+// Dial connects to the first node that serves. addrs is a "host:port", or a comma-separated
 // list of a cluster's nodes. ctx limits only this call, and opts may be nil.
 func Dial(ctx context.Context, addrs string, opts *Options) (*Client, error) {
 	opts = cmp.Or(opts, &Options{})

@@ -390,3 +390,13 @@ func TestSecretsAreRedacted(t *testing.T) {
 		t.Fatal(text.String())
 	}
 }
+
+func TestUnansweredRequestEndsTheConnection(t *testing.T) {
+	testenv.CheckGoroutines(t)
+	addr := peer(t, func(filawire.Frame, replier) bool { return true })
+	client := connect(t, addr, &Options{RequestTimeout: 20 * time.Millisecond})
+	_, err := client.Producer().Enqueue(t.Context(), Message{Queue: "q"})
+	if !errors.Is(err, tanda.ErrOutcomeUnknown) || !strings.Contains(err.Error(), "no reply") {
+		t.Fatalf("the request gave %v", err)
+	}
+}

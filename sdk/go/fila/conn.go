@@ -8,6 +8,7 @@ import (
 	"io"
 	"time"
 
+	"tanda.invalid/tanda"
 	"tanda.invalid/tanda/internal/filawire"
 	"tanda.invalid/tanda/internal/link"
 )
@@ -22,7 +23,8 @@ const (
 // conn moves the frames of a mux over a socket.
 type conn struct {
 	*mux
-	addr      string
+	target    link.Target
+	inCluster bool
 	socket    *link.Socket
 	keepAlive time.Duration
 	leave     chan struct{} // Asks the writer to say goodbye.
@@ -45,7 +47,11 @@ type handshakeReply struct {
 // property is the body of a ping that changes its connection.
 type property struct{ Key, Value string }
 
-func dial(ctx context.Context, addr, token string, opts *Options) (*conn, error) {
+// readyPing is the body of a ping that a node refuses while it cannot serve. Without
+// authentication, such a node still completes the handshake.
+const readyPing = "\x00\x0btanda:ready"
+
+func dial(ctx context.Context, a *link.Attempt, token string, opts *Options) (*conn, error) {
 	hello, err := filawire.Append(nil, handshake{protocolVersion, cmp.Or(token, string(opts.APIKey)), capabilityCredit})
 	if err != nil {
 		return nil, link.Invalid(err)
@@ -54,11 +60,9 @@ func dial(ctx context.Context, addr, token string, opts *Options) (*conn, error)
 	if err != nil {
 		return nil, link.Invalid(err)
 	}
-	ctx, cancel := context.WithTimeout(ctx, link.Default(opts.DialTimeout, 10*time.Second))
-	defer cancel()
-	c := &conn{addr: addr, leave: make(chan struct{}, 1), done: make(chan struct{})}
+	c := &conn{target: a.Target, leave: make(chan struct{}, 1), done: make(chan struct{})}
 	var reply handshakeReply
-	err = link.Dial(ctx, addr, opts.TLS, func(s *link.Socket) error {
+	err = a.Handshake(ctx, opts.TCPKeepAlive, opts.TLS, func(s *link.Socket) error {
 		c.socket = s
 		if err := greet(s, hello, &reply); err != nil {
 			return err
@@ -77,7 +81,7 @@ func dial(ctx context.Context, addr, token string, opts *Options) (*conn, error)
 		return nil, err
 	}
 	c.keepAlive = link.Default(opts.KeepAlive, 30*time.Second)
-	if reply.NodeID != 0 {
+	if c.inCluster = reply.NodeID != 0; c.inCluster {
 		c.keepAlive = link.Default(opts.KeepAlive, 5*time.Second)
 	}
 	c.socket.SetTimeout(c.keepAlive)
@@ -109,6 +113,27 @@ func greet(socket io.ReadWriter, hello []byte, reply *handshakeReply) error {
 		return fmt.Errorf("the broker's frame limit of %d bytes is too small", reply.MaxFrame)
 	}
 	return nil
+}
+
+// checkReady fails unless the node serves. The connection's reader and writer must be running.
+func (c *conn) checkReady(ctx context.Context) error {
+	if !c.inCluster {
+		return nil
+	}
+	pong := c.ping([]byte(readyPing))
+	if err := link.Await(ctx, pong.done); err != nil {
+		return link.Disconnected(fmt.Errorf("%s: %w", c.target.Addr, err))
+	}
+	return cmp.Or(link.Disconnected(pong.err), c.checkOpen())
+}
+
+func (c *conn) checkOpen() error {
+	select {
+	case <-c.done:
+		return fmt.Errorf("%w: %s closed the connection", tanda.ErrDisconnected, c.target.Addr)
+	default:
+		return nil
+	}
 }
 
 // RenewToken replaces the token of the login. After a refusal, the previous token still applies.

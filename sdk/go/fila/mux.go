@@ -46,6 +46,7 @@ type batch struct {
 	frame    filawire.Frame
 	number   uint64
 	items    int
+	ticks    int // The time without a reply; see [link.WatchRequests].
 	requests []*request
 	hints    []routeHint
 	err      error
@@ -165,6 +166,20 @@ func (m *mux) flush(buf []byte) []byte {
 	m.unsent, m.control = nil, m.control[:0]
 	clear(m.open)
 	return buf
+}
+
+// age implements the callback of [link.WatchRequests].
+func (m *mux) age() (oldest int) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, b := range m.sent {
+		// The time of these two requests grows with the size of the queue.
+		if op := b.frame.Op; op != filawire.MoveQueueLeader && op != filawire.Redrive {
+			b.ticks++
+			oldest = max(oldest, b.ticks)
+		}
+	}
+	return oldest
 }
 
 // receive handles a frame, and returns the batch that it answers, if any. An error ends the

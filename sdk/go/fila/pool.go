@@ -1,6 +1,7 @@
 package fila
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -36,13 +37,14 @@ type pool struct {
 	changed link.Cond
 	addrs   []string // The seeds, then the addresses from redirects.
 	nodes   map[string]*node
+	open    map[link.Target]*conn
 	home    *conn             // Takes the requests without a known leader. Nil while reconnecting.
 	lost    error             // Why home is nil.
 	leaders map[string]string // The address for each queue.
 }
 
 type node struct {
-	conn    *conn
+	conn    *conn // The latest choice among the IP addresses of a name.
 	dialing bool
 	failed  time.Time // When an attempt to connect last failed.
 }
@@ -59,6 +61,7 @@ func newPool(opts Options) *pool {
 		opts:        opts,
 		rotate:      make(chan struct{}, 1),
 		nodes:       map[string]*node{},
+		open:        map[link.Target]*conn{},
 		leaders:     map[string]string{},
 	}
 	p.login = link.NewTokenLogin[*conn](opts.Token, Unauthorized, p.Log)
@@ -76,7 +79,7 @@ func (p *pool) start(ctx context.Context, addrs string, l listener) error {
 				tanda.ErrInvalid, maxNodes)
 		}
 	}
-	home, err := p.moveHome(ctx, nil)
+	home, err := p.moveHome(ctx, link.Target{})
 	if err != nil {
 		p.close(ctx)
 		return err
@@ -97,7 +100,7 @@ func (p *pool) node(addr string) *node {
 // supervise replaces the default connection until the client ends.
 func (p *pool) supervise(home *conn) {
 	move := func() error {
-		c, err := p.moveHome(p.closing, home)
+		c, err := p.moveHome(p.closing, home.target)
 		if err == nil {
 			home = c
 		}
@@ -130,64 +133,64 @@ func (p *pool) awaitLoss() error {
 	return p.lost
 }
 
-// moveHome tries each address once, beginning after that of previous.
-func (p *pool) moveHome(ctx context.Context, previous *conn) (c *conn, err error) {
+// moveHome finds a node that serves, beginning after previous.
+func (p *pool) moveHome(ctx context.Context, previous link.Target) (*conn, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	first := 0
-	if previous != nil {
-		first = slices.Index(p.addrs, previous.addr) + 1
+	c, err := p.connect(ctx, connector{addrs: slices.Clone(p.addrs), previous: previous, probe: true})
+	if err == nil {
+		p.home = c
+		p.changed.Broadcast()
 	}
-	for _, addr := range slices.Concat(p.addrs[first:], p.addrs[:first]) {
-		if c, err = p.connect(ctx, addr); err == nil {
-			p.home = c
-			p.changed.Broadcast()
-			return c, nil
-		}
-		if isFatal(err) {
-			break
-		}
-	}
-	return nil, err
+	return c, err
 }
 
-// connect returns the connection to a known node. It unlocks mu while it dials.
-func (p *pool) connect(ctx context.Context, addr string) (*conn, error) {
-	n := p.nodes[addr]
-	for n.dialing {
-		if err := p.changed.Wait(ctx, &p.mu); err != nil {
-			return nil, link.Disconnected(err)
-		}
-	}
-	if n.conn != nil {
-		return n.conn, nil
-	}
-	n.dialing = true
+// connect adds the connection that r chooses to the pool. It unlocks mu while it dials.
+func (p *pool) connect(ctx context.Context, r connector) (*conn, error) {
+	r.opts, r.open, r.start = &p.opts, maps.Clone(p.open), p.run
 	p.mu.Unlock()
-	c, err := p.login.Open(ctx, func(token string) (*conn, error) { return dial(ctx, addr, token, &p.opts) })
+	c, err := p.login.Open(ctx, func(token string) (*conn, error) { return r.dial(ctx, token) })
 	p.mu.Lock()
-	n.dialing = false
-	p.changed.Broadcast()
 	if err != nil {
-		n.failed = time.Now()
 		return nil, err
 	}
-	if p.alive.Err() != nil || !p.tasks.Go(c.write) || !p.tasks.Go(func() { p.serve(c) }) {
+	// A concurrent call may have connected to the same target.
+	if other := p.open[c.target]; other != nil && other != c {
 		c.socket.Close()
-		close(c.done)
-		return nil, context.Cause(p.alive)
+		c = other
 	}
-	n.conn = c
+	if err := cmp.Or(context.Cause(p.alive), c.checkOpen()); err != nil {
+		r.discard(c)
+		return nil, err
+	}
+	p.open[c.target], p.nodes[c.target.Addr].conn = c, c
+	p.changed.Broadcast()
 	return c, nil
 }
 
+// run starts the goroutines of a connection, or closes it if the pool has closed.
+func (p *pool) run(c *conn) error {
+	watch := func() { link.WatchRequests(c.socket, c.done, p.opts.RequestTimeout, c.age) }
+	if p.tasks.Go(c.write) && p.tasks.Go(watch) && p.tasks.Go(func() { p.serve(c) }) {
+		return nil
+	}
+	c.socket.Close()
+	close(c.done)
+	return context.Cause(p.alive)
+}
+
 func (p *pool) serve(c *conn) {
-	err := link.Disconnected(fmt.Errorf("%s: %w", c.addr, c.read(p.listener.answered)))
+	err := link.Disconnected(fmt.Errorf("%s: %w", c.target.Addr, c.read(p.listener.answered)))
 	if p.alive.Err() != nil {
 		err = context.Cause(p.alive)
 	}
 	p.mu.Lock()
-	p.nodes[c.addr].conn = nil
+	if p.open[c.target] == c {
+		delete(p.open, c.target)
+	}
+	if n := p.nodes[c.target.Addr]; n.conn == c {
+		n.conn = nil
+	}
 	if p.home == c {
 		p.home, p.lost = nil, err
 	}
@@ -235,9 +238,12 @@ func (p *pool) redirect(queue, addr string) {
 	if n.conn != nil || n.dialing || time.Since(n.failed) < time.Second {
 		return
 	}
-	p.tasks.Go(func() {
+	n.dialing = p.tasks.Go(func() {
 		p.mu.Lock()
-		_, err := p.connect(p.closing, addr)
+		_, err := p.connect(p.closing, connector{addrs: []string{addr}})
+		if n.dialing = false; err != nil {
+			n.failed = time.Now()
+		}
 		p.mu.Unlock()
 		if err != nil && p.closing.Err() == nil {
 			p.Log.Warn("cannot reach a queue's leader", "queue", queue, "error", err)
@@ -249,7 +255,7 @@ func (p *pool) redirect(queue, addr string) {
 func (p *pool) avoid(c *conn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	maps.DeleteFunc(p.leaders, func(_, addr string) bool { return addr == c.addr })
+	maps.DeleteFunc(p.leaders, func(_, addr string) bool { return addr == c.target.Addr })
 	if p.home == c {
 		link.Notify(p.rotate)
 	}
@@ -277,14 +283,9 @@ func (p *pool) close(ctx context.Context) {
 }
 
 // conns returns the open connections. It also wakes the callers of route, so that they see a stop.
-func (p *pool) conns() (conns []*conn) {
+func (p *pool) conns() []*conn {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.changed.Broadcast()
-	for _, n := range p.nodes {
-		if n.conn != nil {
-			conns = append(conns, n.conn)
-		}
-	}
-	return conns
+	return slices.Collect(maps.Values(p.open))
 }

@@ -37,6 +37,12 @@ type Options struct {
 	Name string
 	// DialTimeout limits each attempt to connect. The default is 10 s.
 	DialTimeout time.Duration
+	// RequestTimeout ends a connection whose broker has not answered a request in this time. It does
+	// not apply to confirms, or while the broker pauses publishers. The default is 60 s.
+	RequestTimeout time.Duration
+	// TCPKeepAlive is the idle time after which TCP probes the broker. The default is 30 s, and a
+	// negative value turns the probes off.
+	TCPKeepAlive time.Duration
 	// Heartbeat is the interval to propose, in whole seconds. A connection fails after two silent
 	// intervals. The default is 30 s.
 	Heartbeat time.Duration
@@ -62,16 +68,17 @@ type Client struct {
 // Dial connects to a URL with the scheme fire, fires (TLS), ws or wss:
 //
 //	fire://user:password@host:5673/vhost
+//	fire://user:password@node1:5673,node2:5673,node3:5673/vhost
 //	ws://user:password@host:15672/fire?vhost=name
 //
 // The user and the password default to guest. ctx limits only this call, and opts may be nil.
 func Dial(ctx context.Context, url string, opts *Options) (*Client, error) {
 	opts = cmp.Or(opts, &Options{})
-	e, err := parseEndpoint(url, opts)
+	endpoints, err := parseHosts(url, opts)
 	if err != nil {
 		return nil, err
 	}
-	s, err := supervise(ctx, e, opts)
+	s, err := supervise(ctx, endpoints, opts)
 	if err != nil {
 		return nil, err
 	}

@@ -164,6 +164,31 @@ func TestPausedResendDoesNotBlockTheReconnect(t *testing.T) {
 	}
 }
 
+func TestUnansweredRequestEndsTheConnection(t *testing.T) {
+	client := connect(t, &Options{RequestTimeout: 20 * time.Millisecond}, func(net.Conn, firewire.Frame) bool { return true })
+	if _, err := client.Get(t.Context(), "q"); !errors.Is(err, tanda.ErrOutcomeUnknown) || !strings.Contains(err.Error(), "no reply") {
+		t.Fatalf("the request gave %v", err)
+	}
+}
+
+func TestPauseRestartsTheDeadlines(t *testing.T) {
+	s := newSession(1<<20, 1, nil)
+	s.start(&call{op: firewire.Get})
+	for _, want := range []int{1, 2, 0, 0, 1} {
+		s.onPublishing(firewire.Flow, &event{Pause: want == 0})
+		if got := s.age(); got != want {
+			t.Fatalf("the age is %d, want %d", got, want)
+		}
+	}
+}
+
+func TestURLListsHosts(t *testing.T) {
+	e, err := parseHosts("fire://u:a,b@h:1,[::1]/x,y", &Options{})
+	if err != nil || fmt.Sprintln(e[0].addr, e[1].addr, e[1].hello.Auth.Password, e[1].hello.Vhost) != "h:1 [::1]:5673 a,b x,y\n" {
+		t.Fatalf("got %v, %v", e, err)
+	}
+}
+
 func TestURLs(t *testing.T) {
 	for url, want := range map[string]string{
 		"fire://h":                    "h:5673 false   guest guest",
@@ -182,9 +207,9 @@ func TestURLs(t *testing.T) {
 	}
 	for _, url := range []string{
 		"amqp://u:hunter2@h", "fire://u:hunter2%@h", "fire://u:hunter2", "fire://u:1/hunter2@h", "u:hunter2@h", "fire://",
-		"fire://u:hunter2@h?vhost=dev",
+		"fire://u:hunter2@h?vhost=dev", "fire://h,/v", "fire://a,fire://b",
 	} {
-		if _, err := parseEndpoint(url, &Options{}); !errors.Is(err, tanda.ErrInvalid) || strings.Contains(err.Error(), "hunter2") {
+		if _, err := parseHosts(url, &Options{}); !errors.Is(err, tanda.ErrInvalid) || strings.Contains(err.Error(), "hunter2") {
 			t.Errorf("%s gave %v", url, err)
 		}
 	}

@@ -14,12 +14,14 @@ import (
 // conn moves the frames of a session over a transport.
 type conn struct {
 	*session
+	target    link.Target
+	socket    *link.Socket
 	transport transport
 	heartbeat time.Duration
 	done      chan struct{} // Closed when the session has failed and the goroutines have stopped.
 }
 
-func dial(ctx context.Context, e *endpoint, token string, maxInFlight int, log *slog.Logger) (*conn, error) {
+func dial(ctx context.Context, a *link.Attempt, e *endpoint, token string, opts *Options, log *slog.Logger) (*conn, error) {
 	hello := e.hello
 	if token != "" {
 		hello.Auth = auth{Mechanism: "plain", Password: token}
@@ -28,10 +30,9 @@ func dial(ctx context.Context, e *endpoint, token string, maxInFlight int, log *
 	if err != nil {
 		return nil, link.Invalid(err)
 	}
-	ctx, cancel := context.WithTimeout(ctx, e.timeout)
-	defer cancel()
-	c := &conn{done: make(chan struct{})}
-	err = link.Dial(ctx, e.addr, e.tls, func(socket *link.Socket) (err error) {
+	c := &conn{target: a.Target, done: make(chan struct{})}
+	err = a.Handshake(ctx, opts.TCPKeepAlive, e.tls, func(socket *link.Socket) (err error) {
+		c.socket = socket
 		if e.webSocket != "" {
 			c.transport, err = openWebSocket(ctx, socket, e.webSocket)
 		} else {
@@ -44,7 +45,7 @@ func dial(ctx context.Context, e *endpoint, token string, maxInFlight int, log *
 		if err != nil {
 			return err
 		}
-		c.session = newSession(int(min(cmp.Or(w.MaxFrame, 16<<20), link.MaxMessage)), maxInFlight, log)
+		c.session = newSession(int(min(cmp.Or(w.MaxFrame, 16<<20), link.MaxMessage)), link.Default(opts.MaxInFlight, 1024), log)
 		c.heartbeat = time.Duration(min(cmp.Or(w.Heartbeat, e.hello.Heartbeat), e.hello.Heartbeat)) * time.Second
 		socket.SetTimeout(2 * c.heartbeat)
 		return nil
@@ -56,6 +57,7 @@ func dial(ctx context.Context, e *endpoint, token string, maxInFlight int, log *
 		return nil, err
 	}
 	go c.run()
+	go link.WatchRequests(c.socket, c.done, opts.RequestTimeout, c.age)
 	return c, nil
 }
 

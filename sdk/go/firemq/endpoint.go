@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"net/url"
+	"regexp"
 	"strings"
 	"time"
 
@@ -15,13 +16,33 @@ import (
 
 var defaultPorts = map[string]string{"fire": "5673", "fires": "5674", "ws": "15672", "wss": "15671"}
 
-// endpoint has all that a connection needs.
+// urlParts matches the text before the hosts of a URL, the hosts, and the rest.
+var urlParts = regexp.MustCompile(`(?s)^([^/]*//(?:[^/?#]*@)?|)([^/?#]*)(.*)$`)
+
+var secondURL = regexp.MustCompile(`,\s*\w+://`)
+
+// endpoint has the address of one node, and the login.
 type endpoint struct {
 	addr      string
 	tls       *tls.Config
 	webSocket string // The HTTP URL, or empty for a plain stream.
-	timeout   time.Duration
 	hello     hello
+}
+
+// parseHosts returns an endpoint for each of a URL's comma-separated hosts.
+func parseHosts(rawURL string, opts *Options) (endpoints []*endpoint, err error) {
+	if secondURL.MatchString(rawURL) {
+		return nil, fmt.Errorf("%w: the URL contains another URL; use scheme://host1,host2", tanda.ErrInvalid)
+	}
+	parts := urlParts.FindStringSubmatch(rawURL)
+	for host := range strings.SplitSeq(parts[2], ",") {
+		e, err := parseEndpoint(parts[1]+strings.TrimSpace(host)+parts[3], opts)
+		if err != nil {
+			return nil, err
+		}
+		endpoints = append(endpoints, e)
+	}
+	return endpoints, nil
 }
 
 // parseEndpoint never quotes the URL in an error, because it may contain a password.
@@ -34,8 +55,7 @@ func parseEndpoint(rawURL string, opts *Options) (*endpoint, error) {
 			"with the scheme fire, fires, ws or wss and percent-encoded special characters", tanda.ErrInvalid)
 	}
 	e := &endpoint{
-		addr:    net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), defaultPorts[u.Scheme])),
-		timeout: link.Default(opts.DialTimeout, 10*time.Second),
+		addr: net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), defaultPorts[u.Scheme])),
 		hello: hello{
 			Version:   1,
 			Vhost:     strings.TrimPrefix(u.Path, "/"),

@@ -46,6 +46,7 @@ type call struct {
 	// accepted runs before the session reads the next frame, even if the caller has left.
 	accepted func(s *session, reply *event, payload []byte)
 	done     chan struct{}
+	ticks    int // The time without a reply; see [link.WatchRequests].
 	reply    event
 	err      error
 }
@@ -170,6 +171,20 @@ func (s *session) flush(empty []byte) []byte {
 		s.changed.Broadcast()
 	}
 	return out
+}
+
+// age implements the callback of [link.WatchRequests]. A broker may read no request during a pause,
+// so the deadlines start again after it.
+func (s *session) age() (oldest int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, c := range s.calls {
+		if c.ticks++; s.paused {
+			c.ticks = 0
+		}
+		oldest = max(oldest, c.ticks)
+	}
+	return oldest
 }
 
 // receive handles a frame. An error ends the connection.

@@ -155,6 +155,12 @@ func (s *Subscription) detach() {
 	}
 }
 
+func (s *Subscription) isClosed() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.closed
+}
+
 func (s *Subscription) end(err error) {
 	s.conns.forget(s)
 	s.inbox.End(err)

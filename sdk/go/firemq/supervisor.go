@@ -12,20 +12,17 @@ import (
 	"tanda.invalid/tanda/internal/link"
 )
 
-// maxLockWait is how long a reconnect waits for the broker to release what the previous connection
-// held exclusively, in heartbeat intervals. The broker notices a dead connection after two.
-const maxLockWait = 3
-
 // supervisor keeps a connection, and restores the client's state on each new one.
 type supervisor struct {
 	link.Reconnector
-	endpoint    *endpoint
-	login       *link.TokenLogin[*conn]
-	maxInFlight int
-	topology    *topology
-	ctx         context.Context // Ends when the client closes.
-	cancel      context.CancelCauseFunc
-	done        chan struct{}
+	endpoints []*endpoint
+	previous  link.Target // The target of the latest connection.
+	login     *link.TokenLogin[*conn]
+	opts      Options
+	topology  *topology
+	ctx       context.Context // Ends when the client closes.
+	cancel    context.CancelCauseFunc
+	done      chan struct{}
 
 	mu      sync.Mutex
 	changed link.Cond
@@ -35,11 +32,11 @@ type supervisor struct {
 	subs    map[uint64]*Subscription
 }
 
-func supervise(ctx context.Context, e *endpoint, opts *Options) (s *supervisor, err error) {
+func supervise(ctx context.Context, endpoints []*endpoint, opts *Options) (s *supervisor, err error) {
 	s = &supervisor{
 		Reconnector: link.NewReconnector(opts.Reconnect, opts.Logger),
-		endpoint:    e,
-		maxInFlight: link.Default(opts.MaxInFlight, 1024),
+		endpoints:   endpoints,
+		opts:        *opts,
 		topology:    newTopology(),
 		done:        make(chan struct{}),
 		subs:        map[uint64]*Subscription{},
@@ -54,9 +51,20 @@ func supervise(ctx context.Context, e *endpoint, opts *Options) (s *supervisor, 
 }
 
 func (s *supervisor) dial(ctx context.Context) (*conn, error) {
-	return s.login.Open(ctx, func(token string) (*conn, error) {
-		return dial(ctx, s.endpoint, token, s.maxInFlight, s.Log)
+	d := link.Dialer[*conn]{Previous: s.previous, Timeout: s.opts.DialTimeout, Discard: (*conn).abort}
+	for _, e := range s.endpoints {
+		d.Addrs = append(d.Addrs, e.addr)
+	}
+	c, err := s.login.Open(ctx, func(token string) (*conn, error) {
+		d.Open = func(ctx context.Context, a *link.Attempt) (*conn, error) {
+			return dial(ctx, a, s.endpoints[slices.Index(d.Addrs, a.Addr)], token, &s.opts, s.Log)
+		}
+		return d.Dial(ctx)
 	})
+	if err == nil {
+		s.previous = c.target
+	}
+	return c, err
 }
 
 // with calls use with the current session, and again with the next one if use has sent nothing.
@@ -137,17 +145,11 @@ func (s *supervisor) reconnect(old *conn) (c *conn, err error) {
 	})
 	defer expiry.Stop()
 	s.detach()
-	lockedUntil := time.Now().Add(maxLockWait * old.heartbeat)
 	err = s.Redial(s.ctx, old.err, func() (err error) {
 		if c, err = s.dial(s.ctx); err != nil {
 			return err
 		}
-		// The broker may not yet have noticed the end of the connection that held a lock.
-		permanent := func(err error) bool {
-			return errors.As(err, new(*Error)) &&
-				(!tanda.Retryable(err) || errors.Is(err, ResourceLocked) && time.Now().After(lockedUntil))
-		}
-		if err = s.restore(c.session, permanent); err == nil {
+		if err = newRecovery(s.topology, c.session, old).run(s.ctx, s.subscriptions()); err == nil {
 			err = s.resend(resending, c.session, unconfirmed)
 		}
 		if err == nil {
@@ -167,24 +169,6 @@ func (s *supervisor) detach() {
 	for _, sub := range s.subscriptions() {
 		sub.detach()
 	}
-}
-
-func (s *supervisor) restore(session *session, permanent func(error) bool) error {
-	refused, err := s.topology.restore(s.ctx, session, permanent)
-	if err != nil {
-		return err
-	}
-	for _, sub := range s.subscriptions() {
-		if err = refused[sub.header.Queue]; err == nil {
-			err = sub.open(s.ctx, session)
-		}
-		if permanent(err) {
-			sub.end(err)
-		} else if err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // resend gives up when ctx ends, because a broker that pauses publishers still serves other calls.

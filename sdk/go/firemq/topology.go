@@ -1,8 +1,6 @@
 package firemq
 
 import (
-	"cmp"
-	"context"
 	"fmt"
 	"maps"
 	"slices"
@@ -58,36 +56,6 @@ func (t *topology) address(m *Message) *publish {
 	}
 	h.Properties.ReplyTo = t.current(m.ReplyTo)
 	return h
-}
-
-// restore declares everything on a new session. After a permanent refusal, it forgets the
-// declaration and returns the refusal for the affected queue. Any other error ends the attempt.
-func (t *topology) restore(ctx context.Context, s *session, permanent func(error) bool) (map[string]error, error) {
-	refused := map[string]error{}
-	for _, step := range []struct {
-		op       firewire.Op
-		requests map[string]request
-	}{{firewire.DeclareExchange, t.exchanges}, {firewire.DeclareQueue, t.queues}, {firewire.Bind, t.bindings}} {
-		var requests map[string]request
-		t.update(func() { requests = maps.Clone(step.requests) })
-		for id, r := range requests {
-			c := &call{op: step.op, header: t.translate(step.op, r)}
-			err := s.call(ctx, c)
-			switch {
-			case permanent(err):
-				s.log.Warn("cannot restore a declaration", "error", err)
-				t.update(func() { delete(step.requests, id) })
-				if step.op != firewire.DeclareExchange {
-					refused[cmp.Or(r.Queue, id)] = err
-				}
-			case err != nil:
-				return nil, err
-			case step.op == firewire.DeclareQueue && r.Name == "":
-				t.update(func() { t.renamed[id] = c.reply.Name })
-			}
-		}
-	}
-	return refused, nil
 }
 
 // update runs change, which may use the maps and the methods below.

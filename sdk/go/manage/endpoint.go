@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"net"
 	"net/http"
 	"net/http/httptrace"
 	"net/url"
@@ -63,6 +64,14 @@ func newEndpoint(base string, opts *Options) (*endpoint, error) {
 	timeout := link.Default(opts.Timeout, 30*time.Second)
 	// With a connection per request, the client needs no Close, and net/http repeats nothing.
 	transport := &http.Transport{TLSClientConfig: opts.TLS, TLSHandshakeTimeout: timeout, DisableKeepAlives: true}
+	transport.DialContext = func(ctx context.Context, _, addr string) (net.Conn, error) {
+		return link.Dialer[net.Conn]{
+			Addrs:   []string{addr},
+			Timeout: timeout,
+			Open:    func(ctx context.Context, a *link.Attempt) (net.Conn, error) { return a.Connect(ctx, 0) },
+			Discard: func(c net.Conn) { c.Close() },
+		}.Dial(ctx)
+	}
 	tokens := link.NewTokenCache(opts.Token, slog.New(slog.DiscardHandler))
 	return &endpoint{strings.TrimSuffix(base, "/"), header, tokens, timeout, transport}, nil
 }

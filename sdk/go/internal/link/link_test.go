@@ -3,7 +3,6 @@ package link
 import (
 	"context"
 	"log/slog"
-	"net"
 	"slices"
 	"strings"
 	"testing"
@@ -69,22 +68,6 @@ func TestReadFrameRefusesOversizedAndTruncatedFrames(t *testing.T) {
 		if frame, err := ReadFrame(strings.NewReader(input), 2); err == nil {
 			t.Errorf("%q gave %q", input, frame)
 		}
-	}
-}
-
-func TestDialPassesSilentAndRefusingAddresses(t *testing.T) {
-	want, _ := net.Pipe()
-	got, err := dialFirst(t.Context(), []string{"silent", "refusing", "up"}, func(ctx context.Context, host string) (net.Conn, error) {
-		switch host {
-		case "up":
-			return want, nil
-		case "silent":
-			<-ctx.Done()
-		}
-		return nil, net.ErrClosed
-	})
-	if got != want || err != nil {
-		t.Fatalf("got %v, %v", got, err)
 	}
 }
 

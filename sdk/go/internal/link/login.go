@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"sync"
 	"sync/atomic"
 
 	"tanda.invalid/tanda"
@@ -23,6 +24,7 @@ type TokenLogin[C Renewable] struct {
 	tokens   *TokenCache
 	refusal  error
 	loggedIn atomic.Bool
+	renewing sync.Map // The keys are connections, because dial may return one that is already open.
 }
 
 // NewTokenLogin takes the protocol's error for refused credentials. callback may be nil.
@@ -41,9 +43,13 @@ func (l *TokenLogin[C]) Open(ctx context.Context, dial func(token string) (C, er
 	}
 	if c, err = dial(token.Text); err == nil {
 		l.loggedIn.Store(true)
+		if _, known := l.renewing.LoadOrStore(c, nil); known {
+			return c, nil
+		}
 		ctx, cancel := context.WithCancel(context.Background())
 		go func() {
 			<-c.Done()
+			l.renewing.Delete(c)
 			cancel()
 		}()
 		go l.renew(ctx, c, token)

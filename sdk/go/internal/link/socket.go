@@ -1,6 +1,7 @@
 package link
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"encoding/binary"
@@ -14,25 +15,46 @@ import (
 // MaxMessage limits what a peer can make a client allocate for one frame or reassembled body.
 const MaxMessage = 256 << 20
 
+const (
+	keepAliveProbes = 3
+	maxKeepAlive    = 32767 * time.Second // This is the limit of Linux.
+)
+
 // Socket is a TCP or TLS connection whose reads fail once the peer has been silent for too long.
 type Socket struct {
 	net.Conn
 	tcp     net.Conn
 	timeout atomic.Int64
+	aborted atomic.Pointer[error]
 }
 
-// Dial connects to addr, with TLS unless config is nil, and runs handshake. It closes the socket
-// if the handshake fails or ctx ends first.
-func Dial(ctx context.Context, addr string, config *tls.Config, handshake func(*Socket) error) error {
-	tcp, err := dialHost(ctx, addr)
+// Connect opens the TCP connection. A keepAlive of 0 selects the default, and a negative one turns
+// the probes off.
+func (a *Attempt) Connect(ctx context.Context, keepAlive time.Duration) (net.Conn, error) {
+	idle := cmp.Or(keepAlive, 30*time.Second)
+	if idle > maxKeepAlive {
+		return nil, Invalid(fmt.Errorf("TCPKeepAlive is %v; use at most %v", idle, maxKeepAlive))
+	}
+	dialer := net.Dialer{KeepAlive: -1, KeepAliveConfig: net.KeepAliveConfig{
+		Enable: idle > 0, Idle: idle, Interval: idle / keepAliveProbes, Count: keepAliveProbes,
+	}}
+	tcp, err := dialer.DialContext(ctx, "tcp", a.IP)
+	a.accepted.Store(err == nil)
+	return tcp, Disconnected(err)
+}
+
+// Handshake connects, with TLS unless config is nil, and runs handshake. It closes the socket if
+// the handshake fails or ctx ends first.
+func (a *Attempt) Handshake(ctx context.Context, keepAlive time.Duration, config *tls.Config, handshake func(*Socket) error) error {
+	tcp, err := a.Connect(ctx, keepAlive)
 	if err != nil {
-		return Disconnected(err)
+		return err
 	}
 	s := &Socket{Conn: tcp, tcp: tcp}
 	if config != nil {
 		if config.ServerName == "" {
 			config = config.Clone()
-			config.ServerName, _, _ = net.SplitHostPort(addr)
+			config.ServerName, _, _ = net.SplitHostPort(a.Addr)
 		}
 		s.Conn = tls.Client(tcp, config)
 	}
@@ -43,7 +65,7 @@ func Dial(ctx context.Context, addr string, config *tls.Config, handshake func(*
 	}
 	if err != nil {
 		s.Close()
-		return Disconnected(fmt.Errorf("handshake with %s: %w", addr, err))
+		return Disconnected(fmt.Errorf("handshake with %s: %w", a.Addr, err))
 	}
 	return nil
 }
@@ -62,7 +84,17 @@ func (s *Socket) extend() {
 
 func (s *Socket) Read(p []byte) (int, error) {
 	s.extend()
-	return s.Conn.Read(p)
+	n, err := s.Conn.Read(p)
+	if cause := s.aborted.Load(); err != nil && cause != nil {
+		err = *cause
+	}
+	return n, err
+}
+
+// abort closes the socket, whose reads then fail with cause.
+func (s *Socket) abort(cause error) {
+	s.aborted.Store(&cause)
+	s.Close()
 }
 
 // Write counts the progress of a large write as a sign of life, because the peer cannot answer a
