@@ -6,16 +6,16 @@ import * as wire from "../dist/esm/fila/protocol.js";
 import { FireConnection } from "../dist/esm/firemq/connection.js";
 import { Delivery } from "../dist/esm/firemq/delivery.js";
 import { Op, readFrame } from "../dist/esm/firemq/protocol.js";
-import { fakeSocket, mutations, turn, unhex, vectors } from "./support.js";
+import { fakeSocket, mutations, TIMEOUTS, turn, unhex, vectors } from "./support.js";
 
 const { signal } = new AbortController();
 const FRAMES = { fila: vectors("fila").frames, firemq: vectors("firemq").frames };
 const frame = (protocol, name) => unhex(FRAMES[protocol].find((each) => each.name === name).frame);
 
-async function openFila(keepaliveMs = 0) {
+async function openFila(keepaliveMs = 0, timeouts = TIMEOUTS) {
   const socket = fakeSocket();
-  const connection = new FilaConnection("peer");
-  const opening = connection.open(socket.dial, { connectTimeoutMs: 60_000, keepaliveMs }, signal);
+  const connection = new FilaConnection({ address: "peer" }, timeouts);
+  const opening = connection.open(socket.dial, { keepaliveMs }, signal);
   await turn();
   connection.receiveBytes(frame("fila", "handshake accepted"));
   await opening;
@@ -26,8 +26,8 @@ async function openFire(greeting = frame("firemq", "welcome")) {
   const socket = fakeSocket();
   const errors = [];
   const onError = (error) => errors.push(error.code);
-  const settings = { hello: {}, connectTimeoutMs: 60_000, maxInFlight: 2, onFlow() {}, onError };
-  const connection = new FireConnection("peer", settings);
+  const settings = { hello: {}, ...TIMEOUTS, maxInFlight: 2, onFlow() {}, onError };
+  const connection = new FireConnection({ address: "peer" }, settings);
   const opening = connection.open(socket.dial, signal);
   await turn();
   connection.receiveBytes(greeting);
@@ -60,6 +60,37 @@ test("a silent peer is pinged and then left", async (t) => {
   assert.equal(connection.error, undefined);
   t.mock.timers.tick(100);
   assert.match(connection.error.message, /silent for 400 ms/);
+});
+
+test("without pings, only an unanswered write ends a silent connection", async (t) => {
+  t.mock.timers.enable({ apis: ["setInterval"] });
+  const { connection, socket } = await openFila(0, { ...TIMEOUTS, tcpKeepaliveMs: 200 });
+  t.mock.timers.tick(1000);
+  await turn();
+  assert.deepEqual([socket.sent.length, connection.error], [1, undefined]);
+  const reply = connection.request(wire.listQueues, new Uint8Array(0));
+  await turn();
+  t.mock.timers.tick(500);
+  await assert.rejects(reply, /silent for 400 ms/);
+});
+
+test("a request has a deadline, unless it is a move or the broker has paused the client", async (t) => {
+  t.mock.timers.enable({ apis: ["setInterval"] });
+  const { connection: fila } = await openFila();
+  const { connection: fire } = await openFire();
+  const passMinutes = (minutes, flow) => {
+    for (let step = 0; step < 4 * minutes; step++) {
+      fire.receiveBytes(frame("firemq", flow));
+      t.mock.timers.tick(15_000);
+    }
+  };
+  const replies = [fila.request(wire.moveQueueLeader, new Uint8Array(0)), fire.request(Op.get, {})];
+  passMinutes(3, "flow on");
+  assert.equal(fila.error ?? fire.error, undefined);
+  replies.push(fila.request(wire.listQueues, new Uint8Array(0)));
+  passMinutes(1.25, "flow off");
+  const expected = { message: /no reply in 60000 ms/, outcomeUnknown: true };
+  await Promise.all(replies.map((reply) => assert.rejects(reply, expected)));
 });
 
 test("a peer that does not read gets no pongs", async () => {

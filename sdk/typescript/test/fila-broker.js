@@ -8,6 +8,7 @@ import { FilaClient } from "../dist/esm/fila/client.js";
 import { Cluster } from "../dist/esm/fila/cluster.js";
 import { FilaConnection } from "../dist/esm/fila/connection.js";
 import * as wire from "../dist/esm/fila/protocol.js";
+import { TIMEOUTS } from "./support.js";
 
 const CALLS = { ...wire };
 const MESSAGE_NOT_FOUND = 2;
@@ -33,7 +34,8 @@ export class Broker {
   /** Returns a client that is closed after the test `t`. */
   async connect(t, given = {}) {
     const options = { log: false, reconnect: { initialDelayMs: 1, maxDelayMs: 1 }, ...given };
-    const cluster = new Cluster(["peer"], (_, link) => this.#open(link), options);
+    const network = { lookup: async () => ["ip"], open: (...given) => this.#open(...given) };
+    const cluster = new Cluster(["peer"], network, options);
     t.after(() => cluster.link.close());
     await cluster.link.start();
     return new FilaClient(cluster, options);
@@ -50,14 +52,14 @@ export class Broker {
     this.#send(wire.Op.error, this.#consumer.id, wire.error, error);
   }
 
-  async #open(link) {
+  async #open(attempt, signal) {
     if (!this.isUp) throw new ConnectionError("down");
     const dial = (_, onOpen) => {
       onOpen();
       return { buffered: 0, write: (frames) => this.#receive(Buffer.from(frames)), close() {} };
     };
-    this.#connection = new FilaConnection("peer");
-    await this.#connection.open(dial, { connectTimeoutMs: 60_000, keepaliveMs: 0 }, link.signal);
+    this.#connection = new FilaConnection(attempt, TIMEOUTS);
+    await this.#connection.open(dial, { keepaliveMs: 0 }, signal);
     return this.#connection;
   }
 

@@ -1,5 +1,7 @@
 import { readFileSync } from "node:fs";
 
+export const TIMEOUTS = { requestTimeoutMs: 60_000, tcpKeepaliveMs: 0 };
+
 export const hex = (bytes) => Buffer.from(bytes).toString("hex");
 export const unhex = (text) => new Uint8Array(Buffer.from(text, "hex"));
 

@@ -1,10 +1,19 @@
 import { abortable, deferred } from "./async.js";
 import { Reader, Writer } from "./bytes.js";
+import type { Target } from "./dialer.js";
 import { ClosedError, ConnectionError, messageOf, ProtocolError, TandaError } from "./errors.js";
 
 /** The largest frame or reassembled reply that the client accepts. */
 export const INBOUND_BYTES_MAX = 256 * 1024 * 1024;
 const CONGESTION_BYTES = 4 * 1024 * 1024;
+// Counting ticks instead of time keeps a blocked event loop from ending the connection.
+const TICKS_PER_TIMEOUT = 4;
+
+/** The limits on a broker's silence. */
+export interface Timeouts {
+  requestTimeoutMs: number;
+  tcpKeepaliveMs: number;
+}
 
 /** An open socket. */
 export interface Transport {
@@ -22,13 +31,17 @@ export type Receiver = Pick<Connection, "receiveBytes" | "receiveFrame" | "destr
 export type Dial = (receiver: Receiver, onOpen: () => void) => Transport;
 
 /** What both protocols share: length-prefixed frames, coalesced writes and liveness checks. */
-export abstract class Connection {
+export abstract class Connection implements Target {
   readonly address: string;
+  readonly ip: string | undefined;
+  /** Whether the broker has announced that it may stop reading. */
+  paused = false;
   /** Why the connection ended, if it has. */
   error: TandaError | undefined;
   /** The limit on inbound frames, which the handshake raises. */
   protected inboundMax = 64 * 1024;
 
+  readonly #timeouts: Timeouts;
   readonly #closed = deferred<TandaError>();
   readonly #out = new Writer();
   #transport: Transport | undefined;
@@ -37,9 +50,12 @@ export abstract class Connection {
   #needed = 0;
   #timer: ReturnType<typeof setInterval> | undefined;
   #silentTicks = 0;
+  #wroteSinceRead = false;
 
-  constructor(address: string) {
+  constructor({ address, ip }: Target, timeouts: Timeouts) {
     this.address = address;
+    this.ip = ip;
+    this.#timeouts = timeouts;
   }
 
   /** Resolves with `error` when the connection ends. */
@@ -77,6 +93,7 @@ export abstract class Connection {
   receiveFrame(frame: Uint8Array): void {
     if (this.error || !this.#accepts(frame.length)) return;
     this.#silentTicks = 0;
+    this.#wroteSinceRead = false;
     try {
       this.onFrame(frame);
     } catch (cause) {
@@ -103,17 +120,13 @@ export abstract class Connection {
   protected abstract onFrame(frame: Uint8Array): void;
   protected abstract onClose(error: TandaError): void;
 
-  /** Dials and runs `handshake`, both within `timeoutMs`. */
+  /** Dials and runs `handshake`. Any failure closes the socket. */
   protected async establish(
     dial: Dial,
     handshake: () => Promise<void>,
-    timeoutMs: number,
     signal: AbortSignal,
   ): Promise<void> {
     signal.throwIfAborted();
-    const timer = setTimeout(() => {
-      this.destroy(new ConnectionError(`${this.address} did not answer within ${timeoutMs} ms`));
-    }, timeoutMs);
     try {
       const opened = deferred();
       this.#transport = dial(this, opened.resolve);
@@ -124,8 +137,6 @@ export abstract class Connection {
       const reason = this.error ?? error;
       this.destroy();
       throw reason;
-    } finally {
-      clearTimeout(timer);
     }
   }
 
@@ -135,14 +146,32 @@ export abstract class Connection {
     return this.#out;
   }
 
-  /** Pings the peer regularly, and ends the connection after `timeoutMs` of silence. */
-  protected keepAlive(timeoutMs: number, ping: () => void): void {
+  /**
+   * Pings the peer regularly, and ends the connection after `silenceMs` of silence. With 0, it does
+   * so only after an unanswered write, because TCP keepalive stops while data is unacknowledged.
+   */
+  protected keepAlive(silenceMs: number, ping: () => void): void {
+    const timeoutMs = silenceMs || 2 * this.#timeouts.tcpKeepaliveMs;
     if (this.error || timeoutMs === 0) return;
-    // Counting ticks instead of time keeps a blocked event loop from ending the connection.
     this.#timer = setInterval(() => {
-      if (this.#silentTicks++ < 4) return ping();
-      this.destroy(new ConnectionError(`${this.address} was silent for ${timeoutMs} ms`));
-    }, timeoutMs / 4);
+      if (silenceMs === 0 && (this.paused || !this.#wroteSinceRead)) this.#silentTicks = 0;
+      else if (this.#silentTicks++ < TICKS_PER_TIMEOUT) ping();
+      else this.destroy(new ConnectionError(`${this.address} was silent for ${timeoutMs} ms`));
+    }, timeoutMs / TICKS_PER_TIMEOUT);
+  }
+
+  /** Ends the connection if `reply` is overdue, as the two sides may then disagree on its state. */
+  protected setDeadline(reply: Promise<unknown>): void {
+    const timeoutMs = this.#timeouts.requestTimeoutMs;
+    let ticks = 0;
+    const timer = setInterval(() => {
+      // A pause can end just before the next tick, which therefore does not count.
+      ticks = this.paused ? -1 : ticks + 1;
+      if (ticks < TICKS_PER_TIMEOUT) return;
+      this.destroy(new ConnectionError(`${this.address} gave no reply in ${timeoutMs} ms`));
+    }, timeoutMs / TICKS_PER_TIMEOUT);
+    const clear = () => clearInterval(timer);
+    reply.then(clear, clear);
   }
 
   /** The error of a request that was sent but not answered when the connection ended. */
@@ -168,6 +197,8 @@ export abstract class Connection {
 
   #flush(): void {
     const frames = this.#out.take();
-    if (frames.length > 0 && !this.error) this.#transport?.write(frames);
+    if (frames.length === 0 || this.error) return;
+    this.#wroteSinceRead = true;
+    this.#transport?.write(frames);
   }
 }

@@ -14,6 +14,7 @@ import type { ClientOptions, Status } from "./options.js";
 import { UnknownOptions } from "./unknown-options.js";
 
 const FAILURES_PER_REMINDER = 8;
+const TCP_KEEPALIVE_MS_MAX = 32_767_000; // This is the limit of Linux.
 
 /** Keeps one connection open: reconnects with backoff, and lets calls wait for the result. */
 export class Link<C extends Connection> {
@@ -21,9 +22,13 @@ export class Link<C extends Connection> {
   readonly unknownOptions: UnknownOptions;
   readonly waitMs: number;
   readonly connectTimeoutMs: number;
+  readonly requestTimeoutMs: number;
+  readonly tcpKeepaliveMs: number;
   readonly maxInFlight: number;
   /** Why the link closed itself, if it did. */
   failure: TandaError | undefined;
+  /** The connection that is current, or was until it ended. */
+  latest: C | undefined;
 
   readonly #open: () => Promise<C>;
   readonly #options: ClientOptions;
@@ -41,6 +46,9 @@ export class Link<C extends Connection> {
     this.#login = options.token === undefined ? undefined : new TokenLogin(options.token, this);
     this.waitMs = integer("waitMs", options.waitMs ?? 10_000, 0);
     this.connectTimeoutMs = integer("connectTimeoutMs", options.connectTimeoutMs ?? 10_000, 1);
+    const { requestTimeoutMs = 60_000, tcpKeepaliveMs = 30_000 } = options;
+    this.requestTimeoutMs = integer("requestTimeoutMs", requestTimeoutMs, 1);
+    this.tcpKeepaliveMs = integer("tcpKeepaliveMs", tcpKeepaliveMs, 0, TCP_KEEPALIVE_MS_MAX);
     this.maxInFlight = integer("maxInFlight", options.maxInFlight ?? 1024, 1);
   }
 
@@ -65,9 +73,9 @@ export class Link<C extends Connection> {
     }
   }
 
-  /** Runs the handshake of `connection`, with a token if the client uses them. */
-  logIn(connection: C, handshake: (token?: string) => Promise<void>): Promise<void> {
-    return this.#login ? this.#login.open(connection, handshake) : handshake();
+  /** Calls `dial`, with a token if the client uses them. */
+  logIn(dial: (token?: string) => Promise<C>): Promise<C> {
+    return this.#login ? this.#login.open(dial) : dial();
   }
 
   /** Makes `connection` the current one. The previous connection stays open. */
@@ -75,6 +83,7 @@ export class Link<C extends Connection> {
     if (this.signal.aborted) connection.destroy();
     if (this.signal.aborted || connection === this.#connection) return;
     this.#connection = connection;
+    this.latest = connection;
     this.report({ state: "connected", address: connection.address });
     for (const waiter of this.#waiters) waiter.resolve(connection);
     void connection.closed.then((error) => {

@@ -9,6 +9,8 @@ import { type Owner, type Token, TokenCache } from "./token.js";
 export class TokenLogin {
   readonly #tokens: TokenCache;
   readonly #log: Log;
+  /** A dial may return a connection that is already open. */
+  readonly #renewing = new WeakSet<Connection>();
   #hasLoggedIn = false;
 
   constructor(callback: TokenCallback, owner: Owner) {
@@ -16,10 +18,11 @@ export class TokenLogin {
     this.#log = owner.log;
   }
 
-  async open(connection: Connection, handshake: (token: string) => Promise<void>): Promise<void> {
+  async open<C extends Connection>(dial: (token: string) => Promise<C>): Promise<C> {
     const token = await this.#tokens.current();
+    let connection: C;
     try {
-      await handshake(token.reveal());
+      connection = await dial(token.reveal());
     } catch (cause) {
       const refused = cause instanceof BrokerError && ["Unauthorized", 403].includes(cause.code);
       if (!refused || !this.#hasLoggedIn) throw cause;
@@ -28,7 +31,9 @@ export class TokenLogin {
       throw new ConnectionError(`the broker refused the token: ${cause.message}`, { cause });
     }
     this.#hasLoggedIn = true;
-    void this.#renew(connection, token);
+    if (!this.#renewing.has(connection)) void this.#renew(connection, token);
+    this.#renewing.add(connection);
+    return connection;
   }
 
   async #renew(connection: Connection, first: Token): Promise<void> {

@@ -47,6 +47,10 @@ export interface ClientOptions extends Abortable {
   token?: TokenCallback;
   /** The time limit for opening one connection. Default: 10,000. */
   connectTimeoutMs?: number;
+  /** The time limit for a reply, except to a FireMQ publish, a redrive or a move. Default: 60,000. */
+  requestTimeoutMs?: number;
+  /** The idle time after which TCP probes the broker. 0 turns the probes off. Default: 30,000. */
+  tcpKeepaliveMs?: number;
   /** With `false`, a lost connection closes the client. So does a refused key or password. */
   reconnect?: ReconnectOptions | false;
   /** How long a call waits for a connection, or for a cluster's leader. Default: 10,000. */

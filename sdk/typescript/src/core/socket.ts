@@ -1,24 +1,49 @@
 import { Buffer } from "node:buffer";
+import dns from "node:dns/promises";
 import net from "node:net";
 import process from "node:process";
 import tls from "node:tls";
 import type { Dial } from "./connection.js";
+import type { Attempt } from "./dialer.js";
 import { ConnectionError } from "./errors.js";
 import type { TlsOptions } from "./options.js";
 
-/** Tries each address of a name, even if the process has turned that default off. */
-export const EVERY_ADDRESS = { autoSelectFamily: true };
+export interface SocketOptions {
+  host: string;
+  port: number;
+  /** Turns TLS on. */
+  secure: TlsOptions | undefined;
+  tcpKeepaliveMs: number;
+}
 
-/** Dials TCP, or TLS if `secure` is given, and sends `preamble` first. */
-export function dialSocket(host: string, port: number, secure?: TlsOptions, preamble = ""): Dial {
+/** Returns the IP addresses of a host. */
+export async function lookup(host: string): Promise<string[]> {
+  const found = await dns.lookup(withoutBrackets(host), { all: true }).catch((cause) => {
+    throw connectionFailed(host, cause);
+  });
+  return found.map(({ address }) => address);
+}
+
+/** Connects to the attempt's IP address. TLS checks the name of the host. */
+export function openSocket(attempt: Attempt, options: SocketOptions): net.Socket {
+  const { host, port, secure, tcpKeepaliveMs } = options;
+  const target = { host: attempt.ip, port };
+  const servername = net.isIP(withoutBrackets(host)) ? undefined : host;
+  const socket: net.Socket = secure
+    ? tls.connect({ servername, ...nodeTlsOptions(secure), ...target })
+    : net.connect(target);
+  return socket.setNoDelay(true).once("connect", () => {
+    attempt.accepted = true;
+    // Node rounds down to seconds, and 0 would select the system's default of two hours.
+    socket.setKeepAlive(tcpKeepaliveMs > 0, Math.ceil(tcpKeepaliveMs / 1000) * 1000);
+  });
+}
+
+/** Dials a byte stream, and sends `preamble` first. */
+export function dialSocket(attempt: Attempt, options: SocketOptions, preamble = ""): Dial {
   return (receiver, onOpen) => {
-    const target = { host: host.replace(/^\[(.*)\]$/, "$1"), port, ...EVERY_ADDRESS };
-    const servername = net.isIP(target.host) ? undefined : target.host;
-    const socket = secure
-      ? tls.connect({ servername, ...nodeTlsOptions(secure), ...target })
-      : net.connect(target);
-    socket.setNoDelay(true);
-    socket.once(secure ? "secureConnect" : "connect", () => {
+    const socket = openSocket(attempt, options);
+    socket.once(options.secure ? "secureConnect" : "connect", () => {
       if (preamble) socket.write(preamble);
       onOpen();
     });
@@ -67,4 +92,8 @@ export function nodeTlsOptions({ ca, cert, key, passphrase, servername }: TlsOpt
     passphrase,
     ...(servername && { servername }),
   };
+}
+
+function withoutBrackets(host: string): string {
+  return host.replace(/^\[(.*)\]$/, "$1");
 }

@@ -11,6 +11,8 @@ export const CLIENT_OPTIONS: Known<ClientOptions> = {
   signal: true,
   token: true,
   connectTimeoutMs: true,
+  requestTimeoutMs: true,
+  tcpKeepaliveMs: true,
   reconnect: true,
   waitMs: true,
   maxInFlight: true,

@@ -1,15 +1,16 @@
 import { toBytes } from "../core/bytes.js";
 import { integer } from "../core/errors.js";
 import type { ClientOptions, CloseOptions, TlsOptions } from "../core/options.js";
-import { dialSocket } from "../core/socket.js";
+import { dialSocket, lookup } from "../core/socket.js";
 import { CLIENT_OPTIONS, type Known } from "../core/unknown-options.js";
 import { Admin } from "./admin.js";
 import { Batcher } from "./batcher.js";
-import { Cluster, type Open } from "./cluster.js";
+import { Cluster } from "./cluster.js";
 import { FilaConnection } from "./connection.js";
 import { Consumer } from "./consumer.js";
 import type { HeaderNames } from "./message.js";
 import type { Message, Sent } from "./model.js";
+import type { Network } from "./pool.js";
 import { Producer } from "./producer.js";
 import { enqueue } from "./protocol.js";
 import type { Tracer } from "./tracer.js";
@@ -20,7 +21,10 @@ export interface FilaOptions extends ClientOptions, HeaderNames {
   apiKey?: string;
   /** Turns TLS on. `true` trusts the runtime's certificate authorities. */
   tls?: TlsOptions | boolean;
-  /** The client leaves a node that is silent for this long. 0 disables pings. Default: 5,000. */
+  /**
+   * The client leaves a node that is silent for this long. With 0, only `tcpKeepaliveMs` applies.
+   * Default: 5,000.
+   */
   keepaliveMs?: number;
   /** The client's name in lists of connections and in histories, of at most 255 bytes. */
   name?: string;
@@ -60,24 +64,25 @@ export async function connect(
   if (typeof name !== "string")
     throw new TypeError(`name has the type ${typeof name}; pass a string`);
   integer("the size of name in bytes", toBytes(name).length, 0, 255);
-  const dial = (address: string) => {
+  const parse = (address: string) => {
     const [, host, port = tls ? 5556 : 5555] =
       /^([\w.-]+|\[[\w:.%]+\])(?::(\d+))?$/.exec(address) ?? [];
     // The error omits the address, because a URL in its place could contain a password.
     if (!host) throw new TypeError("a Fila address is invalid; use host:port, without a scheme");
-    return dialSocket(host, integer("the port", Number(port), 1, 65_535), tls);
+    return { host, port: integer("the port", Number(port), 1, 65_535) };
   };
-  for (const seed of seeds) dial(seed);
-  const open: Open = async (address, link) => {
-    const { connectTimeoutMs, signal } = link;
-    const settings = { apiKey, name, connectTimeoutMs, keepaliveMs };
-    const connection = new FilaConnection(address);
-    await link.logIn(connection, (token) =>
-      connection.open(dial(address), { ...settings, token }, signal),
-    );
-    return connection;
+  for (const seed of seeds) parse(seed);
+  const network: Network = {
+    lookup: (address) => lookup(parse(address).host),
+    async open(attempt, signal, token) {
+      const { tcpKeepaliveMs } = cluster.link;
+      const dial = dialSocket(attempt, { ...parse(attempt.address), secure: tls, tcpKeepaliveMs });
+      const connection = new FilaConnection(attempt, cluster.link);
+      await connection.open(dial, { apiKey, token, name, keepaliveMs }, signal);
+      return connection;
+    },
   };
-  const cluster = new Cluster(seeds, open, options);
+  const cluster = new Cluster(seeds, network, options);
   cluster.link.unknownOptions.checkClient("connect", options, FILA_OPTIONS);
   await cluster.link.start();
   return new FilaClient(cluster, options);

@@ -1,17 +1,15 @@
-import { backoff, noop, onAbort, sleep } from "../core/async.js";
-import { BrokerError, ConnectionError, type TandaError } from "../core/errors.js";
+import { backoff, noop, sleep } from "../core/async.js";
+import { ConnectionError, type TandaError } from "../core/errors.js";
 import { Link } from "../core/link.js";
 import type { ClientOptions } from "../core/options.js";
 import type { FilaConnection } from "./connection.js";
 import { hasCode } from "./errors.js";
+import { type Network, NODES_MAX, Pool } from "./pool.js";
 
-const NODES_MAX = 64;
 const ROUTES_MAX = 65_536;
 const OVERLOAD_RETRIES_MAX = 8;
 const RETRY_AFTER_MS_MAX = 60_000;
 const HINT_PAUSE_MS = 1000;
-
-export type Open = (address: string, link: Link<FilaConnection>) => Promise<FilaConnection>;
 
 interface Policy {
   /** The connection for the first attempt. Default: the link's. */
@@ -22,25 +20,28 @@ interface Policy {
 }
 
 /**
- * One connection per node, the queues' leaders, and the rules for retrying a request.
- * The link keeps one of the connections open. The others are opened on demand.
+ * The queues' leaders, and the rules for retrying a request.
+ * The link keeps one of the pool's connections open. The others are opened on demand.
  */
 export class Cluster {
   readonly link: Link<FilaConnection>;
   /** Counts the changes of `leaderOf`. */
   routeVersion = 0;
 
-  readonly #open: Open;
-  /** The seeds and the nodes that were reached, with the next one to try first. */
+  readonly #pool: Pool;
+  /** The seeds and the nodes that were reached. */
   readonly #addresses: Set<string>;
-  readonly #connections = new Map<string, Promise<FilaConnection>>();
   readonly #leaders = new Map<string, FilaConnection>();
+  #failover: Promise<void> | undefined;
   #ignoreHintsUntil = 0;
 
-  constructor(seeds: string[], open: Open, options: ClientOptions) {
+  constructor(seeds: string[], network: Network, options: ClientOptions) {
     this.#addresses = new Set(seeds);
-    this.#open = open;
-    this.link = new Link(() => this.#connectAny(), options);
+    this.link = new Link(() => this.#pool.connectAny([...this.#addresses]), options);
+    this.#pool = new Pool(network, this.link, (connection) => {
+      if (this.#addresses.size < NODES_MAX) this.#addresses.add(connection.address);
+      void connection.closed.then(() => this.#forget(connection));
+    });
   }
 
   leaderOf(queue: string): FilaConnection | undefined {
@@ -57,7 +58,7 @@ export class Cluster {
   /** Connects to a queue's leader in the background. Until then, the broker forwards. */
   followHint(queue: string, address: string): void {
     if (performance.now() < this.#ignoreHintsUntil) return;
-    this.#connect(address).then(
+    this.#pool.connect(address).then(
       (connection) => this.setLeader(queue, connection),
       () => {
         this.#ignoreHintsUntil = performance.now() + HINT_PAUSE_MS;
@@ -95,66 +96,27 @@ export class Cluster {
   /** Chooses the node for the next attempt. Without one, the attempt uses the link. */
   async #redirect(from: FilaConnection, error: TandaError): Promise<FilaConnection | undefined> {
     if (hasCode(error, "NotLeader") && error.metadata.leader_addr) {
-      return this.#connect(error.metadata.leader_addr).catch(() => undefined);
+      return this.#pool.connect(error.metadata.leader_addr).catch(() => undefined);
     }
     if (from.error) return undefined;
     this.#forget(from);
-    if (from === this.link.current && this.#addresses.size > 1) {
-      this.#tryLast(from.address);
-      await this.#connectAny().then((other) => this.link.use(other), noop);
+    if (from === this.link.current) {
+      // Many refused requests share one round.
+      this.#failover ??= this.#failOver();
+      await this.#failover;
     }
     return undefined;
   }
 
-  async #connectAny(): Promise<FilaConnection> {
-    let failure: unknown;
-    for (const address of [...this.#addresses]) {
-      try {
-        return await this.#connect(address);
-      } catch (error) {
-        if (error instanceof BrokerError && !error.retryable) throw error;
-        this.#tryLast(address);
-        failure = error;
-      }
-    }
-    throw failure;
-  }
-
-  async #connect(address: string): Promise<FilaConnection> {
-    const known = this.#connections.get(address);
-    if (known) return known;
-    if (this.#connections.size >= NODES_MAX) {
-      throw new ConnectionError(`${address} would exceed the limit of ${NODES_MAX} nodes`);
-    }
-    const opening = this.#open(address, this.link);
-    this.#connections.set(address, opening);
-    void this.#watch(address, opening);
-    return opening;
-  }
-
-  async #watch(address: string, opening: Promise<FilaConnection>): Promise<void> {
-    try {
-      const connection = await opening;
-      if (this.#addresses.size < NODES_MAX) this.#addresses.add(address);
-      const unregister = onAbort(this.link.signal, () => connection.disconnect());
-      await connection.closed;
-      unregister();
-      this.#forget(connection);
-      this.#tryLast(address);
-    } catch {
-      // The callers of `#connect` receive the error.
-    }
-    this.#connections.delete(address);
+  async #failOver(): Promise<void> {
+    await this.#pool.connectAny([...this.#addresses]).then((other) => this.link.use(other), noop);
+    this.#failover = undefined;
   }
 
   #forget(connection: FilaConnection): void {
     for (const [queue, leader] of this.#leaders) {
       if (leader === connection) this.#leaders.delete(queue);
     }
-  }
-
-  #tryLast(address: string): void {
-    if (this.#addresses.delete(address)) this.#addresses.add(address);
   }
 }
 

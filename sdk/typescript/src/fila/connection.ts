@@ -8,7 +8,7 @@ import {
   type TandaError,
   withUnknownOutcome,
 } from "../core/errors.js";
-import type { Codec, Decoded } from "./codec.js";
+import { type Codec, type Decoded, string } from "./codec.js";
 import { FilaError, invalidFrame } from "./errors.js";
 import * as wire from "./protocol.js";
 import { type Call, encode, type Leased, Op } from "./protocol.js";
@@ -17,6 +17,8 @@ import { Reassembly } from "./reassembly.js";
 const CREDIT_FLOW_CONTROL = 1;
 const DEFAULT_MAX_FRAME = 16 * 1024 * 1024;
 const REQUEST_ID_MAX = 0x7fff_ffff;
+/** The dialer limits the handshake. The time of the others grows with the size of the queue. */
+const UNTIMED: number[] = [Op.handshake, wire.moveQueueLeader.op, wire.redrive.op];
 
 interface Pending extends Deferred<unknown> {
   replyOp: number;
@@ -40,7 +42,6 @@ export interface Settings {
   apiKey: string | undefined;
   token: string | undefined;
   name: string;
-  connectTimeoutMs: number;
   keepaliveMs: number;
 }
 
@@ -51,26 +52,28 @@ export class FilaConnection extends Connection {
   readonly #reassembly = new Reassembly();
   #maxFrame = DEFAULT_MAX_FRAME;
   #lastId = 0;
+  #inCluster = false;
   #hasToken = false;
   #renewalId: number | undefined;
 
   async open(dial: Dial, settings: Settings, signal: AbortSignal): Promise<void> {
-    const { apiKey, token, name, connectTimeoutMs, keepaliveMs } = settings;
+    const { apiKey, token, name, keepaliveMs } = settings;
     const hello = encode(wire.handshake.request, {
       version: 1,
       apiKey: token ?? apiKey,
       capabilities: CREDIT_FLOW_CONTROL,
     });
     const handshake = async () => {
-      const { version, maxFrame } = await this.request(wire.handshake, hello, 0);
+      const { version, nodeId, maxFrame } = await this.request(wire.handshake, hello, 0);
       if (version !== 1 || (maxFrame > 0 && maxFrame < 64)) {
         const terms = `version ${version} and frames of ${maxFrame} bytes`;
         throw new ProtocolError(`${this.address} offers ${terms}, which the client cannot use`);
       }
+      this.#inCluster = nodeId !== 0n;
       this.#maxFrame = maxFrame || DEFAULT_MAX_FRAME;
       this.inboundMax = Math.min(this.#maxFrame, INBOUND_BYTES_MAX);
     };
-    await this.establish(dial, handshake, connectTimeoutMs, signal);
+    await this.establish(dial, handshake, signal);
     this.#hasToken = token !== undefined;
     if (name) {
       this.#send(
@@ -80,6 +83,15 @@ export class FilaConnection extends Connection {
       );
     }
     this.keepAlive(keepaliveMs, () => this.#send(Op.ping, this.#nextId()));
+  }
+
+  /** Without authentication, even a node that cannot serve completes the handshake. */
+  async checkReady(): Promise<void> {
+    try {
+      if (this.#inCluster) await this.request(wire.ping, encode(string, "tanda:ready"));
+    } catch (error) {
+      throw this.error ?? error;
+    }
   }
 
   override async renewToken(token: string): Promise<void> {
@@ -98,6 +110,7 @@ export class FilaConnection extends Connection {
     const pending = { ...deferred<unknown>(), replyOp: call.replyOp, reply: call.reply };
     this.#pending.set(id, pending);
     this.#send(call.op, id, body);
+    if (!UNTIMED.includes(call.op)) this.setDeadline(pending.promise);
     return pending.promise as Promise<R>;
   }
 

@@ -1,21 +1,22 @@
 import { abortable, onAbort } from "../core/async.js";
 import type { Body } from "../core/bytes.js";
-import type { Dial } from "../core/connection.js";
 import { ClosedError, integer } from "../core/errors.js";
 import { Link } from "../core/link.js";
 import type { ClientOptions, CloseOptions, TlsOptions } from "../core/options.js";
 import type { Subscription } from "../core/subscription.js";
 import { CLIENT_OPTIONS, type Known } from "../core/unknown-options.js";
-import { FireConnection } from "./connection.js";
+import type { FireConnection } from "./connection.js";
+import { Connector, type Platform } from "./connector.js";
 import { Delivery } from "./delivery.js";
-import { FireError } from "./errors.js";
+import type { FireError } from "./errors.js";
 import type * as model from "./model.js";
 import { widened } from "./msgpack.js";
 import { type Fields, type Frame, Op } from "./protocol.js";
 import { Publisher } from "./publisher.js";
+import { Recovery } from "./recovery.js";
 import { Subscriber } from "./subscriber.js";
-import { retrying, Topology } from "./topology.js";
-import type { Endpoint } from "./url.js";
+import { Topology } from "./topology.js";
+import type { Endpoints } from "./url.js";
 
 /** The options of `connect`. */
 export interface FireOptions extends ClientOptions {
@@ -58,13 +59,18 @@ export class FireClient {
   #closed: Promise<void> | undefined;
 
   /** @internal */
-  static async connect(endpoint: Endpoint, dial: Dial, options: FireOptions): Promise<FireClient> {
-    const client = new FireClient(endpoint, dial, options);
+  static async connect(
+    endpoints: Endpoints,
+    platform: Platform,
+    options: FireOptions,
+  ): Promise<FireClient> {
+    const client = new FireClient(endpoints, platform, options);
     await client.#link.start();
     return client;
   }
 
-  private constructor(endpoint: Endpoint, dial: Dial, options: FireOptions) {
+  private constructor(endpoints: Endpoints, platform: Platform, options: FireOptions) {
+    const [endpoint] = endpoints;
     const { username = endpoint.username, password = endpoint.password } = options;
     if (options.token && (password !== "guest" || options.mechanism === "external")) {
       throw new TypeError(
@@ -85,15 +91,16 @@ export class FireClient {
         ...(options.name && { connection_name: options.name }),
       },
     };
-    const link: Link<FireConnection> = new Link(() => {
-      const { connectTimeoutMs, maxInFlight } = link;
+    const connector = new Connector(endpoints, platform);
+    const link: Link<FireConnection> = new Link(async () => {
+      const { requestTimeoutMs, tcpKeepaliveMs, maxInFlight } = link;
       const onFlow = (paused: boolean) => link.report({ state: paused ? "paused" : "resumed" });
       const onError = (error: FireError) =>
         options.onError
           ? queueMicrotask(() => options.onError?.(error))
           : link.log.write("the broker refused a request", error);
-      const settings = { hello, connectTimeoutMs, maxInFlight, onFlow, onError };
-      return this.#open(new FireConnection(`${endpoint.host}:${endpoint.port}`, settings), dial);
+      const settings = { hello, requestTimeoutMs, tcpKeepaliveMs, maxInFlight, onFlow, onError };
+      return this.#restore(await connector.connect(link, settings));
     }, options);
     link.unknownOptions.checkClient("connect", options, FIRE_OPTIONS);
     this.#link = link;
@@ -252,32 +259,16 @@ export class FireClient {
     this.#link.close();
   }
 
-  async #open(connection: FireConnection, dial: Dial): Promise<FireConnection> {
-    const { signal } = this.#link;
-    await this.#link.logIn(connection, (token) => connection.open(dial, signal, token));
+  async #restore(connection: FireConnection): Promise<FireConnection> {
+    const { latest, log, signal } = this.#link;
     try {
-      await abortable(this.#restore(connection), signal);
+      const recovery = latest && new Recovery(this.#topology, connection, latest, log);
+      if (recovery) await abortable(recovery.run(this.#subscribers, signal), signal);
       return connection;
     } catch (error) {
       connection.destroy();
       throw error;
     }
-  }
-
-  async #restore(connection: FireConnection): Promise<void> {
-    const { signal } = this.#link;
-    const broken = await this.#topology.restore(connection, signal);
-    const attached = Array.from(this.#subscribers, async (subscriber) => {
-      const { queue } = subscriber;
-      try {
-        if (broken.has(queue)) throw broken.get(queue);
-        await retrying(() => subscriber.attach(connection, this.#topology.nameOf(queue)), signal);
-      } catch (error) {
-        if (!(error instanceof FireError)) throw error;
-        subscriber.end(error);
-      }
-    });
-    await Promise.all(attached);
   }
 
   async #queueRequest(op: number, name: string, header?: object): Promise<Fields> {

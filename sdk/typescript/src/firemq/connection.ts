@@ -1,5 +1,6 @@
 import { Condition, type Deferred, deferred, sleep } from "../core/async.js";
-import { Connection, type Dial, INBOUND_BYTES_MAX } from "../core/connection.js";
+import { Connection, type Dial, INBOUND_BYTES_MAX, type Timeouts } from "../core/connection.js";
+import type { Target } from "../core/dialer.js";
 import { ProtocolError, type TandaError } from "../core/errors.js";
 import { FireError, NackedError, UnroutableError } from "./errors.js";
 import { widen } from "./msgpack.js";
@@ -8,9 +9,8 @@ import { type Fields, type Frame, Op, readFrame, writeFrame } from "./protocol.j
 const HEARTBEAT_SECONDS_MAX = 65_535;
 const CONGESTION_POLL_MS = 5;
 
-export interface Settings {
+export interface Settings extends Timeouts {
   hello: object;
-  connectTimeoutMs: number;
   maxInFlight: number;
   onFlow(paused: boolean): void;
   /** Receives an error that answers no request. */
@@ -36,6 +36,7 @@ export interface Outgoing {
 /** The FireMQ protocol on one connection: requests, confirms, deliveries and flow control. */
 export class FireConnection extends Connection {
   readonly listeners = new Map<number, Listener>();
+  heartbeatMs = 0;
 
   readonly #settings: Settings;
   readonly #requests = new Map<number, Deferred<Frame>>();
@@ -45,11 +46,10 @@ export class FireConnection extends Connection {
   #maxFrame = this.inboundMax;
   #lastId = 0;
   #lastSeq = 0;
-  #paused = false;
   #closing = false;
 
-  constructor(address: string, settings: Settings) {
-    super(address);
+  constructor(target: Target, settings: Settings) {
+    super(target, settings);
     this.#settings = settings;
   }
 
@@ -58,7 +58,7 @@ export class FireConnection extends Connection {
       this.send(Op.hello, { ...this.#settings.hello, ...(token && tokenLogin(token)) });
       await this.#welcome?.promise;
     };
-    await this.establish(dial, handshake, this.#settings.connectTimeoutMs, signal);
+    await this.establish(dial, handshake, signal);
   }
 
   override async renewToken(token: string): Promise<void> {
@@ -68,7 +68,7 @@ export class FireConnection extends Connection {
   /** Whether `publish` may be called. */
   get writable(): boolean {
     const hasRoom = this.#unconfirmed.size < this.#settings.maxInFlight;
-    return hasRoom && !this.#paused && !this.congested && !this.error;
+    return hasRoom && !this.paused && !this.congested && !this.error;
   }
 
   /** Waits until `writable` may have changed. */
@@ -96,6 +96,7 @@ export class FireConnection extends Connection {
     this.send(op, { ...header, rid });
     const reply = deferred<Frame>();
     this.#requests.set(rid, reply);
+    this.setDeadline(reply.promise);
     return reply.promise;
   }
 
@@ -139,7 +140,7 @@ export class FireConnection extends Connection {
     this.#requests.clear();
     this.#unconfirmed.clear();
     this.#welcome?.resolve();
-    this.#onFlow(false);
+    if (this.paused) this.#settings.onFlow(false);
     this.#progress.notify();
   }
 
@@ -151,8 +152,8 @@ export class FireConnection extends Connection {
     this.#maxFrame = Math.max(header.uint("max_frame"), this.#maxFrame);
     // A message that was published over another protocol can exceed `max_frame`.
     this.inboundMax = INBOUND_BYTES_MAX;
-    const heartbeatMs = 1000 * Math.min(header.uint("heartbeat"), HEARTBEAT_SECONDS_MAX);
-    this.keepAlive(2 * heartbeatMs, () => this.send(Op.ping, {}));
+    this.heartbeatMs = 1000 * Math.min(header.uint("heartbeat"), HEARTBEAT_SECONDS_MAX);
+    this.keepAlive(2 * this.heartbeatMs, () => this.send(Op.ping, {}));
     this.#welcome.resolve();
     this.#welcome = undefined;
   }
@@ -188,8 +189,8 @@ export class FireConnection extends Connection {
   }
 
   #onFlow(paused: boolean): void {
-    if (paused === this.#paused) return;
-    this.#paused = paused;
+    if (paused === this.paused) return;
+    this.paused = paused;
     this.#settings.onFlow(paused);
     this.#progress.notify();
   }

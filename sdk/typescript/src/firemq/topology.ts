@@ -1,20 +1,22 @@
 import { encode } from "@msgpack/msgpack";
-import { backoff, sleep } from "../core/async.js";
-import type { FireConnection } from "./connection.js";
-import { FireError } from "./errors.js";
 import type { Binding } from "./model.js";
 import { widened } from "./msgpack.js";
-import { Op } from "./protocol.js";
+import { type Frame, Op } from "./protocol.js";
 
 const ENTRIES_MAX = 65_536;
-// The retries span 26 s, in which the broker can notice that the old connection is dead.
-const RETRIES_MAX = 10;
 
 /** The header of a declaration. */
 export interface Declaration {
   name: string;
   auto_delete?: boolean;
 }
+
+/** Sends a declaration that concerns `queue`. It returns no reply if it skips it or is refused. */
+export type Restore = (
+  queue: string | undefined,
+  op: number,
+  header: object,
+) => Promise<Frame | undefined>;
 
 /** What the client has declared, to restore it after a reconnect. Keys are the original names. */
 export class Topology {
@@ -79,50 +81,28 @@ export class Topology {
     if (!isBound) this.removeExchange(exchange);
   }
 
-  /** Declares everything again. Returns the queues that would miss messages, with the reasons. */
-  async restore(connection: FireConnection, signal: AbortSignal): Promise<Map<string, FireError>> {
-    const broken = new Map<string, FireError>();
-    const restore = async (queue: string | undefined, op: number, header: object) => {
-      try {
-        return await retrying(() => connection.request(op, header), signal);
-      } catch (error) {
-        if (!(error instanceof FireError)) throw error;
-        if (queue !== undefined && !broken.has(queue)) broken.set(queue, error);
-        return undefined;
-      }
-    };
-    await Promise.all(
-      Array.from(this.#exchanges.values(), (each) => restore(undefined, Op.declareExchange, each)),
-    );
+  async declareAll(restore: Restore): Promise<void> {
+    const exchanges = [...this.#exchanges.values()];
+    const declareExchange = (each: Declaration) => restore(undefined, Op.declareExchange, each);
+    await Promise.all(exchanges.map(declareExchange));
     await Promise.all(
       Array.from(this.#queues, async ([name, queue]) => {
         const reply = await restore(name, Op.declareQueue, { ...queue, current: undefined });
         if (reply && !queue.name) queue.current = reply.header.string("name");
       }),
     );
+    // The end of an old exclusive queue may just have deleted an auto-delete exchange.
+    await Promise.all(exchanges.filter((each) => each.auto_delete).map(declareExchange));
     await Promise.all(
       Array.from(this.#bindings.values(), (each) =>
         restore(each.queue, Op.bind, this.bindingHeader(each)),
       ),
     );
-    return broken;
   }
 
   #removeBindings(matches: (binding: Binding) => boolean): void {
     for (const binding of this.#bindings.values())
       if (matches(binding)) this.removeBinding(binding);
-  }
-}
-
-/** Repeats a step of a recovery while the broker refuses it with a transient error. */
-export async function retrying<T>(step: () => Promise<T>, signal: AbortSignal): Promise<T> {
-  for (let retries = 0; ; retries++) {
-    try {
-      return await step();
-    } catch (error) {
-      if (!(error instanceof FireError && error.retryable) || retries === RETRIES_MAX) throw error;
-      await sleep(backoff(retries, 100, 5000), signal);
-    }
   }
 }
 

@@ -12,6 +12,21 @@ export interface Endpoint {
   password: string;
 }
 
+/** The endpoints of one URL, which differ only in their addresses. */
+export type Endpoints = [Endpoint, ...Endpoint[]];
+
+/** Returns an endpoint for each of a URL's comma-separated hosts. */
+export function parseHosts(text: string): Endpoints {
+  if (/,\s*\w+:\/\//.test(text)) {
+    throw new TypeError("the URL contains another URL; use scheme://host1,host2");
+  }
+  const [, start, hosts = "", end] =
+    /^([^/]*\/\/(?:[^/?#\\]*@)?)([^/?#\\]*)(.*)$/s.exec(text) ?? [];
+  // With an empty host, `URL` would take the path for the host.
+  const urls = hosts.split(",").map((host) => host.trim() && `${start}${host.trim()}${end}`);
+  return urls.map(parseUrl) as Endpoints;
+}
+
 export function parseUrl(text: string): Endpoint {
   try {
     const [, scheme, rest] = /^(fires?|wss?)(:\/\/.*)$/.exec(text) as unknown as [

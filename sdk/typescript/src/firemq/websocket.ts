@@ -1,15 +1,22 @@
 import { Reader } from "../core/bytes.js";
 import type { Dial } from "../core/connection.js";
+import type { Attempt } from "../core/dialer.js";
 import { ConnectionError, ProtocolError } from "../core/errors.js";
 
 export const SUBPROTOCOL = "firemq.v1";
 
 /** Dials with the standard WebSocket API, which the `ws` package also implements. */
-export function dialWebSocket(create: () => WebSocket & { terminate?(): void }): Dial {
+export function dialWebSocket(
+  attempt: Attempt,
+  create: () => WebSocket & { terminate?(): void },
+): Dial {
   return (receiver, onOpen) => {
     const socket = create();
     socket.binaryType = "arraybuffer";
-    socket.onopen = onOpen;
+    socket.onopen = () => {
+      attempt.accepted = true;
+      onOpen();
+    };
     socket.onmessage = ({ data }) => {
       if (typeof data !== "string") receiver.receiveFrame(new Uint8Array(data));
       else

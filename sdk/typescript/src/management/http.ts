@@ -3,12 +3,14 @@ import http from "node:http";
 import https from "node:https";
 import { abortable, deferred, onAbort } from "../core/async.js";
 import { ConnectionError, integer, ProtocolError } from "../core/errors.js";
-import { connectionFailed, EVERY_ADDRESS, nodeTlsOptions } from "../core/socket.js";
+import { connectionFailed, nodeTlsOptions } from "../core/socket.js";
 import { type Token, TokenCache } from "../core/token.js";
 import { ManagementError } from "./errors.js";
 import type { ManagementOptions } from "./model.js";
 
 const RESPONSE_BYTES_MAX = 16 * 1024 * 1024;
+/** Tries each address of a name, even if the process has turned that default off. */
+const EVERY_ADDRESS = { autoSelectFamily: true };
 
 /** Exchanges JSON with one HTTP listener. It does not use `fetch`, which takes no TLS options. */
 export class Http {
