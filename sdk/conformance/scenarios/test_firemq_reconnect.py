@@ -30,6 +30,26 @@ def test_topology_and_subscriptions_are_restored(connect, broker, fire_proxy, na
     fire.wait_for_states("reconnecting", "connected")
 
 
+def test_client_outlasts_its_own_stale_locks(connect, fire_proxy, name):
+    fire = connect.fire(fire_proxy.port)
+    # The broker deletes this exchange and both queues when it notices the old connection's end.
+    fire.call("declare_exchange", name=name, type="fanout", durable=False, auto_delete=True).ok()
+    owned = fire.declare(f"{name}-owned", durable=False, exclusive=True)
+    consumed = fire.declare(f"{name}-consumed", durable=False, auto_delete=True)
+    for queue in (owned, consumed):
+        fire.call("bind", exchange=name, queue=queue, key="").ok()
+    subscriptions = [fire.subscribe(owned), fire.subscribe(consumed, exclusive=True)]
+    fire_proxy.passes_close.clear()
+    fire_proxy.cut()
+    until(lambda: fire_proxy.accepted > 1, "the client has a new connection")
+    subscriptions[0].assert_quiet()
+    fire_proxy.passes_close.set()
+    fire.wait_for_states("reconnecting", "connected")
+    fire.publish("", b"after", name, mandatory=True).ok()
+    for subscription in subscriptions:
+        has(subscription.next(), body=b"after")
+
+
 def test_removed_topology_is_not_restored(connect, broker, fire_proxy, name):
     fire = connect.fire(fire_proxy.port)
     fire.call("declare_exchange", name=name, type="direct").ok()

@@ -213,21 +213,22 @@ class Connector:
         self._proxies: list[Proxy] = []
 
     def start_fire(
-        self, server: Broker | int, login: str = "guest:guest", vhost: str = "", **options: Any
+        self, *servers: Broker | int, login: str = "guest:guest", vhost: str = "", **options: Any
     ) -> Fire:
-        port = server.ports[FIRE_LISTENERS[self.transport]] if isinstance(server, Broker) else server
+        ports = [it.ports[FIRE_LISTENERS[self.transport]] if isinstance(it, Broker) else it for it in servers]
+        hosts = ",".join(f"127.0.0.1:{port}" for port in ports)
         path = f"/{vhost}"
         if self.transport.startswith("ws"):
             path = f"/fire?vhost={vhost}" if vhost else "/fire"
-        url = f"{SCHEMES[self.transport]}://{login}@127.0.0.1:{port}{path}"
+        url = f"{SCHEMES[self.transport]}://{login}@{hosts}{path}"
         return self._start(Fire, {"url": url} | options)
 
     def start_fila(self, *servers: Broker | int, **options: Any) -> Fila:
         addresses = [self.fila_address(server) for server in servers]
         return self._start(Fila, {"addresses": addresses, "api_key": API_KEY} | options)
 
-    def fire(self, server: Broker | int, **options: Any) -> Fire:
-        client = self.start_fire(server, **options)
+    def fire(self, *servers: Broker | int, **options: Any) -> Fire:
+        client = self.start_fire(*servers, **options)
         client.connecting.ok()
         return client
 

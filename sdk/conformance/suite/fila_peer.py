@@ -90,14 +90,24 @@ class FilaConnection:
             if op == Op.PING:
                 self.send(Op.PONG, request)
 
-    def welcome(self, trailing: bytes = b"") -> None:
+    def welcome(self, trailing: bytes = b"", node_id: int = 0) -> None:
         self.expect(Op.HANDSHAKE)
-        self.send(Op.HANDSHAKE_OK, 0, struct.pack(">HQII", 1, 0, 0, 1) + trailing)
+        self.send(Op.HANDSHAKE_OK, 0, struct.pack(">HQII", 1, node_id, 0, 1) + trailing)
 
     def refuse(self, frame: Frame, code: int, **metadata: str) -> None:
         pairs = b"".join(string(name) + string(value) for name, value in metadata.items())
         body = bytes([code]) + string("scripted refusal") + struct.pack(">H", len(metadata)) + pairs
         self.send(Op.ERROR, frame.request, body)
+
+    def refuse_readiness(self) -> None:
+        """Acts as a node without a quorum that requires no key, until the client leaves."""
+        self.welcome(node_id=1)
+        while (ping := self.expect(Op.PING)).body != string("tanda:ready"):
+            self.send(Op.PONG, ping.request)
+        self.refuse(ping, Code.NODE_NOT_READY)
+        with suppress(ConnectionError, ssl.SSLError):
+            while self._stream.recv(1024):
+                pass
 
     def confirm(self, enqueue: Frame, trailing: bytes = b"") -> list[str]:
         """Accepts every message, and returns the IDs."""

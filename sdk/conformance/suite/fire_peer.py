@@ -22,6 +22,7 @@ class Op(IntEnum):
     WELCOME = 0x02
     PING = 0x03
     PONG = 0x04
+    ERROR = 0x07
     FLOW = 0x08
     PUBLISH = 0x20
     CONFIRM = 0x21

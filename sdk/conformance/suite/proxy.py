@@ -17,6 +17,9 @@ class Proxy:
         # While cleared, replies are delayed.
         self.passes_replies = threading.Event()
         self.passes_replies.set()
+        # While cleared, the server does not learn that a client's connection has ended.
+        self.passes_close = threading.Event()
+        self.passes_close.set()
         self.accepted = 0
         self.request_bytes = 0
         self._upstream = upstream
@@ -45,6 +48,7 @@ class Proxy:
         shut_down(self._listener)
         self._listener.close()
         self.take_down()
+        self.passes_close.set()
 
     def _accept(self) -> None:
         with suppress(OSError):
@@ -79,6 +83,8 @@ class Proxy:
                     self.passes_replies.wait()
                 if not drops:
                     sink.sendall(data)
+        shut_down(client)
+        self.passes_close.wait()
         shut_down(source, sink)
 
 
