@@ -123,7 +123,7 @@ fn describe(view: &ClusterView, before: Option<&OwnState>) -> Option<Line> {
         OwnState::CatchingUp => Line::Info(format!("this node ({id}) is catching up")),
         OwnState::Stale if before == Some(&OwnState::Current) => Line::Warning(format!(
             "this node ({id}) has lost contact with a leader, and refuses requests until it is \
-             restored; `tanda cluster status` shows which nodes are missing"
+             restored; `tanda cluster status` shows the faults and the missing nodes"
         )),
         OwnState::Stale => Line::Info(format!("this node ({id}) waits for a leader")),
         OwnState::Current => Line::Info(format!("this node ({id}) is current and serves requests")),

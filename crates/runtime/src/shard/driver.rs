@@ -186,6 +186,7 @@ impl<D: Disk> Driver<D> {
                 // Only a cluster's node has links and groups.
                 Finished::Packet(..)
                 | Finished::PeerClosed(_)
+                | Finished::LinkReports(_)
                 | Finished::Handoffs(_)
                 | Finished::ReplicaFailed(..) => {}
             }

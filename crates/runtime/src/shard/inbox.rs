@@ -261,6 +261,11 @@ impl<O, Q> Inbox<O, Q> {
         self.notify(state, notify);
     }
 
+    /// Like [`Self::finished`], for an outcome that can wait until the thread's next deadline.
+    pub(crate) fn finished_without_waking(&self, outcome: O) {
+        lock(&self.state).waiting.finished.push(outcome);
+    }
+
     /// Asks the thread to finish the pending work and exit.
     pub(crate) fn stop(&self) {
         let mut state = lock(&self.state);

@@ -246,6 +246,11 @@ impl MemberDriver {
                 }
                 Finished::Packet(bytes, _memory) => self.member.on_packet(now, bytes),
                 Finished::PeerClosed(address) => self.member.on_peer_closed(now, &address),
+                Finished::LinkReports(all) => {
+                    for (address, report) in all {
+                        self.member.on_link_report(now, &address, report);
+                    }
+                }
                 Finished::Handoffs(all) => all
                     .into_iter()
                     .for_each(|it| self.member.on_handoff(now, it)),

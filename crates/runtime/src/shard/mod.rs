@@ -56,7 +56,7 @@ use bytes::Bytes;
 use prometheus_client::metrics::histogram::Histogram;
 use tanda_api::identity::Identity;
 use tanda_cluster::{BackupPacket, Member, Packet};
-use tanda_model::{ClusterView, ConnId, GroupId, Request, VhostId};
+use tanda_model::{ClusterView, ConnId, GroupId, LinkReport, Request, VhostId};
 use tanda_node::{BackupRefused, BackupSource, Node, NodeStats, Tables};
 use tanda_session::quota::Ledger;
 use tanda_wal::Disk;
@@ -309,12 +309,6 @@ impl Shard {
         }
     }
 
-    pub(crate) fn on_peer_closed(&self, address: &str) {
-        for inbox in self.members.replicas().iter().chain([&self.inbox]) {
-            inbox.finished(Finished::PeerClosed(address.to_owned()));
-        }
-    }
-
     /// Hands the leadership to another node, if possible, and starts no more elections.
     pub fn leave(&self) {
         self.inbox.ask(Control::Leave);
@@ -441,9 +435,23 @@ impl link::Receiver for Shard {
     fn on_packet(&self, packet: Bytes) -> impl Future<Output = ()> + Send {
         Self::on_packet(self, packet)
     }
+}
+
+impl link::Observer for Shard {
+    fn view(&self) -> Arc<ClusterView> {
+        let view = self.cluster.as_ref().map(|it| Arc::clone(&it.borrow()));
+        view.unwrap_or_default()
+    }
 
     fn on_peer_closed(&self, address: &str) {
-        Self::on_peer_closed(self, address);
+        for inbox in self.members.replicas().iter().chain([&self.inbox]) {
+            inbox.finished(Finished::PeerClosed(address.to_owned()));
+        }
+    }
+
+    fn on_reports(&self, reports: Vec<(Arc<str>, LinkReport)>) {
+        self.inbox
+            .finished_without_waking(Finished::LinkReports(reports));
     }
 }
 

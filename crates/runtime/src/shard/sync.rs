@@ -18,7 +18,7 @@ use tokio::sync::OwnedSemaphorePermit;
 use super::{ShardInbox, guard::abort_on_panic, readers::Completion};
 use crate::cluster::group_dirs::ReplicaFailure;
 use tanda_cluster::Handoff;
-use tanda_model::GroupId;
+use tanda_model::{GroupId, LinkReport};
 
 /// After a job, the background thread rests this many times as long as the job took, which leaves
 /// most of the disk's time to the log.
@@ -39,6 +39,8 @@ pub(crate) enum Finished<D: Disk> {
     Packet(Bytes, OwnedSemaphorePermit),
     /// The node at this address has closed its link and refuses a new one.
     PeerClosed(String),
+    /// What the links have observed about each dialed address.
+    LinkReports(Vec<(Arc<str>, LinkReport)>),
     /// Messages from another member of this node.
     Handoffs(Vec<Handoff>),
     ReplicaFailed(GroupId, ReplicaFailure),

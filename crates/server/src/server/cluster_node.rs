@@ -62,6 +62,7 @@ impl ClusterNode {
     ) -> Result<(RunningShard, Self), StartError> {
         let config = recovery.config;
         let info = node_info(config, listener.as_ref().map(|it| it.0.addr), addresses);
+        let address = info.address.clone();
         group_dirs::sweep(&config.data_dir).map_err(StartError::DataDir)?;
         let stored_groups = group_dirs::stored(&config.data_dir).map_err(StartError::DataDir)?;
         let recovered = recovery.run(|disk, node, progress| {
@@ -80,7 +81,7 @@ impl ClusterNode {
         let running = recovered.start(send).map_err(StartError::Thread)?;
         let shard = running.shard.clone();
         if let Some((links, socket)) = links.as_ref().zip(socket) {
-            let listening = links.listen(socket.listener, shard.clone());
+            let listening = links.listen(socket.listener, address, shard.clone());
             listening.map_err(|source| StartError::Bind {
                 door: sockets::CLUSTER,
                 addr: socket.addr,

@@ -14,7 +14,9 @@ use tokio_rustls::{TlsAcceptor, server::TlsStream};
 use super::{
     LinkSettings,
     codec::{Decoder, Greeting, Refusal},
+    dialer::Observer,
     failure::{Failure, FailureLog, within},
+    identity::Identity,
     tls,
 };
 use crate::listen::{
@@ -27,17 +29,16 @@ const LINKS_MAX: usize = 256;
 const READ_BYTES: usize = 128 << 10;
 
 /// Takes the packets that arrive.
-pub trait Receiver: Send + Sync + 'static {
+pub trait Receiver: Observer {
     /// Completes once the receiver has room for more.
     fn on_packet(&self, packet: Bytes) -> impl Future<Output = ()> + Send;
-
-    /// The node at `address` has closed its link and refuses a new one.
-    fn on_peer_closed(&self, address: &str);
 }
 
 /// The cluster listener's service.
 pub(super) struct Acceptor<R> {
     receiver: Arc<R>,
+    /// This node's advertised address.
+    address: String,
     settings: LinkSettings,
     tls: TlsAcceptor,
     links: Arc<ConnectionLimit>,
@@ -47,9 +48,14 @@ pub(super) struct Acceptor<R> {
 type LinkStream = TlsStream<BufReader<Socket>>;
 
 impl<R: Receiver> Acceptor<R> {
-    pub(super) fn new(settings: LinkSettings, receiver: Arc<R>) -> io::Result<Self> {
+    pub(super) fn new(
+        settings: LinkSettings,
+        address: String,
+        receiver: Arc<R>,
+    ) -> io::Result<Self> {
         Ok(Self {
             receiver,
+            address,
             settings,
             tls: tls::acceptor()?,
             links: ConnectionLimit::new(LINKS_MAX),
@@ -58,7 +64,8 @@ impl<R: Receiver> Acceptor<R> {
     }
 
     async fn run(&self, socket: Socket, slot: &ConnectionSlot) -> Result<(), Failure> {
-        let (stream, class) = Box::pin(self.authenticate(socket)).await?;
+        let identity = self.identity();
+        let (stream, class) = Box::pin(self.authenticate(socket, &identity)).await?;
         // The connection now counts as a link, which no unauthenticated peer can evict.
         let _permit = self.links.try_acquire().ok_or_else(|| {
             Failure::Connect(io::Error::other(format!("{LINKS_MAX} links are open")))
@@ -67,21 +74,37 @@ impl<R: Receiver> Acceptor<R> {
         let (reader, writer) = tokio::io::split(stream);
         tokio::select! {
             read = self.read(reader, class) => read,
-            () = self.keep_alive(writer) => Ok(()),
+            () = self.keep_alive(writer, identity) => Ok(()),
         }
     }
 
-    async fn authenticate(&self, socket: Socket) -> Result<(LinkStream, TrafficClass), Failure> {
+    fn identity(&self) -> Identity {
+        Identity::of(&self.receiver.view(), &self.address)
+    }
+
+    async fn authenticate(
+        &self,
+        socket: Socket,
+        identity: &Identity,
+    ) -> Result<(LinkStream, TrafficClass), Failure> {
         let greet = async {
             let socket = BufReader::with_capacity(READ_BYTES, socket);
             let mut stream = self.tls.accept(socket).await?;
             let mut hello: Greeting = [0; _];
             stream.read_exact(&mut hello).await?;
-            let (mut reply, mut class): (Greeting, _) = ([0; _], Err(Refusal::Secret));
+            let mut reply = Vec::new();
+            let mut class = Err(Refusal::Secret);
             for secret in &self.settings.secrets {
                 if class == Err(Refusal::Secret) {
                     let handshake = self.settings.handshake(secret, stream.get_ref().1)?;
-                    (reply, class) = handshake.on_hello(&hello);
+                    let (greeting, checked) = handshake.on_hello(&hello);
+                    class = checked;
+                    reply = match checked {
+                        Ok(it) => {
+                            [&handshake.reply_before_identity(it)[..], &identity.encode()].concat()
+                        }
+                        Err(_) => greeting.to_vec(),
+                    };
                 }
             }
             stream.write_all(&reply).await?;
@@ -114,10 +137,17 @@ impl<R: Receiver> Acceptor<R> {
     }
 
     /// Continues while the receiver has no room, so that the dialer can tell slow from dead.
-    async fn keep_alive(&self, mut writer: impl AsyncWrite + Unpin) {
+    async fn keep_alive(&self, mut writer: impl AsyncWrite + Unpin, mut sent: Identity) {
         loop {
             sleep_until(self.settings.next_keepalive()).await;
-            if writer.write_u8(0).await.is_err() || writer.flush().await.is_err() {
+            let identity = self.identity();
+            let frame = if identity == sent {
+                vec![0]
+            } else {
+                identity.encode()
+            };
+            sent = identity;
+            if writer.write_all(&frame).await.is_err() || writer.flush().await.is_err() {
                 return;
             }
         }

@@ -17,6 +17,10 @@ const READ_BYTES: usize = 64 << 10;
 /// The buffer of a larger packet is not reused.
 const RETAINED_BYTES_MAX: usize = 4 << 20;
 
+/// Set in the traffic class of a listener's greeting if its identity follows. Release 0.1.3 ignores
+/// that field's value.
+const IDENTITY_FOLLOWS: u8 = 0x80;
+
 /// The labels keep a peer from returning a proof as its own.
 const DIALER: &[u8] = b"tanda link dialer";
 const LISTENER: &[u8] = b"tanda link listener";
@@ -92,6 +96,11 @@ impl Handshake {
         (self.greeting(LISTENER, number), class)
     }
 
+    /// The greeting of a listener that has accepted the dialer, and sends its identity next.
+    pub(super) fn reply_before_identity(&self, class: TrafficClass) -> Greeting {
+        self.greeting(LISTENER, number_of(class) | IDENTITY_FOLLOWS)
+    }
+
     /// Checks the listener's greeting.
     ///
     /// # Errors
@@ -118,6 +127,11 @@ impl Handshake {
         }
         Ok(())
     }
+}
+
+pub(super) const fn announces_identity(reply: &Greeting) -> bool {
+    let [_, _, class, ..] = *reply;
+    class & IDENTITY_FOLLOWS != 0
 }
 
 const fn number_of(class: TrafficClass) -> u8 {

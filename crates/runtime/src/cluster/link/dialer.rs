@@ -1,77 +1,132 @@
-//! The sending end of a link: dials, authenticates, and writes one queue's packets.
+//! Opens outgoing connections: resolves an address, authenticates, and checks which node answered.
 
 use std::{
     io,
-    sync::{Arc, OnceLock},
-    time::{Duration, Instant},
+    net::SocketAddr,
+    sync::{Arc, OnceLock, Weak},
 };
 
-use bytes::Bytes;
 use tanda_cluster::TrafficClass;
+use tanda_model::{ClusterView, LinkReport};
 use tokio::{
-    io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufWriter},
-    net::{TcpStream, lookup_host},
+    io::{AsyncReadExt, AsyncWriteExt},
+    net::TcpStream,
     sync::Notify,
-    time::{sleep, timeout, timeout_at},
+    time::{Instant, sleep_until},
 };
 use tokio_rustls::{TlsConnector, client::TlsStream};
 
 use super::{
     LinkSettings,
-    codec::{self, KEEPALIVE, Refusal},
+    codec::{self, Refusal},
+    endpoint::{Endpoint, Endpoints},
     failure::{Failure, FailureLog, within},
+    identity::{Identity, Match, WrongPeer},
+    metered::MeteredSocket,
     outbox::{Destination, Outbox},
     tls,
 };
 use crate::config::ConfiguredSecret;
 
-/// The pause before a redial doubles up to the maximum, which is small beside an election timeout.
-const BACKOFF_MIN: Duration = Duration::from_millis(20);
-const BACKOFF_MAX: Duration = Duration::from_millis(250);
-/// Small packets are written together, and large ones in pieces, of this size.
-const WRITE_BYTES: usize = 256 << 10;
+/// Tells the links who the members are, and takes their observations.
+pub trait Observer: Send + Sync + 'static {
+    /// This node's newest view of its cluster.
+    fn view(&self) -> Arc<ClusterView>;
 
-/// Redials after a peer has closed its control link. Each refusal is reported, because a packet
-/// that the peer sent before its end can outdate the first report.
-const PROBES: u32 = 3;
+    /// The node at `address` has closed its link and refuses a new one.
+    fn on_peer_closed(&self, address: &str);
 
-type OnClosed = Box<dyn Fn(&str) + Send + Sync>;
+    /// Takes a report on each dialed address, about once a second.
+    fn on_reports(&self, reports: Vec<(Arc<str>, LinkReport)>);
+}
+
+pub(super) type LinkStream = TlsStream<MeteredSocket>;
 
 /// What the outgoing links share.
 pub(super) struct Dialer {
     pub(super) outbox: Outbox,
     /// Signals that a link has ended.
     pub(super) ended: Notify,
-    pub(super) on_closed: OnceLock<OnClosed>,
-    settings: LinkSettings,
+    /// The observer holds the dialer through its sender, so a strong reference would be a cycle.
+    pub(super) observer: OnceLock<Weak<dyn Observer>>,
+    pub(super) settings: LinkSettings,
+    endpoints: Endpoints,
     tls: TlsConnector,
     log: FailureLog,
 }
 
-/// The task of one outgoing link.
-pub(super) struct OutgoingLink {
-    pub(super) dialer: Arc<Dialer>,
-    pub(super) destination: Destination,
-    pub(super) filled: Arc<Notify>,
+/// The other end of a connection.
+#[derive(Debug)]
+pub(super) struct Peer {
+    pub(super) endpoint: Arc<Endpoint>,
+    pub(super) addr: SocketAddr,
+    pub(super) identity: Option<Identity>,
 }
+
+type Dialed = Result<(LinkStream, Peer), Failure>;
 
 impl Dialer {
     pub(super) fn new(settings: LinkSettings) -> io::Result<Self> {
         Ok(Self {
             outbox: Outbox::default(),
             ended: Notify::new(),
-            on_closed: OnceLock::new(),
+            observer: OnceLock::new(),
             settings,
+            endpoints: Endpoints::default(),
             tls: tls::connector()?,
             log: FailureLog::default(),
         })
     }
 
-    /// Connects, and authenticates both ends. A greeting has room for one proof, so each secret
-    /// needs its own connection.
-    pub(super) async fn dial(&self, to: &Destination) -> Result<TlsStream<TcpStream>, Failure> {
+    pub(super) fn observer(&self) -> Option<Arc<dyn Observer>> {
+        self.observer.get()?.upgrade()
+    }
+
+    /// Reports to the observer at every second keepalive, when the links' threads wake anyway.
+    pub(super) async fn send_reports(self: Arc<Self>) {
+        loop {
+            sleep_until(self.settings.next_keepalive() + self.settings.keepalive).await;
+            let Some(observer) = self.observer() else {
+                return;
+            };
+            let now = Instant::now();
+            self.endpoints.refresh(now);
+            let reports = self.endpoints.take_reports(now);
+            let kind = Failure::Unresolved(String::new());
+            for (peer, report) in &reports {
+                if report.is_name_unresolved && self.log.is_due(peer, &kind, now.into_std()) {
+                    crate::log!(
+                        warn,
+                        "the name in {peer} does not resolve; check the DNS server"
+                    );
+                }
+            }
+            observer.on_reports(reports);
+        }
+    }
+
+    /// Connects to the first IP address at which the right node answers.
+    pub(super) async fn dial(&self, to: &Destination) -> Dialed {
+        let endpoint = self.endpoints.of(&to.address);
+        let mut failure = Failure::Connect(io::ErrorKind::AddrNotAvailable.into());
+        for addr in endpoint.resolve().await? {
+            let dialed = self.authenticate(to, addr).await;
+            match dialed.and_then(|(stream, peer)| self.admit(to, stream, peer)) {
+                Ok(admitted) => return Ok(admitted),
+                // A node's answer says more than an IP address without a listener.
+                Err(newer) if matches!(failure, Failure::Connect(_)) => failure = newer,
+                Err(_) => {}
+            }
+        }
+        let is_wrong = matches!(failure, Failure::WrongPeer(..));
+        endpoint.state.lock().wrong_peer_at = is_wrong.then(Instant::now);
+        Err(failure)
+    }
+
+    /// A greeting has room for one proof, so each secret needs its own connection.
+    async fn authenticate(&self, to: &Destination, addr: SocketAddr) -> Dialed {
         for secret in &self.settings.secrets {
-            let dialed = self.dial_with(secret, to).await;
+            let dialed = self.connect(secret, to, addr).await;
             if !matches!(dialed, Err(Failure::Refused(Refusal::Secret))) {
                 return dialed;
             }
@@ -79,143 +134,72 @@ impl Dialer {
         Err(Refusal::Secret.into())
     }
 
-    async fn dial_with(
+    async fn connect(
         &self,
         secret: &ConfiguredSecret,
         to: &Destination,
-    ) -> Result<TlsStream<TcpStream>, Failure> {
-        let socket = self.connect(&to.address).await.map_err(Failure::Connect)?;
+        addr: SocketAddr,
+    ) -> Dialed {
+        let socket = within(self.settings.handshake_timeout, TcpStream::connect(addr)).await;
+        let socket = socket.map_err(Failure::Connect)?;
+        socket.set_nodelay(true).map_err(Failure::Connect)?;
+        let mut peer = Peer {
+            endpoint: self.endpoints.of(&to.address),
+            addr,
+            identity: None,
+        };
+        let socket = MeteredSocket::new(socket, Arc::clone(&peer.endpoint));
         let greet = async {
-            let name = socket.peer_addr()?.ip().into();
-            let mut stream = self.tls.connect(name, socket).await?;
+            let mut stream = self.tls.connect(addr.ip().into(), socket).await?;
             let handshake = self.settings.handshake(secret, stream.get_ref().1)?;
             stream.write_all(&handshake.hello(to.class)).await?;
             stream.flush().await?;
             let mut reply: codec::Greeting = [0; _];
             stream.read_exact(&mut reply).await?;
-            Ok((stream, handshake.on_reply(&reply)))
+            let checked = handshake.on_reply(&reply);
+            if checked.is_ok() && codec::announces_identity(&reply) {
+                peer.identity = Identity::read(&mut stream).await?;
+            }
+            Ok((stream, checked))
         };
         let greeted = within(self.settings.handshake_timeout, greet).await;
-        let (mut stream, checked) = greeted.map_err(Failure::in_handshake)?;
+        let (stream, checked) = greeted.map_err(Failure::in_handshake)?;
         checked?;
-        stream.get_mut().1.set_buffer_limit(Some(2 * WRITE_BYTES));
-        Ok(stream)
+        Ok((stream, peer))
     }
 
-    /// Resolves the name anew each time, because a restarted node may have another IP address.
-    async fn connect(&self, address: &str) -> io::Result<TcpStream> {
-        let mut outcome = Err(io::ErrorKind::AddrNotAvailable.into());
-        for addr in lookup_host(address).await? {
-            outcome = within(self.settings.handshake_timeout, TcpStream::connect(addr)).await;
-            if outcome.is_ok() {
-                break;
+    fn admit(&self, to: &Destination, stream: LinkStream, peer: Peer) -> Dialed {
+        let checked = self.check(to, &peer);
+        let has_address = (peer.identity.as_ref()).is_some_and(|it| *it.address == *to.address);
+        let mut state = peer.endpoint.state.lock();
+        match checked {
+            Ok(matched) => {
+                state.wrong_peer_at = None;
+                state.resolution.on_connected(peer.addr, matched);
             }
+            // A former member that has founded a second cluster learns of that mistake from this
+            // node's packets, so its link stays open until the first keepalive.
+            Err(WrongPeer::OtherCluster { .. })
+                if has_address && to.class == TrafficClass::Control =>
+            {
+                state.wrong_peer_at = Some(Instant::now());
+            }
+            Err(wrong) => return Err(Failure::WrongPeer(peer.addr, wrong)),
         }
-        let socket = outcome?;
-        socket.set_nodelay(true)?;
-        Ok(socket)
+        drop(state);
+        Ok((stream, peer))
     }
 
-    fn report(&self, peer: &str, failure: &Failure) {
+    pub(super) fn check(&self, to: &Destination, peer: &Peer) -> Result<Match, WrongPeer> {
+        let view = self.observer().map(|it| it.view()).unwrap_or_default();
+        (peer.identity.as_ref()).map_or(Ok(Match::Unidentified), |it| it.check(&to.address, &view))
+    }
+
+    pub(super) fn log_failure(&self, peer: &str, failure: &Failure) {
         if matches!(failure, Failure::Lost(_)) {
             crate::log!(debug, peer, "a link to a node ended: {failure}");
-        } else if self.log.is_due(peer, failure, Instant::now()) {
+        } else if self.log.is_due(peer, failure, Instant::now().into_std()) {
             crate::log!(warn, "cannot connect to the node at {peer}: {failure}");
         }
-    }
-}
-
-impl OutgoingLink {
-    /// Runs until the link has had no packets for a while.
-    pub(super) async fn run(self) {
-        let (dialer, to) = (&*self.dialer, &self.destination);
-        let (mut backoff, mut probes) = (BACKOFF_MIN, 0_u32);
-        loop {
-            let outcome = match Box::pin(dialer.dial(to)).await {
-                Ok(stream) => {
-                    backoff = BACKOFF_MIN;
-                    self.serve(stream).await.map_err(Failure::Lost)
-                }
-                Err(failure) => {
-                    drop(dialer.outbox.take(to));
-                    Err(failure)
-                }
-            };
-            probes = match &outcome {
-                Err(it) if to.class != TrafficClass::Control || !it.is_closure() => 0,
-                Err(Failure::Lost(_)) => PROBES,
-                Err(_) if probes > 0 => {
-                    dialer.on_closed.get().inspect(|it| it(&to.address));
-                    probes - 1
-                }
-                Ok(()) | Err(_) => 0,
-            };
-            if let Err(failure) = outcome {
-                dialer.report(&to.address, &failure);
-                sleep(backoff).await;
-                backoff = (backoff * 2).min(BACKOFF_MAX);
-            }
-            if probes == 0 && dialer.outbox.remove_if_empty(to) {
-                return dialer.ended.notify_one();
-            }
-        }
-    }
-
-    async fn serve(&self, stream: TlsStream<TcpStream>) -> io::Result<()> {
-        let (reader, writer) = tokio::io::split(stream);
-        let mut watching = std::pin::pin!(self.watch_peer(reader));
-        tokio::select! {
-            error = &mut watching => return Err(error),
-            written = self.write(BufWriter::with_capacity(WRITE_BYTES, writer)) => written?,
-        }
-        // Closing with unread keepalives would reset the connection and lose the last packets.
-        drop(timeout(self.dialer.settings.stall_timeout, watching).await);
-        Ok(())
-    }
-
-    /// Reads the listener's keepalives until they stop.
-    async fn watch_peer(&self, mut reader: impl AsyncRead + Unpin) -> io::Error {
-        loop {
-            if let Err(error) = within(self.dialer.settings.silence_timeout, reader.read_u8()).await
-            {
-                return error;
-            }
-        }
-    }
-
-    async fn write(&self, mut writer: impl AsyncWrite + Unpin) -> io::Result<()> {
-        let settings = &self.dialer.settings;
-        let mut used_at = Instant::now();
-        while let Some(packets) = self.dialer.outbox.take(&self.destination) {
-            if !packets.is_empty() {
-                self.write_packets(&mut writer, packets).await?;
-                used_at = Instant::now();
-            } else if used_at.elapsed() >= settings.idle_timeout {
-                break;
-            } else if timeout_at(settings.next_keepalive(), self.filled.notified())
-                .await
-                .is_ok()
-            {
-                continue;
-            } else {
-                writer.write_all(&KEEPALIVE).await?;
-            }
-            within(settings.stall_timeout, writer.flush()).await?;
-        }
-        within(settings.stall_timeout, writer.shutdown()).await
-    }
-
-    async fn write_packets(
-        &self,
-        writer: &mut (impl AsyncWrite + Unpin),
-        packets: Vec<Bytes>,
-    ) -> io::Result<()> {
-        for packet in packets {
-            let header = codec::header(&packet);
-            for piece in [&header[..]].into_iter().chain(packet.chunks(WRITE_BYTES)) {
-                within(self.dialer.settings.stall_timeout, writer.write_all(piece)).await?;
-            }
-        }
-        Ok(())
     }
 }

@@ -4,12 +4,13 @@ use std::{
     collections::HashMap,
     io,
     mem::{self, Discriminant},
+    net::SocketAddr,
     time::{Duration, Instant},
 };
 
 use parking_lot::Mutex;
 
-use super::codec::Refusal;
+use super::{codec::Refusal, identity::WrongPeer};
 
 /// One peer's failure of one kind is logged at most this often.
 const REPEAT_AFTER: Duration = Duration::from_secs(60);
@@ -18,7 +19,10 @@ const PEERS_MAX: usize = 32;
 
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Failure {
-    /// The name does not resolve, or no TCP connection came about.
+    /// No look-up of the name has succeeded yet.
+    #[error("the name does not resolve ({0}); check the DNS server and the name's record")]
+    Unresolved(String),
+    /// No TCP connection came about.
     #[error("{0}")]
     Connect(io::Error),
     /// The peer sent something other than a node's TLS handshake.
@@ -35,6 +39,8 @@ pub(super) enum Failure {
     Unfinished(io::Error),
     #[error("{0}")]
     Refused(#[from] Refusal),
+    #[error("at {0}, {1}")]
+    WrongPeer(SocketAddr, WrongPeer),
     /// An established connection failed.
     #[error("{0}")]
     Lost(io::Error),

@@ -10,8 +10,13 @@
 mod acceptor;
 pub mod codec;
 mod dialer;
+mod endpoint;
 mod failure;
+mod identity;
+mod metered;
 mod outbox;
+mod outgoing;
+mod resolution;
 mod settings;
 #[cfg(test)]
 mod tests;
@@ -28,11 +33,9 @@ use tokio::{
 };
 
 pub use self::acceptor::Receiver;
+pub use self::dialer::Observer;
 pub use self::settings::LinkSettings;
-use self::{
-    acceptor::Acceptor,
-    dialer::{Dialer, OutgoingLink},
-};
+use self::{acceptor::Acceptor, dialer::Dialer, outgoing::OutgoingLink};
 use crate::listen::{AcceptLoop, ListenerConfig, connection_limit::ConnectionLimit};
 
 /// Unauthenticated connections. At the limit, a new one evicts the oldest.
@@ -87,20 +90,22 @@ impl Links {
         }
     }
 
-    /// Accepts links on `listener`, and passes their packets to `receiver`.
+    /// Accepts links on `listener`, and passes their packets to `receiver`. `address` is the one
+    /// that this node advertises.
     ///
     /// # Errors
     /// If TLS cannot be set up, or the links' threads cannot take over the socket.
-    pub fn listen(&self, listener: TcpListener, receiver: impl Receiver) -> io::Result<()> {
+    pub fn listen(
+        &self,
+        listener: TcpListener,
+        address: String,
+        receiver: impl Receiver,
+    ) -> io::Result<()> {
         let receiver = Arc::new(receiver);
-        // The receiver holds the dialer through its sender, so a strong reference would be a cycle.
         let weak = Arc::downgrade(&receiver);
-        drop(self.dialer.on_closed.set(Box::new(move |address| {
-            if let Some(it) = weak.upgrade() {
-                it.on_peer_closed(address);
-            }
-        })));
-        let acceptor = Arc::new(Acceptor::new(self.settings.clone(), receiver)?);
+        drop(self.dialer.observer.set(weak));
+        self.handle.spawn(Arc::clone(&self.dialer).send_reports());
+        let acceptor = Arc::new(Acceptor::new(self.settings.clone(), address, receiver)?);
         let config = ListenerConfig {
             name: "cluster",
             connection_limit: ConnectionLimit::new(HANDSHAKES_MAX),

@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 
 use bytes::Bytes;
 use tanda_cluster::TrafficClass;
+use tanda_model::{ClusterView, LinkReport};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::TcpStream,
@@ -16,13 +17,32 @@ use crate::config::ConfiguredSecret;
 
 const PATIENCE: Duration = Duration::from_secs(60);
 
-impl Receiver for mpsc::Sender<Bytes> {
+#[derive(Clone)]
+struct Node {
+    packets: mpsc::Sender<Bytes>,
+    view: watch::Sender<Arc<ClusterView>>,
+    report: watch::Sender<LinkReport>,
+}
+
+impl Receiver for Node {
     async fn on_packet(&self, packet: Bytes) {
-        drop(self.send(packet).await);
+        drop(self.packets.send(packet).await);
+    }
+}
+
+impl Observer for Node {
+    fn view(&self) -> Arc<ClusterView> {
+        Arc::clone(&self.view.borrow())
     }
 
     fn on_peer_closed(&self, address: &str) {
-        drop(self.try_send(format!("{address} closed").into()));
+        drop(self.packets.try_send(format!("{address} closed").into()));
+    }
+
+    fn on_reports(&self, reports: Vec<(Arc<str>, LinkReport)>) {
+        for (_, report) in reports {
+            self.report.send_replace(report);
+        }
     }
 }
 
@@ -42,6 +62,7 @@ fn secret(letter: char) -> ConfiguredSecret {
 
 struct Peer {
     links: Links,
+    node: Node,
     addr: SocketAddr,
     packets: mpsc::Receiver<Bytes>,
 }
@@ -54,8 +75,16 @@ impl Peer {
     fn on(listener: TcpListener, settings: LinkSettings) -> Self {
         let (links, addr) = (Links::start(settings), listener.local_addr().unwrap());
         let (links, (sender, packets)) = (links.unwrap(), mpsc::channel(1));
-        links.listen(listener, sender).unwrap();
+        let node = Node {
+            packets: sender,
+            view: watch::Sender::default(),
+            report: watch::Sender::default(),
+        };
+        links
+            .listen(listener, addr.to_string(), node.clone())
+            .unwrap();
         Self {
+            node,
             links,
             addr,
             packets,
@@ -65,6 +94,23 @@ impl Peer {
     async fn next(&mut self) -> Bytes {
         let next = timeout(PATIENCE, self.packets.recv()).await;
         next.unwrap().unwrap()
+    }
+
+    /// Sends packets to `address` until a report meets the condition.
+    async fn await_report(&self, address: &str, holds: fn(&LinkReport) -> bool) {
+        let mut reports = self.node.report.subscribe();
+        let sending = async {
+            loop {
+                let mut packet = packet(self.addr, TrafficClass::Replication, b"again");
+                packet.to = address.into();
+                self.links.sender()(packet);
+                sleep(Duration::from_millis(10)).await;
+            }
+        };
+        tokio::select! {
+            report = timeout(PATIENCE, reports.wait_for(holds)) => drop(report.unwrap().unwrap()),
+            () = sending => {}
+        }
     }
 
     /// Sends packets until one arrives, since links may drop them.
@@ -95,15 +141,12 @@ fn packet(to: SocketAddr, class: TrafficClass, bytes: &[u8]) -> Packet {
     }
 }
 
-async fn dial(
-    settings: LinkSettings,
-    to: SocketAddr,
-) -> Result<tokio_rustls::client::TlsStream<TcpStream>, Failure> {
+async fn dial(settings: LinkSettings, to: SocketAddr) -> Result<dialer::LinkStream, Failure> {
     let to = Destination {
         address: to.to_string().into(),
         class: TrafficClass::Control,
     };
-    Dialer::new(settings).unwrap().dial(&to).await
+    Ok(Dialer::new(settings).unwrap().dial(&to).await?.0)
 }
 
 /// Waits until the other end closes the connection.
@@ -364,4 +407,46 @@ async fn the_end_of_a_peer_is_reported_without_another_packet() {
     let expected = format!("{} closed", other.addr);
     other.links.close().await;
     assert_eq!(own.next().await, expected);
+}
+
+/// Two nodes that check their links and report often.
+async fn pair() -> (Peer, Peer) {
+    let settings = LinkSettings {
+        keepalive: Duration::from_millis(10),
+        ..settings()
+    };
+    (
+        Peer::start(settings.clone()).await,
+        Peer::start(settings).await,
+    )
+}
+
+#[tokio::test]
+async fn the_wrong_node_gets_no_packet_and_is_reported() {
+    let (own, mut other) = pair().await;
+    let name = format!("localhost:{}", other.addr.port());
+    own.node
+        .view
+        .send_replace(identity::tests::view(&["own", &name]).into());
+    own.await_report(&name, |it| it.is_wrong_peer).await;
+    assert!(other.packets.try_recv().is_err());
+    own.node.view.send_replace(Arc::default());
+    own.await_report(&name, |it| !it.is_wrong_peer).await;
+    assert_eq!(other.next().await, "again");
+    if cfg!(target_os = "linux") {
+        own.await_report(&name, |it| it.segments_sent > 0).await;
+    }
+}
+
+#[tokio::test]
+async fn an_open_link_closes_when_its_peer_founds_another_cluster() {
+    let (own, mut other) = pair().await;
+    let address = other.addr.to_string();
+    let mut view = identity::tests::view(&["own", &address]);
+    own.node.view.send_replace(view.clone().into());
+    own.links.sender()(packet(other.addr, TrafficClass::Replication, b"first"));
+    assert_eq!(other.next().await, "first");
+    view.cluster_id += 1;
+    other.node.view.send_replace(view.into());
+    own.await_report(&address, |it| it.is_wrong_peer).await;
 }
