@@ -29,6 +29,18 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: A node syncs much more slowly than the others. Check its disk.
+      - alert: TandaFaultyLink
+        expr: max without (instance, pod) (tanda_cluster_link_fault) == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: A link between two nodes has a fault. Run `tanda cluster status` for the cause.
+      - alert: TandaNodeUnfit
+        expr: max without (instance, pod) (tanda_cluster_node_fault) == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: A fault makes a node unfit to lead. Run `tanda health` against it.
       - alert: TandaGroupWithoutLeader
         expr: tanda_cluster_group_leader_id == 0
         for: 1m

@@ -236,6 +236,30 @@ tests:
               summary: A node syncs much more slowly than the others. Check its disk.
   - interval: 1m
     input_series:
+      - series: 'tanda_cluster_link_fault{instance="a",from="1",to="2",fault="dns"}'
+        values: _x21 1x40
+    alert_rule_test:
+      - {eval_time: 20m, alertname: TandaFaultyLink}
+      - eval_time: 60m
+        alertname: TandaFaultyLink
+        exp_alerts:
+          - exp_labels: {severity: warning, from: "1", to: "2", fault: dns}
+            exp_annotations:
+              summary: A link between two nodes has a fault. Run `tanda cluster status` for the cause.
+  - interval: 1m
+    input_series:
+      - series: 'tanda_cluster_node_fault{instance="a",node="2",fault="flapping"}'
+        values: _x21 1x40
+    alert_rule_test:
+      - {eval_time: 20m, alertname: TandaNodeUnfit}
+      - eval_time: 60m
+        alertname: TandaNodeUnfit
+        exp_alerts:
+          - exp_labels: {severity: warning, node: "2", fault: flapping}
+            exp_annotations:
+              summary: A fault makes a node unfit to lead. Run `tanda health` against it.
+  - interval: 1m
+    input_series:
       - series: 'tanda_cluster_group_leader_id{group="2"}'
         values: 3x20 0x40
     alert_rule_test:

@@ -11,7 +11,7 @@ import { Ui } from "./ui.js";
 const browser = await launch();
 after(() => browser.close());
 
-test("the cluster page drains a node, and names the missing ones", async (context) => {
+test("the cluster page drains a node, and names missing nodes and faults", async (context) => {
   const [first, second, third] = await Broker.startCluster();
   context.after(() => Promise.all([first, second, third].map((it) => it.stop())));
   const operator = await Ui.open(browser, first.url);
@@ -30,6 +30,15 @@ test("the cluster page drains a node, and names the missing ones", async (contex
   await Promise.all([second.stop(), third.stop()]);
   await page.getByText("1 of 3").waitFor();
   await page.locator(".banners").getByText("does not reach nodes 2, 3").waitFor();
+
+  const json = await first.api("GET", "/api/tanda/cluster");
+  json.faulty_links = [{ from: 1, to: 3, fault: "wrong_peer" }];
+  json.nodes[0].recovering_from = "loss";
+  json.nodes[2].faults = ["wrong_peer"];
+  await page.route("**/api/tanda/cluster", (route) => route.fulfill({ json }));
+  await own.getByText("recovering (packet loss)").waitFor();
+  await page.getByRole("row", { name: /Node 3 .* unreachable wrong peer/ }).waitFor();
+  await page.getByRole("row", { name: "From node 1 to node 3 wrong peer" }).waitFor();
 });
 
 test("the cluster page moves a queue, and shows why it cannot", async (context) => {

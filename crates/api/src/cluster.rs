@@ -19,6 +19,9 @@ pub struct Cluster {
     pub state: NodeState,
     /// Why the answering node cannot serve requests.
     pub problem: Option<String>,
+    /// The faults of links and nodes that need attention, apart from disks and missing nodes.
+    pub findings: Vec<ClusterFinding>,
+    pub faulty_links: Vec<FaultyLink>,
     pub leader: Option<u64>,
     pub term: u64,
     /// Whether the answering node reaches a majority of the voters.
@@ -104,6 +107,37 @@ pub struct Member {
     pub sync_ms: Option<u32>,
     /// Whether the node's syncs take much longer than a majority's, so that it leads no group.
     pub slow_disk: bool,
+    /// The faults for which the findings point to this node.
+    pub faults: Vec<Fault>,
+    /// Whether the node leads only if no better node can, because of a present or recent fault.
+    pub unfit: bool,
+    /// The fault that has ended, while the node waits before it leads again.
+    pub recovering_from: Option<Fault>,
+}
+
+/// The texts are sentences, with options and commands between backticks.
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct ClusterFinding {
+    pub cause: String,
+    pub advice: String,
+}
+
+/// One direction of the link between two nodes.
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct FaultyLink {
+    pub from: u64,
+    pub to: u64,
+    pub fault: Fault,
+}
+
+string_enum! {
+    /// What is wrong with a link or a node.
+    Fault {
+        WrongPeer, Dns, Blocked, LargePackets, Loss, Flapping, CannotCommit, NoPolicyLease,
+        SlowDisk, StalledDisk,
+    }
 }
 
 string_enum! {

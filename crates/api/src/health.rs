@@ -42,7 +42,7 @@ pub struct Link {
 pub struct Alert {
     /// `log`, `disk`, `memory` or `file_descriptors`; `memory_share` for a restricted queue or
     /// virtual host; `cluster` if the node cannot serve requests, `group` if a group has no leader
-    /// or no quorum, and `peer` if the node misses others or a node's disk is slow.
+    /// or no quorum, and `peer` if the node misses others, or a node or a link has a fault.
     pub resource: String,
     pub cause: String,
     pub advice: String,

@@ -7025,6 +7025,8 @@ export interface components {
             cluster_id: string | null;
             clustered: boolean;
             commit_index: number;
+            faulty_links: components["schemas"]["FaultyLink"][];
+            findings: components["schemas"]["ClusterFinding"][];
             groups: components["schemas"]["Group"][];
             has_quorum: boolean;
             leader: number | null;
@@ -7034,6 +7036,10 @@ export interface components {
             state: components["schemas"]["NodeState"];
             term: number;
             version: number;
+        };
+        ClusterFinding: {
+            advice: string;
+            cause: string;
         };
         Config: {
             dedup_key: components["schemas"]["KeyPart"][] | null;
@@ -7345,6 +7351,12 @@ export interface components {
             share: number;
             weight: number;
         };
+        Fault: ("wrong_peer" | "dns" | "blocked" | "large_packets" | "loss" | "flapping" | "cannot_commit" | "no_policy_lease" | "slow_disk" | "stalled_disk") | string;
+        FaultyLink: {
+            fault: components["schemas"]["Fault"];
+            from: number;
+            to: number;
+        };
         FilaSettings: {
             dedup_key: components["schemas"]["KeyPart"][] | null;
             dedup_window_ms: number;
@@ -7567,6 +7579,7 @@ export interface components {
             damaged: boolean;
             disk_alarm: boolean;
             draining: boolean;
+            faults: components["schemas"]["Fault"][];
             id: number;
             lag_entries: number;
             listeners: {
@@ -7576,12 +7589,14 @@ export interface components {
             memory_alarm: boolean;
             name: string;
             reachable: boolean;
+            recovering_from: components["schemas"]["Fault"] | null;
             release: string;
             role: components["schemas"]["Role"];
             round_trip_ms: number | null;
             shards: number;
             slow_disk: boolean;
             sync_ms: number | null;
+            unfit: boolean;
             version: number;
             zone: string;
         };

@@ -9,6 +9,7 @@ import { Table } from "../components/Table";
 import { Badge, Count, Stat } from "../components/values";
 import * as format from "../format";
 import { account } from "../state/session";
+import { FaultyLinks, faultLabel } from "./ClusterFaults";
 import { Placement } from "./ClusterPlacement";
 
 type Member = Schemas["Member"];
@@ -110,18 +111,38 @@ function Members({ cluster }: { cluster: Schemas["Cluster"] }) {
           empty={<Empty icon="cluster" title="This node has not joined a cluster yet" />}
         />
       </Card>
+      {cluster.faulty_links.length > 0 && <FaultyLinks links={cluster.faulty_links} />}
       {cluster.groups.length > 0 && <Placement cluster={cluster} />}
     </>
   );
 }
 
 function State({ node }: { node: Member }) {
+  const recovery = node.reachable && node.recovering_from;
+  return (
+    <>
+      <div class="badges">
+        <Condition node={node} />
+        {node.faults.map((it) => (
+          <Badge key={it} tone="warning">
+            {faultLabel(it)}
+          </Badge>
+        ))}
+        {recovery && <Badge tone="info">recovering ({faultLabel(recovery)})</Badge>}
+      </div>
+      {node.reachable && node.unfit && <p class="muted small">Leads only if no better node can</p>}
+    </>
+  );
+}
+
+function Condition({ node }: { node: Member }) {
   if (!node.reachable) return <Badge tone="critical">unreachable</Badge>;
   if (node.damaged) return <Badge tone="critical">damaged</Badge>;
   if (node.disk_alarm) return <Badge tone="critical">disk alarm</Badge>;
   if (node.memory_alarm) return <Badge tone="critical">memory alarm</Badge>;
   if (node.slow_disk) return <Badge tone="warning">slow disk</Badge>;
-  return node.draining ? <Badge tone="warning">drained</Badge> : <Badge tone="ok">up</Badge>;
+  if (node.draining) return <Badge tone="warning">drained</Badge>;
+  return node.faults.length > 0 || node.recovering_from ? null : <Badge tone="ok">up</Badge>;
 }
 
 function Drain({ node: { id, draining } }: { node: Member }) {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use serde_json::json;
-use tanda_api::cluster::{Cluster, Member, Placement, Rebalancing, RebalancingMode};
+use tanda_api::cluster::{Cluster, Fault, Member, Placement, Rebalancing, RebalancingMode};
 use tanda_text::escape_controls;
 use tokio::time::timeout;
 
@@ -33,6 +33,9 @@ pub(super) async fn run(target: &Target, all_queues: bool) -> Result<(), Failure
         out.line(summary(&cluster))?;
         if let Some(problem) = &cluster.problem {
             out.line(escape_controls(problem))?;
+        }
+        for it in &cluster.findings {
+            out.line(escape_controls(&format!("{} {}", it.cause, it.advice)))?;
         }
         let mut table = Table::new(
             &[
@@ -115,23 +118,6 @@ fn row(node: &Member) -> [String; 11] {
     let reported = |text| if node.reachable { text } else { "-".to_owned() };
     let measured =
         |ms: Option<u32>| reported(ms.map_or_else(|| "-".to_owned(), |ms| format!("{ms} ms")));
-    let states = [
-        (!node.reachable, "unreachable"),
-        (node.reachable && node.damaged, "damaged"),
-        (node.reachable && node.disk_alarm, "disk alarm"),
-        (node.reachable && node.slow_disk, "slow disk"),
-        (node.reachable && node.memory_alarm, "memory alarm"),
-        (node.draining, "drained"),
-    ];
-    let states: Vec<_> = states
-        .iter()
-        .filter_map(|&(applies, state)| applies.then_some(state))
-        .collect();
-    let state = if states.is_empty() {
-        "up".to_owned()
-    } else {
-        states.join(", ")
-    };
     [
         node.id.to_string(),
         node.address.clone(),
@@ -144,10 +130,66 @@ fn row(node: &Member) -> [String; 11] {
         node.release.clone(),
         reported(node.role.to_string().replace('_', " ")),
         node.membership.to_string(),
-        state,
+        state(node),
         reported(grouped(node.lag_entries)),
         reported(format!("{} ms", node.clock_skew_ms)),
         measured(node.round_trip_ms),
         measured(node.sync_ms),
     ]
+}
+
+fn state(node: &Member) -> String {
+    let states = [
+        (!node.reachable, "unreachable"),
+        (node.reachable && node.damaged, "damaged"),
+        (node.reachable && node.disk_alarm, "disk alarm"),
+        (node.reachable && node.slow_disk, "slow disk"),
+        (node.reachable && node.memory_alarm, "memory alarm"),
+        (node.draining, "drained"),
+    ];
+    let states = states.iter().filter(|it| it.0).map(|it| it.1.to_owned());
+    let mut states: Vec<_> = states.chain(node.faults.iter().map(label)).collect();
+    if let Some(fault) = node.recovering_from.as_ref().filter(|_| node.reachable) {
+        states.push(format!("recovering ({})", label(fault)));
+    }
+    if states.is_empty() {
+        "up".to_owned()
+    } else {
+        states.join(", ")
+    }
+}
+
+fn label(fault: &Fault) -> String {
+    match fault {
+        Fault::Dns => "DNS failure".to_owned(),
+        Fault::Blocked => "blocked port".to_owned(),
+        Fault::LargePackets => "large packets lost".to_owned(),
+        Fault::Loss => "packet loss".to_owned(),
+        Fault::WrongPeer
+        | Fault::Flapping
+        | Fault::CannotCommit
+        | Fault::NoPolicyLease
+        | Fault::SlowDisk
+        | Fault::StalledDisk
+        | Fault::Other(_) => fault.to_string().replace('_', " "),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_state_names_faults_and_recovery() {
+        let mut node = Member {
+            reachable: true,
+            ..Member::default()
+        };
+        assert_eq!(state(&node), "up");
+        node.recovering_from = Some(Fault::Loss);
+        assert_eq!(state(&node), "recovering (packet loss)");
+        node.reachable = false;
+        node.faults = vec![Fault::WrongPeer, Fault::Dns];
+        assert_eq!(state(&node), "unreachable, wrong peer, DNS failure");
+    }
 }

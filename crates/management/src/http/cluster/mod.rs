@@ -1,5 +1,6 @@
-//! This node's view of its cluster: names, quorums and outages.
+//! This node's view of its cluster: names, quorums, faults and outages.
 
+pub(crate) mod diagnosis;
 pub(crate) mod outage;
 pub(crate) mod quorum;
 #[cfg(test)]

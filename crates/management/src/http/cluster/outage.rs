@@ -7,22 +7,59 @@ use axum::{
 use tanda_api::health::Alert;
 use tanda_model::{ClusterView, NodeView, OwnState};
 
-use super::quorum;
+use super::{diagnosis::Diagnosis, quorum};
 use crate::http::protocol::Problem;
 
-pub(crate) const GROUP_ADVICE: &str =
+const GROUP_ADVICE: &str =
     "start any missing node; `tanda cluster status --queues` lists the queues of each group";
+const LOG_ADVICE: &str =
+    "read the nodes' logs; `tanda cluster status --queues` lists the queues of each group";
 
 /// Why a node cannot serve requests. Anyone may see the texts, so they name members only by ID.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Outage {
     pub(crate) code: &'static str,
     pub(crate) cause: String,
-    pub(crate) advice: &'static str,
+    pub(crate) advice: String,
 }
 
 impl Outage {
+    /// This node's outage, with the faults of the network that may have caused it.
     pub(crate) fn of(view: &ClusterView) -> Option<Self> {
+        let outage = Self::unexplained(view)?;
+        let is_local = view.is_disk_stalled || matches!(view.own_state, OwnState::Stopped(_));
+        Some(if is_local {
+            outage
+        } else {
+            outage.explain(view)
+        })
+    }
+
+    /// Like [`Self::of`], for the groups that stand still.
+    pub(crate) fn of_groups(view: &ClusterView) -> Option<Self> {
+        let advice = if view.nodes.iter().all(|it| it.is_reachable) {
+            LOG_ADVICE
+        } else {
+            GROUP_ADVICE
+        };
+        let outage = Self {
+            code: "no_leader",
+            cause: quorum::stalled_groups(view)?,
+            advice: advice.to_owned(),
+        };
+        Some(outage.explain(view))
+    }
+
+    fn explain(mut self, view: &ClusterView) -> Self {
+        if let Some(finding) = Diagnosis::of(view).explanation() {
+            self.cause = format!("{}; {}", self.cause, finding.cause);
+            self.advice = finding.advice;
+        }
+        self
+    }
+
+    /// This node's outage, for an answer that lists the faults separately.
+    pub(crate) fn unexplained(view: &ClusterView) -> Option<Self> {
         let elsewhere = "use another node; `tanda cluster status` lists them";
         let (code, cause, advice) = match &view.own_state {
             OwnState::Current if view.leader.is_some() || view.has_quorum() => return None,
@@ -66,7 +103,7 @@ impl Outage {
         Some(Self {
             code,
             cause,
-            advice,
+            advice: advice.to_owned(),
         })
     }
 }
@@ -78,49 +115,55 @@ impl IntoResponse for Outage {
     }
 }
 
-/// An alert if the node cannot serve requests, or a group or another node has failed.
-pub(crate) fn alert(view: &ClusterView) -> Option<Alert> {
-    let (resource, cause, advice) = match Outage::of(view) {
-        Some(outage) => ("cluster", outage.cause, outage.advice),
-        None if let Some(cause) = quorum::stalled_groups(view) => ("group", cause, GROUP_ADVICE),
-        None if let Some(nodes) = names(
-            view.nodes
-                .iter()
-                .filter(|it| it.is_reachable && it.is_damaged),
-        ) =>
-        {
-            (
-                "peer",
-                format!("the data of {nodes} is damaged"),
-                "check the disk, and start any missing node so that the rebuild can begin",
-            )
-        }
-        None if let Some(id) = view.own_id.filter(|_| view.is_disk_stalled) => (
-            "peer",
+/// One alert for an outage of this node or of a group, or else the alerts about nodes and links.
+pub(crate) fn alerts(view: &ClusterView) -> Vec<Alert> {
+    if let Some(it) = Outage::of(view) {
+        return vec![alert("cluster", &it.cause, &it.advice)];
+    }
+    if let Some(it) = Outage::of_groups(view) {
+        return vec![alert("group", &it.cause, &it.advice)];
+    }
+    let diagnosis = Diagnosis::of(view);
+    let findings = diagnosis.findings().into_iter();
+    let findings = findings.map(|it| alert("peer", &it.cause, &it.advice));
+    findings.chain(peer_alert(view, &diagnosis)).collect()
+}
+
+/// The worst problem of a node that `diagnosis` does not explain.
+fn peer_alert(view: &ClusterView, diagnosis: &Diagnosis<'_>) -> Option<Alert> {
+    let damaged = (view.nodes.iter()).filter(|it| it.is_reachable && it.is_damaged);
+    let (cause, advice) = if let Some(nodes) = names(damaged) {
+        (
+            format!("the data of {nodes} is damaged"),
+            "check the disk, and start any missing node so that the rebuild can begin",
+        )
+    } else if let Some(id) = view.own_id.filter(|_| view.is_disk_stalled) {
+        (
             format!("the disk of node {id} does not keep up with its writes"),
             "check the disk; the node leads only if no other can",
-        ),
-        None if let Some((to, relay)) = view.relays.first()
-            && missing(view.nodes.iter()).is_none() =>
-        {
-            (
-                "peer",
-                format!("this node reaches node {to} only through node {relay}"),
-                "repair the network between the two nodes",
-            )
-        }
-        None => (
-            "peer",
-            format!("this node does not reach {}", missing(view.nodes.iter())?),
+        )
+    } else if let Some(nodes) = diagnosis.unexplained_nodes() {
+        (
+            format!("this node does not reach {nodes}"),
             "start a missing node, or remove one that is gone with `tanda cluster remove`",
-        ),
+        )
+    } else {
+        let (to, relay) = (view.relays.iter()).find(|it| !diagnosis.explains_relay(it.0))?;
+        (
+            format!("this node reaches node {to} only through node {relay}"),
+            "repair the network between the two nodes",
+        )
     };
-    Some(Alert {
+    Some(alert("peer", &cause, advice))
+}
+
+fn alert(resource: &str, cause: &str, advice: &str) -> Alert {
+    Alert {
         resource: resource.to_owned(),
-        cause: sentence(&cause),
+        cause: sentence(cause),
         advice: sentence(advice),
         ..Alert::default()
-    })
+    }
 }
 
 /// An alert for each node whose disk is slow.
@@ -166,7 +209,7 @@ pub(crate) fn names<'a>(nodes: impl Iterator<Item = &'a NodeView>) -> Option<Str
     (!ids.is_empty()).then(|| format!("node{plural} {}", ids.join(", ")))
 }
 
-fn sentence(text: &str) -> String {
+pub(crate) fn sentence(text: &str) -> String {
     let (first, rest) = text.split_at_checked(1).unwrap_or(("", text));
     format!("{}{rest}.", first.to_uppercase())
 }

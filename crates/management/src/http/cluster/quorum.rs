@@ -2,7 +2,7 @@
 
 use std::{iter::once, sync::Arc, time::Duration};
 
-use tanda_model::{ClusterView, GroupId, GroupView, Membership, Millis, NodeId};
+use tanda_model::{ClusterView, GroupId, GroupView, Membership, Millis, NodeFault, NodeId};
 use tanda_runtime::client::LocalClient;
 use tokio::time::timeout;
 
@@ -75,6 +75,21 @@ impl Quorum {
         !self.has_leader || !self.group.is_meta() && !self.has_majority(|voter| voter.is_up)
     }
 
+    /// Why the group does not serve, although it has a leader and a quorum.
+    fn leader_problem(&self, view: &ClusterView) -> Option<String> {
+        let leader = view.leader_of(self.group)?;
+        let unfitness = view.unfit.get(&leader).filter(|it| !it.is_recovering);
+        let has = |fault| unfitness.is_some_and(|it| it.fault == fault);
+        if view.suspended_groups.contains(&self.group)
+            || has(NodeFault::NoPolicyLease) && !self.group.is_meta()
+        {
+            return Some(format!(
+                "has no policy lease from the meta leader for node {leader}"
+            ));
+        }
+        has(NodeFault::LargePackets).then(|| format!("cannot replicate from node {leader}"))
+    }
+
     fn is_reachable(&self, view: &ClusterView) -> bool {
         self.has_majority(|voter| view.node(voter.id).is_some_and(|it| it.is_reachable))
     }
@@ -94,23 +109,22 @@ pub(crate) async fn settled_view(client: &LocalClient) -> Option<Arc<ClusterView
     Some(Arc::clone(&views.borrow()))
 }
 
-/// Names every group that has no leader, quorum or policy lease; `None` if there is none.
+/// Names every group that has no quorum, or no leader that can serve; `None` if there is none.
 pub(crate) fn stalled_groups(view: &ClusterView) -> Option<String> {
-    let describe = |it: Quorum| match (it.is_reachable(view), it.has_leader) {
-        (false, _) => format!("group {} has lost its quorum", it.group),
-        (true, false) => format!("group {} has no leader", it.group),
-        (true, true) if !it.is_stalled() => {
-            format!(
-                "group {} has no policy lease from the meta leader",
-                it.group
-            )
-        }
-        (true, true) => format!("group {} has no quorum of replicas that are up", it.group),
+    let describe = |it: Quorum| {
+        let problem = match (it.is_stalled(), it.has_leader) {
+            (false, _) => it.leader_problem(view)?,
+            (true, true) => "has no quorum of replicas that are up".to_owned(),
+            (true, false) => "has no leader".to_owned(),
+        };
+        let problem = if it.is_reachable(view) {
+            &problem
+        } else {
+            "has lost its quorum"
+        };
+        Some(format!("group {} {problem}", it.group))
     };
-    let all: Vec<_> = Quorum::all(view)
-        .filter(|it| it.is_stalled() || view.suspended_groups.contains(&it.group))
-        .map(describe)
-        .collect();
+    let all: Vec<_> = Quorum::all(view).filter_map(describe).collect();
     let whose = if all.len() == 1 { "its" } else { "their" };
     let missing = names(view.nodes.iter().filter(|it| !it.is_reachable));
     let missing = missing

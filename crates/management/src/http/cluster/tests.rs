@@ -1,6 +1,6 @@
 use tanda_model::{
-    GroupId, GroupView, Membership, Millis, NodeInfo, NodeRole, NodeTimings, NodeView, OwnState,
-    ReplicaView,
+    FaultyLink, GroupId, GroupView, LinkFault, Membership, Millis, NodeFault, NodeInfo, NodeRole,
+    NodeTimings, NodeView, OwnState, ReplicaView, Unfitness,
 };
 
 use super::{outage::*, quorum::*, *};
@@ -34,6 +34,22 @@ pub(crate) fn view(state: OwnState, leader: Option<u64>, down: &[u64]) -> Cluste
     }
 }
 
+pub(crate) fn add_links(view: &mut ClusterView, fault: LinkFault, links: &[(u64, u64)]) {
+    let links = links.iter().map(|&(from, to)| FaultyLink {
+        from: NodeId(from),
+        to: NodeId(to),
+        fault,
+    });
+    view.faulty_links.extend(links);
+}
+
+pub(crate) fn add_unfit(view: &mut ClusterView, id: u64, fault: NodeFault) -> &mut Unfitness {
+    view.unfit.entry(NodeId(id)).or_insert(Unfitness {
+        fault,
+        is_recovering: false,
+    })
+}
+
 #[test]
 fn each_state_has_its_outage() {
     use OwnState::{CatchingUp, Current, Joining, Stale, Stopped};
@@ -55,7 +71,7 @@ fn each_state_has_its_outage() {
 
 #[test]
 fn alerts_name_the_missing_nodes() {
-    let cause = |state, down| alert(&view(state, Some(2), down)).map(|it| it.cause);
+    let cause = |state, down| alerts(&view(state, Some(2), down)).pop().map(|it| it.cause);
     assert_eq!(cause(OwnState::Current, &[]), None);
     let degraded = "This node does not reach node 4.";
     assert_eq!(cause(OwnState::Current, &[4]).unwrap(), degraded);
@@ -95,7 +111,7 @@ fn a_voter_is_critical_if_the_others_are_no_majority() {
 }
 
 /// All nodes are reachable, and group 1 has its replicas on nodes 1, 2 and 4.
-fn with_group(leader: Option<u64>, lagging: &[u64]) -> ClusterView {
+pub(crate) fn with_group(leader: Option<u64>, lagging: &[u64]) -> ClusterView {
     let replica = |id| ReplicaView {
         node: NodeId(id),
         membership: Membership::Voter,

@@ -11,10 +11,7 @@ use axum::{
 use tanda_model::{ClusterView, OwnState};
 use tokio::time::timeout;
 
-use crate::http::cluster::{
-    outage::{GROUP_ADVICE, Outage},
-    quorum,
-};
+use crate::http::cluster::outage::Outage;
 use crate::http::endpoints::cluster::changes;
 use crate::http::protocol::{Problem, paths};
 use crate::http::state::Api;
@@ -44,12 +41,7 @@ pub(crate) async fn require(state: Api, request: Request, next: Next) -> Respons
     let of_group = || {
         let problem = response.extensions().get::<Problem>();
         problem.filter(|it| it.is_unavailable())?;
-        let cause = quorum::stalled_groups(&cluster.borrow())?;
-        Some(Outage {
-            code: "no_leader",
-            cause,
-            advice: GROUP_ADVICE,
-        })
+        Outage::of_groups(&cluster.borrow())
     };
     let outage = has_failed.then(|| outage().or_else(of_group)).flatten();
     outage.map_or(response, Outage::into_response)

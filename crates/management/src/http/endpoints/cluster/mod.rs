@@ -13,7 +13,12 @@ use tanda_model::{ClusterView, GroupView, Membership, NodeRole, NodeView, OwnSta
 
 use crate::collections::{self, CollectTree};
 use crate::http::auth::AuthContext;
-use crate::http::cluster::{name, outage::Outage, view};
+use crate::http::cluster::{
+    diagnosis::{Diagnosis, link_fault, node_fault},
+    name,
+    outage::{Outage, sentence},
+    view,
+};
 use crate::http::protocol::{Answer, Json, paths};
 use crate::http::route_table::Routes;
 use crate::http::state::Api;
@@ -36,6 +41,19 @@ async fn show(state: Api, auth: AuthContext) -> Answer<Cluster> {
 }
 
 fn describe(view: &ClusterView) -> Cluster {
+    let diagnosis = Diagnosis::of(view);
+    let findings = diagnosis
+        .findings()
+        .into_iter()
+        .map(|it| api::ClusterFinding {
+            cause: sentence(&it.cause),
+            advice: sentence(&it.advice),
+        });
+    let links = view.faulty_links.iter().map(|it| api::FaultyLink {
+        from: it.from.0,
+        to: it.to.0,
+        fault: link_fault(it.fault),
+    });
     Cluster {
         clustered: true,
         cluster_id: (view.cluster_id != 0).then(|| format!("{:032x}", view.cluster_id)),
@@ -48,12 +66,18 @@ fn describe(view: &ClusterView) -> Cluster {
             OwnState::Current => api::NodeState::Current,
             OwnState::Stopped(_) => api::NodeState::Stopped,
         },
-        problem: Outage::of(view).map(|it| it.cause),
+        problem: Outage::unexplained(view).map(|it| it.cause),
+        findings: findings.collect(),
+        faulty_links: links.collect(),
         leader: view.leader.map(|id| id.0),
         term: view.term,
         has_quorum: view.has_quorum(),
         commit_index: view.commit_index,
-        nodes: view.nodes.iter().map(|it| member(view, it)).collect(),
+        nodes: view
+            .nodes
+            .iter()
+            .map(|it| member(view, &diagnosis, it))
+            .collect(),
         groups: view.groups.iter().map(|it| group(view, it)).collect(),
     }
 }
@@ -88,7 +112,8 @@ const fn membership(membership: Membership) -> api::Membership {
     }
 }
 
-fn member(view: &ClusterView, node: &NodeView) -> Member {
+fn member(view: &ClusterView, diagnosis: &Diagnosis<'_>, node: &NodeView) -> Member {
+    let unfitness = view.unfit.get(&node.id);
     let timings = view.timings_of(node.id);
     Member {
         id: node.id.0,
@@ -115,5 +140,44 @@ fn member(view: &ClusterView, node: &NodeView) -> Member {
         round_trip_ms: timings.round_trip_ms,
         sync_ms: timings.sync_ms,
         slow_disk: timings.is_disk_slow,
+        faults: diagnosis.faults_of(node.id),
+        unfit: unfitness.is_some(),
+        recovering_from: unfitness
+            .filter(|it| it.is_recovering && !timings.is_disk_slow)
+            .map(|it| node_fault(it.fault)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+    use tanda_model::{LinkFault, NodeFault};
+
+    use super::*;
+    use crate::http::cluster::tests::{add_links, add_unfit, with_group, with_slow_disk};
+
+    #[test]
+    fn each_fault_appears_in_one_field_of_its_member() {
+        let mut view = with_slow_disk(with_group(Some(1), &[]));
+        add_unfit(&mut view, 2, NodeFault::SlowDisk).is_recovering = true;
+        add_links(&mut view, LinkFault::Blocked, &[(1, 3)]);
+        add_unfit(&mut view, 4, NodeFault::Loss).is_recovering = true;
+        let cluster = describe(&view);
+        let fields = |it: &Member| json!([it.faults, it.unfit, it.recovering_from]);
+        let expected = [
+            json!([[], false, null]),
+            json!([[], true, null]),
+            json!([["blocked"], false, null]),
+            json!([[], true, "loss"]),
+        ];
+        assert_eq!(
+            cluster.nodes.iter().map(fields).collect::<Vec<_>>(),
+            expected
+        );
+        assert_eq!(
+            json!(cluster.faulty_links),
+            json!([{"from": 1, "to": 3, "fault": "blocked"}])
+        );
+        assert_eq!(cluster.findings.len(), 1);
     }
 }

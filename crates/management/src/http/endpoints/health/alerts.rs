@@ -66,7 +66,7 @@ pub(super) fn of(status: &ShardStatus, view: Option<&ClusterView>) -> Vec<Alert>
         add("file_descriptors", cause, advice);
     }
     alerts.extend(view.into_iter().flat_map(of_peers));
-    if let Some(alert) = view.and_then(outage::alert) {
+    for alert in view.into_iter().flat_map(outage::alerts) {
         let is_outage = alert.resource != "peer" && status.failed.is_none();
         alerts.insert(if is_outage { 0 } else { alerts.len() }, alert);
     }

@@ -56,7 +56,7 @@ fn describe(
 ) -> Health {
     let restrictions = &snapshot.node.restrictions;
     let outage = view.and_then(Outage::of).map(|it| it.cause);
-    let stalled = view.and_then(quorum::stalled_groups);
+    let stalled = view.and_then(Outage::of_groups).map(|it| it.cause);
     let status = if snapshot.failed.is_some() {
         Status::Failed
     } else if outage.is_some() {

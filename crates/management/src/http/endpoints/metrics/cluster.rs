@@ -1,7 +1,8 @@
 //! Metrics of the cluster, as this node sees it.
 
-use tanda_model::{ClusterView, GroupView, Membership, NodeTimings, NodeView, OwnState};
+use tanda_model::{ClusterView, GroupView, Membership, NodeFault, NodeTimings, NodeView, OwnState};
 
+use crate::http::cluster::diagnosis::{link_fault, node_fault};
 use crate::http::prometheus::families::Families;
 
 type Value = fn(&NodeView) -> f64;
@@ -142,6 +143,43 @@ pub(super) fn add(out: &mut Families, view: &ClusterView, snapshots_received: u6
         }
     }
     add_nodes(out, view);
+    add_faults(out, view);
+}
+
+fn add_faults(out: &mut Families, view: &ClusterView) {
+    let family = out.family(
+        "tanda_cluster_link_fault",
+        "1 for each direction of a link that has a fault",
+    );
+    for it in &view.faulty_links {
+        let labels = vec![
+            ("from", it.from.to_string()),
+            ("to", it.to.to_string()),
+            ("fault", link_fault(it.fault).to_string()),
+        ];
+        family.add(labels, 1.0);
+    }
+    for (name, help, is_recovering) in [
+        (
+            "tanda_cluster_node_fault",
+            "1 for each node that a fault makes unfit to lead",
+            false,
+        ),
+        (
+            "tanda_cluster_node_recovering",
+            "1 for each node that waits after a fault before it leads again",
+            true,
+        ),
+    ] {
+        let family = out.family(name, help);
+        for (id, it) in &view.unfit {
+            // A slow disk has its own metric.
+            if it.is_recovering == is_recovering && it.fault != NodeFault::SlowDisk {
+                let fault = node_fault(it.fault).to_string();
+                family.add(vec![("node", id.to_string()), ("fault", fault)], 1.0);
+            }
+        }
+    }
 }
 
 fn add_nodes(out: &mut Families, view: &ClusterView) {
@@ -168,7 +206,7 @@ mod tests {
     use prometheus_client::{encoding::prometheus_text, registry::Registry};
 
     use super::*;
-    use crate::http::cluster::tests::{view, with_slow_disk};
+    use crate::http::cluster::tests::{add_links, add_unfit, view, with_slow_disk};
 
     fn names(text: &str) -> BTreeSet<&str> {
         let words = text.split(|it: char| !it.is_ascii_lowercase() && it != '_');
@@ -180,13 +218,19 @@ mod tests {
     #[test]
     fn the_view_is_exported_and_documented() {
         let mut families = Families::default();
-        let view = with_slow_disk(view(OwnState::Stale, None, &[2, 3]));
+        let mut view = with_slow_disk(view(OwnState::Stale, None, &[2, 3]));
+        add_links(&mut view, tanda_model::LinkFault::Dns, &[(1, 2)]);
+        add_unfit(&mut view, 3, NodeFault::Flapping);
+        add_unfit(&mut view, 4, NodeFault::Loss).is_recovering = true;
         add(&mut families, &view, 0);
         let (mut registry, mut text) = (Registry::default(), String::new());
         registry.register_collector(Box::new(families));
         prometheus_text::encode(&mut text, &registry).unwrap();
         for line in [
             "tanda_cluster_has_quorum 0",
+            "tanda_cluster_link_fault{from=\"1\",to=\"2\",fault=\"dns\"} 1",
+            "tanda_cluster_node_fault{node=\"3\",fault=\"flapping\"} 1",
+            "tanda_cluster_node_recovering{node=\"4\",fault=\"loss\"} 1",
             "tanda_cluster_node_reachable{node=\"3\"} 0",
             "tanda_cluster_node_lag_entries{node=\"4\"} 4",
             "tanda_cluster_node_clock_skew_seconds{node=\"2\"} -1.5",

@@ -33,7 +33,7 @@ impl Sentences<'_> {
         match self.condition.cause {
             Cause::Unavailable => (
                 "The queue's group has no leader.".to_owned(),
-                "Start the missing nodes, which `tanda cluster status` shows.".to_owned(),
+                "Run `tanda cluster status`, which shows faults and missing nodes.".to_owned(),
             ),
             Cause::Paused => self.paused(),
             Cause::CoolingDown { keys } => self.cooling_down(keys),
