@@ -148,8 +148,8 @@ $(CLIENTS)/installed: tests/clients/requirements.txt tests/clients/amqplib/packa
 
 ##@ Lint
 
-PYTHON_BENCHMARKS := crates/bench/workers crates/bench/attention
-PYTHON := tests/management $(PYTHON_SUITES) $(PYTHON_BENCHMARKS)
+TYPED_PYTHON := crates/bench/workers crates/bench/attention tests/soak
+PYTHON := tests/management $(PYTHON_SUITES) $(TYPED_PYTHON)
 SCRIPTS := .ci/run .ci/report-time sdk/go/tools/install-check.sh tests/install-tools.sh packaging/dist.sh packaging/local-cluster.sh \
 	packaging/helm/check.sh packaging/licenses.sh crates/bench/peers/install.sh $(addprefix packaging/debian/,postinst prerm postrm) \
 	tests/build-release.sh tests/released-programs.sh tests/rustc-wrapper.sh crates/cli/tests/cluster/upgrade/workload.sh
@@ -159,7 +159,7 @@ lint: lint-broker lint-docs lint-sdks ## format, linters and documentation, warn
 lint-sdks:
 	$(call in_each,$(SDKS) conformance,lint)
 	$(EXAMPLE) lint
-	for folder in $(PYTHON_BENCHMARKS); do (cd $$folder && "$(CURDIR)/target/sdk/python/venv/bin/mypy") || exit; done
+	for folder in $(TYPED_PYTHON); do (cd $$folder && "$(CURDIR)/target/sdk/python/venv/bin/mypy") || exit; done
 
 # Lint links nothing, so this replaces the build script that compiles Luau.
 WITHOUT_LUAU = --config 'target.$(shell rustc --print host-tuple).lua.rustc-link-lib=[]'

@@ -12,7 +12,7 @@ dist: ## an archive and a Debian package in target/dist; the package needs dpkg-
 	packaging/dist.sh $(TARGET_DIR)/release/tanda $(DIST)
 
 SOAK ?= steady
-DURATION ?= $(if $(filter cloud,$(SOAK)),20m,30m)
+DURATION ?= $(if $(filter cloud,$(SOAK)),20m,$(if $(filter network,$(SOAK)),15m,30m))
 # Runs one of the CLI's long tests, with the build of `make test` or the binary that BROKER names.
 long_test = $(if $(BROKER),TANDA_BROKER="$(abspath $(BROKER))") \
 	$(TEST_CARGO) test $(WORKSPACE) --test processes $(2) -- --ignored --nocapture $(1)
@@ -20,9 +20,15 @@ long_test = $(if $(BROKER),TANDA_BROKER="$(abspath $(BROKER))") \
 # The soak test requires a rate of messages.
 OPTIMIZED_IO := $(foreach crate,runtime server,--config profile.test.package.tanda-$(crate).opt-level=1)
 
-soak: ## three nodes under load and faults: make soak SOAK=cloud DURATION=20m; needs Linux
-	$(if $(filter steady cloud,$(SOAK)),,$(error SOAK is "$(SOAK)"; use steady or cloud))
+soak: ## three nodes under load and faults: make soak SOAK=cloud DURATION=20m; needs Linux, and root for SOAK=network
+ifeq ($(SOAK),network)
+	$(MAKE) --no-print-directory $(CLIENTS)/installed $(if $(BROKER),,broker)
+	PYTHONDONTWRITEBYTECODE=1 PYTHONPATH=sdk/python/src $(CLIENTS)/bin/python tests/soak/main.py --duration "$(DURATION)" \
+		--broker "$(or $(BROKER),$(TARGET_DIR)/debug/tanda)" --logs $(TARGET_DIR)/tmp/soak-network $(OPTIONS)
+else
+	$(if $(filter steady cloud,$(SOAK)),,$(error SOAK is "$(SOAK)"; use steady, cloud or network))
 	TANDA_SOAK_DURATION="$(DURATION)" $(call long_test,cluster::soak::$(SOAK)::,$(OPTIMIZED_IO))
+endif
 
 # The commit of release 0.1.3.
 PREVIOUS_COMMIT := 099beb51
