@@ -10,6 +10,7 @@ import signal
 import sys
 import tempfile
 import time
+from contextlib import suppress
 from pathlib import Path
 
 from cluster import Cluster, SoakError, wait_until_resolved
@@ -126,6 +127,9 @@ def main() -> None:
     if not os.access(options.broker, os.X_OK):
         parser.error(f"{options.broker} is not executable; set BROKER to a tanda binary")
     isolate()
+    # Other work on the machine would count as stalls. The nodes inherit the priority.
+    with suppress(PermissionError):
+        os.nice(-15)
     # The first process of a PID namespace ignores a signal that has no handler.
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     options.logs.mkdir(parents=True, exist_ok=True)
