@@ -255,9 +255,7 @@ impl Throttles {
     }
 
     fn on_subscribers_changed(&mut self, at: u32) {
-        if let Some(tokens) = &mut self.tokens {
-            tokens.on_declarations_changed();
-        }
+        self.redeclare();
         self.has_freed_name |= self.at(at).is_some_and(|it| !it.is_declared());
         self.on_changed(at);
     }

@@ -47,7 +47,6 @@ pub(crate) struct Tokens {
     retry_at: Option<Millis>,
     /// The grantor may not know the present declarations.
     must_declare: bool,
-    has_declared: bool,
     /// The keys with which other groups declare throttles.
     foreign: BTreeMap<String, Vec<KeyPart>>,
 }
@@ -218,10 +217,6 @@ impl Tokens {
         times.into_iter().flatten().min()
     }
 
-    pub(super) const fn on_declarations_changed(&mut self) {
-        (self.must_declare, self.has_declared) = (true, true);
-    }
-
     pub(super) fn memory_bytes(&self) -> usize {
         self.supplies.len() * 96 + self.allotments.memory_bytes()
     }
@@ -250,10 +245,10 @@ impl Throttles {
         }
     }
 
-    /// Sends the declarations again, if there have been any.
+    /// Sends the declarations with the next request, even if there are none.
     pub(crate) fn redeclare(&mut self) {
         if let Some(tokens) = &mut self.tokens {
-            tokens.must_declare = tokens.has_declared;
+            tokens.must_declare = true;
         }
     }
 

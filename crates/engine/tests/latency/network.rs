@@ -190,6 +190,25 @@ impl Network {
         failed.into_iter().for_each(|it| self.fail(it));
     }
 
+    /// Like [`Self::restart`], but the former leader sends its deliveries after `late_ms`.
+    /// Returns how many those are.
+    pub(super) fn depose(&mut self, group: usize, late_ms: u64) -> usize {
+        let before = self.deliveries.len();
+        for (_, step) in self.steps.values().filter(|it| it.0 == group) {
+            if let Step::Committed(Event::Queue(token, QueueEvent::Delivery(batch))) = step {
+                let delivery = Delivery {
+                    group,
+                    token: *token,
+                    leased_at: batch.leased_at,
+                    sent_at: self.now().after_ms(late_ms),
+                };
+                self.deliveries.extend(batch.items.iter().map(|_| delivery));
+            }
+        }
+        self.restart(group);
+        self.deliveries.len() - before
+    }
+
     /// Takes the next step or timer. Returns false once the clock has reached `end`.
     fn step(&mut self, end: Millis) -> bool {
         let timers = self.groups.iter().map(|it| it.engine.next_deadline());

@@ -111,6 +111,51 @@ fn repeated_elections_count_a_delivery_without_a_release_time_once() {
 }
 
 #[test]
+fn a_window_that_contains_an_election_of_the_owner_keeps_its_limit() {
+    for window_ms in [200, 1_000, 4_000] {
+        let throttle = per("api", 5, window_ms);
+        let mut late = 0;
+        // The election comes at each stage between two bursts of deliveries.
+        for offset_ms in [0, 50, 150, window_ms - 60, window_ms - 20, window_ms + 20] {
+            for late_ms in [50, 2_000] {
+                let mut net = network(4);
+                publish(&mut net, 1, 150);
+                subscribe(&mut net, 1, &throttle);
+                net.advance(2 * window_ms);
+                // Only an owner delivers without the meta group.
+                net.unreachable = Some(0);
+                net.advance(1_500);
+                assert!((0..1_000).any(|_| !measure(&mut net, 5).is_empty()));
+                net.unreachable = None;
+                net.advance(offset_ms);
+                late += net.depose(1, late_ms);
+                subscribe(&mut net, 1, &throttle);
+                assert!(measure(&mut net, 2_500 + 3 * window_ms).len() >= 15);
+                assert_within_limits(&net.deliveries, &throttle);
+            }
+        }
+        assert!(late > 0, "no election has interrupted a delivery");
+    }
+}
+
+#[test]
+fn a_new_leader_without_throttles_withdraws_those_of_its_predecessor() {
+    for version in [3, 4] {
+        let mut net = network(version);
+        subscribe(&mut net, 1, &per("api", 1, 1_000));
+        net.advance(1_000);
+        net.unreachable = Some(0);
+        cancel(&mut net, 1);
+        net.advance(1_000);
+        net.restart(1);
+        net.unreachable = None;
+        publish(&mut net, 2, 50);
+        subscribe(&mut net, 2, &per("api", 100, 1_000));
+        assert_eq!(measure(&mut net, 5_000).len(), 50, "version {version}");
+    }
+}
+
+#[test]
 fn an_undeclared_throttle_returns_to_the_meta_group() {
     let mut net = network(4);
     let throttle = per("api", 3, 600_000);

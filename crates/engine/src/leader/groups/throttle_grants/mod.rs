@@ -86,6 +86,8 @@ impl Granting<'_> {
     /// Reopens the grants that the previous leader had not ended.
     pub(crate) fn start_tokens(&mut self, now: Millis, granted: Vec<(u32, u32)>) {
         self.throttles.tokens = self.store.is_data_group().then(Box::default);
+        // The previous leader's last withdrawal may not have reached the meta group.
+        self.throttles.redeclare();
         for (bucket, amount) in granted {
             self.add_grant(now, bucket, amount, self.throttles.term_ms_max);
             // The log has the charge already, and must report no release until the grant ends.
