@@ -410,3 +410,18 @@ fn a_message_that_is_classified_late_sets_the_weight_of_its_key() {
         s.h.restart(0);
     }
 }
+
+#[test]
+fn a_parked_message_without_a_weight_leaves_that_of_its_key() {
+    let mut s = Scripted::with(parking("jobs", "v1"));
+    let job = |name| msg(name).key("t").header("tenant", "t");
+    one(&mut s, job("a").weight(4));
+    one(&mut s, job("b").weight(0).header("fails", "v1"));
+    for _ in 0..2 {
+        let AdminReply::Stats(Ok(stats)) = s.h.admin(build::queue_stats("jobs")) else {
+            panic!("the queue has no statistics");
+        };
+        assert_eq!((stats.keys.len(), stats.keys[0].weight), (1, 4));
+        s.h.restart(0);
+    }
+}

@@ -21,7 +21,7 @@ pub(super) fn message_weight(queue: &Queue, new: &Incoming<'_>, key: &str) -> u3
     queue.keys.get(lane).map_or(0, |it| it.weight)
 }
 
-/// The weight to restore in the atomic step that stores the message.
+/// The weight to restore after the message is stored.
 /// A returning message has an old weight, and a script has yet to give a parked message one.
 #[inline]
 pub(super) fn kept_weight(queue: &Queue, new: &Incoming<'_>) -> Option<LaneWeight> {

@@ -279,6 +279,23 @@ impl Writer<'_> {
         }
     }
 
+    /// Stores a message whose script has failed. Its key keeps the weight that the script gave it.
+    pub(crate) fn store_parked(
+        &mut self,
+        cx: &mut Cx<'_>,
+        index: QueueIndex,
+        new: &Incoming<'_>,
+        keys: &MessageKeys,
+    ) -> MessageId {
+        let kept = kept_weight(self.core.queue(index), new);
+        let id = self.store_message(cx, index, new, keys, None);
+        if let Some(it) = kept {
+            self.finish_store(cx);
+            it.store(cx, self.core, index);
+        }
+        id
+    }
+
     /// Stores a multi-queue message in one more queue. Call within an atomic step.
     pub(crate) fn store_shared(
         &mut self,

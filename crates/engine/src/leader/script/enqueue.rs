@@ -170,7 +170,7 @@ impl EnqueueHook<'_> {
         parked.next = next_try(self.core.queue(index), version, timeouts, cx.now);
         parked.error = faulted.error;
         new.parked = Some(parked);
-        let id = Writer::new(self.core, self.inbound).store_message(cx, index, &new, &keys, None);
+        let id = Writer::new(self.core, self.inbound).store_parked(cx, index, &new, &keys);
         let queue = self.core.queue(index);
         let after = queue.settings().park_dead_letter_after;
         if after == 1
