@@ -180,7 +180,7 @@ fn report(queue: &Queue, wanted: Option<&str>, now: Millis) -> ControlReport {
 fn leases_of(queue: &Queue, key: &str, counted: u32) -> u64 {
     let (all, max) = (queue.leases.len() as u64, COUNTED_LEASES_MAX as u64);
     match &queue.tenants {
-        Some(it) => it.leases_of(key).into(),
+        Some(it) => it.leases_of(queue, key).into(),
         None if all <= max => counted.into(),
         None => {
             let held = queue.keys.held_by(key).0;

@@ -32,6 +32,7 @@ use self::send_delay::SendDelay;
 use self::turn::{PassScratch, Recipient};
 use self::unacked::Unacked;
 use crate::leader::queue::Queue;
+use crate::leader::queue::tenants::shared_buffers::SharedBuffers;
 use crate::leader::store::QueueStore;
 use crate::leader::store::lease_budget::LeaseBudget;
 
@@ -67,6 +68,7 @@ pub(crate) struct Consumers {
     pub(crate) budgets: Budgets,
     pub(crate) holders: Holders,
     pub(crate) cancelled: CancelledDeliveries,
+    pub(crate) shared_buffers: SharedBuffers,
     pub(crate) pass: PassScratch,
 }
 
@@ -89,6 +91,7 @@ impl Consumers {
             next_number: first_number + u64::from(config.group.0),
             number_step,
             budgets: Budgets::new(config),
+            shared_buffers: SharedBuffers::default(),
             pass: PassScratch::default(),
             cancelled: CancelledDeliveries::default(),
             holders: Holders::new(config.hasher()),
@@ -128,6 +131,7 @@ impl Consumers {
         self.free_conns.push(number);
         let gone = self.conns.get_mut(number as usize)?.take()?;
         self.holders.on_disconnect(gone.holder);
+        self.shared_buffers.on_disconnect(gone.holder);
         if let Some(origin) = gone
             .origin
             .filter(|it| self.attached_from(*it) == Some(conn))

@@ -360,10 +360,8 @@ impl Scheduler<'_> {
             && let Some(number) = self.core.consumers.at(consumer).map(|it| it.number)
         {
             // This delivery replaces one whose lease was lost.
-            self.core
-                .consumers
-                .cancelled
-                .remove(number, queue.entries.at(slot).id);
+            let id = queue.entries.at(slot).id;
+            self.core.consumers.cancelled.remove(number, id);
         }
         let Some((it, conn, budgets)) = self.core.consumers.with_budgets(consumer) else {
             return;
@@ -413,6 +411,13 @@ impl Scheduler<'_> {
         } else {
             it.is_ready = false;
             queue.consumers.turns.pop(turn);
+        }
+        if conn.subscriptions > 1
+            && it.options.lease != LeaseMode::NoAck
+            && it.options.once.is_none()
+        {
+            let holder = conn.holder;
+            (self.core.consumers.shared_buffers).on_delivery(now, holder, index, queue, slot);
         }
         if let Some(at) = ack_timer {
             self.core.flow().arm_ack_timer(consumer, at);

@@ -118,7 +118,7 @@ impl JobSearch<'_> {
         let is_blocked = |key: &str| {
             let limit = TenantLimits(queue).key_limit(key);
             let mut has_ready = false;
-            if limit.is_some_and(|it| tenants.leases_of(key) >= it) {
+            if limit.is_some_and(|it| tenants.leases_of(queue, key) >= it) {
                 (queue.keys).visit_lanes(key, |it, _| has_ready |= queue.lanes.has_ready_in(it));
             }
             has_ready

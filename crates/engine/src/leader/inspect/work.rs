@@ -159,7 +159,7 @@ fn cooling_keys(queue: &Queue) -> impl Iterator<Item = &str> {
 
 /// Whether a message of the key is ready or in flight.
 fn has_trial(queue: &Queue, key: &str) -> bool {
-    let mut found = (queue.tenants.as_ref()).is_some_and(|it| it.leases_of(key) > 0);
+    let mut found = (queue.tenants.as_ref()).is_some_and(|it| it.leases_of(queue, key) > 0);
     (queue.keys).visit_lanes(key, |lane, _| found |= queue.lanes.has_ready_in(lane));
     found
 }

@@ -234,7 +234,7 @@ impl Queue {
         }
         self.lease(lease);
         if let Some(tenants) = &mut self.tenants {
-            tenants.on_lease(self.state.key_of(slot));
+            tenants.on_lease(lane);
         }
     }
 
@@ -243,7 +243,7 @@ impl Queue {
     pub(crate) fn end_lease(&mut self, id: MessageId) -> Option<Lease> {
         let lease = self.leases.remove(id)?;
         if let Some(it) = &mut self.tenants {
-            it.on_lease_end(&self.state, lease);
+            it.on_lease_end(&mut self.lanes, &self.state, lease);
         }
         Some(lease)
     }

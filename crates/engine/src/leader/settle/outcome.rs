@@ -22,7 +22,6 @@ use crate::leader::queue::leases::retry::RetryRules;
 use crate::leader::queue::leases::{Holder, LEASE_MS_MAX, Lease};
 use crate::leader::queue::tenants::TenantGate;
 use crate::leader::queue::tenants::cooldown::Outcome;
-use crate::leader::store::access::QueueParts;
 use crate::leader::store::accounting::Accounting;
 use crate::leader::store::lease_log::{LeaseLog, Timed};
 use crate::leader::store::messages::{Messages, Move, Retry};
@@ -110,6 +109,8 @@ impl LeaseOutcomes<'_> {
         match item.settlement {
             Settlement::Oversized { .. } | Settlement::Release => {
                 if let Settlement::Oversized { frame_limit, .. } = item.settlement {
+                    // The lease is counted in the lane that the message now leaves.
+                    queue.end_lease(item.id);
                     (queue.lanes).set_oversized(&mut queue.state, slot, frame_limit);
                 }
                 Messages::new(self.core).requeue(index, slot, LeaseChange::Returned);
@@ -183,8 +184,7 @@ impl LeaseOutcomes<'_> {
         outcome: Option<Outcome<'_>>,
     ) {
         if let Some(outcome) = outcome {
-            let QueueParts { queue, config, .. } = self.core.queue_parts(index);
-            TenantGate(queue).on_outcome(now, lease, outcome, config);
+            TenantGate(self.core.queue_mut(index)).on_outcome(now, lease, outcome);
         }
     }
 

@@ -89,8 +89,9 @@ pub(crate) struct FairnessKeys {
     hasher: RandomState,
     /// The lane that got the last message. Most messages have the key of the one before.
     last: u32,
-    /// No lane has a higher priority.
+    /// No lane has a higher priority or size class.
     priority_max: u8,
+    size_class_max: u8,
     paged: u64,
     memory_bytes: usize,
 }
@@ -104,6 +105,7 @@ impl FairnessKeys {
             hasher,
             last: NIL,
             priority_max: 0,
+            size_class_max: 0,
             paged: 0,
             memory_bytes: 0,
         }
@@ -144,6 +146,10 @@ impl FairnessKeys {
     /// The number of lanes with messages.
     pub(crate) fn len(&self) -> usize {
         self.lanes.len() - self.free.len()
+    }
+
+    pub(crate) const fn has_one_lane_per_key(&self) -> bool {
+        self.priority_max == 0 && self.size_class_max == 0
     }
 
     pub(crate) const fn paged(&self) -> u64 {
@@ -250,6 +256,7 @@ impl FairnessKeys {
         };
         self.memory_bytes += self.at(lane).memory_bytes();
         self.priority_max = self.priority_max.max(key.priority);
+        self.size_class_max = self.size_class_max.max(size_class);
         let (lanes, hasher) = (&self.lanes, &self.hasher);
         self.table.insert_unique(hash, lane, |other| {
             let other = lanes.get(*other as usize);

@@ -12,6 +12,7 @@ use crate::scenarios::broker::Broker;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Tenant {
+    /// The queue named `default` has no settings.
     pub(super) queue: &'static str,
     pub(super) weight: u32,
     pub(super) job_ms: u64,
@@ -46,6 +47,8 @@ pub(super) struct Pools {
     pub(super) concurrency: usize,
     /// For each queue.
     pub(super) prefetch: u32,
+    /// A connection has a pool for each queue, instead of one for all.
+    pub(super) separates_queues: bool,
     /// Jobs that one request acknowledges.
     pub(super) ack_batch: usize,
     /// The first pool never runs its first delivery.
@@ -77,6 +80,7 @@ impl Pools {
             count,
             concurrency,
             prefetch,
+            separates_queues: false,
             ack_batch: 1,
             holds_one: false,
             spread_percent: 20,
@@ -90,12 +94,18 @@ impl Pools {
         let mut queues: Vec<_> = tenants.iter().map(|it| it.queue).collect();
         queues.dedup();
         for queue in &queues {
-            b.define_queue(queue, self.settings).unwrap();
+            let settings = if *queue == "default" {
+                ""
+            } else {
+                self.settings
+            };
+            b.define_queue(queue, settings).unwrap();
         }
         let mut subs = BTreeMap::new();
         for pool in 0..self.count {
             let conn = b.connect(build::conn_limits(1 << 30, 8));
-            for queue in &queues {
+            for (n, queue) in queues.iter().enumerate() {
+                let pool = pool + n * self.count * usize::from(self.separates_queues);
                 let spec = build::subscribe_spec(
                     *queue,
                     Some(self.prefetch),
@@ -115,7 +125,7 @@ impl Pools {
         tenants: &[Tenant],
         subs: &BTreeMap<u32, (usize, SubId)>,
     ) -> Vec<u64> {
-        let mut pools: Vec<_> = (0..self.count).map(|_| Pool::default()).collect();
+        let mut pools: Vec<_> = (0..subs.len()).map(|_| Pool::default()).collect();
         let mut used = vec![0; tenants.len()];
         let mut sent = vec![0; tenants.len()];
         let mut send = |h: &mut Harness, n: usize| {

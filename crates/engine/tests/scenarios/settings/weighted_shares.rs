@@ -173,20 +173,49 @@ fn a_held_job_costs_its_tenant_one_worker_at_most() {
     }
 }
 
+/// The least share in the queue `jobs`, if its workers' connections also consume `queue`.
+fn least_share_beside(queue: &'static str, pools: &Pools) -> u64 {
+    let [slow, fast] = SLOW_AND_FAST;
+    least_share(
+        pools,
+        &[
+            slow,
+            fast,
+            Tenant {
+                queue,
+                ..tenant(1, 100)
+            },
+        ],
+    )
+}
+
 #[test]
 fn time_is_shared_in_a_pool_that_consumes_several_queues() {
-    let tenants = [
-        SLOW_AND_FAST[0],
-        SLOW_AND_FAST[1],
-        Tenant {
-            queue: "other",
-            ..tenant(1, 100)
-        },
+    let cases = [
+        ("other", 8, 4),
+        ("other", 8, 8),
+        ("default", 8, 32),
+        ("default", 1, 1),
     ];
-    let share = |prefetch| least_share(&Pools::new(1, 8, prefetch), &tenants);
-    assert_fair(&[share(4)]);
-    // In a shared buffer, the other queue's jobs distort the times. Turns by delivery would give 9.
-    assert!(share(8) >= 25);
+    assert_fair(&cases.map(|(queue, concurrency, prefetch)| {
+        let pools = Pools {
+            duration_ms: 40_000,
+            ..Pools::new(1, concurrency, prefetch)
+        };
+        least_share_beside(queue, &pools)
+    }));
+}
+
+#[test]
+fn time_is_shared_if_a_connection_has_a_pool_for_each_queue() {
+    assert_fair(&[(8, 8), (8, 32), (1, 10)].map(|(concurrency, prefetch)| {
+        let pools = Pools {
+            separates_queues: true,
+            duration_ms: 40_000,
+            ..Pools::new(1, concurrency, prefetch)
+        };
+        least_share_beside("other", &pools)
+    }));
 }
 
 #[test]

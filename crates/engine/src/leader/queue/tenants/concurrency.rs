@@ -33,11 +33,12 @@ const MIXED_WEIGHT: f64 = 0.5;
 const WINDOW_JOBS_MIN: usize = 128;
 
 /// A delivery to one consumer.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Job {
     /// Counts the consumer's deliveries from 0.
     pub(super) number: usize,
-    pub(super) delivered_at: Millis,
+    /// The time of the delivery, or the end of the job's wait behind other queues.
+    pub(super) earliest_start: Millis,
     pub(super) account: u32,
     /// The estimate of its key at delivery.
     pub(super) expected_ms: u32,
@@ -118,10 +119,10 @@ impl Concurrency {
 
     fn start_with(&self, concurrency: usize, job: &Job) -> Option<Millis> {
         let Some(end) = job.number.checked_sub(concurrency) else {
-            return Some(job.delivered_at);
+            return Some(job.earliest_start);
         };
         let at = self.ends.get(end.checked_sub(self.forgotten)?)?;
-        Some(job.delivered_at.max(*at))
+        Some(job.earliest_start.max(*at))
     }
 
     /// Prefers the lower bound, or no buffer if that bound is over half of the prefetch.

@@ -1,6 +1,6 @@
 //! Measures the worker time of each delivery, without its wait in the consumer's buffer.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 
 use ahash::RandomState;
 use tanda_base::collections::IncrementalMap;
@@ -8,8 +8,9 @@ use tanda_model::Millis;
 
 use super::account::MS;
 use super::accounts::Accounts;
-use super::concurrency::{Concurrency, Job};
+use super::concurrency::Job;
 use super::streak::Streak;
+use super::worker::{End, Worker};
 use crate::state::queue::entries::Slot;
 
 /// The deliveries that are measured for one consumer, which bounds the work of a settlement.
@@ -24,18 +25,9 @@ pub(super) struct JobTimes {
     /// The consumer of each open delivery, and the number of its job.
     open: IncrementalMap<Slot, (u64, usize)>,
     ended: Vec<Ended>,
-    /// The memory of all [`Concurrency`] values.
+    /// The memory of the workers' histories.
     history_bytes: usize,
     pub(super) streak: Streak,
-}
-
-/// How a lease has ended.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum End {
-    /// The consumer has reported the job's result.
-    Finished,
-    /// The job may never have started.
-    Returned,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -78,11 +70,9 @@ impl JobTimes {
             OPEN_MAX.. => return false,
             _ => {}
         }
-        let number = worker.deliveries;
-        worker.deliveries += 1;
-        worker.open.push_back(Job { number, ..job });
+        let number = worker.push(job);
         accounts.at_mut(job.account).open += 1;
-        worker.start_jobs(accounts);
+        start_jobs(worker, accounts);
         self.open.insert(slot, (consumer, number));
         true
     }
@@ -113,11 +103,9 @@ impl JobTimes {
                 continue;
             };
             self.history_bytes -= worker.concurrency.memory_bytes();
-            self.streak = worker.end_jobs(now, batch, accounts, &mut times);
+            self.streak = end_jobs(worker, now, batch, accounts, &mut times);
             self.history_bytes += worker.concurrency.memory_bytes();
             if worker.open.is_empty() {
-                worker.open.shrink_to(4);
-                worker.starts.shrink_to(4);
                 self.on_idle(consumer);
             }
         }
@@ -133,13 +121,22 @@ impl JobTimes {
 
     pub(super) fn running_since(&self, slot: Slot) -> Option<Millis> {
         let (consumer, number) = self.open.get(&slot)?;
+        self.workers.get(consumer)?.running_since(*number)
+    }
+
+    pub(super) fn job(&self, slot: Slot) -> Option<Job> {
+        let (consumer, number) = self.open.get(&slot)?;
         let worker = self.workers.get(consumer)?;
-        let is_next = |it: &Job| it.number == *number;
-        let position = match worker.open.front().is_some_and(is_next) {
-            true => 0,
-            false => worker.open.partition_point(|it| it.number < *number),
-        };
-        worker.starts.get(position).copied()
+        worker.open.get(worker.position_of(*number)).copied()
+    }
+
+    pub(super) fn set_earliest_start(&mut self, slot: Slot, at: Millis) {
+        if let Some((consumer, number)) = self.open.get(&slot)
+            && let Some(worker) = self.workers.get_mut(consumer)
+            && let Some(job) = worker.open.get_mut(worker.position_of(*number))
+        {
+            job.earliest_start = job.earliest_start.max(at);
+        }
     }
 
     pub(super) fn slots(&self) -> impl Iterator<Item = Slot> {
@@ -163,68 +160,46 @@ impl JobTimes {
     }
 }
 
-/// The open deliveries of one consumer.
-#[derive(Debug, Default)]
-struct Worker {
-    open: VecDeque<Job>,
-    /// The start times of the first jobs, which count as running.
-    starts: VecDeque<Millis>,
-    deliveries: usize,
-    concurrency: Concurrency,
+#[inline]
+fn start_jobs(worker: &mut Worker, accounts: &mut Accounts) {
+    while let Some((account, at)) = worker.start_next() {
+        accounts.at_mut(account).on_start(at);
+    }
 }
 
-impl Worker {
-    fn start_jobs(&mut self, accounts: &mut Accounts) {
-        while self.starts.len() < self.concurrency.jobs()
-            && let Some(job) = self.open.get(self.starts.len())
-        {
-            let at = self.concurrency.start_of(job).unwrap_or(job.delivered_at);
-            accounts.at_mut(job.account).on_start(at);
-            self.starts.push_back(at);
+fn end_jobs(
+    worker: &mut Worker,
+    now: Millis,
+    batch: &[Ended],
+    accounts: &mut Accounts,
+    times: &mut Vec<JobTime>,
+) -> Streak {
+    let first = times.len();
+    let open = worker.open.len();
+    let mut is_cumulative = false;
+    for &Ended { number, end, .. } in batch {
+        let Some(removed) = worker.remove(now, worker.position_of(number), end, open) else {
+            continue;
+        };
+        let job = removed.job;
+        if let Some(at) = removed.assumed_start {
+            accounts.at_mut(job.account).on_stop(at);
+        }
+        let us = removed
+            .start
+            .map_or(0, |it| it.until(now).saturating_mul(MS));
+        is_cumulative |= us == 0 && end == End::Finished;
+        times.push(JobTime { job, us, end });
+    }
+    start_jobs(worker, accounts);
+    if is_cumulative && let Some(times) = times.get_mut(first..) {
+        divide_by_estimates(times, accounts);
+        if worker.concurrency.jobs() == 1 {
+            let total_us = times.iter().map(|it| it.us).fold(0, u64::saturating_add);
+            return Streak::after(times.len() as u64, total_us);
         }
     }
-
-    fn end_jobs(
-        &mut self,
-        now: Millis,
-        batch: &[Ended],
-        accounts: &mut Accounts,
-        times: &mut Vec<JobTime>,
-    ) -> Streak {
-        let first = times.len();
-        let open = self.open.len();
-        let mut is_cumulative = false;
-        for &Ended { number, end, .. } in batch {
-            let position = match self.open.front() {
-                Some(it) if it.number == number => 0,
-                Some(_) | None => self.open.partition_point(|it| it.number < number),
-            };
-            let Some(job) = self.open.remove(position) else {
-                continue;
-            };
-            let started_at = self.starts.remove(position);
-            if let Some(at) = started_at {
-                accounts.at_mut(job.account).on_stop(at);
-            }
-            if end == End::Finished {
-                self.concurrency.on_finish(now, job, position, open);
-            }
-            let start = self.concurrency.start_of(&job).or(started_at);
-            let us = start.map_or(0, |it| it.until(now).saturating_mul(MS));
-            is_cumulative |= us == 0 && end == End::Finished;
-            self.concurrency.on_end(now);
-            times.push(JobTime { job, us, end });
-        }
-        self.start_jobs(accounts);
-        if is_cumulative && let Some(times) = times.get_mut(first..) {
-            divide_by_estimates(times, accounts);
-            if self.concurrency.jobs() == 1 {
-                let total_us = times.iter().map(|it| it.us).fold(0, u64::saturating_add);
-                return Streak::after(times.len() as u64, total_us);
-            }
-        }
-        Streak::default()
-    }
+    Streak::default()
 }
 
 /// Jobs that ran one after another and were acknowledged together reveal only their total time.

@@ -33,12 +33,13 @@ impl TenantLimits<'_> {
         let Some(tenants) = self.0.tenants.as_ref() else {
             return u64::MAX;
         };
-        if !self.may_deliver_key(key) {
+        let leases = tenants.leases_of(self.0, key);
+        if !self.may_deliver_key(key, || leases) {
             return 0;
         }
         match self.key_limit(key) {
             _ if tenants.cooldowns.needs_trial(key) => 1,
-            Some(max) => max.saturating_sub(tenants.leases_of(key)).into(),
+            Some(max) => max.saturating_sub(leases).into(),
             None => u64::MAX,
         }
     }
@@ -72,8 +73,15 @@ impl TenantLimits<'_> {
         own.into_iter().chain(settings.key_in_flight_cap).min()
     }
 
-    pub(super) fn may_deliver_key(&self, key: &str) -> bool {
-        let leases = || self.0.tenants.as_ref().map_or(0, |it| it.leases_of(key));
+    #[inline]
+    pub(super) fn may_deliver_lane(&self, lane: u32) -> bool {
+        let keys = &self.0.keys;
+        let leases = || (self.0.tenants.as_ref()).map_or(0, |it| it.leases.of_key_at(keys, lane));
+        self.may_deliver_key(&keys.at(lane).name, leases)
+    }
+
+    #[inline]
+    fn may_deliver_key(&self, key: &str, leases: impl FnOnce() -> u32) -> bool {
         self.0.control(Some(key)).pause.is_none()
             && (self.0.tenants.as_ref()).is_none_or(|it| it.cooldowns.may_deliver(key))
             && self.key_limit(key).is_none_or(|max| leases() < max)
@@ -89,7 +97,7 @@ impl TenantLimits<'_> {
         {
             let key = &*queue.keys.at(lane).name;
             assert!(
-                !self.may_deliver_key(key),
+                !self.may_deliver_lane(lane),
                 "{key:?} is held with a free slot"
             );
             let listed = queue.tenants.as_ref().and_then(|it| it.held.get(key));
@@ -105,10 +113,9 @@ impl TenantLimits<'_> {
         };
         let mut leases = BTreeMap::new();
         for (_, lease) in queue.leases.iter() {
-            *leases.entry(queue.key_of(lease.slot)).or_insert(0) += 1;
+            *leases.entry(queue.entries.at(lease.slot).lane).or_insert(0) += 1;
         }
-        let counted = tenants.keys.iter().map(|key| (&*key.name, key.leases));
-        assert_eq!(leases, counted.collect(), "leases by key");
+        assert_eq!(leases, tenants.leases.iter().collect(), "leases by lane");
         tenants.cooldowns.assert_invariants(|key, slot| {
             let entry = queue.entries.live(slot);
             entry.is_some_and(|it| it.location == Location::Leased) && queue.key_of(slot) == key

@@ -5,18 +5,20 @@
 
 mod account;
 mod accounts;
-mod active;
 mod concurrency;
 pub(crate) mod cooldown;
 mod debts;
 mod job_times;
+mod lease_counts;
 mod limits;
 mod order;
 mod ranking;
 mod rules;
+pub(crate) mod shared_buffers;
 mod streak;
 mod tier;
 pub(crate) mod trial;
+mod worker;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -25,14 +27,14 @@ use ahash::RandomState;
 use tanda_model::{EngineConfig, FrameLimit, Millis};
 
 use self::account::Standing;
-use self::active::ActiveKeys;
 use self::cooldown::{Cooldowns, Outcome};
-use self::job_times::End;
+use self::lease_counts::LeaseCounts;
 pub(crate) use self::limits::TenantLimits;
 use self::ranking::{Ranking, find_sibling};
 use self::rules::{RankRules, withholds_messages};
+use self::worker::End;
 use super::Queue;
-use super::lanes::Lane;
+use super::lanes::{Lane, Lanes};
 use super::leases::Lease;
 use crate::state::queue::QueueState;
 use crate::state::queue::entries::{Location, Slot};
@@ -41,15 +43,13 @@ use crate::state::queue::entries::{Location, Slot};
 const KEY_BYTES: usize = 96;
 
 /// Exists only in a queue with a limit on leases, a control, cooldowns or a ranking.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Tenants {
-    keys: ActiveKeys,
+    leases: LeaseCounts,
     /// The held lanes of each key. A lane that has become empty may still be listed.
     held: BTreeMap<Arc<str>, Vec<u32>>,
     /// The text of those keys.
     key_bytes: usize,
-    /// The key and the lane of each lease that has ended since the last step.
-    ended: Vec<(u32, u32)>,
     /// With a ranking: the lanes without a turn whose keys have just ended their last lease.
     drained: Vec<u32>,
     /// The message whose consumer has reported a result, until its lease ends.
@@ -61,13 +61,13 @@ pub(crate) struct Tenants {
 }
 
 impl Tenants {
-    pub(crate) fn leases_of(&self, key: &str) -> u32 {
-        self.keys.find(key).map_or(0, |it| self.keys.at(it).leases)
+    pub(crate) fn leases_of(&self, queue: &QueueState, key: &str) -> u32 {
+        self.leases.of_key(&queue.keys, key)
     }
 
     /// With time fairness: when a leased job began to run; `None` while it waits in a buffer.
     pub(super) fn running_since(&self, slot: Slot) -> Option<Millis> {
-        self.ranking.as_ref()?.running_since(slot)
+        self.ranking.as_ref()?.times.running_since(slot)
     }
 
     /// With a ranking: the lanes in the order of their next turns.
@@ -76,13 +76,13 @@ impl Tenants {
     }
 
     pub(super) fn memory_bytes(&self) -> usize {
-        let keys = self.keys.memory_bytes() + self.held.len() * KEY_BYTES + self.key_bytes;
+        let keys = self.leases.memory_bytes() + self.held.len() * KEY_BYTES + self.key_bytes;
         let ranking = self.ranking.as_deref().map_or(0, Ranking::memory_bytes);
         size_of::<Self>() + keys + ranking + self.cooldowns.memory_bytes()
     }
 
-    pub(super) fn on_lease(&mut self, key: &str) {
-        self.keys.add_lease(key);
+    pub(super) fn on_lease(&mut self, lane: u32) {
+        self.leases.add(lane);
     }
 
     /// Call before a lease ends because its consumer has run the job.
@@ -90,14 +90,23 @@ impl Tenants {
         self.finished = Some(slot);
     }
 
-    pub(super) fn on_lease_end(&mut self, queue: &QueueState, lease: Lease) {
+    pub(super) fn on_lease_end(&mut self, lanes: &mut Lanes, queue: &QueueState, lease: Lease) {
         if !self.cooldowns.is_empty() {
             (self.cooldowns).on_lease_end(queue.key_of(lease.slot), lease.slot);
         }
-        let key = self.keys.find(queue.key_of(lease.slot));
-        self.ended
-            .extend(key.map(|it| (it, queue.entries.at(lease.slot).lane)));
+        let lane = queue.entries.at(lease.slot).lane;
+        self.leases.remove(lane);
+        if !self.held.is_empty() {
+            for held in self.take_held(queue.key_of(lease.slot)) {
+                lanes.end_hold(held);
+            }
+        }
         if let Some(ranking) = &mut self.ranking {
+            if lanes.lane(lane).is_some_and(|it| it.ready() == 0)
+                && self.leases.of_key_at(&queue.keys, lane) == 0
+            {
+                self.drained.push(lane);
+            }
             let finished = self.finished.take().filter(|it| *it == lease.slot);
             ranking.on_lease_end(
                 lease.slot,
@@ -146,6 +155,11 @@ impl TenantGate<'_> {
             return;
         }
         self.catch_up(now);
+        if self.0.keys.len() == 0
+            && let Some(it) = &mut self.0.tenants
+        {
+            it.leases = LeaseCounts::default();
+        }
         let rules = self.rules();
         if (rules.is_none() || self.0.messages() == 0) && rules != RankRules::of(self.0) {
             self.follow_rules(config.hasher());
@@ -164,35 +178,27 @@ impl TenantGate<'_> {
             if let Some(lanes) = self.0.lanes.allocated_mut() {
                 (lanes.changes, lanes.chosen_ring) = (None, None);
             }
-            let ranking = rules.map(|it| Box::new(Ranking::new(it, hasher.clone())));
-            self.start(hasher.clone()).ranking = ranking;
+            let ranking = rules.map(|it| Box::new(Ranking::new(it, hasher)));
+            let tenants = self.start();
+            tenants.ranking = ranking;
+            tenants.drained.clear();
         }
         let settings = self.0.settings();
         let limit = settings.max_in_flight.or(settings.max_key_in_flight);
         if limit.is_some() || settings.cooldown.is_some() || self.0.controls.is_some() {
-            self.start(hasher);
+            self.start();
         } else if rules.is_none() {
             self.0.tenants.take_if(|it| it.cooldowns.is_empty());
         }
     }
 
     /// Begins to count the leases of each key, unless the queue does.
-    fn start(&mut self, hasher: RandomState) -> &mut Tenants {
+    fn start(&mut self) -> &mut Tenants {
         let (state, leases) = (&self.0.state, &self.0.leases);
         self.0.tenants.get_or_insert_with(|| {
-            let mut new = Tenants {
-                keys: ActiveKeys::new(hasher),
-                held: BTreeMap::new(),
-                key_bytes: 0,
-                ended: Vec::new(),
-                drained: Vec::new(),
-                finished: None,
-                has_held_back: false,
-                ranking: None,
-                cooldowns: Cooldowns::default(),
-            };
+            let mut new = Tenants::default();
             for (_, lease) in leases.iter() {
-                new.on_lease(state.key_of(lease.slot));
+                new.on_lease(state.entries.at(lease.slot).lane);
             }
             Box::new(new)
         })
@@ -213,27 +219,19 @@ impl TenantGate<'_> {
     }
 
     /// Call before a lease ends with this outcome.
-    pub(crate) fn on_outcome(
-        &mut self,
-        now: Millis,
-        lease: Lease,
-        outcome: Outcome<'_>,
-        config: &EngineConfig,
-    ) {
+    pub(crate) fn on_outcome(&mut self, now: Millis, lease: Lease, outcome: Outcome<'_>) {
         let rule = self.0.settings().cooldown.as_deref().copied();
         if let Outcome::CoolDown { .. } = outcome {
-            self.start(config.hasher());
+            self.start();
         } else if rule.is_none() {
             return;
         }
-        // The count of leases must not include those that the same batch has ended.
-        self.uncount_ended();
         let key = self.0.state.key_of(lease.slot);
         if let Some(Tenants {
-            keys, cooldowns, ..
+            leases, cooldowns, ..
         }) = self.0.tenants.as_deref_mut()
         {
-            let has_others = || keys.find(key).is_some_and(|it| keys.at(it).leases > 1);
+            let has_others = || leases.of_key(&self.0.state.keys, key) > 1;
             cooldowns.on_outcome(now, (key, lease), outcome, rule, has_others);
         }
     }
@@ -257,9 +255,18 @@ impl TenantGate<'_> {
     }
 
     /// Takes account of the leases that have ended, and of the lanes that have changed.
+    #[inline]
     fn catch_up(&mut self, now: Millis) {
-        self.uncount_ended();
-        self.update_ranking(now);
+        if let Some(tenants) = &self.0.tenants
+            && let Some(ranking) = &tenants.ranking
+            && (ranking.is_outdated(&self.0.lanes) || !tenants.drained.is_empty())
+        {
+            self.update_ranking(now);
+            self.idle_drained_keys();
+        }
+    }
+
+    fn idle_drained_keys(&mut self) {
         let queue = &mut *self.0;
         // What such a key still has waits for a time, for which it must earn no credit.
         while let Some(tenants) = &mut queue.tenants
@@ -276,35 +283,11 @@ impl TenantGate<'_> {
 
     fn update_ranking(&mut self, now: Millis) {
         let queue = &mut *self.0;
-        let ranking = queue.tenants.as_ref().and_then(|it| it.ranking.as_ref());
-        if !ranking.is_some_and(|it| it.is_outdated(&queue.lanes)) {
-            return;
-        }
         let withholds = withholds_messages(queue);
         let ranking = queue.tenants.as_mut().and_then(|it| it.ranking.as_mut());
         if let Some((ranking, lanes)) = ranking.zip(queue.lanes.allocated_mut()) {
             let has_backlog = |it: &Lane| it.is_blocked() || withholds && it.pending() > 0;
             ranking.follow(now, lanes, &queue.state, has_backlog);
-        }
-    }
-
-    fn uncount_ended(&mut self) {
-        let queue = &mut *self.0;
-        let Some(tenants) = queue.tenants.as_deref_mut() else {
-            return;
-        };
-        while let Some((key, lane)) = tenants.ended.pop() {
-            if let Some((name, held)) = tenants.held.remove_entry(&*tenants.keys.at(key).name) {
-                tenants.key_bytes -= name.len();
-                held.into_iter().for_each(|lane| queue.lanes.end_hold(lane));
-            }
-            if tenants.ranking.is_some()
-                && tenants.keys.at(key).leases == 1
-                && queue.lanes.lane(lane).is_some_and(|it| it.ready() == 0)
-            {
-                tenants.drained.push(lane);
-            }
-            tenants.keys.remove_lease(key);
         }
     }
 
@@ -326,7 +309,7 @@ impl TenantGate<'_> {
             queue.lanes.give_turn_to(lane);
         }
         let key = &*queue.state.keys.at(lane).name;
-        let may_deliver = TenantLimits(queue).may_deliver_key(key);
+        let may_deliver = TenantLimits(queue).may_deliver_lane(lane);
         let Some(tenants) = queue.tenants.as_deref_mut().filter(|_| !may_deliver) else {
             return Verdict::Deliver;
         };
@@ -362,7 +345,7 @@ impl TenantGate<'_> {
             ranking.on_delivery(now, consumer, slot, &queue.lanes, state);
         }
         if entry.location == Location::Leased {
-            tenants.on_lease(state.key_of(slot));
+            tenants.on_lease(entry.lane);
         }
     }
 }

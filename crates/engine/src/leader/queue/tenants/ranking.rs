@@ -13,10 +13,11 @@ use super::account::{Account, MS, Standing};
 use super::accounts::Accounts;
 use super::concurrency::Job;
 use super::debts::{Debt, Debts};
-use super::job_times::{End, JobTime, JobTimes};
+use super::job_times::{JobTime, JobTimes};
 use super::order::{LaneOrder, Rank};
 use super::rules::RankRules;
 use super::tier::Tier;
+use super::worker::End;
 use crate::leader::queue::lanes::{Lane, LaneChanges, Lanes};
 use crate::state::queue::QueueState;
 use crate::state::queue::entries::{Location, Slot};
@@ -33,7 +34,7 @@ pub(super) struct Ranking {
     accounts: Accounts,
     order: LaneOrder,
     tiers: BTreeMap<u8, Tier>,
-    times: JobTimes,
+    pub(super) times: JobTimes,
     debts: Debts,
     /// The next of the lanes that preceded the ranking.
     backlog: Option<u32>,
@@ -317,7 +318,7 @@ impl Ranking {
         }
         let job = Job {
             number: 0,
-            delivered_at: now,
+            earliest_start: now,
             account: number,
             expected_ms: u32::try_from(account.estimate.us / MS).unwrap_or(u32::MAX),
             arrival_level: is_first.then_some(tier.level),
@@ -380,10 +381,6 @@ impl Ranking {
                 self.debts.insert(it.hash, debt);
             }
         }
-    }
-
-    pub(super) fn running_since(&self, slot: Slot) -> Option<Millis> {
-        self.times.running_since(slot)
     }
 
     pub(super) fn memory_bytes(&self) -> usize {
