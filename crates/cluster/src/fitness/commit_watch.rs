@@ -14,6 +14,8 @@ use super::{Grade, Succession};
 const WAIT_MS: u64 = 9_000;
 /// A large entry gets at least its transfer time at this rate.
 const BYTES_PER_MS: u64 = 4 << 10;
+/// The same before the leader takes the blame, because its successor may have an equally slow link.
+const SLOW_BYTES_PER_MS: u64 = 128;
 /// A longer time between two updates is a pause of this process, and counts only this much.
 const STEP_MS_MAX: u64 = 1_000;
 /// An unfit leader that has waited this long could not commit the last records of a handover.
@@ -28,7 +30,8 @@ pub(crate) struct CommitWatch {
     waited_ms: u64,
     /// The last update, if an entry was waiting then.
     waiting_at: Option<Millis>,
-    is_overdue: bool,
+    /// The size of that entry.
+    bytes: u64,
     /// Since when the others could have served instead.
     replaceable_at: Option<Millis>,
 }
@@ -43,14 +46,13 @@ impl CommitWatch {
         };
         let next = entries.get(self.applied + 1);
         self.waiting_at = next.map(|_| now);
-        self.is_overdue =
-            next.is_some_and(|it| self.waited_ms >= WAIT_MS.max(u64::from(it.len) / BYTES_PER_MS));
+        self.bytes = next.map_or(0, |it| it.len.into());
     }
 
     /// Whether the leader should step down, so that the others elect one of themselves. A transfer
     /// would wait for entries that do not reach them.
     pub(crate) fn must_step_down(&mut self, now: Millis, mut members: Succession<'_>) -> bool {
-        if self.is_overdue {
+        if self.has_waited(SLOW_BYTES_PER_MS) {
             members.own_grade = members.own_grade.max(Grade::Stuck);
         }
         let is_replaceable = self.waited_ms >= UNFIT_WAIT_MS
@@ -61,7 +63,11 @@ impl CommitWatch {
             .is_some_and(|at| at.until(now) >= CONFIRM_MS)
     }
 
-    pub(crate) const fn is_overdue(&self) -> bool {
-        self.is_overdue
+    pub(crate) fn is_overdue(&self) -> bool {
+        self.has_waited(BYTES_PER_MS)
+    }
+
+    fn has_waited(&self, bytes_per_ms: u64) -> bool {
+        self.waiting_at.is_some() && self.waited_ms >= WAIT_MS.max(self.bytes / bytes_per_ms)
     }
 }

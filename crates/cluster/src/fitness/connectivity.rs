@@ -17,12 +17,14 @@ use crate::network::relay::Reachability;
 const OUTAGE_TICKS: u64 = 700 / TICK_MS;
 /// A node flaps if it has two outages within this time.
 const FLAP_MS: u64 = 600_000;
+/// An outage was shared unless a peer reports otherwise within this time of its end.
+const BLAME_MS: u64 = 5_000;
 /// The time in which the other nodes notice a fault that they share.
 const CONFIRM_TICKS: u64 = 2_000 / TICK_MS;
 /// A node that has taken the blame for lost large packets for this long dismisses its clients.
 const CUT_OFF_TICKS: u64 = 5_000 / TICK_MS;
 
-/// The quality of a node's direct links to a majority of the voters.
+/// The quality of a node's routes to a majority of the voters.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Reach {
     Good,
@@ -55,13 +57,19 @@ impl Reach {
         faults: &[FaultyLink],
     ) -> Self {
         let has_majority_without = |kinds: &[LinkFault]| {
-            let has_fault = |id| {
-                let ends = [(own_id, id), (id, own_id)];
-                let mut own = faults.iter().filter(|it| ends.contains(&(it.from, it.to)));
-                own.any(|it| kinds.contains(&it.fault))
+            let is_good = |near, far| {
+                let ends = [(near, far), (far, near)];
+                let mut faults = faults.iter().filter(|it| ends.contains(&(it.from, it.to)));
+                reachability.hears(far, near) && !faults.any(|it| kinds.contains(&it.fault))
             };
-            configuration
-                .has_majority(|id| id == own_id || reachability.hears(id, own_id) && !has_fault(id))
+            let relays = || {
+                configuration
+                    .nodes
+                    .keys()
+                    .filter(|it| is_good(own_id, **it))
+            };
+            let has_relay = |id| relays().any(|it| is_good(*it, id) && is_good(id, *it));
+            configuration.has_majority(|id| id == own_id || is_good(own_id, id) || has_relay(id))
         };
         if has_majority_without(&[LinkFault::LargePackets, LinkFault::Loss]) {
             Self::Good
@@ -111,9 +119,10 @@ impl Connectivity {
 
     fn take_flap(&mut self, now: Millis, peers: &PeerReports) -> bool {
         let end = self.connected_at.unwrap_or(now);
+        self.own_outage_at.take_if(|at| at.until(now) >= FLAP_MS);
+        self.outage_at.take_if(|_| end.until(now) >= BLAME_MS);
         let outage = (self.outage_at).take_if(|start| peers.any_was_connected(*start..end));
-        outage.is_some()
-            && (self.own_outage_at.replace(now)).is_some_and(|at| at.until(now) < FLAP_MS)
+        outage.is_some() && self.own_outage_at.replace(now).is_some()
     }
 
     /// For how long the node has reached a majority.
@@ -127,7 +136,7 @@ impl Connectivity {
         // The blame for an outage needs a peer's next report.
         let may_flap = self.outage_at.is_some()
             && self.own_outage_at.is_some()
-            && self.connected_ms(now) < CONFIRM_TICKS * TICK_MS;
+            && self.connected_ms(now) < CONFIRM_TICKS * TICK_MS * 3 / 4;
         match self.reach {
             Reach::Impaired(fault) => Grade::of(fault),
             Reach::Isolated if self.isolated_ticks >= OUTAGE_TICKS => Grade::Failing,

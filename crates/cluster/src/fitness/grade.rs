@@ -36,6 +36,15 @@ impl Grade {
         }
     }
 
+    /// Whether some of the `voters` can replace a leader of this grade. A voter without a grade is
+    /// unavailable. A stuck node is no better as a leader, but it counts as a follower.
+    pub(crate) fn is_outranked(self, voters: impl Iterator<Item = Option<Self>>) -> bool {
+        let voters: Vec<_> = voters.collect();
+        let available = || voters.iter().flatten().copied();
+        let followers = available().filter(|it| *it < self || *it == Self::Stuck);
+        2 * followers.count() > voters.len() && available().any(|it| it < self)
+    }
+
     /// Continues a sentence whose subject is the node.
     pub(crate) const fn describe(self) -> &'static str {
         match self {
@@ -61,7 +70,6 @@ impl Grades {
 
     /// `id` is the member's ID in the group that has this configuration.
     pub(crate) fn of_member(&self, configuration: &ClusterConfiguration, id: NodeId) -> Grade {
-        let host = configuration.nodes.get(&id).map(|it| it.info.host);
-        self.of_node(host.filter(|it| *it != NodeId(0)).unwrap_or(id))
+        self.of_node(configuration.host_of(id))
     }
 }

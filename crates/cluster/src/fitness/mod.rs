@@ -46,8 +46,7 @@ use crate::view::published::PublishedState;
 /// How long a reported suspension may last while a majority gets the policies.
 const SUSPENDED_TICKS: u64 = 4_000 / TICK_MS;
 
-/// What a node knows about its own fitness, that of its peers, and the links between them. In a
-/// data group, it only passes the member's faults on.
+/// What a node knows about its own fitness, that of its peers, and the links between them.
 #[derive(Debug, Default)]
 pub(crate) struct Fitness {
     pub(crate) slow_disk: SlowDiskDetector,
@@ -64,11 +63,31 @@ pub(crate) struct Fitness {
     shares_grades: bool,
 }
 
+/// What any member can learn about the disk and the links that it shares with the node's others.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Observation {
+    Fault(NodeFault),
+    Sync(SyncSample),
+    /// `from` is the sender's ID in the meta group.
+    SnapshotPart {
+        from: NodeId,
+        bytes: usize,
+    },
+}
+
 impl Fitness {
-    pub(crate) fn on_fault(&mut self, now: Millis, fault: NodeFault, out: &mut Outbox) {
-        if !out.group.is_meta() {
-            out.hand_to_meta(HandoffBody::Fault(fault));
-        } else if self.history.on_fault(now, fault) {
+    /// A data group's member passes the observation to the meta group's.
+    pub(crate) fn observe(&mut self, now: Millis, observation: Observation, out: &mut Outbox) {
+        match observation {
+            _ if !out.group.is_meta() => out.hand_to_meta(HandoffBody::Observed(observation)),
+            Observation::Fault(fault) => self.on_fault(now, fault, out),
+            Observation::Sync(sample) => self.slow_disk.on_sample(now, sample),
+            Observation::SnapshotPart { from, bytes } => self.links.on_snapshot_part(from, bytes),
+        }
+    }
+
+    fn on_fault(&mut self, now: Millis, fault: NodeFault, out: &mut Outbox) {
+        if self.history.on_fault(now, fault) {
             out.note(format!(
                 "{}; this node leads only if no other can",
                 describe(fault)

@@ -108,8 +108,10 @@ impl PeerReports {
         (self.received.keys()).map(|id| (*id, self.get(*id).map_or(Grade::Failing, |it| it.grade)))
     }
 
+    /// Ignores a peer that has missed a report, because its failure may be what impairs this node.
     pub(super) fn any_has_good_links(&self) -> bool {
-        self.current().any(|it| it.1.has_good_links)
+        let mut all = self.received.values();
+        all.any(|it| it.report.has_good_links && it.age_ticks <= 2 * REPEAT_MS / TICK_MS)
     }
 
     /// Whether some peer reached a majority throughout this time.

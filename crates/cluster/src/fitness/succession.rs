@@ -24,6 +24,7 @@ pub(crate) struct Succession<'a> {
     pub(crate) has_bad_disk: bool,
     /// This node is not stopping, and its disk is neither damaged, full nor stalled.
     is_intact: bool,
+    is_leaving: bool,
     now: Millis,
     own_id: NodeId,
     grades: &'a Grades,
@@ -44,6 +45,7 @@ impl<'a> Succession<'a> {
             own_grade: published.grades.of_member(&own.configuration, own.id),
             has_bad_disk: published.is_disk_impaired,
             is_intact: !own.is_leaving && !published.has_unusable_disk(),
+            is_leaving: own.is_leaving,
             now,
             own_id: own.id,
             grades: &published.grades,
@@ -56,12 +58,14 @@ impl<'a> Succession<'a> {
 
     /// The voter that should lead if this node must leave.
     pub(crate) fn successor(&self) -> Option<NodeId> {
-        self.best(|id| !self.configuration.is_draining(id))
+        // A worse node would hand the leadership back.
+        let is_fit = |id| self.is_leaving || self.grade(id) <= self.own_grade.max(Grade::TOLERABLE);
+        self.best(|id| is_fit(id) && !self.configuration.is_draining(id))
     }
 
     /// The voter to which this node should give way because of its own faults.
     pub(crate) fn fitter_successor(&self) -> Option<NodeId> {
-        if self.has_fitter_majority() {
+        if self.is_outranked(|id| self.can_lead(id)) {
             let is_welcome = |id| self.is_up(id) && !self.configuration.is_draining(id);
             let is_urgent = self.own_grade > Grade::TOLERABLE;
             return self
@@ -69,12 +73,6 @@ impl<'a> Succession<'a> {
         }
         let wants_space = self.has_bad_disk && self.has_intact_majority();
         wants_space.then(|| self.successor().filter(|id| self.is_up(*id)))?
-    }
-
-    /// Whether the members with a better grade could serve by themselves.
-    pub(crate) fn has_fitter_majority(&self) -> bool {
-        let is_fitter = |id| self.grade(id) < self.own_grade && self.can_lead(id);
-        self.own_grade != Grade::Fit && self.configuration.has_majority(is_fitter)
     }
 
     pub(crate) fn has_intact_majority(&self) -> bool {
@@ -107,14 +105,23 @@ impl<'a> Succession<'a> {
             && self.entries.bytes_from(matched + 1) <= LAG_BYTES_MAX
     }
 
-    /// Like [`Self::has_fitter_majority`], but the members need not have this leader's entries.
+    /// Whether fitter members could serve by themselves, even without this leader's last entries.
     pub(super) fn can_others_elect(&self) -> bool {
-        let can_store = |it: &Status| it.role == NodeRole::Follower && !it.is_disk_full;
-        self.configuration.has_majority(|id| {
+        // A member that needs a snapshot explains missing commits, unless this node has a fault.
+        let is_current =
+            |it: &Status| it.role == NodeRole::Follower || self.own_grade > Grade::Stuck;
+        self.is_outranked(|id| {
             let status = self.peers.live_status(self.now, id);
-            self.grade(id) < self.own_grade
-                && status.is_some_and(|it| can_store(it) && is_staying(it))
+            status.is_some_and(|it| is_current(it) && !it.is_disk_full && is_staying(it))
         })
+    }
+
+    fn is_outranked(&self, is_available: impl Fn(NodeId) -> bool) -> bool {
+        let grade = |id| is_available(id).then(|| self.grade(id));
+        self.own_grade != Grade::Fit
+            && self
+                .own_grade
+                .is_outranked(self.configuration.voters().map(grade))
     }
 
     fn best(&self, is_eligible: impl Fn(NodeId) -> bool) -> Option<NodeId> {
@@ -133,7 +140,7 @@ impl<'a> Succession<'a> {
     fn can_lead(&self, id: NodeId) -> bool {
         self.is_caught_up(id)
             && self.peers.status(id).is_some_and(is_staying)
-            && self.grade(id) <= self.own_grade.max(Grade::TOLERABLE)
+            && self.grade(id) <= self.own_grade.max(Grade::Stuck)
     }
 }
 

@@ -13,12 +13,12 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use tanda_forward::{CallOrigin, Downstream, Upstream};
-use tanda_model::{Call, GroupId, NodeFault, NodeId, ReplicaView, Return};
+use tanda_model::{Call, GroupId, NodeId, ReplicaView, Return};
 
 pub(crate) use self::hosting::Hosting;
 pub(crate) use self::meta_link::MetaLink;
 pub(crate) use self::plan::{GroupPlan, Host, Planner};
-use crate::fitness::{Grades, SyncSample};
+use crate::fitness::{Grades, Observation};
 use crate::{MemberConfig, PeerAlarms};
 
 /// A message between two members of one node. None may be lost or reordered while both run.
@@ -37,10 +37,7 @@ pub(crate) enum HandoffBody {
     Downstream(GroupId, Downstream),
     Call(CallOrigin, GroupId, Call),
     Report(GroupId, Box<ReplicaReport>),
-    /// A fault that a replica has observed.
-    Fault(NodeFault),
-    /// One of a replica's flushes.
-    Synced(SyncSample),
+    Observed(Observation),
 }
 
 /// An instruction to the caller to start or discard a replica of a data group.

@@ -147,17 +147,10 @@ impl<D: Disk> Member<D> {
         if let HandoffBody::Report(group, report) = handoff.body {
             return self.on_report(group, *report);
         }
-        match (
-            &handoff.body,
-            self.stage.membership_mut().map(|it| &mut it.fitness),
-        ) {
-            (HandoffBody::Fault(fault), Some(it)) => {
-                return it.on_fault(self.now, *fault, &mut self.out);
-            }
-            (HandoffBody::Synced(sample), Some(it)) => {
-                return it.slow_disk.on_sample(self.now, *sample);
-            }
-            _ => {}
+        if let HandoffBody::Observed(observation) = handoff.body
+            && let Some(it) = self.stage.membership_mut()
+        {
+            return it.fitness.observe(self.now, observation, &mut self.out);
         }
         if let HandoffBody::Assign(it) = &handoff.body {
             self.config.implied_version = Some(it.version);

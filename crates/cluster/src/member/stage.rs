@@ -10,6 +10,7 @@ use tanda_node::{BackgroundJob, BackgroundOutcome, Base, Follower};
 use tanda_wal::Disk;
 
 use crate::MemberConfig;
+use crate::fitness::Observation;
 use crate::groups::MetaLink;
 use crate::leases::routes::RouteNotice;
 use crate::member::role::Role;
@@ -226,10 +227,7 @@ fn on_other_cluster<D: Disk>(
     Ok(())
 }
 
-#[expect(
-    clippy::wildcard_enum_match_arm,
-    reason = "all other packets are ignored"
-)]
+#[expect(clippy::too_many_lines, reason = "the match lists every packet")]
 fn receive<D: Disk>(
     it: &mut GroupMembership<D>,
     cx: &mut Cx<'_, D>,
@@ -279,6 +277,7 @@ fn receive<D: Disk>(
         Body::Routes(id, notice) if is_member => on_routes(it, cx, from, id, notice),
         Body::RoutesSeen(revision) if is_member => it.peers.on_routes_seen(from, revision),
         Body::Transfer(transfer) if is_member => {
+            observe_part(it, cx, from, rest.len());
             it.on_transfer(cx, from, transfer, rest, !context.has_backup);
         }
         Body::Upstream(upstream) if may_forward => {
@@ -289,9 +288,39 @@ fn receive<D: Disk>(
         Body::Downstream(group, downstream) if is_member => {
             (context.multiplexer).on_downstream(cx.now, (group, from), downstream);
         }
-        _ => {}
+        Body::Raft(_)
+        | Body::Status(_)
+        | Body::Upstream(_)
+        | Body::Downstream(..)
+        | Body::Transfer(_)
+        | Body::Join(_)
+        | Body::NoCluster(_)
+        | Body::NotYet(_)
+        | Body::Welcome(_)
+        | Body::Removed
+        | Body::Digest(..)
+        | Body::OtherVersion(_)
+        | Body::Heard(_)
+        | Body::Graces(..)
+        | Body::Routes(..)
+        | Body::RoutesSeen(_)
+        | Body::Timings(_)
+        | Body::Fitness(..)
+        | Body::LinkProbe
+        | Body::OtherCluster(_) => {}
     }
     Ok(())
+}
+
+fn observe_part<D: Disk>(
+    it: &mut GroupMembership<D>,
+    cx: &mut Cx<'_, D>,
+    from: NodeId,
+    bytes: usize,
+) {
+    let from = it.configuration.host_of(from);
+    it.fitness
+        .observe(cx.now, Observation::SnapshotPart { from, bytes }, cx.out);
 }
 
 fn answer_other_cluster<D: Disk>(

@@ -52,14 +52,14 @@ impl Candidacy {
 
     pub(crate) fn is_allowed<D: Disk>(&self, cx: &Cx<'_, D>, own: &GroupMembership<D>) -> bool {
         let grade = |id| cx.published.grades.of_member(&own.configuration, id);
-        let is_fitter = |id| grade(id) < grade(own.id) && own.peers.is_reachable(cx.now, id);
-        let wait_ms =
-            if grade(own.id) > Grade::TOLERABLE && own.configuration.has_majority(is_fitter) {
-                UNFIT_WAIT_MS
-            } else {
-                let is_drained = own.configuration.is_draining(own.id);
-                u64::from(is_drained || cx.published.has_unusable_disk()) * DRAINED_WAIT_MS
-            };
+        let if_reachable = |id| own.peers.is_reachable(cx.now, id).then(|| grade(id));
+        let voters = own.configuration.voters().map(if_reachable);
+        let wait_ms = if grade(own.id) > Grade::TOLERABLE && grade(own.id).is_outranked(voters) {
+            UNFIT_WAIT_MS
+        } else {
+            let is_drained = own.configuration.is_draining(own.id);
+            u64::from(is_drained || cx.published.has_unusable_disk()) * DRAINED_WAIT_MS
+        };
         !own.is_leaving
             && self.quiet_until.max(self.led_at.after_ms(wait_ms)) <= cx.now
             && cx.role.follower().is_some_and(|it| it.replica().is_some())

@@ -122,6 +122,12 @@ impl ClusterConfiguration {
         (1..=u8::MAX).map(GroupId).zip(&self.groups)
     }
 
+    /// A member's ID in the meta group.
+    pub(crate) fn host_of(&self, id: NodeId) -> NodeId {
+        let host = self.nodes.get(&id).map(|it| it.info.host);
+        host.filter(|it| *it != NodeId(0)).unwrap_or(id)
+    }
+
     /// Whether a condition holds for a majority of the voters.
     pub(crate) fn has_majority(&self, holds: impl Fn(NodeId) -> bool) -> bool {
         2 * self.voters().filter(|id| holds(*id)).count() > self.voters().count()

@@ -5,8 +5,8 @@ use tanda_node::Entries;
 use tanda_wal::Disk;
 
 use crate::MemberConfig;
-use crate::fitness::{DiskHealth, Fitness};
-use crate::groups::{GroupPlan, HandoffBody};
+use crate::fitness::{DiskHealth, Fitness, Observation};
+use crate::groups::GroupPlan;
 use crate::member::role::Role;
 use crate::network::packet::{Body, Outbox};
 use crate::network::peers::{Peers, Status};
@@ -57,21 +57,21 @@ impl<D: Disk> Cx<'_, D> {
         Ok(())
     }
 
-    /// Passes the disk's state and this tick's flush to the meta group's member, because all
-    /// members of a node share the disk.
+    /// Reports the disk's state and this tick's flush.
     pub(super) fn check_disk(&mut self, disk: &mut DiskHealth, fitness: &mut Fitness) {
         disk.on_tick();
         let error = self.role.store().and_then(|it| it.storage_error());
         if disk.is_stalled() || error.is_some_and(|it| !it.is_out_of_descriptors()) {
-            fitness.on_fault(self.now, NodeFault::StalledDisk, self.out);
+            fitness.observe(
+                self.now,
+                Observation::Fault(NodeFault::StalledDisk),
+                self.out,
+            );
         }
-        let detector = &mut fitness.slow_disk;
-        match disk.sample.take() {
-            Some(sample) if self.out.group.is_meta() => detector.on_sample(self.now, sample),
-            Some(sample) => self.out.hand_to_meta(HandoffBody::Synced(sample)),
-            None => {}
+        if let Some(sample) = disk.sample.take() {
+            fitness.observe(self.now, Observation::Sync(sample), self.out);
         }
-        if detector.take_probe(self.now)
+        if fitness.slow_disk.take_probe(self.now)
             && !self.role.is_deposed()
             && let Some(store) = self.role.store_mut()
             && store.undurable_bytes() == 0

@@ -21,7 +21,7 @@ use self::configuration::ClusterConfiguration;
 pub(crate) use self::context::Cx;
 use self::engine_clock::EngineClock;
 use self::report::{StatusReporter, next_tick};
-use crate::fitness::{CommitWatch, DiskHealth, Fitness, Succession};
+use crate::fitness::{CommitWatch, DiskHealth, Fitness, Observation, Succession};
 use crate::leadership::pending_reads::PendingReads;
 use crate::leadership::{Leadership, MemberStates};
 use crate::leases::node::NodeLease;
@@ -365,7 +365,7 @@ impl<D: Disk> GroupMembership<D> {
             && commits.must_step_down(cx.now, Succession::new(cx.now, self, cx.published, entries));
         if is_stuck && commits.is_overdue() {
             self.fitness
-                .on_fault(cx.now, NodeFault::CannotCommit, cx.out);
+                .observe(cx.now, Observation::Fault(NodeFault::CannotCommit), cx.out);
         }
         if is_stuck || cx.role.is_deposed() {
             self.with_group(cx, Group::step_down);

@@ -57,6 +57,15 @@ impl LinkMonitor {
             .and_modify(|it| it.probeless_ticks = 0);
     }
 
+    /// A large part of a snapshot counts as a probe, because the probes wait behind it. The parts
+    /// of a faulty link may have come through a relay.
+    pub(crate) fn on_snapshot_part(&mut self, from: NodeId, bytes: usize) {
+        let is_direct = |it: &Link| it.probeless_ticks < PROBELESS_TICKS;
+        if bytes >= JUMBO_PADDING.len() && self.links.get(&from).is_some_and(is_direct) {
+            self.on_probe(from);
+        }
+    }
+
     pub(crate) fn on_report(&mut self, peers: &Peers, address: &str, report: LinkReport) {
         let links = self.links.iter_mut();
         for (_, link) in links.filter(|it| peers.has_address(*it.0, address)) {

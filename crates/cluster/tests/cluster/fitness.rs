@@ -102,6 +102,54 @@ fn a_leader_that_cannot_commit_or_get_its_policy_lease_gives_way() {
 }
 
 #[test]
+fn a_node_that_was_stuck_earlier_keeps_no_other_stuck_leader_in_place() {
+    let mut net = with_queue(1);
+    let group = net.led_by(1)[0];
+    for _ in 0..2 {
+        let bad = (0..3).find(|it| net.led_by(*it).contains(&group)).unwrap();
+        net.drops =
+            Box::new(move |from, _, it| from == bad && it.class == TrafficClass::Replication);
+        assert!(net.until(|net| confirms(net, (bad + 1) % 3)) < 25_000);
+    }
+}
+
+#[test]
+fn a_snapshot_on_a_slow_link_is_no_fault() {
+    let mut net = Net::formed();
+    net.create(0);
+    net.crash(2);
+    net.pass(2_500);
+    net.publish(0, 0..10_000);
+    net.pass(500);
+    // Each part takes 3 s more than the previous one, and the probes wait behind them.
+    let mut parts = 0;
+    net.delay_ms = Box::new(move |from, to, it| {
+        parts += u64::from(it.class == TrafficClass::Snapshot && it.bytes.len() > 100_000);
+        u64::from((from, to, it.class) == (0, 2, TrafficClass::Snapshot)) * 3_000 * parts.min(2)
+    });
+    net.start(2);
+    let took_ms = net.until(|net| {
+        assert_eq!(net.view(2).faulty_links, []);
+        net.view(2).snapshots_received == 1
+    });
+    assert!(took_ms > 6_000);
+}
+
+#[test]
+fn two_voters_serve_through_a_learner_if_their_link_is_impaired() {
+    let mut net = Net::new(4);
+    net.start_all();
+    net.create(0);
+    let votes = |host: &usize| net.view(0).voters().any(|it| it.id == net.id(*host));
+    let voters: Vec<_> = (1..4).filter(votes).collect();
+    let other = voters[0];
+    net.crash(voters[1]);
+    net.drops = Box::new(move |from, to, it| is_large(it) && (from, to) == (0, other));
+    net.pass(15_000);
+    assert!(confirms(&mut net, 0) && confirms(&mut net, other) && net.view(0).unfit.is_empty());
+}
+
+#[test]
 fn a_lossy_node_gives_way_even_to_drained_nodes() {
     let mut net = with_queue(0);
     for host in [1, 2] {
