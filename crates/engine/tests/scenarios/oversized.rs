@@ -312,3 +312,16 @@ fn a_single_active_consumer_gets_the_messages_that_fit() {
     b.disconnect(small);
     assert_eq!(b.consumer_events(), ["large: a b*"]);
 }
+
+#[test]
+fn the_limit_of_a_key_counts_its_leases_of_all_sizes() {
+    let mut b = broker();
+    b.define_queue("jobs", "max-in-flight-per-key=2").unwrap();
+    b.send(&["a", "b", "c"].map(|it| job(it).key("k")));
+    worker(&mut b, "small", with_frames(SMALL, Some(1)));
+    assert_eq!(refuse(&mut b, SMALL, "a"), OK);
+    worker(&mut b, "large", with_frames(LARGE, Some(9)));
+    assert_eq!(b.consumer_events(), ["large: a b"]);
+    assert_eq!(b.settle("jobs", &[("a", ACK)]), [OK]);
+    assert_eq!(b.consumer_events(), ["large: c"]);
+}

@@ -124,8 +124,8 @@ impl Settlements<'_> {
                 let end = JobEnd::of(item.settlement);
                 let item = &RetryRules(queue).interpret(item);
                 let buffers = &mut self.core.consumers.shared_buffers;
-                if !buffers.is_empty() && end.is_some() {
-                    buffers.on_finish(cx.now, &mut self.core.store, index, item);
+                if !buffers.is_empty() {
+                    buffers.on_settle(cx.now, &mut self.core.store, index, item);
                 }
                 if let Some(lease) = self.lease_for_script(index, item) {
                     let pending_item = self.replies.defer(answer, results.len());

@@ -96,7 +96,7 @@ impl Broker {
         C::from_reply(self.answer(reply.token)).unwrap()
     }
 
-    fn define_queue(&mut self, name: &str, pairs: &str) -> Result<(), String> {
+    pub(super) fn define_queue(&mut self, name: &str, pairs: &str) -> Result<(), String> {
         let (name, values) = (name.to_owned(), Changes::parse(&table("", pairs))?.values());
         let result = self.call_scripted(DefineQueue {
             vhost: VHOST,

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use rand_xoshiro::SplitMix64;
 use rand_xoshiro::rand_core::SeedableRng as _;
-use tanda_model::{LeaseMode, MessageId, Request, SubId, SubRequest, ThrottleSpec};
+use tanda_model::{LeaseMode, MessageId, Request, Settlement, SubId, SubRequest, ThrottleSpec};
 
 use crate::harness::random::Random;
 use crate::harness::{Harness, Msg, build, deliveries};
@@ -53,6 +53,8 @@ pub(super) struct Pools {
     pub(super) ack_batch: usize,
     /// The first pool never runs its first delivery.
     pub(super) holds_one: bool,
+    /// One request in 200 returns its jobs without a result.
+    pub(super) releases_some: bool,
     /// How much a job's time differs from its tenant's mean at most.
     pub(super) spread_percent: u64,
     pub(super) duration_ms: u64,
@@ -83,6 +85,7 @@ impl Pools {
             separates_queues: false,
             ack_batch: 1,
             holds_one: false,
+            releases_some: false,
             spread_percent: 20,
             duration_ms: 20_000,
         }
@@ -145,10 +148,7 @@ impl Pools {
                     .extend(pool.running.extract_if(.., |it| it.0 <= now).map(|it| it.1));
                 while pool.finished.len() >= self.ack_batch {
                     let jobs: Vec<_> = pool.finished.drain(..self.ack_batch).collect();
-                    h.ack(
-                        tenants[jobs[0].tenant].queue,
-                        &Vec::from_iter(jobs.iter().map(|it| it.id)),
-                    );
+                    self.settle(h, tenants[jobs[0].tenant].queue, &jobs, &mut random);
                     for job in jobs {
                         if !tenants[job.tenant].leaves {
                             send(h, job.tenant);
@@ -192,6 +192,15 @@ impl Pools {
                 .unwrap();
         }
         used
+    }
+
+    fn settle(&self, h: &mut Harness, queue: &str, jobs: &[Job], random: &mut Random) {
+        let settlement = match self.releases_some && random.below(200) == 0 {
+            true => Settlement::Release,
+            false => Settlement::Ack,
+        };
+        let items: Vec<_> = jobs.iter().map(|it| (it.id, settlement)).collect();
+        assert!(h.settle(queue, &items).iter().all(Result::is_ok));
     }
 }
 

@@ -207,6 +207,15 @@ fn time_is_shared_in_a_pool_that_consumes_several_queues() {
 }
 
 #[test]
+fn time_is_shared_in_a_pool_of_several_queues_that_returns_some_jobs() {
+    let pools = Pools {
+        releases_some: true,
+        ..Pools::new(1, 8, 8)
+    };
+    assert_fair(&[least_share_beside("other", &pools)]);
+}
+
+#[test]
 fn time_is_shared_if_a_connection_has_a_pool_for_each_queue() {
     assert_fair(&[(8, 8), (8, 32), (1, 10)].map(|(concurrency, prefetch)| {
         let pools = Pools {

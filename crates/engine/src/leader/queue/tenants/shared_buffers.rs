@@ -6,11 +6,12 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use tanda_model::ids::QueueIndex;
-use tanda_model::{MessageId, Millis, SettleItem};
+use tanda_model::{MessageId, Millis, SettleItem, Settlement};
 
 use super::concurrency::Job;
 use super::worker::{End, Worker};
 use crate::leader::queue::Queue;
+use crate::leader::queue::activity::tally::JobEnd;
 use crate::leader::queue::leases::Holder;
 use crate::leader::store::QueueStore;
 use crate::state::queue::entries::Slot;
@@ -56,21 +57,32 @@ impl SharedBuffers {
         }
     }
 
-    /// Tells a queue when a job has started. Call before the job's result ends its lease.
+    /// Tells a queue when a job has started. Call before the settlement ends its lease.
     #[inline(never)]
-    pub(crate) fn on_finish(
+    pub(crate) fn on_settle(
         &mut self,
         now: Millis,
         store: &mut QueueStore,
         index: QueueIndex,
         item: &SettleItem,
     ) {
+        if matches!(
+            item.settlement,
+            Settlement::Extend { .. } | Settlement::Refused(_)
+        ) {
+            return;
+        }
+        let end = JobEnd::of(item.settlement).map_or(End::Returned, |_| End::Finished);
         let queue = store.queue(index);
         if let Some(lease) = queue.leases.settled_by(&queue.entries, item)
             && let Some(buffer) = self.0.get_mut(&lease.holder)
         {
-            buffer.remove_returned(now, store, lease.holder);
-            if let Some(start) = buffer.finish(now, index, item.id)
+            buffer.remove_ended(now, store);
+            if let Some(position) = buffer
+                .messages
+                .iter()
+                .position(|it| *it == (index, item.id))
+                && let Some(start) = buffer.remove(now, position, end)
                 && let Some(tenants) = &mut store.queue_mut(index).tenants
                 && let Some(ranking) = &mut tenants.ranking
             {
@@ -109,22 +121,17 @@ impl SharedBuffer {
         while self.worker.start_next().is_some() {}
     }
 
-    /// Removes the oldest jobs whose leases have ended without a result.
-    fn remove_returned(&mut self, now: Millis, store: &QueueStore, holder: Holder) {
+    /// Removes the oldest jobs whose leases have ended without a settlement.
+    fn remove_ended(&mut self, now: Millis, store: &QueueStore) {
         while let Some(&(index, id)) = self.messages.front()
             && let lease = store.queues().get(index).and_then(|it| it.leases.find(id))
-            && lease.is_none_or(|it| it.holder != holder)
+            && lease.map(|it| it.since) != self.worker.open.front().map(|it| it.earliest_start)
         {
             self.remove(now, 0, End::Returned);
         }
     }
 
     /// Returns the job's start.
-    fn finish(&mut self, now: Millis, index: QueueIndex, id: MessageId) -> Option<Millis> {
-        let position = self.messages.iter().position(|it| *it == (index, id))?;
-        self.remove(now, position, End::Finished)
-    }
-
     fn remove(&mut self, now: Millis, position: usize, end: End) -> Option<Millis> {
         let removed = self.worker.remove(now, position, end, self.messages.len());
         self.messages.remove(position);
