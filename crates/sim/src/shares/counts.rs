@@ -15,6 +15,8 @@ pub struct ShareCounts {
     pub(super) shares: u64,
     /// Those that passed only the weaker check.
     pub(super) capped_shares: u64,
+    /// Those that passed only the check for hidden job times.
+    pub(super) hidden_shares: u64,
     pub(super) credit_checks: u64,
     pub(super) trials: u64,
     /// The runs with each feature.
@@ -36,6 +38,7 @@ impl ShareCounts {
         self.skipped_windows += other.skipped_windows;
         self.shares += other.shares;
         self.capped_shares += other.capped_shares;
+        self.hidden_shares += other.hidden_shares;
         self.credit_checks += other.credit_checks;
         self.trials += other.trials;
         for (feature, count) in &other.runs {
@@ -59,6 +62,7 @@ impl ShareCounts {
             ("skipped windows", self.skipped_windows, 0),
             ("full shares", self.shares, 3 * self.capped_shares),
             ("shares with only the weaker check", self.capped_shares, 5),
+            ("lower shares with hidden job times", self.hidden_shares, 0),
             ("checks of free credit", self.credit_checks, 1_000),
             ("trials", self.trials, 10),
         ];

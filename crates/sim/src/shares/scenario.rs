@@ -108,6 +108,7 @@ pub(super) const FEATURES: &[Feature] = &[
     ("cooldowns", |it| it.queue.cooldown.is_some()),
     ("buffered jobs", |it| it.workers.iter().any(|it| it.prefetch > it.concurrency)),
     ("multiple acks", |it| it.workers.iter().any(|it| it.ack_batch.is_some())),
+    ("hidden job times", Scenario::hides_job_times),
 ];
 
 impl Scenario {
@@ -125,17 +126,13 @@ impl Scenario {
             8..=19 => random.between(5, 20),
             _ => random.between(2, 4),
         };
-        let mut workers = WorkerSpec::draw_all(random);
+        let workers = WorkerSpec::draw_all(random);
         let job_ms = one_of(random, &[10, 20, 50]);
         let slots = workers.iter().map(|it| it.concurrency).sum();
         let queue = match random.one_in(5) {
             true => QueueSpec::PRODUCTION,
             false => QueueSpec::draw(random, slots, count, job_ms),
         };
-        if queue.shares_time {
-            // A delayed acknowledgement hides the end of its job, so the guarantee excludes it.
-            workers.iter_mut().for_each(|it| it.ack_batch = None);
-        }
         let tenants = TenantSpec::draw_all(random, &queue, count, job_ms);
         Self {
             layout,
@@ -151,6 +148,15 @@ impl Scenario {
             .filter(|it| it.1(self))
             .map(|it| it.0)
             .collect()
+    }
+
+    /// Whether the queue shares time, although a worker can delay the acknowledgement of a job.
+    pub(super) fn hides_job_times(&self) -> bool {
+        let delays = |it: &WorkerSpec| {
+            it.ack_batch
+                .is_some_and(|jobs| jobs > 1 || it.concurrency > 1)
+        };
+        self.queue.shares_time && self.workers.iter().any(delays)
     }
 
     /// The most deliveries that all workers can hold.

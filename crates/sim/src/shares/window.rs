@@ -15,6 +15,9 @@ use crate::failure::{Violation, ensure};
 
 /// The part of its share that a tenant must get.
 const PART_MIN: f64 = 0.9;
+/// If job times are hidden: the part that a tenant must get of what equal job times would give it.
+/// This detects starvation. If concurrent jobs are settled in order, a tenant may get only a third.
+const HIDDEN_PART_MIN: f64 = 0.2;
 
 pub(super) struct Window {
     start: Millis,
@@ -183,6 +186,10 @@ impl Shares<'_> {
                 counts.shares += 1;
                 continue;
             }
+            if self.scenario.hides_job_times() && *received >= self.hidden_part(account) * share {
+                counts.hidden_shares += 1;
+                continue;
+            }
             let percent = 100.0 * received / share;
             let shortfall = format!(
                 "tenant {} gets {percent:.0}% of its share of {share:.0}",
@@ -208,6 +215,13 @@ impl Shares<'_> {
             counts.capped_shares += 1;
         }
         Ok(counts)
+    }
+
+    /// The part of its share that a tenant must get if acknowledgements are delayed. A job that is
+    /// acknowledged with a longer one can appear to be as long.
+    fn hidden_part(&self, account: &Account<'_>) -> f64 {
+        let longest_ms = self.scenario.tenants.iter().map(|it| it.job_ms).max();
+        HIDDEN_PART_MIN * account.tenant.spec.job_ms as f64 / longest_ms.unwrap_or(1) as f64
     }
 
     /// The part of the work that went to tenants who had already received more for their weight,
