@@ -10,7 +10,7 @@ use tanda_cluster::TrafficClass;
 use tanda_model::{ClusterView, LinkReport};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
-    net::TcpStream,
+    net::{TcpSocket, TcpStream},
     sync::Notify,
     time::{Instant, sleep_until},
 };
@@ -27,6 +27,10 @@ use super::{
     tls,
 };
 use crate::config::ConfiguredSecret;
+
+/// TCP joins small packets into full segments. On a path that loses those, the Control connection
+/// would stall too, and the peer would seem to be down. This size fits IPv6's minimum MTU.
+const CONTROL_SEGMENT_BYTES: u32 = 1024;
 
 /// Tells the links who the members are, and takes their observations.
 pub trait Observer: Send + Sync + 'static {
@@ -140,9 +144,8 @@ impl Dialer {
         to: &Destination,
         addr: SocketAddr,
     ) -> Dialed {
-        let socket = within(self.settings.handshake_timeout, TcpStream::connect(addr)).await;
+        let socket = within(self.settings.handshake_timeout, open(addr, to.class)).await;
         let socket = socket.map_err(Failure::Connect)?;
-        socket.set_nodelay(true).map_err(Failure::Connect)?;
         let mut peer = Peer {
             endpoint: self.endpoints.of(&to.address),
             addr,
@@ -202,4 +205,17 @@ impl Dialer {
             crate::log!(warn, "cannot connect to the node at {peer}: {failure}");
         }
     }
+}
+
+async fn open(addr: SocketAddr, class: TrafficClass) -> io::Result<TcpStream> {
+    let socket = match addr {
+        SocketAddr::V4(_) => TcpSocket::new_v4()?,
+        SocketAddr::V6(_) => TcpSocket::new_v6()?,
+    };
+    socket.set_nodelay(true)?;
+    if class == TrafficClass::Control {
+        // Some systems refuse the option, and the link works without it.
+        drop(socket2::SockRef::from(&socket).set_tcp_mss(CONTROL_SEGMENT_BYTES));
+    }
+    socket.connect(addr).await
 }
