@@ -49,6 +49,8 @@ struct Account<'a> {
     cap: f64,
     /// The part of the window in which it could have started a job.
     eligible: f64,
+    /// Its most expensive job, divided by its weight.
+    longest_turn: f64,
 }
 
 impl Window {
@@ -77,33 +79,37 @@ impl Window {
         scenario: &'a Scenario,
         tenants: &'a [Tenant<'a>],
     ) -> Shares<'a> {
-        let mut sums = vec![[0_u64; 3]; tenants.len()];
+        let mut sums = vec![[0_u64; 4]; tenants.len()];
         for sample in &self.samples {
-            if let Some([jobs, ms, received]) = sums.get_mut(sample.tenant) {
+            if let Some([jobs, ms, received, longest_ms]) = sums.get_mut(sample.tenant) {
                 *jobs += 1;
+                *longest_ms = sample.job_ms.max(*longest_ms);
                 *ms += sample.job_ms;
                 *received += scenario.queue.cost(sample.job_ms);
             }
         }
         let length_ms = self.start.until(now);
-        let accounts = tenants
-            .iter()
-            .zip(sums)
-            .map(|(tenant, [jobs, ms, received])| {
-                let eligible_ms: u64 = tenant
-                    .eligible
-                    .iter()
-                    .map(|it| it.start.until(it.end))
-                    .sum();
-                let mean = |sum: u64| sum.max(1) as f64 / jobs.max(1) as f64;
-                Account {
-                    tenant,
-                    weight: tenant.spec.weight as f64,
-                    received: received as f64,
-                    cap: tenant.rate_max(mean(ms)) * length_ms as f64 * mean(received),
-                    eligible: eligible_ms as f64 / length_ms as f64,
-                }
-            });
+        let accounts =
+            tenants
+                .iter()
+                .zip(sums)
+                .map(|(tenant, [jobs, ms, received, longest_ms])| {
+                    let eligible_ms: u64 = tenant
+                        .eligible
+                        .iter()
+                        .map(|it| it.start.until(it.end))
+                        .sum();
+                    let mean = |sum: u64| sum.max(1) as f64 / jobs.max(1) as f64;
+                    Account {
+                        tenant,
+                        weight: tenant.spec.weight as f64,
+                        received: received as f64,
+                        cap: tenant.rate_max(mean(ms)) * length_ms as f64 * mean(received),
+                        eligible: eligible_ms as f64 / length_ms as f64,
+                        longest_turn: scenario.queue.cost(longest_ms) as f64
+                            / tenant.spec.weight as f64,
+                    }
+                });
         let accounts: Vec<_> = accounts.collect();
         let total = accounts.iter().map(|it| it.received).sum();
         Shares {
@@ -225,7 +231,8 @@ impl Shares<'_> {
     }
 
     /// The part of the work that went to tenants who had already received more for their weight,
-    /// while this one could start a job.
+    /// while this one could start a job. A lead of one job of each is none, because the window
+    /// begins in the middle of a round.
     fn passed_while_behind(&self, account: &Account<'_>) -> f64 {
         let mut so_far = vec![0.0; self.accounts.len()];
         let periods = &account.tenant.eligible;
@@ -240,7 +247,8 @@ impl Shares<'_> {
             };
             let cost = self.scenario.queue.cost(sample.job_ms) as f64;
             let period = periods.get(periods.partition_point(|it| it.end <= sample.at));
-            if own < Some(*other) && period.is_some_and(|it| it.contains(&sample.at)) {
+            let is_behind = own < Some(*other - it.longest_turn - account.longest_turn);
+            if is_behind && period.is_some_and(|it| it.contains(&sample.at)) {
                 passed += cost;
             }
             *other += cost / it.weight;
