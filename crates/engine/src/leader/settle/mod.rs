@@ -95,22 +95,11 @@ impl Settlements<'_> {
         } = replies;
         let missing = self.core.lookup().missing_lease(index);
         let Some(index) = index.filter(|_| missing != SettleError::Elsewhere) else {
-            results.extend(items.iter().map(|item| match item.settlement {
-                // Do not reveal to an unauthorized client whether the queue exists.
-                Settlement::Refused(error) => Err(error),
-                Settlement::Ack
-                | Settlement::Fail { .. }
-                | Settlement::Requeue
-                | Settlement::Release
-                | Settlement::Unsent { .. }
-                | Settlement::Oversized { .. }
-                | Settlement::Abandon { .. }
-                | Settlement::Postpone { .. }
-                | Settlement::Reject
-                | Settlement::RejectAndRequeue
-                | Settlement::Nack { .. }
-                | Settlement::Extend { .. } => Err(missing),
-            }));
+            results.extend(
+                items
+                    .iter()
+                    .map(|item| Err(error_without_queue(item.settlement, missing))),
+            );
             return self.core.catalog_lsn();
         };
         let mut scratch = core::mem::take(self.settle_scratch);
@@ -298,4 +287,23 @@ fn settled_lease(queue: &Queue, item: &SettleItem) -> Result<Lease, SettleError>
             })
         })
         .ok_or(SettleError::MessageNotFound)
+}
+
+const fn error_without_queue(settlement: Settlement, missing: SettleError) -> SettleError {
+    match settlement {
+        // Do not reveal to an unauthorized client whether the queue exists.
+        Settlement::Refused(error) => error,
+        Settlement::Ack
+        | Settlement::Fail { .. }
+        | Settlement::Requeue
+        | Settlement::Release
+        | Settlement::Unsent { .. }
+        | Settlement::Oversized { .. }
+        | Settlement::Abandon { .. }
+        | Settlement::Postpone { .. }
+        | Settlement::Reject
+        | Settlement::RejectAndRequeue
+        | Settlement::Nack { .. }
+        | Settlement::Extend { .. } => missing,
+    }
 }
