@@ -4,10 +4,12 @@
 //! entries: a member receives a snapshot, a disk is full or has stalled, or a link carries only
 //! heartbeats. Requests would then wait without limit.
 
-use tanda_model::Millis;
+use tanda_model::{Feature, Millis, NodeFault};
 use tanda_node::Entries;
+use tanda_wal::Disk;
 
-use super::{Grade, Succession};
+use super::{Grade, Observation, Succession};
+use crate::membership::{Cx, GroupMembership};
 
 /// A request that its node has not sent yet then waits 5 s for a session, so every request is
 /// answered within 15 s.
@@ -37,7 +39,25 @@ pub(crate) struct CommitWatch {
 }
 
 impl CommitWatch {
-    pub(crate) fn update(&mut self, now: Millis, entries: &Entries) {
+    /// Returns whether a leader must step down, because it cannot commit while the others could, or
+    /// because its transfer has failed. An elected member may fail before its engine starts.
+    pub(crate) fn run<D: Disk>(own: &mut GroupMembership<D>, cx: &mut Cx<'_, D>) -> bool {
+        let mut watch = core::mem::take(&mut own.commits);
+        let Some(entries) = cx.role.entries().filter(|_| own.group().can_propose()) else {
+            return false;
+        };
+        watch.update(cx.now, entries);
+        let is_stuck = Feature::Fitness.is_in(own.configuration.version)
+            && watch.must_step_down(cx.now, Succession::new(cx.now, own, cx.published, entries));
+        if is_stuck && watch.is_overdue() {
+            let fault = Observation::Fault(NodeFault::CannotCommit);
+            own.fitness.observe(cx.now, fault, cx.out);
+        }
+        own.commits = watch;
+        is_stuck || cx.role.is_deposed()
+    }
+
+    fn update(&mut self, now: Millis, entries: &Entries) {
         let has_advanced =
             core::mem::replace(&mut self.applied, entries.applied()) != entries.applied();
         self.waited_ms = match self.waiting_at.filter(|_| !has_advanced) {
@@ -51,7 +71,7 @@ impl CommitWatch {
 
     /// Whether the leader should step down, so that the others elect one of themselves. A transfer
     /// would wait for entries that do not reach them.
-    pub(crate) fn must_step_down(&mut self, now: Millis, mut members: Succession<'_>) -> bool {
+    fn must_step_down(&mut self, now: Millis, mut members: Succession<'_>) -> bool {
         if self.has_waited(SLOW_BYTES_PER_MS) {
             members.own_grade = members.own_grade.max(Grade::Stuck);
         }

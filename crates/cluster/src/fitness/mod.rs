@@ -23,6 +23,7 @@ use tanda_consensus::TICK_MS;
 use tanda_model::{
     FaultyLink, Feature, LinkFault, Millis, NodeFault, NodeId, NodeTimings, Unfitness,
 };
+use tanda_wal::Disk;
 
 pub(crate) use self::commit_watch::CommitWatch;
 use self::connectivity::{Connectivity, Reach};
@@ -35,13 +36,13 @@ use self::slow_disk::SlowDiskDetector;
 pub(crate) use self::slow_disk::SyncSample;
 pub(crate) use self::succession::Succession;
 use crate::groups::HandoffBody;
+use crate::membership::Cx;
 use crate::membership::configuration::ClusterConfiguration;
 use crate::network::link_faults::LinkMonitor;
 use crate::network::packet::Outbox;
 use crate::network::peers::Peers;
 use crate::network::relay::Reachability;
 use crate::network::timings::Timings;
-use crate::view::published::PublishedState;
 
 /// How long a reported suspension may last while a majority gets the policies.
 const SUSPENDED_TICKS: u64 = 4_000 / TICK_MS;
@@ -96,14 +97,14 @@ impl Fitness {
     }
 
     /// Call it only in the meta group.
-    pub(crate) fn on_tick(
+    pub(crate) fn on_tick<D: Disk>(
         &mut self,
-        now: Millis,
+        cx: &mut Cx<'_, D>,
         configuration: &ClusterConfiguration,
         peers: &Peers,
-        published: &PublishedState,
-        out: &mut Outbox,
     ) {
+        let Cx { now, published, .. } = *cx;
+        let out = &mut *cx.out;
         self.shares_grades = Feature::Fitness.is_in(configuration.version);
         if self.slow_disk.is_slow() {
             self.on_fault(now, NodeFault::SlowDisk, out);

@@ -16,8 +16,8 @@ use tanda_model::{
     ScriptJob, UserTable, VhostId, WallOffset,
 };
 use tanda_node::{
-    BackgroundJob, BackgroundOutcome, BackupRefused, BackupSource, Entries, FetchOutcome, Node,
-    NodeStats, RecoveryProgress, Store, Tables,
+    BackgroundJob, BackgroundOutcome, BackupRefused, BackupSource, FetchOutcome, Node, NodeStats,
+    RecoveryProgress, Store, Tables,
 };
 use tanda_wal::{Disk, FlushJob, FlushOutcome};
 
@@ -32,9 +32,6 @@ use crate::membership::Cx;
 use crate::network::packet::Outbox;
 use crate::view::published::PublishedState;
 use crate::{MemberConfig, Packet, PeerAlarms};
-
-const DIVERGED: &str = "bug: this node's state differs from the leader's; stop the node and \
-    delete its data directory, so that it copies the state again";
 
 /// One node's replica of one Raft group.
 ///
@@ -301,9 +298,6 @@ impl<D: Disk> Member<D> {
             it.ended_gateway.is_none().then_some(leader),
             &self.published,
         );
-        if role.entries().is_some_and(Entries::has_diverged) {
-            self.out.note(DIVERGED.to_owned());
-        }
         if in_full {
             self.published.has_meta_session = self.forwarding.multiplexer.has_meta_session();
             let result = self

@@ -16,6 +16,9 @@ use crate::view::published::PublishedState;
 /// A follower drops new entries while its unsynced bytes exceed this.
 const UNDURABLE_BYTES_MAX: usize = 64 << 20;
 
+const DIVERGED: &str = "bug: this node's state differs from the leader's; stop the node and \
+    delete its data directory, so that it copies the state again";
+
 /// The member's state that exists in every stage, borrowed for one step.
 pub(crate) struct Cx<'a, D: Disk> {
     pub(crate) now: Millis,
@@ -47,7 +50,10 @@ impl<D: Disk> Cx<'_, D> {
         })
     }
 
-    pub(super) fn check_log(&self) -> Result<(), String> {
+    pub(super) fn check_log(&mut self) -> Result<(), String> {
+        if self.role.entries().is_some_and(Entries::has_diverged) {
+            self.out.note(DIVERGED.to_owned());
+        }
         if let Some(problem) = self.role.store().and_then(|store| store.failed()) {
             return Err(format!(
                 "this node's log failed: {problem}; repair its disk and restart it, or \

@@ -12,7 +12,7 @@ mod retention;
 use bytes::Bytes;
 use tanda_consensus::{Body as Raft, Group, Message};
 use tanda_forward::Gateway;
-use tanda_model::{Feature, Millis, NodeFault, NodeId, RemainingGraces};
+use tanda_model::{Millis, NodeId, RemainingGraces};
 use tanda_node::{BackgroundJob, Entries, Follower};
 use tanda_wal::Disk;
 
@@ -21,7 +21,8 @@ use self::configuration::ClusterConfiguration;
 pub(crate) use self::context::Cx;
 use self::engine_clock::EngineClock;
 use self::report::{StatusReporter, next_tick};
-use crate::fitness::{CommitWatch, DiskHealth, Fitness, Observation, Succession};
+use crate::MemberConfig;
+use crate::fitness::{CommitWatch, DiskHealth, Fitness};
 use crate::leadership::pending_reads::PendingReads;
 use crate::leadership::{Leadership, MemberStates};
 use crate::leases::node::NodeLease;
@@ -32,7 +33,6 @@ use crate::network::packet::{Body, Transfer};
 use crate::network::peers::{Peers, Status};
 use crate::replication::Replication;
 use crate::transfer::{CatchUp, SnapshotSender};
-use crate::{MemberConfig, view};
 
 /// The state of a member that has joined its group. If a method returns an error, the member must
 /// stop.
@@ -300,7 +300,9 @@ impl<D: Disk> GroupMembership<D> {
             Role::Follower(it) => it.run(cx.now, self.replication.group.synced()),
             Role::Closed(_) => false,
         };
-        self.watch_commits(cx);
+        if CommitWatch::run(self, cx) {
+            self.with_group(cx, Group::step_down);
+        }
         self.synchronize(cx)?;
         has_work |= self.receive_snapshot(cx)?;
         has_work |= self.start_engine(cx)?;
@@ -322,7 +324,7 @@ impl<D: Disk> GroupMembership<D> {
             self.with_group(cx, |group| group.request_read(id));
         }
         self.synchronize(cx)?;
-        self.report(cx);
+        report::send_if_due(self, cx);
         Ok((has_work, is_tick))
     }
 
@@ -333,13 +335,7 @@ impl<D: Disk> GroupMembership<D> {
         self.candidacy.on_tick(cx.now, &self.replication.group);
         cx.check_disk(&mut self.disk, &mut self.fitness);
         if host.is_none() {
-            (self.fitness).on_tick(
-                cx.now,
-                &self.configuration,
-                &self.peers,
-                cx.published,
-                cx.out,
-            );
+            self.fitness.on_tick(cx, &self.configuration, &self.peers);
         }
         let may_campaign = self.candidacy.is_allowed(cx, self);
         self.with_group(cx, |group| {
@@ -351,26 +347,6 @@ impl<D: Disk> GroupMembership<D> {
             let base = retention::compact(cx.now, store, &self.peers, limit, pinned, cx.out);
             self.replication.group.compact(base);
         }
-    }
-
-    /// Steps down if this member cannot commit while the others could, or its transfer has failed.
-    /// An elected member may fail to commit before its engine starts.
-    fn watch_commits(&mut self, cx: &mut Cx<'_, D>) {
-        let mut commits = core::mem::take(&mut self.commits);
-        let Some(entries) = cx.role.entries().filter(|_| self.group().can_propose()) else {
-            return;
-        };
-        commits.update(cx.now, entries);
-        let is_stuck = Feature::Fitness.is_in(self.configuration.version)
-            && commits.must_step_down(cx.now, Succession::new(cx.now, self, cx.published, entries));
-        if is_stuck && commits.is_overdue() {
-            self.fitness
-                .observe(cx.now, Observation::Fault(NodeFault::CannotCommit), cx.out);
-        }
-        if is_stuck || cx.role.is_deposed() {
-            self.with_group(cx, Group::step_down);
-        }
-        self.commits = commits;
     }
 
     /// Fetches and installs a snapshot if one is needed. Returns whether there is more work.
@@ -453,24 +429,6 @@ impl<D: Disk> GroupMembership<D> {
             // receiver. After stepping down, the node has only committed state, and can send it
             // once it is elected again.
             self.depose(cx);
-        }
-    }
-
-    fn report(&mut self, cx: &mut Cx<'_, D>) {
-        let wants_reply = cx.role.leadership().is_some_and(Leadership::awaits_peers);
-        if !self.reporter.take_due(cx.now, wants_reply) {
-            return;
-        }
-        if wants_reply {
-            self.with_group(cx, Group::send_heartbeats);
-        }
-        let status = Status {
-            wants_reply,
-            ..view::status(cx.now, self, cx.role, cx.config, cx.published)
-        };
-        let has_all = (self.peers.ids()).all(|id| self.peers.live_status(cx.now, id).is_some());
-        if !(self.reporter.is_repetition(cx.now, &status) && has_all) {
-            cx.send_status(&self.peers, &status);
         }
     }
 

@@ -3,9 +3,13 @@
 use tanda_consensus::{Group, TICK_MS};
 use tanda_model::{Millis, NodeId};
 use tanda_node::NodeStats;
+use tanda_wal::Disk;
 
+use super::{Cx, GroupMembership};
+use crate::leadership::Leadership;
 use crate::network::peers::Status;
 use crate::transfer::Received;
+use crate::view;
 
 const STATUS_TICKS: u64 = 2;
 /// An unchanged status is sent once in each period of this length.
@@ -133,6 +137,24 @@ impl StatusReporter {
         } else {
             0
         }
+    }
+}
+
+pub(super) fn send_if_due<D: Disk>(own: &mut GroupMembership<D>, cx: &mut Cx<'_, D>) {
+    let wants_reply = cx.role.leadership().is_some_and(Leadership::awaits_peers);
+    if !own.reporter.take_due(cx.now, wants_reply) {
+        return;
+    }
+    if wants_reply {
+        own.with_group(cx, Group::send_heartbeats);
+    }
+    let status = Status {
+        wants_reply,
+        ..view::status(cx.now, own, cx.role, cx.config, cx.published)
+    };
+    let has_all = (own.peers.ids()).all(|id| own.peers.live_status(cx.now, id).is_some());
+    if !(own.reporter.is_repetition(cx.now, &status) && has_all) {
+        cx.send_status(&own.peers, &status);
     }
 }
 

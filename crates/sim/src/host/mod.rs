@@ -32,7 +32,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use tanda_cluster::{Handoff, Member};
-use tanda_model::{ConnId, ConnRequest, Event, Feature, GroupId, Millis, Request};
+use tanda_model::{ConnId, ConnRequest, Event, GroupId, Millis, Request};
 use tanda_node::{Node, NodeConfig, OpenError};
 use tanda_session::amaquet::AmaquetConfig;
 use tanda_session::amqp::AmqpConfig;
@@ -214,9 +214,6 @@ impl Host {
         let disk = Arc::new(disk.counting(Arc::clone(&self.pages_written)));
         if let Some(settings) = self.member_settings {
             let mut config = settings.config(self.index, self.config.clone(), random.draw());
-            if self.canary == Canary::UnfitLeaders {
-                config.info.version = Feature::Fitness.version() - 1;
-            }
             config.stored_groups = self.replicas.keys().copied().collect();
             let member = Member::open(disk, config, self.clock.local(wall), &mut |_| ());
             let member = member.map_err(StartError::Member)?;

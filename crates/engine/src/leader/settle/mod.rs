@@ -113,8 +113,12 @@ impl Settlements<'_> {
                 let end = JobEnd::of(item.settlement);
                 let item = &RetryRules(queue).interpret(item);
                 let buffers = &mut self.core.consumers.shared_buffers;
-                if !buffers.is_empty() {
-                    buffers.on_settle(cx.now, &mut self.core.store, index, item);
+                let queues = |it| self.core.store.queues().get(it);
+                if !buffers.is_empty()
+                    && let Some((slot, start)) = buffers.on_settle(cx.now, queues, index, item)
+                    && let Some(tenants) = &mut self.core.store.queue_mut(index).tenants
+                {
+                    tenants.on_late_start(slot, start);
                 }
                 if let Some(lease) = self.lease_for_script(index, item) {
                     let pending_item = self.replies.defer(answer, results.len());

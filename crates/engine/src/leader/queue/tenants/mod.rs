@@ -85,6 +85,13 @@ impl Tenants {
         self.leases.add(lane);
     }
 
+    /// A job has waited behind those of other queues until `at`.
+    pub(crate) fn on_late_start(&mut self, slot: Slot, at: Millis) {
+        if let Some(it) = &mut self.ranking {
+            it.times.set_earliest_start(slot, at);
+        }
+    }
+
     /// Call before a lease ends because its consumer has run the job.
     pub(crate) const fn on_finish(&mut self, slot: Slot) {
         self.finished = Some(slot);

@@ -13,7 +13,6 @@ use super::worker::{End, Worker};
 use crate::leader::queue::Queue;
 use crate::leader::queue::activity::tally::JobEnd;
 use crate::leader::queue::leases::Holder;
-use crate::leader::store::QueueStore;
 use crate::state::queue::entries::Slot;
 
 /// Bounds the work of a settlement. A connection with more deliveries is ignored for `PAUSE_MS`.
@@ -57,38 +56,28 @@ impl SharedBuffers {
         }
     }
 
-    /// Tells a queue when a job has started. Call before the settlement ends its lease.
+    /// Returns the job's slot and start. Call before the settlement ends its lease.
     #[inline(never)]
-    pub(crate) fn on_settle(
+    pub(crate) fn on_settle<'a>(
         &mut self,
         now: Millis,
-        store: &mut QueueStore,
+        queues: impl Fn(QueueIndex) -> Option<&'a Queue>,
         index: QueueIndex,
         item: &SettleItem,
-    ) {
+    ) -> Option<(Slot, Millis)> {
         if matches!(
             item.settlement,
             Settlement::Extend { .. } | Settlement::Refused(_)
         ) {
-            return;
+            return None;
         }
         let end = JobEnd::of(item.settlement).map_or(End::Returned, |_| End::Finished);
-        let queue = store.queue(index);
-        if let Some(lease) = queue.leases.settled_by(&queue.entries, item)
-            && let Some(buffer) = self.0.get_mut(&lease.holder)
-        {
-            buffer.remove_ended(now, store);
-            if let Some(position) = buffer
-                .messages
-                .iter()
-                .position(|it| *it == (index, item.id))
-                && let Some(start) = buffer.remove(now, position, end)
-                && let Some(tenants) = &mut store.queue_mut(index).tenants
-                && let Some(ranking) = &mut tenants.ranking
-            {
-                ranking.times.set_earliest_start(lease.slot, start);
-            }
-        }
+        let queue = queues(index)?;
+        let lease = queue.leases.settled_by(&queue.entries, item)?;
+        let buffer = self.0.get_mut(&lease.holder)?;
+        buffer.remove_ended(now, queues);
+        let position = (buffer.messages.iter()).position(|it| *it == (index, item.id))?;
+        Some((lease.slot, buffer.remove(now, position, end)?))
     }
 
     pub(crate) fn on_disconnect(&mut self, holder: Holder) {
@@ -122,9 +111,9 @@ impl SharedBuffer {
     }
 
     /// Removes the oldest jobs whose leases have ended without a settlement.
-    fn remove_ended(&mut self, now: Millis, store: &QueueStore) {
+    fn remove_ended<'a>(&mut self, now: Millis, queues: impl Fn(QueueIndex) -> Option<&'a Queue>) {
         while let Some(&(index, id)) = self.messages.front()
-            && let lease = store.queues().get(index).and_then(|it| it.leases.find(id))
+            && let lease = queues(index).and_then(|it| it.leases.find(id))
             && lease.map(|it| it.since) != self.worker.open.front().map(|it| it.earliest_start)
         {
             self.remove(now, 0, End::Returned);
