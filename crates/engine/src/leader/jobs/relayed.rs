@@ -131,6 +131,11 @@ impl Relayed {
             }
         }
         source.finish(cx);
+        if self.is_logged && taken > 0 && all.iter().any(|it| it.1.is_none()) {
+            // The repetition needs a later stamp, so that the target refuses this batch afterwards.
+            let waiting = &mut store.queue_mut(from).pending_dead_letters.waiting;
+            waiting.on_unanswered(cx.now);
+        }
         all
     }
 }
