@@ -312,6 +312,10 @@ impl Requeuer<'_> {
             ) {
                 continue;
             }
+            if let Some(it) = &mut queue.tenants {
+                it.cooldowns
+                    .on_unsent(queue.state.key_of(lease.slot), lease.slot);
+            }
             positions.extend(queue.logged_position(lease.slot));
             Messages::new(core).requeue(index, lease.slot, LeaseChange::Returned);
             any_requeued = true;

@@ -136,6 +136,16 @@ impl Cooldowns {
     }
 
     /// `None` if the key needs no trial.
+    /// A trial that has reached no consumer has not tried its message. Call before its lease ends.
+    pub(crate) fn on_unsent(&mut self, key: &str, slot: Slot) {
+        if let Some(it) = self.keys.get_mut(key).filter(|it| it.trial == Some(slot)) {
+            it.repeated.1 = it.repeated.1.saturating_sub(1);
+            if let Some(search) = &mut it.search {
+                search.forget_last_trial();
+            }
+        }
+    }
+
     pub(super) fn search_of(&mut self, key: &str) -> Option<&mut TrialSearch> {
         let it = self
             .keys

@@ -174,6 +174,10 @@ impl TrialSearch {
         self.restart();
     }
 
+    pub(super) fn forget_last_trial(&mut self) {
+        self.recent.pop_front();
+    }
+
     fn restart(&mut self) {
         self.is_long = false;
         self.visits = 0;
