@@ -8,21 +8,30 @@ const SEEDS_MAX: u64 = 500;
 
 #[test]
 fn runs_reach_every_situation() {
-    let cluster = Options::for_cluster();
-    let plain = Options {
-        shards: Some(0),
-        draws_settings: false,
-        ..cluster
-    };
-    for (situation, hint, options) in [
-        (Situation::ExpiryDuringRestore, 0, cluster),
-        (Situation::RestrictedClient, 16_284, plain),
-        (Situation::ResentSettlement, 0, cluster),
+    let options = Options::for_cluster();
+    for (situation, hint) in [
+        (Situation::ExpiryDuringRestore, 0),
+        (Situation::ResentSettlement, 10),
     ] {
         find_seed(&format!("{situation:?}"), hint, SEEDS_MAX, |seed| {
             passes(seed, &options).coverage.has_reached(situation)
         });
     }
+}
+
+/// Few seeds have so little memory, so this search varies the length of one such run.
+#[test]
+fn a_run_ends_with_a_restricted_client() {
+    assert!((2_000..6_000).step_by(100).any(|steps| {
+        let options = Options {
+            steps,
+            shards: Some(0),
+            draws_settings: false,
+            ..Options::for_cluster()
+        };
+        let coverage = passes(16_284, &options).coverage;
+        coverage.has_reached(Situation::RestrictedClient)
+    }));
 }
 
 #[test]
