@@ -65,7 +65,10 @@ impl<'a> Succession<'a> {
 
     /// The voter to which this node should give way because of its own faults.
     pub(crate) fn fitter_successor(&self) -> Option<NodeId> {
-        if self.is_outranked(|id| self.can_lead(id)) {
+        // A measured fault of this node may be what keeps a member from catching up.
+        if self.is_outranked(|id| self.can_lead(id))
+            || self.own_grade > Grade::Stuck && self.can_others_elect()
+        {
             let is_welcome = |id| self.is_up(id) && !self.configuration.is_draining(id);
             let is_urgent = self.own_grade > Grade::TOLERABLE;
             return self

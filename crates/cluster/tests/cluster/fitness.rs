@@ -88,6 +88,28 @@ fn a_node_that_loses_large_packets_gives_up_its_groups_and_its_clients() {
 }
 
 #[test]
+fn an_idle_leader_gives_way_although_its_snapshot_reaches_no_follower() {
+    for is_lossy in [false, true] {
+        let mut net = Net::formed();
+        net.create(0);
+        net.crash(2);
+        net.pass(2_500);
+        net.publish(0, 0..10_000);
+        net.pass(500);
+        let bytes_max = if is_lossy { 10_000 } else { 1_400 };
+        net.drops = Box::new(move |from, _, it| from == 0 && it.bytes.len() > bytes_max);
+        net.start(2);
+        let links: fn(usize, usize) -> bool = if is_lossy {
+            |from, _| from == 0
+        } else {
+            |_, _| false
+        };
+        lose_packets(&mut net, 15, links);
+        assert!(!net.leads(0) && confirms(&mut net, 2), "{is_lossy}");
+    }
+}
+
+#[test]
 fn a_leader_that_cannot_commit_or_get_its_policy_lease_gives_way() {
     for (class, fault) in [
         (TrafficClass::Replication, NodeFault::CannotCommit),
