@@ -26,6 +26,7 @@ mod transfer;
 mod view;
 
 pub use backup::packet::{BackupPacket, BackupStep};
+pub use backup::{BackupOwner, BackupPhase, PhaseResult};
 pub use groups::{Handoff, ReplicaCommand, ReplicaSpec};
 pub use member::Member;
 pub use member::config::MemberConfig;

@@ -34,6 +34,9 @@ pub enum BackupRefused {
     /// The node has lost its leadership.
     #[error("the node lost its leadership meanwhile; try again")]
     Deposed,
+    /// The member has dropped the backup between two of its phases.
+    #[error("the replica changed its role or restarted meanwhile; try again")]
+    Interrupted,
     /// The node has failed.
     #[error("the log has failed")]
     Failed,
@@ -44,6 +47,12 @@ pub enum BackupRefused {
 pub(crate) enum Backup {
     #[default]
     None,
+    /// No snapshot may begin, so that the backup's can do so at once.
+    Reserved,
+    /// Like `Wanted`, but `Cut` follows.
+    Cutting,
+    /// Like `Taking`, but the snapshot gets no slices yet.
+    Cut(u64),
     /// Waiting for a snapshot to begin.
     Wanted,
     /// The snapshot with this number is being taken. Its data is already pinned, including messages
@@ -70,17 +79,31 @@ impl Guard {
 impl Backup {
     /// Whether the data that the snapshot references is pinned.
     pub(crate) const fn keeps_all(&self) -> bool {
-        matches!(self, Self::Taking(_) | Self::Ready | Self::Read(..))
+        matches!(
+            self,
+            Self::Cut(_) | Self::Taking(_) | Self::Ready | Self::Read(..)
+        )
     }
 
-    /// Whether new snapshots must wait, because they would replace the one being read.
+    /// Whether new snapshots must wait, because they would replace the one being read, or delay
+    /// the backup's.
     pub(crate) const fn keeps_snapshot(&self) -> bool {
-        matches!(self, Self::Ready | Self::Read(..))
+        matches!(self, Self::Reserved | Self::Ready | Self::Read(..))
+    }
+
+    pub(crate) const fn holds_slices(&self) -> bool {
+        matches!(self, Self::Cut(_))
+    }
+
+    const fn is_active(&self) -> bool {
+        !matches!(self, Self::None | Self::Refused(_))
     }
 
     pub(crate) fn on_begun(&mut self, sequence: u64) {
         if matches!(self, Self::Wanted) {
             *self = Self::Taking(sequence);
+        } else if matches!(self, Self::Cutting) {
+            *self = Self::Cut(sequence);
         }
     }
 
@@ -91,22 +114,20 @@ impl Backup {
     }
 
     pub(crate) const fn next_deadline(&self) -> Option<Millis> {
-        match self {
-            Self::Read(_, poll_at) => Some(*poll_at),
-            Self::None | Self::Wanted | Self::Taking(_) | Self::Ready | Self::Refused(_) => None,
-        }
+        let Self::Read(_, poll_at) = self else {
+            return None;
+        };
+        Some(*poll_at)
     }
 
     /// Cancels the backup and notifies its reader. Returns whether data was pinned.
     pub(crate) fn refuse(&mut self, reason: BackupRefused) -> bool {
         let kept = self.keeps_all();
-        match self {
-            Self::Read(cancelled, _) => {
-                cancelled.store(true, Ordering::Release);
-                *self = Self::None;
-            }
-            Self::Wanted | Self::Taking(_) | Self::Ready => *self = Self::Refused(reason),
-            Self::None | Self::Refused(_) => {}
+        if let Self::Read(cancelled, _) = self {
+            cancelled.store(true, Ordering::Release);
+            *self = Self::None;
+        } else if self.is_active() {
+            *self = Self::Refused(reason);
         }
         kept
     }
@@ -137,11 +158,20 @@ impl<D: Disk> Store<D> {
     /// # Errors
     /// See [`BackupRefused`].
     pub fn begin_backup(&mut self) -> Result<(), BackupRefused> {
-        match &self.backup {
-            Backup::None | Backup::Refused(_) => {}
-            Backup::Wanted | Backup::Taking(_) | Backup::Ready | Backup::Read(..) => {
-                return Err(BackupRefused::Busy);
-            }
+        self.reserve_backup()?;
+        self.backup = Backup::Wanted;
+        self.snapshots.want();
+        Ok(())
+    }
+
+    /// Begins a backup in phases, and postpones further snapshots. [`Self::cut_backup`] and
+    /// [`Self::write_backup`] follow, each once [`Self::is_backup_waiting`].
+    ///
+    /// # Errors
+    /// See [`BackupRefused`].
+    pub fn reserve_backup(&mut self) -> Result<(), BackupRefused> {
+        if self.backup.is_active() {
+            return Err(BackupRefused::Busy);
         }
         if self.failed().is_some() {
             return Err(BackupRefused::Failed);
@@ -152,9 +182,54 @@ impl<D: Disk> Store<D> {
         if let Some(problem) = self.snapshots.permanent_error() {
             return Err(BackupRefused::Snapshot(problem.to_owned()));
         }
-        self.backup = Backup::Wanted;
+        self.backup = Backup::Reserved;
+        Ok(())
+    }
+
+    /// Has the next pass fix the log position of the reserved backup.
+    ///
+    /// # Errors
+    /// The reservation has ended.
+    pub fn cut_backup(&mut self) -> Result<(), BackupRefused> {
+        if !matches!(self.backup, Backup::Reserved) {
+            return Err(BackupRefused::Interrupted);
+        }
+        self.backup = Backup::Cutting;
         self.snapshots.want();
         Ok(())
+    }
+
+    /// Writes the snapshot of [`Self::cut_backup`].
+    ///
+    /// # Errors
+    /// The backup has ended, or an election has taken the slices too early.
+    pub fn write_backup(&mut self) -> Result<(), BackupRefused> {
+        if let Backup::Cut(sequence) = self.backup
+            && self.snapshots.is_slicing()
+            && self.snapshots.sequence() == sequence
+        {
+            self.backup = Backup::Taking(sequence);
+            return Ok(());
+        }
+        Err(BackupRefused::Interrupted)
+    }
+
+    /// Whether a backup is ready for its next phase.
+    #[must_use]
+    pub const fn is_backup_waiting(&self) -> bool {
+        self.backup.holds_slices()
+            || matches!(self.backup, Backup::Reserved) && !self.snapshots.is_taking()
+    }
+
+    /// Ends a backup whose last phase has not begun.
+    pub fn release_backup(&mut self) {
+        if matches!(
+            self.backup,
+            Backup::Reserved | Backup::Cutting | Backup::Cut(_)
+        ) {
+            self.backup = Backup::None;
+            self.sweep_soon();
+        }
     }
 
     /// Returns the backup, to be read on another thread, or `None` if none is ready. An error ends
@@ -178,7 +253,12 @@ impl<D: Disk> Store<D> {
                     Guard(guard),
                 )))
             }
-            other @ (Backup::Wanted | Backup::Taking(_) | Backup::Read(..)) => {
+            other @ (Backup::Reserved
+            | Backup::Cutting
+            | Backup::Cut(_)
+            | Backup::Wanted
+            | Backup::Taking(_)
+            | Backup::Read(..)) => {
                 self.backup = other;
                 None
             }
@@ -210,7 +290,7 @@ impl<D: Disk> Store<D> {
 
     /// Cancels a backup whose snapshot failed.
     pub(crate) fn on_snapshot_failed(&mut self) {
-        if matches!(self.backup, Backup::Taking(_)) {
+        if matches!(self.backup, Backup::Cut(_) | Backup::Taking(_)) {
             let (_, problem) = self.snapshots.failures();
             let problem = problem.unwrap_or_default().to_owned();
             if self.backup.refuse(BackupRefused::Snapshot(problem)) {

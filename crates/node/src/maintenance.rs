@@ -133,7 +133,11 @@ impl<D: Disk> Store<D> {
 
     /// Whether [`Self::maintain_log`] should run again at once.
     pub(crate) fn has_work(&self) -> bool {
-        self.reclaim_deadline().is_some_and(|at| at <= self.now) || self.snapshots.wants_slice()
+        self.reclaim_deadline().is_some_and(|at| at <= self.now) || self.wants_slice()
+    }
+
+    fn wants_slice(&self) -> bool {
+        self.snapshots.wants_slice() && !self.backup.holds_slices()
     }
 
     /// A member takes no snapshot while it receives one, or its state is not exact.
@@ -161,7 +165,7 @@ impl<D: Disk> Store<D> {
         if self.may_snapshot() && self.snapshots.is_due(self.now, end, stored, idle_ms) {
             self.begin_snapshot(state);
         }
-        if self.snapshots.wants_slice() {
+        if self.wants_slice() {
             self.take_slice(state);
         }
     }

@@ -43,6 +43,8 @@ canaries! {
     ForgottenPurges,
     /// Backups omit records.
     BackupGaps,
+    /// The leaders answer clients while a backup fixes the positions of the groups.
+    UnpausedBackups,
     /// The deliveries of one turn are sorted by key.
     SortedDeliveries,
     /// A bit of delivered content is flipped without being detected.
@@ -157,6 +159,8 @@ canaries! {
     LoweredCredit,
     /// A tenant that needs a trial gets its oldest job, as if it had no cooldown.
     SkippedTrials,
+    /// A queue keeps deduplication keys for longer than its policy says.
+    KeptKeys,
 }
 
 impl Canary {

@@ -57,6 +57,7 @@ skippable! {
     LOG_SHRINKS "log_shrinks" (100, 100) (2, 5);
     NOTHING_LOST "nothing_lost" (1300, 35) (2300, 35);
     ONE_MOMENT "one_moment" (35, 35) (30, 25);
+    CHAINS "one_moment: chains" (0, 0) (5, 50);
     REPLAY_SAME "replay_same" (50, 15) (0, 0);
     SETTINGS_ACCEPTED "settings_last: accepted changes" (100, 60) (100, 60);
     SETTINGS_LAST "settings_last" (1000, 60) (1000, 50);

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use tanda_model::{GroupId, NodeId};
 
-use crate::{Packet, TrafficClass};
+use crate::{BackupPhase, Packet, TrafficClass};
 
 /// The first byte of a backup packet. A member's packets start with a lower group number.
 const TAG: u8 = u8::MAX;
@@ -40,6 +40,10 @@ pub enum BackupStep {
     Part(u64, Vec<Bytes>),
     /// The backup cannot be taken or read, for this reason.
     Failed(String),
+    /// Asks for a phase. Part 0 answers the last one. Needs cluster version 4.
+    Begin(GroupId, BackupPhase),
+    /// One of the other phases is complete.
+    Complete(BackupPhase),
 }
 
 impl BackupPacket {
@@ -55,6 +59,8 @@ impl BackupPacket {
         let class = match self.step {
             BackupStep::Part(..) => TrafficClass::Snapshot,
             BackupStep::Fetch(..)
+            | BackupStep::Begin(..)
+            | BackupStep::Complete(_)
             | BackupStep::Keep
             | BackupStep::Close
             | BackupStep::Pending

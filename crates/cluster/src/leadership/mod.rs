@@ -20,6 +20,7 @@ pub(crate) use self::members::MemberStates;
 use self::pending_reads::PendingReads;
 use self::suspension::{SuspendedRequests, is_for_lease};
 use crate::MemberConfig;
+use crate::backup::pause::EventPause;
 use crate::changes::{Action, Changes, LeaderView};
 use crate::fitness::{Grade, Succession};
 use crate::leases::node::LEASE_MS;
@@ -49,6 +50,7 @@ pub(crate) struct Leadership<D: Disk> {
     pub(crate) routes: RouteNotifier,
     pub(crate) reads: PendingReads,
     pub(crate) suspended: SuspendedRequests,
+    pause: EventPause,
     since: Millis,
     backlog_bytes_max: usize,
     /// The commit index, and the time when it last advanced or covered the whole log.
@@ -98,6 +100,7 @@ impl<D: Disk> Leadership<D> {
             routes: RouteNotifier::default(),
             reads: PendingReads::default(),
             suspended: SuspendedRequests::default(),
+            pause: EventPause::default(),
             since: now,
             backlog_bytes_max: config.backlog_bytes_max,
             progress: (0, now),
@@ -182,6 +185,9 @@ impl<D: Disk> Leadership<D> {
         } = request
         {
             self.changes.on_change(now, reply, change);
+        } else if let Some((conn, reply)) = self.pause.on_request(now, &request) {
+            // The pause counts only if no other node has led meanwhile.
+            self.reads.hold(conn, reply);
         } else {
             self.node.handle(now, request);
         }
@@ -222,6 +228,7 @@ impl<D: Disk> Leadership<D> {
         events: &mut Vec<(ConnId, Event)>,
         peers: &Peers,
     ) {
+        self.pause.hold(now, self.handover.is_some(), events);
         let since = self.since;
         let has_spread = |(index, at): (u64, Millis)| {
             let has_applied =

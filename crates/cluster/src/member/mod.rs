@@ -16,7 +16,7 @@ use tanda_model::{
     ScriptJob, UserTable, VhostId, WallOffset,
 };
 use tanda_node::{
-    BackgroundJob, BackgroundOutcome, BackupRefused, BackupSource, FetchOutcome, Node, NodeStats,
+    BackgroundJob, BackgroundOutcome, BackupRefused, FetchOutcome, Node, NodeStats,
     RecoveryProgress, Store, Tables,
 };
 use tanda_wal::{Disk, FlushJob, FlushOutcome};
@@ -26,7 +26,7 @@ use self::opening::{OpenError, Opened};
 use self::probe::Probe;
 use self::role::Role;
 use self::stage::{PacketContext, Stage};
-use crate::backup::BackupState;
+use crate::backup::{BackupOwner, BackupPhase, BackupState, PhaseResult};
 use crate::groups::{Handoff, HandoffBody, ReplicaCommand, ReplicaReport};
 use crate::membership::Cx;
 use crate::network::packet::Outbox;
@@ -75,7 +75,7 @@ impl<D: Disk> Member<D> {
             published: opened.published,
             started_at: now,
             now,
-            backup: BackupState::None,
+            backup: BackupState::default(),
         };
         member.publish(true);
         Ok(member)
@@ -96,7 +96,7 @@ impl<D: Disk> Member<D> {
             multiplexer: &mut self.forwarding.multiplexer,
             meta_link,
             started_at: self.started_at,
-            has_backup: self.backup != BackupState::None,
+            has_backup: self.backup.is_active(),
         };
         (cx, &mut self.stage, context)
     }
@@ -348,8 +348,9 @@ impl<D: Disk> Member<D> {
             Stage::Member(it) => (Some(it.next_deadline()), self.role.next_deadline()),
             Stage::Stopped(_) => (None, None),
         };
-        let deadlines = [stage, node, self.forwarding.multiplexer.next_deadline()];
-        deadlines.into_iter().flatten().min()
+        let backup = self.backup.next_deadline(self.now);
+        let requests = self.forwarding.multiplexer.next_deadline();
+        [stage, node, backup, requests].into_iter().flatten().min()
     }
 
     /// See [`Node::take_flush`].
@@ -408,17 +409,21 @@ impl<D: Disk> Member<D> {
         }
     }
 
-    /// Begins a backup of this node's state; see [`Store::begin_backup`]. The backup has
-    /// everything that any node has confirmed so far.
+    /// Begins a phase of a backup of this node's state; see [`Store::begin_backup`]. The backup has
+    /// everything that any node has confirmed before its cut.
     ///
     /// # Errors
-    /// Another backup, or a snapshot for another node, is in progress.
-    pub fn begin_backup(&mut self) -> Result<(), BackupRefused> {
-        self.backup.begin(self.now, self.stage.membership_mut())
+    /// Another backup or a snapshot for another node is in progress, or this backup has ended.
+    pub fn begin_backup(
+        &mut self,
+        owner: &BackupOwner,
+        phase: BackupPhase,
+    ) -> Result<(), BackupRefused> {
+        (self.backup).begin(self.now, owner, phase, self.stage.membership_mut())
     }
 
-    /// See [`Store::take_backup`]. Poll it after each pass.
-    pub fn take_backup(&mut self) -> Option<Result<BackupSource<D>, BackupRefused>> {
+    /// The result of that phase. Poll it after each pass.
+    pub fn take_backup(&mut self) -> Option<PhaseResult<D>> {
         self.backup
             .take(self.now, self.stage.membership(), &mut self.role)
     }

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use tanda_cluster::{BackupOwner, BackupPhase};
 use tanda_model::{NodeRole, OwnState, QueueRequest, Request};
 use tanda_node::{NodeConfig, Restore, salvage};
 use tanda_wal::mem_disk::MemDisk;
@@ -127,20 +128,24 @@ fn a_followers_backup_has_everything_confirmed_and_founds_a_new_cluster() {
     net.create(0);
     net.cut.insert(2);
     net.publish(0, 0..100);
-    net.member(2).begin_backup().unwrap();
+    net.member(2)
+        .begin_backup(&BackupOwner::default(), BackupPhase::Whole)
+        .unwrap();
     net.pass(5_100);
     assert!(
         matches!(net.member(2).take_backup(), Some(Err(_))),
         "it would lack the messages"
     );
     net.cut.clear();
-    net.member(2).begin_backup().unwrap();
+    net.member(2)
+        .begin_backup(&BackupOwner::default(), BackupPhase::Whole)
+        .unwrap();
     let mut taken = None;
     net.until(|net| {
         taken = net.member(2).take_backup();
         taken.is_some()
     });
-    let (mut source, disk) = (taken.unwrap().unwrap(), MemDisk::new(5));
+    let (mut source, disk) = (taken.unwrap().unwrap().unwrap(), MemDisk::new(5));
     let mut restore = Restore::begin(Arc::new(disk.clone()), node_config(1).log).unwrap();
     while let Some(record) = source.next_record().unwrap() {
         restore.push(&record).unwrap();

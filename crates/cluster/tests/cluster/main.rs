@@ -7,6 +7,7 @@
     reason = "a test stops at the first surprise"
 )]
 
+mod backups;
 mod catching_up;
 mod client;
 mod cold_reads;

@@ -4,7 +4,10 @@ use std::collections::BTreeMap;
 
 use tanda_model::manage::monitor::GROUP_SHIFT;
 use tanda_model::manage::{self, catalog, consumers, monitor, throttles, work};
-use tanda_model::{AdminReply, AdminRequest, BucketStats, GroupId, ThrottleStats, ThrottleSummary};
+use tanda_model::{
+    AdminReply, AdminRequest, BucketStats, GroupId, GroupReply, GroupRequest, ThrottleStats,
+    ThrottleSummary,
+};
 
 /// `None` if only the meta group gets the request. Otherwise all groups get it, and the flag says
 /// whether it fails if any of them does not answer.
@@ -21,6 +24,10 @@ pub(super) fn needs_all(request: &AdminRequest) -> Option<bool> {
                 | Throttles(_)
         );
         return is_gathered.then_some(false);
+    }
+    if let AdminRequest::Group(request) = request {
+        use GroupRequest::{PauseEvents, ResumeEvents};
+        return matches!(**request, PauseEvents(_) | ResumeEvents(_)).then_some(true);
     }
     if let AdminRequest::ThrottleStats { .. } | AdminRequest::ThrottleBucket { .. } = request {
         return Some(false);
@@ -81,6 +88,11 @@ fn add(sum: &mut AdminReply, group: GroupId, reply: AdminReply) {
             *sum = other
         }
         (AdminReply::Manage(sum), AdminReply::Manage(more)) => add_managed(sum, group, *more),
+        (AdminReply::Group(sum), AdminReply::Group(it))
+            if *it != GroupReply::EventsPaused(true) =>
+        {
+            *sum = it
+        }
         _ => {}
     }
 }

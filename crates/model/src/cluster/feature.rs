@@ -101,6 +101,8 @@ features! {
     /// Nodes agree on which of them refreshes the token of a UI session.
     SessionRefresh since 3,
 
+    /// A backup saves all groups as of one moment.
+    BackupPhases since 4,
     /// The part `fairness-key` of a new ordering or deduplication key sees the queue's header.
     TenantKeys since 4,
     /// A cron pattern can need both of its day fields to match.

@@ -159,6 +159,11 @@ pub enum GroupRequest {
     /// This group has deleted the queue. The meta leader answers once it has removed the queue's
     /// bindings, and no node routes with them. Needs cluster version 3.
     AwaitDeletion(QueueKey, GroupId),
+    /// Every leader holds its events for clients, for the backup with this ID and a limited time.
+    /// Needs cluster version 4.
+    PauseEvents(u128),
+    /// Ends that pause. Needs cluster version 4.
+    ResumeEvents(u128),
 }
 
 /// The reply to a [`GroupRequest`].
@@ -187,6 +192,9 @@ pub enum GroupReply {
     RoutesCurrent,
     /// The answer to `MoveProgress`.
     MoveProgress(Vec<crate::cluster::copy::MoveProgress>),
+    /// The answer to `PauseEvents` and `ResumeEvents`: whether every group is paused, or was until
+    /// now.
+    EventsPaused(bool),
 }
 
 /// Where queues are.
@@ -263,6 +271,8 @@ impl GroupRequest {
             | Self::QueuesByGroup
             | Self::Move { .. }
             | Self::Hold(_)
+            | Self::PauseEvents(_)
+            | Self::ResumeEvents(_)
             | Self::AwaitRoutes
             | Self::MoveProgress => 0,
         }
@@ -281,6 +291,7 @@ impl GroupReply {
             Self::QueuesByGroup(_)
             | Self::MoveGroup(..)
             | Self::Held(_)
+            | Self::EventsPaused(_)
             | Self::Counted
             | Self::RoutesCurrent
             | Self::MoveProgress(_) => 0,

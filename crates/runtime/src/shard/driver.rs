@@ -334,7 +334,7 @@ impl<D: Disk> Driver<D> {
                     // The caller may have timed out.
                     drop(reply.send(snapshot));
                 }
-                Control::Backup(reply) => self.begin_backup(reply),
+                Control::Backup(.., reply) => self.begin_backup(reply),
                 Control::Serving => self.node.on_serving(self.clock.now()),
                 Control::FindVhost(name, reply) => {
                     reply
@@ -363,7 +363,7 @@ impl<D: Disk> Driver<D> {
             && let Some(reply) = self.backup.take()
         {
             // If the requester is gone, dropping the backup cancels it.
-            drop(reply.send(backup));
+            drop(reply.send(backup.map(Some)));
         }
     }
 }

@@ -404,10 +404,12 @@ impl MemberDriver {
                     local_alarms: alarms.local(self.member.node().is_some_and(Node::memory_short)),
                     commits: self.node.commits.clone(),
                 })),
-                Control::Backup(reply) => match self.member.begin_backup() {
-                    Ok(()) => self.backup = Some(reply),
-                    Err(refused) => drop(reply.send(Err(refused))),
-                },
+                Control::Backup(owner, phase, reply) => {
+                    match self.member.begin_backup(&owner, phase) {
+                        Ok(()) => self.backup = Some(reply),
+                        Err(refused) => drop(reply.send(Err(refused))),
+                    }
+                }
                 Control::FindVhost(name, reply) => {
                     _ = reply.send(self.member.find_vhost(&name)).ok()
                 }

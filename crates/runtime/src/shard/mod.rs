@@ -55,9 +55,9 @@ use std::{
 use bytes::Bytes;
 use prometheus_client::metrics::histogram::Histogram;
 use tanda_api::identity::Identity;
-use tanda_cluster::{BackupPacket, Member, Packet};
+use tanda_cluster::{BackupOwner, BackupPacket, BackupPhase, Member, Packet, PhaseResult};
 use tanda_model::{ClusterView, ConnId, GroupId, LinkReport, Request, VhostId};
-use tanda_node::{BackupRefused, BackupSource, Node, NodeStats, Tables};
+use tanda_node::{BackupSource, Node, NodeStats, Tables};
 use tanda_session::quota::Ledger;
 use tanda_wal::Disk;
 use tokio::{
@@ -111,8 +111,8 @@ const BACKUP_TIMEOUT: Duration = Duration::from_secs(120);
 enum Control<D: Disk> {
     /// Reports the shard's status.
     Status(oneshot::Sender<ShardStatus>),
-    /// Starts a backup.
-    Backup(BackupReply<D>),
+    /// Starts a phase of a backup.
+    Backup(BackupOwner, BackupPhase, BackupReply<D>),
     /// Announces that the listeners are opening.
     Serving,
     /// Looks up a virtual host in the node's own state.
@@ -124,8 +124,8 @@ enum Control<D: Disk> {
 /// Virtual hosts deleted since startup.
 pub type DeletedVhosts = Arc<BTreeSet<VhostId>>;
 
-/// Receives a backup once it is readable.
-type BackupReply<D> = oneshot::Sender<Result<BackupSource<D>, BackupRefused>>;
+/// Receives the result of a backup's phase.
+type BackupReply<D> = oneshot::Sender<PhaseResult<D>>;
 
 /// The shard's status.
 #[derive(Clone, Debug)]
@@ -388,12 +388,17 @@ impl Shard {
         gather::run(&self.inbox).await;
     }
 
-    /// A backup of everything that a group has confirmed so far, from this node's replica, to be
-    /// read on a thread that may block.
-    pub(crate) async fn backup(&self, group: GroupId) -> Result<BackupSource<RealDisk>, String> {
+    /// Runs a phase of a backup on this node's replica. The last returns the source, to be read on
+    /// a thread that may block.
+    pub(crate) async fn backup(
+        &self,
+        group: GroupId,
+        owner: &BackupOwner,
+        phase: BackupPhase,
+    ) -> Result<Option<BackupSource<RealDisk>>, String> {
         let inbox = self.inbox_of(group).ok_or("the node has no replica")?;
         let (reply, answer) = oneshot::channel();
-        inbox.ask(Control::Backup(reply));
+        inbox.ask(Control::Backup(owner.clone(), phase, reply));
         match timeout(BACKUP_TIMEOUT, answer).await {
             Ok(Ok(result)) => result.map_err(|refused| refused.to_string()),
             Ok(Err(_)) | Err(_) => Err("the node is stopping or does not respond".to_owned()),

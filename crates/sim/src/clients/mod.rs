@@ -7,6 +7,7 @@ mod admin;
 mod amaquet;
 mod amqp;
 pub(crate) mod binder;
+pub(crate) mod chain;
 mod consumer;
 mod key_admin;
 mod peer;

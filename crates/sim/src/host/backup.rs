@@ -1,7 +1,8 @@
 //! Takes a backup and encodes it record by record, as `tanda backup` does.
 
+use tanda_cluster::{BackupOwner, BackupPhase, PhaseResult};
 use tanda_model::GroupId;
-use tanda_node::{BackupError, BackupRefused, BackupSource, StreamHeader, StreamWriter};
+use tanda_node::{BackupError, BackupSource, StreamHeader, StreamWriter};
 
 use super::{Host, Process};
 use crate::Canary;
@@ -19,7 +20,7 @@ pub(super) enum Backup {
     Asked,
     /// The requester is gone, so the backup is dropped when it is ready.
     Abandoned,
-    Taken(Box<Result<BackupSource<SimDisk>, BackupRefused>>),
+    Taken(Box<PhaseResult<SimDisk>>),
     Read(Box<Reading>),
 }
 
@@ -39,7 +40,7 @@ pub(super) struct BackupFile {
 pub(crate) enum BackupStep {
     /// There was nothing to do.
     Nothing,
-    /// The meta group has confirmed a hold.
+    /// The capture of several groups has advanced.
     Held,
     /// The backup is ready to be read.
     Ready,
@@ -62,9 +63,7 @@ impl Backup {
     }
 
     pub(super) fn poll(&mut self, process: &mut Process) {
-        if matches!(self, Self::Asked | Self::Abandoned)
-            && let Some(taken) = process.take_backup()
-        {
+        if let Some(taken) = process.take_backup() {
             *self = if matches!(self, Self::Asked) {
                 Self::Taken(Box::new(taken))
             } else {
@@ -90,9 +89,14 @@ impl Host {
         Some(&mut self.replicas.get_mut(&group)?.backup)
     }
 
-    /// Asks a member for its backup; `None` if the host lacks the member, or the member is busy.
-    pub(super) fn capture(&mut self, group: GroupId) -> Option<()> {
-        self.member_of_mut(group)?.begin_backup().ok()?;
+    /// Begins a phase on a member; `None` if the host lacks the member, or the member is busy.
+    pub(super) fn capture(
+        &mut self,
+        group: GroupId,
+        owner: &BackupOwner,
+        phase: BackupPhase,
+    ) -> Option<()> {
+        self.member_of_mut(group)?.begin_backup(owner, phase).ok()?;
         *self.backup_of(group)? = Backup::Asked;
         match self.replicas.get_mut(&group) {
             Some(replica) => replica.wake(),
@@ -137,7 +141,10 @@ impl Host {
                 self.backup = waiting;
                 BackupStep::Nothing
             }
-            Backup::Taken(taken) => taken.map_or(BackupStep::Refused, |it| self.begin_reading(it)),
+            Backup::Taken(taken) => taken
+                .ok()
+                .flatten()
+                .map_or(BackupStep::Refused, |it| self.begin_reading(it)),
             Backup::Read(mut reading) => match reading.read_some(self.canary, random) {
                 Ok(true) => BackupStep::Done(reading.file.finish()),
                 Ok(false) => {

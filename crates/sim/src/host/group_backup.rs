@@ -1,8 +1,10 @@
 //! Takes the backup of a cluster with data groups as `server` does: holds moves and relays,
-//! captures each group on some node, checks that the hold has lasted, and merges the records.
+//! captures each group on some node during a pause, checks that the hold has lasted, and merges the
+//! records.
 
 use std::collections::BTreeMap;
 
+use tanda_cluster::{BackupOwner, BackupPhase};
 use tanda_engine::Merge;
 use tanda_model::{AdminReply, Event, GroupId, GroupReply, GroupRequest, Millis, ReplyTo, Request};
 use tanda_node::BackupSource;
@@ -10,6 +12,7 @@ use tanda_node::BackupSource;
 use super::backup::{Backup, BackupFile};
 use super::http::BACKUP_CONN;
 use super::{BackupStep, Hosts};
+use crate::Canary;
 use crate::disk::SimDisk;
 use crate::random::Random;
 
@@ -20,15 +23,19 @@ pub(crate) struct GroupBackup {
     host: usize,
     deadline: Millis,
     stage: Stage,
-    /// The groups that remain to be read, each with the host that was asked to capture it.
-    groups: BTreeMap<GroupId, Option<usize>>,
+    owner: BackupOwner,
+    /// The stamp of the hold.
+    stamp: u64,
+    /// The groups that remain to be read, each with the host that captures it, and its last phase.
+    groups: BTreeMap<GroupId, Option<(usize, BackupPhase)>>,
 }
 
 enum Stage {
     Holding,
-    /// With the stamp of the hold.
-    Capturing(u64),
-    Renewing(u64),
+    Capturing(BackupPhase),
+    /// The phase follows once the leaders have begun or ended their pause.
+    Before(BackupPhase),
+    Renewing,
     Reading(Box<(Merge, BackupFile)>),
 }
 
@@ -40,14 +47,27 @@ impl GroupBackup {
             host: hosts.operated_index,
             deadline: now.after_ms(PATIENCE_MS),
             stage: Stage::Holding,
+            owner: BackupOwner::default(),
+            stamp: 0,
             groups: BTreeMap::new(),
         };
         backup.send(hosts, GroupRequest::Hold(true));
         Some(backup)
     }
 
-    /// Ends the hold and the captures.
+    /// Whether the leaders may be holding their events.
+    pub(crate) const fn is_pausing(&self) -> bool {
+        matches!(
+            self.stage,
+            Stage::Before(_) | Stage::Capturing(BackupPhase::Cut)
+        )
+    }
+
+    /// Ends the hold, the pause and the captures.
     pub(crate) fn end(self, hosts: &mut Hosts) {
+        if self.is_pausing() {
+            self.send(hosts, GroupRequest::ResumeEvents(self.deadline.0.into()));
+        }
         if !matches!(self.stage, Stage::Reading(_)) {
             self.send(hosts, GroupRequest::Hold(false));
         }
@@ -65,8 +85,9 @@ impl GroupBackup {
             _ if hosts[self.host].process.is_none() => None,
             Stage::Reading(_) => self.read(hosts, random),
             _ if self.deadline <= now => None,
-            Stage::Holding | Stage::Renewing(_) => self.await_hold(hosts),
-            Stage::Capturing(stamp) => Some(self.capture(hosts, stamp, random)),
+            Stage::Holding | Stage::Renewing => self.await_hold(hosts),
+            Stage::Before(phase) => self.await_pause(hosts, phase),
+            Stage::Capturing(phase) => self.capture(hosts, phase, random),
         };
         step.unwrap_or(BackupStep::Refused)
     }
@@ -89,9 +110,9 @@ impl GroupBackup {
             self.send(hosts, GroupRequest::Hold(true));
             return Some(BackupStep::Nothing);
         };
-        if let Stage::Renewing(first) = self.stage {
+        if let Stage::Renewing = self.stage {
             let header = match source(hosts, self.host, GroupId::META)
-                .filter(|_| first == stamp)?
+                .filter(|_| self.stamp == stamp)?
                 .header()
             {
                 Ok(header) => header,
@@ -107,39 +128,79 @@ impl GroupBackup {
                 .iter()
                 .map(|it| it.id);
             self.groups = groups.chain([GroupId::META]).map(|it| (it, None)).collect();
-            self.stage = Stage::Capturing(stamp);
+            self.stamp = stamp;
+            self.stage = Stage::Capturing(BackupPhase::Reserve);
         }
         Some(BackupStep::Held)
     }
 
-    /// Captures the meta group on the operator's host, and then the others on any.
-    fn capture(&mut self, hosts: &mut Hosts, stamp: u64, random: &mut Random) -> BackupStep {
+    fn await_pause(&mut self, hosts: &mut Hosts, next: BackupPhase) -> Option<BackupStep> {
+        let Some(event) = hosts[self.host].hold_reply.take() else {
+            return Some(BackupStep::Nothing);
+        };
+        self.stage = Stage::Capturing(next);
+        (group_reply(event)? == GroupReply::EventsPaused(true)).then_some(BackupStep::Held)
+    }
+
+    /// Runs a phase for the meta group on the operator's host, and for the others on any.
+    fn capture(
+        &mut self,
+        hosts: &mut Hosts,
+        phase: BackupPhase,
+        random: &mut Random,
+    ) -> Option<BackupStep> {
         let mut is_complete = true;
         for (&group, asked) in &mut self.groups {
-            match asked.and_then(|it| hosts[it].backup_of(group)) {
+            let current = asked.filter(|it| it.1 == phase);
+            match current.and_then(|it| hosts[it.0].backup_of(group)) {
                 Some(Backup::Taken(it)) if it.is_ok() => continue,
                 Some(Backup::Asked) => {}
-                refused => {
+                refused if phase == BackupPhase::Reserve => {
                     refused.into_iter().for_each(Backup::abandon);
                     let host = if group.is_meta() {
                         self.host
                     } else {
                         random.index(hosts.len())
                     };
-                    *asked = hosts[host].capture(group).map(|()| host);
+                    let begun = hosts[host].capture(group, &self.owner, phase);
+                    *asked = begun.map(|()| (host, phase));
+                }
+                _ => {
+                    let (host, _) = asked.filter(|it| it.1 != phase)?;
+                    hosts[host].capture(group, &self.owner, phase)?;
+                    *asked = Some((host, phase));
+                    // The requests reach their nodes at different times.
+                    return Some(BackupStep::Held);
                 }
             }
             is_complete = false;
-            if group.is_meta() {
+            if group.is_meta() && phase == BackupPhase::Write {
                 break;
             }
         }
-        if !is_complete {
-            return BackupStep::Nothing;
+        Some(match is_complete {
+            true => self.on_captured(hosts, phase),
+            false => BackupStep::Nothing,
+        })
+    }
+
+    fn on_captured(&mut self, hosts: &mut Hosts, phase: BackupPhase) -> BackupStep {
+        let id = self.deadline.0.into();
+        let (request, next) = match phase {
+            BackupPhase::Reserve => (GroupRequest::PauseEvents(id), BackupPhase::Cut),
+            BackupPhase::Cut => (GroupRequest::ResumeEvents(id), BackupPhase::Write),
+            BackupPhase::Write | BackupPhase::Whole => {
+                self.send(hosts, GroupRequest::Hold(true));
+                self.stage = Stage::Renewing;
+                return BackupStep::Ready;
+            }
+        };
+        self.stage = Stage::Capturing(next);
+        if hosts[self.host].canary != Canary::UnpausedBackups {
+            self.send(hosts, request);
+            self.stage = Stage::Before(next);
         }
-        self.send(hosts, GroupRequest::Hold(true));
-        self.stage = Stage::Renewing(stamp);
-        BackupStep::Ready
+        BackupStep::Held
     }
 
     /// `None` if a capture has ended with its process, or the host did not know a queue's group.
@@ -157,7 +218,7 @@ impl GroupBackup {
                     .is_empty()
                     .then(|| BackupStep::Done(file.finish()));
             };
-            match source(hosts, host?, group)?.next_record() {
+            match source(hosts, host?.0, group)?.next_record() {
                 Ok(Some(record)) => {
                     let kept = merge.push(group, record);
                     assert!(kept.is_ok(), "group {group} cannot be merged: {kept:?}");
@@ -175,7 +236,7 @@ fn source(hosts: &mut Hosts, host: usize, group: GroupId) -> Option<&mut BackupS
     let Backup::Taken(taken) = hosts[host].backup_of(group)? else {
         return None;
     };
-    (**taken).as_mut().ok()
+    (**taken).as_mut().ok()?.as_mut()
 }
 
 fn group_reply(event: Event) -> Option<GroupReply> {

@@ -2,11 +2,9 @@
 
 use std::sync::Arc;
 
-use tanda_cluster::Member;
+use tanda_cluster::{BackupOwner, BackupPhase, Member, PhaseResult};
 use tanda_model::{ApiKeyTable, Millis, QuotaTable, ScriptJob};
-use tanda_node::{
-    BackgroundJob, BackgroundOutcome, BackupRefused, BackupSource, FetchJob, FetchOutcome, Node,
-};
+use tanda_node::{BackgroundJob, BackgroundOutcome, BackupRefused, FetchJob, FetchOutcome, Node};
 use tanda_wal::{FlushJob, FlushOutcome};
 
 use crate::disk::SimDisk;
@@ -109,13 +107,15 @@ impl Process {
     pub(super) fn begin_backup(&mut self) -> Result<(), BackupRefused> {
         match self {
             Self::Single(node) => node.store_mut().begin_backup(),
-            Self::Member(member) => member.begin_backup(),
+            Self::Member(member) => {
+                member.begin_backup(&BackupOwner::default(), BackupPhase::Whole)
+            }
         }
     }
 
-    pub(super) fn take_backup(&mut self) -> Option<Result<BackupSource<SimDisk>, BackupRefused>> {
+    pub(super) fn take_backup(&mut self) -> Option<PhaseResult<SimDisk>> {
         match self {
-            Self::Single(node) => node.store_mut().take_backup(),
+            Self::Single(node) => Some(node.store_mut().take_backup()?.map(Some)),
             Self::Member(member) => member.take_backup(),
         }
     }

@@ -1,5 +1,5 @@
 //! A backup holds exactly what was confirmed at one point in time between its request and its
-//! readiness. Each data group has its own point in time.
+//! readiness. All groups share that point.
 //!
 //! Source: `docs/operations/recovery.md`, backups. Times here are ticks of the history's logical
 //! clock.
@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 
 use crate::failure::{Check, ensure};
-use crate::history::{History, QueueGroups};
+use crate::history::History;
 
 pub(crate) const NAME: &str = "a backup is one moment";
 
@@ -18,29 +18,21 @@ pub(crate) struct Span {
     pub(crate) ready: u64,
 }
 
-/// `found` are the messages of a restored backup.
-pub(crate) fn when_restored(
-    history: &History,
-    span: Span,
-    groups: &QueueGroups,
-    found: &BTreeSet<u128>,
-) -> Check {
-    if !history.leaders.has_groups {
-        return of_queues(history, span, &|_| true, found);
-    }
-    history.queues.keys().try_for_each(|name| {
-        let group = groups.get(name);
-        let is_in_group = |it: &str| it == name || group.is_some() && group == groups.get(it);
-        of_queues(history, span, &is_in_group, found)
+/// Each of the `jobs` is a payload that was in some queue throughout the backup.
+pub(crate) fn has_jobs(records: &[Vec<u8>], jobs: &[String]) -> Check {
+    let texts: Vec<_> = records
+        .iter()
+        .map(|it| String::from_utf8_lossy(it))
+        .collect();
+    jobs.iter().try_for_each(|job| {
+        ensure(texts.iter().any(|it| it.contains(job)), NAME, || {
+            format!("{job} passed between groups, and is in none of them")
+        })
     })
 }
 
-fn of_queues(
-    history: &History,
-    span: Span,
-    is_included: &dyn Fn(&str) -> bool,
-    found: &BTreeSet<u128>,
-) -> Check {
+/// `found` are the messages of a restored backup.
+pub(crate) fn when_restored(history: &History, span: Span, found: &BTreeSet<u128>) -> Check {
     let Span {
         mut asked,
         mut ready,
@@ -53,7 +45,7 @@ fn of_queues(
         };
         let sent = history.sent(message.tag)?;
         let queue = history.queue(&sent.queue)?;
-        if queue.is_scratch || !is_included(&sent.queue) {
+        if queue.is_scratch {
             continue;
         }
         if sent.first_sent > asked {
@@ -73,7 +65,7 @@ fn of_queues(
     let mut missing = BTreeSet::new();
     for (id, message) in &history.messages {
         let queue = &history.sent(message.tag)?.queue;
-        let is_excluded = history.queue(queue)?.is_scratch || !is_included(queue);
+        let is_excluded = history.queue(queue)?.is_scratch;
         if is_excluded || found.contains(id) || history.purged_at_min(*id).is_some() {
             continue;
         }

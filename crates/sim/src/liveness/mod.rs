@@ -38,8 +38,12 @@ impl Liveness {
     pub(crate) fn draw(seed: u64, options: &Options, settings: MemberSettings) -> Option<Self> {
         let mut random = Random::stream(seed, "liveness");
         let is_drawn = random.one_in(4) && options.canary == Canary::None;
-        let is_wanted =
-            is_drawn || options.checks_liveness || options.canary == Canary::UnfitLeaders;
+        let is_wanted = is_drawn
+            || options.checks_liveness
+            || matches!(
+                options.canary,
+                Canary::UnfitLeaders | Canary::UnpausedBackups
+            );
         let groups = settings.hosts * usize::from(settings.shards);
         (is_wanted && options.is_cluster && groups > 0).then(|| Self {
             queues: (0..groups).map(|it| format!("live-{it}")).collect(),

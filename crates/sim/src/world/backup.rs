@@ -9,6 +9,7 @@ use tanda_wal::mem_disk::MemDisk;
 
 use crate::Canary;
 use crate::Situation;
+use crate::clients::chain::ChainWorker;
 use crate::coverage::Skippable;
 use crate::disk::SimDisk;
 use crate::failure::{Check, Violation, ensure};
@@ -78,8 +79,6 @@ impl World {
         self.trace.event(self.now, "backup", 0, &[]);
         if self.is_backing_up() {
             self.backup_asked = self.history.amqp.clone();
-            let created = self.history.queues.iter().filter(|(_, it)| it.exists);
-            self.backup_queues = created.map(|(name, _)| name.clone()).collect();
             self.backup_span = Span {
                 asked: tick,
                 ready: tick,
@@ -99,13 +98,7 @@ impl World {
         }
         match step {
             BackupStep::Nothing => return Ok(0),
-            BackupStep::Ready => {
-                self.backup_span.ready = self.history.tick();
-                self.backup_groups = self.history.placements.unchanged_since(Millis::NEVER);
-                // The meta group is saved first, and may lack a later queue. Such a queue is
-                // therefore checked by itself.
-                (self.backup_groups).retain(|name, _| self.backup_queues.contains(name));
-            }
+            BackupStep::Ready => self.backup_span.ready = self.history.tick(),
             BackupStep::Held | BackupStep::Read | BackupStep::Refused => {}
             BackupStep::Failed(error) => {
                 self.trace.note(self.now, || format!("  {error}"));
@@ -143,6 +136,58 @@ impl World {
         ensure(self.backups_done > before, recovers::NAME, || {
             "an idle broker takes no backup".to_owned()
         })
+    }
+
+    /// Takes a backup while workers pass jobs around the queues of the liveness phase.
+    pub(super) fn back_up_chain(&mut self) -> Check {
+        let queues = &self.history.liveness_queues;
+        let mut workers = Vec::new();
+        for (source, target) in queues.iter().zip(queues.iter().cycle().skip(1)) {
+            let host = self.process.index(self.hosts.len());
+            workers.extend(ChainWorker::connect(&mut self.hosts, host, source, target));
+        }
+        if workers.is_empty() {
+            return Ok(());
+        }
+        self.run_members_for(100)?;
+        workers
+            .iter_mut()
+            .for_each(|it| it.step(&mut self.hosts, &mut self.process));
+        let jobs: Vec<_> = workers.iter().flat_map(|it| it.jobs.clone()).collect();
+        let bytes = self.back_up_beside(&mut workers)?;
+        let is_skipped = bytes.is_none() || jobs.is_empty();
+        if !self.history.checks.skips(Skippable::CHAINS, is_skipped) {
+            let records = records_of(&bytes.unwrap_or_default()).unwrap_or_default();
+            one_moment::has_jobs(&records, &jobs)?;
+        }
+        for worker in workers {
+            worker.disconnect(&mut self.hosts);
+        }
+        self.drop_backup();
+        self.end_backup()
+    }
+
+    /// `None` if the backup fails.
+    fn back_up_beside(
+        &mut self,
+        workers: &mut [ChainWorker],
+    ) -> Result<Option<Vec<u8>>, Violation> {
+        self.group_backup = GroupBackup::begin(&mut self.hosts, self.now);
+        while let Some(backup) = &mut self.group_backup {
+            match backup.step(&mut self.hosts, self.now, &mut self.process) {
+                BackupStep::Done(bytes) => return Ok(Some(bytes)),
+                BackupStep::Refused | BackupStep::Failed(_) => break,
+                BackupStep::Nothing | BackupStep::Held | BackupStep::Ready => {}
+                BackupStep::Read => continue,
+            }
+            for _ in 0..self.process.between(1, 5) {
+                workers
+                    .iter_mut()
+                    .for_each(|it| it.step(&mut self.hosts, &mut self.process));
+                self.run_members_for(10)?;
+            }
+        }
+        Ok(None)
     }
 
     /// Waits for the backup in progress, if any, to end.
@@ -217,7 +262,7 @@ impl World {
             .checks
             .note(Situation::ExpiryDuringRestore, has_expired);
         let found = drain.found;
-        one_moment::when_restored(&self.history, self.backup_span, &self.backup_groups, &found)
+        one_moment::when_restored(&self.history, self.backup_span, &found)
     }
 
     /// Drains and checks the AMQP queues of a restored disk.

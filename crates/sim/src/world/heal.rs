@@ -72,6 +72,7 @@ impl World {
         self.drain_amaquet()?;
         self.drain_settings()?;
         self.remove_binder()?;
+        self.back_up_chain()?;
         self.delete_liveness_queues()?;
         self.clear_policies()?;
         for (queue, counted) in &counted {

@@ -43,7 +43,7 @@ use crate::failure::{Check, Failure, Violation};
 use crate::faults::Plan;
 use crate::history::amaquet::Amaquet;
 use crate::history::amqp::Amqp;
-use crate::history::{History, Keys, QueueGroups};
+use crate::history::{History, Keys};
 use crate::host::{Death, GroupBackup, Hosts};
 use crate::invariants::one_moment::Span;
 use crate::liveness::Liveness;
@@ -133,10 +133,6 @@ struct World {
     backup_span: Span,
     /// The AMQP history at the time of that request.
     backup_asked: Amqp,
-    /// The queues whose creation was confirmed by then.
-    backup_queues: Vec<String>,
-    /// The group of each of them when that backup was ready.
-    backup_groups: QueueGroups,
     group_backup: Option<GroupBackup>,
     weights: Weights,
 }
@@ -201,8 +197,6 @@ impl World {
             backups_done: 0,
             backup_span: Span { asked: 0, ready: 0 },
             backup_asked: Amqp::default(),
-            backup_queues: Vec::new(),
-            backup_groups: QueueGroups::new(),
             group_backup: None,
             schedule,
             network: Random::stream(seed, "network"),

@@ -142,6 +142,7 @@ const IN_CLUSTER: &[(Canary, u64, u64, &[&str])] = &[
     (Canary::UncommittedConfirms, 10, LONG, &["no effect precedes its commit"]),
     (Canary::UnfilteredRemovals, 21, LONG, &["a removal takes only what it selects"]),
     (Canary::UnfitLeaders, 29, SHORT, &["a healthy majority serves"]),
+    (Canary::UnpausedBackups, 0, SHORT, &["a backup is one moment"]),
     (Canary::UnsyncedPages, 8, LONG, &["the broker recovers"]),
     (Canary::UnsyncedSnapshots, 2, LONG, &["the broker recovers"]),
     (Canary::UnusedSlots, 8, LONG, &["a free slot is used"]),
@@ -150,11 +151,12 @@ const IN_CLUSTER: &[(Canary, u64, u64, &[&str])] = &[
 /// A cluster commits transient messages and unconfirmed publishes like all others.
 const HARMLESS: &[Canary] = &[Canary::EarlyConfirms, Canary::TransientFire];
 
-/// These apply only to the pair test or the share test.
+/// These apply only to the pair, share or ageing test.
 const OF_OTHER_TESTS: &[Canary] = &[
     Canary::EqualWeights,
     Canary::IgnoredJobTimes,
     Canary::IgnoredTenants,
+    Canary::KeptKeys,
     Canary::KeptPredecessors,
     Canary::LoweredCredit,
     Canary::MergedGroups,

@@ -66,6 +66,10 @@ impl Engine {
                     .filter_map(|it| graces!(self).renew_grace(it, cx.now));
                 GroupReply::Served(served.collect())
             }
+            // Only a cluster can pause events, and it answers these requests itself.
+            GroupRequest::PauseEvents(_) | GroupRequest::ResumeEvents(_) => {
+                GroupReply::EventsPaused(false)
+            }
             // The cluster holds the reply.
             GroupRequest::AwaitRoutes => GroupReply::RoutesCurrent,
             GroupRequest::AwaitDeletion(key, group) => {

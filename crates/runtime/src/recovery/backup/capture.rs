@@ -2,18 +2,22 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use tanda_model::{ClusterView, GroupId, GroupReply, GroupRequest, NodeId};
-use tokio::{
-    task::JoinSet,
-    time::{Instant, sleep},
+use futures_util::future::try_join_all;
+use tanda_cluster::BackupPhase;
+use tanda_model::{ClusterView, Feature, GroupId, GroupReply, GroupRequest};
+use tokio::time::{Instant, sleep};
+
+use super::{
+    Backup,
+    group::{GroupBackup, PATIENCE, RETRY_PAUSE},
 };
+use crate::{client::LocalClient, host::random, shard::Shard};
 
-use super::{Backup, GroupBackup, RemoteBackup, in_group};
-use crate::{client::LocalClient, shard::Shard};
+type Sources = BTreeMap<GroupId, GroupBackup>;
 
-/// How long a backup waits for a move to end, or for a group to have a free and current replica.
-const PATIENCE: Duration = Duration::from_secs(10);
-const RETRY_PAUSE: Duration = Duration::from_millis(100);
+/// Each attempt pauses the clients, so there are few, with time between them.
+const CUT_ATTEMPTS: u32 = 3;
+const CUT_RETRY_PAUSE: Duration = Duration::from_secs(2);
 /// Well below the minute that a hold lasts.
 const RENEW_EVERY: Duration = Duration::from_secs(15);
 
@@ -21,14 +25,17 @@ const RENEW_EVERY: Duration = Duration::from_secs(15);
 /// or dead letters wait for a minute.
 pub(super) async fn capture(shard: Shard, client: LocalClient) -> Result<Backup, String> {
     let Some(view) = shard.cluster() else {
-        let source = GroupBackup::Local(Box::new(shard.backup(GroupId::META).await?));
+        let mut source = GroupBackup::local();
+        source
+            .run(&shard, GroupId::META, BackupPhase::Whole)
+            .await?;
         return Ok(Backup::new([(GroupId::META, source)].into()));
     };
     let held = async {
         let stamp = hold(&client).await?;
-        let groups = view.borrow().groups.iter().map(|it| it.id).collect();
+        let view = view.borrow().clone();
         let sources = tokio::select! {
-            sources = capture_all(&shard, groups) => sources?,
+            sources = capture_all(&shard, &client, &view) => sources?,
             problem = keep_holding(&client, stamp) => return Err(problem),
         };
         renew(&client, stamp).await?;
@@ -74,60 +81,74 @@ async fn keep_holding(client: &LocalClient, stamp: u64) -> String {
     }
 }
 
+/// The merge omits a queue that the meta group has forgotten, so the queue's group must be written
+/// later, when it holds the queue's dead letters separately.
 async fn capture_all(
     shard: &Shard,
-    groups: Vec<GroupId>,
-) -> Result<BTreeMap<GroupId, GroupBackup>, String> {
-    // The merge omits a queue that the meta group has forgotten, so the queue's group must be
-    // captured later, when it holds the queue's dead letters separately.
-    let meta = capture_group(shard, GroupId::META).await?;
-    let (mut tasks, mut sources) = (JoinSet::new(), BTreeMap::from([(GroupId::META, meta)]));
-    for group in groups {
-        let shard = shard.clone();
-        tasks.spawn(async move { (group, capture_group(&shard, group).await) });
+    client: &LocalClient,
+    view: &ClusterView,
+) -> Result<Sources, String> {
+    let mut groups: Vec<_> = view.groups.iter().map(|it| it.id).collect();
+    if groups.is_empty() || !view.supports(Feature::BackupPhases) {
+        let mut sources = begin(shard, &[GroupId::META], BackupPhase::Whole).await?;
+        sources.extend(begin(shard, &groups, BackupPhase::Whole).await?);
+        return Ok(sources);
     }
-    while let Some(joined) = tasks.join_next().await {
-        let (group, source) = joined.map_err(|error| error.to_string())?;
-        sources.insert(group, source.map_err(|problem| in_group(group, problem))?);
-    }
+    groups.push(GroupId::META);
+    let mut sources = cut(shard, client, &groups).await?;
+    run(shard, &mut sources, BackupPhase::Write, GroupId::is_meta).await?;
+    run(shard, &mut sources, BackupPhase::Write, |it| !it.is_meta()).await?;
     Ok(sources)
 }
 
-/// Tries this node's replica, and then the others.
-async fn capture_group(shard: &Shard, group: GroupId) -> Result<GroupBackup, String> {
-    let deadline = Instant::now() + PATIENCE;
+/// Fixes the log positions of all groups while no leader answers a client (ADR 41).
+async fn cut(shard: &Shard, client: &LocalClient, groups: &[GroupId]) -> Result<Sources, String> {
+    let mut attempts = 0;
     loop {
-        let mut problem = "no node with a replica is reachable; see `tanda cluster status`".into();
-        if shard.has_member(group) {
-            match shard.backup(group).await {
-                Ok(source) => return Ok(GroupBackup::Local(Box::new(source))),
-                Err(refused) => problem = refused,
-            }
+        let mut sources = begin(shard, groups, BackupPhase::Reserve).await?;
+        let id = random::u128();
+        let mut result = expect_paused(client, GroupRequest::PauseEvents(id)).await;
+        if result.is_ok() {
+            result = run(shard, &mut sources, BackupPhase::Cut, |_| true).await;
         }
-        if let Some(transfers) = shard.transfers() {
-            for node in other_replicas(&transfers.view(), group) {
-                match RemoteBackup::capture(transfers, node, group).await {
-                    Ok(source) => return Ok(GroupBackup::Remote(source)),
-                    Err(refused) => problem = refused,
-                }
-            }
+        let resumed = expect_paused(client, GroupRequest::ResumeEvents(id)).await;
+        attempts += 1;
+        match result.and(resumed) {
+            Ok(()) => return Ok(sources),
+            Err(problem) if attempts == CUT_ATTEMPTS => return Err(problem),
+            Err(_) => drop(sources),
         }
-        if deadline <= Instant::now() {
-            return Err(problem);
-        }
-        sleep(RETRY_PAUSE).await;
+        sleep(CUT_RETRY_PAUSE).await;
     }
 }
 
-/// The leader comes last, because it has the most work.
-fn other_replicas(view: &ClusterView, group: GroupId) -> Vec<NodeId> {
-    let Some(group) = view.groups.iter().find(|it| it.id == group) else {
-        return Vec::new();
-    };
-    let is_usable =
-        |id: &NodeId| Some(*id) != view.own_id && view.node(*id).is_some_and(|it| it.is_reachable);
-    let up = group.replicas.iter().filter(|it| it.is_up);
-    let mut nodes: Vec<_> = up.map(|it| it.node).filter(is_usable).collect();
-    nodes.sort_by_key(|id| Some(*id) == group.leader);
-    nodes
+async fn expect_paused(client: &LocalClient, request: GroupRequest) -> Result<(), String> {
+    let problem = "the groups could not be saved as of one moment, because a replica lags or a \
+                   leader changed; see `tanda cluster status`, or back up another node";
+    let is_paused = matches!(
+        client.ask(request).await,
+        Ok(GroupReply::EventsPaused(true))
+    );
+    is_paused.then_some(()).ok_or_else(|| problem.to_owned())
+}
+
+async fn begin(shard: &Shard, groups: &[GroupId], phase: BackupPhase) -> Result<Sources, String> {
+    let all = groups
+        .iter()
+        .map(|it| GroupBackup::begin(shard, *it, phase));
+    let sources = try_join_all(all).await?;
+    Ok(groups.iter().copied().zip(sources).collect())
+}
+
+async fn run(
+    shard: &Shard,
+    sources: &mut Sources,
+    phase: BackupPhase,
+    is_selected: fn(GroupId) -> bool,
+) -> Result<(), String> {
+    let selected = sources.iter_mut().filter(|it| is_selected(*it.0));
+    let all: Vec<_> = selected
+        .map(|(group, it)| it.run(shard, *group, phase))
+        .collect();
+    try_join_all(all).await.map(drop)
 }

@@ -2,24 +2,18 @@
 //! and merges their records into those of a single node.
 
 mod capture;
+mod group;
 mod remote;
 
 use std::collections::{BTreeMap, VecDeque};
 
 use tanda_engine::Merge;
 use tanda_model::{GroupId, WallOffset};
-use tanda_node::{BackupSource, ClockAnchor, StreamHeader};
+use tanda_node::{ClockAnchor, StreamHeader};
 use tokio::{runtime::Handle, task::JoinHandle};
 
-use self::remote::RemoteBackup;
-use crate::{client::LocalClient, clock::Clock, storage::disk::RealDisk};
-
-/// The backup of one group.
-#[derive(Debug)]
-enum GroupBackup {
-    Local(Box<BackupSource<RealDisk>>),
-    Remote(RemoteBackup),
-}
+use self::group::GroupBackup;
+use crate::{client::LocalClient, clock::Clock};
 
 /// A backup to be read on a thread that may block. An error makes the records read so far unusable.
 #[derive(Debug)]
@@ -59,7 +53,8 @@ impl Backup {
     /// # Errors
     /// If the snapshot cannot be read.
     pub fn header(&mut self) -> Result<StreamHeader, String> {
-        let Some(GroupBackup::Local(source)) = self.sources.get_mut(&GroupId::META) else {
+        let meta = self.sources.get_mut(&GroupId::META);
+        let Some(source) = meta.and_then(GroupBackup::local_source) else {
             return Err("bug: the backup lacks this node's meta group".to_owned());
         };
         let mut header = source.header().map_err(|error| error.to_string())?;
@@ -79,12 +74,7 @@ impl Backup {
         }
         while let Some((mut entry, merge)) = self.sources.first_entry().zip(self.merge.as_mut()) {
             let group = *entry.key();
-            let next = match entry.get_mut() {
-                GroupBackup::Local(source) => {
-                    source.next_record().map_err(|error| error.to_string())
-                }
-                GroupBackup::Remote(source) => runtime.block_on(source.next_record()),
-            };
+            let next = entry.get_mut().next_record(runtime);
             let Some(record) = next.map_err(|problem| in_group(group, problem))? else {
                 entry.remove();
                 continue;

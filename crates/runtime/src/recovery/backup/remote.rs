@@ -3,7 +3,7 @@
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use tanda_cluster::BackupStep;
+use tanda_cluster::{BackupPhase, BackupStep};
 use tanda_model::{GroupId, NodeId};
 use tokio::{
     task::JoinHandle,
@@ -33,13 +33,9 @@ pub(super) struct RemoteBackup {
 }
 
 impl RemoteBackup {
-    pub(super) async fn capture(
-        transfers: &Arc<Transfers>,
-        node: NodeId,
-        group: GroupId,
-    ) -> Result<Self, String> {
+    pub(super) fn new(transfers: &Arc<Transfers>, node: NodeId, group: GroupId) -> Self {
         let (key, transfers) = ((node, random::u128()), Arc::clone(transfers));
-        let mut backup = Self {
+        Self {
             channel: transfers.open(key),
             group,
             next_number: 0,
@@ -50,28 +46,40 @@ impl RemoteBackup {
                     transfers.send(key, BackupStep::Keep);
                 }
             }),
+        }
+    }
+
+    pub(super) async fn run(&mut self, phase: BackupPhase) -> Result<(), String> {
+        let request = match phase == BackupPhase::Whole {
+            true => BackupStep::Fetch(self.group, 0),
+            false => BackupStep::Begin(self.group, phase),
         };
-        backup.fetch().await?;
-        Ok(backup)
+        self.ask(request).await.map(drop)
     }
 
     pub(super) async fn next_record(&mut self) -> Result<Option<Vec<u8>>, String> {
         if self.records.is_empty() {
-            self.records = self.fetch().await?.into();
+            let request = BackupStep::Fetch(self.group, self.next_number);
+            self.records = self.ask(request).await?.into();
         }
         Ok(self.records.pop_front().map(Vec::from))
     }
 
-    async fn fetch(&mut self) -> Result<Vec<Bytes>, String> {
+    async fn ask(&mut self, request: BackupStep) -> Result<Vec<Bytes>, String> {
         let (node, wanted) = (self.channel.key.0, self.next_number);
         let (mut heard_at, mut pause) = (Instant::now(), REPEAT_AFTER);
         while heard_at.elapsed() < SILENCE {
-            self.channel.send(BackupStep::Fetch(self.group, wanted));
+            self.channel.send(request.clone());
             let repeat_at = Instant::now() + pause;
             while let Ok(Some(step)) = timeout_at(repeat_at, self.channel.steps.recv()).await {
                 heard_at = Instant::now();
                 if let BackupStep::Failed(problem) = &step {
                     return Err(format!("node {node}: {problem}"));
+                }
+                if let BackupStep::Complete(phase) = step
+                    && request == BackupStep::Begin(self.group, phase)
+                {
+                    return Ok(Vec::new());
                 }
                 if let BackupStep::Part(number, records) = step
                     && number == wanted

@@ -3,7 +3,7 @@
 use std::{pin::pin, time::Duration};
 
 use bytes::Bytes;
-use tanda_cluster::BackupStep;
+use tanda_cluster::{BackupOwner, BackupPhase, BackupStep};
 use tanda_model::GroupId;
 use tanda_node::{BackupError, BackupSource};
 use tokio::{task::spawn_blocking, time::timeout};
@@ -16,8 +16,13 @@ const PART_BYTES: usize = 1 << 20;
 /// A backup keeps disk space in use, so it ends if its reader is silent for this long.
 const SILENCE: Duration = Duration::from_secs(30);
 
-pub(super) async fn run(mut channel: TransferChannel, shard: Shard, group: GroupId) {
-    if let Some(Err(problem)) = export(&mut channel, &shard, group).await {
+pub(super) async fn run(
+    mut channel: TransferChannel,
+    shard: Shard,
+    group: GroupId,
+    first: BackupPhase,
+) {
+    if let Some(Err(problem)) = export(&mut channel, &shard, group, first).await {
         channel.send(BackupStep::Failed(problem));
     }
 }
@@ -27,10 +32,15 @@ async fn export(
     channel: &mut TransferChannel,
     shard: &Shard,
     group: GroupId,
+    mut phase: BackupPhase,
 ) -> Option<Result<(), String>> {
-    let mut source = match while_busy(channel, shard.backup(group)).await? {
-        Ok(source) => source,
-        Err(problem) => return Some(Err(problem)),
+    let owner = BackupOwner::default();
+    let mut source = loop {
+        match while_busy(channel, shard.backup(group, &owner, phase)).await? {
+            Ok(Some(source)) => break source,
+            Ok(None) => phase = next_phase(channel, phase).await?,
+            Err(problem) => return Some(Err(problem)),
+        }
     };
     let (mut number, mut records) = (0, Vec::new());
     loop {
@@ -48,14 +58,38 @@ async fn export(
     }
 }
 
+/// Reports the complete phase until the reader asks for the next.
+async fn next_phase(channel: &mut TransferChannel, complete: BackupPhase) -> Option<BackupPhase> {
+    loop {
+        channel.send(BackupStep::Complete(complete));
+        if let BackupStep::Begin(_, phase) = next_request(channel).await?
+            && phase.previous() == Some(complete)
+        {
+            return Some(phase);
+        }
+    }
+}
+
 /// The number of the next part that the reader asks for, from `lowest` on.
 async fn next_fetch(channel: &mut TransferChannel, lowest: u64) -> Option<u64> {
     loop {
-        let step = timeout(SILENCE, channel.steps.recv()).await.ok()??;
-        if let BackupStep::Fetch(_, number) = step
-            && number >= lowest
-        {
+        let request = next_request(channel).await?;
+        let number = if let BackupStep::Fetch(_, number) = request {
+            number
+        } else {
+            0
+        };
+        if number >= lowest {
             return Some(number);
+        }
+    }
+}
+
+async fn next_request(channel: &mut TransferChannel) -> Option<BackupStep> {
+    loop {
+        let step = timeout(SILENCE, channel.steps.recv()).await.ok()??;
+        if matches!(step, BackupStep::Fetch(..) | BackupStep::Begin(..)) {
+            return Some(step);
         } else if step == BackupStep::Close {
             return None;
         }
@@ -68,7 +102,7 @@ async fn while_busy<T>(channel: &mut TransferChannel, work: impl Future<Output =
     loop {
         tokio::select! {
             done = &mut work => return Some(done),
-            fetch = next_fetch(channel, 0) => fetch?,
+            request = next_request(channel) => request?,
         };
         channel.send(BackupStep::Pending);
     }

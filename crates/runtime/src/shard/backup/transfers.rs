@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, fmt, sync::Arc};
 
 use parking_lot::Mutex;
-use tanda_cluster::{BackupPacket, BackupStep, Packet};
+use tanda_cluster::{BackupPacket, BackupPhase, BackupStep, Packet};
 use tanda_model::{ClusterView, GroupId, NodeId};
 use tokio::sync::{mpsc, watch};
 
@@ -50,13 +50,13 @@ impl Transfers {
         let known = self.open.lock().get(&key).cloned();
         if let Some(sender) = known {
             drop(sender.try_send(packet.step));
-        } else if let BackupStep::Fetch(group, number) = packet.step {
-            let problem = if number > 0 {
+        } else if let Some((group, phase)) = requested_phase(&packet.step) {
+            let problem = if phase.previous().is_some() {
                 "it has ended the backup, or has restarted"
             } else if self.open.lock().len() >= OPEN_MAX {
                 "it has too many backups in progress"
             } else {
-                tokio::spawn(export::run(self.open(key), shard.clone(), group));
+                tokio::spawn(export::run(self.open(key), shard.clone(), group, phase));
                 return;
             };
             self.send(key, BackupStep::Failed(problem.to_owned()));
@@ -88,6 +88,21 @@ impl Transfers {
 
     pub(crate) fn view(&self) -> Arc<ClusterView> {
         Arc::clone(&self.view.borrow())
+    }
+}
+
+/// The phase that must be complete before this request can be answered.
+const fn requested_phase(step: &BackupStep) -> Option<(GroupId, BackupPhase)> {
+    match *step {
+        BackupStep::Begin(group, phase) => Some((group, phase)),
+        BackupStep::Fetch(group, 0) => Some((group, BackupPhase::Whole)),
+        BackupStep::Fetch(group, _) => Some((group, BackupPhase::Write)),
+        BackupStep::Keep
+        | BackupStep::Close
+        | BackupStep::Pending
+        | BackupStep::Part(..)
+        | BackupStep::Failed(_)
+        | BackupStep::Complete(_) => None,
     }
 }
 
