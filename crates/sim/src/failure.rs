@@ -1,5 +1,11 @@
 //! Invariant violations and failed runs.
 
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+use crate::Options;
+use crate::trace::Trace;
+use crate::world::text_of;
+
 /// A violated invariant.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Violation {
@@ -22,6 +28,32 @@ pub(crate) fn ensure(
     Err(Violation {
         invariant,
         detail: detail(),
+    })
+}
+
+/// Runs a test that counts its steps, and reports a violation or a panic as a failure.
+pub(crate) fn run_steps<T>(
+    seed: u64,
+    options: &Options,
+    test: impl FnOnce(&mut u64, &mut Trace) -> Result<T, Violation>,
+) -> Result<T, Box<Failure>> {
+    let mut trace = Trace::new(options.keeps_log);
+    let mut step = 0;
+    let outcome = catch_unwind(AssertUnwindSafe(|| test(&mut step, &mut trace)));
+    let outcome = outcome.unwrap_or_else(|panic| {
+        Err(Violation {
+            invariant: "panic",
+            detail: text_of(panic.as_ref()),
+        })
+    });
+    outcome.map_err(|it| {
+        Box::new(Failure {
+            seed,
+            step,
+            invariant: it.invariant,
+            detail: it.detail,
+            log: trace.into_lines(),
+        })
     })
 }
 

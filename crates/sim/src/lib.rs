@@ -16,6 +16,7 @@
 //! `docs/internals/simulator.md` lists the guarantees under each fault and shows how to replay a
 //! seed.
 
+pub mod ageing;
 mod canary;
 mod clients;
 mod cluster;

@@ -1,5 +1,5 @@
-//! A single node or a cluster without faults. Its disks and links have a fixed latency, and its
-//! members run in a random order.
+//! A single node or a cluster without faults, except the crashes that a test orders. Its disks and
+//! links have a fixed latency, and its members run in a random order.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -71,6 +71,8 @@ pub(crate) struct Broker {
     layout: Layout,
     /// By node and group.
     shards: BTreeMap<(usize, GroupId), Shard>,
+    /// Each member's disk, and the ID of its log.
+    disks: BTreeMap<(usize, GroupId), (MemDisk, u128)>,
     random: Random,
     canary: Canary,
 }
@@ -82,6 +84,7 @@ struct Shard {
     has_queues: bool,
     has_peers: bool,
     wakes_at: Millis,
+    bytes_read_at_start: u64,
 }
 
 impl Broker {
@@ -94,21 +97,51 @@ impl Broker {
             packets: VecDeque::new(),
             layout,
             shards: BTreeMap::new(),
+            disks: BTreeMap::new(),
             random: Random::stream(seed, "members"),
             canary,
         };
-        for node in 0..layout.nodes {
-            let config = broker.member_config(node);
-            broker.open(node, config)?;
+        broker.restart()?;
+        Ok(broker)
+    }
+
+    pub(crate) const fn nodes(&self) -> usize {
+        self.layout.nodes
+    }
+
+    /// Cuts a node's power. Returns its members, each with its disk.
+    pub(crate) fn crash(&mut self, node: usize) -> Vec<(GroupId, Process, MemDisk)> {
+        let shards = self.shards.extract_if(.., |key, _| key.0 == node);
+        let members = shards.filter_map(|(key, shard)| {
+            let (disk, _) = self.disks.get_mut(&key)?;
+            *disk = disk.crash();
+            Some((key.1, shard.process, disk.clone()))
+        });
+        members.collect()
+    }
+
+    /// Starts the nodes that are down, and waits like [`Self::start`].
+    pub(crate) fn restart(&mut self) -> Check {
+        for node in 0..self.layout.nodes {
+            if !self.shards.contains_key(&(node, GroupId::META)) {
+                let config = self.member_config(node);
+                self.open(node, config)?;
+            }
         }
-        while !broker.is_ready() {
-            broker.now = broker.now.after_ms(TICK_MS);
-            broker.run()?;
-            if broker.now > EPOCH.after_ms(FORMING_MS_MAX) {
+        let deadline = self.now.after_ms(FORMING_MS_MAX);
+        while !self.is_ready() {
+            self.now = self.now.after_ms(TICK_MS);
+            self.run()?;
+            if self.now > deadline {
                 return Err(stuck("the cluster does not form"));
             }
         }
-        Ok(broker)
+        Ok(())
+    }
+
+    pub(crate) fn bytes_read_at_start(&self, node: usize, group: GroupId) -> u64 {
+        let shard = self.shards.get(&(node, group));
+        shard.map_or(u64::MAX, |it| it.bytes_read_at_start)
     }
 
     fn member_config(&mut self, node: usize) -> MemberConfig {
@@ -123,13 +156,22 @@ impl Broker {
         config.node.readers = 4;
         (self.layout.configure)(&mut config.node);
         config.init = node == 0;
+        let stored = self
+            .disks
+            .keys()
+            .filter(|it| it.0 == node && !it.1.is_meta());
+        config.stored_groups = stored.map(|it| it.1).collect();
         config.join.extend((node > 0).then(|| address_of(0)));
         config
     }
 
-    fn open(&mut self, node: usize, config: MemberConfig) -> Check {
-        let disk = Arc::new(SimDisk::new(MemDisk::new(0), Canary::None));
+    fn open(&mut self, node: usize, mut config: MemberConfig) -> Check {
         let group = config.node.engine.group;
+        let new = || (MemDisk::new(0), config.node.log.log_id);
+        let (files, log_id) = self.disks.entry((node, group)).or_insert_with(new).clone();
+        config.node.log.log_id = log_id;
+        let read_before = files.bytes_read();
+        let disk = Arc::new(SimDisk::new(files.clone(), Canary::None));
         let scripts = Scripts::new(config.seed);
         let process = if self.layout.shards == 0 {
             let opened = Node::open(disk, config.node, self.now);
@@ -145,6 +187,7 @@ impl Broker {
             has_queues: self.layout.shards == 0 || !group.is_meta(),
             has_peers: self.layout.nodes > 1,
             wakes_at: self.now,
+            bytes_read_at_start: files.bytes_read() - read_before,
         };
         self.shards.insert((node, group), shard);
         Ok(())
@@ -268,7 +311,10 @@ impl Broker {
                     let config = spec.configure(&self.member_config(node));
                     self.open(node, config)?;
                 }
-                ReplicaCommand::Discard(group) => drop(self.shards.remove(&(node, group))),
+                ReplicaCommand::Discard(group) => {
+                    self.shards.remove(&(node, group));
+                    self.disks.remove(&(node, group));
+                }
             }
         }
         for handoff in handoffs {

@@ -9,12 +9,16 @@ use tanda_model::{
 };
 
 use super::Broker;
-use crate::failure::{Check, Violation};
+use crate::failure::{Check, Violation, ensure};
+use crate::invariants::protocol;
 use crate::invariants::recovers::stuck;
-use crate::settings::Listing;
+use crate::settings::{Listing, Operation};
 use crate::trace::Trace;
 
-const CONN: ConnId = ConnId(1);
+const LIMITS: ConnLimits = ConnLimits {
+    outbound_bytes_max: u64::MAX,
+    subscriptions_max: u32::MAX,
+};
 const REPLY_MS_MAX: u64 = 120_000;
 
 pub(crate) struct Client<'a> {
@@ -25,6 +29,7 @@ pub(crate) struct Client<'a> {
     pub(crate) auto_acks: BTreeSet<u32>,
     /// The token of the newest request.
     pub(crate) token: u32,
+    conn: ConnId,
     reply: Option<Event>,
     trace: &'a mut Trace,
 }
@@ -36,16 +41,29 @@ impl<'a> Client<'a> {
             deliveries: Vec::new(),
             auto_acks: BTreeSet::new(),
             token: 0,
+            conn: ConnId(1),
             reply: None,
             trace,
         };
-        let limits = ConnLimits {
-            outbound_bytes_max: u64::MAX,
-            subscriptions_max: u32::MAX,
-        };
-        client.submit(Request::Conn(CONN, ConnRequest::Connect(limits)));
+        client.submit(Request::Conn(client.conn, ConnRequest::Connect(LIMITS)));
         client.ask(AdminRequest::SetRebalancing(Rebalancing::Disabled))?;
         Ok(client)
+    }
+
+    /// Call it after a restart, or after a step of the clock that has ended the nodes' sessions.
+    pub(crate) fn reconnect(&mut self) -> Check {
+        self.submit(Request::Conn(self.conn, ConnRequest::Disconnect));
+        self.pass(1_000)?;
+        self.conn.0 += 1;
+        self.submit(Request::Conn(self.conn, ConnRequest::Connect(LIMITS)));
+        Ok(())
+    }
+
+    pub(crate) fn apply(&mut self, queue: &str, operation: &Operation) -> Check {
+        let reply = self.ask(operation.request(queue))?;
+        ensure(Operation::is_confirmed_by(&reply), protocol::NAME, || {
+            format!("{operation:?} of {queue} is refused with {reply:?}")
+        })
     }
 
     pub(crate) fn note(&mut self, text: impl FnOnce() -> String) {
@@ -88,7 +106,10 @@ impl<'a> Client<'a> {
     }
 
     pub(crate) fn unsubscribe(&mut self, token: u32) {
-        let id = SubId { conn: CONN, token };
+        let id = SubId {
+            conn: self.conn,
+            token,
+        };
         self.submit(Request::Sub(id, SubRequest::Unsubscribe(Held::Keep)));
     }
 
@@ -99,11 +120,17 @@ impl<'a> Client<'a> {
         Ok(())
     }
 
-    fn request(&mut self, request: impl FnOnce(ReplyTo) -> Request) -> Result<Event, Violation> {
+    pub(crate) fn request(
+        &mut self,
+        request: impl FnOnce(ReplyTo) -> Request,
+    ) -> Result<Event, Violation> {
         self.token += 1;
         self.reply = None;
         let token = self.token;
-        self.submit(request(ReplyTo { conn: CONN, token }));
+        self.submit(request(ReplyTo {
+            conn: self.conn,
+            token,
+        }));
         let end = self.broker.now.after_ms(REPLY_MS_MAX);
         while self.reply.is_none() && self.advance(end)? {}
         let reply = self.reply.take();
@@ -134,11 +161,11 @@ impl<'a> Client<'a> {
             Event::Queue(token, QueueEvent::Delivery(batch)) => self.on_delivery(token, batch),
             Event::Queue(_, QueueEvent::SubscriptionEnded(end)) => self.note(|| format!("{end:?}")),
             Event::Queue(_, QueueEvent::Reasons(_) | QueueEvent::Placed(_))
-            | Event::Kv { .. }
             | Event::Watch(..)
             | Event::Blocked(_) => {}
             Event::Queue(token, _)
             | Event::Admin { token, .. }
+            | Event::Kv { token, .. }
             | Event::StorageFailed { token }
             | Event::Unavailable { token, .. } => {
                 if token == self.token {
@@ -151,7 +178,7 @@ impl<'a> Client<'a> {
     /// Like a session, acknowledges the auto-ack deliveries that the engine has leased.
     fn on_delivery(&mut self, token: u32, batch: DeliveryBatch) {
         let drained = ConnRequest::Drained(batch.budget_bytes());
-        self.submit(Request::Conn(CONN, drained));
+        self.submit(Request::Conn(self.conn, drained));
         let mut acks = SettleBatch::default();
         let leased = batch.items.iter().filter(|it| it.is_leased);
         acks.items.extend(leased.map(|it| SettleItem {
@@ -161,7 +188,7 @@ impl<'a> Client<'a> {
         }));
         if self.auto_acks.contains(&token) && !acks.items.is_empty() {
             let reply = ReplyTo {
-                conn: CONN,
+                conn: self.conn,
                 token: 0,
             };
             self.submit(Request::Queue(reply, QueueRequest::Settle(acks)));

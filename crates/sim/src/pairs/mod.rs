@@ -10,16 +10,13 @@ mod message;
 mod operator;
 mod workload;
 
-use std::panic::{AssertUnwindSafe, catch_unwind};
-
 use tanda_node::NodeConfig;
 
 use self::workload::Workload;
-use crate::failure::Violation;
+use crate::failure::{Violation, run_steps};
 use crate::faultless::{Broker, Client, Layout};
 use crate::random::Random;
 use crate::trace::Trace;
-use crate::world::text_of;
 use crate::{Canary, Failure, Options};
 
 pub use self::factor::PairCounts;
@@ -36,20 +33,9 @@ pub fn run(seed: u64, options: &Options) -> Result<PairCounts, Box<Failure>> {
     let mut seeds = Random::stream(seed, "pairs");
     for step in 0..FAMILIES {
         let random = Random::stream(seeds.draw(), "family");
-        let mut trace = Trace::new(options.keeps_log);
-        let run = AssertUnwindSafe(|| run_family(random, options.canary, &mut trace));
-        let outcome = catch_unwind(run).unwrap_or_else(|panic| {
-            Err(Violation {
-                invariant: "panic",
-                detail: text_of(panic.as_ref()),
-            })
-        });
-        counts.add(&outcome.map_err(|it| Failure {
-            seed,
-            step,
-            invariant: it.invariant,
-            detail: it.detail,
-            log: trace.into_lines(),
+        counts.add(&run_steps(seed, options, |failed_step, trace| {
+            *failed_step = step;
+            run_family(random, options.canary, trace)
         })?);
     }
     Ok(counts)

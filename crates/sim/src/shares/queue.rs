@@ -14,10 +14,9 @@ use super::scenario::{QueueSpec, Scenario, TenantSpec, ThrottleKey};
 use super::worker::Delivery;
 use crate::Canary;
 use crate::clients::settings::requests::{append, encode_fila, span};
-use crate::failure::{Check, Violation, ensure};
+use crate::failure::{Check, Violation};
 use crate::faultless::{Broker, Client, held_in};
 use crate::history::GROUP_HEADER;
-use crate::invariants::protocol;
 use crate::invariants::recovers::stuck;
 use crate::random::Random;
 use crate::settings::{Operation, PRIORITY_HEADER};
@@ -46,11 +45,7 @@ impl Queue {
         let mut trace = Trace::new(false);
         let mut client =
             Client::connect(Broker::start(seed, scenario.layout, canary)?, &mut trace)?;
-        let reply =
-            client.ask(Operation::Define(settings(scenario.queue, canary)).request(NAME))?;
-        ensure(Operation::is_confirmed_by(&reply), protocol::NAME, || {
-            format!("the queue is refused with {reply:?}")
-        })?;
+        client.apply(NAME, &Operation::Define(settings(scenario.queue, canary)))?;
         for (number, tenant) in scenario.tenants.iter().enumerate() {
             set_controls(&mut client, number, tenant, canary)?;
         }

@@ -1,5 +1,6 @@
 //! The simulator's tests. None depends on the events of a particular seed.
 
+mod ageing;
 mod canaries;
 mod cluster;
 mod differential;

@@ -1,0 +1,20 @@
+//! What a broker uses depends on what it holds, and not on its past.
+
+use tanda_sim::{Canary, Options, ageing};
+
+#[test]
+fn a_single_node_and_a_cluster_need_no_more_after_a_year() {
+    for seed in [0, 1] {
+        ageing::run(seed, &Options::default()).unwrap_or_else(|it| panic!("{it}"));
+    }
+}
+
+#[test]
+fn keys_that_outlast_their_window_are_found() {
+    let options = Options {
+        canary: Canary::KeptKeys,
+        ..Options::default()
+    };
+    let failure = ageing::run(0, &options).unwrap_err();
+    assert!(failure.detail.contains("allocated bytes"), "{failure}");
+}
