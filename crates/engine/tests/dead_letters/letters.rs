@@ -123,6 +123,28 @@ fn an_interrupted_redrive_leaves_each_message_in_one_queue() {
 }
 
 #[test]
+fn a_redrive_whose_call_fails_at_once_and_arrives_much_later_stores_no_copy() {
+    // The seed decides whether the failed call arrives late.
+    for seed in 0..8 {
+        let net = &mut Network::new(3, seed);
+        net.queue("parked", &[]);
+        net.queue("jobs", &[SHORT_WINDOW]);
+        fill(net, "parked", 3, |it| it);
+        net.advance(100);
+        let step = net.redrive_step("parked", "jobs").unwrap();
+        net.begin(net.home("parked"), step.into_request());
+        net.timeouts = 100;
+        net.step();
+        net.timeouts = 0;
+        while net.step() {}
+        net.advance(6_000);
+        net.deliver_late_calls();
+        net.advance(1_000);
+        assert_eq!(net.payloads("jobs"), numbers(3), "seed {seed}");
+    }
+}
+
+#[test]
 fn the_receipts_for_a_deleted_source_end_with_its_last_letter() {
     for seed in 0..10 {
         let net = &mut Network::new(3, seed);

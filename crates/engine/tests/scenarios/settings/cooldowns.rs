@@ -137,6 +137,26 @@ fn an_outage_costs_one_trial_for_each_cooldown() {
 }
 
 #[test]
+fn a_trial_that_was_never_sent_leaves_its_job_untried() {
+    let settings = "max-attempts=9 retry-backoff=none cooldown-after=1 cooldown-initial=100";
+    for jobs in ["a1 a2", "a1 a2 a3"] {
+        let mut b = with_jobs(settings, jobs);
+        b.take("jobs", NACK);
+        b.worker("w", "jobs", None);
+        b.advance(100);
+        for _ in 0..3 {
+            let batches = b.batches();
+            let unsent = Settlement::Unsent {
+                consumer: batches[0].consumer,
+                deliveries: batches[0].items[0].deliveries,
+                redrives: 0,
+            };
+            assert_eq!(b.settle("jobs", &[("a2", unsent)]), [OK], "{jobs}");
+        }
+    }
+}
+
+#[test]
 fn an_elapsed_cooldown_is_listed_only_while_its_key_has_a_message_to_try() {
     let settings = "max-attempts=9 retry-backoff=fixed retry-initial-ms=5000 cooldown-after=1 \
                     cooldown-initial=100";

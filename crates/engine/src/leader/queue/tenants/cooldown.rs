@@ -135,7 +135,6 @@ impl Cooldowns {
         !self.may_deliver(key) || self.needs_trial(key)
     }
 
-    /// `None` if the key needs no trial.
     /// A trial that has reached no consumer has not tried its message. Call before its lease ends.
     pub(crate) fn on_unsent(&mut self, key: &str, slot: Slot) {
         if let Some(it) = self.keys.get_mut(key).filter(|it| it.trial == Some(slot)) {
@@ -146,6 +145,7 @@ impl Cooldowns {
         }
     }
 
+    /// `None` if the key needs no trial.
     pub(super) fn search_of(&mut self, key: &str) -> Option<&mut TrialSearch> {
         let it = self
             .keys
