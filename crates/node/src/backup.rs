@@ -191,7 +191,7 @@ impl<D: Disk> Store<D> {
     /// # Errors
     /// The reservation has ended.
     pub fn cut_backup(&mut self) -> Result<(), BackupRefused> {
-        if !matches!(self.backup, Backup::Reserved) {
+        if !matches!(self.backup, Backup::Reserved) || self.snapshots.permanent_error().is_some() {
             return Err(BackupRefused::Interrupted);
         }
         self.backup = Backup::Cutting;
@@ -216,9 +216,9 @@ impl<D: Disk> Store<D> {
 
     /// Whether a backup is ready for its next phase.
     #[must_use]
-    pub const fn is_backup_waiting(&self) -> bool {
+    pub fn is_backup_waiting(&self) -> bool {
         self.backup.holds_slices()
-            || matches!(self.backup, Backup::Reserved) && !self.snapshots.is_taking()
+            || matches!(self.backup, Backup::Reserved) && self.snapshots.may_begin(self.now)
     }
 
     /// Ends a backup whose last phase has not begun.

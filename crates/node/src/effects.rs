@@ -41,6 +41,8 @@ pub(crate) struct EffectQueue {
     conns: HashMap<ConnId, ConnWaiting, ahash::RandomState>,
     /// Sum of `waiting[..].bytes`.
     bytes: usize,
+    /// Outputs after this position wait even if they are durable.
+    paused_at: Option<Lsn>,
 }
 
 struct WaitingOutput {
@@ -65,7 +67,12 @@ impl EffectQueue {
             waiting: VecDeque::new(),
             conns: HashMap::with_hasher(ahash::RandomState::with_seeds(a, b, c, d)),
             bytes: 0,
+            paused_at: None,
         }
+    }
+
+    pub(crate) fn set_paused(&mut self, is_paused: bool, durable: Lsn) {
+        self.paused_at = is_paused.then_some(self.paused_at.unwrap_or(durable));
     }
 
     /// Queues an output, or returns it if it can be released now.
@@ -74,7 +81,7 @@ impl EffectQueue {
         let Output { conn, after, event } = output;
         let ordered = is_ordered(&event);
         let blocked = ordered && self.has_ordered(conn);
-        if after <= durable && !blocked {
+        if after <= self.paused_at.unwrap_or(durable) && !blocked {
             return Some((conn, event));
         }
         let after = self.waiting.back().map_or(after, |w| w.after.max(after));
@@ -95,7 +102,7 @@ impl EffectQueue {
     /// The oldest output if the log is durable up to its position. Call again until `None`.
     #[must_use]
     pub(crate) fn pop(&mut self, durable: Lsn) -> Option<(ConnId, Event)> {
-        if self.waiting.front()?.after > durable {
+        if self.waiting.front()?.after > self.paused_at.unwrap_or(durable) {
             return None;
         }
         let released = self.waiting.pop_front()?;

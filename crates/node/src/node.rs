@@ -306,6 +306,13 @@ impl<D: Disk> Node<D> {
         self.release_settled();
     }
 
+    /// While paused, outputs wait as if the log had stopped committing.
+    pub fn pause_outputs(&mut self, now: Millis, is_paused: bool) {
+        self.store.advance(now);
+        self.effects.set_paused(is_paused, self.store.settled());
+        self.release_settled();
+    }
+
     fn release_settled(&mut self) {
         let settled = self.store.settled();
         self.tables.on_durable(settled);

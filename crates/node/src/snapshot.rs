@@ -156,6 +156,10 @@ impl<D: Disk> Snapshots<D> {
         self.taking.as_ref().map(|taking| taking.header.at)
     }
 
+    pub(crate) fn may_begin(&self, now: Millis) -> bool {
+        self.taking.is_none() && self.retry_at <= now
+    }
+
     pub(crate) const fn is_taking(&self) -> bool {
         self.taking.is_some()
     }
@@ -210,7 +214,7 @@ impl<D: Disk> Snapshots<D> {
     /// Whether a snapshot should begin, given the end of the log, the messages stored so far and
     /// the time since the last record.
     pub(crate) fn is_due(&self, now: Millis, end: Lsn, stored: u64, idle_ms: u64) -> bool {
-        if self.taking.is_some() || now < self.retry_at || self.pages_lost {
+        if !self.may_begin(now) || self.pages_lost {
             return false;
         }
         let grown = self.grown(end);

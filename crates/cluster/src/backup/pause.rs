@@ -1,24 +1,24 @@
 //! Holds a leader's events while a backup fixes the log position of every group (ADR 41).
 
-use tanda_model::{
-    AdminReply, AdminRequest, ConnId, Event, GroupReply, GroupRequest, Millis, Request,
-};
+use tanda_model::{AdminRequest, ConnId, Event, GroupReply, GroupRequest, Millis, Request};
+use tanda_node::Node;
+use tanda_wal::Disk;
 
-/// A pause ends by itself at either limit, and its backup then fails.
+/// A pause ends by itself after this time, and its backup then fails.
 const PAUSE_MS_MAX: u64 = 2_000;
-const BYTES_MAX: usize = 64 << 20;
 
+/// The backup's ID, and the end of its time.
 #[derive(Debug, Default)]
-pub(crate) struct EventPause {
-    /// The backup's ID, and the end of its time.
-    current: Option<(u128, Millis)>,
-    events: Vec<(ConnId, Event)>,
-    bytes: usize,
-}
+pub(crate) struct EventPause(Option<(u128, Millis)>);
 
 impl EventPause {
     /// Returns the reply if the request begins or ends a pause.
-    pub(crate) fn on_request(&mut self, now: Millis, request: &Request) -> Option<(ConnId, Event)> {
+    pub(crate) fn on_request<D: Disk>(
+        &mut self,
+        now: Millis,
+        request: &Request,
+        node: &mut Node<D>,
+    ) -> Option<(ConnId, Event)> {
         let Request::Admin {
             reply: to,
             request: AdminRequest::Group(request),
@@ -27,39 +27,33 @@ impl EventPause {
             return None;
         };
         let is_paused = if let GroupRequest::PauseEvents(id) = **request {
-            let ends_at = now.after_ms(PAUSE_MS_MAX);
-            self.current.get_or_insert((id, ends_at)).0 == id
+            self.0
+                .get_or_insert_with(|| (id, now.after_ms(PAUSE_MS_MAX)))
+                .0
+                == id
         } else if let GroupRequest::ResumeEvents(id) = **request {
-            self.current.take_if(|it| it.0 == id).is_some()
+            self.0.take_if(|it| it.0 == id).is_some()
         } else {
             return None;
         };
+        node.pause_outputs(now, self.0.is_some());
         let token = to.token;
         let reply = Box::new(GroupReply::EventsPaused(is_paused).into());
         Some((to.conn, Event::Admin { token, reply }))
     }
 
-    /// Takes the events that must wait out of `events`, or puts them back at its front.
-    pub(crate) fn hold(
+    pub(crate) fn expire<D: Disk>(
         &mut self,
         now: Millis,
         is_handing_over: bool,
-        events: &mut Vec<(ConnId, Event)>,
+        node: &mut Node<D>,
     ) {
-        (self.current).take_if(|it| is_handing_over || it.1 <= now || self.bytes > BYTES_MAX);
-        if self.current.is_some() {
-            for held in events.extract_if(.., |it| !is_internal(&it.1)) {
-                self.bytes += tanda_node::event_bytes(&held.1);
-                self.events.push(held);
-            }
-        } else if !self.events.is_empty() {
-            events.splice(..0, core::mem::take(self).events);
+        if self
+            .0
+            .take_if(|it| is_handing_over || it.1 <= now)
+            .is_some()
+        {
+            node.pause_outputs(now, false);
         }
     }
-}
-
-/// No client sees these replies, and policy leases and the backup itself need them.
-fn is_internal(event: &Event) -> bool {
-    matches!(event, Event::Admin { reply, .. } if matches!(&**reply, AdminReply::Group(it)
-        if matches!(**it, GroupReply::Return(_) | GroupReply::Held(_))))
 }

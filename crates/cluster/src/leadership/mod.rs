@@ -150,6 +150,7 @@ impl<D: Disk> Leadership<D> {
 
     /// Runs one pass of the node. Returns whether it has more work.
     pub(crate) fn run_node(&mut self, now: Millis) -> bool {
+        (self.pause).expire(now, self.handover.is_some(), &mut self.node);
         // Acknowledgements and attachments that have waited go before the timers that they stop.
         self.resume(now);
         let is_suspended = self.node.is_suspended(now);
@@ -185,7 +186,7 @@ impl<D: Disk> Leadership<D> {
         } = request
         {
             self.changes.on_change(now, reply, change);
-        } else if let Some((conn, reply)) = self.pause.on_request(now, &request) {
+        } else if let Some((conn, reply)) = self.pause.on_request(now, &request, &mut self.node) {
             // The pause counts only if no other node has led meanwhile.
             self.reads.hold(conn, reply);
         } else {
@@ -228,7 +229,6 @@ impl<D: Disk> Leadership<D> {
         events: &mut Vec<(ConnId, Event)>,
         peers: &Peers,
     ) {
-        self.pause.hold(now, self.handover.is_some(), events);
         let since = self.since;
         let has_spread = |(index, at): (u64, Millis)| {
             let has_applied =

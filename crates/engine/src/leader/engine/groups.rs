@@ -339,7 +339,7 @@ impl Engine {
         known: Option<RouteVersion>,
     ) {
         let stamp = batch.stamp;
-        // A backup reads one group after another, and would miss a message that passes between.
+        // A backup's snapshots could miss a message that passes between their groups.
         let routed = match cx.now < self.moves.held_until {
             true => Some(Default::default()),
             false => batch_router!(self).route(cx, batch, known),

@@ -90,8 +90,8 @@ async fn capture_all(
 ) -> Result<Sources, String> {
     let mut groups: Vec<_> = view.groups.iter().map(|it| it.id).collect();
     if groups.is_empty() || !view.supports(Feature::BackupPhases) {
-        let mut sources = begin(shard, &[GroupId::META], BackupPhase::Whole).await?;
-        sources.extend(begin(shard, &groups, BackupPhase::Whole).await?);
+        let mut sources = begin(shard, &[GroupId::META], BackupPhase::Whole, false).await?;
+        sources.extend(begin(shard, &groups, BackupPhase::Whole, false).await?);
         return Ok(sources);
     }
     groups.push(GroupId::META);
@@ -105,7 +105,7 @@ async fn capture_all(
 async fn cut(shard: &Shard, client: &LocalClient, groups: &[GroupId]) -> Result<Sources, String> {
     let mut attempts = 0;
     loop {
-        let mut sources = begin(shard, groups, BackupPhase::Reserve).await?;
+        let mut sources = begin(shard, groups, BackupPhase::Reserve, attempts > 0).await?;
         let id = random::u128();
         let mut result = expect_paused(client, GroupRequest::PauseEvents(id)).await;
         if result.is_ok() {
@@ -123,7 +123,7 @@ async fn cut(shard: &Shard, client: &LocalClient, groups: &[GroupId]) -> Result<
 }
 
 async fn expect_paused(client: &LocalClient, request: GroupRequest) -> Result<(), String> {
-    let problem = "the groups could not be saved as of one moment, because a replica lags or a \
+    let problem = "the groups could not be saved as of one moment, because this node lags or a \
                    leader changed; see `tanda cluster status`, or back up another node";
     let is_paused = matches!(
         client.ask(request).await,
@@ -132,10 +132,15 @@ async fn expect_paused(client: &LocalClient, request: GroupRequest) -> Result<()
     is_paused.then_some(()).ok_or_else(|| problem.to_owned())
 }
 
-async fn begin(shard: &Shard, groups: &[GroupId], phase: BackupPhase) -> Result<Sources, String> {
+async fn begin(
+    shard: &Shard,
+    groups: &[GroupId],
+    phase: BackupPhase,
+    prefers_leaders: bool,
+) -> Result<Sources, String> {
     let all = groups
         .iter()
-        .map(|it| GroupBackup::begin(shard, *it, phase));
+        .map(|it| GroupBackup::begin(shard, *it, phase, prefers_leaders));
     let sources = try_join_all(all).await?;
     Ok(groups.iter().copied().zip(sources).collect())
 }

@@ -29,11 +29,13 @@ impl GroupBackup {
         Self::Local(BackupOwner::default(), None)
     }
 
-    /// Runs the first phase. Tries this node's replica, and then the others.
+    /// Runs the first phase. Tries this node's replica before the others, unless it
+    /// `prefers_leader`, which cannot lag.
     pub(super) async fn begin(
         shard: &Shard,
         group: GroupId,
         phase: BackupPhase,
+        prefers_leader: bool,
     ) -> Result<Self, String> {
         let deadline = Instant::now() + PATIENCE;
         loop {
@@ -45,6 +47,18 @@ impl GroupBackup {
             let mut nodes: Vec<_> = others.into_iter().flatten().map(Some).collect();
             if shard.has_member(group) {
                 nodes.insert(0, None);
+            }
+            if let Some(view) = shard
+                .transfers()
+                .filter(|_| prefers_leader)
+                .map(|it| it.view())
+            {
+                let leader = view
+                    .groups
+                    .iter()
+                    .find(|it| it.id == group)
+                    .and_then(|it| it.leader);
+                nodes.sort_by_key(|it| it.or(view.own_id) != leader);
             }
             for node in nodes {
                 let mut backup = match shard.transfers().zip(node) {
