@@ -30,24 +30,22 @@ def test_topology_and_subscriptions_are_restored(connect, broker, fire_proxy, na
     fire.wait_for_states("reconnecting", "connected")
 
 
-def test_client_outlasts_its_own_stale_locks(connect, fire_proxy, name):
+def test_server_named_queue_is_restored_once(connect, broker, fire_proxy, name):
+    kept, deleted = f"{name}-kept", f"{name}-deleted"
     fire = connect.fire(fire_proxy.port)
-    # The broker deletes this exchange and both queues when it notices the old connection's end.
-    fire.call("declare_exchange", name=name, type="fanout", durable=False, auto_delete=True).ok()
-    owned = fire.declare(f"{name}-owned", durable=False, exclusive=True)
-    consumed = fire.declare(f"{name}-consumed", durable=False, auto_delete=True)
-    for queue in (owned, consumed):
-        fire.call("bind", exchange=name, queue=queue, key="").ok()
-    subscriptions = [fire.subscribe(owned), fire.subscribe(consumed, exclusive=True)]
-    fire_proxy.passes_close.clear()
+    queue = fire.declare("", durable=False, exclusive=True)
+    for exchange in (kept, deleted):
+        broker.api(f"exchanges/%2F/{exchange}", "PUT", {"type": "fanout"})
+        fire.call("bind", exchange=exchange, queue=queue, key="").ok()
+    before = {it["name"] for it in broker.api("queues")}
+    # The client cannot restore this exchange, and the 404 of its binding may cause a second pass.
+    broker.api(f"exchanges/%2F/{deleted}", "DELETE")
     fire_proxy.cut()
-    until(lambda: fire_proxy.accepted > 1, "the client has a new connection")
-    subscriptions[0].assert_quiet()
-    fire_proxy.passes_close.set()
     fire.wait_for_states("reconnecting", "connected")
-    fire.publish("", b"after", name, mandatory=True).ok()
-    for subscription in subscriptions:
-        has(subscription.next(), body=b"after")
+    created = {it["name"] for it in broker.api("queues")} - before
+    assert len(created) == 1, created
+    fire.publish("", b"after", kept, mandatory=True).ok()
+    has(fire.get(queue), body=b"after")
 
 
 def test_removed_topology_is_not_restored(connect, broker, fire_proxy, name):

@@ -114,6 +114,8 @@ func (p *pool) supervise(home *conn) {
 		case <-home.done:
 			if err := p.Redial(p.closing, p.awaitLoss(), move, isFatal); err != nil {
 				p.stop(err)
+			} else {
+				p.Report(tanda.Connected, nil)
 			}
 		}
 	}

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"tanda.invalid/tanda/internal/firewire"
-	"tanda.invalid/tanda/internal/link"
 )
 
 const (
@@ -28,7 +27,9 @@ type recovery struct {
 	retried  map[string]bool // The queues of the current pass. Nil in the first pass, which covers all.
 	locked   map[string]bool
 	missed   map[string]bool // The queues that have had their one retry after a 404.
+	renamed  map[string]bool // The server-named queues that a later pass must not create again.
 	failures map[string]error
+	waiting  []*Subscription // The subscriptions to the locked queues.
 }
 
 func newRecovery(t *topology, s *session, lost *conn) *recovery {
@@ -38,64 +39,82 @@ func newRecovery(t *topology, s *session, lost *conn) *recovery {
 	}
 	return &recovery{
 		topology: t, session: s, started: time.Now(), lockWait: noticed + releaseMargin,
-		missed: map[string]bool{}, failures: map[string]error{},
+		missed: map[string]bool{}, renamed: map[string]bool{}, failures: map[string]error{},
 	}
 }
 
-// run fails if the connection is lost or its node cannot serve.
-func (r *recovery) run(ctx context.Context, subs []*Subscription) (err error) {
-	for err == nil {
-		r.retried, r.locked = r.locked, map[string]bool{}
-		if err = r.declareAll(ctx); err != nil {
-			return err
-		}
-		if subs, err = r.subscribe(ctx, subs); err != nil || len(r.locked) == 0 {
-			return err
-		}
-		if r.retried == nil {
-			r.session.log.Warn("waiting for a locked or missing queue", "queue", slices.Sorted(maps.Keys(r.locked))[0])
-		}
-		err = link.Sleep(ctx, lockRetryDelay)
+// pass restores what is not locked. It fails if the connection is lost or its node cannot serve.
+func (r *recovery) pass(ctx context.Context, subs []*Subscription) (err error) {
+	r.retried, r.locked = r.locked, map[string]bool{}
+	if err = r.declareAll(ctx); err == nil {
+		r.waiting, err = r.subscribe(ctx, subs)
 	}
 	return err
 }
 
-// declareAll forgets each declaration that the broker refuses for good.
+// retry runs further passes until no queue is locked.
+func (r *recovery) retry(ctx context.Context, lost <-chan struct{}) (err error) {
+	if len(r.locked) > 0 {
+		r.session.log.Warn("waiting for a locked or missing queue", "queue", slices.Sorted(maps.Keys(r.locked))[0])
+	}
+	for err == nil && len(r.locked) > 0 {
+		select {
+		case <-lost:
+			return r.session.err
+		case <-time.After(lockRetryDelay):
+			err = r.pass(ctx, r.waiting)
+		}
+	}
+	return err
+}
+
 func (r *recovery) declareAll(ctx context.Context) error {
+	t, first := r.topology, r.retried == nil
+	if first {
+		if err := r.declare(ctx, firewire.DeclareExchange, t.exchanges, false); err != nil {
+			return err
+		}
+	}
+	err := r.declare(ctx, firewire.DeclareQueue, t.queues, false)
+	if stillLocked := !first && maps.Equal(r.retried, r.locked); err != nil || stillLocked {
+		return err
+	}
+	// The end of an old exclusive queue may just have deleted an auto-delete exchange.
+	if err := r.declare(ctx, firewire.DeclareExchange, t.exchanges, first); err != nil {
+		return err
+	}
+	return r.declare(ctx, firewire.Bind, t.bindings, false)
+}
+
+// declare forgets each declaration that the broker refuses for good.
+func (r *recovery) declare(ctx context.Context, op firewire.Op, requests map[string]request, onlyAutoDelete bool) error {
 	t := r.topology
-	for _, step := range []struct {
-		op             firewire.Op
-		requests       map[string]request
-		onlyAutoDelete bool
-	}{
-		{firewire.DeclareExchange, t.exchanges, false},
-		{firewire.DeclareQueue, t.queues, false},
-		// The end of an old exclusive queue may just have deleted an auto-delete exchange.
-		{firewire.DeclareExchange, t.exchanges, true},
-		{firewire.Bind, t.bindings, false},
-	} {
-		var requests map[string]request
-		t.update(func() { requests = maps.Clone(step.requests) })
-		for id, header := range requests {
-			queue := header.Queue
-			if step.op == firewire.DeclareQueue {
-				queue = id
-			}
-			due := queue == "" || !r.locked[queue] && (r.retried == nil || r.retried[queue])
-			if !due || step.onlyAutoDelete && !header.AutoDelete {
-				continue
-			}
-			c := &call{op: step.op, header: t.translate(step.op, header)}
-			switch final, err := r.classify(queue, r.session.call(ctx, c)); {
-			case err != nil:
-				return err
-			case final != nil:
-				r.session.log.Warn("cannot restore a declaration", "error", final)
-				t.update(func() { delete(step.requests, id) })
-				r.failures[queue] = final
-			case step.op == firewire.DeclareQueue && header.Name == "" && c.err == nil:
-				t.update(func() { t.renamed[id] = c.reply.Name })
-			}
+	var ids []string
+	t.update(func() { ids = slices.Collect(maps.Keys(requests)) })
+	for _, id := range ids {
+		var header request
+		var wanted bool // A caller may remove a declaration during a later pass.
+		t.update(func() { header, wanted = requests[id] })
+		queue := header.Queue
+		if op == firewire.DeclareQueue {
+			queue = id
+			wanted = wanted && !r.renamed[id]
+		}
+		due := queue == "" || !r.locked[queue] && (r.retried == nil || r.retried[queue])
+		if !wanted || !due || onlyAutoDelete && !header.AutoDelete {
+			continue
+		}
+		c := &call{op: op, header: t.translate(op, header)}
+		switch final, err := r.classify(queue, r.session.call(ctx, c)); {
+		case err != nil:
+			return err
+		case final != nil:
+			r.session.log.Warn("cannot restore a declaration", "error", final)
+			t.update(func() { delete(requests, id) })
+			r.failures[queue] = final
+		case op == firewire.DeclareQueue && header.Name == "" && c.err == nil:
+			t.update(func() { t.renamed[id] = c.reply.Name })
+			r.renamed[id] = true
 		}
 	}
 	return nil

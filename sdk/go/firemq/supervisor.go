@@ -26,7 +26,7 @@ type supervisor struct {
 
 	mu      sync.Mutex
 	changed link.Cond
-	conn    *conn // Nil while reconnecting.
+	conn    *conn // Nil from a loss until the first pass of the recovery has ended.
 	lost    error // Why conn is nil.
 	lastSub uint64
 	subs    map[uint64]*Subscription
@@ -119,12 +119,13 @@ func (s *supervisor) run(c *conn) {
 	for {
 		<-c.done
 		s.setConn(nil, c.err)
-		next, err := s.reconnect(c)
+		next, r, err := s.reconnect(c)
 		if err != nil {
 			s.cancel(err)
 			break
 		}
 		c = next
+		s.finishRecovery(c, r)
 	}
 	s.setConn(nil, nil) // Wakes the calls that wait for a connection.
 	cause := context.Cause(s.ctx)
@@ -135,7 +136,8 @@ func (s *supervisor) run(c *conn) {
 	s.Report(tanda.Closed, cause)
 }
 
-func (s *supervisor) reconnect(old *conn) (c *conn, err error) {
+// reconnect gives callers a new connection after the first pass of its recovery.
+func (s *supervisor) reconnect(old *conn) (c *conn, r *recovery, err error) {
 	unconfirmed := old.confirms.waiting
 	resending, stopResending := context.WithCancel(s.ctx)
 	defer stopResending()
@@ -149,7 +151,8 @@ func (s *supervisor) reconnect(old *conn) (c *conn, err error) {
 		if c, err = s.dial(s.ctx); err != nil {
 			return err
 		}
-		if err = newRecovery(s.topology, c.session, old).run(s.ctx, s.subscriptions()); err == nil {
+		r = newRecovery(s.topology, c.session, old)
+		if err = r.pass(s.ctx, s.subscriptions()); err == nil {
 			err = s.resend(resending, c.session, unconfirmed)
 		}
 		if err == nil {
@@ -161,7 +164,19 @@ func (s *supervisor) reconnect(old *conn) (c *conn, err error) {
 		}
 		return err
 	}, func(err error) bool { return errors.Is(err, AccessRefused) })
-	return c, err
+	return c, r, err
+}
+
+// finishRecovery restores the locked queues while callers use c.
+func (s *supervisor) finishRecovery(c *conn, r *recovery) {
+	switch err := r.retry(s.ctx, c.done); {
+	case s.ctx.Err() != nil: // An abort would interrupt the closing handshake.
+	case err != nil:
+		s.Log.Warn("cannot restore a locked or missing queue", "error", err)
+		c.abort()
+	default:
+		s.Report(tanda.Connected, nil)
+	}
 }
 
 // detach drops the buffered deliveries of a failed connection, which the broker has requeued.

@@ -317,6 +317,34 @@ def test_a_multiple_ack_settles_once_and_returns_credit():
     ]
 
 
+def test_close_sends_submitted_messages_while_a_queue_is_locked():
+    refused = threading.Event()
+
+    def lost(connection):
+        _, header, _ = next(connection.fire())
+        connection.send(fire_frame(FireOp.OK, {"rid": header["rid"], "name": "owned"}))
+
+    def locked(connection):
+        for op, header, _ in connection.fire():
+            if op == FireOp.DECLARE_QUEUE:
+                connection.send(fire_frame(FireOp.ERROR, {"rid": header["rid"], "code": 405}))
+                refused.set()
+            elif op == FireOp.PUBLISH:
+                connection.send(fire_frame(FireOp.CONFIRM, {"upto": header["seq"]}))
+
+    message = firemq.Message("jobs", b"x")
+    with (
+        peer(lost, locked) as address,
+        firemq.Client(f"fire://{address}", max_in_flight=1) as client,
+    ):
+        client.declare_queue("owned", exclusive=True)
+        assert refused.wait(TIMEOUT)
+        client.publish(message)
+        assert client.state == tanda.State.RECONNECTING
+        confirms = [client.submit(message) for _ in range(20)]
+    assert [it.exception(TIMEOUT) for it in confirms] == [None] * 20
+
+
 def test_a_websocket_login_keeps_the_password_out_of_logs(caplog):
     def handler(websocket):
         assert b"s3cret" in websocket.recv()

@@ -58,14 +58,13 @@ for (const [lost, seconds] of [
       attach: () => Promise.reject(new FireError(405, "in use")),
       end: (error) => errors.push(error.message),
     };
-    const recovery = new Recovery(new Topology(), {}, lost, { write() {} }).run(
-      [subscriber],
-      signal,
-    );
+    const recovery = new Recovery(new Topology(), {}, lost, { write() {} });
+    await recovery.start([subscriber]);
+    const retrying = recovery.retry(signal);
     await advance(1000 * seconds - 500);
     assert.deepEqual(errors, []);
     await advance(500);
-    await recovery;
+    assert.equal(await retrying, true);
     assert.match(errors[0], new RegExp(`^405: in use; it was still locked ${seconds} s`));
   });
 }
@@ -75,6 +74,7 @@ test("a missing queue is retried once", async (t) => {
   const attach = t.mock.fn(() => Promise.reject(new FireError(404, "")));
   const end = t.mock.fn();
   const recovery = new Recovery(new Topology(), {}, { heartbeatMs: 0 }, { write() {} });
-  await Promise.all([recovery.run([{ queue: "jobs", attach, end }], signal), advance(500)]);
+  await recovery.start([{ queue: "jobs", attach, end }]);
+  await Promise.all([recovery.retry(signal), advance(500)]);
   assert.deepEqual([attach.mock.callCount(), end.mock.callCount()], [2, 1]);
 });

@@ -15,7 +15,8 @@ const failuresPerReminder = 8
 // Reconnector applies a client's reconnection settings.
 type Reconnector struct {
 	tanda.Reconnect
-	Log *slog.Logger
+	Log      *slog.Logger
+	reported tanda.State
 }
 
 // NewReconnector fills in the defaults.
@@ -23,12 +24,13 @@ func NewReconnector(r tanda.Reconnect, log *slog.Logger) Reconnector {
 	r.MinDelay = Default(r.MinDelay, 100*time.Millisecond)
 	r.MaxDelay = Default(r.MaxDelay, 5*time.Second)
 	r.Wait = Default(r.Wait, 10*time.Second)
-	return Reconnector{r, Limited(cmp.Or(log, slog.Default()))}
+	return Reconnector{Reconnect: r, Log: Limited(cmp.Or(log, slog.Default()))}
 }
 
 // Redial calls dial after a connection has failed with cause, until dial succeeds, an error is
-// fatal, or ctx ends. An error means that the client must close.
-func (r Reconnector) Redial(ctx context.Context, cause error, dial func() error, fatal func(error) bool) error {
+// fatal, or ctx ends. An error means that the client must close. After a success, the caller
+// reports [tanda.Connected] once it has restored its state.
+func (r *Reconnector) Redial(ctx context.Context, cause error, dial func() error, fatal func(error) bool) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
@@ -42,7 +44,6 @@ func (r Reconnector) Redial(ctx context.Context, cause error, dial func() error,
 		}
 		err := dial()
 		if err == nil {
-			r.Report(tanda.Connected, nil)
 			return nil
 		}
 		if fatal(err) {
@@ -54,8 +55,8 @@ func (r Reconnector) Redial(ctx context.Context, cause error, dial func() error,
 	}
 }
 
-// Report announces a change of state.
-func (r Reconnector) Report(state tanda.State, cause error) {
+// Report announces a change of state. Only the goroutine that calls Redial may call it.
+func (r *Reconnector) Report(state tanda.State, cause error) {
 	switch {
 	case state == tanda.Reconnecting:
 		r.Log.Warn("reconnecting", "error", cause)
@@ -64,7 +65,8 @@ func (r Reconnector) Report(state tanda.State, cause error) {
 	case cause != tanda.ErrClosed: // Close is no failure.
 		r.Log.Error("the client has stopped", "error", cause)
 	}
-	if r.OnChange != nil {
+	if r.OnChange != nil && state != r.reported {
+		r.reported = state
 		r.OnChange(state, cause)
 	}
 }

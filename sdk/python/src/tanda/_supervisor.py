@@ -40,6 +40,8 @@ class Supervisor(Generic[S]):
         """Whether the client has connected in a parent of this process."""
         self.replace: Callable[[], Supervisor[S]] | None = None
         """Gives the client a new supervisor in a forked child, and returns that supervisor."""
+        self.finish_recovery: Callable[[], Awaitable[bool]] | None = None
+        """Runs while calls use a new session, and returns whether the client is restored."""
         self.log = Log()
         self._dial = dial
         self._on_closed = on_closed
@@ -109,8 +111,10 @@ class Supervisor(Generic[S]):
                 self.log.warning("reconnecting: %s", session.link.error)
                 self._announce(State.RECONNECTING)
                 self.session = session = await self._redial()
-                self.log.warning("reconnected to %s", session.link.address)
-                self._announce(State.CONNECTED)
+                self._wake_calls()
+                if self.finish_recovery is None or await self.finish_recovery():
+                    self.log.warning("reconnected to %s", session.link.address)
+                    self._announce(State.CONNECTED)
         except TandaError as error:
             self.log.error("the client has stopped: %s", error)
             self._give_up(error)
@@ -143,9 +147,12 @@ class Supervisor(Generic[S]):
         self._on_closed(self.error)
         self._announce(State.CLOSED)
 
-    def _announce(self, state: State) -> None:
+    def _wake_calls(self) -> None:
         self._changed.set()
         self._changed.clear()
+
+    def _announce(self, state: State) -> None:
+        self._wake_calls()
         previous, self.state = self.state, state
         if state != previous and self._settings.on_state:
             try:

@@ -36,6 +36,8 @@ export abstract class Connection implements Target {
   readonly ip: string | undefined;
   /** Whether the broker has announced that it may stop reading. */
   paused = false;
+  /** Set if recovery continues while calls use the connection. It resolves with true on success. */
+  recovered: Promise<boolean> | undefined;
   /** Why the connection ended, if it has. */
   error: TandaError | undefined;
   /** The limit on inbound frames, which the handshake raises. */

@@ -37,6 +37,7 @@ export class Link<C extends Connection> {
   readonly #waiters = new Set<Deferred<C>>();
   #connection: C | undefined;
   #lastError: TandaError | undefined;
+  #isReconnecting = false;
 
   constructor(open: () => Promise<C>, options: ClientOptions) {
     this.#open = open;
@@ -84,7 +85,7 @@ export class Link<C extends Connection> {
     if (this.signal.aborted || connection === this.#connection) return;
     this.#connection = connection;
     this.latest = connection;
-    this.report({ state: "connected", address: connection.address });
+    void this.#reportConnected(connection);
     for (const waiter of this.#waiters) waiter.resolve(connection);
     void connection.closed.then((error) => {
       if (connection === this.#connection) return this.#reconnect(error);
@@ -130,6 +131,13 @@ export class Link<C extends Connection> {
     this.report({ state: "closed", error });
   }
 
+  async #reportConnected({ address, recovered }: C): Promise<void> {
+    if (recovered && !(await recovered)) return;
+    if (this.#isReconnecting) this.log.write("reconnected", address);
+    this.#isReconnecting = false;
+    this.report({ state: "connected", address });
+  }
+
   async #reconnect(error: TandaError): Promise<void> {
     this.#connection = undefined;
     this.#lastError = error;
@@ -137,15 +145,14 @@ export class Link<C extends Connection> {
     if (error instanceof ClosedError) return this.close();
     if (!reconnect) return this.close(error);
     this.log.write("reconnecting", error);
-    this.report({ state: "reconnecting", error });
+    if (!this.#isReconnecting) this.report({ state: "reconnecting", error });
+    this.#isReconnecting = true;
     const { initialDelayMs = 100, maxDelayMs = 5000 } = reconnect;
     for (let attempt = 0; !this.signal.aborted; attempt++) {
       try {
         const delayMs = backoff(attempt, initialDelayMs, maxDelayMs);
         await sleep(delayMs * (1 - Math.random() / 2), this.signal);
-        const connection = await this.#open();
-        this.log.write("reconnected", connection.address);
-        return this.use(connection);
+        return this.use(await this.#open());
       } catch (cause) {
         if (cause instanceof BrokerError && !cause.retryable) return this.close(cause);
         this.#lastError =

@@ -56,6 +56,7 @@ export class FireClient {
   readonly #topology = new Topology();
   readonly #publisher: Publisher;
   readonly #subscribers = new Set<Subscriber>();
+  readonly #closing = new AbortController();
   #closed: Promise<void> | undefined;
 
   /** @internal */
@@ -245,7 +246,7 @@ export class FireClient {
 
   /**
    * Ends subscriptions, waits for confirms, and disconnects. The broker requeues unsettled
-   * deliveries. It does not wait while the client is reconnecting.
+   * deliveries. It does not wait for a new connection.
    */
   close({ timeoutMs = 5000 }: CloseOptions = {}): Promise<void> {
     this.#closed ??= this.#close(timeoutMs);
@@ -253,6 +254,7 @@ export class FireClient {
   }
 
   async #close(timeoutMs: number): Promise<void> {
+    this.#closing.abort();
     for (const { inbox } of this.#subscribers) void inbox.cancel();
     const closing = this.#publisher.drain().then(() => this.#link.current?.close());
     await this.#link.whileConnected(timeoutMs, closing);
@@ -261,9 +263,11 @@ export class FireClient {
 
   async #restore(connection: FireConnection): Promise<FireConnection> {
     const { latest, log, signal } = this.#link;
+    if (!latest) return connection;
     try {
-      const recovery = latest && new Recovery(this.#topology, connection, latest, log);
-      if (recovery) await abortable(recovery.run(this.#subscribers, signal), signal);
+      const recovery = new Recovery(this.#topology, connection, latest, log);
+      await abortable(recovery.start(this.#subscribers), signal);
+      if (!recovery.isComplete) connection.recovered = recovery.retry(this.#closing.signal);
       return connection;
     } catch (error) {
       connection.destroy();

@@ -1,4 +1,5 @@
 import { sleep } from "../core/async.js";
+import { ConnectionError, messageOf } from "../core/errors.js";
 import type { Log } from "../core/log.js";
 import type { FireConnection } from "./connection.js";
 import { FireError } from "./errors.js";
@@ -24,6 +25,9 @@ export class Recovery {
   readonly #failures = new Map<string, FireError>();
   /** The queues that have had their one retry after a 404. */
   readonly #missed = new Set<string>();
+  /** The server-named queues that a later pass must not create again. */
+  readonly #renamed = new Set<string>();
+  #waiting = new Set<Subscriber>();
   /** The queues of the current pass. The first pass covers all. */
   #retried: Set<string> | undefined;
   #locked = new Set<string>();
@@ -37,21 +41,46 @@ export class Recovery {
     this.#lockWaitMs = Math.max(2 * lost.heartbeatMs, floorMs) + RELEASE_MARGIN_MS;
   }
 
-  /** Rejects if the connection is lost or its node cannot serve. */
-  async run(subscribers: Iterable<Subscriber>, signal: AbortSignal): Promise<void> {
-    const waiting = new Set(subscribers);
-    for (;;) {
-      await this.#topology.declareAll(this.#declare);
-      await Promise.all(
-        Array.from(waiting, async (each) => (await this.#subscribe(each)) && waiting.delete(each)),
-      );
-      const [locked] = this.#locked;
-      if (locked === undefined) return;
-      if (!this.#retried) this.#log.write("waiting for a locked or missing queue", locked);
-      this.#retried = this.#locked;
-      this.#locked = new Set();
-      await sleep(RETRY_DELAY_MS, signal);
+  get isComplete(): boolean {
+    return this.#locked.size === 0;
+  }
+
+  /** Restores what is not locked. Rejects if the connection is lost or its node cannot serve. */
+  async start(subscribers: Iterable<Subscriber>): Promise<void> {
+    this.#waiting = new Set(subscribers);
+    await this.#topology.declareExchanges(this.#declare);
+    await this.#pass();
+  }
+
+  /** Restores the locked queues, and returns whether it has. A failure ends the connection. */
+  async retry(closing: AbortSignal): Promise<boolean> {
+    this.#log.write("waiting for a locked or missing queue", [...this.#locked][0]);
+    try {
+      while (!this.isComplete) {
+        await sleep(RETRY_DELAY_MS, closing);
+        // The subscribers may already belong to the next connection.
+        if (this.#connection.error) return false;
+        this.#retried = this.#locked;
+        this.#locked = new Set();
+        await this.#pass();
+      }
+    } catch (cause) {
+      const message = `the client cannot restore a queue: ${messageOf(cause)}`;
+      if (!closing.aborted) this.#connection.destroy(new ConnectionError(message, { cause }));
     }
+    return !closing.aborted && !this.#connection.error;
+  }
+
+  async #pass(): Promise<void> {
+    await this.#topology.declareQueues(this.#declare, this.#renamed);
+    if (this.#locked.size === this.#retried?.size) return;
+    // The end of an old exclusive queue may just have deleted an auto-delete exchange.
+    await this.#topology.declareExchanges(this.#declare, { onlyAutoDelete: !this.#retried });
+    await this.#topology.declareBindings(this.#declare);
+    const waiting = this.#waiting;
+    await Promise.all(
+      Array.from(waiting, async (each) => (await this.#subscribe(each)) && waiting.delete(each)),
+    );
   }
 
   readonly #declare: Restore = async (queue, op, header) => {

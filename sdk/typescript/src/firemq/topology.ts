@@ -81,18 +81,25 @@ export class Topology {
     if (!isBound) this.removeExchange(exchange);
   }
 
-  async declareAll(restore: Restore): Promise<void> {
-    const exchanges = [...this.#exchanges.values()];
-    const declareExchange = (each: Declaration) => restore(undefined, Op.declareExchange, each);
-    await Promise.all(exchanges.map(declareExchange));
+  async declareExchanges(restore: Restore, { onlyAutoDelete = false } = {}): Promise<void> {
+    const due = [...this.#exchanges.values()].filter((each) => each.auto_delete || !onlyAutoDelete);
+    await Promise.all(due.map((each) => restore(undefined, Op.declareExchange, each)));
+  }
+
+  /** Skips the queues in `renamed`, and adds the server-named ones that it creates. */
+  async declareQueues(restore: Restore, renamed: Set<string>): Promise<void> {
     await Promise.all(
       Array.from(this.#queues, async ([name, queue]) => {
+        if (renamed.has(name)) return;
         const reply = await restore(name, Op.declareQueue, { ...queue, current: undefined });
-        if (reply && !queue.name) queue.current = reply.header.string("name");
+        if (!reply || queue.name) return;
+        queue.current = reply.header.string("name");
+        renamed.add(name);
       }),
     );
-    // The end of an old exclusive queue may just have deleted an auto-delete exchange.
-    await Promise.all(exchanges.filter((each) => each.auto_delete).map(declareExchange));
+  }
+
+  async declareBindings(restore: Restore): Promise<void> {
     await Promise.all(
       Array.from(this.#bindings.values(), (each) =>
         restore(each.queue, Op.bind, this.bindingHeader(each)),

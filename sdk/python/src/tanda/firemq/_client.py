@@ -92,6 +92,9 @@ class AsyncClient:
         )
         self._supervisor = Supervisor(self._dial, self._settings, self._on_closed)
         self._supervisor.replace = self._replace_parts
+        self._supervisor.finish_recovery = self._finish_recovery
+        self._recovery: Recovery | None = None
+        self._closing = False
         self._topology = Topology()
         self._publisher = Publisher(self._supervisor, self._topology, self._settings)
         self._subscriptions: list[AsyncSubscription] = []
@@ -115,6 +118,7 @@ class AsyncClient:
         timeout = to_seconds("timeout", timeout)
         if self._supervisor.inherited:
             return
+        self._closing = True
         error = ClosedError("the client is closed")
         for subscription in list(self._subscriptions):
             subscription._end()
@@ -324,7 +328,8 @@ class AsyncClient:
         link = session.link
         try:
             if lost := self._supervisor.session:
-                await Recovery(self._topology, session, lost).run(list(self._subscriptions))
+                self._recovery = Recovery(self._topology, session, lost, self._subscriptions)
+                await self._recovery.run_pass()
             if link.error:
                 raise link.error._copy()
         except BaseException:
@@ -332,6 +337,12 @@ class AsyncClient:
             raise
         self._publisher.resume(session)
         return session
+
+    async def _finish_recovery(self) -> bool:
+        if self._recovery:
+            await self._recovery.retry()
+            self._recovery = None
+        return self._supervisor.live is not None and not self._closing
 
     def _on_unsubscribed(self, subscription: AsyncSubscription) -> None:
         self._subscriptions = [it for it in self._subscriptions if it is not subscription]
