@@ -1,22 +1,20 @@
 //! An ordered map keyed by sequential ids, with fast lookups.
 //!
-//! Consecutive ids share a page, so the table has one entry per [`PAGE_SLOTS`] ids and stays in the
+//! Consecutive ids share a page, so the table has one entry per [`PAGE_IDS`] ids and stays in the
 //! CPU cache. This matters because a command looks up its key about six times. A page is freed with
 //! its last entry.
 
 use core::ops::{Bound, RangeBounds};
 use std::collections::BTreeSet;
 
-use tanda_base::collections::IncrementalTable;
+use tanda_base::collections::{IncrementalTable, ShrinkIfSparse};
 
 const PAGE_IDS: u64 = 64;
-const PAGE_SLOTS: usize = 64;
-const _: () = assert!(PAGE_IDS == PAGE_SLOTS as u64, "one slot per id");
 
 #[derive(Debug)]
 pub(crate) struct IdMap<T> {
     /// Pages by number.
-    pages: IncrementalTable<(u64, Box<Page<T>>)>,
+    pages: IncrementalTable<(u64, Page<T>)>,
     /// Page numbers, for ordered iteration.
     numbers: BTreeSet<u64>,
     len: usize,
@@ -24,22 +22,27 @@ pub(crate) struct IdMap<T> {
 
 #[derive(Debug)]
 struct Page<T> {
-    slots: [Option<Box<T>>; PAGE_SLOTS],
-    used: u32,
+    /// One bit for each id that has an entry.
+    used: u64,
+    /// Without gaps, so that a page with few entries is small.
+    entries: Vec<Box<T>>,
 }
 
 impl<T> Page<T> {
-    fn new() -> Self {
-        Self {
-            slots: [const { None }; PAGE_SLOTS],
-            used: 0,
+    /// The index of the entry with this bit, or else the index that the entry would have.
+    #[inline]
+    const fn search(&self, bit: u64) -> Result<usize, usize> {
+        let index = (self.used & (bit - 1)).count_ones() as usize;
+        match self.used & bit {
+            0 => Err(index),
+            _ => Ok(index),
         }
     }
 }
 
-/// The page number and slot of an id.
-const fn locate(id: u64) -> (u64, usize) {
-    (id / PAGE_IDS, (id % PAGE_IDS) as usize)
+/// The page number of an id, and its bit in the page.
+const fn locate(id: u64) -> (u64, u64) {
+    (id / PAGE_IDS, 1 << (id % PAGE_IDS))
 }
 
 /// Clients do not control page numbers, so a multiplicative hash suffices.
@@ -64,51 +67,63 @@ impl<T> IdMap<T> {
     #[inline]
     fn page(&self, number: u64) -> Option<&Page<T>> {
         let found = self.pages.find(hash(number), |it| it.0 == number);
-        found.map(|(_, page)| &**page)
+        found.map(|(_, page)| page)
     }
 
     #[inline]
     fn page_mut(&mut self, number: u64) -> Option<&mut Page<T>> {
         let found = self.pages.find_mut(hash(number), |it| it.0 == number);
-        found.map(|(_, page)| &mut **page)
+        found.map(|(_, page)| page)
     }
 
     #[inline]
     pub(crate) fn get(&self, id: u64) -> Option<&T> {
-        let (page, slot) = locate(id);
-        self.page(page)?.slots.get(slot)?.as_deref()
+        let (number, bit) = locate(id);
+        let page = self.page(number)?;
+        Some(page.entries.get(page.search(bit).ok()?)?)
     }
 
     #[inline]
     pub(crate) fn get_mut(&mut self, id: u64) -> Option<&mut T> {
-        let (page, slot) = locate(id);
-        self.page_mut(page)?.slots.get_mut(slot)?.as_deref_mut()
+        let (number, bit) = locate(id);
+        let page = self.page_mut(number)?;
+        let index = page.search(bit).ok()?;
+        Some(page.entries.get_mut(index)?)
     }
 
     /// Inserts or replaces an entry.
     pub(crate) fn insert(&mut self, id: u64, entry: T) {
-        let (number, slot) = locate(id);
+        if let Some(known) = self.get_mut(id) {
+            *known = entry;
+            return;
+        }
+        let (number, bit) = locate(id);
         if self.numbers.insert(number) {
-            let page = (number, Box::new(Page::new()));
+            let page = Page {
+                used: 0,
+                entries: Vec::new(),
+            };
             self.pages
-                .insert_unique(hash(number), page, |it| hash(it.0));
+                .insert_unique(hash(number), (number, page), |it| hash(it.0));
         }
         if let Some(page) = self.page_mut(number)
-            && let Some(slot) = page.slots.get_mut(slot)
-            && slot.replace(Box::new(entry)).is_none()
+            && let Err(index) = page.search(bit)
         {
-            page.used += 1;
+            page.entries.insert(index, Box::new(entry));
+            page.used |= bit;
             self.len += 1;
         }
     }
 
     pub(crate) fn remove(&mut self, id: u64) -> Option<T> {
-        let (number, slot) = locate(id);
+        let (number, bit) = locate(id);
         let page = self.page_mut(number)?;
-        let entry = page.slots.get_mut(slot)?.take()?;
-        page.used -= 1;
+        let entry = page.entries.remove(page.search(bit).ok()?);
+        page.entries.shrink_if_sparse();
+        page.used &= !bit;
         if page.used == 0 {
-            self.pages.remove(hash(number), |it| it.0 == number);
+            self.pages
+                .remove(hash(number), |it| it.0 == number, |it| hash(it.0));
             self.numbers.remove(&number);
         }
         self.len -= 1;
@@ -129,22 +144,19 @@ impl<T> IdMap<T> {
         let pages = (page_of(ids.start_bound()), page_of(ids.end_bound()));
         let numbers = self.numbers.range(pages);
         let pages = numbers.filter_map(|number| Some((number, self.page(*number)?)));
-        let entries = pages.flat_map(|(page, entries)| {
-            let slots = (0..).zip(&entries.slots);
-            slots.filter_map(move |(slot, entry): (u64, _)| {
-                Some((page * PAGE_IDS + slot, entry.as_deref()?))
-            })
+        let entries = pages.flat_map(|(number, page)| {
+            let offsets = (0..PAGE_IDS).filter(|it| page.used >> it & 1 == 1);
+            let ids = offsets.map(move |it| number * PAGE_IDS + it);
+            ids.zip(page.entries.iter().map(Box::as_ref))
         });
         entries.filter(move |(id, _)| ids.contains(id))
     }
 
     pub(crate) fn change_all(&mut self, mut change: impl FnMut(&mut T)) {
         for number in self.numbers.clone() {
-            let slots = self
-                .page_mut(number)
-                .into_iter()
-                .flat_map(|it| &mut it.slots);
-            slots.filter_map(Option::as_deref_mut).for_each(&mut change);
+            if let Some(page) = self.page_mut(number) {
+                page.entries.iter_mut().for_each(|it| change(it));
+            }
         }
     }
 }

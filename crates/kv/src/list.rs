@@ -4,6 +4,8 @@
 
 use std::collections::VecDeque;
 
+use tanda_base::collections::ShrinkIfSparse;
+
 use crate::datum::Datum;
 
 /// Maximum items per part.
@@ -36,13 +38,6 @@ fn bytes_of(datum: &Datum) -> usize {
     datum.memory_bytes() + ITEM
 }
 
-/// Shrinks a mostly empty buffer, because memory is accounted per item.
-fn shrink_if_sparse<T>(buffer: &mut VecDeque<T>) {
-    if !is_compact(buffer) {
-        buffer.shrink_to(2 * buffer.len());
-    }
-}
-
 fn is_compact<T>(buffer: &VecDeque<T>) -> bool {
     buffer.capacity() <= 4 * buffer.len().max(1)
 }
@@ -68,7 +63,7 @@ impl ListPart {
     fn split_off(&mut self, at: usize) -> Self {
         let behind = Self::of(self.items.split_off(at));
         self.bytes -= behind.bytes;
-        shrink_if_sparse(&mut self.items);
+        self.items.shrink_if_sparse();
         behind
     }
 }
@@ -191,9 +186,9 @@ impl List {
         self.len -= 1;
         if part.items.is_empty() {
             self.parts.remove(number);
-            shrink_if_sparse(&mut self.parts);
+            self.parts.shrink_if_sparse();
         } else {
-            shrink_if_sparse(&mut part.items);
+            part.items.shrink_if_sparse();
         }
         Some(datum)
     }
@@ -251,7 +246,7 @@ impl List {
             (left.len, left.bytes) = (left.len + part.items.len(), left.bytes + part.bytes);
             left.parts.push_back(part);
         }
-        shrink_if_sparse(&mut self.parts);
+        self.parts.shrink_if_sparse();
         (self.len, self.bytes) = (self.len - left.len, self.bytes - left.bytes);
         left
     }

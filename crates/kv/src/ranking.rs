@@ -6,7 +6,7 @@
 use core::cmp::Ordering;
 
 use ahash::RandomState;
-use tanda_base::collections::{Chunks, IncrementalTable};
+use tanda_base::collections::{IncrementalTable, Slab};
 
 /// No node.
 const NIL: u32 = u32::MAX;
@@ -27,8 +27,9 @@ struct Node {
 
 #[derive(Debug)]
 pub(crate) struct Ranking {
-    nodes: Chunks<Node>,
-    free: Vec<u32>,
+    nodes: Slab<Node>,
+    /// The next node that the cleanup of a deleted ranking frees.
+    next_freed: u32,
     root: u32,
     by_member: IncrementalTable<u32>,
     hasher: RandomState,
@@ -43,8 +44,8 @@ fn order(left: (f64, &[u8]), right: (f64, &[u8])) -> Ordering {
 impl Ranking {
     pub(crate) fn new(hasher: &RandomState) -> Self {
         Self {
-            nodes: Chunks::new(),
-            free: Vec::new(),
+            nodes: Slab::new(),
+            next_freed: 0,
             root: NIL,
             by_member: IncrementalTable::new(),
             hasher: hasher.clone(),
@@ -56,25 +57,17 @@ impl Ranking {
         self.by_member.len()
     }
 
-    pub(crate) const fn memory_bytes(&self) -> usize {
+    pub(crate) fn memory_bytes(&self) -> usize {
         // About nine bytes per table entry, as the table is half empty.
         self.nodes.capacity() * (size_of::<Node>() + 9) + self.text_bytes
     }
 
-    #[expect(
-        clippy::indexing_slicing,
-        reason = "node indices are created and tested in this file"
-    )]
     fn at(&self, node: u32) -> &Node {
-        &self.nodes[node as usize]
+        self.nodes.at(node)
     }
 
-    #[expect(
-        clippy::indexing_slicing,
-        reason = "node indices are created and tested in this file"
-    )]
     fn at_mut(&mut self, node: u32) -> &mut Node {
-        &mut self.nodes[node as usize]
+        self.nodes.at_mut(node)
     }
 
     fn size(&self, node: u32) -> u32 {
@@ -106,22 +99,10 @@ impl Ranking {
             member: member.into(),
         };
         self.text_bytes += member.len();
-        let number = match self.free.pop() {
-            Some(number) => {
-                *self.at_mut(number) = node;
-                number
-            }
-            None => {
-                self.nodes.push(node);
-                u32::try_from(self.nodes.len() - 1).unwrap_or(NIL)
-            }
-        };
+        let number = self.nodes.insert(node);
         self.root = self.insert(self.root, number);
         let (nodes, hasher) = (&self.nodes, &self.hasher);
-        let hash_of = |node: &u32| {
-            let node = nodes.get(*node as usize);
-            hasher.hash_one(node.map_or(&[][..], |node| &node.member))
-        };
+        let hash_of = |node: &u32| hasher.hash_one(&*nodes.at(*node).member);
         let hash = hasher.hash_one(member);
         self.by_member.insert_unique(hash, number, hash_of);
     }
@@ -130,24 +111,21 @@ impl Ranking {
     pub(crate) fn remove(&mut self, member: &[u8]) -> bool {
         let hash = self.hasher.hash_one(member);
         let nodes = &self.nodes;
-        let is_it = |node: &u32| {
-            let node = nodes.get(*node as usize);
-            node.is_some_and(|node| &*node.member == member)
-        };
-        let Some(number) = self.by_member.remove(hash, is_it) else {
+        let is_it = |node: &u32| &*nodes.at(*node).member == member;
+        let hash_of = |node: &u32| self.hasher.hash_one(&*nodes.at(*node).member);
+        let Some(number) = self.by_member.remove(hash, is_it, hash_of) else {
             return false;
         };
         self.root = self.unlink(self.root, number);
-        let node = self.at_mut(number);
-        let member = core::mem::take(&mut node.member);
         self.text_bytes -= member.len();
-        self.free.push(number);
+        self.nodes.remove(number);
         true
     }
 
     /// Removes one node, for incremental cleanup. Returns false if none remains.
     pub(crate) fn shrink(&mut self) -> bool {
-        self.nodes.pop();
+        self.nodes.remove(self.next_freed);
+        self.next_freed += 1;
         !self.nodes.is_empty()
     }
 
@@ -317,11 +295,10 @@ impl Ranking {
     /// The member of node `number`: `None` past the last node, `Some(None)` for a free one. A
     /// member keeps its number until it is removed or rescored.
     pub(crate) fn node(&self, number: usize) -> Option<Option<(&[u8], f64)>> {
-        let node = self.nodes.get(number)?;
-        // No member maps to a free node.
-        let number = u32::try_from(number).ok()?;
-        let is_used = self.find(&node.member) == Some(number);
-        Some(is_used.then_some((&*node.member, node.score)))
+        let number = u32::try_from(number)
+            .ok()
+            .filter(|it| *it < self.nodes.end())?;
+        Some(self.nodes.get(number).map(|it| (&*it.member, it.score)))
     }
 
     pub(crate) fn assert_invariants(&self) {
@@ -330,8 +307,7 @@ impl Ranking {
             self.len(),
             "nodes in the tree"
         );
-        let used = self.nodes.len() - self.free.len();
-        assert_eq!(used, self.len(), "nodes in use");
+        assert_eq!(self.nodes.len(), self.len(), "nodes in use");
         let mut before: Option<(f64, &[u8])> = None;
         let (mut stack, mut node) = (Vec::new(), self.root);
         while node != NIL || !stack.is_empty() {

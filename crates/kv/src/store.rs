@@ -18,9 +18,6 @@ use crate::typed::Namespace;
 /// Deleted collections larger than this are freed incrementally.
 const INLINE_DROP_MAX: usize = 1_000;
 
-/// Empty index parts kept for reuse.
-const PARTS_KEPT: usize = 4;
-
 #[derive(Debug)]
 pub(crate) struct Store {
     pub(crate) keys: IdMap<Key>,
@@ -232,8 +229,8 @@ impl Store {
         }
         self.timers.remove(&(key.expires_at, id));
         let hash = self.hasher.hash_one(&*key.name);
-        self.index.remove(hash, |(_, other)| *other == id);
-        self.index.shrink_if_empty(PARTS_KEPT);
+        self.index
+            .remove(hash, |(_, other)| *other == id, |(hash, _)| *hash);
     }
 
     /// Applies one change. A change to a missing key or one of another type is ignored: a snapshot

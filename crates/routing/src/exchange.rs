@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ahash::RandomState;
-use hashbrown::HashMap;
+use tanda_base::collections::{IncrementalMap, ShrinkIfSparse};
 use tanda_model::ids::ExchangeId;
 use tanda_model::topology::binding::{Binding, Target};
 use tanda_model::{ExchangeKind, TopologyError};
@@ -41,7 +41,7 @@ pub struct Exchange {
 /// share one entry.
 #[derive(Debug)]
 enum RoutingIndex {
-    Key(HashMap<Box<str>, Vec<Target>, RandomState>),
+    Key(IncrementalMap<Box<str>, Vec<Target>>),
     /// For fanout and `x-local-random` exchanges.
     Everything(Vec<Target>),
     Pattern(Box<TopicTree<Target>>),
@@ -73,7 +73,7 @@ impl Exchange {
             .unwrap_or_default();
         let routing_index = match routes_as {
             ExchangeKind::Direct | ExchangeKind::Delayed => {
-                RoutingIndex::Key(HashMap::with_hasher(hasher.clone()))
+                RoutingIndex::Key(IncrementalMap::new(hasher.clone()))
             }
             ExchangeKind::Fanout | ExchangeKind::LocalRandom => {
                 RoutingIndex::Everything(Vec::new())
@@ -166,7 +166,7 @@ impl Exchange {
         let target = binding.target;
         match &mut self.routing_index {
             RoutingIndex::Key(keys) if is_first => {
-                keys.entry_ref(&*binding.key).or_default().push(target);
+                keys.upsert(Box::from(&*binding.key), Vec::new(), |it| it.push(target));
             }
             RoutingIndex::Everything(targets) if is_first => targets.push(target),
             RoutingIndex::Pattern(tree) if is_first => tree.insert(binding.key.as_bytes(), target),
@@ -313,5 +313,6 @@ impl Exchange {
 fn forget(targets: &mut Vec<Target>, target: Target) {
     if let Some(at) = targets.iter().rposition(|it| *it == target) {
         targets.swap_remove(at);
+        targets.shrink_if_sparse();
     }
 }

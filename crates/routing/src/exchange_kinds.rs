@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use ahash::RandomState;
+use tanda_base::collections::ShrinkIfSparse;
 use tanda_model::ExchangeKind;
 
 /// After a clone, a change copies only one of this many buckets.
@@ -48,7 +49,9 @@ impl ExchangeKinds {
 
     pub(crate) fn remove(&mut self, vhost: &str, name: &str) {
         if let (bucket, Ok(index)) = self.locate(vhost, name) {
-            Arc::make_mut(&mut self.buckets[bucket]).remove(index);
+            let entries = Arc::make_mut(&mut self.buckets[bucket]);
+            entries.remove(index);
+            entries.shrink_if_sparse();
         }
     }
 

@@ -5,7 +5,7 @@
 //! one with the shortest list, and is checked only when a message meets that condition.
 
 use ahash::RandomState;
-use hashbrown::HashMap;
+use tanda_base::collections::IncrementalMap;
 use tanda_model::topology::args;
 use tanda_model::topology::binding::Target;
 use tanda_wire::amqp::{Table, Value};
@@ -18,7 +18,7 @@ use crate::multiset::Multiset;
 #[derive(Debug)]
 pub(crate) struct HeaderIndex {
     /// Keyed by [`write_key`]. A value condition keeps the header's presence condition alive.
-    conditions: HashMap<Box<[u8]>, Condition, RandomState>,
+    conditions: IncrementalMap<Box<[u8]>, Condition>,
     next_id: u64,
     /// Targets of bindings that match every message.
     unconditional: Multiset<Target>,
@@ -50,7 +50,7 @@ pub(crate) struct HeaderScratch {
 impl HeaderIndex {
     pub(crate) fn new(hasher: &RandomState) -> Self {
         Self {
-            conditions: HashMap::with_hasher(hasher.clone()),
+            conditions: IncrementalMap::new(hasher.clone()),
             next_id: 0,
             unconditional: Multiset::default(),
             len: 0,
@@ -61,12 +61,12 @@ impl HeaderIndex {
         self.len += 1;
         for key in used_keys(rule) {
             self.next_id += 1;
-            let condition = self.conditions.entry(key).or_insert(Condition {
+            let condition = Condition {
                 id: self.next_id,
                 uses: 0,
                 candidates: Multiset::default(),
-            });
-            condition.uses += 1;
+            };
+            self.conditions.upsert(key, condition, |it| it.uses += 1);
         }
         let (mut keys, candidate) = self.candidate(rule, target);
         if rule.mode == Mode::All {

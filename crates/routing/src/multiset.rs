@@ -1,5 +1,7 @@
 //! A sorted multiset, so that bindings with the same effect are visited once.
 
+use tanda_base::collections::ShrinkIfSparse;
+
 /// Distinct values in order, each with the number of times it was inserted.
 #[derive(Debug)]
 pub(crate) struct Multiset<T>(Vec<(T, usize)>);
@@ -33,6 +35,7 @@ impl<T: Ord> Multiset<T> {
             Some((_, count)) if *count > 1 => *count -= 1,
             _ => drop(self.0.remove(at)),
         }
+        self.0.shrink_if_sparse();
         true
     }
 

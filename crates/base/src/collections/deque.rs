@@ -2,6 +2,8 @@
 
 use std::collections::VecDeque;
 
+use super::ShrinkIfSparse;
+
 const CHUNK: usize = 1024;
 
 /// A FIFO queue in chunks, which can be swept one chunk at a time.
@@ -39,13 +41,11 @@ impl<T> ChunkedDeque<T> {
     /// Approximate memory usage.
     #[must_use]
     pub fn memory_bytes(&self) -> usize {
-        let only = self.chunks.back().map_or(0, VecDeque::capacity);
-        let elements = if self.chunks.len() > 1 {
-            self.chunks.len() * CHUNK
-        } else {
-            only
-        };
-        elements * size_of::<T>()
+        let ends = self.chunks.front().into_iter().chain(self.chunks.back());
+        let unused = ends
+            .take(self.chunks.len())
+            .map(|it| it.capacity() - it.len());
+        (self.len + unused.sum::<usize>()) * size_of::<T>()
     }
 
     /// Appends an element.
@@ -120,10 +120,19 @@ impl<T> ChunkedDeque<T> {
             self.chunks.remove(self.swept);
             return;
         }
-        if chunk.len() < before / 2 {
+        if chunk.len() < chunk.capacity() / 2 {
             chunk.shrink_to_fit();
         }
         self.swept += 1;
+    }
+}
+
+impl<T> ShrinkIfSparse for ChunkedDeque<T> {
+    fn shrink_if_sparse(&mut self) {
+        self.chunks.shrink_if_sparse();
+        if self.len < CHUNK / 4 {
+            self.chunks.iter_mut().for_each(VecDeque::shrink_if_sparse);
+        }
     }
 }
 

@@ -1,23 +1,20 @@
 //! An incrementally resized hash map.
 
-use core::borrow::Borrow;
 use core::hash::Hash;
 
 use ahash::RandomState;
+use hashbrown::Equivalent;
 
-use super::table::IncrementalTable;
+use super::{IncrementalTable, SMALL_RESERVE, ShrinkIfSparse};
 
-/// Parts that an empty map keeps.
-const PARTS_KEPT: usize = 4;
-
-/// A hash map that grows one part at a time and frees most of its memory when empty.
+/// A hash map that grows and shrinks one part at a time.
 #[derive(Debug)]
-pub struct IncrementalMap<K, V> {
-    table: IncrementalTable<(K, V)>,
+pub struct IncrementalMap<K, V, const RESERVE: usize = SMALL_RESERVE> {
+    table: IncrementalTable<(K, V), RESERVE>,
     hasher: RandomState,
 }
 
-impl<K: Hash + Eq, V> IncrementalMap<K, V> {
+impl<K: Hash + Eq, V, const RESERVE: usize> IncrementalMap<K, V, RESERVE> {
     /// Creates an empty container without allocating.
     #[must_use]
     pub const fn new(hasher: RandomState) -> Self {
@@ -48,17 +45,31 @@ impl<K: Hash + Eq, V> IncrementalMap<K, V> {
     /// The value of `key`.
     #[must_use]
     #[inline]
-    pub fn get<Q: Hash + Eq + ?Sized>(&self, key: &Q) -> Option<&V>
-    where
-        K: Borrow<Q>,
-    {
+    pub fn get<Q: Hash + Equivalent<K> + ?Sized>(&self, key: &Q) -> Option<&V> {
         if self.is_empty() {
             // The common case; avoids hashing.
             return None;
         }
         let hash = self.hasher.hash_one(key);
-        let found = self.table.find(hash, |it| it.0.borrow() == key);
+        let found = self.table.find(hash, |it| key.equivalent(&it.0));
         found.map(|it| &it.1)
+    }
+
+    /// The value of `key`, mutably.
+    #[inline]
+    pub fn get_mut<Q: Hash + Equivalent<K> + ?Sized>(&mut self, key: &Q) -> Option<&mut V> {
+        let hash = self.hasher.hash_one(key);
+        let found = self.table.find_mut(hash, |it| key.equivalent(&it.0));
+        found.map(|it| &mut it.1)
+    }
+
+    /// Changes the value of `key`, which is `initial` if the key is new.
+    pub fn upsert(&mut self, key: K, mut initial: V, change: impl FnOnce(&mut V)) {
+        if let Some(value) = self.get_mut(&key) {
+            return change(value);
+        }
+        change(&mut initial);
+        self.insert(key, initial);
     }
 
     /// Whether `key` has a value.
@@ -82,30 +93,46 @@ impl<K: Hash + Eq, V> IncrementalMap<K, V> {
 
     /// Removes `key` and returns its value.
     #[inline]
-    pub fn remove<Q: Hash + Eq + ?Sized>(&mut self, key: &Q) -> Option<V>
-    where
-        K: Borrow<Q>,
-    {
+    pub fn remove<Q: Hash + Equivalent<K> + ?Sized>(&mut self, key: &Q) -> Option<V> {
         if self.is_empty() {
             return None;
         }
         let hash = self.hasher.hash_one(key);
-        let gone = self.table.remove(hash, |it| it.0.borrow() == key)?;
-        self.table.shrink_if_empty(PARTS_KEPT);
-        Some(gone.1)
-    }
-
-    /// Frees the unused capacity. Takes time in proportion to the capacity.
-    pub fn shrink(&mut self) {
         let of = |it: &(K, V)| self.hasher.hash_one(&it.0);
-        for element in core::mem::take(&mut self.table).into_elements() {
-            self.table.insert_unique(of(&element), element, of);
-        }
+        let gone = self.table.remove(hash, |it| key.equivalent(&it.0), of)?;
+        Some(gone.1)
     }
 
     /// In arbitrary order.
     pub fn iter(&self) -> impl Iterator<Item = (&K, &V)> {
         self.table.iter().map(|it| (&it.0, &it.1))
+    }
+
+    /// In arbitrary order.
+    pub fn keys(&self) -> impl Iterator<Item = &K> {
+        self.table.iter().map(|it| &it.0)
+    }
+
+    /// In arbitrary order.
+    pub fn values(&self) -> impl Iterator<Item = &V> {
+        self.table.iter().map(|it| &it.1)
+    }
+
+    /// Whether [`ShrinkIfSparse`] would free memory. Removals prevent that in a large map.
+    #[must_use]
+    pub const fn is_sparse(&self) -> bool {
+        self.table.capacity() > 4 * self.len() + SMALL_RESERVE
+    }
+}
+
+impl<K: Hash + Eq, V, const RESERVE: usize> ShrinkIfSparse for IncrementalMap<K, V, RESERVE> {
+    fn shrink_if_sparse(&mut self) {
+        if self.is_sparse() {
+            let of = |it: &(K, V)| self.hasher.hash_one(&it.0);
+            for element in core::mem::take(&mut self.table).into_elements() {
+                self.table.insert_unique(of(&element), element, of);
+            }
+        }
     }
 }
 
@@ -115,18 +142,18 @@ mod tests {
 
     #[test]
     fn shrinking_keeps_the_elements_and_frees_the_rest() {
-        let mut map = IncrementalMap::new(RandomState::with_seeds(1, 2, 3, 4));
+        let mut map = IncrementalMap::<_, _, 4096>::new(RandomState::with_seeds(1, 2, 3, 4));
         (0..10_000_u32).for_each(|key| _ = map.insert(key, key));
         (2..10_000).for_each(|key| _ = map.remove(&key));
-        map.shrink();
+        map.shrink_if_sparse();
         assert_eq!((map.get(&0), map.get(&1)), (Some(&0), Some(&1)));
         assert!(map.len() == 2 && map.memory_bytes() < 100);
     }
 
     #[test]
     fn it_is_a_map() {
-        let mut map = IncrementalMap::new(RandomState::with_seeds(1, 2, 3, 4));
-        assert_eq!((map.remove(&1), map.memory_bytes()), (None, 0));
+        let mut map = IncrementalMap::<u32, u32, 0>::new(RandomState::with_seeds(1, 2, 3, 4));
+        assert_eq!((map.remove(&1_u32), map.memory_bytes()), (None, 0));
         assert_eq!(map.get(&1), None);
         for key in 0..10_000_u32 {
             assert_eq!(map.insert(key, key), None);

@@ -2,16 +2,18 @@
 
 use hashbrown::HashTable;
 
+use super::{SMALL_RESERVE, ShrinkIfSparse};
+
 /// Elements per part: the capacity of a table with 1024 buckets.
 const PART: usize = 896;
 /// Maximum number of hash bits used to select a part.
 const DEPTH_MAX: u32 = 24;
 
-/// A hash table that grows by splitting one part at a time.
+/// A hash table that grows by splitting one part at a time, and shrinks by merging two.
 #[derive(Debug)]
-pub struct IncrementalTable<T> {
+pub struct IncrementalTable<T, const RESERVE: usize = SMALL_RESERVE> {
     parts: Vec<TablePart<T>>,
-    /// Maps `depth` hash bits to a part; empty while there is at most one.
+    /// Maps `depth` hash bits to a part; empty until the first split.
     directory: Vec<u32>,
     depth: u32,
     len: usize,
@@ -21,8 +23,23 @@ pub struct IncrementalTable<T> {
 #[derive(Debug)]
 struct TablePart<T> {
     table: HashTable<T>,
-    /// Number of hash bits shared by all elements.
+    /// Unlike the table's own capacity, this does not fall when a removal leaves a tombstone.
+    capacity: usize,
+    /// The number and the value of the hash bits that all elements share.
     depth: u32,
+    prefix: usize,
+}
+
+impl<T> TablePart<T> {
+    fn new(capacity: usize, depth: u32, prefix: usize) -> Self {
+        let table = HashTable::with_capacity(capacity);
+        Self {
+            capacity: table.capacity(),
+            table,
+            depth,
+            prefix,
+        }
+    }
 }
 
 /// The bits that select a part. The inner tables use the lowest bits and the top seven.
@@ -31,7 +48,7 @@ const fn bits(hash: u64) -> usize {
     (hash >> 32) as usize & ((1 << DEPTH_MAX) - 1)
 }
 
-impl<T> IncrementalTable<T> {
+impl<T, const RESERVE: usize> IncrementalTable<T, RESERVE> {
     /// Creates an empty container without allocating.
     #[must_use]
     pub const fn new() -> Self {
@@ -84,10 +101,7 @@ impl<T> IncrementalTable<T> {
     /// Adds an element that must not already be present.
     pub fn insert_unique(&mut self, hash: u64, value: T, hasher: impl Fn(&T) -> u64) {
         if self.parts.is_empty() {
-            self.parts.push(TablePart {
-                table: HashTable::new(),
-                depth: 0,
-            });
+            self.parts = vec![TablePart::new(0, 0, 0)];
         }
         let mut number = self.part_of(hash);
         // Rarely loops, since a split halves the part.
@@ -95,69 +109,115 @@ impl<T> IncrementalTable<T> {
             && part.table.len() >= PART
             && part.depth < DEPTH_MAX
         {
-            self.split(number, hash, &hasher);
+            self.split(number, &hasher);
             number = self.part_of(hash);
         }
         let Some(part) = self.parts.get_mut(number) else {
             return;
         };
-        let before = part.table.capacity();
         part.table.insert_unique(hash, value, hasher);
-        self.capacity += part.table.capacity() - before;
+        if part.table.capacity() > part.capacity {
+            self.capacity += part.table.capacity() - part.capacity;
+            part.capacity = part.table.capacity();
+        }
         self.len += 1;
     }
 
-    fn split(&mut self, number: usize, hash: u64, hasher: impl Fn(&T) -> u64) {
-        let fresh_number = u32::try_from(self.parts.len()).unwrap_or(u32::MAX);
-        let Some(part) = self.parts.get_mut(number) else {
-            return;
-        };
-        let depth = part.depth;
-        part.depth += 1;
-        let mut fresh = TablePart {
-            table: HashTable::with_capacity(PART),
-            depth: depth + 1,
-        };
-        let old = core::mem::replace(&mut part.table, HashTable::with_capacity(PART));
-        self.capacity = self.capacity - old.capacity() + 2 * part.table.capacity();
-        for value in old {
-            let of = hasher(&value);
-            let side = if bits(of) >> depth & 1 == 0 {
-                &mut part.table
-            } else {
-                &mut fresh.table
+    fn split(&mut self, number: usize, hasher: impl Fn(&T) -> u64) {
+        let old = self.take_part(number);
+        let half = |bit: usize| TablePart::new(PART, old.depth + 1, old.prefix | bit << old.depth);
+        let [mut lower, mut upper] = [0, 1].map(half);
+        for value in old.table {
+            let hash = hasher(&value);
+            let side = match bits(hash) >> old.depth & 1 {
+                0 => &mut lower,
+                _ => &mut upper,
             };
-            side.insert_unique(of, value, &hasher);
+            side.table.insert_unique(hash, value, &hasher);
         }
-        self.parts.push(fresh);
-        if depth == self.depth {
+        if old.depth == self.depth {
             if self.directory.is_empty() {
                 self.directory.push(0);
             }
             self.directory.extend_from_within(..);
             self.depth += 1;
         }
-        let in_common = bits(hash) & ((1 << depth) - 1);
-        let upper = self.directory.get_mut(in_common | 1 << depth..);
-        for it in upper.into_iter().flatten().step_by(2 << depth) {
-            *it = fresh_number;
-        }
+        self.add_part(lower);
+        self.add_part(upper);
     }
 
     /// Removes the element with this hash that satisfies `eq`.
-    pub fn remove(&mut self, hash: u64, eq: impl FnMut(&T) -> bool) -> Option<T> {
+    #[inline]
+    pub fn remove(
+        &mut self,
+        hash: u64,
+        eq: impl FnMut(&T) -> bool,
+        hasher: impl Fn(&T) -> u64,
+    ) -> Option<T> {
         let number = self.part_of(hash);
         let part = self.parts.get_mut(number)?;
         let found = part.table.find_entry(hash, eq).ok()?;
         let (value, _) = found.remove();
         self.len -= 1;
+        if self.capacity > RESERVE && 3 * part.table.len() < part.capacity {
+            self.shrink_part(number, hasher);
+        }
         Some(value)
     }
 
-    /// Frees an empty table that has more than `parts_kept` parts.
-    pub fn shrink_if_empty(&mut self, parts_kept: usize) {
-        if self.is_empty() && self.parts.len() > parts_kept {
-            *self = Self::new();
+    /// Replaces a part by a smaller one, or merges it with its siblings while they fit into one.
+    #[cold]
+    fn shrink_part(&mut self, number: usize, hasher: impl Fn(&T) -> u64) {
+        let TablePart {
+            table,
+            mut depth,
+            mut prefix,
+            ..
+        } = self.take_part(number);
+        let mut values = Vec::from_iter(table);
+        while depth > 0
+            && let Some(&number) = self.directory.get(prefix ^ 1 << (depth - 1))
+            && let Some(sibling) = self.parts.get(number as usize)
+            && sibling.depth == depth
+            && sibling.table.len() + values.len() <= PART * 3 / 4
+        {
+            values.extend(self.take_part(number as usize).table);
+            depth -= 1;
+            prefix &= !(1 << depth);
+        }
+        let mut part = TablePart::new(values.len(), depth, prefix);
+        for value in values {
+            part.table.insert_unique(hasher(&value), value, &hasher);
+        }
+        self.add_part(part);
+        while self.parts.iter().all(|it| it.depth < self.depth) {
+            self.depth -= 1;
+            self.directory.truncate(1 << self.depth);
+        }
+        self.directory.shrink_if_sparse();
+        self.parts.shrink_if_sparse();
+    }
+
+    /// The part's entries in the directory are invalid until another part covers its prefix.
+    fn take_part(&mut self, number: usize) -> TablePart<T> {
+        let part = self.parts.swap_remove(number);
+        self.capacity -= part.capacity;
+        self.update_directory(number);
+        part
+    }
+
+    fn add_part(&mut self, part: TablePart<T>) {
+        self.capacity += part.capacity;
+        self.parts.push(part);
+        self.update_directory(self.parts.len() - 1);
+    }
+
+    fn update_directory(&mut self, number: usize) {
+        if let Some(part) = self.parts.get(number) {
+            let entries = self.directory.iter_mut().skip(part.prefix);
+            for it in entries.step_by(1 << part.depth) {
+                *it = u32::try_from(number).unwrap_or(u32::MAX);
+            }
         }
     }
 
@@ -172,7 +232,7 @@ impl<T> IncrementalTable<T> {
     }
 }
 
-impl<T> Default for IncrementalTable<T> {
+impl<T, const RESERVE: usize> Default for IncrementalTable<T, RESERVE> {
     fn default() -> Self {
         Self::new()
     }
@@ -199,7 +259,7 @@ mod tests {
             ops in prop::collection::vec((0_u8..8, 0_u32..6000, 1_u32..2000), 1..40),
             coarse: bool,
         ) {
-            let mut table = IncrementalTable::new();
+            let mut table = IncrementalTable::<(u32, u8)>::new();
             let mut model = BTreeMap::new();
             let hash = |key: u32| hash_of(key, coarse);
             for (op, from, count) in ops {
@@ -214,7 +274,7 @@ mod tests {
                             model.insert(key, op);
                         }
                     } else {
-                        let gone = table.remove(hash(key), |it| it.0 == key);
+                        let gone = table.remove(hash(key), |it| it.0 == key, |it| hash(it.0));
                         prop_assert_eq!(gone.map(|it| it.1), model.remove(&key));
                     }
                 }
@@ -233,7 +293,7 @@ mod tests {
 
     #[test]
     fn no_part_is_large_and_no_step_touches_another_one() {
-        let mut table = IncrementalTable::new();
+        let mut table = IncrementalTable::<u32>::new();
         let hash = |key: &u32| hash_of(*key, false);
         let mut parts = 0;
         for key in 0..200_000 {
@@ -246,11 +306,23 @@ mod tests {
         let capacity = table.parts.iter().map(|part| part.table.capacity());
         assert_eq!(capacity.sum::<usize>(), table.capacity());
         for key in 0..200_000 {
-            assert_eq!(table.remove(hash(&key), |it| *it == key), Some(key));
+            let before = table.capacity();
+            assert_eq!(table.remove(hash(&key), |it| *it == key, hash), Some(key));
+            assert!(before <= table.capacity() + 3 * PART);
+            assert!(table.capacity() <= 3 * table.len() + SMALL_RESERVE);
         }
-        table.shrink_if_empty(1000);
-        assert!(table.capacity() > 0);
-        table.shrink_if_empty(8);
-        assert_eq!(table.capacity(), 0);
+        assert_eq!((table.parts.len(), table.directory.len()), (1, 1));
+    }
+
+    #[test]
+    fn the_capacity_is_level_while_new_keys_replace_old_ones() {
+        let mut table = IncrementalTable::<u32>::new();
+        let hash = |key: &u32| hash_of(*key, false);
+        for key in 0..100_000 {
+            table.insert_unique(hash(&key), key, hash);
+            let old = key.wrapping_sub(700);
+            table.remove(hash(&old), |it| *it == old, hash);
+        }
+        assert!(table.capacity() <= 2 * PART, "{}", table.capacity());
     }
 }

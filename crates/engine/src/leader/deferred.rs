@@ -1,5 +1,6 @@
 //! Replies deferred until scripts have decided every item of a batch.
 
+use tanda_base::collections::Slab;
 use tanda_model::{
     Event, Lsn, PublishError, PublishResult, QueueEvent, Reasons, ReplyTo, SettleResult,
 };
@@ -17,8 +18,7 @@ pub(crate) struct PendingItem {
 /// All deferred replies.
 #[derive(Debug, Default)]
 pub(crate) struct DeferredReplies {
-    slots: Vec<Option<DeferredReply>>,
-    free: Vec<u32>,
+    slots: Slab<DeferredReply>,
 }
 
 #[derive(Debug)]
@@ -91,49 +91,32 @@ impl DeferredReplies {
                 left: 0,
                 after: Lsn::ZERO,
             };
-            self.insert(empty)
+            self.slots.insert(empty)
         });
-        if let Some(Some(it)) = self.slots.get_mut(answer as usize) {
+        if let Some(it) = self.slots.get_mut(answer) {
             it.left += 1;
         }
         let item = u32::try_from(item).unwrap_or(u32::MAX);
         PendingItem { answer, item }
     }
 
-    fn insert(&mut self, answer: DeferredReply) -> u32 {
-        if let Some(free) = self.free.pop()
-            && let Some(slot) = self.slots.get_mut(free as usize)
-        {
-            *slot = Some(answer);
-            return free;
-        }
-        self.slots.push(Some(answer));
-        u32::try_from(self.slots.len() - 1).unwrap_or(u32::MAX)
-    }
-
     fn take_if_decided(&mut self, answer: u32) -> Option<DeferredReply> {
-        let slot = self.slots.get_mut(answer as usize)?;
-        let taken = slot.take_if(|it| it.left == 0)?;
-        self.free.push(answer);
-        if self.free.len() == self.slots.len() {
-            self.slots = Vec::new();
-            self.free = Vec::new();
-        }
-        Some(taken)
+        self.slots.get(answer).filter(|it| it.left == 0)?;
+        self.slots.remove(answer)
     }
 
     fn at_mut(&mut self, pending_item: PendingItem) -> Option<&mut DeferredReply> {
-        self.slots.get_mut(pending_item.answer as usize)?.as_mut()
+        self.slots.get_mut(pending_item.answer)
     }
 
     /// The destinations of all deferred replies.
     pub(crate) fn replies(&self) -> impl Iterator<Item = ReplyTo> {
-        self.slots.iter().flatten().map(|it| it.reply)
+        self.slots.values().map(|it| it.reply)
     }
 
     /// Approximate memory usage.
-    pub(crate) const fn memory_bytes(&self) -> usize {
-        self.slots.capacity() * size_of::<Option<DeferredReply>>()
+    pub(crate) fn memory_bytes(&self) -> usize {
+        self.slots.len() * size_of::<DeferredReply>()
     }
 
     /// Replies to a publish, now or when its last item is decided.
@@ -157,7 +140,7 @@ impl DeferredReplies {
             let event = Event::Queue(token, QueueEvent::Published(results));
             return cx.emit(reply.conn, after, event);
         };
-        if let Some(Some(it)) = self.slots.get_mut(answer as usize) {
+        if let Some(it) = self.slots.get_mut(answer) {
             it.results = Results::Published(results);
             it.sent = sent;
             it.reasons = reasons;
@@ -180,7 +163,7 @@ impl DeferredReplies {
             let event = Event::Queue(token, QueueEvent::Settled(results));
             return cx.emit(reply.conn, after, event);
         };
-        if let Some(Some(it)) = self.slots.get_mut(answer as usize) {
+        if let Some(it) = self.slots.get_mut(answer) {
             it.results = Results::Settled(results);
             it.after = after;
         }

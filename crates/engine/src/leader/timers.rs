@@ -1,5 +1,6 @@
 //! Per-queue timers: delays, lease and message expiry, deduplication windows.
 
+use tanda_base::collections::ShrinkIfSparse;
 use tanda_model::ids::QueueIndex;
 
 use crate::leader::context::Cx;
@@ -90,7 +91,7 @@ impl Timers<'_> {
         None
     }
 
-    /// Frees the tables of queues that have stayed empty.
+    /// Frees the tables of queues that have stayed empty, and the reserves of short ones.
     pub(crate) fn trim_emptied(&mut self, cx: &mut Cx<'_>) {
         for _ in 0..TIMER_STEPS {
             let Some(index) = self.core.agenda_mut().emptied.pop_due(cx.now) else {
@@ -98,6 +99,7 @@ impl Timers<'_> {
             };
             if let Some(queue) = self.core.try_queue_mut(index) {
                 queue.awaits_trim = false;
+                queue.shrink_if_sparse();
             }
         }
     }

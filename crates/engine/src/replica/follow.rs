@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use tanda_base::collections::ShrinkIfSparse;
 use tanda_model::ids::QueueIndex;
 use tanda_model::{ApiKeyTable, Lsn, PageSlot, QuotaTable, UserTable, VhostId};
 use tanda_routing::{ExchangeKinds, TopologyRecord};
@@ -162,7 +163,12 @@ impl Replica {
     pub fn sweep(&mut self) -> bool {
         let had_garbage = self.state.keyspaces.free_garbage(SWEEP_STEPS as usize);
         let (now, it) = (self.newest_time(), &mut self.following);
-        it.next_bucket = self.throttles.drop_idle(it.next_bucket, SWEEP_STEPS, now);
+        if self
+            .throttles
+            .drop_idle(&mut it.next_bucket, SWEEP_STEPS, now)
+        {
+            return true;
+        }
         let mut steps = 0;
         while steps < SWEEP_STEPS as usize {
             steps += 1;
@@ -190,10 +196,9 @@ impl Replica {
                 if index.is_empty() {
                     state.trim();
                 }
-                if index.len() < index.capacity() / 4 {
-                    index.shrink_to_fit();
-                }
-                it.swept_bytes += state.memory_bytes() + index.allocation_size();
+                state.shrink_if_sparse();
+                index.shrink_if_sparse();
+                it.swept_bytes += state.memory_bytes() + index.memory_bytes();
             }
             it.next_queue += 1;
         }

@@ -2,8 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use ahash::RandomState;
-use hashbrown::HashMap;
+use tanda_base::collections::{BATCH_RESERVE, IncrementalMap};
 use tanda_model::ids::QueueIndex;
 use tanda_model::{DepartureReason, EngineConfig, Lsn, MessageId, Millis, QueueId, ReplayError};
 
@@ -31,7 +30,7 @@ use crate::storage::Storage;
 #[derive(Debug)]
 pub(crate) struct IndexedQueue {
     pub(crate) state: QueueState,
-    pub(super) by_position: HashMap<u64, Slot, RandomState>,
+    pub(super) by_position: IncrementalMap<u64, Slot, BATCH_RESERVE>,
     /// The pages that the log has not loaded, by id.
     pub(super) pages: BTreeMap<u64, PageOrigin>,
     /// The queue's share of [`ReplayCounts::unknown_positions`].
@@ -48,7 +47,7 @@ impl QueueRole for IndexedQueue {
     fn new(state: QueueState, config: &EngineConfig) -> Self {
         Self {
             state,
-            by_position: HashMap::with_hasher(config.hasher()),
+            by_position: IncrementalMap::new(config.hasher()),
             pages: BTreeMap::new(),
             unknown_positions: 0,
         }

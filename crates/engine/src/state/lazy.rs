@@ -4,6 +4,7 @@ use core::fmt::Debug;
 use core::ops::{Deref, DerefMut};
 
 use ahash::RandomState;
+use tanda_base::collections::ShrinkIfSparse;
 
 /// A box that is allocated by the first mutable access. Until then it reads as an empty value.
 #[derive(Debug)]
@@ -108,6 +109,14 @@ impl<T: LazyPart> Lazy<T> {
 impl<T: LazyPart<Args = ()>> Default for Lazy<T> {
     fn default() -> Self {
         Self::new(())
+    }
+}
+
+impl<T: LazyPart + ShrinkIfSparse> ShrinkIfSparse for Lazy<T> {
+    fn shrink_if_sparse(&mut self) {
+        if let Some(it) = self.allocated_mut() {
+            it.shrink_if_sparse();
+        }
     }
 }
 

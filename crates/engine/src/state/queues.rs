@@ -2,8 +2,7 @@
 
 use std::sync::Arc;
 
-use ahash::RandomState;
-use hashbrown::HashMap;
+use tanda_base::collections::IncrementalMap;
 use tanda_model::ids::QueueIndex;
 use tanda_model::settings::QueueDefinition;
 use tanda_model::{EngineConfig, QueueId, QueueSpec, UsageByVhost, VhostId};
@@ -33,8 +32,8 @@ pub(crate) trait QueueRole {
 pub(crate) struct Queues<Q> {
     slots: Vec<Option<Box<Q>>>,
     free: Vec<QueueIndex>,
-    by_id: HashMap<QueueId, QueueIndex, RandomState>,
-    by_name: HashMap<ScopedName, QueueIndex, RandomState>,
+    by_id: IncrementalMap<QueueId, QueueIndex>,
+    by_name: IncrementalMap<ScopedName, QueueIndex>,
     /// Ids are never reused.
     next_id: u32,
     /// The number of queues that are not dead-letter queues.
@@ -52,8 +51,8 @@ impl<Q: QueueRole> Queues<Q> {
         Self {
             slots: Vec::new(),
             free: Vec::new(),
-            by_id: HashMap::with_hasher(config.hasher()),
-            by_name: HashMap::with_hasher(config.hasher()),
+            by_id: IncrementalMap::new(config.hasher()),
+            by_name: IncrementalMap::new(config.hasher()),
             next_id: 1,
             sources: UsageByVhost::default(),
             deleted: Vec::new(),

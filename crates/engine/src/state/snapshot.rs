@@ -131,8 +131,8 @@ impl SnapshotProgress {
                 },
                 Stage::Buckets(from) => {
                     let next = throttles.snapshot_buckets(from, now, self.position, out);
-                    let examined = next.unwrap_or_else(|| throttles.buckets.end()) - from;
-                    left = left.saturating_sub(examined as usize);
+                    let end = next.unwrap_or_else(|| throttles.buckets.end());
+                    left = left.saturating_sub(end.saturating_sub(from) as usize);
                     next.map_or(Stage::Queue(0, None), Stage::Buckets)
                 }
                 Stage::Queue(index, None) if index >= state.queues.end() => Stage::Ledgers(0),

@@ -3,7 +3,7 @@
 use std::collections::{BTreeSet, VecDeque};
 
 use ahash::RandomState;
-use tanda_base::collections::{Chunks, IncrementalTable};
+use tanda_base::collections::{IncrementalTable, ShrinkIfSparse, Slab};
 use tanda_model::ids::{NIL, QueueIndex};
 use tanda_model::{Millis, UsageByVhost, VhostId};
 
@@ -12,7 +12,7 @@ use super::rules::Rules;
 use super::turns::QueueTurns;
 
 /// Identifies a bucket: a throttle and the values of its key.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct BucketKey<'a> {
     pub(crate) throttle: u32,
     /// The bucket of messages that lack a part of the key.
@@ -27,7 +27,7 @@ pub(crate) type Waiter = (QueueIndex, u8);
 /// One bucket.
 #[derive(Debug)]
 pub(crate) struct Bucket {
-    /// `NIL` = the slot is free.
+    /// `NIL` = the bucket was removed.
     pub(crate) throttle: u32,
     /// The throttle's virtual host.
     vhost: Option<VhostId>,
@@ -46,10 +46,9 @@ pub(crate) struct Bucket {
 /// The buckets of all throttles.
 #[derive(Debug)]
 pub(crate) struct Buckets {
-    slots: Chunks<Bucket>,
-    /// Former `slots`, which are freed in slices.
-    retired: Vec<Chunks<Bucket>>,
-    free: Vec<u32>,
+    slots: Slab<Bucket>,
+    /// What the number of a removed bucket reads as.
+    removed: Bucket,
     table: IncrementalTable<u32>,
     hasher: RandomState,
     timers: BTreeSet<(Millis, u32)>,
@@ -63,9 +62,15 @@ pub(crate) struct Buckets {
 impl Buckets {
     pub(crate) fn new(hasher: &RandomState) -> Self {
         Self {
-            slots: Chunks::new(),
-            retired: Vec::new(),
-            free: Vec::new(),
+            slots: Slab::new(),
+            removed: Bucket::new(
+                BucketKey {
+                    throttle: NIL,
+                    shared: false,
+                    values: &[],
+                },
+                None,
+            ),
             table: IncrementalTable::new(),
             hasher: hasher.clone(),
             timers: BTreeSet::new(),
@@ -75,13 +80,13 @@ impl Buckets {
         }
     }
 
-    pub(crate) const fn len(&self) -> usize {
-        self.slots.len() - self.free.len()
+    pub(crate) fn len(&self) -> usize {
+        self.slots.len()
     }
 
     /// The exclusive upper bound of all bucket indices.
     pub(crate) fn end(&self) -> u32 {
-        u32::try_from(self.slots.len()).unwrap_or(NIL)
+        self.slots.end()
     }
 
     pub(crate) fn memory_bytes(&self) -> usize {
@@ -99,77 +104,39 @@ impl Buckets {
         )
     }
 
-    fn hash(&self, key: BucketKey<'_>) -> u64 {
-        self.hasher.hash_one((key.throttle, key.shared, key.values))
-    }
-
     pub(crate) fn find(&self, key: BucketKey<'_>) -> Option<u32> {
         let slots = &self.slots;
-        let same = |at: &u32| slots.get(*at as usize).is_some_and(|it| it.key() == key);
-        self.table.find(self.hash(key), same).copied()
+        let same = |at: &u32| slots.get(*at).is_some_and(|it| it.key() == key);
+        self.table.find(self.hasher.hash_one(key), same).copied()
     }
 
     pub(crate) fn find_or_add(&mut self, key: BucketKey<'_>, vhost: Option<VhostId>) -> u32 {
         if let Some(found) = self.find(key) {
             return found;
         }
-        let fresh = Bucket {
-            throttle: key.throttle,
-            vhost,
-            shared: key.shared,
-            values: key.values.into(),
-            history: History::default(),
-            waiters: VecDeque::new(),
-            turns: QueueTurns::NEW,
-            is_open: false,
-            armed: None,
-        };
+        let fresh = Bucket::new(key, vhost);
         self.held_bytes.add(vhost, fresh.values.len());
         self.counts.add(vhost, 1);
-        let at = match self.free.pop() {
-            Some(at) => {
-                *self.at_mut(at) = fresh;
-                at
-            }
-            None => {
-                self.slots.push(fresh);
-                self.end() - 1
-            }
-        };
-        let (slots, hasher) = (&self.slots, &self.hasher);
-        self.table.insert_unique(self.hash(key), at, |other| {
-            let key = slots.get(*other as usize).map(Bucket::key);
-            key.map_or(0, |key| {
-                hasher.hash_one((key.throttle, key.shared, key.values))
-            })
-        });
+        let at = self.slots.insert(fresh);
+        let hash = |at: &u32| self.hasher.hash_one(self.slots.at(*at).key());
+        self.table.insert_unique(hash(&at), at, hash);
         at
     }
 
-    #[expect(
-        clippy::indexing_slicing,
-        reason = "bucket numbers come from find_or_add and stay valid until removed"
-    )]
     pub(crate) fn at(&self, bucket: u32) -> &Bucket {
-        &self.slots[bucket as usize]
+        self.slots.get(bucket).unwrap_or(&self.removed)
     }
 
-    #[expect(
-        clippy::indexing_slicing,
-        reason = "bucket numbers come from find_or_add and stay valid until removed"
-    )]
     pub(crate) fn at_mut(&mut self, bucket: u32) -> &mut Bucket {
-        &mut self.slots[bucket as usize]
+        self.slots.at_mut(bucket)
     }
 
     pub(crate) fn live(&self, bucket: u32) -> Option<&Bucket> {
-        let it = self.slots.get(bucket as usize)?;
-        (it.throttle != NIL).then_some(it)
+        self.slots.get(bucket)
     }
 
     pub(crate) fn live_mut(&mut self, bucket: u32) -> Option<&mut Bucket> {
-        let it = self.slots.get_mut(bucket as usize)?;
-        (it.throttle != NIL).then_some(it)
+        self.slots.get_mut(bucket)
     }
 
     /// Modifies a bucket's history and updates the memory accounting.
@@ -241,26 +208,16 @@ impl Buckets {
 
     fn remove(&mut self, bucket: u32) {
         self.arm(bucket, None);
-        let hash = self.hash(self.at(bucket).key());
-        let it = self.at_mut(bucket);
-        let freed = it.values.len() + it.history.memory_bytes();
-        it.throttle = NIL;
-        it.values = Box::default();
-        it.history = History::default();
-        it.waiters = VecDeque::new();
-        it.turns = QueueTurns::NEW;
-        it.is_open = false;
-        let vhost = it.vhost;
-        self.held_bytes.remove(&vhost, freed);
-        self.counts.remove(&vhost, 1);
-        self.table.remove(hash, |at| *at == bucket);
-        self.free.push(bucket);
-        if self.free.len() == self.slots.len() {
-            self.retired.push(core::mem::take(&mut self.slots));
-            self.free_retired();
-            self.free = Vec::new();
-            self.table = IncrementalTable::new();
-            self.open.clear();
+        let hash = |at: &u32| self.hasher.hash_one(self.slots.at(*at).key());
+        self.table.remove(hash(&bucket), |at| *at == bucket, hash);
+        if let Some(it) = self.slots.remove(bucket) {
+            let freed = it.values.len() + it.history.memory_bytes();
+            self.held_bytes.remove(&it.vhost, freed);
+            self.counts.remove(&it.vhost, 1);
+        }
+        if self.slots.is_empty() {
+            self.slots = Slab::new();
+            self.open = VecDeque::new();
         }
     }
 
@@ -278,23 +235,14 @@ impl Buckets {
     /// Pops a bucket that may have capacity for its waiters.
     pub(crate) fn pop_open(&mut self) -> Option<u32> {
         while let Some(bucket) = self.open.pop_front() {
-            let it = self.slots.get_mut(bucket as usize);
+            self.open.shrink_if_sparse();
+            let it = self.slots.get_mut(bucket);
             if let Some(it) = it.filter(|it| it.is_open) {
                 it.is_open = false;
                 return Some(bucket);
             }
         }
         None
-    }
-
-    pub(crate) fn free_retired(&mut self) {
-        const SLICE_BUCKETS: usize = 4096;
-        self.retired
-            .pop_if(|slots| (0..SLICE_BUCKETS).any(|_| slots.pop().is_none()));
-    }
-
-    pub(super) const fn has_retired(&self) -> bool {
-        !self.retired.is_empty()
     }
 
     pub(crate) fn has_open(&self) -> bool {
@@ -307,14 +255,10 @@ impl Buckets {
 
     pub(crate) fn assert_invariants(&self) {
         let mut held_bytes = UsageByVhost::default();
-        for (at, it) in (0..).zip(self.slots.iter()) {
-            if it.throttle == NIL {
-                assert!(
-                    it.armed.is_none() && !it.is_open,
-                    "removed bucket {at} is still scheduled"
-                );
-                continue;
-            }
+        for (_, at) in &self.timers {
+            assert!(self.live(*at).is_some(), "removed bucket {at} has a timer");
+        }
+        for (at, it) in self.slots.iter() {
             assert_eq!(self.find(it.key()), Some(at), "bucket {at} by its values");
             held_bytes.add(it.vhost, it.values.len() + it.history.memory_bytes());
             assert_eq!(it.is_open, self.open.contains(&at), "bucket {at} is open");
@@ -328,6 +272,20 @@ impl Buckets {
 }
 
 impl Bucket {
+    fn new(key: BucketKey<'_>, vhost: Option<VhostId>) -> Self {
+        Self {
+            throttle: key.throttle,
+            vhost,
+            shared: key.shared,
+            values: key.values.into(),
+            history: History::default(),
+            waiters: VecDeque::new(),
+            turns: QueueTurns::NEW,
+            is_open: false,
+            armed: None,
+        }
+    }
+
     /// Sorts the waiting queues into turn order. Returns the first if there are several.
     pub(crate) fn take_turns(&mut self, available: u64) -> Option<QueueIndex> {
         self.turns.sort(self.waiters.make_contiguous(), available)

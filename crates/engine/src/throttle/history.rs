@@ -7,6 +7,7 @@
 
 use std::collections::VecDeque;
 
+use tanda_base::collections::ShrinkIfSparse;
 use tanda_model::{Millis, ThrottleLimit};
 
 use super::rules::Rules;
@@ -177,6 +178,7 @@ impl History {
             .pop_front_if(|at| at.after_ms(longest_ms) <= now)
             .is_some()
         {}
+        self.instants.shrink_if_sparse();
     }
 
     /// Syncs the slot counters with the rules. A new counter is seeded from the known timestamps.

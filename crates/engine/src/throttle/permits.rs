@@ -6,6 +6,7 @@
 
 use std::collections::VecDeque;
 
+use tanda_base::collections::{BATCH_RESERVE, ShrinkIfSparse, Slab};
 use tanda_model::ids::{NIL, QueueIndex};
 use tanda_model::{Lsn, Millis};
 
@@ -17,8 +18,7 @@ const LOG_DELAY_MS: u64 = 100;
 /// All outstanding permits.
 #[derive(Debug, Default)]
 pub(crate) struct Permits {
-    charges: Vec<Charge>,
-    free: Vec<u32>,
+    charges: Slab<Charge, BATCH_RESERVE>,
     /// Turns with outstanding permits, oldest first.
     turns: VecDeque<Turn>,
     /// The number of the first of `turns`.
@@ -68,15 +68,7 @@ impl Permits {
                 next: head,
                 turn,
             };
-            head = if let Some(free) = self.free.pop() {
-                if let Some(it) = self.charges.get_mut(free as usize) {
-                    *it = charge;
-                }
-                free
-            } else {
-                self.charges.push(charge);
-                u32::try_from(self.charges.len() - 1).unwrap_or(NIL)
-            };
+            head = self.charges.insert(charge);
         }
         self.out += u64::from(head != NIL);
         head.wrapping_add(1)
@@ -89,17 +81,16 @@ impl Permits {
     }
 
     pub(super) fn buckets_of(&self, permit: u32) -> impl Iterator<Item = u32> {
-        let first = self.charges.get(permit.wrapping_sub(1) as usize);
-        core::iter::successors(first, |it| self.charges.get(it.next as usize)).map(|it| it.bucket)
+        let first = self.charges.get(permit.wrapping_sub(1));
+        core::iter::successors(first, |it| self.charges.get(it.next)).map(|it| it.bucket)
     }
 
     /// Ends a sent or refunded permit, appending its buckets to `out`.
     pub(crate) fn finish(&mut self, permit: u32, out: &mut Vec<u32>) {
         let mut walk = permit.wrapping_sub(1);
         let mut turn = None;
-        while let Some(charge) = self.charges.get(walk as usize).copied() {
+        while let Some(charge) = self.charges.remove(walk) {
             out.push(charge.bucket);
-            self.free.push(walk);
             turn = Some(charge.turn);
             walk = charge.next;
         }
@@ -113,10 +104,7 @@ impl Permits {
         while self.turns.pop_front_if(|turn| turn.out == 0).is_some() {
             self.first_turn += 1;
         }
-        if self.out == 0 && self.charges.len() > 4096 {
-            self.charges = Vec::new();
-            self.free = Vec::new();
-        }
+        self.turns.shrink_if_sparse();
     }
 
     pub(crate) const fn on_release(&mut self, now: Millis) {
@@ -162,18 +150,14 @@ impl Permits {
     }
 
     pub(crate) fn memory_bytes(&self) -> usize {
-        self.charges.capacity() * size_of::<Charge>()
-            + self.free.capacity() * size_of::<u32>()
-            + self.turns.capacity() * size_of::<Turn>()
+        self.charges.memory_bytes() + self.turns.capacity() * size_of::<Turn>()
     }
 
     /// The buckets and amounts of all outstanding permits, with repeats.
     pub(crate) fn charged(&self) -> Vec<(u32, u32)> {
-        let mut free = self.free.clone();
-        free.sort_unstable();
-        let charges = (0..).zip(&self.charges);
-        let out = charges.filter(|(at, _)| free.binary_search(at).is_err());
-        out.map(|(_, charge)| (charge.bucket, charge.amount))
+        self.charges
+            .values()
+            .map(|it| (it.bucket, it.amount))
             .collect()
     }
 }

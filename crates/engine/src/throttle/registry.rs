@@ -441,7 +441,6 @@ impl Throttles {
 
     pub(crate) fn has_work(&self, now: Millis) -> bool {
         self.buckets.has_open()
-            || self.buckets.has_retired()
             || !self.recheck.is_empty()
             || !self.draining.is_empty()
             || self.migrate_from.is_some()

@@ -166,15 +166,19 @@ impl ThrottleReplay {
         &self.throttles
     }
 
-    /// Drops the idle buckets among `count` from `from` on. Returns where to continue.
-    pub(crate) fn drop_idle(&mut self, from: u32, count: u32, now: Millis) -> u32 {
+    /// Drops the idle buckets among `count` from `next` on, and advances `next`. Returns true
+    /// if the next step should follow at once, because many of these indexes are now unused.
+    pub(crate) fn drop_idle(&mut self, next: &mut u32, count: u32, now: Millis) -> bool {
+        let from = *next;
         let (end, charged) = (self.throttles.buckets.end(), self.charges.iter());
         let charged: BTreeSet<u32> = charged.map(|it| it.bucket).collect();
         let to = from.saturating_add(count).min(end);
         for bucket in (from..to).filter(|it| !charged.contains(it)) {
             self.throttles.follow(bucket, now);
         }
-        if to == end { 0 } else { to }
+        *next = if to == end { 0 } else { to };
+        let unused = (from..to).filter(|it| self.throttles.buckets.live(*it).is_none());
+        to < end && unused.count() >= count as usize / 8
     }
 
     /// Ends recovery, counting the remaining charges as sent now.

@@ -28,6 +28,7 @@ mod leases;
 mod log_release;
 mod lookups;
 mod many_tenants;
+mod memory;
 mod mixed_pages;
 mod monitor;
 mod oldest;

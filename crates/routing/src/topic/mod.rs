@@ -14,8 +14,8 @@ mod tests;
 use core::ops::Range;
 
 use ahash::RandomState;
-use hashbrown::HashTable;
 use search::Search;
+use tanda_base::collections::{IncrementalTable, ShrinkIfSparse, Slab};
 use tanda_model::{TopologyCode, TopologyError};
 
 use crate::budget::{Budget, Exhausted};
@@ -37,10 +37,9 @@ const NIL: NodeId = u32::MAX;
 /// A trie of patterns, each with the values that a match yields.
 #[derive(Debug)]
 pub(crate) struct TopicTree<T> {
-    nodes: Vec<Node<T>>,
-    free: Vec<NodeId>,
+    nodes: Slab<Node<T>>,
     /// The nodes of literal words, by their parent and word.
-    edges: HashTable<NodeId>,
+    edges: IncrementalTable<NodeId>,
     hasher: RandomState,
 }
 
@@ -82,10 +81,11 @@ pub fn check_pattern(pattern: &str) -> Result<(), TopologyError> {
 
 impl<T: Copy + Ord> TopicTree<T> {
     pub(crate) fn new(hasher: &RandomState) -> Self {
+        let mut nodes = Slab::new();
+        nodes.insert(Node::new(NIL, b""));
         Self {
-            nodes: vec![Node::new(NIL, b"")],
-            free: Vec::new(),
-            edges: HashTable::new(),
+            nodes,
+            edges: IncrementalTable::new(),
             hasher: hasher.clone(),
         }
     }
@@ -98,7 +98,7 @@ impl<T: Copy + Ord> TopicTree<T> {
                 child => child,
             };
         }
-        if let Some(node) = self.nodes.get_mut(at as usize) {
+        if let Some(node) = self.nodes.get_mut(at) {
             node.values.insert(value);
         }
     }
@@ -107,11 +107,11 @@ impl<T: Copy + Ord> TopicTree<T> {
     pub(crate) fn remove(&mut self, pattern: &[u8], value: T) {
         let words = normal_words(pattern).into_iter();
         let mut at = words.fold(ROOT, |at, word| self.child(at, word));
-        if let Some(node) = self.nodes.get_mut(at as usize) {
+        if let Some(node) = self.nodes.get_mut(at) {
             node.values.remove(&value);
         }
         while at != ROOT
-            && let Some(node) = self.nodes.get(at as usize)
+            && let Some(node) = self.nodes.get(at)
             && node.is_unused()
         {
             let parent = node.parent;
@@ -147,11 +147,11 @@ impl<T: Copy + Ord> TopicTree<T> {
 
     /// The number of insertions that were not removed.
     pub(crate) fn len(&self) -> usize {
-        self.nodes.iter().map(|node| node.values.total()).sum()
+        self.nodes.values().map(|node| node.values.total()).sum()
     }
 
     fn child(&self, at: NodeId, word: &[u8]) -> NodeId {
-        match (word, self.nodes.get(at as usize)) {
+        match (word, self.nodes.get(at)) {
             (_, None) => NIL,
             (b"*", Some(node)) => node.star,
             (b"#", Some(node)) => node.hash,
@@ -166,7 +166,7 @@ impl<T: Copy + Ord> TopicTree<T> {
             return NIL;
         }
         let is_it = |id: &NodeId| {
-            let node = self.nodes.get(*id as usize);
+            let node = self.nodes.get(*id);
             node.is_some_and(|node| node.edge() == (parent, word))
         };
         let hash = self.hasher.hash_one((parent, word));
@@ -174,52 +174,41 @@ impl<T: Copy + Ord> TopicTree<T> {
     }
 
     fn add(&mut self, parent: NodeId, word: &[u8]) -> NodeId {
-        #[expect(clippy::cast_possible_truncation, reason = "bounded by bindings_max")]
-        let id = self.free.pop().unwrap_or(self.nodes.len() as NodeId);
-        let mut node = Node::new(parent, word);
-        match (word, self.nodes.get_mut(parent as usize)) {
-            (_, None) => {}
-            (b"*", Some(parent)) => parent.star = id,
-            (b"#", Some(parent)) => parent.hash = id,
-            (_, Some(above)) => {
-                node.literal_index = above.literals.len();
+        let id = self.nodes.insert(Node::new(parent, word));
+        let above = self.nodes.at_mut(parent);
+        match word {
+            b"*" => above.star = id,
+            b"#" => above.hash = id,
+            _ => {
+                let index = above.literals.len();
                 above.literals.push(id);
-                let hash_of = |id: &NodeId| {
-                    let node = self.nodes.get(*id as usize);
-                    node.map_or(0, |node| self.hasher.hash_one(node.edge()))
-                };
-                let hash = self.hasher.hash_one(node.edge());
-                self.edges.insert_unique(hash, id, hash_of);
+                self.nodes.at_mut(id).literal_index = index;
+                let hash_of = |id: &NodeId| self.hasher.hash_one(self.nodes.at(*id).edge());
+                self.edges.insert_unique(hash_of(&id), id, hash_of);
             }
-        }
-        match self.nodes.get_mut(id as usize) {
-            Some(free) => *free = node,
-            None => self.nodes.push(node),
         }
         id
     }
 
     /// Frees a node that has no values and no children.
     fn unlink(&mut self, id: NodeId) {
-        let Some(slot) = self.nodes.get_mut(id as usize) else {
+        let Some(node) = self.nodes.remove(id) else {
             return;
         };
-        let node = core::mem::replace(slot, Node::new(NIL, b""));
-        self.free.push(id);
-        match (&*node.word, self.nodes.get_mut(node.parent as usize)) {
+        match (&*node.word, self.nodes.get_mut(node.parent)) {
             (_, None) => {}
             (b"*", Some(parent)) => parent.star = NIL,
             (b"#", Some(parent)) => parent.hash = NIL,
             (_, Some(parent)) => {
                 parent.literals.swap_remove(node.literal_index);
+                parent.literals.shrink_if_sparse();
                 let moved = parent.literals.get(node.literal_index).copied();
-                if let Some(moved) = moved.and_then(|it| self.nodes.get_mut(it as usize)) {
+                if let Some(moved) = moved.and_then(|it| self.nodes.get_mut(it)) {
                     moved.literal_index = node.literal_index;
                 }
                 let hash = self.hasher.hash_one(node.edge());
-                if let Ok(edge) = self.edges.find_entry(hash, |it| *it == id) {
-                    edge.remove();
-                }
+                let hash_of = |id: &NodeId| self.hasher.hash_one(self.nodes.at(*id).edge());
+                self.edges.remove(hash, |it| *it == id, hash_of);
             }
         }
     }

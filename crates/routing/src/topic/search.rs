@@ -50,7 +50,7 @@ impl<'a, T: Copy + Ord, const N: usize> Search<'a, T, N> {
     /// The recursion is at most twice as deep as the key has words: no `#` follows another, and
     /// every other node takes a word.
     fn visit(&mut self, id: NodeId, at: Positions<N>) -> Result<(), Exhausted> {
-        let (Some(node), Some(first)) = (self.tree.nodes.get(id as usize), at.first()) else {
+        let (Some(node), Some(first)) = (self.tree.nodes.get(id), at.first()) else {
             return Ok(());
         };
         self.budget.spend(1)?;
@@ -79,7 +79,7 @@ impl<'a, T: Copy + Ord, const N: usize> Search<'a, T, N> {
     fn visit_by_child(&mut self, node: &Node<T>, at: Positions<N>) -> Result<(), Exhausted> {
         self.budget.spend(node.literals.len())?;
         for id in &node.literals {
-            if let Some(child) = self.tree.nodes.get(*id as usize) {
+            if let Some(child) = self.tree.nodes.get(*id) {
                 let before = self.positions_of(&child.word)?.and(at);
                 self.visit(*id, before.advanced())?;
             }

@@ -166,6 +166,6 @@ proptest! {
             tree.remove(pattern.as_bytes(), n);
         }
         prop_assert!(tree.edges.is_empty());
-        prop_assert_eq!(tree.free.len() + 1, tree.nodes.len());
+        prop_assert_eq!(tree.nodes.len(), 1);
     }
 }

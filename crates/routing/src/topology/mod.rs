@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use ahash::RandomState;
-use hashbrown::HashMap;
+use tanda_base::collections::IncrementalMap;
 use tanda_model::ids::ExchangeId;
 use tanda_model::topology::binding::{Binding, Target};
 use tanda_model::{ExchangeKind, LimitReached, QueueId, SharedLimit, UsageByVhost, VhostId};
@@ -41,16 +41,16 @@ pub struct Topology {
     vhosts: BTreeMap<VhostId, Arc<str>>,
     /// Ids are never reused.
     next_vhost: u32,
-    exchanges: HashMap<ExchangeId, Exchange, RandomState>,
+    exchanges: IncrementalMap<ExchangeId, Exchange>,
     /// Exchange ids, in order.
     ids: BTreeSet<ExchangeId>,
     /// Excludes default exchanges.
-    by_name: HashMap<ScopedName, ExchangeId, RandomState>,
+    by_name: IncrementalMap<ScopedName, ExchangeId>,
     kinds: Arc<ExchangeKinds>,
     /// Ids are never reused.
     next_exchange: u64,
     /// Per target, the number of bindings from each exchange.
-    sources: HashMap<Target, BTreeMap<ExchangeId, usize>, RandomState>,
+    sources: IncrementalMap<Target, BTreeMap<ExchangeId, usize>>,
     /// Exchanges other than the predeclared ones.
     declared: UsageByVhost,
     bindings: UsageByVhost,
@@ -68,12 +68,12 @@ impl Topology {
             hasher: hasher.clone(),
             vhosts: BTreeMap::new(),
             next_vhost: 1,
-            exchanges: HashMap::with_hasher(hasher.clone()),
+            exchanges: IncrementalMap::new(hasher.clone()),
             ids: BTreeSet::new(),
-            by_name: HashMap::with_hasher(hasher.clone()),
+            by_name: IncrementalMap::new(hasher.clone()),
             kinds: Arc::new(ExchangeKinds::new(hasher)),
             next_exchange: 1,
-            sources: HashMap::with_hasher(hasher.clone()),
+            sources: IncrementalMap::new(hasher.clone()),
             declared: UsageByVhost::default(),
             bindings: UsageByVhost::default(),
             bytes: 0,
@@ -379,12 +379,9 @@ impl Topology {
         let (target, bytes) = (binding.target, binding.memory_bytes());
         let vhost = exchange.declaration.vhost;
         if exchange.bind(binding, durable) == Ok(true) {
-            *self
-                .sources
-                .entry(target)
-                .or_default()
-                .entry(source)
-                .or_default() += 1;
+            self.sources.upsert(target, BTreeMap::new(), |it| {
+                *it.entry(source).or_default() += 1;
+            });
             self.bindings.add(vhost, 1);
             self.add_bytes(vhost, bytes);
         }

@@ -1,4 +1,4 @@
-//! Frees the tables of queues that stay empty.
+//! Frees the tables of queues that stay empty, and the reserves of those that have become short.
 
 use std::collections::VecDeque;
 
@@ -12,17 +12,21 @@ const IDLE_MS: u64 = 1000;
 /// Up to this many queues wait for the next pass instead of waking the engine.
 const UNTIMED_MAX: usize = 64;
 
-/// Queues that became empty recently, with the time at which each is checked again.
+/// Queues that became empty or short recently, with the time at which each is checked again.
 #[derive(Debug, Default)]
 pub(crate) struct Emptied(VecDeque<(Millis, QueueIndex)>);
 
 impl Emptied {
-    /// Trims an empty queue now if it is idle, or schedules another check.
+    /// Trims an empty queue now if it is idle. Otherwise schedules a check if the queue has memory
+    /// to release.
     #[inline]
-    pub(crate) fn on_empty(&mut self, index: QueueIndex, queue: &mut Queue, now: Millis) {
-        if queue.activity.is_none() || queue.active_at.after_ms(IDLE_MS) <= now {
+    pub(crate) fn on_change(&mut self, index: QueueIndex, queue: &mut Queue, now: Millis) {
+        let is_empty = queue.messages() == 0;
+        if is_empty && (queue.activity.is_none() || queue.active_at.after_ms(IDLE_MS) <= now) {
             queue.trim();
-        } else if !core::mem::replace(&mut queue.awaits_trim, true) {
+        } else if (is_empty || queue.state.is_sparse() || queue.leases.is_sparse())
+            && !core::mem::replace(&mut queue.awaits_trim, true)
+        {
             self.0.push_back((now.after_ms(IDLE_MS), index));
         }
     }

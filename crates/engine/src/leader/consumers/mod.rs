@@ -15,8 +15,7 @@ mod unacked;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use ahash::RandomState;
-use hashbrown::HashMap;
+use tanda_base::collections::{IncrementalMap, Slab};
 use tanda_model::ids::QueueIndex;
 use tanda_model::manage::messages::EventConsumer;
 use tanda_model::{ConnId, ConnLimits, ConsumerState, EngineConfig, Millis, Origin, SubId};
@@ -51,14 +50,12 @@ pub(crate) struct Once {
 #[derive(Debug)]
 pub(crate) struct Consumers {
     /// Index of each connection in `conns`.
-    by_conn: HashMap<ConnId, u32, RandomState>,
+    by_conn: IncrementalMap<ConnId, u32>,
     by_origin: BTreeMap<Origin, ConnId>,
-    conns: Vec<Option<Conn>>,
-    free_conns: Vec<u32>,
-    slots: Vec<Option<Consumer>>,
-    free: Vec<u32>,
-    by_number: HashMap<u64, u32, RandomState>,
-    by_sub: HashMap<SubId, u32, RandomState>,
+    conns: Slab<Conn>,
+    slots: Slab<Consumer>,
+    by_number: IncrementalMap<u64, u32>,
+    by_sub: IncrementalMap<SubId, u32>,
     /// The last consumers that ended with timed leases, whose expiry must name them.
     ended_tags: VecDeque<(u64, Arc<str>)>,
     next_number: u64,
@@ -79,14 +76,12 @@ impl Consumers {
         let number_step = if config.has_groups { groups_max } else { 1 };
         let first_number = (numbers_used.min(NUMBER_MAX) + 1).next_multiple_of(number_step);
         Self {
-            by_conn: HashMap::with_hasher(hasher.clone()),
+            by_conn: IncrementalMap::new(hasher.clone()),
             by_origin: BTreeMap::new(),
-            conns: Vec::new(),
-            free_conns: Vec::new(),
-            slots: Vec::new(),
-            free: Vec::new(),
-            by_number: HashMap::with_hasher(hasher.clone()),
-            by_sub: HashMap::with_hasher(hasher),
+            conns: Slab::new(),
+            slots: Slab::new(),
+            by_number: IncrementalMap::new(hasher.clone()),
+            by_sub: IncrementalMap::new(hasher),
             ended_tags: VecDeque::new(),
             next_number: first_number + u64::from(config.group.0),
             number_step,
@@ -114,22 +109,15 @@ impl Consumers {
             owned: BTreeSet::new(),
             pools: BTreeMap::new(),
         };
-        let number = self.free_conns.pop().unwrap_or_else(|| {
-            self.conns.push(None);
-            u32::try_from(self.conns.len() - 1).unwrap_or(u32::MAX)
-        });
+        let number = self.conns.insert(fresh);
         let before = self.by_conn.insert(conn, number);
         assert!(before.is_none(), "{conn:?} connects twice");
-        if let Some(location) = self.conns.get_mut(number as usize) {
-            *location = Some(fresh);
-        }
     }
 
     pub(crate) fn disconnect(&mut self, conn: ConnId) -> Option<Conn> {
         self.release(conn, u64::MAX);
         let number = self.by_conn.remove(&conn)?;
-        self.free_conns.push(number);
-        let gone = self.conns.get_mut(number as usize)?.take()?;
+        let gone = self.conns.remove(number)?;
         self.holders.on_disconnect(gone.holder);
         self.shared_buffers.on_disconnect(gone.holder);
         if let Some(origin) = gone
@@ -148,20 +136,20 @@ impl Consumers {
 
     pub(crate) fn conn(&self, conn: ConnId) -> Option<&Conn> {
         let number = self.by_conn.get(&conn)?;
-        self.conns.get(*number as usize)?.as_ref()
+        self.conns.get(*number)
     }
 
     pub(crate) fn conn_mut(&mut self, conn: ConnId) -> Option<&mut Conn> {
         let number = self.by_conn.get(&conn)?;
-        self.conns.get_mut(*number as usize)?.as_mut()
+        self.conns.get_mut(*number)
     }
 
     pub(crate) fn at(&self, consumer: u32) -> Option<&Consumer> {
-        self.slots.get(consumer as usize)?.as_ref()
+        self.slots.get(consumer)
     }
 
     pub(crate) fn at_mut(&mut self, consumer: u32) -> Option<&mut Consumer> {
-        self.slots.get_mut(consumer as usize)?.as_mut()
+        self.slots.get_mut(consumer)
     }
 
     pub(crate) fn with_conn(&mut self, consumer: u32) -> Option<(&mut Consumer, &mut Conn)> {
@@ -173,8 +161,8 @@ impl Consumers {
         &mut self,
         consumer: u32,
     ) -> Option<(&mut Consumer, &mut Conn, &mut Budgets)> {
-        let it = self.slots.get_mut(consumer as usize)?.as_mut()?;
-        let conn = self.conns.get_mut(it.conn as usize)?.as_mut()?;
+        let it = self.slots.get_mut(consumer)?;
+        let conn = self.conns.get_mut(it.conn)?;
         // The connection may have closed and its slot been reused.
         (conn.id == it.sub.conn).then_some((it, conn, &mut self.budgets))
     }
@@ -182,7 +170,7 @@ impl Consumers {
     /// Counts a delivery that no consumer's turn produced.
     pub(crate) fn charge(&mut self, conn: ConnId, budget_bytes: u64, body: Body<'_>) {
         let number = self.by_conn.get(&conn);
-        if let Some(Some(conn)) = number.and_then(|it| self.conns.get_mut(*it as usize)) {
+        if let Some(conn) = number.and_then(|it| self.conns.get_mut(*it)) {
             let outbound = &mut self.budgets.outbound;
             outbound.charge(&mut conn.outbound, budget_bytes, body);
         }
@@ -191,7 +179,7 @@ impl Consumers {
     /// Releases written or withdrawn deliveries. Returns whether a shared content was freed.
     pub(crate) fn release(&mut self, conn: ConnId, budget_bytes: u64) -> bool {
         let number = self.by_conn.get(&conn);
-        let conn = number.and_then(|it| self.conns.get_mut(*it as usize)?.as_mut());
+        let conn = number.and_then(|it| self.conns.get_mut(*it));
         let outbound = &mut self.budgets.outbound;
         conn.is_some_and(|conn| outbound.release(&mut conn.outbound, budget_bytes))
     }
@@ -200,7 +188,7 @@ impl Consumers {
     #[inline(always)]
     pub(crate) fn on_lease_ended(&mut self, number: u64) -> Option<(u32, &mut Consumer)> {
         let consumer = self.index_of(number)?;
-        let it = self.slots.get_mut(consumer as usize)?.as_mut()?;
+        let it = self.slots.get_mut(consumer)?;
         it.timed = it.timed.saturating_sub(1);
         if it.shortage == Some(Shortage::Leases) {
             self.budgets.waiters.on_settled(number);
@@ -221,9 +209,9 @@ impl Consumers {
     }
 
     pub(crate) fn assert_invariants(&self) {
-        let conns = self.conns.iter().flatten().map(|it| &it.outbound);
+        let conns = self.conns.values().map(|it| &it.outbound);
         self.budgets.outbound.assert_invariants(conns);
-        for it in self.slots.iter().flatten() {
+        for it in self.slots.values() {
             let is_checked = self.budgets.waiters.contains(it) && !it.is_ready;
             let number = it.number;
             assert!(it.shortage.is_none() || is_checked, "{number} never wakes");
@@ -329,20 +317,7 @@ impl Consumers {
             send_delay: SendDelay::default(),
             last_delivery: 0,
         };
-        let index = if let Some(index) = self.free.pop() {
-            if let Some(slot) = self.slots.get_mut(index as usize) {
-                *slot = Some(consumer);
-            }
-            index
-        } else {
-            #[expect(
-                clippy::cast_possible_truncation,
-                reason = "bounded by connections and limits"
-            )]
-            let index = self.slots.len() as u32;
-            self.slots.push(Some(consumer));
-            index
-        };
+        let index = self.slots.insert(consumer);
         self.by_number.insert(number, index);
         if state == ConsumerState::Live {
             self.by_sub.insert(sub, index);
@@ -367,7 +342,7 @@ impl Consumers {
     }
 
     pub(crate) fn remove(&mut self, consumer: u32) -> Option<Consumer> {
-        let it = self.slots.get_mut(consumer as usize)?.take()?;
+        let it = self.slots.remove(consumer)?;
         let is_live = it.state == ConsumerState::Live;
         self.by_number.remove(&it.number);
         self.cancelled.remove_all(it.number);
@@ -378,7 +353,6 @@ impl Consumers {
         if is_live {
             self.by_sub.remove(&it.sub);
         }
-        self.free.push(consumer);
         if let Some(conn) = self.conn_mut(it.sub.conn) {
             conn.subscriptions -= u32::from(is_live);
             if let Some(at) = conn.consumers.iter().position(|index| *index == consumer) {

@@ -39,7 +39,6 @@ impl ThrottleWaker<'_> {
         if !self.core.throttles.has_work(cx.now) {
             return;
         }
-        self.core.throttles.buckets.free_retired();
         self.migrate_throttles(cx.now);
         self.recheck_buckets(cx.now);
         self.drain_queues(cx.now);
@@ -134,8 +133,9 @@ impl ThrottleWaker<'_> {
         let mut waiters = Vec::new();
         let has_more = Waker::new(queue).drain_throttled(DRAIN_MESSAGES, &mut waiters);
         for (bucket, priority) in waiters {
-            let it = core.throttles.buckets.at_mut(bucket);
-            it.waiters.retain(|unit| *unit != (index, priority));
+            if let Some(it) = core.throttles.buckets.live_mut(bucket) {
+                it.waiters.retain(|unit| *unit != (index, priority));
+            }
             core.throttles.follow(bucket, now);
         }
         if has_more {

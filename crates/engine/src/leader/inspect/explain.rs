@@ -128,7 +128,7 @@ impl Inspector<'_> {
                     .to_owned(),
             },
             Location::HeldForRedrive => MessageStatus::Redriving,
-            Location::Free | Location::New => MessageStatus::Unknown,
+            Location::New => MessageStatus::Unknown,
         }
     }
 

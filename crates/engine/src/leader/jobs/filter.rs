@@ -87,7 +87,7 @@ pub(super) fn state_of(queue: &Queue, lane: u32, location: Location) -> MessageS
         Location::Ready if queue.throttled.is_closed() || queue.lanes.at(lane).is_throttled() => {
             MessageState::Throttled
         }
-        Location::Ready | Location::New | Location::Free => MessageState::Ready,
+        Location::Ready | Location::New => MessageState::Ready,
         Location::Throttled => MessageState::Throttled,
         Location::Delayed => MessageState::Delayed,
         Location::Behind => MessageState::Behind,

@@ -71,8 +71,7 @@ fn assert_parking(queue: &Queue) {
             }
             Location::HeldForRedrive => held_for_redrive += 1,
             Location::Parked => parked += 1,
-            Location::Free
-            | Location::New
+            Location::New
             | Location::Ready
             | Location::Delayed
             | Location::Behind

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use tanda_base::collections::IncrementalMap;
+use tanda_base::collections::{IncrementalMap, ShrinkIfSparse};
 use tanda_model::Millis;
 
 use super::Queue;
@@ -104,6 +104,22 @@ impl Queue {
         self.stalled.free_if(VecDeque::is_empty);
         self.body_lens.free_if(BodyLens::is_unused);
         self.consumers.trim();
+    }
+}
+
+impl ShrinkIfSparse for Queue {
+    fn shrink_if_sparse(&mut self) {
+        self.state.shrink_if_sparse();
+        self.lanes.shrink_if_sparse();
+        self.leases.shrink_if_sparse();
+        self.throttled.shrink_if_sparse();
+        self.stalled.shrink_if_sparse();
+        if let Some(it) = &mut self.tenants {
+            it.shrink_if_sparse();
+        }
+        if let Some(it) = &mut self.hooks {
+            it.shrink_if_sparse();
+        }
     }
 }
 

@@ -348,7 +348,7 @@ impl Queue {
             ..
         } = *self.entries.at(slot);
         match location {
-            Location::Free | Location::New | Location::DeadLettering => {}
+            Location::New | Location::DeadLettering => {}
             Location::Leased => _ = self.end_lease(id),
             Location::Deciding => _ = self.deciding.remove(&slot),
             Location::Ready | Location::Delayed | Location::Throttled => self.remove_pending(slot),

@@ -259,9 +259,9 @@ impl QueueStore {
         }
         let queue = self.state.queues.at_mut(index);
         Activity::on_change(queue, self.metrics.now);
-        if queue.messages() == 0 {
-            self.agenda.emptied.on_empty(index, queue, self.metrics.now);
-        }
+        self.agenda
+            .emptied
+            .on_change(index, queue, self.metrics.now);
         Accounting::new(self).count_queue(index);
         self.agenda
             .schedule(index, self.state.queues.at_mut(index), wait);

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use ahash::RandomState;
 use bytes::Bytes;
+use tanda_base::collections::Slab;
 use tanda_model::ids::ExchangeId;
 use tanda_model::{
     ConnId, Content, Event, Limits, Lsn, SubId, TopologyCode, TopologyError, WatchEvent, WatchSpec,
@@ -75,8 +76,7 @@ impl Watch {
 #[derive(Debug)]
 pub(crate) struct Watches {
     hasher: RandomState,
-    slots: Vec<Option<Watch>>,
-    free: Vec<WatchId>,
+    slots: Slab<Watch>,
     by_sub: BTreeMap<SubId, WatchId>,
     /// Holds only exchanges that have a watch.
     by_exchange: BTreeMap<ExchangeId, WatchIndex>,
@@ -94,8 +94,7 @@ impl Watches {
     pub(crate) const fn new(hasher: RandomState) -> Self {
         Self {
             hasher,
-            slots: Vec::new(),
-            free: Vec::new(),
+            slots: Slab::new(),
             by_sub: BTreeMap::new(),
             by_exchange: BTreeMap::new(),
             ended: BTreeMap::new(),
@@ -133,7 +132,7 @@ impl Watches {
 
     fn watches_of(&self, exchange: ExchangeId) -> impl Iterator<Item = &Watch> {
         let ids = self.of(exchange).into_iter().flat_map(|it| &it.ids);
-        ids.filter_map(|id| self.slots.get(id.0 as usize)?.as_ref())
+        ids.filter_map(|id| self.slots.get(id.0))
     }
 
     /// Checks a new watch. All watches are in Amaquet's virtual host, and count as its bindings.
@@ -190,14 +189,8 @@ impl Watches {
             dropped: 0,
         };
         self.bytes += watch.memory_bytes();
-        let id = self.free.pop().unwrap_or_else(|| {
-            self.slots.push(None);
-            WatchId(u32::try_from(self.slots.len() - 1).unwrap_or(u32::MAX))
-        });
+        let id = WatchId(self.slots.insert(watch));
         self.by_sub.insert(sub, id);
-        if let Some(slot) = self.slots.get_mut(id.0 as usize) {
-            *slot = Some(watch);
-        }
         let index = self.by_exchange.entry(exchange);
         let index = index.or_insert_with(|| WatchIndex::new(&self.hasher));
         self.revision += u64::from(index.ids.is_empty());
@@ -299,10 +292,9 @@ impl Watches {
     }
 
     fn remove(&mut self, consumers: &mut Consumers, id: WatchId) -> Option<SubId> {
-        let watch = self.slots.get_mut(id.0 as usize)?.take()?;
+        let watch = self.slots.remove(id.0)?;
         self.by_sub.remove(&watch.sub);
         self.bytes = self.bytes.saturating_sub(watch.memory_bytes());
-        self.free.push(id);
         if let Some(index) = self.by_exchange.get_mut(&watch.exchange) {
             index.remove(&watch.pattern, id);
             let ended = self.ended.entry(watch.exchange).or_default();
@@ -315,19 +307,11 @@ impl Watches {
         if let Some(conn) = consumers.conn_mut(watch.sub.conn) {
             conn.watches -= 1;
         }
-        if self.by_sub.is_empty() {
-            // Free the tables.
-            *self = Self {
-                ended: core::mem::take(&mut self.ended),
-                revision: self.revision,
-                ..Self::new(self.hasher.clone())
-            };
-        }
         Some(watch.sub)
     }
 
     fn at_mut(&mut self, id: WatchId) -> Option<&mut Watch> {
-        self.slots.get_mut(id.0 as usize)?.as_mut()
+        self.slots.get_mut(id.0)
     }
 
     pub(crate) const fn memory_bytes(&self) -> usize {
@@ -340,13 +324,13 @@ impl Watches {
             index.assert_invariants();
         }
         let in_exchanges: usize = self.by_exchange.values().map(WatchIndex::len).sum();
-        let live = self.slots.iter().flatten();
+        let live = self.slots.values();
         assert_eq!(live.clone().count(), self.by_sub.len(), "watches");
         assert_eq!(self.by_sub.len(), in_exchanges, "watches of exchanges");
         let bytes = live.map(Watch::memory_bytes);
         assert_eq!(bytes.sum::<usize>(), self.bytes, "bytes of watches");
         for (sub, id) in &self.by_sub {
-            let watch = self.slots.get(id.0 as usize).and_then(Option::as_ref);
+            let watch = self.slots.get(id.0);
             let Some(watch) = watch else {
                 unreachable!("{sub:?} does not exist");
             };

@@ -420,12 +420,6 @@ impl QueueState {
         if entry.flags.has(Flags::UNCLASSIFIED) {
             self.unclassified.remove(&slot);
         }
-        if self.entries.len() == 0 {
-            self.timings.shrink();
-            self.groups.shrink();
-            self.expiries.shrink();
-            self.body_lens.shrink();
-        }
         entry
     }
 }

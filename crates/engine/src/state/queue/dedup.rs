@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use ahash::RandomState;
-use tanda_base::collections::{ChunkedDeque, Chunks, IncrementalTable};
+use tanda_base::collections::{ChunkedDeque, IncrementalTable, ShrinkIfSparse, Slab};
 use tanda_model::{MessageId, Millis};
 
 use crate::record::image::KeyImage;
@@ -24,29 +24,27 @@ struct DedupEntry {
     is_odd: bool,
 }
 
-const _: () = assert!(size_of::<DedupEntry>() == 48);
+const _: () = assert!(size_of::<Option<DedupEntry>>() == 48);
 
 impl DedupEntry {
-    fn image(&self) -> Option<KeyImage> {
-        (self.state != State::Free).then(|| KeyImage {
+    fn image(&self) -> KeyImage {
+        KeyImage {
             key: self.key,
             id: self.id,
             left: (self.state == State::Left).then_some(self.left_at),
-        })
+        }
     }
 
     /// Returns the image, unless the snapshot of this generation has it.
     fn preserve(&mut self, is_odd: bool) -> Option<KeyImage> {
         let is_saved = core::mem::replace(&mut self.is_odd, is_odd) == is_odd;
-        self.image().filter(|_| !is_saved)
+        (!is_saved).then(|| self.image())
     }
 }
 
 /// The state of a key's message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
-    /// Unused slot.
-    Free,
     /// In the queue or its dead-letter queue.
     Here,
     Left,
@@ -56,8 +54,7 @@ enum State {
 /// in slices, indexed by key and by message id.
 #[derive(Debug)]
 pub(crate) struct Dedup {
-    keys: Chunks<DedupEntry>,
-    free: Vec<u32>,
+    keys: Slab<DedupEntry>,
     by_key: IncrementalTable<u32>,
     /// Only keys whose message is still queued.
     by_id: IncrementalTable<u32>,
@@ -77,8 +74,7 @@ pub(crate) struct Dedup {
 impl Dedup {
     pub(in crate::state) fn new(hasher: &RandomState) -> Self {
         Self {
-            keys: Chunks::new(),
-            free: Vec::new(),
+            keys: Slab::new(),
             by_key: IncrementalTable::new(),
             by_id: IncrementalTable::new(),
             left: ChunkedDeque::new(),
@@ -89,37 +85,23 @@ impl Dedup {
         }
     }
 
-    #[expect(
-        clippy::indexing_slicing,
-        reason = "slots come from insert and stay valid until removed"
-    )]
-    fn at(&self, slot: u32) -> &DedupEntry {
-        &self.keys[slot as usize]
-    }
-
-    #[expect(
-        clippy::indexing_slicing,
-        reason = "slots come from insert and stay valid until removed"
-    )]
-    fn at_mut(&mut self, slot: u32) -> &mut DedupEntry {
-        &mut self.keys[slot as usize]
-    }
-
     fn slot_of(&self, key: u128) -> Option<u32> {
         let hash = self.hasher.hash_one(key);
-        let found = self.by_key.find(hash, |slot| self.at(*slot).key == key);
+        let found = self
+            .by_key
+            .find(hash, |slot| self.keys.at(*slot).key == key);
         found.copied()
     }
 
     /// The id of the message that has this key.
     pub(crate) fn find(&self, key: u128) -> Option<MessageId> {
-        self.slot_of(key).map(|slot| self.at(slot).id)
+        self.slot_of(key).map(|slot| self.keys.at(slot).id)
     }
 
     /// Whether a queued message has this key.
     pub(crate) fn is_held(&self, key: u128) -> bool {
         self.slot_of(key)
-            .is_some_and(|slot| self.at(slot).state == State::Here)
+            .is_some_and(|slot| self.keys.at(slot).state == State::Here)
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -132,7 +114,7 @@ impl Dedup {
 
     /// Call before a key changes. `is_odd` is the current snapshot generation.
     fn preserve(&mut self, slot: u32, is_odd: bool) {
-        if let Some(image) = self.at_mut(slot).preserve(is_odd) {
+        if let Some(image) = self.keys.at_mut(slot).preserve(is_odd) {
             self.preserved.push_back(image);
         }
     }
@@ -149,59 +131,42 @@ impl Dedup {
         };
         if let Some(slot) = self.slot_of(key) {
             self.preserve(slot, is_odd);
-            let before = *self.at(slot);
+            let before = *self.keys.at(slot);
             if before.state == State::Here {
                 self.forget_id(slot, before.id);
             }
-            *self.at_mut(slot) = fresh;
+            *self.keys.at_mut(slot) = fresh;
             self.index_id(slot, id);
             return;
         }
-        let slot = self.put(fresh);
-        let (keys, hasher) = (&self.keys, &self.hasher);
-        let hash = |slot: &u32| {
-            keys.get(*slot as usize)
-                .map_or(0, |it| hasher.hash_one(it.key))
-        };
-        self.by_key.insert_unique(hasher.hash_one(key), slot, hash);
+        let slot = self.keys.insert(fresh);
+        let hash = |slot: &u32| self.hasher.hash_one(self.keys.at(*slot).key);
+        self.by_key.insert_unique(hash(&slot), slot, hash);
         self.index_id(slot, id);
     }
 
-    fn put(&mut self, fresh: DedupEntry) -> u32 {
-        if let Some(slot) = self.free.pop() {
-            *self.at_mut(slot) = fresh;
-            return slot;
-        }
-        let slot = u32::try_from(self.keys.len()).unwrap_or(u32::MAX);
-        assert!(slot < u32::MAX, "a queue remembers at most 2^32 - 2 keys");
-        self.keys.push(fresh);
-        slot
-    }
-
     fn index_id(&mut self, slot: u32, id: MessageId) {
-        let (keys, hasher) = (&self.keys, &self.hasher);
-        let hash = |slot: &u32| {
-            keys.get(*slot as usize)
-                .map_or(0, |it| hasher.hash_one(it.id))
-        };
-        self.by_id.insert_unique(hasher.hash_one(id), slot, hash);
+        let hash = |slot: &u32| self.hasher.hash_one(self.keys.at(*slot).id);
+        self.by_id
+            .insert_unique(self.hasher.hash_one(id), slot, hash);
     }
 
     fn forget_id(&mut self, slot: u32, id: MessageId) {
-        let hash = self.hasher.hash_one(id);
-        self.by_id.remove(hash, |other| *other == slot);
+        let hash = |slot: &u32| self.hasher.hash_one(self.keys.at(*slot).id);
+        self.by_id
+            .remove(self.hasher.hash_one(id), |it| *it == slot, hash);
     }
 
     fn slot_by_id(&self, id: MessageId) -> Option<u32> {
         let hash = self.hasher.hash_one(id);
         self.by_id
-            .find(hash, |slot| self.at(*slot).id == id)
+            .find(hash, |slot| self.keys.at(*slot).id == id)
             .copied()
     }
 
     /// The key of a queued message.
     pub(crate) fn key_of(&self, id: MessageId) -> Option<u128> {
-        self.slot_by_id(id).map(|slot| self.at(slot).key)
+        self.slot_by_id(id).map(|slot| self.keys.at(slot).key)
     }
 
     /// Starts the window of a removed message's key.
@@ -211,7 +176,7 @@ impl Dedup {
         };
         self.forget_id(slot, id);
         self.preserve(slot, is_odd);
-        let it = self.at_mut(slot);
+        let it = self.keys.at_mut(slot);
         (it.state, it.left_at) = (State::Left, now);
         if now < self.last_left {
             self.left_earlier.insert((now, slot));
@@ -242,41 +207,27 @@ impl Dedup {
         {
             if !self.left_earlier.remove(&(left, slot)) {
                 self.left.pop_front();
+                self.left.shrink_if_sparse();
             }
-            let it = self.keys.get_mut(slot as usize);
-            let Some(it) = it.filter(|it| it.state == State::Left && it.left_at == left) else {
+            let entry = self.keys.get(slot);
+            if !entry.is_some_and(|it| it.state == State::Left && it.left_at == left) {
                 continue;
-            };
-            it.state = State::Free;
-            let hash = self.hasher.hash_one(it.key);
-            self.by_key.remove(hash, |other| *other == slot);
-            self.free.push(slot);
-            self.shrink_if_empty();
+            }
+            let hash = |slot: &u32| self.hasher.hash_one(self.keys.at(*slot).key);
+            self.by_key.remove(hash(&slot), |it| *it == slot, hash);
+            self.keys.remove(slot);
             return true;
         }
         false
     }
 
-    /// Frees the tables once they are empty.
-    fn shrink_if_empty(&mut self) {
-        const KEPT: usize = 64;
-        if self.by_key.is_empty() && self.keys.len() > KEPT {
-            self.keys = Chunks::new();
-            self.free = Vec::new();
-            self.left = ChunkedDeque::new();
-            self.left_earlier.clear();
-            self.by_key = IncrementalTable::new();
-            self.by_id = IncrementalTable::new();
-        }
-    }
-
     /// The upper bound for a scan of all slots.
     pub(crate) fn slots(&self) -> usize {
-        self.keys.len()
+        self.keys.end() as usize
     }
 
     pub(crate) fn image(&self, slot: usize) -> Option<KeyImage> {
-        self.keys.get(slot)?.image()
+        self.keys.get(slot.try_into().ok()?).map(DedupEntry::image)
     }
 
     /// Passes the running snapshot the key in the slot `next`, or else a preserved key. Returns
@@ -287,7 +238,7 @@ impl Dedup {
         is_odd: bool,
         save: impl FnOnce(KeyImage),
     ) -> bool {
-        let Some(entry) = self.keys.get_mut(*next) else {
+        let Some(slot) = u32::try_from(*next).ok().filter(|it| *it < self.keys.end()) else {
             let has_saved = self.preserved.pop_front().map(save).is_some();
             if !has_saved {
                 // An empty deque keeps its last chunk.
@@ -296,7 +247,7 @@ impl Dedup {
             return has_saved;
         };
         *next += 1;
-        if let Some(image) = entry.preserve(is_odd) {
+        if let Some(image) = self.keys.get_mut(slot).and_then(|it| it.preserve(is_odd)) {
             save(image);
         }
         true
@@ -304,8 +255,7 @@ impl Dedup {
 
     /// Approximate memory usage.
     pub(crate) fn memory_bytes(&self) -> usize {
-        self.keys.capacity() * size_of::<DedupEntry>()
-            + self.free.capacity() * size_of::<u32>()
+        self.keys.memory_bytes()
             + (self.by_key.capacity() + self.by_id.capacity()) * (size_of::<u32>() + 1)
             + self.left.memory_bytes()
             + self.left_earlier.len() * 2 * size_of::<(Millis, u32)>()
@@ -313,18 +263,20 @@ impl Dedup {
 
     /// The part of [`Self::memory_bytes`] that expired keys have left for new ones.
     pub(crate) fn spare_bytes(&self) -> usize {
-        self.memory_bytes() / self.keys.len().max(1) * self.free.len()
+        (self.keys.capacity() - self.keys.len()) * size_of::<DedupEntry>()
     }
 
     pub(crate) fn assert_invariants(&self) {
         let (mut live, mut here) = (0, 0);
-        for it in self.keys.iter().filter(|it| it.state != State::Free) {
+        for it in self.keys.values() {
             assert_eq!(self.find(it.key), Some(it.id), "a key is not found");
             live += 1;
             if it.state == State::Here {
                 here += 1;
                 let hash = self.hasher.hash_one(it.id);
-                let found = self.by_id.find(hash, |slot| self.at(*slot).id == it.id);
+                let found = self
+                    .by_id
+                    .find(hash, |slot| self.keys.at(*slot).id == it.id);
                 assert!(found.is_some(), "a message's key is not found");
             }
         }

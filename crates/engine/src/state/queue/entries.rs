@@ -1,28 +1,28 @@
-//! One queue's messages in memory: 64 bytes each, in chunks that never move.
+//! One queue's messages in memory: 64 bytes each.
 //!
 //! Three fields of an entry (`next`, `group` and `location`) belong to the leader, which links
 //! messages into its lists through them. They share the entry so that a message costs one cache
-//! line; the replicated state only uses them to track free slots. The leader's `Unready` index is
-//! here too.
+//! line. The leader's `Unready` index is here too.
 
+use tanda_base::collections::{BATCH_RESERVE, ShrinkIfSparse, Slab, SparseVec};
 use tanda_model::{Form, Lsn, MessageId};
 
 use super::unready::Unready;
-use crate::state::lazy::{Lazy, part};
 use crate::storage::page::PagedMessage;
 pub(crate) use tanda_model::ids::NIL;
 
 /// Index of a message in its queue's [`Entries`].
 pub(crate) type Slot = u32;
 
+/// Values by slot, for optional properties that do not fit into an entry.
+pub(super) type Column<T> = SparseVec<T, BATCH_RESERVE>;
+
 /// Where a message is in its queue; always exactly one of these.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[repr(u8)]
 pub(crate) enum Location {
-    /// Unused slot.
-    #[default]
-    Free,
     /// Stored but not yet admitted; occurs only within a step and during replay.
+    #[default]
     New,
     /// In its lane, deliverable.
     Ready,
@@ -59,7 +59,7 @@ pub(crate) struct Entry {
     pub(crate) len: u32,
     /// The lane of the fairness key.
     pub(crate) lane: u32,
-    /// The next slot in the lane, the group's wait list or the free list.
+    /// The next slot in the lane or the group's wait list.
     pub(crate) next: Slot,
     pub(crate) weight: u32,
     /// The ordering group; `NIL` = none.
@@ -81,7 +81,7 @@ impl Entry {
 }
 
 const _: () = assert!(
-    size_of::<Entry>() == 64,
+    size_of::<Option<Entry>>() == 64,
     "a queued message costs one cache line"
 );
 
@@ -151,242 +151,68 @@ impl Flags {
     }
 }
 
-const CHUNK: usize = 1024;
-
-/// Initial size of the first chunk; a broker may have very many nearly empty queues.
-const FIRST: usize = 8;
-
-/// An empty queue keeps its first chunk up to this many entries.
-const KEPT: usize = 64;
-
-/// A slab of entries. The most recently used chunk is reused first and empty chunks are freed, so a
-/// paged-out backlog costs no memory.
+/// The entries of a queue, by slot.
 #[derive(Debug, Default)]
 pub(crate) struct Entries {
-    /// Each has `CHUNK` entries, except the first while it is the only one.
-    chunks: Vec<Chunk>,
-    free: Lazy<FreeChunks>,
-    /// High-water mark: all live slots are below it.
-    used: u32,
-    len: u32,
-    /// Allocated entries.
-    capacity: usize,
+    slab: Slab<Entry, BATCH_RESERVE>,
     /// Only on the leader, with `drop-largest`. It is here to follow every change of a location.
     pub(crate) unready: Option<Box<Unready>>,
 }
 
-#[derive(Debug, Default)]
-struct FreeChunks {
-    /// Chunks that had free slots when added; deallocated ones are skipped.
-    open: Vec<u32>,
-    /// Deallocated chunks.
-    bare: Vec<u32>,
-}
-
-part!(FreeChunks);
-
-#[derive(Debug)]
-struct Chunk {
-    /// Empty while the chunk is deallocated.
-    entries: Box<[Entry]>,
-    /// Head of the free list.
-    free: Slot,
-    live: u32,
-    /// Whether the chunk is in `open`.
-    listed: bool,
+impl ShrinkIfSparse for Entries {
+    fn shrink_if_sparse(&mut self) {
+        self.slab.shrink_if_sparse();
+    }
 }
 
 impl Entries {
-    pub(crate) const fn len(&self) -> u32 {
-        self.len
+    #[expect(clippy::cast_possible_truncation, reason = "slots are u32")]
+    pub(crate) fn len(&self) -> u32 {
+        self.slab.len() as u32
     }
 
     /// The upper bound for a scan of all slots.
-    pub(crate) const fn slots(&self) -> u32 {
-        self.used
+    pub(crate) fn slots(&self) -> u32 {
+        self.slab.end()
     }
 
     /// Memory usage.
-    pub(crate) const fn bytes(&self) -> usize {
-        self.capacity * size_of::<Entry>()
+    pub(crate) fn bytes(&self) -> usize {
+        self.slab.memory_bytes()
+    }
+
+    pub(super) fn is_sparse(&self) -> bool {
+        self.slab.is_sparse()
     }
 
     pub(super) fn insert(&mut self, entry: Entry) -> Slot {
-        let slot = match self.reuse() {
-            Some(slot) => slot,
-            None => self.extend(),
-        };
-        *self.at_mut(slot) = entry;
-        self.len += 1;
-        if let Some(chunk) = self.chunk_mut(slot) {
-            chunk.live += 1;
-        }
-        slot
-    }
-
-    fn chunk_mut(&mut self, slot: Slot) -> Option<&mut Chunk> {
-        self.chunks.get_mut(slot as usize / CHUNK)
-    }
-
-    /// Takes a slot from a free list.
-    fn reuse(&mut self) -> Option<Slot> {
-        loop {
-            let Some(number) = self.free.open.last().copied() else {
-                let number = self.free.allocated_mut()?.bare.pop()?;
-                self.fill(number);
-                self.free.open.push(number);
-                continue;
-            };
-            let chunk = self.chunks.get_mut(number as usize)?;
-            let slot = chunk.free;
-            if chunk.entries.is_empty() {
-                chunk.listed = false;
-                self.free.open.pop();
-                self.free.bare.push(number);
-                continue;
-            }
-            let entry = chunk.entries.get(slot as usize % CHUNK)?;
-            chunk.free = entry.next;
-            if chunk.free == NIL {
-                chunk.listed = false;
-                self.free.open.pop();
-            }
-            return Some(slot);
-        }
-    }
-
-    /// Reallocates a chunk with all slots free.
-    fn fill(&mut self, number: u32) {
-        let Some(chunk) = self.chunks.get_mut(number as usize) else {
-            return;
-        };
-        chunk.entries = vec![Entry::default(); CHUNK].into_boxed_slice();
-        chunk.listed = true;
-        self.capacity += CHUNK;
-        #[expect(clippy::cast_possible_truncation, reason = "a chunk has 1024 entries")]
-        let first = number * CHUNK as u32;
-        let mut last = NIL;
-        for (slot, entry) in (first..).zip(&mut chunk.entries) {
-            entry.next = last;
-            last = slot;
-        }
-        chunk.free = last;
-    }
-
-    /// Takes a slot above the high-water mark.
-    fn extend(&mut self) -> Slot {
-        let slot = self.used;
-        assert!(slot < NIL - 1, "a queue holds at most 2^32 - 2 messages");
-        let room = match self.chunks.as_slice() {
-            [only] if !only.entries.is_empty() => only.entries.len(),
-            chunks => chunks.len() * CHUNK,
-        };
-        if slot as usize == room {
-            self.grow();
-        }
-        self.used += 1;
-        slot
-    }
-
-    fn grow(&mut self) {
-        match self.chunks.as_mut_slice() {
-            [only] if only.entries.len() < CHUNK => {
-                let mut grown = vec![Entry::default(); (only.entries.len() * 2).min(CHUNK)];
-                for (to, from) in grown.iter_mut().zip(only.entries.iter()) {
-                    *to = *from;
-                }
-                self.capacity = grown.len();
-                only.entries = grown.into_boxed_slice();
-            }
-            chunks => {
-                let entries = if chunks.is_empty() { FIRST } else { CHUNK };
-                let entries = vec![Entry::default(); entries].into_boxed_slice();
-                self.capacity += entries.len();
-                self.chunks.push(Chunk {
-                    entries,
-                    free: NIL,
-                    live: 0,
-                    listed: false,
-                });
-            }
-        }
+        self.slab.insert(entry)
     }
 
     pub(super) fn remove(&mut self, slot: Slot) -> Entry {
-        let entry = core::mem::take(self.at_mut(slot));
-        assert!(
-            entry.location != Location::Free,
-            "slot {slot} is freed twice"
-        );
+        let Some(entry) = self.slab.remove(slot) else {
+            unreachable!("slot {slot} is freed twice")
+        };
         if let Some(unready) = &mut self.unready {
             unready.remove(&entry);
-        }
-        self.len -= 1;
-        if self.len == 0 {
-            self.reset();
-            return entry;
-        }
-        let unused = self.capacity - self.len as usize;
-        #[expect(clippy::cast_possible_truncation, reason = "slots are u32")]
-        let number = (slot as usize / CHUNK) as u32;
-        let is_last = self.chunks.len() == number as usize + 1;
-        let Some(chunk) = self.chunk_mut(slot) else {
-            return entry;
-        };
-        chunk.live -= 1;
-        if let Some(it) = chunk.entries.get_mut(slot as usize % CHUNK) {
-            it.next = chunk.free;
-        }
-        chunk.free = slot;
-        let list = !chunk.listed;
-        chunk.listed = true;
-        // The last chunk may have never-used slots. Keep some spare capacity so that a queue near a
-        // chunk boundary does not keep reallocating.
-        if chunk.live == 0 && !is_last && unused > 2 * CHUNK {
-            chunk.entries = Box::default();
-            self.capacity -= CHUNK;
-        }
-        if list {
-            self.free.open.push(number);
         }
         entry
     }
 
-    /// Frees a drained queue's memory, except for a small first chunk.
-    fn reset(&mut self) {
-        self.chunks.truncate(1);
-        self.chunks
-            .retain(|only| (1..=KEPT).contains(&only.entries.len()));
-        self.capacity = 0;
-        for only in &mut self.chunks {
-            (only.free, only.live, only.listed) = (NIL, 0, false);
-            self.capacity = only.entries.len();
-        }
-        self.free = Lazy::default();
-        self.used = 0;
-    }
-
     /// The entry of a slot, or `None` if it is unused.
+    #[inline]
     pub(crate) fn live(&self, slot: Slot) -> Option<&Entry> {
-        let chunk = self.chunks.get(slot as usize / CHUNK)?;
-        let entry = chunk.entries.get(slot as usize % CHUNK)?;
-        (entry.location != Location::Free).then_some(entry)
+        self.slab.get(slot)
     }
 
-    #[expect(
-        clippy::indexing_slicing,
-        reason = "slots come from insert and stay valid until removed"
-    )]
+    #[inline]
     pub(crate) fn at(&self, slot: Slot) -> &Entry {
-        &self.chunks[slot as usize / CHUNK].entries[slot as usize % CHUNK]
+        self.slab.at(slot)
     }
 
-    #[expect(
-        clippy::indexing_slicing,
-        reason = "slots come from insert and stay valid until removed"
-    )]
+    #[inline]
     pub(super) fn at_mut(&mut self, slot: Slot) -> &mut Entry {
-        &mut self.chunks[slot as usize / CHUNK].entries[slot as usize % CHUNK]
+        self.slab.at_mut(slot)
     }
 
     pub(crate) fn set_next(&mut self, slot: Slot, next: Slot) {
@@ -421,14 +247,15 @@ impl Entries {
             for slot in self.live_slots(from, budget) {
                 unready.insert(slot, self.at(slot));
             }
-            unready.unindexed = Some(from.saturating_add(budget)).filter(|it| *it < self.used);
+            unready.unindexed = Some(from.saturating_add(budget)).filter(|it| *it < self.slots());
         }
         self.unready.insert(unready).unindexed.is_none()
     }
 
     /// The live slots among at most `budget` slots from `from` on.
     pub(crate) fn live_slots(&self, from: Slot, budget: u32) -> impl Iterator<Item = Slot> {
-        (from..self.used.min(from.saturating_add(budget))).filter(|slot| self.live(*slot).is_some())
+        (from..self.slots().min(from.saturating_add(budget)))
+            .filter(|slot| self.live(*slot).is_some())
     }
 
     /// After a restart: all messages in position order.
@@ -453,79 +280,5 @@ impl From<&Entry> for PagedMessage {
             redrives: entry.redrives,
             flags: entry.flags.bits(),
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn entry(position: u64) -> Entry {
-        Entry {
-            position,
-            location: Location::Ready,
-            ..Entry::default()
-        }
-    }
-
-    #[test]
-    fn a_queue_takes_memory_for_the_messages_it_holds() {
-        let mut entries = Entries::default();
-        assert_eq!(entries.bytes(), 0);
-        for position in 0..3 * CHUNK as u64 {
-            let slot = entries.insert(entry(position));
-            assert_eq!(u64::from(slot), position);
-            let len = entries.len() as usize;
-            assert!(entries.capacity <= (2 * len).max(FIRST));
-        }
-        for slot in 0..entries.slots() {
-            assert_eq!(entries.at(slot).position, u64::from(slot));
-        }
-        for slot in 0..entries.slots() {
-            entries.remove(slot);
-        }
-        assert_eq!((entries.capacity, entries.slots()), (0, 0));
-    }
-
-    #[test]
-    fn an_empty_queue_keeps_capacity_for_a_few_messages() {
-        let mut entries = Entries::default();
-        for position in 0..KEPT as u64 {
-            entries.insert(entry(position));
-        }
-        for slot in 0..entries.slots() {
-            entries.remove(slot);
-        }
-        assert_eq!(entries.capacity, KEPT);
-        assert_eq!(entries.insert(entry(7)), 0);
-    }
-
-    #[test]
-    fn empty_chunks_are_freed_and_reused() {
-        let mut entries = Entries::default();
-        let chunks = 10;
-        let all = chunks * u32::try_from(CHUNK).unwrap();
-        for position in 0..u64::from(all) {
-            entries.insert(entry(position));
-        }
-        let kept = [0, all - 1];
-        for slot in 1..all - 1 {
-            entries.remove(slot);
-        }
-        assert!(entries.capacity <= 4 * CHUNK, "{}", entries.capacity);
-        let live: Vec<_> = entries.live_slots(0, all).collect();
-        assert_eq!(live, kept);
-        let mut seen = std::collections::BTreeSet::new();
-        for position in 1..u64::from(all) - 1 {
-            let slot = entries.insert(entry(position));
-            assert!(seen.insert(slot) && !kept.contains(&slot), "{slot} twice");
-        }
-        assert_eq!((entries.len(), entries.slots()), (all, all));
-        assert_eq!(entries.capacity, all as usize);
-        for slot in seen.into_iter().rev() {
-            entries.remove(slot);
-        }
-        assert_eq!(entries.at(all - 1).position, u64::from(all - 1));
-        assert!(entries.live(5).is_none());
     }
 }

@@ -45,9 +45,9 @@ pub(in crate::state) fn assert_all(queue: &QueueState) {
     );
     assert_eq!(bytes + mixed, queue.bytes, "{name}: content bytes");
     let columns = (
-        queue.expiries.count(),
-        queue.timings.count(),
-        queue.groups.count(),
+        queue.expiries.len(),
+        queue.timings.len(),
+        queue.groups.len(),
     );
     assert_eq!(
         (expiring, timed, grouped),

@@ -3,9 +3,10 @@
 
 use core::hash::{BuildHasher, Hash, Hasher};
 use std::collections::VecDeque;
+use std::sync::LazyLock;
 
 use ahash::RandomState;
-use tanda_base::collections::{Chunks, IncrementalTable};
+use tanda_base::collections::{IncrementalTable, ShrinkIfSparse, Slab};
 
 use super::entries::NIL;
 use crate::record::page::PagedLane;
@@ -50,6 +51,10 @@ impl FairnessKey {
         core::mem::replace(&mut self.is_odd, is_odd) != is_odd && self.mixed > 0
     }
 
+    fn hash_with(&self, hasher: &RandomState) -> u64 {
+        hasher.hash_one((&*self.name, self.priority))
+    }
+
     fn matches(&self, name: &str, priority: u8, size_class: u8) -> bool {
         // Empty names have no address, and glibc's vector memcmp then takes a microcode assist
         // on the masked load, which costs a quarter of a publish.
@@ -83,8 +88,7 @@ impl PageCursor {
 /// All lanes of a queue that have messages.
 #[derive(Debug)]
 pub(crate) struct FairnessKeys {
-    lanes: Chunks<FairnessKey>,
-    free: Vec<u32>,
+    lanes: Slab<FairnessKey>,
     table: IncrementalTable<u32>,
     hasher: RandomState,
     /// The lane that got the last message. Most messages have the key of the one before.
@@ -99,8 +103,7 @@ pub(crate) struct FairnessKeys {
 impl FairnessKeys {
     pub(super) fn new(hasher: RandomState) -> Self {
         Self {
-            lanes: Chunks::new(),
-            free: Vec::new(),
+            lanes: Slab::new(),
             table: IncrementalTable::new(),
             hasher,
             last: NIL,
@@ -111,25 +114,20 @@ impl FairnessKeys {
         }
     }
 
-    #[expect(
-        clippy::indexing_slicing,
-        reason = "a lane exists while it has messages"
-    )]
+    /// A free lane reads as an empty one.
+    #[inline]
     pub(crate) fn at(&self, lane: u32) -> &FairnessKey {
-        &self.lanes[lane as usize]
+        static FREE: LazyLock<FairnessKey> = LazyLock::new(FairnessKey::default);
+        self.lanes.get(lane).unwrap_or_else(|| &FREE)
     }
 
-    #[expect(
-        clippy::indexing_slicing,
-        reason = "a lane exists while it has messages"
-    )]
     pub(super) fn at_mut(&mut self, lane: u32) -> &mut FairnessKey {
-        &mut self.lanes[lane as usize]
+        self.lanes.at_mut(lane)
     }
 
     /// `None` past the last lane.
     pub(crate) fn get(&self, lane: u32) -> Option<&FairnessKey> {
-        self.lanes.get(lane as usize)
+        (lane < self.lanes.end()).then(|| self.at(lane))
     }
 
     pub(crate) fn priority(&self, lane: u32) -> u8 {
@@ -145,7 +143,7 @@ impl FairnessKeys {
 
     /// The number of lanes with messages.
     pub(crate) fn len(&self) -> usize {
-        self.lanes.len() - self.free.len()
+        self.lanes.len()
     }
 
     pub(crate) const fn has_one_lane_per_key(&self) -> bool {
@@ -187,7 +185,7 @@ impl FairnessKeys {
 
     /// All pages, each with its lane.
     pub(crate) fn pages(&self) -> impl Iterator<Item = (u32, &PageRef)> {
-        let lanes = (0..).zip(self.lanes.iter());
+        let lanes = self.lanes.iter();
         lanes.flat_map(|(lane, key)| key.pages().iter().map(move |page| (lane, page)))
     }
 
@@ -227,7 +225,7 @@ impl FairnessKeys {
     pub(super) fn hold(&mut self, key: PagedLane<'_>, size_class: u8, count: u32) -> u32 {
         let lanes = &self.lanes;
         let is_match = |lane: &u32| {
-            let found = lanes.get(*lane as usize).filter(|it| it.held > 0);
+            let found = lanes.get(*lane).filter(|it| it.held > 0);
             found.is_some_and(|it| it.matches(key.key, key.priority, size_class))
         };
         if !is_match(&self.last) {
@@ -240,11 +238,7 @@ impl FairnessKeys {
     }
 
     fn add(&mut self, key: PagedLane<'_>, size_class: u8, hash: u64) -> u32 {
-        let lane = self.free.pop().unwrap_or_else(|| {
-            self.lanes.push(FairnessKey::default());
-            u32::try_from(self.lanes.len() - 1).unwrap_or(NIL)
-        });
-        *self.at_mut(lane) = FairnessKey {
+        let lane = self.lanes.insert(FairnessKey {
             name: key.key.into(),
             weight: key.weight.max(1),
             held: 0,
@@ -253,15 +247,12 @@ impl FairnessKeys {
             priority: key.priority,
             size_class,
             pages: None,
-        };
+        });
         self.memory_bytes += self.at(lane).memory_bytes();
         self.priority_max = self.priority_max.max(key.priority);
         self.size_class_max = self.size_class_max.max(size_class);
-        let (lanes, hasher) = (&self.lanes, &self.hasher);
-        self.table.insert_unique(hash, lane, |other| {
-            let other = lanes.get(*other as usize);
-            other.map_or(0, |it| hasher.hash_one((&*it.name, it.priority)))
-        });
+        let hash_of = |lane: &u32| self.lanes.at(*lane).hash_with(&self.hasher);
+        self.table.insert_unique(hash, lane, hash_of);
         lane
     }
 
@@ -272,13 +263,13 @@ impl FairnessKeys {
         if key.held > 0 {
             return;
         }
-        let key = core::mem::take(key);
-        self.memory_bytes -= key.memory_bytes();
-        let hash = self.hasher.hash_one((&*key.name, key.priority));
-        self.table.remove(hash, |other| *other == lane);
-        self.free.push(lane);
-        if self.len() == 0 {
-            *self = Self::new(self.hasher.clone());
+        self.memory_bytes -= self.at(lane).memory_bytes();
+        let hash_of = |lane: &u32| self.lanes.at(*lane).hash_with(&self.hasher);
+        self.table.remove(hash_of(&lane), |it| *it == lane, hash_of);
+        self.lanes.remove(lane);
+        if self.lanes.is_empty() {
+            self.priority_max = 0;
+            self.size_class_max = 0;
         }
     }
 
@@ -297,6 +288,7 @@ impl FairnessKeys {
         let start = pages.partition_point(|page| page.first < first);
         let index = start + pages.range(start..).position(|page| page.id == id)?;
         let page = pages.remove(index)?;
+        pages.shrink_if_sparse();
         slot.take_if(|pages| pages.is_empty());
         self.paged -= u64::from(page.count);
         self.memory_bytes -= page.memory_bytes();
@@ -313,6 +305,11 @@ impl FairnessKeys {
         Some(old)
     }
 
+    /// See [`FairnessKey::mark`].
+    pub(super) fn mark_mixed(&mut self, lane: u32, is_odd: bool) -> bool {
+        self.lanes.get_mut(lane).is_some_and(|it| it.mark(is_odd))
+    }
+
     /// Marks at most `most` unmarked pages of the cursor's lane as part of the snapshot, and
     /// returns copies of them; `None` past the last lane.
     pub(super) fn mark_pages(
@@ -322,8 +319,9 @@ impl FairnessKeys {
         most: usize,
     ) -> Option<Vec<PageRef>> {
         let mut marked = Vec::new();
-        let Some(pages) = &mut self.lanes.get_mut(cursor.lane as usize)?.pages else {
-            return Some(marked);
+        let key = self.lanes.get_mut(cursor.lane);
+        let Some(pages) = key.and_then(|it| it.pages.as_mut()) else {
+            return (cursor.lane < self.lanes.end()).then_some(marked);
         };
         let start = pages.partition_point(|it| it.first < cursor.from);
         for page in pages.range_mut(start..) {

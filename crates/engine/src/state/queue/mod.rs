@@ -1,7 +1,6 @@
 //! The replicated state of one queue: its configuration and its messages.
 
 pub(crate) mod changes;
-pub(crate) mod column;
 pub(crate) mod controls;
 pub(crate) mod dedup;
 pub(crate) mod entries;
@@ -23,17 +22,16 @@ pub(crate) mod unready;
 
 use std::sync::Arc;
 
-use tanda_base::collections::IncrementalMap;
+use tanda_base::collections::{IncrementalMap, ShrinkIfSparse};
 use tanda_model::cluster::group::QueuePlacement;
 use tanda_model::ids::NIL;
 use tanda_model::manage::browse::Load;
 use tanda_model::settings::{QueueDefinition, QueueSettings};
 use tanda_model::{DeliveryDurability, EngineConfig, Ledger, Millis, PageSlot, ReplayError};
 
-use self::column::Column;
 use self::controls::Controls;
 use self::dedup::Dedup;
-use self::entries::{Entries, Flags, Slot};
+use self::entries::{Column, Entries, Flags, Slot};
 use self::keys::FairnessKeys;
 use self::ledger::{LedgerChange, LedgerState};
 use self::mixed::MixedPages;
@@ -364,14 +362,14 @@ impl QueueState {
     }
 
     pub(crate) fn due(&self, slot: Slot) -> Option<Millis> {
-        match self.timings.get(slot)? {
+        match *self.timings.get(slot)? {
             Timing::Due(at) | Timing::ConsumerDelay(at) => Some(at),
             Timing::LeasedUntil(_) => None,
         }
     }
 
     pub(crate) fn lease_end(&self, slot: Slot) -> Option<Millis> {
-        match self.timings.get(slot)? {
+        match *self.timings.get(slot)? {
             Timing::LeasedUntil(at) => Some(at),
             Timing::Due(_) | Timing::ConsumerDelay(_) => None,
         }
@@ -383,17 +381,17 @@ impl QueueState {
 
     /// The hash of a message's ordering key.
     pub(crate) fn group(&self, slot: Slot) -> Option<u128> {
-        self.groups.get(slot).map(u128::from_ne_bytes)
+        self.groups.get(slot).copied().map(u128::from_ne_bytes)
     }
 
     /// The message's own expiry time, and the time from which the queue's TTL counts.
     pub(crate) fn own_expiry(&self, slot: Slot) -> Option<Lifetime> {
-        self.expiries.get(slot)
+        self.expiries.get(slot).copied()
     }
 
     /// The length of a message's body, in a queue with a limit on bytes.
     pub(crate) fn body_len(&self, slot: Slot) -> Option<u32> {
-        self.body_lens.get(slot)
+        self.body_lens.get(slot).copied()
     }
 
     pub(crate) fn unclassified(&self, slot: Slot) -> Unclassified {
@@ -449,6 +447,12 @@ impl QueueState {
             + self.unclassified.bytes_with(IncrementalMap::memory_bytes)
     }
 
+    /// Whether the tables by slot keep a reserve from an earlier batch.
+    #[inline]
+    pub(crate) fn is_sparse(&self) -> bool {
+        self.entries.is_sparse() || self.timings.is_sparse()
+    }
+
     /// Frees the unused parts of a queue that has no messages.
     pub(crate) fn trim(&mut self) {
         if self.entries.len() == 0 {
@@ -492,5 +496,18 @@ impl QueueState {
             self.unclassified.free_if(|_| true);
         }
         Ok(())
+    }
+}
+
+impl ShrinkIfSparse for QueueState {
+    fn shrink_if_sparse(&mut self) {
+        self.entries.shrink_if_sparse();
+        self.timings.shrink_if_sparse();
+        self.groups.shrink_if_sparse();
+        self.expiries.shrink_if_sparse();
+        self.body_lens.shrink_if_sparse();
+        if let Some(spilled) = self.spilled.allocated_mut() {
+            spilled.slots.shrink_if_sparse();
+        }
     }
 }

@@ -187,7 +187,7 @@ impl QueueState {
     pub(super) fn preserve_mixed_lanes(&mut self, lanes: Range<u32>) {
         let is_odd = self.generation.is_odd();
         let needed: Vec<_> = lanes
-            .filter(|lane| self.keys.at_mut(*lane).mark(is_odd))
+            .filter(|lane| self.keys.mark_mixed(*lane, is_odd))
             .collect();
         if !needed.is_empty() {
             let keys = needed.iter().map(|lane| self.keys.at(*lane));

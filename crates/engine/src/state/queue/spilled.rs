@@ -2,8 +2,7 @@
 
 use tanda_model::manage::browse::Load;
 
-use super::column::Column;
-use super::entries::Slot;
+use super::entries::{Column, Slot};
 
 #[derive(Debug)]
 pub(super) struct Spilled {

@@ -10,6 +10,7 @@
 //! less than a quarter left.
 
 use bytes::Bytes;
+use tanda_base::collections::Slab;
 use tanda_model::Lsn;
 use tanda_model::manage::browse::Load;
 
@@ -22,9 +23,7 @@ const NO_LOT: u32 = u32::MAX;
 /// The bodies of a queue's transient messages.
 #[derive(Debug)]
 pub(crate) struct TransientBodies {
-    lots: Vec<Lot>,
-    /// Indices of empty lots.
-    free: Vec<u32>,
+    lots: Slab<Lot>,
     /// The lot still accepting messages from its buffer.
     open: u32,
     /// The lot of the most recently removed message.
@@ -47,8 +46,7 @@ struct Lot {
 impl Default for TransientBodies {
     fn default() -> Self {
         Self {
-            lots: Vec::new(),
-            free: Vec::new(),
+            lots: Slab::new(),
             open: NO_LOT,
             left: NO_LOT,
             len: 0,
@@ -101,18 +99,18 @@ impl TransientBodies {
             return None;
         }
         let (lot, start) = status_of(entry.at);
-        Some((&self.lots.get(lot as usize)?.bytes, start))
+        Some((&self.lots.get(lot)?.bytes, start))
     }
 
     /// Retains `len` bytes at `start` of `buffer` and returns the value for [`Entry::at`].
     pub(super) fn keep(&mut self, slot: Slot, buffer: &Bytes, start: u32, len: u32) -> Lsn {
-        let joins = self.lots.get(self.open as usize).is_some_and(|open| {
+        let joins = self.lots.get(self.open).is_some_and(|open| {
             (open.bytes.as_ptr(), open.bytes.len()) == (buffer.as_ptr(), buffer.len())
         });
         if !joins {
             self.open = self.begin(buffer.clone());
         }
-        if let Some(lot) = self.lots.get_mut(self.open as usize) {
+        if let Some(lot) = self.lots.get_mut(self.open) {
             lot.slots.push(slot);
             lot.live += 1;
             lot.live_bytes += len as usize;
@@ -125,18 +123,10 @@ impl TransientBodies {
 
     fn begin(&mut self, bytes: Bytes) -> u32 {
         self.memory_bytes += bytes.len() + size_of::<Lot>();
-        let lot = Lot {
+        self.lots.insert(Lot {
             bytes,
             ..Lot::default()
-        };
-        if let Some(number) = self.free.pop()
-            && let Some(location) = self.lots.get_mut(number as usize)
-        {
-            *location = lot;
-            return number;
-        }
-        self.lots.push(lot);
-        u32::try_from(self.lots.len() - 1).unwrap_or(NO_LOT)
+        })
     }
 
     /// Closes the open lot.
@@ -148,7 +138,7 @@ impl TransientBodies {
     /// Releases a body. Its entry may already be removed.
     pub(super) fn leave(&mut self, location: Lsn, len: u32, entries: &mut Entries) {
         let (number, _) = status_of(location);
-        let Some(lot) = self.lots.get_mut(number as usize) else {
+        let Some(lot) = self.lots.get_mut(number) else {
             return;
         };
         lot.live -= 1;
@@ -165,15 +155,9 @@ impl TransientBodies {
     }
 
     fn end(&mut self, number: u32) {
-        if self.len == 0 {
-            *self = Self::default();
-            return;
-        }
-        if let Some(lot) = self.lots.get_mut(number as usize) {
+        if let Some(lot) = self.lots.remove(number) {
             let held = lot.bytes.len() + size_of::<Lot>() + lot.slots.len() * size_of::<Slot>();
             self.memory_bytes -= held;
-            *lot = Lot::default();
-            self.free.push(number);
         }
         if self.open == number {
             self.open = NO_LOT;
@@ -182,7 +166,7 @@ impl TransientBodies {
 
     /// Copies a lot into its own buffer if it uses less than 1/`part` of the current one.
     fn copy_if_below(&mut self, number: u32, part: usize, entries: &mut Entries) {
-        let Some(lot) = self.lots.get_mut(number as usize) else {
+        let Some(lot) = self.lots.get_mut(number) else {
             return;
         };
         let before = lot.bytes.len();

@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 
+use tanda_base::collections::ShrinkIfSparse;
 use tanda_model::{DeadLetterProblem, DeadLetterReason};
 
 use super::waiting::Waiting;
@@ -48,6 +49,7 @@ impl PendingDeadLetters {
     }
 
     pub(crate) fn pop(&mut self) -> Option<(Slot, Reason)> {
+        self.line.shrink_if_sparse();
         self.line.pop_front()
     }
 

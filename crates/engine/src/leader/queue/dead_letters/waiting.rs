@@ -6,6 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use tanda_base::collections::ShrinkIfSparse;
 use tanda_model::dead_letter::relay::{BatchStamp, Obstacle, Outcome, RouteVersion};
 use tanda_model::manage::browse::Load;
 use tanda_model::settings::QueueSettings;
@@ -374,6 +375,7 @@ impl Waiting {
     fn drop_tried(&mut self) {
         while self.untried.front().is_some_and(|it| !self.is_untried(*it)) {
             self.untried.pop_front();
+            self.untried.shrink_if_sparse();
         }
     }
 

@@ -6,13 +6,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use tanda_base::collections::Chunks;
+use tanda_base::collections::SparseVec;
 use tanda_model::manage::browse::Load;
 
 use super::Lanes;
 use super::min_tree::MinTree;
 use crate::state::queue::QueueState;
 use crate::state::queue::entries::{Entries, Slot};
+use crate::state::queue::keys::FairnessKeys;
 
 /// Approximate memory of a grown lane.
 const LANE_BYTES: usize = 16;
@@ -25,7 +26,7 @@ pub(crate) struct Backlogs {
     grown: BTreeSet<u32>,
     /// With a limit on bytes: each lane's waiting messages whose sizes are known. Those that were
     /// in pages at the start, or that preceded the settings, are not among them.
-    sizes: Chunks<Load>,
+    sizes: SparseVec<Load>,
     /// The bytes that one message counts as at least.
     unit: u64,
     /// The lanes from this one on preceded the index, and have no bound yet.
@@ -58,6 +59,16 @@ impl Backlogs {
         self.grown.insert(lane);
     }
 
+    /// Forgets a lane. Its bound may have covered the other lanes of its key, so they get new ones.
+    pub(super) fn on_release(&mut self, lane: u32, keys: &FairnessKeys) {
+        if !keys.has_one_lane_per_key() {
+            keys.visit_lanes(&keys.at(lane).name, |other, _| self.on_growth(other));
+        }
+        self.grown.remove(&lane);
+        self.bounds.set(lane, None);
+        self.sizes.remove(lane);
+    }
+
     pub(super) fn memory_bytes(&self) -> usize {
         size_of::<Self>()
             + self.bounds.memory_bytes()
@@ -66,7 +77,7 @@ impl Backlogs {
 
     /// Messages of unknown size count as the lane's average.
     fn bytes_of(&self, lane: u32, pending: u32) -> u64 {
-        let known = self.sizes.get(lane as usize).copied().unwrap_or_default();
+        let known = self.sizes.get(lane).copied().unwrap_or_default();
         let unknown = u64::from(pending).saturating_sub(known.messages);
         known.bytes + unknown * known.bytes.checked_div(known.messages).unwrap_or(0)
     }
@@ -93,18 +104,15 @@ impl Lanes {
     /// Call after [`Self::add_pending`], in a queue with a limit on bytes.
     pub(crate) fn add_pending_bytes(&mut self, lane: u32, bytes: u64) {
         let Some(it) = &mut self.backlogs else { return };
-        while it.sizes.len() <= lane as usize {
-            it.sizes.push(Load::default());
-        }
-        if let Some(known) = it.sizes.get_mut(lane as usize) {
-            (known.messages, known.bytes) = (known.messages + 1, known.bytes + bytes);
-        }
+        let known = it.sizes.get_or_insert_with(lane, Load::default);
+        known.messages += 1;
+        known.bytes += bytes;
     }
 
     /// Call after [`Self::remove_pending`]. The messages of unknown size are the oldest.
     pub(crate) fn remove_pending_bytes(&mut self, lane: u32, bytes: u64) {
         let pending = u64::from(self.at(lane).pending);
-        let known = (self.backlogs.as_mut()).and_then(|it| it.sizes.get_mut(lane as usize));
+        let known = (self.backlogs.as_mut()).and_then(|it| it.sizes.get_mut(lane));
         if let Some(known) = known.filter(|it| it.messages > pending) {
             known.messages = pending;
             known.bytes = known.bytes.saturating_sub(bytes) * u64::from(pending > 0);
@@ -126,7 +134,7 @@ impl Lanes {
             (it.unit, it.unindexed) = (unit.unwrap_or(0), 0);
         }
         if unit.is_none() {
-            it.sizes = Chunks::new();
+            it.sizes = SparseVec::new();
         }
         let (keys, mut result) = (&state.keys, Largest::Later);
         for _ in 0..budget {

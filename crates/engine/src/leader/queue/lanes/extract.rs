@@ -45,8 +45,7 @@ impl Extractor {
             Location::Behind => queue
                 .groups
                 .take_waiting(entries, entry.group, slot, WALK_MAX),
-            Location::Free
-            | Location::New
+            Location::New
             | Location::Leased
             | Location::Parked
             | Location::Stopped

@@ -28,7 +28,9 @@ impl Lanes {
         }
         assert_eq!(on_rings, self.on_rings, "lanes on rings");
         let (mut ready, mut paged) = (0, 0);
-        for (lane, state) in (0..).zip(self.lanes.iter()) {
+        for (lane, state) in self.some(0, u32::MAX).0 {
+            let is_leaked = keys.at(lane).held == 0 && self.lanes.get(lane).is_some();
+            assert!(!is_leaked, "lane {lane} has outlived its key");
             state.assert_counts(keys.at(lane), lane);
             state.assert_order(entries, keys.at(lane), lane);
             let set = state.returned.as_ref();
@@ -47,7 +49,7 @@ impl Lanes {
         assert_eq!(blocked.sum::<u64>(), self.blocked_ready, "blocked messages");
         assert_eq!(paged, self.paged, "messages in pages");
         assert_eq!(paged, keys.paged(), "pages without a lane");
-        let active = self.lanes.iter().filter(|lane| lane.pending > 0).count() as u64;
+        let active = self.lanes.values().filter(|lane| lane.pending > 0).count() as u64;
         assert_eq!(active, self.active, "active lanes");
         for (size_class, messages) in self.size_classes.iter() {
             let lanes = (0..)
@@ -56,7 +58,7 @@ impl Lanes {
             let held = lanes.map(|it| u64::from(it.held)).sum::<u64>();
             assert_eq!(held, messages, "messages of size class {size_class}");
         }
-        for lane in self.lanes.iter().filter(|it| it.size_class != 0) {
+        for lane in self.lanes.values().filter(|it| it.size_class != 0) {
             assert!(
                 lane.paged_part.is_none(),
                 "a lane of oversized messages is paged"

@@ -209,7 +209,7 @@ impl Lanes {
 
     /// At the start: counts messages in a mixed page as ready. `None` if too few are pending.
     pub(crate) fn count_mixed_ready(&mut self, lane: u32, count: u32) -> Option<()> {
-        let lane = self.lanes.get_mut(lane as usize)?;
+        let lane = self.lanes.get_mut(lane)?;
         let ready = lane.ready.checked_add(count);
         lane.ready = ready.filter(|ready| *ready <= lane.pending)?;
         self.ready += u64::from(count);
@@ -220,7 +220,7 @@ impl Lanes {
     pub(crate) fn add_bookmark(&mut self, page: u64, first: ListPosition, count: u32) {
         let index = &mut self.returned;
         index.bookmarks.add(page, first, count);
-        if let Some(lane) = self.lanes.get_mut(lane_of(first.list) as usize) {
+        if let Some(lane) = self.lanes.get_mut(lane_of(first.list)) {
             index.add_paged(&mut lane.returned, first.position, count);
         }
     }
@@ -230,7 +230,7 @@ impl Lanes {
         self.returned.bookmarks.remove(messages);
         for (first, count) in by_list(messages) {
             let lane = lane_of(first.list);
-            if let Some(state) = self.lanes.get_mut(lane as usize) {
+            if let Some(state) = self.lanes.get_mut(lane) {
                 self.returned.remove_paged(&mut state.returned, lane, count);
             }
             self.end_stall(entries, lane);
@@ -288,7 +288,7 @@ impl Lanes {
 
     /// Resumes a lane if it is stalled.
     pub(crate) fn end_stall(&mut self, entries: &Entries, lane: u32) {
-        let Some(state) = self.lanes.get_mut(lane as usize).filter(|it| it.stalled) else {
+        let Some(state) = self.lanes.get_mut(lane).filter(|it| it.stalled) else {
             return;
         };
         state.stalled = false;

@@ -1,6 +1,6 @@
 //! An array of numbers that knows its minimum.
 
-use tanda_base::collections::Chunks;
+use tanda_base::collections::SparseVec;
 
 /// A node of `u64` has the size of a cache line.
 const FANOUT: usize = 8;
@@ -24,8 +24,8 @@ impl Element for (u64, u64) {
 #[derive(Debug)]
 pub(super) struct MinTree<T = u64> {
     root: Node<T>,
-    /// The levels below the root, beginning with the elements.
-    levels: Vec<Chunks<Node<T>>>,
+    /// The levels below the root, beginning with the elements. They have no empty nodes.
+    levels: Vec<SparseVec<Node<T>>>,
 }
 
 impl<T: Element> Default for MinTree<T> {
@@ -38,8 +38,9 @@ impl<T: Element> Default for MinTree<T> {
 }
 
 #[expect(
+    clippy::cast_possible_truncation,
     clippy::indexing_slicing,
-    reason = "`set` adds the nodes before it uses them"
+    reason = "indexes are u32, and `set` adds levels until the root covers them"
 )]
 impl<T: Element> MinTree<T> {
     pub(super) fn set(&mut self, index: u32, value: Option<T>) {
@@ -47,19 +48,23 @@ impl<T: Element> MinTree<T> {
         while self.levels.iter().fold(index, |it, _| it / FANOUT) >= FANOUT {
             let old_root = core::mem::replace(&mut self.root, [T::ABSENT; FANOUT]);
             self.root[0] = least(&old_root);
-            let mut level = Chunks::new();
-            level.push(old_root);
+            let mut level = SparseVec::new();
+            level.set(0, (self.root[0] != T::ABSENT).then_some(old_root));
             self.levels.push(level);
         }
         for level in &mut self.levels {
-            while level.len() <= index / FANOUT {
-                level.push([T::ABSENT; FANOUT]);
+            let number = (index / FANOUT) as u32;
+            if value == T::ABSENT && level.get(number).is_none() {
+                return;
             }
-            let node = &mut level[index / FANOUT];
+            let node = level.get_or_insert_with(number, || [T::ABSENT; FANOUT]);
             if core::mem::replace(&mut node[index % FANOUT], value) == value {
                 return;
             }
             (index, value) = (index / FANOUT, least(node));
+            if value == T::ABSENT {
+                level.remove(number);
+            }
         }
         self.root[index] = value;
     }
@@ -67,7 +72,7 @@ impl<T: Element> MinTree<T> {
     pub(super) fn get(&self, index: u32) -> Option<T> {
         let index = index as usize;
         let value = match self.levels.first() {
-            Some(level) => level.get(index / FANOUT)?[index % FANOUT],
+            Some(level) => level.get((index / FANOUT) as u32)?[index % FANOUT],
             None => *self.root.get(index)?,
         };
         (value != T::ABSENT).then_some(value)
@@ -79,13 +84,13 @@ impl<T: Element> MinTree<T> {
         let find = |node: &Node<T>| node.iter().position(|it| *it == value);
         let mut index = find(&self.root)?;
         for level in self.levels.iter().rev() {
-            index = index * FANOUT + find(level.get(index)?)?;
+            index = index * FANOUT + find(level.get(index as u32)?)?;
         }
         Some((value, u32::try_from(index).ok()?))
     }
 
     pub(super) fn memory_bytes(&self) -> usize {
-        self.levels.iter().map(Chunks::len).sum::<usize>() * size_of::<Node<T>>()
+        self.levels.iter().map(SparseVec::len).sum::<usize>() * size_of::<Node<T>>()
     }
 }
 

@@ -18,7 +18,7 @@ pub(super) mod returned;
 pub(super) mod rings;
 mod size_classes;
 
-use tanda_base::collections::Chunks;
+use tanda_base::collections::{ShrinkIfSparse, SparseVec};
 use tanda_model::{EngineConfig, FrameLimit};
 
 use self::backlogs::Backlogs;
@@ -116,7 +116,7 @@ impl Lane {
 /// The schedule of all lanes of a queue, numbered as in [`FairnessKeys`].
 #[derive(Debug)]
 pub(crate) struct Lanes {
-    pub(in crate::leader::queue) lanes: Chunks<Lane>,
+    pub(in crate::leader::queue) lanes: SparseVec<Lane>,
     /// Highest priority first, then by size class.
     pub(super) rings: Vec<Ring>,
     size_classes: SizeClasses,
@@ -203,12 +203,12 @@ impl Lazy<Lanes> {
 impl Lanes {
     /// The lane numbers in use are below this.
     pub(crate) fn end(&self) -> usize {
-        self.lanes.len()
+        self.lanes.end() as usize
     }
 
     pub(super) fn new(rules: LaneRules) -> Self {
         let mut lanes = Self {
-            lanes: Chunks::new(),
+            lanes: SparseVec::new(),
             rings: Vec::new(),
             size_classes: SizeClasses::default(),
             ready: 0,
@@ -248,14 +248,14 @@ impl Lanes {
 
     /// Adds a message to its lane's ordered set. The caller updates the counts.
     pub(super) fn insert_returned(&mut self, slot: Slot, entry: &Entry) {
-        if let Some(lane) = self.lanes.get_mut(entry.lane as usize) {
+        if let Some(lane) = self.lanes.get_mut(entry.lane) {
             self.returned.insert(&mut lane.returned, slot, entry);
         }
     }
 
     /// Returns whether the message was in its lane's ordered set.
     pub(super) fn remove_returned(&mut self, entry: &Entry) -> bool {
-        let lane = self.lanes.get_mut(entry.lane as usize);
+        let lane = self.lanes.get_mut(entry.lane);
         lane.is_some_and(|lane| self.returned.remove(&mut lane.returned, entry))
     }
 
@@ -268,7 +268,7 @@ impl Lanes {
     }
 
     pub(crate) fn lane(&self, lane: u32) -> Option<&Lane> {
-        self.lanes.get(lane as usize)
+        (lane < self.lanes.end()).then(|| self.at(lane))
     }
 
     pub(crate) const fn ready(&self) -> u64 {
@@ -301,20 +301,16 @@ impl Lanes {
         rings.map(|ring| ring.lanes).sum()
     }
 
-    #[expect(
-        clippy::indexing_slicing,
-        reason = "a lane is open while it has messages"
-    )]
+    /// A lane without messages reads as an idle one.
+    #[inline]
     pub(crate) fn at(&self, lane: u32) -> &Lane {
-        &self.lanes[lane as usize]
+        static IDLE: Lane = Lane::IDLE;
+        self.lanes.get(lane).unwrap_or(&IDLE)
     }
 
-    #[expect(
-        clippy::indexing_slicing,
-        reason = "a lane is open while it has messages"
-    )]
+    #[inline]
     pub(super) fn at_mut(&mut self, lane: u32) -> &mut Lane {
-        &mut self.lanes[lane as usize]
+        self.lanes.get_or_insert_with(lane, || Lane::IDLE)
     }
 
     /// At most `budget` lanes from `next` on, and the lane to continue at if there are more.
@@ -325,14 +321,11 @@ impl Lanes {
     ) -> (impl Iterator<Item = (u32, &Lane)>, Option<u32>) {
         let end = next.saturating_add(budget);
         let some = (next..end).map_while(|lane| Some((lane, self.lane(lane)?)));
-        (some, ((end as usize) < self.lanes.len()).then_some(end))
+        (some, (end < self.lanes.end()).then_some(end))
     }
 
     /// Prepares a lane for messages.
     pub(crate) fn open(&mut self, lane: u32, key: &FairnessKey) {
-        while self.lanes.len() <= lane as usize {
-            self.lanes.push(Lane::IDLE);
-        }
         let state = self.at_mut(lane);
         (state.priority, state.size_class) = (key.priority, key.size_class);
     }
@@ -350,15 +343,17 @@ impl Lanes {
         if key.size_class != 0 {
             self.size_classes.remove_lane(key.size_class);
         }
-        if let Some(state) = self.lanes.get_mut(lane as usize) {
+        if let Some(state) = self.lanes.remove(lane) {
             assert!(
                 state.ready == 0 && state.pending == 0,
                 "lane {lane} is released with messages in it"
             );
-            *state = Lane::IDLE;
+        }
+        if let Some(it) = &mut self.backlogs {
+            it.on_release(lane, keys);
         }
         if keys.len() == 1 {
-            self.lanes = Chunks::new();
+            self.lanes = SparseVec::new();
             self.full = Vec::new();
             self.oldest.clear();
             if let Some(it) = &mut self.backlogs {
@@ -402,6 +397,16 @@ impl Lanes {
         let lane = state.set_size_class(slot, size_class);
         if state.keys.at(lane).held > 1 {
             self.size_classes.remove_lane(size_class);
+        }
+    }
+}
+
+impl ShrinkIfSparse for Lanes {
+    fn shrink_if_sparse(&mut self) {
+        self.full.shrink_if_sparse();
+        if let Some(changes) = &mut self.changes {
+            changes.moved.shrink_if_sparse();
+            changes.released.shrink_if_sparse();
         }
     }
 }

@@ -152,10 +152,7 @@ impl Lanes {
 
     /// Panics if an index is outdated, so that a search would be wrong or visit many lanes.
     pub(super) fn assert_oldest(&self, entries: &Entries) {
-        for (lane, _) in (0..)
-            .zip(self.lanes.iter())
-            .filter(|(_, it)| !it.is_stalled())
-        {
+        for (lane, _) in self.some(0, u32::MAX).0.filter(|(_, it)| !it.is_stalled()) {
             for subset in BOTH {
                 let index = self.oldest.index(subset);
                 if index.is_some() || lane >= UNINDEXED_LANES_MAX {

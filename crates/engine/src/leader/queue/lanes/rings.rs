@@ -258,11 +258,7 @@ impl Lanes {
 
     /// Reschedules a lane if a throttle blocks it.
     pub(crate) fn unblock(&mut self, lane: u32) {
-        let Some(state) = self
-            .lanes
-            .get_mut(lane as usize)
-            .filter(|it| it.blocked && !it.held)
-        else {
+        let Some(state) = self.lanes.get_mut(lane).filter(|it| it.blocked && !it.held) else {
             return;
         };
         state.blocked = false;
@@ -280,7 +276,7 @@ impl Lanes {
     }
 
     pub(in crate::leader::queue) fn end_hold(&mut self, lane: u32) {
-        if let Some(state) = self.lanes.get_mut(lane as usize).filter(|it| it.held) {
+        if let Some(state) = self.lanes.get_mut(lane).filter(|it| it.held) {
             state.held = false;
             self.held_ready -= u64::from(state.ready);
             self.unblock(lane);
@@ -289,7 +285,7 @@ impl Lanes {
 
     /// Blocked lanes with their ready counts.
     pub(crate) fn blocked(&self) -> impl Iterator<Item = (u32, u32)> {
-        let lanes = (0..).zip(self.lanes.iter()).filter(|(_, it)| it.blocked);
+        let lanes = self.lanes.iter().filter(|(_, it)| it.blocked);
         lanes.map(|(lane, it)| (lane, it.ready))
     }
 

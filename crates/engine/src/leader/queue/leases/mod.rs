@@ -5,7 +5,7 @@ pub(crate) mod retry;
 use std::collections::BTreeSet;
 
 use ahash::RandomState;
-use tanda_base::collections::{ChunkedDeque, IncrementalMap};
+use tanda_base::collections::{BATCH_RESERVE, ChunkedDeque, IncrementalMap, ShrinkIfSparse};
 use tanda_model::{HeldLease, MessageId, Millis, SettleItem};
 
 use super::consumers::awaited::GRACE_MS;
@@ -75,9 +75,6 @@ struct End {
 
 /// Chunks of `ends` swept per step; more than one step can settle.
 const SWEEP_CHUNKS: usize = 4;
-/// A table of more than this size is rebuilt once it holds so few leases.
-const SPARSE_BYTES_MAX: usize = 1 << 20;
-const SPARSE_LEASES: usize = 1024;
 
 /// A queue's leases, by message id and by expiry time.
 ///
@@ -86,7 +83,7 @@ const SPARSE_LEASES: usize = 1024;
 /// incrementally once they are the majority.
 #[derive(Debug)]
 pub(crate) struct Leases {
-    by_id: IncrementalMap<MessageId, Lease>,
+    by_id: IncrementalMap<MessageId, Lease, BATCH_RESERVE>,
     ends: ChunkedDeque<End>,
     unordered_ends: BTreeSet<End>,
 }
@@ -102,6 +99,10 @@ impl Leases {
 
     pub(crate) fn len(&self) -> usize {
         self.by_id.len()
+    }
+
+    pub(crate) const fn is_sparse(&self) -> bool {
+        self.by_id.is_sparse()
     }
 
     pub(crate) fn find(&self, id: MessageId) -> Option<Lease> {
@@ -167,10 +168,6 @@ impl Leases {
                 ends.sweep_some(|end| self.is_live(entries, *end));
             }
             self.ends = ends;
-        }
-        // The table frees memory only when it is empty, and one lease may stay for long.
-        if self.by_id.memory_bytes() > SPARSE_BYTES_MAX && self.by_id.len() <= SPARSE_LEASES {
-            self.by_id.shrink();
         }
     }
 
@@ -253,6 +250,13 @@ impl Leases {
             ..lease
         };
         self.insert(id, renewed);
+    }
+}
+
+impl ShrinkIfSparse for Leases {
+    fn shrink_if_sparse(&mut self) {
+        self.by_id.shrink_if_sparse();
+        self.ends.shrink_if_sparse();
     }
 }
 

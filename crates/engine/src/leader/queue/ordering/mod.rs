@@ -4,7 +4,7 @@ pub(crate) mod bursts;
 mod tails;
 
 use ahash::RandomState;
-use tanda_base::collections::{Chunks, IncrementalMap};
+use tanda_base::collections::{IncrementalMap, Slab};
 
 use self::bursts::Bursts;
 use self::tails::Tails;
@@ -16,13 +16,24 @@ use crate::state::queue::entries::{Entries, NIL, Slot};
 struct Group {
     /// As bytes: a `u128` would enlarge the struct by its alignment.
     key: [u8; 16],
-    /// `NIL` in a free group, and while the next message is in a page.
+    /// `NIL` while the next message is in a page.
     head: Slot,
     first: Slot,
     last: Slot,
     linked: u32,
     /// Messages in the list, the tail and pages.
     waiting: u32,
+}
+
+impl Group {
+    const EMPTY: Self = Self {
+        key: [0; 16],
+        head: NIL,
+        first: NIL,
+        last: NIL,
+        linked: 0,
+        waiting: 0,
+    };
 }
 
 /// Progress of a purge.
@@ -36,8 +47,7 @@ pub(crate) struct PurgeCursor {
 /// All groups of a queue that have messages.
 #[derive(Debug)]
 pub(crate) struct OrderingGroups {
-    groups: Chunks<Group>,
-    free: Vec<u32>,
+    groups: Slab<Group>,
     by_key: IncrementalMap<u128, u32>,
     waiting: u64,
     /// Groups with messages behind their head.
@@ -51,8 +61,7 @@ pub(crate) struct OrderingGroups {
 impl OrderingGroups {
     pub(crate) fn new(hasher: RandomState) -> Self {
         Self {
-            groups: Chunks::new(),
-            free: Vec::new(),
+            groups: Slab::new(),
             by_key: IncrementalMap::new(hasher),
             waiting: 0,
             held: 0,
@@ -72,20 +81,13 @@ impl OrderingGroups {
         self.held
     }
 
-    #[expect(
-        clippy::indexing_slicing,
-        reason = "group numbers come from join and stay valid"
-    )]
+    /// A group that has ended reads as an empty one.
     fn at(&self, group: u32) -> &Group {
-        &self.groups[group as usize]
+        self.groups.get(group).unwrap_or(&Group::EMPTY)
     }
 
-    #[expect(
-        clippy::indexing_slicing,
-        reason = "group numbers come from join and stay valid"
-    )]
     fn at_mut(&mut self, group: u32) -> &mut Group {
-        &mut self.groups[group as usize]
+        self.groups.at_mut(group)
     }
 
     /// `None` while the group's next message is in a page.
@@ -129,7 +131,7 @@ impl OrderingGroups {
     /// `count` groups with waiting messages, among the first `visits`: those whose head has
     /// failed, which busy groups must not hide, and then the fullest.
     pub(crate) fn most_held(&self, entries: &Entries, visits: u32, count: usize) -> Vec<u32> {
-        let visited = (0..visits).take(self.groups.len());
+        let visited = 0..visits.min(self.groups.end());
         let mut held: Vec<u32> = visited
             .filter(|it| self.behind(*it) > 0 && self.head(*it).is_some())
             .collect();
@@ -144,7 +146,7 @@ impl OrderingGroups {
 
     /// Whether `slot` is the head of `group`, which may no longer exist.
     pub(super) fn is_head(&self, group: u32, slot: Slot) -> bool {
-        let group = self.groups.get(group as usize);
+        let group = self.groups.get(group);
         group.is_some_and(|group| group.head == slot)
     }
 
@@ -210,24 +212,9 @@ impl OrderingGroups {
     fn add(&mut self, key: u128) -> u32 {
         let fresh = Group {
             key: key.to_ne_bytes(),
-            head: NIL,
-            first: NIL,
-            last: NIL,
-            linked: 0,
-            waiting: 0,
+            ..Group::EMPTY
         };
-        let group = if let Some(group) = self.free.pop() {
-            *self.at_mut(group) = fresh;
-            group
-        } else {
-            #[expect(
-                clippy::cast_possible_truncation,
-                reason = "one group per message at most"
-            )]
-            let group = self.groups.len() as u32;
-            self.groups.push(fresh);
-            group
-        };
+        let group = self.groups.insert(fresh);
         self.by_key.insert(key, group);
         group
     }
@@ -247,9 +234,8 @@ impl OrderingGroups {
             self.headless.push(group);
         } else {
             self.by_key.remove(&u128::from_ne_bytes(self.at(group).key));
-            self.free.push(group);
+            self.groups.remove(group);
             self.bursts.on_group_ended(group);
-            self.shrink_if_empty();
         }
         next
     }
@@ -262,7 +248,7 @@ impl OrderingGroups {
     /// no longer needs it.
     pub(crate) fn wanted_pages(&self) -> impl ExactSizeIterator<Item = Option<u64>> {
         self.headless.iter().rev().map(|group| {
-            let members = self.groups.get(*group as usize);
+            let members = self.groups.get(*group);
             members.filter(|it| it.head == NIL && it.waiting > 0)?;
             self.tails.bookmarks.first(*group).map(|(_, page)| page)
         })
@@ -277,15 +263,6 @@ impl OrderingGroups {
             self.headless.shrink_to(64);
         }
         listed
-    }
-
-    /// Frees the slab once it is empty.
-    fn shrink_if_empty(&mut self) {
-        const KEPT: usize = 1024;
-        if self.by_key.is_empty() && self.groups.len() > KEPT {
-            self.groups = Chunks::new();
-            self.free = Vec::new();
-        }
     }
 
     /// Removes a message that is behind its group's head. Returns false if it is linked and more
@@ -334,11 +311,9 @@ impl OrderingGroups {
         cursor: &mut PurgeCursor,
         limit: u64,
     ) -> Option<Slot> {
-        while cursor.visits > 0
-            && let Some(members) = self.groups.get(cursor.group as usize)
-        {
+        while cursor.visits > 0 && cursor.group < self.groups.end() {
             cursor.visits -= 1;
-            let first = match members.first {
+            let first = match self.at(cursor.group).first {
                 NIL => self.tails.of(cursor.group).next().map(|(_, slot)| slot),
                 first => Some(first),
             };
@@ -353,17 +328,12 @@ impl OrderingGroups {
 
     /// Live groups from `from` on.
     pub(super) fn live_from(&self, from: u32) -> impl Iterator<Item = u32> {
-        #[expect(
-            clippy::cast_possible_truncation,
-            reason = "one group per message at most"
-        )]
-        let end = self.groups.len() as u32;
-        (from..end).filter(|group| self.at(*group).head != NIL || self.at(*group).waiting > 0)
+        (from..self.groups.end()).filter(|it| self.groups.get(*it).is_some())
     }
 
     /// Approximate memory usage.
     pub(crate) fn memory_bytes(&self) -> usize {
-        self.groups.capacity() * (size_of::<Group>() + size_of::<u32>())
+        self.groups.memory_bytes()
             + self.by_key.memory_bytes()
             + self.tails.memory_bytes()
             + self.bursts.memory_bytes()

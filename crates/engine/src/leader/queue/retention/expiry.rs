@@ -408,7 +408,6 @@ impl Expirer<'_> {
             (Location::Parked | Location::Stopped, _) => true,
             (
                 Location::Delayed
-                | Location::Free
                 | Location::New
                 | Location::Leased
                 | Location::Deciding
@@ -452,8 +451,7 @@ pub(crate) fn assert_invariants(queue: &Queue) {
             Location::Parked | Location::Stopped | Location::Throttled => true,
             // A message too far back was dropped from the index.
             Location::Behind => queue.groups.waiting() <= WALK_MAX as u64,
-            Location::Free
-            | Location::New
+            Location::New
             | Location::Leased
             | Location::Deciding
             | Location::DeadLettering

@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use tanda_base::collections::ShrinkIfSparse;
 use tanda_model::{
     CallContent, EnqueueCall, FailureCall, FailureReason, Limits, MessageId, Millis, PublishItem,
     QueueScripts,
@@ -83,6 +84,13 @@ pub(crate) const JOB_BYTES: usize = 4 << 20;
 const ERROR_BYTES: usize = 16 << 20;
 /// The length they are truncated to.
 const TRUNCATED_ERROR_BYTES: usize = 256;
+
+impl ShrinkIfSparse for Hooks {
+    fn shrink_if_sparse(&mut self) {
+        self.waiting.shrink_if_sparse();
+        self.failures.shrink_if_sparse();
+    }
+}
 
 impl Hooks {
     pub(crate) const fn scripts(&self) -> &Arc<QueueScripts> {

@@ -7,6 +7,7 @@
 
 use std::collections::VecDeque;
 
+use tanda_base::collections::ShrinkIfSparse;
 use tanda_model::Millis;
 
 /// The concurrency of a consumer that starts every delivery at once.
@@ -31,6 +32,8 @@ const JOB_MARGIN: f64 = 0.1;
 const MIXED_WEIGHT: f64 = 0.5;
 /// The greatest position is kept for at least this many jobs.
 const WINDOW_JOBS_MIN: usize = 128;
+/// The history of settlements does not shrink below this, because a buffer may soon fill again.
+const ENDS_KEPT: usize = 1024;
 
 /// A delivery to one consumer.
 #[derive(Clone, Copy, Debug, Default)]
@@ -103,9 +106,12 @@ impl Concurrency {
     /// Call when a delivery has ended in any way.
     pub(super) fn on_end(&mut self, now: Millis) {
         self.ends.push_back(now);
-        if self.ends.len() > 2 * (self.open_max + SAMPLE_JOBS) {
-            self.ends.pop_front();
-            self.forgotten += 1;
+        let needed = 2 * (self.open_max + SAMPLE_JOBS);
+        if self.ends.len() > needed {
+            let surplus = self.ends.len().saturating_sub(needed.max(ENDS_KEPT)).max(1);
+            self.ends.drain(..surplus);
+            self.ends.shrink_if_sparse();
+            self.forgotten += surplus;
         }
     }
 

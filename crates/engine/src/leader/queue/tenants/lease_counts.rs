@@ -1,25 +1,30 @@
 //! Counts leases by lane, so that a delivery needs no search by the name of its key.
 
+use tanda_base::collections::{BATCH_RESERVE, ShrinkIfSparse, SparseVec};
+
 use crate::state::queue::keys::FairnessKeys;
 
 /// A leased message keeps its lane, so a lane's number is not reused while it has a count.
 #[derive(Debug, Default)]
-pub(super) struct LeaseCounts(Vec<u32>);
+pub(super) struct LeaseCounts(SparseVec<u32, BATCH_RESERVE>);
+
+impl ShrinkIfSparse for LeaseCounts {
+    fn shrink_if_sparse(&mut self) {
+        self.0.shrink_if_sparse();
+    }
+}
 
 impl LeaseCounts {
     pub(super) fn add(&mut self, lane: u32) {
-        match self.0.get_mut(lane as usize) {
-            Some(count) => *count += 1,
-            None => {
-                self.0.resize(lane as usize, 0);
-                self.0.push(1);
-            }
-        }
+        *self.0.get_or_insert_with(lane, || 0) += 1;
     }
 
     pub(super) fn remove(&mut self, lane: u32) {
-        if let Some(count) = self.0.get_mut(lane as usize) {
+        if let Some(count) = self.0.get_mut(lane) {
             *count -= 1;
+            if *count == 0 {
+                self.0.remove(lane);
+            }
         }
     }
 
@@ -40,14 +45,14 @@ impl LeaseCounts {
 
     /// The lanes that have leases, with their counts.
     pub(super) fn iter(&self) -> impl Iterator<Item = (u32, u32)> {
-        (0..).zip(self.0.iter().copied()).filter(|it| it.1 > 0)
+        self.0.iter().map(|(lane, count)| (lane, *count))
     }
 
     pub(super) const fn memory_bytes(&self) -> usize {
-        self.0.len() * size_of::<u32>()
+        self.0.memory_bytes()
     }
 
     fn of_lane(&self, lane: u32) -> u32 {
-        self.0.get(lane as usize).copied().unwrap_or(0)
+        self.0.get(lane).copied().unwrap_or(0)
     }
 }

@@ -24,6 +24,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ahash::RandomState;
+use tanda_base::collections::ShrinkIfSparse;
 use tanda_model::{EngineConfig, FrameLimit, Millis};
 
 use self::account::Standing;
@@ -127,6 +128,13 @@ impl Tenants {
             .remove(key)
             .inspect(|_| self.key_bytes -= key.len())
             .unwrap_or_default()
+    }
+}
+
+impl ShrinkIfSparse for Tenants {
+    fn shrink_if_sparse(&mut self) {
+        self.leases.shrink_if_sparse();
+        self.drained.shrink_if_sparse();
     }
 }
 

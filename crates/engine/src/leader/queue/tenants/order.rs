@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use tanda_base::collections::Chunks;
+use tanda_base::collections::SparseVec;
 
 use crate::state::queue::entries::NIL;
 
@@ -20,8 +20,7 @@ pub(super) struct Rank {
 pub(super) struct LaneOrder {
     /// The first and the last lane of each rank.
     lists: BTreeMap<Rank, (u32, u32)>,
-    links: Chunks<Option<Link>>,
-    len: u32,
+    links: SparseVec<Link>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -32,12 +31,12 @@ struct Link {
 }
 
 impl LaneOrder {
-    pub(super) const fn len(&self) -> u32 {
-        self.len
+    pub(super) fn len(&self) -> u32 {
+        u32::try_from(self.links.len()).unwrap_or(u32::MAX)
     }
 
     pub(super) fn rank_of(&self, lane: u32) -> Option<Rank> {
-        self.link(lane).map(|it| it.rank)
+        self.links.get(lane).map(|it| it.rank)
     }
 
     /// The lowest round of a tier and size class, and its first lane.
@@ -53,7 +52,7 @@ impl LaneOrder {
     }
 
     pub(super) fn lanes(&self) -> impl Iterator<Item = u32> {
-        let next = |lane: &u32| Some(self.link(*lane)?.next).filter(|it| *it != NIL);
+        let next = |lane: &u32| Some(self.links.get(*lane)?.next).filter(|it| *it != NIL);
         (self.lists.values()).flat_map(move |it| core::iter::successors(Some(it.0), next))
     }
 
@@ -64,38 +63,33 @@ impl LaneOrder {
             None => self.lists.entry(rank).or_insert((lane, NIL)),
         };
         let prev = core::mem::replace(&mut list.1, lane);
-        if let Some(Some(it)) = self.links.get_mut(prev as usize) {
+        if let Some(it) = self.links.get_mut(prev) {
             it.next = lane;
         }
-        while self.links.len() <= lane as usize {
-            self.links.push(None);
-        }
-        if let Some(link) = self.links.get_mut(lane as usize) {
-            *link = Some(Link {
+        self.links.insert(
+            lane,
+            Link {
                 rank,
                 prev,
                 next: NIL,
-            });
-        }
-        self.len += 1;
+            },
+        );
     }
 
     pub(super) fn remove(&mut self, lane: u32) {
-        let link = self.links.get_mut(lane as usize).and_then(Option::take);
-        let Some(Link { rank, prev, next }) = link else {
+        let Some(Link { rank, prev, next }) = self.links.remove(lane) else {
             return;
         };
-        self.len -= 1;
         if prev == NIL && next == NIL {
             self.lists.remove(&rank);
             return;
         }
-        if let Some(Some(it)) = self.links.get_mut(prev as usize) {
+        if let Some(it) = self.links.get_mut(prev) {
             it.next = next;
         } else if let Some(list) = self.lists.get_mut(&rank) {
             list.0 = next;
         }
-        if let Some(Some(it)) = self.links.get_mut(next as usize) {
+        if let Some(it) = self.links.get_mut(next) {
             it.prev = prev;
         } else if let Some(list) = self.lists.get_mut(&rank) {
             list.1 = prev;
@@ -111,10 +105,6 @@ impl LaneOrder {
     }
 
     pub(super) fn memory_bytes(&self) -> usize {
-        (self.len as usize + self.lists.len()) * size_of::<Option<Link>>()
-    }
-
-    fn link(&self, lane: u32) -> Option<&Link> {
-        self.links.get(lane as usize)?.as_ref()
+        (self.links.len() + self.lists.len()) * size_of::<Option<Link>>()
     }
 }

@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 
+use tanda_base::collections::ShrinkIfSparse;
 use tanda_model::Millis;
 
 use super::concurrency::{Concurrency, Job};
@@ -89,10 +90,8 @@ impl Worker {
         }
         let start = self.concurrency.start_of(&job).or(assumed_start);
         self.concurrency.on_end(now);
-        if self.open.is_empty() {
-            self.open.shrink_to(4);
-            self.starts.shrink_to(4);
-        }
+        self.open.shrink_if_sparse();
+        self.starts.shrink_if_sparse();
         Some(RemovedJob {
             job,
             assumed_start,

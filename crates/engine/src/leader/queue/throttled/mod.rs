@@ -13,6 +13,7 @@ pub(crate) mod waking;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use tanda_base::collections::ShrinkIfSparse;
 use tanda_model::Millis;
 
 use self::wait::Wait;
@@ -66,6 +67,13 @@ pub(crate) struct Active {
     pub(crate) subscribers: u32,
     /// By bucket and priority.
     waits: BTreeMap<(u32, u8), Wait>,
+}
+
+impl ShrinkIfSparse for Throttled {
+    fn shrink_if_sparse(&mut self) {
+        self.sorting.shrink_if_sparse();
+        self.held.shrink_if_sparse();
+    }
 }
 
 impl Throttled {
