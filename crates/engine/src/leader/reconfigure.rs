@@ -17,6 +17,7 @@ use crate::leader::policy::{OBJECT_WORK, Policies};
 use crate::leader::queue::activity::key_matches::KeyMatches;
 use crate::leader::queue::tenants::TenantGate;
 use crate::leader::store::access::QueueParts;
+use crate::leader::store::dedup_keys::DedupKeys;
 use crate::leader::store::lease_log::LeaseLog;
 use crate::leader::throttle::{namespace, queue_keys};
 use crate::record::queue::QueueRecord;
@@ -89,6 +90,10 @@ impl Reconfigurer<'_> {
 
             if was_fast && !queue.is_fast() {
                 LeaseLog::new(self.core).commit_leases(cx, index);
+            }
+            if self.core.queue(index).settings().dedup_window_ms > before.dedup_window_ms {
+                // Otherwise the next leader would give the expired keys the longer window.
+                DedupKeys(self.core).log_expiry(cx, index);
             }
             self.follow_settings(cx.now, index, &before);
         }

@@ -11,6 +11,7 @@ use crate::leader::queue::tenants::TenantGate;
 use crate::leader::queue::throttled::waking::Waker;
 use crate::leader::settle::Settlements;
 use crate::leader::settle::outcome::SettleScratch;
+use crate::leader::store::dedup_keys::DedupKeys;
 use crate::leader::store::messages::Messages;
 
 /// Steps of each kind per queue and pass.
@@ -85,9 +86,7 @@ impl Timers<'_> {
         );
         Evictor::new(self.core).expire_due(cx, index, TIMER_STEPS);
         Messages::new(self.core).retry_dead_letters(index, cx.now);
-        self.core
-            .queue_mut(index)
-            .expire_dedup_keys(cx.now, TIMER_STEPS);
+        DedupKeys(self.core).expire(cx, index, cx.now, TIMER_STEPS);
         None
     }
 

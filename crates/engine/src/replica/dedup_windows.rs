@@ -1,4 +1,5 @@
-//! How long a follower keeps the deduplication keys of a queue under policies.
+//! How long a follower keeps the deduplication keys of a queue before cluster version 4, from
+//! which on the leader logs their expiry.
 //!
 //! Only a leader works out which policy applies. A follower takes the longest window among those
 //! whose pattern matches, so that it has every key that it may need as the next leader.

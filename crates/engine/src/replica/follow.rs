@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use tanda_base::collections::ShrinkIfSparse;
 use tanda_model::ids::QueueIndex;
-use tanda_model::{ApiKeyTable, Lsn, PageSlot, QuotaTable, UserTable, VhostId};
+use tanda_model::{ApiKeyTable, Feature, Lsn, PageSlot, QuotaTable, UserTable, VhostId};
 use tanda_routing::{ExchangeKinds, TopologyRecord};
 
 use super::Replica;
@@ -179,14 +179,15 @@ impl Replica {
             if let Some(queue) = self.state.queues.get_mut(it.next_queue) {
                 let (state, index) = (&mut queue.state, &mut queue.by_position);
                 let window_ms = state.own_settings().dedup_window_ms;
-                if state
-                    .dedup
-                    .next_end(window_ms)
-                    .is_some_and(|end| end <= now)
+                if !self.config.supports(Feature::KeyExpiry)
+                    && state
+                        .dedup
+                        .next_end(window_ms)
+                        .is_some_and(|end| end <= now)
                 {
                     let parameters = &self.state.parameters;
                     let window_ms = it.dedup_windows.longest_ms(parameters, state, &mut steps);
-                    while state.dedup.pop_ended(window_ms, now) {
+                    while state.dedup.pop_ended(window_ms, now).is_some() {
                         steps += 1;
                         if steps >= SWEEP_STEPS as usize {
                             return true;

@@ -390,6 +390,10 @@ impl MessageReplay<'_> {
             *self.newest_time = image.id.enqueued_at().max(*self.newest_time);
             self.apply(index, MessageChange::Remembered(image));
         }
+        if reader.has_more() {
+            let dedup = &mut self.state.queues.at_mut(index).state.dedup;
+            dedup.expire_before(reader.millis()?);
+        }
         Ok(())
     }
 }

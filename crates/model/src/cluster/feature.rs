@@ -121,6 +121,8 @@ features! {
     ThrottleOwners since 4,
     /// Nodes probe their links, and exchange their faults and their fitness to lead.
     Fitness since 4,
+    /// The leader logs the expiry of deduplication keys.
+    KeyExpiry since 4,
 }
 
 impl Feature {

@@ -1,7 +1,7 @@
-//! Ends deduplication keys earlier than their messages' removal would.
+//! Ends deduplication keys, when they expire or earlier, and logs that for the replicas.
 
 use tanda_model::ids::QueueIndex;
-use tanda_model::{DepartureReason, MessageId, Millis};
+use tanda_model::{DepartureReason, Feature, MessageId, Millis};
 
 use super::QueueStore;
 use super::messages::Messages;
@@ -9,7 +9,7 @@ use crate::leader::context::Cx;
 use crate::record::image::{KeyImage, begin_counted, finish_counted};
 use crate::record::{Kind, POSITIONS_MAX};
 use crate::state::messages::MessageChange;
-use crate::state::queue::dedup::FORGOTTEN;
+use crate::state::queue::dedup::{Dedup, FORGOTTEN};
 use crate::state::queue::entries::{Flags, Slot};
 
 /// A key as the queue that holds it knows it, with its message.
@@ -60,6 +60,36 @@ impl DedupKeys<'_> {
 
     pub(crate) fn forget(&mut self, cx: &mut Cx<'_>, index: QueueIndex, keys: &[HeldKey]) {
         self.release(cx, index, keys, FORGOTTEN);
+    }
+
+    /// Drops at most `budget` keys whose window has passed by `until`.
+    pub(crate) fn expire(
+        &mut self,
+        cx: &mut Cx<'_>,
+        index: QueueIndex,
+        until: Millis,
+        budget: usize,
+    ) {
+        let queue = self.0.queue_mut(index);
+        queue.expire_dedup_keys(until, budget);
+        if queue.dedup.should_log_expiry() {
+            self.log_expiry(cx, index);
+        }
+    }
+
+    /// Lets the replicas drop the keys that the leader has dropped. No reply waits for the record.
+    pub(crate) fn log_expiry(&mut self, cx: &mut Cx<'_>, index: QueueIndex) {
+        let store = &mut *self.0;
+        let dedup = store.queue_mut(index).state.dedup.allocated_mut();
+        if let Some(before) = dedup.and_then(Dedup::take_expiry)
+            && store.config.supports(Feature::KeyExpiry)
+        {
+            let queue = store.queue(index).identity().id;
+            begin_counted(&mut store.record, Kind::Remembered, queue, cx.now);
+            finish_counted(&mut store.record, 0);
+            store.record.extend_from_slice(&before.0.to_be_bytes());
+            store.append(cx);
+        }
     }
 
     fn release(&mut self, cx: &mut Cx<'_>, index: QueueIndex, keys: &[HeldKey], left: Millis) {

@@ -365,8 +365,10 @@ impl QueueStore {
     ) -> Option<MessageId> {
         let (index, key) = self.state.queues.dedup_entry(index, dedup?);
         let queue = self.queue_mut(index);
-        queue.expire_dedup_keys(cx.now, usize::MAX);
-        queue.dedup.find(key)
+        // More than a publish adds, so that expiry keeps up with any rate.
+        queue.expire_dedup_keys(cx.now, 2);
+        let window_ms = queue.settings().dedup_window_ms;
+        queue.dedup.find_unexpired(key, window_ms, cx.now)
     }
 
     pub(crate) const fn atomic_budget(&self) -> AtomicBudget {

@@ -12,6 +12,11 @@ use crate::record::image::KeyImage;
 /// As the start of a window: the key has expired, however long the window is.
 pub(crate) const FORGOTTEN: Millis = Millis(0);
 
+/// The leader logs an expiry once it has dropped an eighth as many keys as remain, within these
+/// bounds. The upper one also bounds the work of applying the record.
+const UNLOGGED_MIN: usize = 16;
+const UNLOGGED_MAX: usize = 4096;
+
 /// A retained deduplication key.
 #[derive(Clone, Copy, Debug)]
 struct DedupEntry {
@@ -68,6 +73,9 @@ pub(crate) struct Dedup {
     /// The earlier state of keys that changed before the running snapshot reached them. In a
     /// backup, a key that is newer than the messages would reject a job that the backup lacks.
     preserved: ChunkedDeque<KeyImage>,
+    /// The keys that the leader has dropped and replicas still have, and their latest `left_at`.
+    unlogged: usize,
+    unlogged_left: Millis,
     hasher: RandomState,
 }
 
@@ -81,6 +89,8 @@ impl Dedup {
             last_left: Millis(0),
             left_earlier: BTreeSet::new(),
             preserved: ChunkedDeque::new(),
+            unlogged: 0,
+            unlogged_left: Millis(0),
             hasher: hasher.clone(),
         }
     }
@@ -98,6 +108,17 @@ impl Dedup {
         self.slot_of(key).map(|slot| self.keys.at(slot).id)
     }
 
+    /// Like [`Self::find`], unless the key has expired.
+    pub(crate) fn find_unexpired(
+        &self,
+        key: u128,
+        window_ms: u64,
+        now: Millis,
+    ) -> Option<MessageId> {
+        let it = self.keys.at(self.slot_of(key)?);
+        (it.state == State::Here || window_end(it.left_at, window_ms) > now).then_some(it.id)
+    }
+
     /// Whether a queued message has this key.
     pub(crate) fn is_held(&self, key: u128) -> bool {
         self.slot_of(key)
@@ -109,7 +130,7 @@ impl Dedup {
     }
 
     pub(super) fn is_unused(&self) -> bool {
-        self.by_key.is_empty() && self.preserved.is_empty()
+        self.by_key.is_empty() && self.preserved.is_empty() && self.unlogged == 0
     }
 
     /// Call before a key changes. `is_odd` is the current snapshot generation.
@@ -119,8 +140,7 @@ impl Dedup {
         }
     }
 
-    /// Adds a message's key. Replay does not expire keys, so this may replace a removed message's
-    /// entry.
+    /// Adds a message's key. This replaces an expired entry that has not been dropped yet.
     pub(in crate::state) fn insert(&mut self, key: u128, id: MessageId, is_odd: bool) {
         let fresh = DedupEntry {
             key,
@@ -195,13 +215,49 @@ impl Dedup {
         firsts.min().copied()
     }
 
-    /// When the next key expires.
+    /// When the next key expires, or an expiry must be logged.
     pub(crate) fn next_end(&self, window_ms: u64) -> Option<Millis> {
+        if self.should_log_expiry() {
+            return Some(Millis(0));
+        }
         self.first_left().map(|(at, _)| window_end(at, window_ms))
     }
 
-    /// Drops the next expired key. Returns false if there is none.
-    pub(crate) fn pop_ended(&mut self, window_ms: u64, now: Millis) -> bool {
+    /// On the leader: drops at most `budget` expired keys.
+    pub(super) fn expire(&mut self, window_ms: u64, now: Millis, budget: usize) {
+        for _ in 0..budget {
+            let Some(left) = self.pop_ended(window_ms, now) else {
+                break;
+            };
+            self.unlogged += 1;
+            self.unlogged_left = self.unlogged_left.max(left);
+        }
+    }
+
+    pub(crate) fn should_log_expiry(&self) -> bool {
+        let batch = match self.len() {
+            0 => 1,
+            len => (len / 8).clamp(UNLOGGED_MIN, UNLOGGED_MAX),
+        };
+        // A record cannot tell apart the keys of one millisecond, so it waits for the last of them.
+        self.unlogged >= batch && self.first_left().is_none_or(|it| it.0 > self.unlogged_left)
+    }
+
+    /// Returns a time before which no remaining window has started, if keys have expired since the
+    /// last call.
+    pub(crate) fn take_expiry(&mut self) -> Option<Millis> {
+        let dropped = core::mem::replace(&mut self.unlogged_left, Millis(0)).after_ms(1);
+        let before = self.first_left().map_or(dropped, |it| it.0.min(dropped));
+        (core::mem::take(&mut self.unlogged) > 0).then_some(before)
+    }
+
+    /// On a replica: applies a result of [`Self::take_expiry`].
+    pub(crate) fn expire_before(&mut self, before: Millis) {
+        while self.pop_ended(1, before).is_some() {}
+    }
+
+    /// Drops the next expired key, and returns the start of its window.
+    pub(crate) fn pop_ended(&mut self, window_ms: u64, now: Millis) -> Option<Millis> {
         while let Some((left, slot)) = self.first_left()
             && window_end(left, window_ms) <= now
         {
@@ -216,9 +272,9 @@ impl Dedup {
             let hash = |slot: &u32| self.hasher.hash_one(self.keys.at(*slot).key);
             self.by_key.remove(hash(&slot), |it| *it == slot, hash);
             self.keys.remove(slot);
-            return true;
+            return Some(left);
         }
-        false
+        None
     }
 
     /// The upper bound for a scan of all slots.

@@ -403,13 +403,10 @@ impl QueueState {
         self.unclassified.iter().map(|(slot, _)| *slot)
     }
 
-    /// Drops at most `budget` deduplication keys whose window has passed. This is not recorded,
-    /// since it follows from the time alone.
+    /// Drops at most `budget` deduplication keys whose window has passed.
     pub(crate) fn expire_dedup_keys(&mut self, window_ms: u64, now: Millis, budget: usize) {
-        for _ in 0..budget {
-            if !self.dedup.pop_ended(window_ms, now) {
-                break;
-            }
+        if let Some(dedup) = self.dedup.allocated_mut() {
+            dedup.expire(window_ms, now, budget);
         }
     }
 

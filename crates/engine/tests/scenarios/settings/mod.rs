@@ -11,6 +11,7 @@ mod expires;
 mod forget_keys;
 mod history;
 mod import;
+mod key_expiry;
 mod ledger;
 mod lifetimes;
 mod messages;

@@ -5,6 +5,7 @@ use tanda_model::{Millis, QueueId};
 
 use crate::leader::context::Cx;
 use crate::leader::store::QueueStore;
+use crate::leader::store::dedup_keys::DedupKeys;
 use crate::leader::store::schedules::ScheduleLog;
 use crate::record::{Kind, begin, put_positions};
 use crate::state::messages::MessageChange;
@@ -105,10 +106,7 @@ impl Discarder {
         }
         // The deduplication keys have left with the messages.
         let owner = guard.queues().dedup_owner(index);
-        guard
-            .changing(owner)
-            .queue_mut(owner)
-            .expire_dedup_keys(Millis::NEVER, SLICE as usize);
+        DedupKeys(&mut guard.changing(owner)).expire(cx, owner, Millis::NEVER, SLICE as usize);
         drop(guard);
         store.queue(index).messages() == 0 && store.queue(owner).dedup.next_end(0).is_none()
     }
