@@ -23,7 +23,8 @@ mod flag {
     pub(crate) const INTERNAL: u8 = 2;
     /// Only in a cluster.
     pub(crate) const TRANSIENT: u8 = 4;
-    pub(crate) const ALL: u8 = 7;
+    pub(crate) const IMPLICIT: u8 = 8;
+    pub(crate) const ALL: u8 = 15;
 }
 
 pub(super) fn encode(record: &TopologyRecord, out: &mut Vec<u8>, now: Millis) {
@@ -132,7 +133,8 @@ fn put_declaration(out: &mut Vec<u8>, it: &Declaration) {
     out.push(
         (u8::from(it.auto_delete) * flag::AUTO_DELETE)
             | (u8::from(it.internal) * flag::INTERNAL)
-            | (u8::from(!it.durable) * flag::TRANSIENT),
+            | (u8::from(!it.durable) * flag::TRANSIENT)
+            | (u8::from(it.is_implicit) * flag::IMPLICIT),
     );
     put_long(out, &it.args);
 }
@@ -205,6 +207,7 @@ fn read_declaration(reader: &mut Reader<'_>) -> Result<Declaration, ReplayError>
         durable: flags & flag::TRANSIENT == 0,
         auto_delete: flags & flag::AUTO_DELETE != 0,
         internal: flags & flag::INTERNAL != 0,
+        is_implicit: flags & flag::IMPLICIT != 0,
         args,
     })
 }

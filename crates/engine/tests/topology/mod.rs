@@ -12,6 +12,7 @@ mod cost;
 mod declarations;
 mod declared_queues;
 mod deletion_slices;
+mod eviction;
 mod exchange_types;
 mod limits;
 mod listings;

@@ -123,6 +123,8 @@ features! {
     Fitness since 4,
     /// The leader logs the expiry of deduplication keys.
     KeyExpiry since 4,
+    /// The record of an exchange says whether pub/sub has created it implicitly.
+    ImplicitExchanges since 4,
 }
 
 impl Feature {

@@ -21,6 +21,8 @@ impl Topology {
             "names of exchanges"
         );
         assert_eq!(self.kinds.count(), self.ids.len(), "types of exchanges");
+        let evictable = self.ids.iter().filter(|it| self.is_evictable(**it));
+        assert!(evictable.eq(&self.evictable), "evictable exchanges");
         let mut counted: BTreeMap<Target, BTreeMap<ExchangeId, usize>> = BTreeMap::new();
         let (mut declared, mut bindings) = (UsageByVhost::default(), UsageByVhost::default());
         let mut bytes = 0;

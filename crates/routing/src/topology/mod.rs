@@ -44,6 +44,7 @@ pub struct Topology {
     exchanges: IncrementalMap<ExchangeId, Exchange>,
     /// Exchange ids, in order.
     ids: BTreeSet<ExchangeId>,
+    evictable: BTreeSet<ExchangeId>,
     /// Excludes default exchanges.
     by_name: IncrementalMap<ScopedName, ExchangeId>,
     kinds: Arc<ExchangeKinds>,
@@ -70,6 +71,7 @@ impl Topology {
             next_vhost: 1,
             exchanges: IncrementalMap::new(hasher.clone()),
             ids: BTreeSet::new(),
+            evictable: BTreeSet::new(),
             by_name: IncrementalMap::new(hasher.clone()),
             kinds: Arc::new(ExchangeKinds::new(hasher)),
             next_exchange: 1,
@@ -167,6 +169,32 @@ impl Topology {
         limit.check(&self.declared, &vhost, 1)
     }
 
+    /// The implicit exchanges that are neither the source nor the target of a binding.
+    pub const fn evictable(&self) -> &BTreeSet<ExchangeId> {
+        &self.evictable
+    }
+
+    fn is_evictable(&self, id: ExchangeId) -> bool {
+        self.at(id)
+            .is_some_and(|it| it.declaration.is_implicit && it.len() == 0)
+            && !self.sources.contains_key(&Target::Exchange(id))
+    }
+
+    /// Call after a change of an exchange, or of a binding from or to it.
+    fn update_evictable(&mut self, id: ExchangeId) {
+        match self.is_evictable(id) {
+            true => self.evictable.insert(id),
+            false => self.evictable.remove(&id),
+        };
+    }
+
+    fn on_binding_changed(&mut self, source: ExchangeId, target: Target) {
+        self.update_evictable(source);
+        if let Target::Exchange(id) = target {
+            self.update_evictable(id);
+        }
+    }
+
     /// The number of bindings in each virtual host.
     pub const fn binding_counts(&self) -> &UsageByVhost {
         &self.bindings
@@ -222,6 +250,7 @@ impl Topology {
                 durable: true,
                 auto_delete: false,
                 internal: false,
+                is_implicit: false,
                 args: bytes::Bytes::new(),
             });
         }
@@ -283,7 +312,11 @@ impl Topology {
         if !id.is_predeclared() {
             self.next_exchange = self.next_exchange.max(id.0.saturating_add(1));
         }
-        if self.exchanges.contains_key(&id) || !self.vhosts.contains_key(&it.vhost) {
+        if let Some(known) = self.exchanges.get_mut(&id) {
+            known.declaration.is_implicit &= it.is_implicit;
+            return self.update_evictable(id);
+        }
+        if !self.vhosts.contains_key(&it.vhost) {
             return;
         }
         match self
@@ -304,6 +337,7 @@ impl Topology {
             .add(it.vhost, usize::from(!id.is_predeclared()));
         let exchange = Exchange::new(it, &self.hasher);
         self.exchanges.insert(id, exchange);
+        self.update_evictable(id);
     }
 
     /// Removes an exchange and all bindings from and to it.
@@ -318,6 +352,7 @@ impl Topology {
         };
 
         self.ids.remove(&id);
+        self.evictable.remove(&id);
         let vhost = gone.declaration.vhost;
         self.declared
             .remove(&vhost, usize::from(!id.is_predeclared()));
@@ -384,6 +419,7 @@ impl Topology {
             });
             self.bindings.add(vhost, 1);
             self.add_bytes(vhost, bytes);
+            self.on_binding_changed(source, target);
         }
     }
 
@@ -412,6 +448,7 @@ impl Topology {
         if sources.is_empty() {
             self.sources.remove(&binding.target);
         }
+        self.on_binding_changed(source, binding.target);
     }
 
     /// At the end of recovery, removes bindings to missing queues.

@@ -18,6 +18,8 @@ pub struct Declaration {
     pub durable: bool,
     pub auto_delete: bool,
     pub internal: bool,
+    /// Pub/sub has created the exchange and no client has declared it, so it may be evicted.
+    pub is_implicit: bool,
     /// As received.
     pub args: Bytes,
 }
@@ -37,7 +39,8 @@ pub enum TopologyRecord {
         /// The id of the next exchange.
         next_exchange: u64,
     },
-    /// Replaces an older exchange of the same name.
+    /// Replaces an older exchange of the same name. For a known id, it can only clear
+    /// [`Declaration::is_implicit`].
     ExchangeDeclared(Declaration),
     /// Also deletes the bindings from and to them.
     ExchangesDeleted(Vec<ExchangeId>),

@@ -209,6 +209,14 @@ impl Connections<'_> {
 
     /// Takes everything from a connection, and keeps for the grace what it can attach again.
     fn detach(&mut self, cx: &mut Cx<'_>, conn: ConnId) {
+        if self
+            .core
+            .consumers
+            .conn(conn)
+            .is_some_and(|it| it.watches > 0)
+        {
+            self.watches.eviction.await_watches(cx.now);
+        }
         let consumers = self.stop_serving(conn);
         let Some(it) = self.core.consumers.conn_mut(conn) else {
             return;

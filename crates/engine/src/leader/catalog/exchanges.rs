@@ -3,7 +3,8 @@
 use bytes::Bytes;
 use tanda_model::ids::ExchangeId;
 use tanda_model::{
-    ExchangeInfo, ExchangeKind, ExchangeSpec, TopologyCode, TopologyError, VhostId, topology::args,
+    ExchangeInfo, ExchangeKind, ExchangeSpec, Feature, TopologyCode, TopologyError, VhostId,
+    topology::args,
 };
 use tanda_routing::consistent_hash::HashInput;
 use tanda_routing::exchange::{Exchange, NAME_BYTES_MAX};
@@ -12,6 +13,7 @@ use tanda_routing::{ALTERNATE, Cascade, Declaration, Topology, TopologyRecord, W
 use super::Decision;
 use crate::leader::store::QueueStore;
 use crate::leader::watch::Watches;
+use crate::record::catalog::CatalogRecord;
 
 /// The reserved name prefix.
 const RESERVED: &str = "amq.";
@@ -36,7 +38,16 @@ impl ExchangeAdmin<'_> {
         let of = exchange_text(self.store.topology(), spec.vhost, name);
         let args = args::table(&spec.args)?;
         if let Some(found) = self.store.topology().find(spec.vhost, name) {
-            return check_equivalent(found, spec, kind, &of).map(Decision::unchanged);
+            check_equivalent(found, spec, kind, &of)?;
+            // The client now relies on the exchange, so it must not be evicted.
+            let explicit = found.declaration.is_implicit.then(|| Declaration {
+                is_implicit: false,
+                ..found.declaration.clone()
+            });
+            return Ok(Decision::new(
+                explicit.map(TopologyRecord::ExchangeDeclared),
+                (),
+            ));
         }
         self.check_exchange(spec, &of)?;
         if let Ok(Some(alternate)) = args.find(ALTERNATE.as_bytes())
@@ -54,6 +65,7 @@ impl ExchangeAdmin<'_> {
             durable: spec.durable,
             auto_delete: spec.auto_delete,
             internal: spec.internal,
+            is_implicit: false,
             // Copy, to avoid pinning the receive buffer.
             args: Bytes::copy_from_slice(&spec.args),
         };
@@ -115,7 +127,7 @@ impl ExchangeAdmin<'_> {
         Ok(Decision::new([record], ()))
     }
 
-    /// Finds a topic exchange, or creates a durable one.
+    /// Finds a topic exchange, or creates a durable, implicit one.
     pub(super) fn open_topic(
         &self,
         vhost: VhostId,
@@ -135,7 +147,10 @@ impl ExchangeAdmin<'_> {
             durable: true,
             ..ExchangeSpec::default()
         };
-        let records = self.declare(&spec)?.records;
+        let mut records = self.declare(&spec)?.records;
+        if let [CatalogRecord::Topology(TopologyRecord::ExchangeDeclared(it))] = &mut *records {
+            it.is_implicit = self.store.config().supports(Feature::ImplicitExchanges);
+        }
         Ok(Decision::new(
             records,
             self.store.topology().next_exchange(),

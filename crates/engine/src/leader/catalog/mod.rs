@@ -17,8 +17,8 @@ use tanda_model::ids::ExchangeId;
 use tanda_model::manage::quotas::{ChangeQuota, Reply, Request};
 use tanda_model::typed::DataType;
 use tanda_model::{
-    AdminReply, BindingSpec, ConfigRequest, PublishError, Quota, ReplyTo, TopologyCode,
-    TopologyError, VhostId,
+    AdminReply, BindingSpec, ConfigRequest, ExchangeSpec, PublishError, Quota, ReplyTo,
+    TopologyCode, TopologyError, VhostId,
 };
 use tanda_routing::{Topology, TopologyRecord};
 
@@ -149,12 +149,33 @@ impl Catalog<'_> {
         Ok(self.execute(cx, decision?))
     }
 
+    pub(crate) fn declare_exchange(
+        &mut self,
+        cx: &mut Cx<'_>,
+        spec: &ExchangeSpec,
+    ) -> Result<(), TopologyError> {
+        if !spec.passive {
+            self.evict_topics_for(cx, spec.vhost, &spec.name);
+        }
+        let decision = ExchangeAdmin::new(self.store, self.watches).declare(spec);
+        self.try_execute(cx, decision)
+    }
+
+    /// Call before an exchange may be created.
+    fn evict_topics_for(&mut self, cx: &mut Cx<'_>, vhost: VhostId, name: &str) {
+        if self.store.topology().find(vhost, name).is_none() {
+            let unused = self.watches.select_evictions(cx.now, self.store, vhost);
+            self.delete_exchanges(cx, unused);
+        }
+    }
+
     fn open_topic(
         &mut self,
         cx: &mut Cx<'_>,
         vhost: VhostId,
         name: &str,
     ) -> Result<ExchangeId, TopologyError> {
+        self.evict_topics_for(cx, vhost, name);
         let decision = ExchangeAdmin::new(self.store, self.watches).open_topic(vhost, name);
         self.try_execute(cx, decision)
     }

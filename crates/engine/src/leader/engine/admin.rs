@@ -175,8 +175,7 @@ impl Engine {
             }
             AdminRequest::ListVhosts => AdminReply::Vhosts(VhostAdmin(&self.core).list()),
             AdminRequest::DeclareExchange(spec) => {
-                let decision = ExchangeAdmin::new(&self.core, &self.watches).declare(&spec);
-                AdminReply::ExchangeDeclared(catalog!(self).try_execute(cx, decision))
+                AdminReply::ExchangeDeclared(catalog!(self).declare_exchange(cx, &spec))
             }
             AdminRequest::DeleteExchange {
                 vhost,

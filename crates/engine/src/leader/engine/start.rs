@@ -111,6 +111,9 @@ impl Engine {
             encode_page_loaded(engine.core.change().record_mut(), queue, now, page);
             engine.core.append(cx);
         }
+        if engine.core.config().is_replicated {
+            engine.watches.eviction.await_watches(now);
+        }
         engine.calls.epoch = cx.journal.order().0;
         engine
             .core

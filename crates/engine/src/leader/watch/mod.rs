@@ -3,6 +3,8 @@
 //! A watch is notified in the step that routes a message; nothing is queued, logged or awaited for
 //! it. Watches are leader state and end with their connection or their exchange.
 
+mod eviction;
+
 use std::collections::BTreeMap;
 
 use ahash::RandomState;
@@ -10,17 +12,19 @@ use bytes::Bytes;
 use tanda_base::collections::Slab;
 use tanda_model::ids::ExchangeId;
 use tanda_model::{
-    ConnId, Content, Event, Limits, Lsn, SubId, TopologyCode, TopologyError, WatchEvent, WatchSpec,
-    WatchedMessage,
+    ConnId, Content, Event, Limits, Lsn, Millis, SubId, TopologyCode, TopologyError, VhostId,
+    WatchEvent, WatchSpec, WatchedMessage,
 };
 use tanda_routing::exchange::NAME_BYTES_MAX;
 use tanda_routing::topic::check_pattern;
 use tanda_routing::{Topology, WatchId, WatchIndex, WatchMatch};
 
+use self::eviction::TopicEviction;
 use crate::leader::consumers::Consumers;
 use crate::leader::consumers::budget::outbound::Body;
 use crate::leader::consumers::conn::Conn;
 use crate::leader::context::Cx;
+use crate::leader::store::QueueStore;
 
 #[derive(Debug)]
 struct Watch {
@@ -88,6 +92,7 @@ pub(crate) struct Watches {
     revision: u64,
     /// Approximate memory usage.
     bytes: usize,
+    pub(crate) eviction: TopicEviction,
 }
 
 impl Watches {
@@ -101,6 +106,7 @@ impl Watches {
             orphaned: Vec::new(),
             revision: 0,
             bytes: 0,
+            eviction: TopicEviction::NEW,
         }
     }
 
@@ -113,6 +119,16 @@ impl Watches {
     /// The exchanges that have watches, in order.
     pub(crate) fn exchanges(&self) -> impl Iterator<Item = ExchangeId> {
         self.by_exchange.keys().copied()
+    }
+
+    /// See [`TopicEviction::select`].
+    pub(crate) fn select_evictions(
+        &mut self,
+        now: Millis,
+        store: &QueueStore,
+        vhost: VhostId,
+    ) -> Vec<ExchangeId> {
+        self.eviction.select(now, store, &self.by_exchange, vhost)
     }
 
     pub(crate) const fn revision(&self) -> u64 {
