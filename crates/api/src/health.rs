@@ -43,6 +43,7 @@ pub struct Alert {
     /// `log`, `disk`, `memory` or `file_descriptors`; `memory_share` for a restricted queue or
     /// virtual host; `cluster` if the node cannot serve requests, `group` if a group has no leader
     /// or no quorum, and `peer` if the node misses others, or a node or a link has a fault.
+    /// `reclaim` if the space of finished messages returns too slowly.
     pub resource: String,
     pub cause: String,
     pub advice: String,

@@ -129,6 +129,9 @@ pub struct Reclaim {
     pub live_bytes: u64,
     /// `kept_bytes` minus `live_bytes`.
     pub pinned_bytes: u64,
+    /// Bytes of all closed segments and of the page file that no message needs.
+    #[serde(default)]
+    pub reclaimable_bytes: u64,
     pub oldest_kept_segment: Option<u64>,
     /// Messages that were copied out of mostly unused segments.
     pub copied_messages: u64,

@@ -7,12 +7,10 @@ use std::sync::Arc;
 
 use tanda_engine::Garbage;
 use tanda_model::Millis;
-use tanda_wal::{
-    ColdError, ColdWriter, ColdWritten, Disk, DiskCall, DiskError, DiskFile, LogReader, Lsn,
-    ReadError,
-};
+use tanda_wal::{Disk, DiskCall, DiskError, DiskFile};
 
 use crate::pages::PAGE_FILE;
+use crate::reclaim::copier::{CopyOutcome, CopyWork};
 use crate::snapshot::files::SnapshotFile;
 use crate::snapshot::reserve::ReserveWork;
 use crate::{BackupError, BackupSource, Follower, NodeConfig, OpenError, SnapshotPart};
@@ -50,15 +48,6 @@ pub(crate) enum SnapshotStep<D: Disk> {
     Finish { pages: Option<Arc<D::File>> },
 }
 
-/// Contents to be copied into cold segments.
-pub(crate) struct CopyWork<D: Disk> {
-    pub(crate) writer: Box<ColdWriter<D>>,
-    /// `None` closes the cold file, so that it can be freed once it is empty.
-    pub(crate) reader: Option<Box<LogReader<D>>>,
-    /// Position and length of each content.
-    pub(crate) contents: Vec<(Lsn, u32)>,
-}
-
 /// The result of a [`BackgroundJob`].
 #[must_use = "pass it to Node::on_background"]
 pub struct BackgroundOutcome<D: Disk>(pub(crate) Outcome<D>);
@@ -82,25 +71,6 @@ pub(crate) struct SnapshotOutcome<D: Disk> {
     /// The snapshot is on disk.
     pub(crate) finished: bool,
     pub(crate) result: Result<(), DiskError>,
-}
-
-pub(crate) struct CopyOutcome<D: Disk> {
-    /// `None` if the writer was closed.
-    pub(crate) writer: Option<Box<ColdWriter<D>>>,
-    pub(crate) reader: Option<Box<LogReader<D>>>,
-    /// The positions of the durable copies.
-    pub(crate) result: Result<Copied<D>, CopyError>,
-}
-
-pub(crate) type Copied<D> = (Vec<Lsn>, ColdWritten<D>);
-
-/// An error copying contents.
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum CopyError {
-    #[error(transparent)]
-    Read(ReadError),
-    #[error(transparent)]
-    Write(ColdError),
 }
 
 impl<D: Disk> BackgroundJob<D> {
@@ -176,33 +146,5 @@ impl<D: Disk> SnapshotWork<D> {
                 synced
             }
         }
-    }
-}
-
-impl<D: Disk> CopyWork<D> {
-    fn run(mut self) -> CopyOutcome<D> {
-        let Some(mut reader) = self.reader.take() else {
-            let closed = self.writer.finish().map(|written| (Vec::new(), written));
-            return CopyOutcome {
-                writer: None,
-                reader: None,
-                result: closed.map_err(CopyError::Write),
-            };
-        };
-        let result = self.copy(&mut reader);
-        CopyOutcome {
-            writer: Some(self.writer),
-            reader: Some(reader),
-            result,
-        }
-    }
-
-    fn copy(&mut self, reader: &mut LogReader<D>) -> Result<Copied<D>, CopyError> {
-        let contents = self.contents.iter().map(|(at, len)| reader.read(*at, *len));
-        let contents: Result<Vec<_>, _> = contents.collect();
-        let contents = contents.map_err(CopyError::Read)?;
-        let positions = self.writer.append(&contents).map_err(CopyError::Write)?;
-        let written = self.writer.sync().map_err(CopyError::Write)?;
-        Ok((positions, written))
     }
 }

@@ -17,6 +17,8 @@ pub struct NodeConfig {
     pub reclaim_bytes_per_second: u64,
     /// When that copying starts.
     pub reclaim: ReclaimThresholds,
+    /// The free disk space below which the caller blocks publishers. Reclaim speeds up before that.
+    pub disk_alarm_bytes: u64,
     /// Memory limit for the index and the log's caches, above which publishes are rejected. 0 = no
     /// limit.
     pub memory_limit_bytes: u64,
@@ -65,6 +67,7 @@ impl NodeConfig {
             snapshot_messages: 4_000_000,
             reclaim_bytes_per_second: 32 << 20,
             reclaim: ReclaimThresholds::default(),
+            disk_alarm_bytes: 0,
             memory_limit_bytes: 0,
             readers: 0,
         }

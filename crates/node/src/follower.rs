@@ -249,6 +249,8 @@ impl<D: Disk> Follower<D> {
             self.sweep_at = now.after_ms(SWEEP_MS);
         }
         self.store.maintain_log(&mut self.replica);
+        self.store
+            .sweep_segments(&mut self.replica, core::iter::empty());
         has_entries || self.sweep_at <= now || self.store.has_work()
     }
 

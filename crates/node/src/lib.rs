@@ -70,7 +70,7 @@ pub use keys::Tables;
 pub use node::Node;
 pub use open::RecoveryProgress;
 pub use open_error::OpenError;
-pub use reclaim::Pinned;
+pub use reclaim::survey::Pinned;
 pub use replicated_log::ReplicatedLog;
 pub use restore::{Restore, RestoreError};
 pub use salvage::{Salvage, SalvageError, Salvaged, examine, salvage};

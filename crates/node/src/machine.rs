@@ -7,6 +7,8 @@ use tanda_model::Millis;
 pub(crate) trait Machine {
     fn stored(&self) -> u64;
     fn memory_bytes(&self) -> u64;
+    /// The part of that memory that follows the messages and keys, without reused buffers.
+    fn state_bytes(&self) -> u64;
     fn segment_use(&self, segment: u64) -> SegmentUse;
     fn take_unreferenced(&mut self, out: &mut Vec<u64>);
     fn take_garbage(&mut self) -> Option<Garbage>;
@@ -22,6 +24,10 @@ impl Machine for Engine {
 
     fn memory_bytes(&self) -> u64 {
         self.memory_bytes()
+    }
+
+    fn state_bytes(&self) -> u64 {
+        self.status().tenant_memory_bytes()
     }
 
     fn segment_use(&self, segment: u64) -> SegmentUse {
@@ -55,6 +61,10 @@ impl Machine for Replica {
     }
 
     fn memory_bytes(&self) -> u64 {
+        self.memory_bytes()
+    }
+
+    fn state_bytes(&self) -> u64 {
         self.memory_bytes()
     }
 

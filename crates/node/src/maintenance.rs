@@ -22,8 +22,10 @@ impl<D: Disk> Store<D> {
             // A slow flush is in flight and may be the last one, so try again later.
             self.upkeep.want_marker(self.now);
         }
+        // A snapshot that frees the files of one round begins before the next round.
+        let survey = self.survey(state);
         self.advance_snapshot(state);
-        self.advance_reclaim(state);
+        self.advance_reclaim(state, survey.as_ref());
         self.fetcher.evict(self.now);
         // A sweep and a snapshot wait until recovery would apply the present state.
         if let Some(entries) = &self.entries
@@ -55,7 +57,7 @@ impl<D: Disk> Store<D> {
             .or_else(|| pages.overdue().map(Work::Pages))
             .or_else(|| state.take_garbage().map(Work::Drop))
             .or_else(|| self.export.take().map(Work::Export))
-            .or_else(|| self.copy.take().map(Work::Copy))?;
+            .or_else(|| self.reclaim.job.take().map(Work::Copy))?;
         self.is_background_running = true;
         Some(BackgroundJob(work))
     }
@@ -222,7 +224,7 @@ impl<D: Disk> Store<D> {
         self.snapshot_reserve.on_published(published.bytes);
         if self.record_snapshot(published) {
             self.pages.on_published(published.sequence);
-            self.reclaim.on_published(published.sequence);
+            self.reclaim.on_published(self.now, published.sequence);
             self.backup.on_published(&published);
         }
     }
@@ -268,19 +270,19 @@ impl<D: Disk> Store<D> {
     }
 
     /// Frees unused segments, except those with one of the `held` contents, whose messages may be
-    /// gone before they are sent. Returns `true` if it kept such a segment, and must be repeated.
+    /// gone before they are sent. The sweep then stays due.
     pub(crate) fn sweep_segments(
         &mut self,
         state: &mut impl Machine,
         held: impl Iterator<Item = Lsn>,
-    ) -> bool {
+    ) {
         // A request since the last pass may have emptied a segment with a record that is not
         // durable yet.
         self.collect_emptied(state);
         let durable = self.recoverable();
         // The end of a backup triggers another sweep.
         if self.sweep_once_durable.is_none_or(|at| durable < at) || self.backup.keeps_all() {
-            return false;
+            return;
         }
         self.sweep_once_durable = None;
         let (mut free, retained) = (Vec::new(), self.oldest_entry_window());
@@ -314,10 +316,9 @@ impl<D: Disk> Store<D> {
         if has_kept {
             self.sweep_once_durable = Some(durable);
         }
-        has_kept
     }
 
-    /// Schedules a sweep, and a flush to trigger it.
+    /// Schedules a sweep, and a timer to trigger it.
     pub(crate) fn sweep_soon(&mut self) {
         let durable = self.recoverable();
         self.sweep_once_durable.get_or_insert(durable);
@@ -329,6 +330,7 @@ impl<D: Disk> Store<D> {
         let start = self.log.claimed_start();
         if start != self.seen_start {
             self.seen_start = start;
+            self.reclaim.on_files_changed(self.now);
             self.sweep_soon();
         }
     }

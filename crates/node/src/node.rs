@@ -42,8 +42,6 @@ pub struct Node<D: Disk> {
     early: EarlyDeliveries,
     late: LateDeliveries,
     pub(crate) held_scripts: HeldScripts,
-    /// An unused segment was kept for a held delivery or script job.
-    must_sweep_again: bool,
     /// The engine's outputs of the current call; empty between calls.
     outputs: Vec<Output>,
     /// Released events that the caller has not drained yet.
@@ -81,7 +79,6 @@ impl<D: Disk> Node<D> {
             early: EarlyDeliveries::default(),
             late: LateDeliveries::default(),
             held_scripts: HeldScripts::default(),
-            must_sweep_again: false,
             buffers: Buffers::default(),
             counters: Counters::default(),
             clock_floor: store.now,
@@ -239,7 +236,7 @@ impl<D: Disk> Node<D> {
         // Dead letters are stored in this pass.
         let more = self.with_room_for(0, |engine, journal, out| engine.run(now, journal, out));
         self.store.maintain_log(&mut self.engine);
-        if self.must_sweep_again && self.held.is_empty() {
+        if self.held.is_empty() {
             self.sweep_segments();
         }
         self.watch_memory();
@@ -271,8 +268,7 @@ impl<D: Disk> Node<D> {
         let held = batches
             .flat_map(logged_contents)
             .chain(self.held_scripts.contents());
-        self.must_sweep_again = self
-            .store
+        self.store
             .sweep_segments(&mut self.engine, held.map(|(at, _)| at));
     }
 

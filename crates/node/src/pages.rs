@@ -60,6 +60,8 @@ pub(crate) struct PageFile<D: Disk> {
     /// Free slots. The lowest is used first so that the file can shrink.
     free: BTreeSet<u32>,
     retired: Vec<Retired>,
+    /// The live pages at the last [`Self::take_move`].
+    live_before: usize,
     /// Pages written since the last sync was scheduled.
     unsynced: u32,
     /// Snapshots begun so far.
@@ -74,6 +76,11 @@ pub(crate) struct PageFile<D: Disk> {
 /// Bytes of a slot for pages of at most `page_bytes`.
 const fn slot_len(page_bytes: usize) -> usize {
     (SLOT_HEAD_BYTES + page_bytes).next_multiple_of(BLOCK_BYTES)
+}
+
+/// The most slots that a file with this many pages keeps.
+const fn slots_max(pages: usize) -> usize {
+    pages + pages / 2 + 2 * GROWTH_SLOTS as usize
 }
 
 impl<D: Disk> PageFile<D> {
@@ -107,6 +114,7 @@ impl<D: Disk> PageFile<D> {
             written_in: vec![0; end as usize],
             writes: Vec::new(),
             retired: Vec::new(),
+            live_before: 0,
             unsynced: 0,
             begun,
             buffer: Vec::new(),
@@ -256,16 +264,51 @@ impl<D: Disk> PageFile<D> {
             }
             is_kept
         });
+        self.retired.shrink_to_fit();
         self.shrink();
     }
 
-    fn shrink(&mut self) {
+    /// Whether the file is much longer than its live pages need.
+    pub(crate) fn is_sparse(&self) -> bool {
+        self.written_in.len() > slots_max(self.live())
+    }
+
+    /// The bytes of a sparse file that the next snapshot truncates or makes reusable.
+    pub(crate) fn releasable_bytes(&self) -> u64 {
+        if !self.is_sparse() {
+            return 0;
+        }
+        let retired = (self.retired.len() * self.slot_bytes) as u64;
+        retired + self.bytes() - self.offset(self.needed_slots())
+    }
+
+    /// The slot from which pages should move to lower ones, so that the file can shrink. The pages
+    /// of a backlog that has shrunk since the last call stay, because they may soon be gone.
+    pub(crate) fn take_move(&mut self) -> Option<PageSlot> {
+        let live = self.live();
+        let is_draining = live < core::mem::replace(&mut self.live_before, live);
+        if is_draining || self.written_in.len() <= slots_max(self.used()) {
+            return None;
+        }
+        let from = u32::try_from(self.used()).ok()?;
+        let retired = self.retired.iter().filter(|it| it.slot >= from).count();
+        // Each free slot below `from` stands for a live or retired one above it.
+        self.free.range(..from).nth(retired).map(|_| PageSlot(from))
+    }
+
+    /// The slots of the file without the free steps at its end.
+    fn needed_slots(&self) -> u32 {
         let mut end = u32::try_from(self.written_in.len()).unwrap_or(u32::MAX);
         while end >= GROWTH_SLOTS
             && self.free.range(end - GROWTH_SLOTS..end).count() == GROWTH_SLOTS as usize
         {
             end -= GROWTH_SLOTS;
         }
+        end
+    }
+
+    fn shrink(&mut self) {
+        let end = self.needed_slots();
         let Some(file) = &self.file else { return };
         if end as usize == self.written_in.len() {
             return;
@@ -273,6 +316,7 @@ impl<D: Disk> PageFile<D> {
         // A failed truncation only wastes space.
         if file.set_len(self.offset(end)).is_ok() {
             self.written_in.truncate(end as usize);
+            self.written_in.shrink_to_fit();
             self.free.split_off(&end);
         }
     }
@@ -291,6 +335,15 @@ impl<D: Disk> PageFile<D> {
     /// Pages in use, including those that only a snapshot references.
     pub(crate) fn used(&self) -> usize {
         self.written_in.len() - self.free.len()
+    }
+
+    fn live(&self) -> usize {
+        self.used().saturating_sub(self.retired.len())
+    }
+
+    /// Bytes of the slots without a live page.
+    pub(crate) fn dead_bytes(&self) -> u64 {
+        self.bytes() - (self.live() * self.slot_bytes) as u64
     }
 
     /// Bytes of the file.

@@ -119,6 +119,7 @@ impl<D: Disk> ReplicatedLog<'_, D> {
         }
         if self.0.oldest_entry_window() != oldest {
             self.0.sweep_soon();
+            self.0.reclaim.on_files_changed(self.0.now);
         }
     }
 }

@@ -2,6 +2,7 @@
 //!
 //! Takes log positions and records from the node, and returns background jobs.
 
+mod benefit;
 pub(crate) mod files;
 mod pieces;
 pub(crate) mod reserve;
@@ -17,6 +18,7 @@ use crate::NodeConfig;
 use crate::background::{SnapshotOutcome, SnapshotStep, SnapshotWork};
 use crate::pages::PAGE_FILE;
 use crate::stream::{StreamHeader, StreamKind, StreamWriter};
+use benefit::Benefit;
 use files::{Opener, SNAPSHOT_FILES, SnapshotFile};
 use pieces::Pieces;
 
@@ -25,7 +27,7 @@ use pieces::Pieces;
 const PENDING_BYTES_MAX: usize = 512 << 10;
 /// Delay after a failed snapshot.
 const RETRY_MS: u64 = 5_000;
-/// Idle time after which a log that has grown by a segment gets a snapshot.
+/// Idle time after which a log that has grown by a segment may get a snapshot.
 const IDLE_MS: u64 = 1_000;
 /// Minimum log bytes per snapshot byte, so that large snapshots add at most a quarter to the
 /// writes.
@@ -84,6 +86,7 @@ pub(crate) struct Snapshots<D: Disk> {
     wanted: bool,
     /// Disk space is short: snapshots are taken as soon as they may free some.
     pub(crate) is_disk_short: bool,
+    pub(crate) benefit: Benefit,
     /// While the log ends here, the newest snapshot begun holds all of the state.
     unchanged_end: Lsn,
     /// Messages stored when the last snapshot began.
@@ -135,6 +138,7 @@ impl<D: Disk> Snapshots<D> {
             retry_at: Millis(0),
             wanted: false,
             is_disk_short: false,
+            benefit: Benefit::default(),
             unchanged_end: Lsn::ZERO,
             messages_then: 0,
             pages_lost: false,
@@ -226,6 +230,7 @@ impl<D: Disk> Snapshots<D> {
         self.wanted
             || grown >= log_bytes.max(enough)
             || stored.saturating_sub(self.messages_then) >= self.schedule.messages
+            || self.due_when_busy(end).is_some_and(|at| at <= now)
             || (idle_ms >= IDLE_MS && self.due_when_idle(end).is_some_and(|at| at <= now))
     }
 
@@ -238,17 +243,39 @@ impl<D: Disk> Snapshots<D> {
         Some(due_at.max(self.retry_at).max(since.after_ms(IDLE_MS)))
     }
 
+    /// The earliest time at which a busy log that ends at `end` needs a snapshot to free space.
+    fn due_when_busy(&self, end: Lsn) -> Option<Millis> {
+        if self.is_disk_short && self.benefit.freed_bytes >= self.schedule.segment_bytes {
+            return Some(Millis(0));
+        }
+        let log_bytes = self.grown_segments(end).filter(|_| self.benefit.is_urgent);
+        self.benefit.due_at(self.published, log_bytes.unwrap_or(0))
+    }
+
     /// The earliest time at which an idle log that ends at `end` needs a snapshot. When disk space
     /// is low, any change qualifies: a purge is one small record, and only a snapshot frees its
     /// pages and last segment.
     fn due_when_idle(&self, end: Lsn) -> Option<Millis> {
-        if self.wanted || self.grown(end) >= self.schedule.segment_bytes {
+        let log_bytes = self.grown_segments(end);
+        let frees_space = log_bytes.is_some() || self.benefit.freed_bytes > 0;
+        if self.wanted || self.is_disk_short && frees_space {
             return Some(Millis(0));
         }
-        let rested =
-            |it: PublishedSnapshot| it.taken_at.after_ms(it.took_ms * IDLE_TIME_PER_SNAPSHOT);
-        (self.is_disk_short && end > self.unchanged_end)
-            .then(|| self.published.map_or(Millis(0), rested))
+        if self.is_disk_short && end > self.unchanged_end {
+            return Some(self.rested_at());
+        }
+        self.benefit.due_at(self.published, log_bytes.unwrap_or(0))
+    }
+
+    fn rested_at(&self) -> Millis {
+        self.published.map_or(Millis(0), |it| {
+            it.taken_at.after_ms(it.took_ms * IDLE_TIME_PER_SNAPSHOT)
+        })
+    }
+
+    /// The log bytes after the published snapshot, if they amount to a segment.
+    fn grown_segments(&self, end: Lsn) -> Option<u64> {
+        Some(self.grown(end)).filter(|it| *it >= self.schedule.segment_bytes)
     }
 
     fn grown(&self, end: Lsn) -> u64 {
@@ -262,6 +289,7 @@ impl<D: Disk> Snapshots<D> {
         self.wanted = false;
         self.unchanged_end = at;
         self.messages_then = stored;
+        self.benefit.state_bytes_then = Some(self.benefit.state_bytes);
         let header = StreamHeader {
             kind: StreamKind::Snapshot,
             sequence: self.sequence,
@@ -395,6 +423,7 @@ impl<D: Disk> Snapshots<D> {
             took_ms: taking.began.until(now),
         };
         self.published = Some(published);
+        self.benefit.freed_bytes = 0;
         self.published_index = outcome.target.index;
         self.taking = None;
         Some(published)

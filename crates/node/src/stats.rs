@@ -59,6 +59,10 @@ pub struct NodeStats {
     pub pinned: Pinned,
     /// The oldest of these segments.
     pub oldest_kept_segment: Option<u64>,
+    /// Bytes of closed segments and of the page file that no message needs.
+    pub reclaimable_bytes: u64,
+    /// Whether most of the kept segments have waited for reclaim for a minute.
+    pub is_reclaim_behind: bool,
     /// Counter: messages whose contents were copied out of mostly dead segments, and their bytes.
     pub copied: SegmentUse,
     /// Counter: failed copy jobs.
@@ -168,6 +172,7 @@ impl NodeStats {
         sum!(reads.background, reads.blocking);
         sum!(pages, page_file_bytes, script_bytes, outbound_bytes);
         sum!(
+            reclaimable_bytes,
             pinned.file_bytes,
             pinned.live_bytes,
             copied.messages,
@@ -182,6 +187,7 @@ impl NodeStats {
         );
         first!(storage_problem, failed);
         self.taking_snapshot |= other.taking_snapshot;
+        self.is_reclaim_behind |= other.is_reclaim_behind;
         self.memory_full |= other.memory_full;
         self.storage_full |= other.storage_full;
         self.restrictions.extend(other.restrictions);
@@ -205,7 +211,9 @@ impl NodeStats {
             last_page_error,
             note_errors,
             last_note_error,
-            pinned: store.reclaim.pinned,
+            pinned: store.reclaim.space.pinned,
+            reclaimable_bytes: store.reclaim.space.dead_bytes + store.pages.dead_bytes(),
+            is_reclaim_behind: store.reclaim.space.is_behind(store.now),
             oldest_kept_segment: store.oldest_kept(),
             copied: store.reclaim.copied,
             copy_failures,

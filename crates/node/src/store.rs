@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use tanda_model::{ConnId, DeliveryBatch, Lsn, Millis};
 use tanda_wal::{AppendError, Disk, DiskError, FlushJob, FlushOutcome, Log};
 
-use crate::background::{CopyWork, Exported};
+use crate::background::Exported;
 use crate::backup::Backup;
 use crate::delivery::logged_contents;
 use crate::delivery_journal::DeliveryJournal;
@@ -45,8 +45,6 @@ pub struct Store<D: Disk> {
     pub(crate) is_closing: bool,
     pub(crate) is_flushing: bool,
     pub(crate) is_background_running: bool,
-    /// Contents that are to be copied in the background.
-    pub(crate) copy: Option<CopyWork<D>>,
     /// A snapshot of which the next part is to be read in the background, and the result.
     pub(crate) export: Option<Box<BackupSource<D>>>,
     pub(crate) exported: Option<Exported<D>>,
@@ -102,7 +100,6 @@ impl<D: Disk> Store<D> {
             is_closing: false,
             is_flushing: false,
             is_background_running: false,
-            copy: None,
             export: None,
             exported: None,
             stored_before: 0,

@@ -90,6 +90,7 @@ pub fn node(config: &Config, log_id: u128) -> NodeConfig {
     node.snapshot_bytes = config.snapshot_bytes.0;
     node.reclaim_bytes_per_second = config.reclaim_rate.0;
     node.log.cache_bytes = usize_of(config.memory_log_cache);
+    node.disk_alarm_bytes = config.disk_alarm.0;
     node.log.keep_free_bytes = config.disk_reserve.0;
     node
 }

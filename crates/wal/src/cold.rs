@@ -63,6 +63,10 @@ impl ColdNumbers {
         Self(AtomicU64::new(next))
     }
 
+    pub(crate) fn peek(&self) -> u64 {
+        self.0.load(Ordering::Relaxed)
+    }
+
     fn take(&self, count: u32) -> u64 {
         self.0.fetch_add(u64::from(count), Ordering::Relaxed)
     }

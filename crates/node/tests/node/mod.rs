@@ -15,6 +15,7 @@ mod failures;
 mod keys;
 mod large_bodies;
 mod memory;
+mod reclaim;
 mod recovery;
 mod returns;
 mod salvage;

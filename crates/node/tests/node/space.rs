@@ -55,7 +55,7 @@ fn fill_disk(world: &World) {
 }
 
 /// Adds runtime configuration that takes about `bytes` in a snapshot.
-fn add_state(world: &mut World, bytes: usize) {
+pub(crate) fn add_state(world: &mut World, bytes: usize) {
     for number in 0..bytes / 30_000 {
         let token = world.admin(AdminRequest::SetConfig {
             key: format!("key-{number}"),

@@ -455,6 +455,7 @@ options! {
     /// default is lower on a small volume.
     snapshot_bytes: ByteSize = "snapshot.bytes", "256MiB", "1MiB" ..= "1TiB";
     /// Bytes per second at which live message contents are copied out of mostly dead log segments.
+    /// The limit does not apply near the disk alarm.
     reclaim_rate: ByteSize = "reclaim.rate", "32MiB", "64KiB" ..= "16GiB";
     /// Free space below which new messages are rejected while settlements continue. The default is
     /// lower on a small volume.

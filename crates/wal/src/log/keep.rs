@@ -127,6 +127,12 @@ impl<D: Disk> Log<D> {
         ))
     }
 
+    /// The window of the next cold segment, which is above those of all existing segments.
+    #[must_use]
+    pub fn next_cold_window(&self) -> u64 {
+        self.geometry.cold_bit() | self.cold.numbers.peek()
+    }
+
     /// Makes what a cold writer has synced readable.
     pub fn add_cold(&mut self, written: ColdWritten<D>) {
         for part in written.parts {

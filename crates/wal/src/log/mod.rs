@@ -360,13 +360,13 @@ impl<D: Disk> Log<D> {
         // Crash recovery copies the unproven tail, and a jumbo segment does not fit in a spare
         // file.
         let copy = if bytes > payload_max { bytes } else { 0 };
-        self.disk_has(undurable + copy + self.config.keep_free_bytes)
+        self.free_bytes() >= undurable + copy + self.config.keep_free_bytes
     }
 
-    /// Whether the disk has `bytes` free. Returns `true` if the free space is unknown.
+    /// Asks the disk for its free space. Returns `u64::MAX` if that is unknown.
     #[must_use]
-    pub fn disk_has(&self, bytes: u64) -> bool {
-        self.disk.free_bytes().is_none_or(|free| free >= bytes)
+    pub fn free_bytes(&self) -> u64 {
+        self.disk.free_bytes().unwrap_or(u64::MAX)
     }
 
     /// Whether less than half of the last reserve segment is left.

@@ -46,4 +46,18 @@ impl<D: Disk> LogReader<D> {
             result => result.map(|run| run.into_range(at.0, len)),
         }
     }
+
+    /// Like [`Self::read`]. If the bytes are not cached, the same disk read also caches those up to
+    /// `until`.
+    ///
+    /// # Errors
+    /// See [`ReadError`].
+    pub fn read_ahead_to(&mut self, at: Lsn, len: u32, until: Lsn) -> Result<Bytes, ReadError> {
+        let ahead = until.0.saturating_sub(at.0.saturating_add(len.into()));
+        let run = match self.cache.find(at.0, len) {
+            Some(run) => run,
+            None => self.cache.read_with_ahead(&self.segments, at, len, ahead)?,
+        };
+        Ok(run.into_range(at.0, len))
+    }
 }

@@ -66,10 +66,22 @@ impl ReadCache {
         len: u32,
     ) -> Result<Run, ReadError> {
         let wanted = at.0..at.0.saturating_add(len.into());
+        self.read_with_ahead(segments, at, len, self.read_ahead(&wanted))
+    }
+
+    /// Like [`Self::read`], for a caller that knows how many bytes after the range it will need.
+    pub(crate) fn read_with_ahead<F: DiskFile>(
+        &mut self,
+        segments: &Segments<F>,
+        at: Lsn,
+        len: u32,
+        ahead: u64,
+    ) -> Result<Run, ReadError> {
+        let wanted = at.0..at.0.saturating_add(len.into());
         let segment = segments
             .holding(&wanted)
             .ok_or(ReadError::OutOfRange { at, len })?;
-        let extent = self.plan(segment, &wanted, self.read_ahead(&wanted));
+        let extent = self.plan(segment, &wanted, ahead);
         let verified = extent.read(&wanted)?;
         let run = verified.run.clone();
         self.insert(verified);

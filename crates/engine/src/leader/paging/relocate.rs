@@ -1,4 +1,4 @@
-//! Relocates the live contents of mostly dead segments.
+//! Relocates the live contents of mostly dead segments, and the pages of a mostly free page file.
 //!
 //! The caller lists the messages in the segments to empty, copies their contents and reports the
 //! new locations. This is not logged: until a later snapshot is published, a restart uses the old
@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 
 use tanda_model::ids::QueueIndex;
-use tanda_model::{Lsn, QueueId};
+use tanda_model::{Lsn, PageSlot, QueueId};
 
 use crate::leader::queue::browse::found::PageReader;
 use crate::record::image::ImageContent;
@@ -50,6 +50,13 @@ pub struct Moved {
     pub survivor: Survivor,
     /// The location of the copy.
     pub new_at: Lsn,
+}
+
+impl Moved {
+    fn shares_location(&self, other: &Self) -> bool {
+        self.survivor.queue == other.survivor.queue
+            && self.survivor.location == other.survivor.location
+    }
 }
 
 /// Progress of a scan over all messages; the default is the start.
@@ -262,24 +269,78 @@ impl Relocator<'_> {
         }
     }
 
-    /// Starts to fetch the pages that [`Self::relocate`] will rewrite for these messages. Call it
-    /// before copying them, which takes longer.
-    pub fn fetch_pages(&mut self, survivors: &[Survivor]) {
-        let pages = survivors
-            .chunk_by(|a, b| a.location == b.location)
-            .filter_map(|same| {
-                let survivor = same.first()?;
-                let queue = self.queues.get(self.queues.index_of(survivor.queue)?)?;
-                match survivor.location {
-                    SurvivorLocation::Memory(_) => None,
-                    SurvivorLocation::Page { lane: NIL, id, .. } => queue.mixed.get(id),
-                    SurvivorLocation::Page { lane, id, first } => {
-                        queue.keys.page_of(lane, id, first)
-                    }
-                }
+    /// Relocates the first of `moved`, up to `budget` messages in memory or one page. Returns how
+    /// many it has handled, which is 0 while their page is being fetched.
+    pub fn relocate_slice(&mut self, moved: &[Moved], budget: usize) -> usize {
+        let mut count = 0;
+        for same in moved.chunk_by(Moved::shares_location).take(budget) {
+            let page = same.first().and_then(|it| self.page_slot(&it.survivor));
+            if page.is_some_and(|slot| !self.journal.fetch_page(slot)) {
+                break;
+            }
+            self.relocate(same);
+            count += same.len();
+            if page.is_some() {
+                break;
+            }
+        }
+        count
+    }
+
+    fn page_slot(&self, survivor: &Survivor) -> Option<PageSlot> {
+        let queue = self.queues.get(self.queues.index_of(survivor.queue)?)?;
+        let page = match survivor.location {
+            SurvivorLocation::Memory(_) => None,
+            SurvivorLocation::Page { lane: NIL, id, .. } => queue.mixed.get(id),
+            SurvivorLocation::Page { lane, id, first } => queue.keys.page_of(lane, id, first),
+        };
+        Some(page?.slot)
+    }
+
+    /// Moves the next page that is in slot `from` or above to a free slot, visiting up to `budget`
+    /// queues, lanes and pages. Returns true when all queues are scanned.
+    pub fn move_next_page(
+        &mut self,
+        from: PageSlot,
+        cursor: &mut SurvivorCursor,
+        mut budget: u32,
+    ) -> bool {
+        cursor.is_fetching = false;
+        while cursor.queue < self.queues.end() && budget > 0 {
+            let start = cursor.page;
+            let found = self.queues.get(cursor.queue).and_then(|queue| {
+                queue.next_page(&mut cursor.page, &mut budget, |page| page.slot >= from)
             });
-        for page in pages {
-            self.journal.fetch_page(page.slot);
+            if let Some(page) = found.cloned() {
+                if self.journal.fetch_page(page.slot) {
+                    self.move_page(cursor.queue, cursor.page.lane, &page);
+                } else {
+                    (cursor.page, cursor.is_fetching) = (start, true);
+                }
+                return false;
+            }
+            if budget > 0 {
+                budget -= 1;
+                cursor.queue += 1;
+                cursor.page = PageCursor::default();
+            }
+        }
+        cursor.queue >= self.queues.end()
+    }
+
+    /// A page that cannot be read or written stays where it is.
+    fn move_page(&mut self, index: QueueIndex, lane: u32, old: &PageRef) {
+        let mut copy = NewPage {
+            page: old.clone(),
+            bytes: Vec::new(),
+        };
+        if self.journal.read_page(old.slot, &mut copy.bytes)
+            && let Some(page) = self.replace(old, copy)
+        {
+            match lane {
+                NIL => self.queues.at_mut(index).replace_mixed_page(page),
+                _ => self.queues.at_mut(index).replace_page(lane, page),
+            }
         }
     }
 
@@ -287,16 +348,12 @@ impl Relocator<'_> {
     /// the scan are skipped; pages are rewritten to new slots. Pass messages in scan order, so that
     /// each page is rewritten once.
     pub fn relocate(&mut self, moved: &[Moved]) {
-        let mut rest = moved;
-        while let Some(first) = rest.first() {
-            let of = (first.survivor.queue, first.survivor.location);
-            let same = |it: &&Moved| (it.survivor.queue, it.survivor.location) == of;
-            let (these, others) = rest.split_at(rest.iter().take_while(same).count());
-            rest = others;
-            let Some(index) = self.queues.index_of(of.0) else {
+        for these in moved.chunk_by(Moved::shares_location) {
+            let Some(first) = these.first() else { continue };
+            let Some(index) = self.queues.index_of(first.survivor.queue) else {
                 continue;
             };
-            match of.1 {
+            match first.survivor.location {
                 SurvivorLocation::Memory(slot) => self.relocate_entry(index, slot, first),
                 SurvivorLocation::Page { lane: NIL, id, .. } => {
                     _ = self.relocate_mixed_page(index, id, these)

@@ -99,6 +99,7 @@ fn metrics(state: &ApiState, snapshot: &ShardStatus) -> Metrics {
                 .pinned
                 .file_bytes
                 .saturating_sub(node.pinned.live_bytes),
+            reclaimable_bytes: node.reclaimable_bytes,
             oldest_kept_segment: node.oldest_kept_segment,
             copied_messages: node.copied.messages,
             copied_bytes: node.copied.bytes,

@@ -2,6 +2,7 @@
 
 use tanda_api::health::Alert;
 use tanda_model::{ClusterView, Restriction};
+use tanda_node::NodeStats;
 use tanda_runtime::shard::ShardStatus;
 
 use crate::http::cluster::outage;
@@ -42,8 +43,8 @@ pub(super) fn of(status: &ShardStatus, view: Option<&ClusterView>) -> Vec<Alert>
             "The data directory's disk{place} {state}. {}",
             effect(alarms.disk_full)
         );
-        let advice = "Enlarge the volume, or add consumers to the longest queues.";
-        add("disk", cause, advice);
+        let (detail, advice) = disk_use(node);
+        add("disk", cause + &detail, advice);
     }
     if alarms.memory || node.memory_full {
         let state = if node.memory_full {
@@ -71,7 +72,36 @@ pub(super) fn of(status: &ShardStatus, view: Option<&ClusterView>) -> Vec<Alert>
         alerts.insert(if is_outage { 0 } else { alerts.len() }, alert);
     }
     alerts.extend(view.into_iter().flat_map(outage::slow_disks));
+    alerts.extend(slow_reclaim(node, &place));
     alerts
+}
+
+/// What to add to the cause of a disk alarm, and the advice.
+fn disk_use(node: &NodeStats) -> (String, &'static str) {
+    if node.reclaimable_bytes <= (node.log.bytes_on_disk + node.page_file_bytes) / 3 {
+        let advice = "Enlarge the volume, or add consumers to the longest queues.";
+        return (String::new(), advice);
+    }
+    let advice = "The broker is freeing that space, unless a backup is running. If the alarm stays \
+                  on, run `tanda compact` or enlarge the volume.";
+    (format!(" {}", reclaimable(node)), advice)
+}
+
+fn slow_reclaim(node: &NodeStats, place: &str) -> Option<Alert> {
+    node.is_reclaim_behind.then(|| Alert {
+        resource: "reclaim".to_owned(),
+        cause: format!("Disk reclaim{place} is behind. {}", reclaimable(node)),
+        advice: match &node.last_copy_error {
+            Some(error) => format!("Check the disk, because a copy has failed: {error}."),
+            None => "If that amount does not fall, raise `reclaim.rate`.".to_owned(),
+        },
+        ..Alert::default()
+    })
+}
+
+fn reclaimable(node: &NodeStats) -> String {
+    let mib = node.reclaimable_bytes.div_ceil(1 << 20);
+    format!("Finished messages still take {mib} MiB.")
 }
 
 /// The alarms of the other nodes.

@@ -219,7 +219,7 @@ async fn node(state: Api, auth: AuthContext, name: Option<Path<String>>) -> Chec
     let name = name.map_or_else(|| cluster::own_name(&state), |it| it.0);
     let status = nodes::status_of(&state, &name).await?;
     let mut alerts = alerts::of(&status, cluster::view(&state).as_deref());
-    alerts.retain(|it| !matches!(it.resource.as_str(), "peer" | "group"));
+    alerts.retain(|it| !matches!(it.resource.as_str(), "peer" | "group" | "reclaim"));
     let reason = alerts.into_iter().next().map(|it| it.cause);
     let status = reason.as_ref().map_or(Status::Ok, |_| Status::Failed);
     let details = None;

@@ -111,6 +111,11 @@ pub(super) fn storage(out: &mut Families, status: &ShardStatus) {
         node.log.bytes_on_disk,
     );
     out.one(
+        "tanda_disk_reclaimable_bytes",
+        "Bytes of the log and the page file that no message needs",
+        node.reclaimable_bytes,
+    );
+    out.one(
         "tanda_background_reads_total",
         "Disk reads of messages and pages on reader threads",
         node.reads.background,
