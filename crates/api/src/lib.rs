@@ -45,6 +45,7 @@ macro_rules! string_enum {
 pub mod attention;
 pub mod broker;
 pub mod cluster;
+pub mod compaction;
 pub mod connection;
 pub mod controls;
 pub mod dead_letters;

@@ -16,10 +16,10 @@ use clap::{Parser, Subcommand};
 
 use args::config_args;
 use commands::{
-    acl, amaquet, backup, bench, check_config, cluster, completions, config, connection, consume,
-    consumer, definitions, demo, doctor, exchange, health, key, man_pages, message, migrate,
-    permission, policy, queue, quota, redrive, repair, schedule, send, serve, status, throttle,
-    top, user, vhost,
+    acl, amaquet, backup, bench, check_config, cluster, compact, completions, config, connection,
+    consume, consumer, definitions, demo, doctor, exchange, health, key, man_pages, message,
+    migrate, permission, policy, queue, quota, redrive, repair, schedule, send, serve, status,
+    throttle, top, user, vhost,
 };
 use connect::{TargetArgs, credentials};
 use failure::Failure;
@@ -87,6 +87,8 @@ enum Command {
     /// Inspect the data directory of a stopped broker, or salvage a damaged one.
     #[command(subcommand)]
     Repair(repair::RepairCommand),
+    /// Erase finished messages and deleted schedules from the files of all nodes.
+    Compact(compact::CompactArgs),
     /// Manage the runtime configuration: keys and values that scripts read.
     #[command(subcommand)]
     Config(config::ConfigCommand),
@@ -197,6 +199,7 @@ pub fn run() -> ExitCode {
         Command::Policy(command) => block_on(policy::run(command, target)),
         Command::Quota(command) => block_on(quota::run(command, target)),
         Command::Cluster(command) => block_on(cluster::run(command, target)),
+        Command::Compact(args) => block_on(compact::run(args, target)),
         Command::Vhost(command) => block_on(vhost::run(command, target)),
         Command::Definitions(command) => block_on(definitions::run(command, target)),
         Command::Migrate(args) => block_on(migrate::run(*args, target)),

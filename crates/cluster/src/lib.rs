@@ -14,6 +14,7 @@
 
 mod backup;
 mod changes;
+mod compaction;
 mod fitness;
 mod groups;
 mod leadership;

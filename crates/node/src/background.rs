@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use tanda_engine::Garbage;
 use tanda_model::Millis;
-use tanda_wal::{Disk, DiskCall, DiskError, DiskFile};
+use tanda_wal::{Disk, DiskCall, DiskError, DiskFile, ObsoleteFiles};
 
 use crate::pages::PAGE_FILE;
 use crate::reclaim::copier::{CopyOutcome, CopyWork};
@@ -26,6 +26,8 @@ pub(crate) enum Work<D: Disk> {
     /// Syncs pages ahead of the next snapshot.
     Pages(Arc<D::File>),
     Copy(CopyWork<D>),
+    /// Ends a compaction.
+    Remove(ObsoleteFiles<D>),
     Export(Box<BackupSource<D>>),
     /// Frees the memory of deleted queues.
     Drop(Garbage),
@@ -43,6 +45,8 @@ pub(crate) struct SnapshotWork<D: Disk> {
 pub(crate) enum SnapshotStep<D: Disk> {
     /// Appends the bytes.
     Write,
+    /// Overwrites the next part of what earlier snapshots have left in the file.
+    Erase,
     /// Syncs the pages that the snapshot references, then writes the final bytes and syncs the
     /// snapshot.
     Finish { pages: Option<Arc<D::File>> },
@@ -58,6 +62,7 @@ pub(crate) enum Outcome<D: Disk> {
     Reserved(Option<u64>),
     Pages(Result<(), DiskError>),
     Copy(CopyOutcome<D>),
+    Removed(Result<bool, DiskError>),
     Export(Exported<D>),
     Dropped,
     Reopened(Box<Result<Follower<D>, OpenError>>),
@@ -86,6 +91,7 @@ impl<D: Disk> BackgroundJob<D> {
             Work::Reserve(work) => Outcome::Reserved(work.run().ok()),
             Work::Pages(file) => Outcome::Pages(sync_pages(&*file)),
             Work::Copy(work) => Outcome::Copy(work.run()),
+            Work::Remove(files) => Outcome::Removed(files.remove()),
             Work::Export(mut source) => {
                 let part = source.next_part();
                 Outcome::Export((source, part))
@@ -130,6 +136,7 @@ impl<D: Disk> SnapshotWork<D> {
     fn try_run(&mut self) -> Result<(), DiskError> {
         match &self.step {
             SnapshotStep::Write => self.target.write(&self.bytes),
+            SnapshotStep::Erase => self.target.erase(),
             SnapshotStep::Finish { pages } => {
                 if let Some(pages) = pages {
                     sync_pages(&**pages)?;

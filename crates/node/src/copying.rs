@@ -7,7 +7,7 @@ use crate::Store;
 use crate::log_journal::LogJournal;
 use crate::machine::Machine;
 use crate::reclaim::copier::CopyOutcome;
-use crate::reclaim::survey::Survey;
+use crate::reclaim::survey::{FileUse, Survey};
 
 impl<D: Disk> Store<D> {
     /// Surveys the files if that is due, and tells the snapshots what they could free.
@@ -27,13 +27,22 @@ impl<D: Disk> Store<D> {
         survey
     }
 
-    /// Begins the task that a new survey calls for, and takes the next step.
-    pub(crate) fn advance_reclaim(&mut self, state: &mut impl Machine, survey: Option<&Survey>) {
-        if let Some(survey) = survey.filter(|_| self.reclaim.is_idle()) {
+    /// Begins the task that a new survey calls for, and takes the next step. The `obsolete` files
+    /// of a compaction yield to those that free more space.
+    pub(crate) fn advance_reclaim(
+        &mut self,
+        state: &mut impl Machine,
+        survey: Option<&Survey>,
+        obsolete: &[FileUse],
+    ) {
+        // During a backup, copies would only take more space.
+        if let Some(survey) = survey.filter(|_| self.reclaim.is_idle() && !self.backup.keeps_all())
+        {
             // A new cold file takes the space of a whole segment.
             if !self.is_full() || self.log.free_bytes() >= self.log.segment_bytes() {
                 let files = self.reclaim.choose(survey);
                 self.reclaim.begin_round(self.now, &mut self.log, &files);
+                self.reclaim.begin_round(self.now, &mut self.log, obsolete);
             }
             if let Some(from) = self.pages.take_move() {
                 self.reclaim.begin_page_move(from);
@@ -66,8 +75,9 @@ impl<D: Disk> Store<D> {
     /// When the next step or survey of reclaim is due.
     pub(crate) fn reclaim_deadline(&self) -> Option<Millis> {
         let has_closed_files = self.log.segment_files().nth(1).is_some();
-        self.reclaim
-            .next_deadline(has_closed_files || self.pages.is_sparse())
+        self.reclaim.next_deadline(
+            has_closed_files || self.pages.is_sparse() || self.compaction.is_running(),
+        )
     }
 
     /// The oldest segment that is kept although recovery does not replay it.

@@ -24,8 +24,9 @@ impl<D: Disk> Store<D> {
         }
         // A snapshot that frees the files of one round begins before the next round.
         let survey = self.survey(state);
+        let obsolete = self.compactor().run(state, survey.as_ref());
         self.advance_snapshot(state);
-        self.advance_reclaim(state, survey.as_ref());
+        self.advance_reclaim(state, survey.as_ref(), &obsolete);
         self.fetcher.evict(self.now);
         // A sweep and a snapshot wait until recovery would apply the present state.
         if let Some(entries) = &self.entries
@@ -57,7 +58,8 @@ impl<D: Disk> Store<D> {
             .or_else(|| pages.overdue().map(Work::Pages))
             .or_else(|| state.take_garbage().map(Work::Drop))
             .or_else(|| self.export.take().map(Work::Export))
-            .or_else(|| self.reclaim.job.take().map(Work::Copy))?;
+            .or_else(|| self.reclaim.job.take().map(Work::Copy))
+            .or_else(|| self.compactor().take_job().map(Work::Remove))?;
         self.is_background_running = true;
         Some(BackgroundJob(work))
     }
@@ -91,6 +93,7 @@ impl<D: Disk> Store<D> {
                 }
             }
             Outcome::Copy(outcome) => self.on_copied(state, outcome),
+            Outcome::Removed(removed) => self.compactor().on_removed(removed),
             Outcome::Export(exported) => {
                 if let Err(error) = &exported.1
                     && error.is_damage()
@@ -127,6 +130,7 @@ impl<D: Disk> Store<D> {
             upkeep,
             self.reclaim_deadline(),
             self.snapshot_deadline(),
+            self.compaction.next_deadline(),
             backup,
             self.fetcher.next_eviction(),
         ];

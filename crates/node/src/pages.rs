@@ -46,6 +46,14 @@ struct Retired {
     begun: u64,
 }
 
+/// The result of [`PageFile::erase_next`].
+pub(crate) enum Erased {
+    Slot,
+    /// A snapshot still references the next slot.
+    AwaitsSnapshot,
+    All,
+}
+
 /// The pages of one shard.
 pub(crate) struct PageFile<D: Disk> {
     disk: Arc<D>,
@@ -62,6 +70,8 @@ pub(crate) struct PageFile<D: Disk> {
     retired: Vec<Retired>,
     /// The live pages at the last [`Self::take_move`].
     live_before: usize,
+    /// The slots that have not been overwritten completely since [`Self::begin_erasing`].
+    unerased: Vec<bool>,
     /// Pages written since the last sync was scheduled.
     unsynced: u32,
     /// Snapshots begun so far.
@@ -115,6 +125,7 @@ impl<D: Disk> PageFile<D> {
             writes: Vec::new(),
             retired: Vec::new(),
             live_before: 0,
+            unerased: Vec::new(),
             unsynced: 0,
             begun,
             buffer: Vec::new(),
@@ -153,19 +164,57 @@ impl<D: Disk> PageFile<D> {
         // The kernel would read a partly written block first.
         self.buffer.resize(slot_len(page.len()), 0);
         debug_assert!(self.buffer.len() <= self.slot_bytes, "a page fits its slot");
-        write_all_at(&*file, self.offset(slot), &self.buffer)
-            .map_err(|error| DiskError::new(DiskCall::Write, PAGE_FILE, error))?;
+        self.write_buffer(&file, slot)?;
         self.free.remove(&slot);
         self.writes
             .resize(self.writes.len().max(slot as usize + 1), 0);
         if let Some(writes) = self.writes.get_mut(slot as usize) {
             *writes = writes.wrapping_add(1);
         }
-        self.unsynced += 1;
         if let Some(written_in) = self.written_in.get_mut(slot as usize) {
             *written_in = self.begun;
         }
         Ok(PageSlot(slot))
+    }
+
+    fn write_buffer(&mut self, file: &D::File, slot: u32) -> Result<(), DiskError> {
+        let offset = self.offset(slot);
+        let unerased = self.unerased.get_mut(slot as usize).filter(|it| **it);
+        if unerased.is_some() {
+            self.buffer.resize(self.slot_bytes, 0);
+        }
+        write_all_at(file, offset, &self.buffer)
+            .map_err(|error| DiskError::new(DiskCall::Write, PAGE_FILE, error))?;
+        if let Some(it) = unerased {
+            *it = false;
+        }
+        self.unsynced += 1;
+        Ok(())
+    }
+
+    /// From now on, the first write to each slot also erases the bytes after its page.
+    pub(crate) fn begin_erasing(&mut self) {
+        self.unerased = vec![true; self.written_in.len()];
+    }
+
+    /// Erases a slot that was not written since [`Self::begin_erasing`]. A failure counts in
+    /// [`Self::errors`].
+    pub(crate) fn erase_next(&mut self) -> Erased {
+        self.unerased.truncate(self.written_in.len());
+        let last = self.unerased.iter().rposition(|it| *it);
+        let Some(slot) = last.and_then(|it| u32::try_from(it).ok()) else {
+            self.unerased = Vec::new();
+            return Erased::All;
+        };
+        self.unerased.truncate(slot as usize + 1);
+        if !self.free.contains(&slot) {
+            return Erased::AwaitsSnapshot;
+        }
+        self.buffer.clear();
+        if let Err(error) = self.file().and_then(|file| self.write_buffer(&file, slot)) {
+            self.note(&error);
+        }
+        Erased::Slot
     }
 
     /// Extends the file and returns the first new slot.

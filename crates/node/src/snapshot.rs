@@ -82,6 +82,8 @@ pub(crate) struct Snapshots<D: Disk> {
     published_index: usize,
     taking: Option<Taking<D>>,
     retry_at: Millis,
+    /// This many more snapshots erase the rest of their file. Each uses the other file.
+    erasures_left: usize,
     /// A snapshot was requested explicitly.
     wanted: bool,
     /// Disk space is short: snapshots are taken as soon as they may free some.
@@ -111,6 +113,7 @@ struct Taking<D: Disk> {
     sliced_until: Option<Lsn>,
     /// The log must also be proven up to this position.
     needs_log_until: Lsn,
+    erases: bool,
     failed: bool,
 }
 
@@ -136,6 +139,7 @@ impl<D: Disk> Snapshots<D> {
             published_index: found.map_or(SNAPSHOT_FILES.len() - 1, |(index, _)| index),
             taking: None,
             retry_at: Millis(0),
+            erasures_left: 0,
             wanted: false,
             is_disk_short: false,
             benefit: Benefit::default(),
@@ -205,6 +209,18 @@ impl<D: Disk> Snapshots<D> {
     /// Requests a snapshot as soon as possible.
     pub(crate) const fn want(&mut self) {
         self.wanted = true;
+    }
+
+    /// Makes the snapshots that begin from now on overwrite both files completely.
+    pub(crate) const fn begin_erasing(&mut self) {
+        self.erasures_left = SNAPSHOT_FILES.len();
+        if let Some(taking) = &mut self.taking {
+            taking.erases = false;
+        }
+    }
+
+    pub(crate) const fn is_erasing(&self) -> bool {
+        self.erasures_left > 0
     }
 
     /// Requests a snapshot unless the newest one is in the same segment as `end`.
@@ -309,6 +325,7 @@ impl<D: Disk> Snapshots<D> {
             target: Some(Box::new(SnapshotFile::new(Arc::clone(&self.disk), other))),
             sliced_until: None,
             needs_log_until: Lsn::ZERO,
+            erases: self.is_erasing(),
             failed: false,
         });
         self.sequence
@@ -366,7 +383,9 @@ impl<D: Disk> Snapshots<D> {
         if taking.failed || taking.target.is_none() {
             return None;
         }
-        let may_end = taking.may_end(proven, durable);
+        let must_erase =
+            taking.erases && taking.writer.is_some() && !taking.target.as_ref()?.is_erased();
+        let may_end = taking.may_end(proven, durable) && !must_erase;
         if may_end && let Some(writer) = taking.writer.take() {
             taking.pending.extend(|out| writer.finish(out));
         }
@@ -375,6 +394,9 @@ impl<D: Disk> Snapshots<D> {
             None if may_end => {
                 let pages = pages();
                 (taking.pending.take_rest(), SnapshotStep::Finish { pages })
+            }
+            None if must_erase && taking.sliced_until.is_some() => {
+                (Vec::new(), SnapshotStep::Erase)
             }
             None => return None,
         };
@@ -422,6 +444,7 @@ impl<D: Disk> Snapshots<D> {
             bytes: outcome.target.written,
             took_ms: taking.began.until(now),
         };
+        self.erasures_left -= usize::from(taking.erases);
         self.published = Some(published);
         self.benefit.freed_bytes = 0;
         self.published_index = outcome.target.index;

@@ -7,6 +7,7 @@ use tanda_wal::{AppendError, Disk, DiskError, FlushJob, FlushOutcome, Log};
 
 use crate::background::Exported;
 use crate::backup::Backup;
+use crate::compaction::{Compaction, Compactor};
 use crate::delivery::logged_contents;
 use crate::delivery_journal::DeliveryJournal;
 use crate::fetch::{Claimant, FetchJob, Fetcher, ReadCounts};
@@ -30,6 +31,7 @@ pub struct Store<D: Disk> {
     pub(crate) snapshots: Snapshots<D>,
     pub(crate) snapshot_reserve: SnapshotReserve<D>,
     pub(crate) reclaim: Reclaim<D>,
+    pub(crate) compaction: Compaction,
     pub(crate) upkeep: Upkeep,
     pub(crate) backup: Backup,
     /// The newest time seen.
@@ -91,6 +93,7 @@ impl<D: Disk> Store<D> {
             snapshots,
             snapshot_reserve,
             reclaim: Reclaim::new(now, rates),
+            compaction: Compaction::default(),
             backup: Backup::None,
             now,
             engine_offset_ms: 0,
@@ -120,6 +123,11 @@ impl<D: Disk> Store<D> {
     /// Borrows the store for the operations of consensus.
     pub const fn replicated_log(&mut self) -> ReplicatedLog<'_, D> {
         ReplicatedLog(self)
+    }
+
+    /// Borrows the store for its compaction.
+    pub const fn compactor(&mut self) -> Compactor<'_, D> {
+        Compactor(self)
     }
 
     /// Returns the next flush job, or `None` if there is nothing to write or the previous job has

@@ -191,12 +191,15 @@ impl World {
 
     /// Sends one batch. `published(token)` returns the response.
     pub(crate) fn publish(&mut self, queue: &str, payloads: &[Vec<u8>]) -> u32 {
+        self.publish_all(publish_batch(queue, payloads))
+    }
+
+    pub(crate) fn publish_all(&mut self, batch: PublishBatch) -> u32 {
         let token = self.token();
         let reply = ReplyTo {
             conn: PRODUCER,
             token,
         };
-        let batch = publish_batch(queue, payloads);
         self.handle(Request::Queue(reply, QueueRequest::Publish(batch)));
         token
     }

@@ -315,6 +315,7 @@ fn the_http_api_requires_the_same_keys() {
     set_acl(&mut root, &key.id, &[("admin", "*")]);
     assert_eq!(status("GET /api/tanda/node", &web), ok());
     assert_eq!(status("GET /api/tanda/backup", &web), forbidden());
+    assert_eq!(status("POST /api/tanda/compaction", &web), forbidden());
     revoke(&mut root, &key.id);
     assert_eq!(status("GET /api/tanda/node", &web), unauthorized());
 }

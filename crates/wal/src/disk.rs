@@ -56,6 +56,11 @@ pub trait Disk: Send + Sync + 'static {
         self.remove(name)
     }
 
+    /// The former names of the [released](Self::release) files that still have space.
+    fn releasing(&self) -> Vec<String> {
+        Vec::new()
+    }
+
     /// Renames a file, replacing `to` if it exists.
     ///
     /// # Errors

@@ -1,7 +1,7 @@
 //! The blocking half of a commit: writing and syncing batches, and maintaining spare files.
 
 use crate::disk::{Disk, DiskError};
-use crate::slots::{NoSlot, Opened, Slot, Slots};
+use crate::slots::{NoSlot, Opened, Slot, Slots, is_fatal_ahead};
 use crate::tail::SealedBatch;
 
 /// The pending writes of a log. A log has at most one job at a time.
@@ -15,6 +15,7 @@ pub struct FlushJob<D: Disk> {
     pub(crate) batches: Vec<SealedBatch>,
     pub(crate) freed: Vec<Slot<D::File>>,
     pub(crate) retry_space: bool,
+    pub(crate) renews_spares: bool,
 }
 
 /// The result of a [`FlushJob`], to be passed to `Log::on_flushed`.
@@ -27,6 +28,8 @@ pub struct FlushOutcome<D: Disk> {
     pub(crate) unwritten: Vec<SealedBatch>,
     pub(crate) opened: Vec<Opened<D::File>>,
     pub(crate) ended: Ended,
+    /// Why an obsolete spare file was not replaced.
+    pub(crate) renewal_error: Option<DiskError>,
 }
 
 pub(crate) enum Ended {
@@ -62,6 +65,11 @@ impl<D: Disk> FlushJob<D> {
         {
             ended = Ended::Failed(e);
         }
+        let may_renew = self.renews_spares && !matches!(ended, Ended::Failed(_));
+        let mut renewal_error = may_renew.then(|| self.slots.renew_spares().err()).flatten();
+        if let Some(e) = renewal_error.take_if(|it| is_fatal_ahead(it.call)) {
+            ended = Ended::Failed(e);
+        }
         let unwritten = self.batches.split_off(progress.synced);
         FlushOutcome {
             slots: self.slots,
@@ -69,6 +77,7 @@ impl<D: Disk> FlushJob<D> {
             unwritten,
             opened: progress.opened,
             ended,
+            renewal_error,
         }
     }
 

@@ -10,6 +10,7 @@ use crate::config::Config;
 use crate::disk::{Disk, DiskCall, DiskError, DiskFile, read_up_to, write_all_at};
 use crate::format::{Checksums, SegmentHeader, SlotState};
 use crate::lsn::Geometry;
+use crate::renewal::FirstNumbers;
 use crate::table;
 use crate::tail::{SealedBatch, Window};
 
@@ -55,7 +56,9 @@ pub(crate) struct Slots<D: Disk> {
     spares: Vec<Slot<D::File>>,
     /// Recycled files whose header still marks them as a segment.
     unmarked: Vec<Slot<D::File>>,
-    next_number: u32,
+    pub(crate) next_number: u32,
+    /// Obsolete files are not reused.
+    pub(crate) first: FirstNumbers,
     /// The error that keeps the reserve incomplete.
     alarm: Option<Arc<DiskError>>,
     /// A segment took a new file instead of a spare one, and descriptors were not checked since.
@@ -105,6 +108,7 @@ impl<D: Disk> Slots<D> {
             spares: found.spares,
             unmarked: Vec::new(),
             next_number: found.next_number,
+            first: FirstNumbers::default(),
             alarm: None,
             has_grown: false,
             lock: found.lock,
@@ -265,7 +269,7 @@ impl<D: Disk> Slots<D> {
             // Cold files have their own names and cannot be reused.
             let reusable =
                 slot.bytes == self.geometry.segment_bytes() && slot_number(&slot.name).is_some();
-            if reusable && self.wants_spare() {
+            if reusable && !self.first.is_obsolete(&slot.name) && self.wants_spare() {
                 self.unmarked.push(slot);
             } else {
                 // A leftover file is removed or reused at the next startup.
@@ -321,6 +325,26 @@ impl<D: Disk> Slots<D> {
             Err(NoSlot::Failed(e)) if is_fatal_ahead(e.call) => return Err(e),
             Err(NoSlot::NoSpace(e) | NoSlot::Failed(e)) => Some(Arc::new(e)),
         };
+        Ok(())
+    }
+
+    /// Replaces the obsolete spare files one by one, so that the reserve stays complete.
+    pub(crate) fn renew_spares(&mut self) -> Result<(), DiskError> {
+        let first = self.first;
+        while let Some(index) = self
+            .spares
+            .iter()
+            .position(|it| first.is_obsolete(&it.name))
+        {
+            if self.spare_count() <= self.reserve + 1 {
+                match self.create_slot(self.geometry.segment_bytes(), 0) {
+                    Ok(slot) => self.spares.push(slot),
+                    Err(NoSlot::NoSpace(e) | NoSlot::Failed(e)) => return Err(e),
+                }
+            }
+            let obsolete = self.spares.remove(index);
+            self.recycle(vec![obsolete]);
+        }
         Ok(())
     }
 
@@ -455,6 +479,6 @@ fn sort(e: DiskError) -> NoSlot {
 
 /// A failed write or sync is fatal even on an empty spare file, because the disk can no longer be
 /// trusted.
-const fn is_fatal_ahead(call: DiskCall) -> bool {
+pub(crate) const fn is_fatal_ahead(call: DiskCall) -> bool {
     matches!(call, DiskCall::Write | DiskCall::Sync | DiskCall::SyncDir)
 }

@@ -169,6 +169,12 @@ impl Tail {
         }
     }
 
+    /// Makes the next batch begin a new segment.
+    pub(crate) fn end_segment(&mut self) {
+        self.seal();
+        self.cursor.segment_end = self.cursor.position;
+    }
+
     /// Adds a batch without records that carries the current claims.
     pub(crate) fn seal_marker(&mut self) {
         self.open_batch(LENGTH_BYTES);

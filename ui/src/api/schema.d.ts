@@ -8139,6 +8139,7 @@ export interface components {
             live_bytes: number;
             oldest_kept_segment: number | null;
             pinned_bytes: number;
+            reclaimable_bytes: number;
         };
         RefusedEntry: {
             entry: string;

@@ -22,7 +22,9 @@ export function Banners() {
       {health?.alerts.map((alert, index) => (
         <Notice
           key={[index, alert.resource, alert.vhost, alert.queue].join()}
-          tone={["memory_share", "peer"].includes(alert.resource) ? "warning" : "critical"}
+          tone={
+            ["memory_share", "peer", "reclaim"].includes(alert.resource) ? "warning" : "critical"
+          }
           // In the name of a virtual host or queue, a backtick marks no command.
           title={alert.vhost ? alert.cause : <Prose text={alert.cause} />}
         >

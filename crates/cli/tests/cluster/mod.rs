@@ -4,6 +4,7 @@ mod across_nodes;
 mod attention;
 mod backup;
 mod chaos;
+mod compaction;
 mod compatibility;
 mod controls;
 mod damage;

@@ -16,8 +16,8 @@ use tanda_model::{
     ScriptJob, UserTable, VhostId, WallOffset,
 };
 use tanda_node::{
-    BackgroundJob, BackgroundOutcome, BackupRefused, FetchOutcome, Node, NodeStats,
-    RecoveryProgress, Store, Tables,
+    BackgroundJob, BackgroundOutcome, BackupRefused, CompactionStatus, FetchOutcome, Node,
+    NodeStats, RecoveryProgress, Store, Tables,
 };
 use tanda_wal::{Disk, FlushJob, FlushOutcome};
 
@@ -27,6 +27,7 @@ use self::probe::Probe;
 use self::role::Role;
 use self::stage::{PacketContext, Stage};
 use crate::backup::{BackupOwner, BackupPhase, BackupState, PhaseResult};
+use crate::compaction::MemberCompaction;
 use crate::groups::{Handoff, HandoffBody, ReplicaCommand, ReplicaReport};
 use crate::membership::Cx;
 use crate::network::packet::Outbox;
@@ -47,6 +48,7 @@ pub struct Member<D: Disk> {
     forwarding: Forwarding,
     out: Outbox,
     published: PublishedState,
+    compaction: MemberCompaction,
     started_at: Millis,
     now: Millis,
     backup: BackupState,
@@ -73,6 +75,7 @@ impl<D: Disk> Member<D> {
             stage: opened.stage,
             out: opened.out,
             published: opened.published,
+            compaction: MemberCompaction::default(),
             started_at: now,
             now,
             backup: BackupState::default(),
@@ -271,6 +274,7 @@ impl<D: Disk> Member<D> {
         let (mut cx, stage, _) = self.parts(now);
         let (has_work, is_tick) = stage.run(&mut cx, &disk);
         self.publish(is_tick);
+        self.compaction.run(self.now, &self.stage, &mut self.role);
         let replica = self.role.meta_replica();
         self.forwarding.multiplexer.run(self.now, replica);
         self.forwarding.has_requests |= is_tick;
@@ -435,6 +439,17 @@ impl<D: Disk> Member<D> {
             it.is_leaving = true;
             it.reporter.report_soon();
         }
+    }
+
+    /// Begins to erase what any node has removed so far; see [`tanda_node::Compactor`].
+    pub fn begin_compaction(&mut self, now: Millis) {
+        self.compaction = MemberCompaction::begin(self.now.max(now), &mut self.stage);
+    }
+
+    /// The status of the newest compaction, if any.
+    #[must_use]
+    pub fn compaction(&self) -> Option<CompactionStatus> {
+        self.compaction.status.clone()
     }
 
     /// The committed API keys; see [`Node::keys`]. They may be stale unless the view's `own_state`

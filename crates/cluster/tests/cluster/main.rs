@@ -11,6 +11,7 @@ mod backups;
 mod catching_up;
 mod client;
 mod cold_reads;
+mod compaction;
 mod consumers;
 mod damage;
 mod early_election;

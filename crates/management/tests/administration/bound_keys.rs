@@ -209,6 +209,7 @@ fn http_and_metrics_serve_the_virtual_host_but_not_the_broker() {
         "tanda/node",
         "tanda/keys",
         "tanda/backup",
+        "tanda/compaction",
         "definitions",
         "users",
     ] {

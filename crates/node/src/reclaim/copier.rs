@@ -12,11 +12,13 @@ const SKIPPED_PER_COST: u64 = 8;
 /// A gap of up to this size is cheaper to read than to skip with another read.
 const GAP_BYTES_MAX: u64 = 32 << 10;
 const READ_BYTES_MAX: u64 = 256 << 10;
+/// The copies that a round remembers for its later batches, which take 32 bytes each.
+const KNOWN_MAX: usize = 1 << 18;
 
 pub(crate) enum CopyWork<D: Disk> {
     Piece(Box<Copier<D>>),
     /// Truncates the round's last cold file, and allows it to be freed.
-    Close(Box<ColdWriter<D>>),
+    Close(Box<Target<D>>),
 }
 
 pub(crate) struct CopyOutcome<D: Disk> {
@@ -41,9 +43,9 @@ impl<D: Disk> CopyWork<D> {
                     cost: piece.cost,
                 }
             }
-            Self::Close(writer) => CopyOutcome {
+            Self::Close(target) => CopyOutcome {
                 copier: None,
-                written: writer.finish(),
+                written: target.writer.finish(),
                 unreadable: None,
                 cost: 0,
             },
@@ -51,14 +53,37 @@ impl<D: Disk> CopyWork<D> {
     }
 }
 
+/// The cold files of a round.
+pub(crate) struct Target<D: Disk> {
+    writer: ColdWriter<D>,
+    /// The contents that have a copy, in log order. Other queues may share them.
+    known: Vec<Content>,
+}
+
+impl<D: Disk> Target<D> {
+    pub(super) const fn new(writer: ColdWriter<D>) -> Self {
+        Self {
+            writer,
+            known: Vec::new(),
+        }
+    }
+
+    fn move_of(&self, survivor: Survivor) -> Option<Moved> {
+        let key = (survivor.at, survivor.len);
+        let index = self.known.binary_search_by_key(&key, |it| (it.at, it.len));
+        let new_at = self.known.get(index.ok()?)?.copy?;
+        Some(Moved { survivor, new_at })
+    }
+}
+
 /// Copies a batch of survivors in log order, so that it reads each file at most once, whatever
 /// their queues and pages. A content that several of them share is copied once.
 pub(crate) struct Copier<D: Disk> {
-    pub(super) writer: Box<ColdWriter<D>>,
+    pub(super) target: Box<Target<D>>,
     reader: LogReader<D>,
     /// In scan order. The last job turns them into `moves`.
     survivors: Vec<Survivor>,
-    /// The distinct contents in log order, from the first job on.
+    /// The distinct contents without a copy, in log order, from the first job on.
     contents: Vec<Content>,
     /// The number of `contents` that were read.
     next: usize,
@@ -98,12 +123,12 @@ impl Content {
 
 impl<D: Disk> Copier<D> {
     pub(super) const fn new(
-        writer: Box<ColdWriter<D>>,
+        target: Box<Target<D>>,
         reader: LogReader<D>,
         survivors: Vec<Survivor>,
     ) -> Self {
         Self {
-            writer,
+            target,
             reader,
             survivors,
             contents: Vec::new(),
@@ -118,7 +143,13 @@ impl<D: Disk> Copier<D> {
 
     fn read_piece(&mut self) -> Piece {
         if self.contents.is_empty() {
-            self.contents = self.survivors.iter().map(Content::of).collect();
+            let is_new = |it: &&Survivor| self.target.move_of(**it).is_none();
+            self.contents = self
+                .survivors
+                .iter()
+                .filter(is_new)
+                .map(Content::of)
+                .collect();
             self.contents.sort_unstable();
             self.contents.dedup();
         }
@@ -148,8 +179,9 @@ impl<D: Disk> Copier<D> {
 
     /// An error ends the batch, but keeps the copies of earlier pieces.
     fn write(&mut self, piece: &Piece) -> Result<ColdWritten<D>, ColdError> {
-        let written = self.writer.append(&piece.bytes).and_then(|positions| {
-            let written = self.writer.sync()?;
+        let writer = &mut self.target.writer;
+        let written = writer.append(&piece.bytes).and_then(|positions| {
+            let written = writer.sync()?;
             for (index, at) in piece.indices.iter().zip(positions) {
                 if let Some(content) = self.contents.get_mut(*index) {
                     content.copy = Some(at);
@@ -158,17 +190,20 @@ impl<D: Disk> Copier<D> {
             Ok(written)
         });
         if written.is_err() || self.next == self.contents.len() {
-            let survivors = core::mem::take(&mut self.survivors).into_iter();
-            self.moves = survivors.filter_map(|it| self.move_of(it)).collect();
+            self.end_batch();
         }
         written
     }
 
-    fn move_of(&self, survivor: Survivor) -> Option<Moved> {
-        let uncopied = Content::of(&survivor);
-        let index = self.contents.partition_point(|it| *it < uncopied);
-        let new_at = self.contents.get(index)?.copy?;
-        Some(Moved { survivor, new_at })
+    fn end_batch(&mut self) {
+        let target = &mut *self.target;
+        self.contents.retain(|it| it.copy.is_some());
+        target.known.reserve_exact(self.contents.len());
+        target.known.append(&mut self.contents);
+        target.known.sort_unstable();
+        let survivors = core::mem::take(&mut self.survivors).into_iter();
+        self.moves = survivors.filter_map(|it| target.move_of(it)).collect();
+        target.known.truncate(KNOWN_MAX);
     }
 }
 

@@ -8,12 +8,12 @@ use std::collections::BTreeSet;
 use tanda_engine::{Moved, SegmentUse, Survivor, SurvivorCursor};
 use tanda_wal::{ColdWriter, Disk};
 
-use super::copier::{Copier, CopyWork};
+use super::copier::{Copier, CopyWork, Target};
 use super::survey::FileUse;
 use crate::log_journal::LogJournal;
 use crate::machine::Machine;
 
-/// Bounds the memory of a round to about 10 MiB.
+/// Bounds the memory of a batch to about 10 MiB.
 pub(super) const BATCH_MESSAGES: usize = 1 << 16;
 /// Messages or lanes per step.
 pub(super) const SLICE: u32 = 128;
@@ -27,14 +27,14 @@ pub(super) struct Round<D: Disk> {
     messages: u64,
     /// `None` once the search has ended.
     cursor: Option<SurvivorCursor>,
-    /// `None` while a job has the writer.
+    /// `None` while a job has the target.
     stage: Option<Stage<D>>,
 }
 
 enum Stage<D: Disk> {
-    Search(Box<ColdWriter<D>>, Vec<Survivor>),
+    Search(Box<Target<D>>, Vec<Survivor>),
     Copy(Box<Copier<D>>),
-    Relocate(Box<ColdWriter<D>>, std::vec::IntoIter<Moved>),
+    Relocate(Box<Target<D>>, std::vec::IntoIter<Moved>),
 }
 
 /// What a step has left for its caller.
@@ -53,14 +53,14 @@ impl<D: Disk> Round<D> {
             cursor: Some(SurvivorCursor::default()),
             stage: None,
         };
-        round.begin_batch(Box::new(writer));
+        round.begin_batch(Box::new(Target::new(writer)));
         round
     }
 
-    fn begin_batch(&mut self, writer: Box<ColdWriter<D>>) {
+    fn begin_batch(&mut self, target: Box<Target<D>>) {
         let messages = usize::try_from(self.messages).unwrap_or(usize::MAX);
         let found = Vec::with_capacity(messages.min(BATCH_MESSAGES + BATCH_EXCESS));
-        self.stage = Some(Stage::Search(writer, found));
+        self.stage = Some(Stage::Search(target, found));
     }
 
     pub(super) const fn awaits_job(&self) -> bool {
@@ -76,36 +76,36 @@ impl<D: Disk> Round<D> {
     ) -> Step<D> {
         match self.stage.take() {
             None => {}
-            Some(Stage::Search(writer, mut found)) => {
+            Some(Stage::Search(target, mut found)) => {
                 let has_room = found.len() < BATCH_MESSAGES;
                 let Some(cursor) = self.cursor.as_mut().filter(|_| has_room) else {
-                    let copier = Copier::new(writer, journal.log.reader(), found);
+                    let copier = Copier::new(target, journal.log.reader(), found);
                     return Step::Job(CopyWork::Piece(Box::new(copier)));
                 };
                 let mut relocator = state.relocator(journal);
                 if relocator.survivors_slice(&self.sources, cursor, SLICE, &mut found) {
                     self.end_search();
                 }
-                self.stage = Some(Stage::Search(writer, found));
+                self.stage = Some(Stage::Search(target, found));
                 if self.cursor.is_some_and(|it| it.is_fetching()) {
                     return Step::Fetching;
                 }
             }
             Some(Stage::Copy(copier)) => return Step::Job(CopyWork::Piece(copier)),
-            Some(Stage::Relocate(writer, moves)) if moves.as_slice().is_empty() => {
+            Some(Stage::Relocate(target, moves)) if moves.as_slice().is_empty() => {
                 if self.cursor.is_none() {
-                    return Step::Job(CopyWork::Close(writer));
+                    return Step::Job(CopyWork::Close(target));
                 }
-                self.begin_batch(writer);
+                self.begin_batch(target);
             }
-            Some(Stage::Relocate(writer, mut moves)) => {
+            Some(Stage::Relocate(target, mut moves)) => {
                 let mut relocator = state.relocator(journal);
                 let count = relocator.relocate_slice(moves.as_slice(), SLICE as usize);
                 for moved in moves.by_ref().take(count) {
                     copied.messages += 1;
                     copied.bytes += u64::from(moved.survivor.len);
                 }
-                self.stage = Some(Stage::Relocate(writer, moves));
+                self.stage = Some(Stage::Relocate(target, moves));
                 if count == 0 {
                     return Step::Fetching;
                 }
@@ -116,7 +116,7 @@ impl<D: Disk> Round<D> {
 
     pub(super) fn on_copied(&mut self, copier: Box<Copier<D>>) {
         self.stage = Some(if copier.is_done() {
-            Stage::Relocate(copier.writer, copier.moves.into_iter())
+            Stage::Relocate(copier.target, copier.moves.into_iter())
         } else {
             Stage::Copy(copier)
         });

@@ -50,6 +50,11 @@ impl FileUse {
         bytes.min(self.file.bytes)
     }
 
+    /// Whether the next snapshot frees the file.
+    pub(crate) const fn is_emptied(&self) -> bool {
+        self.awaits_snapshot && self.needed.messages == 0
+    }
+
     fn dead_bytes(&self) -> u64 {
         self.file.bytes - self.live_bytes()
     }
@@ -85,8 +90,7 @@ impl Survey {
 
     /// The size of the files that the next snapshot frees.
     pub(crate) fn emptied_bytes(&self) -> u64 {
-        let is_emptied = |it: &&FileUse| it.awaits_snapshot && it.needed.messages == 0;
-        let emptied = self.files.iter().filter(is_emptied);
+        let emptied = self.files.iter().filter(|it| it.is_emptied());
         emptied.map(|it| it.file.bytes).sum()
     }
 

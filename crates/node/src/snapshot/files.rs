@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use tanda_wal::{Disk, DiskCall, DiskError, DiskFile, write_all_at};
 
+use super::pieces::PIECE_BYTES;
 use crate::stream::{StreamError, StreamHeader, StreamKind, StreamReader};
 
 /// The file names in the shard's directory, written alternately.
@@ -207,6 +208,8 @@ pub(crate) struct SnapshotFile<D: Disk> {
     pub(crate) written: u64,
     /// Up to here everything is synced.
     synced: u64,
+    /// The file has only zeros from `written` up to here.
+    erased: u64,
     /// A staging buffer for aligned writes.
     aligned: Vec<u8>,
 }
@@ -220,6 +223,7 @@ impl<D: Disk> SnapshotFile<D> {
             allocated: 0,
             written: 0,
             synced: 0,
+            erased: 0,
             aligned: Vec::new(),
         }
     }
@@ -248,6 +252,26 @@ impl<D: Disk> SnapshotFile<D> {
             self.sync_data()?;
         }
         Ok(())
+    }
+
+    /// Writes the next zeros after the written bytes.
+    pub(crate) fn erase(&mut self) -> Result<(), DiskError> {
+        let file = self.file()?;
+        let at = self.erased.max(self.written);
+        let left = usize::try_from(self.allocated.saturating_sub(at)).unwrap_or(usize::MAX);
+        let zeros = vec![0; left.min(PIECE_BYTES)];
+        let written = write_all_at(&*file, at, self.align(&zeros));
+        written.map_err(|error| DiskError::new(DiskCall::Write, self.name(), error))?;
+        self.erased = at + zeros.len() as u64;
+        if self.erased.is_multiple_of(UNSYNCED_BYTES_MAX) {
+            self.sync_data()?;
+        }
+        Ok(())
+    }
+
+    /// Whether nothing of an earlier snapshot is left in the file.
+    pub(super) const fn is_erased(&self) -> bool {
+        self.file.is_some() && self.erased >= self.allocated
     }
 
     /// Extends the file to `bytes` if it is shorter, so that the space survives a power loss.

@@ -7,6 +7,7 @@
 mod atomic;
 mod backup;
 mod cold_reads;
+mod compaction;
 mod crashes;
 mod delivery_journal;
 mod disk_steps;

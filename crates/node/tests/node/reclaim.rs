@@ -1,6 +1,6 @@
 //! Disk space, files and writes follow the live messages, however those are scattered.
 
-use tanda_model::{AdminRequest, QueueRequest, ReplyTo, Request, VhostId};
+use tanda_model::{AdminRequest, VhostId};
 use tanda_node::NodeConfig;
 use tanda_wal::DiskCall;
 use tanda_wal::mem_disk::MemDisk;
@@ -8,7 +8,7 @@ use tanda_wal::mem_disk::MemDisk;
 use crate::node::backup::{ack, numbers, send, small};
 use crate::node::space::add_state;
 use crate::support::{
-    CONSUMER, PRODUCER, START, World, config, crash_and_reopen_with, named, publish_batch, sub,
+    CONSUMER, START, World, config, crash_and_reopen_with, named, publish_batch, sub,
 };
 
 const SEGMENT_BYTES: u64 = 64 << 10;
@@ -53,11 +53,7 @@ fn scattered_survivors_are_copied_with_few_disk_calls() {
             let payload = job.to_be_bytes().to_vec();
             let mut batch = publish_batch(&format!("q{}", job % queues), &[payload]);
             batch.items[0].delay_ms = (1 + job * 7 % days) * DAY_MS;
-            let reply = ReplyTo {
-                conn: PRODUCER,
-                token: 0,
-            };
-            world.handle(Request::Queue(reply, QueueRequest::Publish(batch)));
+            world.publish_all(batch);
             world.publish("q", &[vec![7; 7_000]]);
         }
         world.pass(3_000, 100);

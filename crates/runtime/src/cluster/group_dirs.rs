@@ -146,6 +146,15 @@ pub fn sweep(data_dir: &Path) -> Result<(), DataDirError> {
         .map_err(|source| failed(data_dir, source))
 }
 
+/// The directories of all replicas, including those that are being deleted.
+pub(crate) fn directories(data_dir: &Path) -> io::Result<Vec<PathBuf>> {
+    let is_replica = |it: &PathBuf| {
+        let stem = it.file_stem().and_then(|it| it.to_str());
+        stem.is_some_and(|it| it.parse().map(GroupId).is_ok())
+    };
+    Ok(entries(data_dir)?.into_iter().filter(is_replica).collect())
+}
+
 fn entries(data_dir: &Path) -> io::Result<Vec<PathBuf>> {
     match fs::read_dir(data_dir.join(NAME)) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),

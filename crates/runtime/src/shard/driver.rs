@@ -341,6 +341,10 @@ impl<D: Disk> Driver<D> {
                         .send(self.node.engine().status().find_vhost(&name))
                         .ok();
                 }
+                Control::Compact => self.node.store_mut().compactor().begin(),
+                Control::Compaction(reply) => {
+                    drop(reply.send(self.node.store_mut().compactor().status()));
+                }
                 Control::Leave => {}
             }
         }

@@ -413,6 +413,8 @@ impl MemberDriver {
                 Control::FindVhost(name, reply) => {
                     _ = reply.send(self.member.find_vhost(&name)).ok()
                 }
+                Control::Compact => self.member.begin_compaction(now),
+                Control::Compaction(reply) => drop(reply.send(self.member.compaction())),
                 Control::Leave => {
                     self.member.begin_leaving(now);
                     self.busy = true;

@@ -62,10 +62,15 @@ impl Members {
         Some(Arc::clone(&handle.inbox))
     }
 
+    /// The data groups whose members run or are starting.
+    pub(super) fn data_groups(&self) -> Vec<GroupId> {
+        let handles = self.0.read();
+        handles.keys().copied().filter(|it| !it.is_meta()).collect()
+    }
+
     /// The inboxes of the data groups' members that run.
     pub(super) fn replicas(&self) -> Vec<Arc<ShardInbox<RealDisk>>> {
-        let groups: Vec<_> = self.0.read().keys().copied().collect();
-        let groups = groups.into_iter().filter(|it| !it.is_meta());
+        let groups = self.data_groups().into_iter();
         groups.filter_map(|it| self.inbox(it)).collect()
     }
 

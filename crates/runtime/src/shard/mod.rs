@@ -10,6 +10,7 @@
 
 pub(crate) mod backup;
 mod broadcaster;
+pub mod compaction;
 mod counters;
 mod dead_letter_log;
 mod deferred;
@@ -57,7 +58,7 @@ use prometheus_client::metrics::histogram::Histogram;
 use tanda_api::identity::Identity;
 use tanda_cluster::{BackupOwner, BackupPacket, BackupPhase, Member, Packet, PhaseResult};
 use tanda_model::{ClusterView, ConnId, GroupId, LinkReport, Request, VhostId};
-use tanda_node::{BackupSource, Node, NodeStats, Tables};
+use tanda_node::{BackupSource, CompactionStatus, Node, NodeStats, Tables};
 use tanda_session::quota::Ledger;
 use tanda_wal::Disk;
 use tokio::{
@@ -117,6 +118,10 @@ enum Control<D: Disk> {
     Serving,
     /// Looks up a virtual host in the node's own state.
     FindVhost(String, oneshot::Sender<Option<VhostId>>),
+    /// Starts a compaction.
+    Compact,
+    /// Reports the status of the newest compaction.
+    Compaction(oneshot::Sender<Option<CompactionStatus>>),
     /// Hands over the leadership of the cluster.
     Leave,
 }

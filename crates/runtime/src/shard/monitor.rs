@@ -11,13 +11,13 @@ use super::{Control, CounterTotals, Shard, ShardInbox, ShardStatus};
 use crate::{host::alarms::Alarms, storage::disk::RealDisk};
 
 /// Longer than any call to a healthy disk.
-const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
+pub(super) const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Reads the status of this node. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct NodeMonitor {
-    shard: Shard,
-    disk: Arc<RealDisk>,
+    pub(super) shard: Shard,
+    pub(super) disk: Arc<RealDisk>,
 }
 
 impl NodeMonitor {

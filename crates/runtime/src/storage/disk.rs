@@ -11,11 +11,12 @@ use std::{
     os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt},
     path::{Path, PathBuf},
     sync::{
-        Arc,
+        Arc, Weak,
         atomic::{AtomicU64, Ordering},
     },
 };
 
+use parking_lot::Mutex;
 use rustix::{fs::fstatvfs, io::Errno};
 use tanda_wal::{Disk, DiskFile, write_all_at};
 
@@ -30,6 +31,8 @@ pub struct RealDisk {
     path: PathBuf,
     /// The directory itself, for locking, fsync and free space.
     dir: Arc<File>,
+    /// The names of the released files. Each lives until its file is closed.
+    releasing: Mutex<Vec<Weak<str>>>,
 }
 
 /// The directory's lock. Released when dropped, or by the OS when the process dies.
@@ -113,6 +116,7 @@ impl RealDisk {
         Ok(Self {
             path: path.to_owned(),
             dir: Arc::new(dir),
+            releasing: Mutex::default(),
         })
     }
 
@@ -130,6 +134,10 @@ impl RealDisk {
             total_bytes: space.f_blocks.saturating_mul(space.f_frsize),
             usable_bytes,
         })
+    }
+
+    pub(crate) fn path(&self) -> &Path {
+        &self.path
     }
 
     fn at(&self, name: &str) -> PathBuf {
@@ -214,8 +222,17 @@ impl Disk for RealDisk {
 
     fn release(&self, name: &str, file: RealFile, free_bytes_min: u64) -> io::Result<()> {
         self.remove(name)?;
-        release::gradually(file.file, &self.dir, free_bytes_min);
+        let name: Arc<str> = name.into();
+        self.releasing.lock().retain(|it| it.strong_count() > 0);
+        self.releasing.lock().push(Arc::downgrade(&name));
+        release::gradually(name, file.file, &self.dir, free_bytes_min);
         Ok(())
+    }
+
+    fn releasing(&self) -> Vec<String> {
+        let names = self.releasing.lock();
+        let names = names.iter().filter_map(Weak::upgrade);
+        names.map(|it| it.to_string()).collect()
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {

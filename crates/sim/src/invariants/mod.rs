@@ -18,6 +18,7 @@ pub(crate) mod delivered_was_sent;
 pub(crate) mod demand;
 pub(crate) mod discards;
 pub(crate) mod engine_clock;
+pub(crate) mod erased;
 pub(crate) mod fair_in_windows;
 pub(crate) mod gone_peers;
 pub(crate) mod handover;

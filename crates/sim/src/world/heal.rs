@@ -90,6 +90,7 @@ impl World {
         {
             self.shrink()?;
         }
+        self.compact_when_idle()?;
         self.restart()?;
         self.run_until_idle()?;
         self.check_zero()

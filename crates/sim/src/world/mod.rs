@@ -5,6 +5,7 @@ mod amqp;
 mod backup;
 mod browse;
 mod cluster_faults;
+mod compactions;
 mod connections;
 mod converge;
 mod crashes;
@@ -122,6 +123,7 @@ struct World {
     purges: bool,
     policies: policies::PolicyOperator,
     quotas: quotas::QuotaOperator,
+    compactions: compactions::Compactions,
     tenants: tenants::TenantOperator,
     settings: SettingsWorkload,
     timing: Option<timing::TimingWorkload>,
@@ -191,6 +193,7 @@ impl World {
             backups: schedule.one_in(3) && !has_keys,
             policies: policies::PolicyOperator::new(seed, is_small),
             quotas: quotas::QuotaOperator::new(seed),
+            compactions: compactions::Compactions::draw(seed, options.canary),
             tenants: tenants::TenantOperator::new(seed, is_small, options.canary),
             settings: SettingsWorkload::draw(seed, options, is_small),
             binder: Binder::draw(seed, options).filter(|_| !is_small),
@@ -299,6 +302,8 @@ impl World {
             self.after_step(node_has_changed)?;
             self.step_settings()?;
             self.step_timing()?;
+            self.compactions
+                .step(self.now, &mut self.hosts, &self.history)?;
             let host_count = self.host_count();
             if let Some(it) = self
                 .binder

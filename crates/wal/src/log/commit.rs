@@ -8,6 +8,7 @@ use crate::disk::{Disk, DiskError};
 use crate::error::Poisoned;
 use crate::flush::{Ended, FlushJob, FlushOutcome};
 use crate::lsn::Lsn;
+use crate::renewal::Renewal;
 use crate::segments::Segment;
 use crate::slots::Opened;
 use crate::tail::SealedBatch;
@@ -31,16 +32,26 @@ impl<D: Disk> Log<D> {
             self.tail.seal_marker();
         }
         self.marks.marker_due = false;
-        if self.tail.sealed().is_empty() && self.freed.is_empty() && !retry {
+        let renews_spares = matches!(self.renewal, Renewal::Wanted);
+        if self.tail.sealed().is_empty() && self.freed.is_empty() && !retry && !renews_spares {
             return None;
         }
+        let mut slots = self.slots.take()?;
+        if renews_spares {
+            self.first.slot = slots.next_number;
+            self.renewal = Renewal::Flushing;
+        }
+        slots.first = self.first;
+        self.frees.is_removing_obsolete =
+            self.freed.iter().any(|it| self.first.is_obsolete(&it.name));
         self.space.retry = false;
         let batches: Vec<SealedBatch> = self.tail.take_sealed().into();
         for batch in &batches {
             self.cache.push(batch);
         }
         let job = FlushJob {
-            slots: self.slots.take()?,
+            slots,
+            renews_spares,
             batches,
             freed: std::mem::take(&mut self.freed),
             retry_space: retry,
@@ -61,7 +72,9 @@ impl<D: Disk> Log<D> {
             unwritten,
             opened,
             ended,
+            renewal_error,
         } = outcome;
+        self.frees.is_removing_obsolete = false;
         let stall = match ended {
             Ended::Failed(cause) => {
                 // Kept only to hold the directory lock; no more jobs are created.
@@ -81,6 +94,12 @@ impl<D: Disk> Log<D> {
         self.record_written(&written, opened.into());
         self.tail.put_back(unwritten);
         self.slots = Some(slots);
+        if matches!(self.renewal, Renewal::Flushing) {
+            if renewal_error.is_none() {
+                self.tail.end_segment();
+            }
+            self.renewal = renewal_error.map_or(Renewal::Begun, Renewal::Failed);
+        }
         self.collect_free();
         self.cache.evict(self.durable);
         Ok(self.durable())

@@ -9,6 +9,7 @@ use crate::cold::{ColdWriter, ColdWritten, cold_name};
 use crate::disk::Disk;
 use crate::error::OpenError;
 use crate::lsn::Lsn;
+use crate::renewal::{FirstNumbers, ObsoleteFiles, Renewal};
 use crate::segments::Segment;
 
 /// A segment file in use.
@@ -25,6 +26,8 @@ pub struct SegmentFile {
     /// Whether the segment is at or after [`Log::claimed_start`]. Such a segment cannot be freed
     /// yet, nor can a cold segment that is still being written.
     pub is_replayed: bool,
+    /// See [`Log::begin_renewal`].
+    pub is_obsolete: bool,
 }
 
 impl<D: Disk> Log<D> {
@@ -106,9 +109,43 @@ impl<D: Disk> Log<D> {
                 windows: u64::from(segment.window.span),
                 bytes: segment.slot.bytes,
                 is_cold,
+                is_obsolete: matches!(self.renewal, Renewal::Begun)
+                    && self.first.is_obsolete(&segment.slot.name),
                 is_replayed: !is_cold && segment.base >= self.marks.start_claimed,
             }
         })
+    }
+
+    /// Makes all present files obsolete. The next flush replaces the spare ones and ends the newest
+    /// segment. The caller then frees the obsolete segments, whose files are not reused.
+    pub fn begin_renewal(&mut self) {
+        self.first.cold = self.cold.numbers.peek();
+        self.renewal = Renewal::Wanted;
+    }
+
+    /// The state of the renewal.
+    #[must_use]
+    pub const fn renewal(&self) -> &Renewal {
+        &self.renewal
+    }
+
+    /// The last step of the renewal, once the log has no obsolete file left.
+    #[must_use]
+    pub fn obsolete_files(&self) -> Option<ObsoleteFiles<D>> {
+        let mut slots = self.segments.iter().map(|it| &it.slot).chain(&self.freed);
+        let is_done = matches!(self.renewal, Renewal::Begun)
+            && !self.frees.is_removing_obsolete
+            && !slots.any(|it| self.first.is_obsolete(&it.name));
+        is_done.then(|| ObsoleteFiles {
+            disk: Arc::clone(&self.disk),
+            first: self.first,
+        })
+    }
+
+    /// Ends or cancels the renewal, so that all files may be reused.
+    pub fn end_renewal(&mut self) {
+        self.first = FirstNumbers::default();
+        self.renewal = Renewal::None;
     }
 
     /// Creates the cold segment writer, or returns `None` if one exists.

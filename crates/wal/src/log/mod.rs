@@ -22,6 +22,7 @@ use crate::format::{BLOCK_BYTES, Claims, Seed};
 use crate::lsn::{Geometry, Lsn, SegmentIndex};
 use crate::read::ReadCache;
 use crate::recover;
+use crate::renewal::{FirstNumbers, Renewal};
 use crate::segments::Segments;
 use crate::slots::{Slot, Slots};
 use crate::table;
@@ -42,6 +43,8 @@ pub struct Log<D: Disk> {
     freed: Vec<Slot<D::File>>,
     frees: Frees,
     cold: Cold,
+    renewal: Renewal,
+    first: FirstNumbers,
     disk: Arc<D>,
     lock: Arc<D::Lock>,
     durable: u64,
@@ -73,6 +76,8 @@ struct Frees {
     windows: BTreeSet<u64>,
     /// `collect_free` has work to do.
     is_due: bool,
+    /// The flush in flight removes an obsolete file.
+    is_removing_obsolete: bool,
 }
 
 /// The state of cold segment writing.
@@ -210,6 +215,8 @@ impl<D: Disk> Log<D> {
             slots: Some(Box::new(slots)),
             freed: Vec::new(),
             frees: Frees::default(),
+            renewal: Renewal::None,
+            first: FirstNumbers::default(),
             cold: Cold {
                 numbers: Arc::new(ColdNumbers::new(next_cold)),
                 open: None,

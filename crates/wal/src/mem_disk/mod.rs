@@ -129,6 +129,18 @@ impl MemDisk {
         self.lock_state().content(name)
     }
 
+    /// Names of the files that contain `bytes`, sorted.
+    #[must_use]
+    pub fn names_containing(&self, bytes: &[u8]) -> Vec<String> {
+        let is_match = |it: &[u8]| it.first() == bytes.first() && it == bytes;
+        let mut names = self.names();
+        names.retain(|name| {
+            self.content(name)
+                .is_some_and(|it| it.windows(bytes.len()).any(is_match))
+        });
+        names
+    }
+
     /// Creates or replaces a synced file, for fixtures and for damaging a file.
     pub fn set_content(&self, name: &str, content: &[u8]) {
         self.lock_state().set_content(name, content);

@@ -136,6 +136,17 @@ impl<Q: QueueRole> QueueStates for Queues<Q> {
 }
 
 impl Relocator<'_> {
+    /// Whether a move has left a copy of a queue here that is not served. Such a copy can have
+    /// messages that the queue itself no longer has.
+    #[must_use]
+    pub fn has_unserved_copy(&self) -> bool {
+        let mut queues = (0..self.queues.end()).filter_map(|it| self.queues.get(it));
+        queues.any(|it| {
+            let has_contents = it.messages() > 0 || it.schedules.is_some();
+            it.placement().is_frozen() || !it.placement().is_here() && has_contents
+        })
+    }
+
     /// Appends more messages with contents in `victims` to `out`, doing about `budget` messages of
     /// work. Returns true when all queues are scanned. Messages that move meanwhile may be missed,
     /// leaving their segments non-empty.

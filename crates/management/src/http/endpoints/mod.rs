@@ -4,6 +4,7 @@ mod attention;
 mod backup;
 mod broker;
 pub(crate) mod cluster;
+pub(crate) mod compaction;
 pub(crate) mod connections;
 mod definitions;
 pub(crate) mod health;
@@ -41,6 +42,7 @@ const MODULES: &[fn(&mut Routes)] = &[
     attention::routes,
     broker::routes,
     cluster::routes,
+    compaction::routes,
     connections::routes,
     queues::controls::routes,
     definitions::routes,

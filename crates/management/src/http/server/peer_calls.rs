@@ -8,7 +8,7 @@ use tokio::task::JoinSet;
 
 use crate::blocking;
 use crate::http::endpoints::{
-    connections, history, node_metrics, nodes, overview::node_totals, queues,
+    compaction, connections, history, node_metrics, nodes, overview::node_totals, queues,
 };
 use crate::http::peers::{
     Call,
@@ -46,6 +46,7 @@ async fn dispatch(state: Arc<ApiState>, request: Request) -> Result<Bytes, Strin
     calls! {
         ListRefusingRates,
         ReadCompatibility,
+        compaction::Compact,
         connections::CloseConnections,
         clients::DescribeClients,
         connections::FindConnection,

@@ -8,7 +8,10 @@ pub(crate) mod sessions;
 
 use std::{ops::Deref, sync::Arc};
 
-use tanda_runtime::{config::Behaviour, shard::ShardStatus};
+use tanda_runtime::{
+    config::Behaviour,
+    shard::{ShardStatus, compaction::NodeCompaction},
+};
 use tokio::sync::{Mutex, watch};
 
 use self::{
@@ -26,6 +29,7 @@ pub(crate) struct ApiState {
     pub(crate) behaviour: Behaviour,
     /// From the last comparison of the nodes, so that a health check waits for no other node.
     pub(crate) compatibility_warning: watch::Sender<Option<String>>,
+    pub(crate) compaction: NodeCompaction,
     pub(crate) browsing: Browsing,
     pub(crate) tenant_requests: TenantRequests,
     pub(crate) sessions: Sessions,
@@ -45,6 +49,7 @@ impl ApiState {
             behaviour: deps.config.compatibility.behaviour(),
             compatibility_warning: watch::Sender::default(),
             monitor: Arc::new(Monitor::new(Arc::clone(&deps))),
+            compaction: NodeCompaction::new(deps.node.clone()),
             deps,
             browsing: Browsing::default(),
             tenant_requests: TenantRequests::default(),

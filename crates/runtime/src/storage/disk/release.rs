@@ -30,8 +30,9 @@ const FILES_MAX: u64 = 1024;
 /// The waiting files take at most 1/N of the file descriptors.
 const FILES_OF_LIMIT: u64 = 32;
 
-/// Takes over the last handle of a file that was removed from `dir`.
-pub(super) fn gradually(file: File, dir: &Arc<File>, free_bytes_min: u64) {
+/// Takes over the last handle of a file that was removed from `dir`, and keeps `name` until the
+/// file is closed.
+pub(super) fn gradually(name: Arc<str>, file: File, dir: &Arc<File>, free_bytes_min: u64) {
     static THREAD: LazyLock<Sender<Removed>> = LazyLock::new(|| {
         let (sender, files) = channel();
         let thread = thread::Builder::new().name("tanda-release".to_owned());
@@ -39,7 +40,7 @@ pub(super) fn gradually(file: File, dir: &Arc<File>, free_bytes_min: u64) {
         drop(thread.spawn(move || run(&files)));
         sender
     });
-    if let Some(removed) = Removed::new(file, dir, free_bytes_min) {
+    if let Some(removed) = Removed::new(name, file, dir, free_bytes_min) {
         drop(THREAD.send(removed));
     }
 }
@@ -73,6 +74,7 @@ fn step(waiting: &mut VecDeque<Removed>, files_max: u64) {
 /// A file without a name. Dropping it, or the end of the process, frees all of its space.
 struct Removed {
     file: File,
+    _name: Arc<str>,
     bytes: u64,
     dir: Arc<File>,
     is_dir_synced: bool,
@@ -81,11 +83,12 @@ struct Removed {
 
 impl Removed {
     /// Closes the file instead if its space is needed now.
-    fn new(file: File, dir: &Arc<File>, free_bytes_min: u64) -> Option<Self> {
+    fn new(name: Arc<str>, file: File, dir: &Arc<File>, free_bytes_min: u64) -> Option<Self> {
         // A copy that was created with hard links must stay whole.
         let bytes = file.metadata().ok().filter(|it| it.nlink() == 0)?.len();
         let removed = Self {
             file,
+            _name: name,
             bytes,
             dir: Arc::clone(dir),
             is_dir_synced: false,
@@ -128,6 +131,7 @@ mod tests {
         file.set_len(2 * STEP_BYTES).unwrap();
         fs::remove_file(dir.join("a")).unwrap();
         Removed::new(
+            "a".into(),
             file,
             &Arc::new(File::open(dir.path()).unwrap()),
             free_bytes_min,

@@ -43,7 +43,10 @@ pub(super) fn of(status: &ShardStatus, view: Option<&ClusterView>) -> Vec<Alert>
             "The data directory's disk{place} {state}. {}",
             effect(alarms.disk_full)
         );
-        let (detail, advice) = disk_use(node);
+        let (detail, advice) = disk_use(
+            node.reclaimable_bytes,
+            node.log.bytes_on_disk + node.page_file_bytes,
+        );
         add("disk", cause + &detail, advice);
     }
     if alarms.memory || node.memory_full {
@@ -77,30 +80,33 @@ pub(super) fn of(status: &ShardStatus, view: Option<&ClusterView>) -> Vec<Alert>
 }
 
 /// What to add to the cause of a disk alarm, and the advice.
-fn disk_use(node: &NodeStats) -> (String, &'static str) {
-    if node.reclaimable_bytes <= (node.log.bytes_on_disk + node.page_file_bytes) / 3 {
+fn disk_use(reclaimable_bytes: u64, used_bytes: u64) -> (String, &'static str) {
+    if reclaimable_bytes <= used_bytes / 3 {
         let advice = "Enlarge the volume, or add consumers to the longest queues.";
         return (String::new(), advice);
     }
     let advice = "The broker is freeing that space, unless a backup is running. If the alarm stays \
                   on, run `tanda compact` or enlarge the volume.";
-    (format!(" {}", reclaimable(node)), advice)
+    (format!(" {}", reclaimable(reclaimable_bytes)), advice)
 }
 
 fn slow_reclaim(node: &NodeStats, place: &str) -> Option<Alert> {
     node.is_reclaim_behind.then(|| Alert {
         resource: "reclaim".to_owned(),
-        cause: format!("Disk reclaim{place} is behind. {}", reclaimable(node)),
+        cause: format!(
+            "Disk reclaim{place} is behind. {}",
+            reclaimable(node.reclaimable_bytes)
+        ),
         advice: match &node.last_copy_error {
             Some(error) => format!("Check the disk, because a copy has failed: {error}."),
-            None => "If that amount does not fall, raise `reclaim.rate`.".to_owned(),
+            None => "Unless a backup is running, raise `reclaim.rate`.".to_owned(),
         },
         ..Alert::default()
     })
 }
 
-fn reclaimable(node: &NodeStats) -> String {
-    let mib = node.reclaimable_bytes.div_ceil(1 << 20);
+fn reclaimable(bytes: u64) -> String {
+    let mib = bytes.div_ceil(1 << 20);
     format!("Finished messages still take {mib} MiB.")
 }
 
@@ -166,4 +172,18 @@ pub(super) fn of_restrictions(
         )
     });
     named.chain(hidden).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_disk_alarm_advises_consumers_only_if_live_messages_take_the_space() {
+        let (detail, advice) = disk_use(20 << 20, 200 << 20);
+        assert!(detail.is_empty() && advice.contains("consumers"));
+        let (detail, advice) = disk_use(150 << 20, 200 << 20);
+        assert_eq!(detail, " Finished messages still take 150 MiB.");
+        assert!(advice.contains("tanda compact") && !advice.contains("consumers"));
+    }
 }
