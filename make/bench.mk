@@ -1,11 +1,17 @@
 # The benchmarks; docs/internals/benchmarking.md describes them.
 
-.PHONY: bench bench-peers bench-migrate bench-sdks bench-workers bench-attention
+.PHONY: bench bench-aged bench-peers bench-migrate bench-sdks bench-workers bench-attention
 
 ##@ Benchmarks
 
 bench: ## the workloads against a server started for the run
 	$(CARGO) run --release -p tanda-bench
+
+VOLUME_MIB ?= 2048
+
+bench-aged: ## disk reclaim under ten volumes of traffic; VOLUME_MIB=N sets the volume's size
+	$(CARGO) build --profile $(PROFILE) -p tanda-cli -p tanda-bench
+	env -u CARGO $(BUILT)/tanda-bench --only aged/ --runs 1 --volume-mib $(VOLUME_MIB) $(OPTIONS)
 
 PEERS := target/peers
 ARGS ?= --json $(PEERS)/results.json --docs docs

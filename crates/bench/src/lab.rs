@@ -91,6 +91,8 @@ pub(crate) struct Lab {
     serial: Cell<u32>,
     pub(crate) scale: Scale,
     pub(crate) isolation: isolation::Options,
+    /// The volume of the workload `aged`, which has no case without one.
+    pub(crate) volume_mib: Option<u64>,
 }
 
 impl Drop for Lab {
@@ -109,6 +111,7 @@ impl Lab {
             serial: Cell::new(0),
             scale,
             isolation: isolation::Options::default(),
+            volume_mib: None,
         }
     }
 

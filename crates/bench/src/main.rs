@@ -86,6 +86,9 @@ struct Args {
     /// Write all values to this file.
     #[arg(long, global = true, value_name = "FILE")]
     json: Option<PathBuf>,
+    /// Run the workload `aged` on a volume of this size.
+    #[arg(long, value_name = "MIB")]
+    volume_mib: Option<u64>,
     #[command(flatten)]
     isolation: workloads::isolation::Options,
     #[command(subcommand)]
@@ -206,6 +209,7 @@ fn lab(args: &Args, scale: Scale) -> Result<Lab, BenchError> {
         },
     };
     let mut lab = Lab::new(source, parent, scale);
+    lab.volume_mib = args.volume_mib;
     lab.isolation = args.isolation;
     Ok(lab)
 }

@@ -13,7 +13,7 @@ use tanda_test_support::{BrokerProcess, on_free_ports};
 use crate::error::BenchError;
 use crate::process::Process;
 
-const LOG: &str = "server.log";
+pub(crate) const LOG: &str = "server.log";
 
 /// A running server. One that was started here is killed, and its data removed, when dropped.
 #[derive(Debug)]

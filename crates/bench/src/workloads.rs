@@ -28,7 +28,7 @@ mod steady;
 mod throttles;
 mod time_fairness;
 
-use crate::compare::jobs::{saas, tenants};
+use crate::compare::jobs::{aged, saas, tenants};
 use crate::error::BenchError;
 use crate::lab::Lab;
 use crate::report::CaseResult;
@@ -51,6 +51,7 @@ pub(crate) const ALL: &[Workload] = &[
     backlog::WORKLOAD,
     saas::WORKLOAD,
     tenants::WORKLOAD,
+    aged::WORKLOAD,
     steady::WORKLOAD,
     latency::WORKLOAD,
     keys::WORKLOAD,

@@ -15,8 +15,8 @@ use crate::report::CaseResult;
 use crate::workloads::Workload;
 
 /// Their bodies take 640 MiB, which is ten times Tanda's default log cache.
-const JOBS: u64 = 640 << 10;
-const PUBLISHERS: usize = 8;
+pub(super) const JOBS: u64 = 640 << 10;
+pub(super) const PUBLISHERS: usize = 8;
 pub(super) const WORKERS: usize = 64;
 pub(super) const PREFETCH: u16 = 10;
 
