@@ -31,6 +31,7 @@ pub use backup::{BackupOwner, BackupPhase, PhaseResult};
 pub use groups::{Handoff, ReplicaCommand, ReplicaSpec};
 pub use member::Member;
 pub use member::config::MemberConfig;
+pub use member::maintenance::Maintenance;
 pub use member::opening::OpenError;
 pub use member::probe::Probe;
 pub use membership::forced::{Survivor, force_recover, recreate_groups};

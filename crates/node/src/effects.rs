@@ -71,6 +71,10 @@ impl EffectQueue {
         }
     }
 
+    pub(crate) const fn is_paused(&self) -> bool {
+        self.paused_at.is_some()
+    }
+
     pub(crate) fn set_paused(&mut self, is_paused: bool, durable: Lsn) {
         self.paused_at = is_paused.then_some(self.paused_at.unwrap_or(durable));
     }

@@ -264,6 +264,9 @@ impl<D: Disk> Node<D> {
 
     /// Durable effects must have left their queue first, since they may need an unused segment.
     fn sweep_segments(&mut self) {
+        if self.effects.is_paused() {
+            return;
+        }
         let batches = self.held.iter().filter_map(|(_, event)| batch_of(event));
         let held = batches
             .flat_map(logged_contents)

@@ -2,6 +2,7 @@
 
 pub(crate) mod config;
 pub(crate) mod forwarding;
+pub(crate) mod maintenance;
 pub(crate) mod opening;
 pub(crate) mod probe;
 pub(crate) mod role;
@@ -16,17 +17,18 @@ use tanda_model::{
     ScriptJob, UserTable, VhostId, WallOffset,
 };
 use tanda_node::{
-    BackgroundJob, BackgroundOutcome, BackupRefused, CompactionStatus, FetchOutcome, Node,
-    NodeStats, RecoveryProgress, Store, Tables,
+    BackgroundJob, BackgroundOutcome, FetchOutcome, Node, NodeStats, RecoveryProgress, Store,
+    Tables,
 };
 use tanda_wal::{Disk, FlushJob, FlushOutcome};
 
 use self::forwarding::Forwarding;
+use self::maintenance::Maintenance;
 use self::opening::{OpenError, Opened};
 use self::probe::Probe;
 use self::role::Role;
 use self::stage::{PacketContext, Stage};
-use crate::backup::{BackupOwner, BackupPhase, BackupState, PhaseResult};
+use crate::backup::BackupState;
 use crate::compaction::MemberCompaction;
 use crate::groups::{Handoff, HandoffBody, ReplicaCommand, ReplicaReport};
 use crate::membership::Cx;
@@ -413,23 +415,9 @@ impl<D: Disk> Member<D> {
         }
     }
 
-    /// Begins a phase of a backup of this node's state; see [`Store::begin_backup`]. The backup has
-    /// everything that any node has confirmed before its cut.
-    ///
-    /// # Errors
-    /// Another backup or a snapshot for another node is in progress, or this backup has ended.
-    pub fn begin_backup(
-        &mut self,
-        owner: &BackupOwner,
-        phase: BackupPhase,
-    ) -> Result<(), BackupRefused> {
-        (self.backup).begin(self.now, owner, phase, self.stage.membership_mut())
-    }
-
-    /// The result of that phase. Poll it after each pass.
-    pub fn take_backup(&mut self) -> Option<PhaseResult<D>> {
-        self.backup
-            .take(self.now, self.stage.membership(), &mut self.role)
+    /// The member's backups and compactions.
+    pub const fn maintenance(&mut self) -> Maintenance<'_, D> {
+        Maintenance(self)
     }
 
     /// Prepares for the end of the process: hands the leadership over if another node can take it,
@@ -439,17 +427,6 @@ impl<D: Disk> Member<D> {
             it.is_leaving = true;
             it.reporter.report_soon();
         }
-    }
-
-    /// Begins to erase what any node has removed so far; see [`tanda_node::Compactor`].
-    pub fn begin_compaction(&mut self, now: Millis) {
-        self.compaction = MemberCompaction::begin(self.now.max(now), &mut self.stage);
-    }
-
-    /// The status of the newest compaction, if any.
-    #[must_use]
-    pub fn compaction(&self) -> Option<CompactionStatus> {
-        self.compaction.status.clone()
     }
 
     /// The committed API keys; see [`Node::keys`]. They may be stale unless the view's `own_state`

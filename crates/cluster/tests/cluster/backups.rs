@@ -13,10 +13,10 @@ fn is_paused(net: &mut Net, request: GroupRequest) -> bool {
 
 /// Returns whether the phase has supplied the source.
 fn run(net: &mut Net, owner: &BackupOwner, phase: BackupPhase) -> Result<bool, BackupRefused> {
-    net.member(2).begin_backup(owner, phase)?;
+    net.member(2).maintenance().begin_backup(owner, phase)?;
     let mut result = None;
     net.until(|net| {
-        result = net.member(2).take_backup();
+        result = net.member(2).maintenance().take_backup();
         result.is_some()
     });
     result.unwrap().map(|it| it.is_some())
@@ -76,7 +76,7 @@ fn only_its_owner_continues_a_backup_and_an_abandoned_one_ends() {
             }
         }
         drop(owner);
-        assert!(net.member(2).take_backup().is_none());
+        assert!(net.member(2).maintenance().take_backup().is_none());
     }
     net.assert_converges();
 }

@@ -129,20 +129,22 @@ fn a_followers_backup_has_everything_confirmed_and_founds_a_new_cluster() {
     net.cut.insert(2);
     net.publish(0, 0..100);
     net.member(2)
+        .maintenance()
         .begin_backup(&BackupOwner::default(), BackupPhase::Whole)
         .unwrap();
     net.pass(5_100);
     assert!(
-        matches!(net.member(2).take_backup(), Some(Err(_))),
+        matches!(net.member(2).maintenance().take_backup(), Some(Err(_))),
         "it would lack the messages"
     );
     net.cut.clear();
     net.member(2)
+        .maintenance()
         .begin_backup(&BackupOwner::default(), BackupPhase::Whole)
         .unwrap();
     let mut taken = None;
     net.until(|net| {
-        taken = net.member(2).take_backup();
+        taken = net.member(2).maintenance().take_backup();
         taken.is_some()
     });
     let (mut source, disk) = (taken.unwrap().unwrap().unwrap(), MemDisk::new(5));

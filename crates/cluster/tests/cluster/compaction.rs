@@ -23,11 +23,16 @@ fn with_survivors() -> Net {
 
 fn begin(net: &mut Net, host: usize) {
     let now = net.time_of(host);
-    net.member(host).begin_compaction(now);
+    net.member(host).maintenance().begin_compaction(now);
 }
 
 fn stage(net: &mut Net, host: usize) -> CompactionStage {
-    net.member(host).compaction().unwrap().unwrap().stage
+    net.member(host)
+        .maintenance()
+        .compaction()
+        .unwrap()
+        .unwrap()
+        .stage
 }
 
 fn is_marked(net: &Net, host: usize) -> bool {

@@ -405,7 +405,7 @@ impl MemberDriver {
                     commits: self.node.commits.clone(),
                 })),
                 Control::Backup(owner, phase, reply) => {
-                    match self.member.begin_backup(&owner, phase) {
+                    match self.member.maintenance().begin_backup(&owner, phase) {
                         Ok(()) => self.backup = Some(reply),
                         Err(refused) => drop(reply.send(Err(refused))),
                     }
@@ -413,8 +413,10 @@ impl MemberDriver {
                 Control::FindVhost(name, reply) => {
                     _ = reply.send(self.member.find_vhost(&name)).ok()
                 }
-                Control::Compact => self.member.begin_compaction(now),
-                Control::Compaction(reply) => drop(reply.send(self.member.compaction())),
+                Control::Compact => self.member.maintenance().begin_compaction(now),
+                Control::Compaction(reply) => {
+                    drop(reply.send(self.member.maintenance().compaction()))
+                }
                 Control::Leave => {
                     self.member.begin_leaving(now);
                     self.busy = true;
@@ -423,7 +425,7 @@ impl MemberDriver {
                 Control::Serving => {}
             }
         }
-        if let Some(backup) = self.member.take_backup()
+        if let Some(backup) = self.member.maintenance().take_backup()
             && let Some(reply) = self.backup.take()
         {
             drop(reply.send(backup));

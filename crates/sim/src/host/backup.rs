@@ -96,7 +96,10 @@ impl Host {
         owner: &BackupOwner,
         phase: BackupPhase,
     ) -> Option<()> {
-        self.member_of_mut(group)?.begin_backup(owner, phase).ok()?;
+        self.member_of_mut(group)?
+            .maintenance()
+            .begin_backup(owner, phase)
+            .ok()?;
         *self.backup_of(group)? = Backup::Asked;
         match self.replicas.get_mut(&group) {
             Some(replica) => replica.wake(),

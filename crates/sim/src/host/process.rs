@@ -107,16 +107,16 @@ impl Process {
     pub(super) fn begin_backup(&mut self) -> Result<(), BackupRefused> {
         match self {
             Self::Single(node) => node.store_mut().begin_backup(),
-            Self::Member(member) => {
-                member.begin_backup(&BackupOwner::default(), BackupPhase::Whole)
-            }
+            Self::Member(member) => member
+                .maintenance()
+                .begin_backup(&BackupOwner::default(), BackupPhase::Whole),
         }
     }
 
     pub(super) fn take_backup(&mut self) -> Option<PhaseResult<SimDisk>> {
         match self {
             Self::Single(node) => Some(node.store_mut().take_backup()?.map(Some)),
-            Self::Member(member) => member.take_backup(),
+            Self::Member(member) => member.maintenance().take_backup(),
         }
     }
 

@@ -48,7 +48,7 @@ impl Compactions {
         for group in host.groups() {
             let now = host.clock_of(group).local(now);
             if let Some(member) = host.member_of_mut(group) {
-                member.begin_compaction(now);
+                member.maintenance().begin_compaction(now);
             } else if let Some(node) = host.node_mut().filter(|_| group.is_meta()) {
                 node.store_mut().compactor().begin();
             }
@@ -75,8 +75,8 @@ impl Compactions {
 }
 
 fn status(host: &mut Host, group: GroupId) -> Option<CompactionStatus> {
-    if let Some(member) = host.member_of(group) {
-        return member.compaction();
+    if let Some(member) = host.member_of_mut(group) {
+        return member.maintenance().compaction();
     }
     let node = host.node_mut().filter(|_| group.is_meta())?;
     node.store_mut().compactor().status()
