@@ -21,6 +21,7 @@ pub(crate) mod queue;
 pub(crate) mod reader;
 pub(crate) mod relay;
 mod runtime_config;
+pub(crate) mod saved;
 pub(crate) mod schedule;
 pub(crate) mod stored;
 pub(crate) mod summary;

@@ -12,6 +12,7 @@ pub(crate) mod key_repair;
 pub(crate) mod merge;
 pub(crate) mod messages;
 mod needed_pages;
+pub(crate) mod page_planner;
 pub(crate) mod pages;
 pub(crate) mod salvage;
 

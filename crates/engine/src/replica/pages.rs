@@ -265,7 +265,8 @@ fn place_for(queue: &QueueState, record: &PageWritten, slots: &[Slot]) -> Option
             let entry = queue.entries.at(slot);
             entry.lane == lane && !entry.flags.has(Flags::EXPIRES) && !queue.is_spilled(slot)
         }
-        PageKind::Ready => !is_grouped(slot),
+        // In a restored log, the messages of a dead-letter queue can precede its name.
+        PageKind::Ready => !is_grouped(slot) || !queue.is_named(),
         PageKind::Delayed => !is_grouped(slot) && queue.due(slot).is_some(),
         PageKind::Behind => is_grouped(slot),
     };

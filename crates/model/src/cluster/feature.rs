@@ -119,6 +119,8 @@ features! {
     DueShares since 4,
     /// A data group can own a throttle, and its tokens follow its queues and its speed.
     ThrottleOwners since 4,
+    /// A request can store the messages of a backup in a queue.
+    QueueRestore since 4,
     /// Nodes probe their links, and exchange their faults and their fitness to lead.
     Fitness since 4,
     /// The leader logs the expiry of deduplication keys.

@@ -1,9 +1,11 @@
-//! Stores messages that come from another broker (ADR 23). These requests need
-//! [`crate::Feature::MessageRequests`].
+//! Stores messages that come from another broker (ADR 23) or from a backup (ADR 40). These requests
+//! need [`crate::Feature::MessageRequests`].
 
+use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::{PublishBatch, PublishError, Reasons, VhostId};
+use super::browse::BrowseError;
+use crate::{PublishBatch, PublishError, Reasons, ReplayError, VhostId};
 
 family! { Import:
     /// Appends messages to one queue, up to the first that it refuses. Evicts no message, and drops
@@ -25,6 +27,18 @@ family! { Import:
         /// The length of the whole content.
         content_bytes: u64,
     } -> ImportOutcome;
+    /// Like [`ImportMessages`], for the messages of a backup that the queue and its dead-letter
+    /// queue lack. Needs [`crate::Feature::QueueRestore`].
+    RestoreMessages {
+        /// The virtual host.
+        vhost: VhostId,
+        /// The queue's name.
+        name: String,
+        /// The encoded messages (docs/formats/record-stream.md).
+        batch: Bytes,
+        /// Only counts the messages, and checks no limit.
+        dry_run: bool,
+    } -> Result<RestoreOutcome, RestoreError>;
 }
 
 /// What an import did.
@@ -38,4 +52,37 @@ pub struct ImportOutcome {
     pub reasons: Reasons,
     /// How many more messages `max-length` allows.
     pub room: Option<u64>,
+}
+
+/// What the restore of a batch did.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RestoreOutcome {
+    /// The messages that the queue or its dead-letter queue still has.
+    pub present: u64,
+    /// The messages whose TTL has passed.
+    pub expired: u64,
+    /// The outcome for the other messages.
+    pub import: ImportOutcome,
+}
+
+/// Why no message of a batch was restored.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum RestoreError {
+    /// The queue cannot be searched.
+    Queue(BrowseError),
+    /// The queue would lose the messages at a restart.
+    NotDurable,
+    /// The batch cannot be decoded.
+    Invalid(String),
+    /// The time in a message's ID has not come yet.
+    Future {
+        /// Its distance from the engine's time.
+        ahead_ms: u64,
+    },
+}
+
+impl From<ReplayError> for RestoreError {
+    fn from(error: ReplayError) -> Self {
+        Self::Invalid(error.problem)
+    }
 }

@@ -101,6 +101,14 @@ impl<R: Read> StreamReader<R> {
     /// # Errors
     /// See [`StreamError`]. Earlier records are intact, but the stream is incomplete.
     pub fn next_record(&mut self) -> Result<Option<&[u8]>, StreamError> {
+        Ok(self.next_with_offset()?.map(|(_, record)| record))
+    }
+
+    /// Like [`Self::next_record`], and also returns the record's offset in the stream.
+    ///
+    /// # Errors
+    /// See [`Self::next_record`].
+    pub fn next_with_offset(&mut self) -> Result<Option<(u64, &[u8])>, StreamError> {
         if self.next >= self.chunk.len() && !self.ended {
             self.read_chunk()?;
         }
@@ -122,7 +130,7 @@ impl<R: Read> StreamReader<R> {
         };
         self.next += size_of::<u32>() + len;
         self.records += 1;
-        Ok(Some(record))
+        Ok(Some((chunk_at + (self.next - len) as u64, record)))
     }
 
     fn read_chunk(&mut self) -> Result<(), StreamError> {

@@ -2,6 +2,7 @@
 
 use tanda_model::ids::{ExchangeId, QueueIndex};
 use tanda_model::manage::Request;
+use tanda_model::manage::import::Request::{CheckImport, ImportMessages, RestoreMessages};
 use tanda_model::typed::DataType;
 use tanda_model::{AdminReply, AdminRequest, ConfigRequest, Lsn, ReplyTo, VhostCounts, VhostId};
 
@@ -285,7 +286,9 @@ impl Engine {
                 let reply = schedule_admin!(self).on_request(cx, it);
                 cx.answer(to, reply.into());
             }
-            Request::Import(it) => message_importer!(self).on_request(cx, to, it),
+            Request::Import(CheckImport(it)) => message_importer!(self).on_check(cx, to, &it),
+            Request::Import(ImportMessages(it)) => message_importer!(self).on_import(cx, to, &it),
+            Request::Import(RestoreMessages(it)) => job_starter!(self).restore(cx, to, it),
             Request::DefineQueue(it) => creator!(self).on_define_queue(cx, to, it),
             Request::ChangeSettings(it) => updater!(self).on_change_settings(cx, to, it),
             Request::Settings(it) => cx.answer(to, self.inspector().on_settings(&it).into()),

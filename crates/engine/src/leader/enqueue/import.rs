@@ -2,7 +2,7 @@
 
 use tanda_model::ids::QueueIndex;
 use tanda_model::manage::browse::Load;
-use tanda_model::manage::import::{CheckImport, ImportOutcome, Reply, Request};
+use tanda_model::manage::import::{CheckImport, ImportMessages, ImportOutcome, Reply};
 use tanda_model::{Content, PublishBatch, PublishError, PublishResult, ReplyTo, VhostId};
 
 use super::Inbound;
@@ -23,34 +23,32 @@ pub(crate) struct MessageImporter<'a> {
 }
 
 impl MessageImporter<'_> {
-    pub(crate) fn on_request(&mut self, cx: &mut Cx<'_>, to: ReplyTo, request: Request) {
-        let reply = match request {
-            Request::CheckImport(it) => {
-                let checked = self.check(cx, &it);
-                Reply::CheckImport(self.outcome(it.vhost, &it.name, 0, checked))
-            }
-            Request::ImportMessages(it) => {
-                let (batch, mut stored) = (&it.batch, 0);
-                let opened = self.open(cx, batch.vhost, &it.name, batch.weight_bytes());
-                let result = opened.and_then(|index| {
-                    batch.items.iter().try_for_each(|item| {
-                        let mut new = Incoming::new(item, &batch.data);
-                        let attributes = imported_attributes(Content::new(new.form, new.content));
-                        new.attributes = &attributes;
-                        self.append(cx, index, new).map(|()| stored += 1)
-                    })
-                });
-                Writer::new(self.core, self.inbound).finish_store(cx);
-                if let Err(error) = result
-                    && let Some(index) = self.core.find_in(batch.vhost, &it.name)
-                {
-                    // The rest of the batch was not tried.
-                    Ledgers::new(self.core).on_refused(&[index], 1, error);
-                }
-                Reply::ImportMessages(self.outcome(batch.vhost, &it.name, stored, result))
-            }
-        };
-        cx.answer(to, reply.into());
+    pub(crate) fn on_check(&mut self, cx: &mut Cx<'_>, to: ReplyTo, it: &CheckImport) {
+        let checked = self.check(cx, it);
+        let outcome = self.outcome(it.vhost, &it.name, 0, checked);
+        cx.answer(to, Reply::CheckImport(outcome).into());
+    }
+
+    pub(crate) fn on_import(&mut self, cx: &mut Cx<'_>, to: ReplyTo, it: &ImportMessages) {
+        let (batch, mut stored) = (&it.batch, 0);
+        let opened = self.open(cx, batch.vhost, &it.name, batch.weight_bytes());
+        let result = opened.and_then(|index| {
+            batch.items.iter().try_for_each(|item| {
+                let mut new = Incoming::new(item, &batch.data);
+                let attributes = imported_attributes(Content::new(new.form, new.content));
+                new.attributes = &attributes;
+                self.append(cx, index, new).map(|()| stored += 1)
+            })
+        });
+        Writer::new(self.core, self.inbound).finish_store(cx);
+        if let Err(error) = result
+            && let Some(index) = self.core.find_in(batch.vhost, &it.name)
+        {
+            // The rest of the batch was not tried.
+            Ledgers::new(self.core).on_refused(&[index], 1, error);
+        }
+        let outcome = self.outcome(batch.vhost, &it.name, stored, result);
+        cx.answer(to, Reply::ImportMessages(outcome).into());
     }
 
     /// Finds the queue, and checks that the broker has space for `bytes` in it.
@@ -73,12 +71,20 @@ impl MessageImporter<'_> {
         if queue.holds_publishes() && queue.settings().dedup_needs_script() {
             return Err(PublishError::ScriptFailed);
         }
+        self.check_space(cx, index, bytes).map(|()| index)
+    }
+
+    pub(super) fn check_space(
+        &mut self,
+        cx: &mut Cx<'_>,
+        index: QueueIndex,
+        bytes: usize,
+    ) -> Result<(), PublishError> {
         if self.core.space().is_full || !cx.journal.has_room_for(bytes) {
             return Err(PublishError::Storage);
         }
         let unblockable = PublishBatch::default();
-        Admitter::new(self.core, self.inbound).check_pressure(cx, &unblockable, &[index])?;
-        Ok(index)
+        Admitter::new(self.core, self.inbound).check_pressure(cx, &unblockable, &[index])
     }
 
     fn check(&mut self, cx: &mut Cx<'_>, it: &CheckImport) -> Result<(), PublishError> {

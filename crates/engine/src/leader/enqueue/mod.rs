@@ -9,6 +9,7 @@ mod key_weight;
 pub(crate) mod message_ids;
 pub(crate) mod open_record;
 mod replacements;
+pub(crate) mod restore;
 pub(crate) mod writer;
 
 use std::collections::VecDeque;

@@ -10,6 +10,7 @@ mod purge;
 pub(crate) mod redrive;
 mod relayed;
 mod removal;
+mod restore;
 mod scan;
 mod search;
 pub(crate) mod start;
@@ -19,8 +20,9 @@ mod taker;
 use tanda_model::cluster::call::Letter;
 use tanda_model::dead_letter::relay::Batch;
 use tanda_model::manage::browse::BrowseError;
+use tanda_model::manage::import::RestoreError;
 use tanda_model::manage::messages::MessageError;
-use tanda_model::manage::{browse, messages};
+use tanda_model::manage::{browse, import, messages};
 use tanda_model::{
     AdminReply, QueueId, QueueInfo, QueueNotFound, QueueSummary, ReplyTo, ThrottleNotFound,
 };
@@ -32,6 +34,7 @@ use self::message::{MessageActions, MessageJob};
 use self::peek::Peeking;
 use self::purge::{Purge, Purger};
 use self::removal::Removing;
+use self::restore::Restoring;
 use crate::leader::cleanup::DeletedQueues;
 use crate::leader::context::Cx;
 use crate::leader::core::LeaderCore;
@@ -65,6 +68,7 @@ pub(crate) enum Work {
     Explain(Explaining),
     Message(Box<MessageJob>),
     Removal(Box<Removing>),
+    Restore(Box<Restoring>),
     Stats(FairnessKeyWalk),
     List(QueueWalk<QueueSummary>),
     ListOf(QueueWalk<QueueInfo>),
@@ -125,6 +129,7 @@ impl JobRunner<'_> {
                 MessageActions::new(self.core, index).slice(cx, work)
             }
             (Work::Removal(step), Some(_)) => step.slice(cx, self.core),
+            (Work::Restore(work), Some(index)) => work.slice(cx, self.core, self.inbound, index),
             (Work::Stats(walk), Some(index)) => self.inspector().stats_slice(index, walk),
         })
     }
@@ -150,6 +155,10 @@ impl Job {
                 messages::Reply::OnMessage(Err(MessageError::Queue(BrowseError::NotFound))).into()
             }
             Work::Removal(step) => step.reply(Err(BrowseError::NotFound)),
+            Work::Restore(_) => {
+                let error = RestoreError::Queue(BrowseError::NotFound);
+                import::Reply::RestoreMessages(Err(error)).into()
+            }
             Work::Explain(_) => AdminReply::Explained(Err(QueueNotFound)),
             Work::Stats(_) => AdminReply::Stats(Err(QueueNotFound)),
             Work::List(_) => AdminReply::Queues(Vec::new()),

@@ -6,6 +6,7 @@ use tanda_model::ids::QueueIndex;
 use tanda_model::manage::browse::{
     BrowseError, Filter, RedriveSource, RedriveStep, Reply, Request,
 };
+use tanda_model::manage::import::{self, RestoreError, RestoreMessages};
 use tanda_model::manage::messages;
 use tanda_model::manage::messages::{MessageError, RemovalStep};
 use tanda_model::{
@@ -18,6 +19,7 @@ use super::message::MessageJob;
 use super::peek::Peeking;
 use super::purge::{Purge, PurgedFor, Round};
 use super::removal::Removing;
+use super::restore::Restoring;
 use super::{Job, Work};
 use crate::leader::context::{Cx, reply_after};
 use crate::leader::core::LeaderCore;
@@ -109,6 +111,18 @@ impl JobStarter<'_> {
         let index = self.core.index_of(step.queue)?;
         let step = Removing::start(self.core.queue_mut(index), index, to, step, keys);
         Some((index, Work::Removal(Box::new(step))))
+    }
+
+    pub(crate) fn restore(&mut self, cx: &mut Cx<'_>, to: ReplyTo, request: RestoreMessages) {
+        let found = self.find_browsed(to, request.vhost, &request.name);
+        let job = found.map_err(RestoreError::Queue).and_then(|index| {
+            let work = Work::Restore(Box::new(Restoring::start(self.core, index, to, request)?));
+            Ok(Job::of(self.core.queue(index), to, work))
+        });
+        match job {
+            Ok(job) => self.jobs.push_back(job),
+            Err(error) => cx.answer(to, import::Reply::RestoreMessages(Err(error)).into()),
+        }
     }
 
     fn find_browsed(

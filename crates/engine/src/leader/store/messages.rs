@@ -151,6 +151,9 @@ impl Messages<'_> {
                     old.push(before);
                     new.push(position);
                 }
+                if let Some(windows) = queue.windows.allocated_mut() {
+                    windows.missing.on_seen(queue.state.entries.at(slot).id);
+                }
                 queue.unschedule(slot);
                 let slot = self.store.apply(
                     from,
@@ -366,8 +369,7 @@ impl Messages<'_> {
         self.store.stored += images.len() as u64;
         let add = |(image, offset)| {
             let slot = self.store.apply(index, MessageChange::Image(image));
-            let queue = &mut self.store.state.queues.at_mut(index).state;
-            queue.locate(slot, Lsn(at.0 + offset), &mut self.store.storage.segments);
+            self.store.locate(index, slot, Lsn(at.0 + offset));
             slot
         };
         images.iter().zip(offsets).map(add).collect()

@@ -1,5 +1,7 @@
 //! What is known about a message that its script has not classified.
 
+use super::QueueState;
+use super::entries::Slot;
 use crate::record::classified::UnclassifiedFields;
 
 /// Extra state of an unclassified message.
@@ -53,5 +55,12 @@ impl Unclassified {
             dedup: fields.dedup,
             idempotency_key: fields.idempotency_key.into(),
         }
+    }
+}
+
+/// A dead letter stays unclassified, but has no further state until it is redriven.
+pub(crate) fn forget_tries(queue: &mut QueueState, slot: Slot) {
+    if let Some(all) = queue.unclassified.allocated_mut() {
+        all.remove(&slot);
     }
 }

@@ -10,12 +10,17 @@ use std::ops::Range;
 use tanda_model::{MessageId, ReplyTo};
 
 use super::found::Found;
+use super::missing::MissingIds;
 use crate::state::queue::QueueState;
 use crate::state::queue::entries::{Entries, Slot};
 
 /// The windows of one queue, by the request that they serve.
 #[derive(Debug, Default)]
-pub(crate) struct Windows(Vec<(ReplyTo, Window)>);
+pub(crate) struct Windows {
+    open: Vec<(ReplyTo, Window)>,
+    /// Restores need the same reports from paging.
+    pub(crate) missing: MissingIds,
+}
 
 #[derive(Debug)]
 pub(crate) struct Window {
@@ -36,7 +41,7 @@ pub(crate) enum Place {
 
 impl Windows {
     pub(in crate::leader::queue) const fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.open.is_empty() && self.missing.is_empty()
     }
 
     pub(crate) fn open(&mut self, owner: ReplyTo, positions: Range<u64>, capacity: usize) {
@@ -46,39 +51,42 @@ impl Windows {
             id: None,
             places: BTreeMap::new(),
         };
-        self.0.push((owner, window));
+        self.open.push((owner, window));
     }
 
     /// Opens a window that follows one message.
     pub(crate) fn open_for(&mut self, owner: ReplyTo, id: MessageId) {
         self.open(owner, 0..u64::MAX, usize::MAX);
-        if let Some((_, window)) = self.0.last_mut() {
+        if let Some((_, window)) = self.open.last_mut() {
             window.id = Some(id);
         }
     }
 
     /// Removes a window and returns the position to continue at.
     pub(crate) fn close(&mut self, owner: ReplyTo) -> Option<u64> {
-        let at = self.0.iter().position(|(other, _)| *other == owner)?;
-        let (_, window) = self.0.swap_remove(at);
-        self.0.shrink_to_fit();
+        let at = self.open.iter().position(|(other, _)| *other == owner)?;
+        let (_, window) = self.open.swap_remove(at);
+        self.open.shrink_to_fit();
         let first = window.places.keys().next();
         Some(first.copied().unwrap_or(window.positions.end))
     }
 
     pub(crate) fn of(&mut self, owner: ReplyTo) -> Option<&mut Window> {
-        let found = self.0.iter_mut().find(|(other, _)| *other == owner);
+        let found = self.open.iter_mut().find(|(other, _)| *other == owner);
         found.map(|(_, window)| window)
     }
 
     /// The places of the messages that a window has yet to visit.
     pub(crate) fn places(&self, owner: ReplyTo) -> impl Iterator<Item = Place> {
-        let own = self.0.iter().filter(move |(other, _)| *other == owner);
+        let own = self.open.iter().filter(move |(other, _)| *other == owner);
         own.flat_map(|(_, window)| window.places.values().copied())
     }
 
     pub(crate) fn on_paged_in(&mut self, entries: &Entries, slots: &[Slot]) {
-        for (_, window) in &mut self.0 {
+        for slot in slots {
+            self.missing.on_seen(entries.at(*slot).id);
+        }
+        for (_, window) in &mut self.open {
             for slot in slots {
                 let entry = entries.at(*slot);
                 if window.id.is_none_or(|id| id == entry.id) {
@@ -89,7 +97,8 @@ impl Windows {
     }
 
     pub(crate) fn on_paged_out(&mut self, found: Found) {
-        for (_, window) in &mut self.0 {
+        self.missing.on_seen(found.message.id);
+        for (_, window) in &mut self.open {
             window.offer_paged(found);
         }
     }
