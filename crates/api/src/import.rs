@@ -1,6 +1,6 @@
-//! Importing the messages of another broker's queue.
+//! Importing the messages of another broker's queue, or of a backup.
 //!
-//! The body of the request is a sequence of messages, with big-endian lengths:
+//! The body of a request to `import` is a sequence of messages, with big-endian lengths:
 //!
 //! ```text
 //! u8 length, exchange | u8 length, routing key | u32 length, AMQP properties | u32 length, body
@@ -36,4 +36,19 @@ pub struct MessageSize {
     pub body_bytes: u64,
     /// The message's whole length in a request.
     pub total_bytes: u64,
+}
+
+/// The response of `/api/tanda/vhosts/{vhost}/queues/{name}/restore`.
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+pub struct RestoredMessages {
+    /// The queue's virtual host.
+    pub vhost: String,
+    /// How many messages were stored, or in a dry run would be.
+    pub restored: u64,
+    /// How many messages are still in the queue or its automatic dead-letter queue.
+    pub present: u64,
+    /// How many messages have outlived their TTL.
+    pub expired: u64,
+    /// Why the queue does not accept the remaining messages.
+    pub refusal: Option<ImportRefusal>,
 }

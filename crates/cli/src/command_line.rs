@@ -41,7 +41,7 @@ pub(crate) fn parse<T: Parser>() -> Result<(T, TargetArgs), ExitCode> {
         .report());
     }
     let matches = definition::<T>().try_get_matches();
-    let parsed = matches.and_then(|it| Ok((T::from_arg_matches(&it)?, target_args(&it)?)));
+    let parsed = matches.and_then(|it| Ok((T::from_arg_matches(&it)?, target_args("", &it)?)));
     parsed.map_err(|mut error| {
         if !error.use_stderr() {
             // The help or the version. A closed pipe is not a failure.
@@ -54,10 +54,15 @@ pub(crate) fn parse<T: Parser>() -> Result<(T, TargetArgs), ExitCode> {
     })
 }
 
-fn target_args(matches: &ArgMatches) -> Result<TargetArgs, clap::Error> {
+fn is_offline(parent: &str, name: &str) -> bool {
+    // `queue restore` shares its name with an offline command.
+    parent != "queue" && OFFLINE.contains(&name)
+}
+
+fn target_args(parent: &str, matches: &ArgMatches) -> Result<TargetArgs, clap::Error> {
     match matches.subcommand() {
-        Some((name, _)) if OFFLINE.contains(&name) => Ok(TargetArgs::default()),
-        Some((_, inner)) => target_args(inner),
+        Some((name, _)) if is_offline(parent, name) => Ok(TargetArgs::default()),
+        Some((name, inner)) => target_args(name, inner),
         None => TargetArgs::from_arg_matches(matches),
     }
 }
@@ -80,15 +85,16 @@ pub(crate) fn definition<T: Parser>() -> Command {
     let root = T::command();
     // The root has only the flags of `TargetArgs`.
     let flags: Vec<Arg> = root.get_arguments().cloned().collect();
-    adapt(add_flags(root, &flags))
+    adapt(add_flags("", root, &flags))
 }
 
 /// Adds `flags` to every command that connects to a broker.
-fn add_flags(command: Command, flags: &[Arg]) -> Command {
-    if OFFLINE.contains(&command.get_name()) {
+fn add_flags(parent: &str, command: Command, flags: &[Arg]) -> Command {
+    let name = command.get_name().to_owned();
+    if is_offline(parent, &name) {
         command
     } else if command.has_subcommands() {
-        command.mut_subcommands(|it| add_flags(it, flags))
+        command.mut_subcommands(|it| add_flags(&name, it, flags))
     } else {
         command.args(flags)
     }

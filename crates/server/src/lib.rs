@@ -33,6 +33,8 @@ pub use tanda_runtime::cluster::link::codec as link_codec;
 pub use tanda_runtime::listen::proxy_header;
 #[doc(hidden)]
 pub use tanda_runtime::login::oauth::TokenVerifier;
+#[doc(hidden)]
+pub use tanda_runtime::recovery::queue_backup;
 pub use tanda_runtime::{
     config,
     credentials::node_key::NodeKeyProblem,

@@ -347,6 +347,13 @@ fn start_single_node(recovery: &Recovery<'_>, clock: &Clock) -> Result<RunningSh
 /// Also returns the cluster to which a node's directory has belonged.
 fn open_data_dir(config: &Config) -> Result<(DataDir, Option<ClusterFile>), DataDirError> {
     let data_dir = DataDir::open(&config.data_dir)?;
+    if let Some(nested) = tanda_runtime::storage::misplaced::nested_data_dir(&config.data_dir) {
+        tracing::warn!(
+            path = %nested.display(),
+            "the broker does not serve the data in this subdirectory; if it is a restored backup, \
+             pass it as --data-dir"
+        );
+    }
     if config.cluster_listen.is_none() {
         cluster_node::check_alone(config)?;
         return Ok((data_dir, None));

@@ -1,11 +1,11 @@
 //! `tanda backup` and `tanda restore`.
 
 use std::{
-    fs::{self, File, OpenOptions},
-    io::{BufReader, Write},
-    os::unix::fs::OpenOptionsExt,
+    fs::{self, File, OpenOptions, TryLockError},
+    io::{self, BufReader, Read, Write},
+    os::unix::fs::{MetadataExt, OpenOptionsExt},
     path::{Path, PathBuf},
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 use clap::Args;
@@ -21,6 +21,12 @@ use crate::{
 
 /// Applies to the start of the download and to each chunk.
 const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(150);
+/// How long the command waits for another backup. The broker needs a moment to end one whose
+/// client has gone.
+const BUSY_TIMEOUT: Duration = Duration::from_secs(30);
+const BUSY_PAUSE: Duration = Duration::from_millis(250);
+/// Every release uses one error code for all refusals of a backup.
+const BUSY_TEXT: &str = "another backup is in progress";
 
 #[derive(Args, Debug)]
 #[command(
@@ -36,9 +42,9 @@ pub(crate) struct BackupArgs {
 #[derive(Args, Debug)]
 #[command(after_help = "Then start the broker with this --data-dir.")]
 pub(crate) struct RestoreArgs {
-    /// Backup file to restore
+    /// Backup file to restore, or - for standard input
     file: PathBuf,
-    /// Data directory to create; it must not exist or must be empty
+    /// Data directory to fill; it must be missing or empty, or hold an unfinished restore
     #[arg(long, value_name = "DIR")]
     data_dir: PathBuf,
     #[command(flatten)]
@@ -55,11 +61,7 @@ pub(crate) async fn backup(args: BackupArgs, target: Target) -> Result<(), Failu
     }
     let mut api = target.http()?;
     api.timeout = DOWNLOAD_TIMEOUT;
-    let mut file = OpenOptions::new()
-        .write(true)
-        .create_new(true)
-        .mode(0o600)
-        .open(&partial)
+    let mut file = create_partial(&partial)
         .map_err(|error| Failure::io(format!("create {}", partial.display()), error))?;
     let written = write(&api, &mut file, &partial, &args.file).await;
     if written.is_err() {
@@ -73,6 +75,27 @@ pub(crate) async fn backup(args: BackupArgs, target: Target) -> Result<(), Failu
     done(target.json, &document, &text)
 }
 
+/// Replaces the file of an interrupted backup. A running backup has locked its file.
+fn create_partial(path: &Path) -> io::Result<File> {
+    let mut options = OpenOptions::new();
+    options.write(true).mode(0o600);
+    if fs::symlink_metadata(path).is_ok_and(|it| it.is_file()) {
+        let _stale = lock(options.open(path)?, path)?;
+        fs::remove_file(path)?;
+    }
+    lock(options.create_new(true).open(path)?, path)
+}
+
+fn lock(file: File, path: &Path) -> io::Result<File> {
+    // A file system without locks can still store a backup.
+    let is_held = matches!(file.try_lock(), Err(TryLockError::WouldBlock));
+    if is_held || file.metadata()?.ino() != fs::metadata(path)?.ino() {
+        let text = "another backup is writing it; wait for that, or choose another file name";
+        return Err(io::Error::other(text));
+    }
+    Ok(file)
+}
+
 /// Downloads, verifies and renames the backup. Returns its record and byte counts.
 async fn write(
     api: &crate::connect::HttpClient,
@@ -84,12 +107,7 @@ async fn write(
         let action = format!("{action} {}", partial.display());
         move |error| Failure::io(action, error)
     };
-    let mut bytes = 0;
-    api.download("/api/tanda/backup", &mut |piece| {
-        bytes += piece.len() as u64;
-        file.write_all(piece)
-    })
-    .await?;
+    let bytes = download(api, file).await?;
     file.sync_all().map_err(failed("write"))?;
     let again = File::open(partial).map_err(failed("read"))?;
     let checked = tanda_server::check_backup(BufReader::new(again));
@@ -106,6 +124,25 @@ async fn write(
     Ok((records, bytes))
 }
 
+async fn download(api: &crate::connect::HttpClient, file: &mut File) -> Result<u64, Failure> {
+    let start = Instant::now();
+    loop {
+        let mut bytes = 0;
+        let take = &mut |piece: &[u8]| {
+            bytes += piece.len() as u64;
+            file.write_all(piece)
+        };
+        match api.download("/api/tanda/backup", take).await {
+            Err(Failure::Refused(text))
+                if text.contains(BUSY_TEXT) && start.elapsed() < BUSY_TIMEOUT =>
+            {
+                tokio::time::sleep(BUSY_PAUSE).await;
+            }
+            result => return result.map(|()| bytes),
+        }
+    }
+}
+
 fn partial_path(file: &Path) -> PathBuf {
     let mut name = file.as_os_str().to_owned();
     name.push(".partial");
@@ -113,8 +150,12 @@ fn partial_path(file: &Path) -> PathBuf {
 }
 
 pub(crate) fn restore(args: &RestoreArgs, json: bool) -> Result<(), Failure> {
-    let file = File::open(&args.file)
-        .map_err(|error| Failure::io(format!("open {}", args.file.display()), error))?;
+    let file: Box<dyn Read> = if args.file == Path::new("-") {
+        Box::new(io::stdin())
+    } else {
+        let failed = |error| Failure::io(format!("open {}", args.file.display()), error);
+        Box::new(File::open(&args.file).map_err(failed)?)
+    };
     let (restored, omitted) = restore_and_list_omitted(BufReader::new(file), &args.data_dir)
         .map_err(|error| Failure::Refused(error.to_string()))?;
     let mut omitted_keys = Vec::new();

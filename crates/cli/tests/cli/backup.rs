@@ -1,10 +1,17 @@
 //! `tanda backup` of a running broker, and `tanda restore`.
 
-use std::{fs, path::Path};
+use std::{
+    fs,
+    io::Write,
+    os::unix::fs::{MetadataExt, chown},
+    path::Path,
+    process::Stdio,
+};
 
-use tanda_test_support::TempDir;
+use rustix::process::Signal;
+use tanda_test_support::{TempDir, wait_until};
 
-use crate::cli::broker::{Broker, CommandOutput, run, tanda};
+use crate::cli::broker::{Broker, CommandOutput, run, serve, tanda};
 
 fn restore(file: &str, data_dir: &Path) -> CommandOutput {
     let mut command = tanda();
@@ -87,4 +94,129 @@ fn backup_overwrites_nothing_and_partial_files_are_rejected() {
     }
     let missing = restore(&dir.file("none"), &dir.join("new"));
     assert_eq!(missing.code, 1, "{missing:?}");
+}
+
+/// A backup with 100 messages in the queue `jobs`.
+fn small_backup(dir: &TempDir) -> String {
+    let broker = Broker::start();
+    broker.ok("queue create jobs");
+    broker.ok_with("send jobs", &lines(100));
+    let file = dir.file("small.tanda");
+    broker.ok(&format!("backup {file}"));
+    file
+}
+
+fn assert_serves_backup(data_dir: &Path) {
+    let broker = Broker::start_in(data_dir.to_owned());
+    assert_eq!(broker.json("queue show jobs")["counts"]["depth"], 100);
+}
+
+fn assert_no_start(data_dir: &Path, reason: &str) {
+    let ran = run(serve(data_dir), b"");
+    assert!(ran.code != 0 && ran.err.contains(reason), "{ran:?}");
+}
+
+#[test]
+fn a_restore_fills_a_volume_in_place_for_its_owner() {
+    let dir = TempDir::new();
+    let file = small_backup(&dir);
+    let volume = dir.join("volume");
+    fs::create_dir_all(volume.join("lost+found")).unwrap();
+    // Only root can give the directory to another user.
+    drop(chown(&volume, Some(10_001), Some(10_001)));
+    let parent_time = || fs::metadata(dir.path()).unwrap().modified().unwrap();
+    let before = parent_time();
+    assert_eq!(restore(&file, &volume).code, 0);
+    assert_eq!(parent_time(), before, "the parent may be read-only");
+    let owner = |path: &Path| fs::metadata(path).unwrap().uid();
+    let log = fs::read_dir(volume.join("shard-0")).unwrap();
+    let others = ["identity", "clock", "shard-0"].map(|it| volume.join(it));
+    for path in log.map(|it| it.unwrap().path()).chain(others) {
+        assert_eq!(owner(&path), owner(&volume), "{path:?}");
+    }
+    assert!(restore(&file, &volume).err.contains("not empty"));
+    assert_serves_backup(&volume);
+}
+
+#[test]
+fn an_interrupted_restore_does_not_start_and_can_be_repeated() {
+    let dir = TempDir::new();
+    let file = small_backup(&dir);
+    let volume = dir.join("volume");
+    let staged = volume.join("restoring");
+    // The commit moves these entries, and then the identity.
+    for moved in [&[][..], &["shard-0"], &["shard-0", "clock"]] {
+        let mut command = tanda();
+        command.args(["restore", "-", "--data-dir"]).arg(&volume);
+        let mut child = command.stdin(Stdio::piped()).spawn().unwrap();
+        let mut input = child.stdin.take().unwrap();
+        input.write_all(&fs::read(&file).unwrap()).unwrap();
+        wait_until(|| staged.join("shard-0").exists());
+        assert!(
+            restore(&file, &volume)
+                .err
+                .contains("another tanda process")
+        );
+        child.kill().unwrap();
+        child.wait().unwrap();
+        fs::write(staged.join("clock"), "").unwrap();
+        for name in moved {
+            fs::rename(staged.join(name), volume.join(name)).unwrap();
+        }
+        assert_no_start(&volume, "has not finished");
+        assert_eq!(restore(&file, &volume).code, 0);
+        assert_serves_backup(&volume);
+    }
+    fs::create_dir(&volume).unwrap();
+    assert_eq!(restore("-", &volume).code, 1, "the input is empty");
+    assert_no_start(&volume, "has not finished");
+}
+
+#[test]
+fn a_broker_does_not_start_empty_beside_restored_data() {
+    let dir = TempDir::new();
+    let volume = dir.join("volume");
+    assert_eq!(restore(&small_backup(&dir), &volume.join("data")).code, 0);
+    assert_no_start(&volume, "volume/data has");
+    fs::rename(volume.join("data"), dir.join("volume.restoring")).unwrap();
+    assert_no_start(&volume, "has not finished");
+    fs::rename(dir.join("volume.restoring"), &volume).unwrap();
+    assert_serves_backup(&volume);
+}
+
+#[test]
+fn only_a_running_backup_blocks_the_next_to_its_file() {
+    let dir = TempDir::new();
+    let broker = Broker::start();
+    let line = format!("backup {}", dir.file("one"));
+    let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let url = format!("http://{}", silent.local_addr().unwrap());
+    let mut command = tanda();
+    command.args(line.split(' ')).args(["--url", &url]);
+    let mut child = command.spawn().unwrap();
+    let _connection = silent.accept().unwrap();
+    let second = broker.run(&line);
+    child.kill().unwrap();
+    child.wait().unwrap();
+    assert!(second.err.contains("another backup"), "{second:?}");
+    fs::write(dir.join("one.partial"), vec![1; 1 << 20]).unwrap();
+    broker.ok(&line);
+    assert!(!dir.join("one.partial").exists());
+}
+
+#[test]
+fn simultaneous_backups_take_turns() {
+    let dir = TempDir::new();
+    let broker = Broker::start();
+    let start = |name| {
+        let mut command = broker.command(&format!("backup {}", dir.file(name)));
+        command.stdout(Stdio::null()).spawn().unwrap()
+    };
+    broker.signal(Signal::STOP);
+    let children = ["a", "b"].map(start);
+    wait_until(|| dir.join("a.partial").exists() && dir.join("b.partial").exists());
+    broker.signal(Signal::CONT);
+    for mut child in children {
+        assert!(child.wait().unwrap().success());
+    }
 }

@@ -28,6 +28,7 @@ pub(crate) mod other_broker;
 mod pages;
 mod policies;
 mod prometheus;
+mod queue_restore;
 mod queues;
 mod quotas;
 mod redrive;

@@ -130,6 +130,26 @@ fn a_backup_of_five_nodes_has_the_groups_that_its_node_lacks() {
 }
 
 #[test]
+fn restored_queues_of_every_group_survive_the_loss_of_a_node() {
+    let mut cluster = Cluster::start();
+    let queues = fill(cluster.node(0), 3);
+    let file = temp_path();
+    cluster.retry(0, &format!("backup {}", file.display()));
+    let restore = |name| format!("queue restore {name} --from {} --yes", file.display());
+    for (name, _) in &queues {
+        cluster.retry(0, &format!("queue purge {name} --yes"));
+        cluster.retry(0, &restore(name));
+    }
+    cluster.kill(0);
+    for (name, _) in &queues {
+        let said = cluster.retry(1, &restore(name));
+        assert!(said.contains("(300 still present"), "{said}");
+        assert_whole(cluster.node(1), name);
+    }
+    fs::remove_file(file).unwrap();
+}
+
+#[test]
 fn a_backup_of_three_shards_restores_to_one() {
     let broker = Broker::start_with(temp_path(), &["--shards", "3"]);
     let queues = fill(&broker, 3);

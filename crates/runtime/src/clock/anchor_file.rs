@@ -7,7 +7,7 @@ use tanda_node::{Boot, ClockAnchor, MachineTime};
 
 use crate::storage::data_dir::{DataDirError, replace_file};
 
-const NAME: &str = "clock";
+pub(crate) const NAME: &str = "clock";
 const HEADER: &str = "tanda clock, version 1";
 
 /// `None` if the directory is new, or of an earlier release.

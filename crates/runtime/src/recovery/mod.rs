@@ -2,5 +2,7 @@
 
 pub mod backup;
 pub mod force_recover;
+pub mod queue_backup;
 pub mod repair;
 pub mod restore;
+mod staging;

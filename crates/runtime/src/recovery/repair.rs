@@ -25,7 +25,8 @@ use crate::{
     cluster::group_dirs,
     recovery::{
         force_recover::{ForceRefused, force_group, force_meta},
-        restore::{RestoreFailure, check_free, continue_clock, partial_path, publish},
+        restore::{RestoreFailure, continue_clock},
+        staging::Staging,
     },
     storage::{
         data_dir::{DataDir, DataDirError, lock_for_reading, read_identity, shard_path},
@@ -251,19 +252,11 @@ impl Inspection {
     /// # Errors
     /// See [`RepairError`]. A failure leaves no new directory behind.
     pub fn salvage(&self, to: &Path) -> Result<Salvaged, RepairError> {
-        let partial = partial_path(to);
-        check_free(to, &partial).map_err(RepairError::New)?;
-        let outcome = self.fill(&partial);
-        let salvaged = match outcome {
-            Ok(salvaged) => salvaged,
-            Err(error) => {
-                // This call created the directory. If the removal fails, the next attempt reports
-                // it.
-                drop(fs::remove_dir_all(&partial));
-                return Err(error);
-            }
-        };
-        publish(&partial, to).map_err(RepairError::New)?;
+        let staging = Staging::begin(to).map_err(RepairError::New)?;
+        let salvaged = self
+            .fill(&staging.path())
+            .inspect_err(|_| staging.abort())?;
+        staging.commit().map_err(RepairError::New)?;
         Ok(salvaged)
     }
 

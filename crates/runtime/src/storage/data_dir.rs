@@ -19,6 +19,7 @@ use crate::{
     host::random,
     storage::{
         disk::{DirLock, RealDisk},
+        misplaced,
         volume::Layout,
     },
 };
@@ -33,9 +34,11 @@ const HEADERS: [&str; CLUSTER_VERSION as usize] = [
     "tanda data directory, version 6",
     "tanda data directory, version 7",
 ];
-const IDENTITY: &str = "identity";
+/// The identity file during a restore or a salvage. Every release refuses it.
+pub(crate) const UNFINISHED: &str = "tanda restore has not finished\n";
+pub(crate) const IDENTITY: &str = "identity";
 const NODE_KEY: &str = "node-key";
-const SHARD: &str = "shard-0";
+pub(crate) const SHARD: &str = "shard-0";
 const DAMAGED: &str = "damaged";
 
 /// A data directory that this process owns.
@@ -100,7 +103,9 @@ pub fn layout_at(path: &Path, existing: &Path) -> Result<Layout, DataDirError> {
             path: identity,
             problem,
         })?),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => None,
+        Err(error) if error.kind() == io::ErrorKind::NotFound => {
+            misplaced::check(path).map(|()| None)?
+        }
         Err(error) => return Err(failed(path, "read the identity of")(error)),
     };
     let shard = path.join(SHARD);
@@ -317,7 +322,7 @@ pub(crate) fn lock_for_reading(path: &Path) -> io::Result<Option<File>> {
     Ok(Some(identity))
 }
 
-fn failed(path: &Path, action: &'static str) -> impl FnOnce(io::Error) -> DataDirError {
+pub(crate) fn failed(path: &Path, action: &'static str) -> impl FnOnce(io::Error) -> DataDirError {
     let path = path.to_owned();
     move |source| {
         if source.kind() == io::ErrorKind::WouldBlock {
@@ -332,7 +337,7 @@ fn failed(path: &Path, action: &'static str) -> impl FnOnce(io::Error) -> DataDi
 }
 
 /// Opens for writing too if permitted, because an exclusive lock on NFS requires it.
-fn open_identity(path: &Path) -> io::Result<File> {
+pub(crate) fn open_identity(path: &Path) -> io::Result<File> {
     let writable = OpenOptions::new().read(true).write(true).open(path);
     writable.or_else(|_| File::open(path))
 }
@@ -347,6 +352,7 @@ fn create_identity(path: &Path, disk: &RealDisk) -> Result<File, DataDirError> {
             ),
         });
     }
+    misplaced::check(path)?;
     let text = identity_text(random::u128());
     write_new(path, disk, IDENTITY, &text).map_err(failed(path, "write the identity of"))
 }
@@ -355,7 +361,7 @@ fn create_identity(path: &Path, disk: &RealDisk) -> Result<File, DataDirError> {
 ///
 /// # Errors
 /// `WouldBlock` if another process is creating the same file.
-fn write_new(path: &Path, disk: &RealDisk, name: &str, text: &str) -> io::Result<File> {
+pub(crate) fn write_new(path: &Path, disk: &RealDisk, name: &str, text: &str) -> io::Result<File> {
     let new = format!("{name}.new");
     let file = OpenOptions::new()
         .read(true)
@@ -378,6 +384,11 @@ fn write_new(path: &Path, disk: &RealDisk, name: &str, text: &str) -> io::Result
 }
 
 fn parse(text: &str) -> Result<u128, String> {
+    if text == UNFINISHED {
+        let problem = "a restore or salvage into this directory has not finished; run it again, or \
+                       empty the directory to start without data";
+        return Err(problem.to_owned());
+    }
     let mut lines = text.lines();
     let header = lines.next().unwrap_or_default();
     if !HEADERS.contains(&header) {

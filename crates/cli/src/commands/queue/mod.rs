@@ -13,6 +13,7 @@ mod list;
 mod peek;
 mod purge;
 mod remove;
+mod restore;
 mod route;
 mod show;
 mod update;
@@ -44,6 +45,8 @@ pub(crate) enum QueueCommand {
     Purge(purge::PurgeArgs),
     /// Remove the messages of one fairness key, or those that match a filter; the queue stays.
     Remove(remove::RemoveArgs),
+    /// Bring a queue's messages back from a backup, and change nothing else.
+    Restore(restore::RestoreArgs),
     /// Stop the deliveries of a queue or one fairness key; publishing continues.
     Pause(controls::PauseArgs),
     /// End the pause of a queue, or the pause and cooldown of one fairness key.
@@ -66,6 +69,7 @@ pub(crate) async fn run(command: QueueCommand, target: Target) -> Result<(), Fai
         QueueCommand::Delete(args) => delete::run(args, target).await,
         QueueCommand::Purge(args) => purge::run(args, target).await,
         QueueCommand::Remove(args) => remove::run(args, target).await,
+        QueueCommand::Restore(args) => restore::run(args, target).await,
         QueueCommand::Pause(args) => controls::pause(args, target).await,
         QueueCommand::Resume(args) => controls::resume(args, target).await,
         QueueCommand::Limit(args) => controls::limit(args, target).await,

@@ -57,10 +57,13 @@ const OLD: [(&str, &str); 14] = [
 ];
 
 /// Requests that need the new cluster version.
-const NEW: [(&str, &str); 1] = [(
-    "PATCH /api/tanda/queues/old-created/settings",
-    r#"{"dedup-key":["fairness-key","payload",{"fairness-key":"tenant"}]}"#,
-)];
+const NEW: [(&str, &str); 2] = [
+    ("POST /api/tanda/queues/old-created/restore", ""),
+    (
+        "PATCH /api/tanda/queues/old-created/settings",
+        r#"{"dedup-key":["fairness-key","payload",{"fairness-key":"tenant"}]}"#,
+    ),
+];
 
 pub(super) fn create_queue(cluster: &Cluster) {
     cluster.retry(0, "queue create old-created --max-attempts 2");

@@ -1,7 +1,7 @@
 //! Stores the messages of another broker's queue, for `tanda migrate` (ADR 23).
 
 use axum::{
-    body::{Body, to_bytes},
+    body::{Body, Bytes, to_bytes},
     extract::{Query, RawQuery, rejection::QueryRejection},
     http::StatusCode,
 };
@@ -38,7 +38,7 @@ async fn check(
     path: QueuePath,
     query: Result<Query<MessageSize>, QueryRejection>,
 ) -> Answer<Imported> {
-    let queue = open(&state, &auth, path).await?;
+    let queue = open(&state, &auth, path, ACTION).await?;
     let Query(size) = query.map_err(|error| bad(error.body_text()))?;
     let request = CheckImport {
         vhost: queue.vhost,
@@ -56,16 +56,11 @@ async fn import(
     query: RawQuery,
     body: Body,
 ) -> Answer<Imported> {
-    let queue = open(&state, &auth, path).await?;
+    let queue = open(&state, &auth, path, ACTION).await?;
     no_query(query)?;
     let _permit = state.browsing.imports.acquire().await;
     let body_bytes_max = state.config.limits_max_message.0;
-    let bytes_max = usize::try_from(body_bytes_max).unwrap_or(0) + Limits::HEADERS_BYTES_MAX;
-    let data = to_bytes(body, bytes_max).await.map_err(|_error| {
-        let text = format!("the request is incomplete or has more than {bytes_max} bytes");
-        let hint = "send fewer messages at once, or raise limits.max_message";
-        Problem::new(StatusCode::PAYLOAD_TOO_LARGE, "too_large", text, hint)
-    })?;
+    let data = read_body(&state, body, 0).await?;
     let ImportBatch { batch, invalid } =
         ImportBatch::read(queue.vhost, data.into(), body_bytes_max).map_err(bad)?;
     if let Some(alarm) = alarm(&state) {
@@ -84,13 +79,29 @@ async fn import(
     auth.audited(ACTION, &queue.audit_name(), change).await
 }
 
+/// Reads a body with the largest allowed message and `extra_bytes`.
+pub(super) async fn read_body(
+    state: &ApiState,
+    body: Body,
+    extra_bytes: usize,
+) -> Result<Bytes, Problem> {
+    let message_bytes_max = usize::try_from(state.config.limits_max_message.0).unwrap_or(0);
+    let bytes_max = message_bytes_max + Limits::HEADERS_BYTES_MAX + extra_bytes;
+    to_bytes(body, bytes_max).await.map_err(|_error| {
+        let text = format!("the request is incomplete or has more than {bytes_max} bytes");
+        let hint = "send fewer messages at once, or raise limits.max_message";
+        Problem::new(StatusCode::PAYLOAD_TOO_LARGE, "too_large", text, hint)
+    })
+}
+
 /// An import can set any exchange and `user_id`, so no permission on the queue is enough.
-async fn open(
+pub(super) async fn open(
     state: &ApiState,
     auth: &AuthContext,
     path: QueuePath,
+    action: &str,
 ) -> Result<ReadableQueue, Problem> {
-    auth.require_superadmin(ACTION)?;
+    auth.require_superadmin(action)?;
     if !state.client.supports(Feature::MessageRequests) {
         return Err(Problem::needs_finalize("an import of messages"));
     }
@@ -102,20 +113,37 @@ async fn open(
     })
 }
 
-fn alarm(state: &ApiState) -> Option<ImportRefusal> {
+pub(super) fn alarm(state: &ApiState) -> Option<ImportRefusal> {
     state.node.alarms().reason().map(|it| ImportRefusal {
         message: format!("the broker has an alarm ({it}); start consumers or raise its limit"),
         is_full: true,
     })
 }
 
-#[expect(clippy::wildcard_enum_match_arm, reason = "an import routes nothing")]
 fn respond(
     state: &ApiState,
     queue: &ReadableQueue,
     outcome: &ImportOutcome,
     invalid: Option<String>,
 ) -> Answer<Imported> {
+    let invalid = invalid.map(|message| ImportRefusal {
+        message,
+        is_full: false,
+    });
+    let refusal = refusal(queue, outcome)?.or(invalid);
+    Ok(Json(Imported {
+        stored: outcome.stored,
+        refusal: refusal.or_else(|| alarm(state).filter(|_| outcome.stored == 0)),
+        room: outcome.room,
+        max_message_bytes: state.config.limits_max_message.0,
+    }))
+}
+
+#[expect(clippy::wildcard_enum_match_arm, reason = "an import routes nothing")]
+pub(super) fn refusal(
+    queue: &ReadableQueue,
+    outcome: &ImportOutcome,
+) -> Result<Option<ImportRefusal>, Problem> {
     use PublishError::{Limited, QueueFull, Storage};
     let describe = |error| match error {
         PublishError::QueueNotFound => Err(queue.not_found()),
@@ -135,17 +163,8 @@ fn respond(
         _ => Ok("a message is too large for the queue's node; raise limits.max_message there"),
     };
     let message = outcome.refusal.map(describe).transpose()?;
-    let refusal = message
-        .map(str::to_owned)
-        .or(invalid)
-        .map(|message| ImportRefusal {
-            message,
-            is_full: matches!(outcome.refusal, Some(QueueFull | Storage | Limited(_))),
-        });
-    Ok(Json(Imported {
-        stored: outcome.stored,
-        refusal: refusal.or_else(|| alarm(state).filter(|_| outcome.stored == 0)),
-        room: outcome.room,
-        max_message_bytes: state.config.limits_max_message.0,
+    Ok(message.map(|message| ImportRefusal {
+        message: message.to_owned(),
+        is_full: matches!(outcome.refusal, Some(QueueFull | Storage | Limited(_))),
     }))
 }

@@ -8,6 +8,7 @@ mod jobs;
 mod peek;
 mod redrive;
 mod removal;
+mod restore;
 mod single;
 mod targets;
 
@@ -62,6 +63,7 @@ pub(super) fn routes(routes: &mut Routes) {
         import::routes(routes, queue);
         redrive::routes(routes, queue);
         removal::routes(routes, queue);
+        restore::routes(routes, queue);
         single::routes(routes, queue);
     }
 }

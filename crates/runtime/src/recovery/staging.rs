@@ -1,0 +1,131 @@
+//! Fills an empty data directory, for a restore or a salvage (docs/formats/data-directory.md).
+//!
+//! The directory may be a mount point, and its parent may be read-only, so the files are staged in
+//! a subdirectory. A placeholder identity keeps brokers out until the real one replaces it.
+
+use std::{
+    fs::{self, File},
+    io,
+    os::unix::fs::{MetadataExt, lchown},
+    path::{Path, PathBuf},
+};
+
+use super::restore::RestoreFailure;
+use crate::{
+    clock::anchor_file,
+    storage::{
+        data_dir::{IDENTITY, SHARD, UNFINISHED, failed, open_identity, write_new},
+        disk::{DirLock, RealDisk},
+        misplaced::earlier_staging_path,
+    },
+};
+
+const STAGING: &str = "restoring";
+/// An empty volume can have these entries. The last remains if a process is killed very early.
+const IGNORED: [&str; 3] = ["lost+found", ".snapshot", "identity.new"];
+
+/// A locked data directory that no broker accepts yet.
+pub(super) struct Staging<'a> {
+    dir: &'a Path,
+    is_new: bool,
+    _locks: (DirLock, File),
+}
+
+impl<'a> Staging<'a> {
+    /// Accepts a directory that is missing or empty, or holds only an unfinished attempt.
+    pub(super) fn begin(dir: &'a Path) -> Result<Self, RestoreFailure> {
+        let earlier = earlier_staging_path(dir);
+        if earlier.exists() {
+            return Err(RestoreFailure::LeftBehind(earlier));
+        }
+        let is_new = !dir.exists();
+        let disk = RealDisk::open(dir).map_err(failure(dir, "open"))?;
+        let lock = DirLock::take(dir).map_err(failure(dir, "lock"))?;
+        let identity = dir.join(IDENTITY);
+        let placeholder = if fs::read(&identity).is_ok_and(|it| it == UNFINISHED.as_bytes()) {
+            open_identity(&identity).and_then(|file| Ok(file.try_lock().map(|()| file)?))
+        } else if is_empty(dir).map_err(failure(dir, "read"))? {
+            write_new(dir, &disk, IDENTITY, UNFINISHED)
+        } else {
+            return Err(RestoreFailure::Exists(dir.to_owned()));
+        };
+        let staging = Self {
+            dir,
+            is_new,
+            _locks: (lock, placeholder.map_err(failure(dir, "write to"))?),
+        };
+        let prepared = staging.set_owner(&identity).and_then(|()| staging.clear());
+        prepared.map_err(failure(dir, "prepare"))?;
+        Ok(staging)
+    }
+
+    /// Where the caller creates a complete data directory.
+    pub(super) fn path(&self) -> PathBuf {
+        self.dir.join(STAGING)
+    }
+
+    /// Moves the staged files into place.
+    pub(super) fn commit(self) -> Result<(), RestoreFailure> {
+        self.move_files().map_err(failure(self.dir, "complete"))
+    }
+
+    /// A directory that existed before keeps the placeholder, because a service may start on it.
+    /// The next attempt reports what cannot be removed.
+    pub(super) fn abort(&self) {
+        if self.clear().is_ok() && self.is_new {
+            drop(fs::remove_file(self.dir.join(IDENTITY)));
+            drop(fs::remove_dir(self.dir));
+        }
+    }
+
+    fn move_files(&self) -> io::Result<()> {
+        let staged = self.path();
+        self.set_owner(&staged)?;
+        let move_up = |name| {
+            fs::rename(staged.join(name), self.dir.join(name))?;
+            File::open(self.dir)?.sync_all()
+        };
+        move_up(SHARD)?;
+        // The source of a salvage may have no clock file.
+        unless_missing(move_up(anchor_file::NAME))?;
+        move_up(IDENTITY)?;
+        fs::remove_dir(&staged)
+    }
+
+    fn clear(&self) -> io::Result<()> {
+        unless_missing(fs::remove_dir_all(self.path()))?;
+        unless_missing(fs::remove_dir_all(self.dir.join(SHARD)))?;
+        unless_missing(fs::remove_file(self.dir.join(anchor_file::NAME)))
+    }
+
+    /// Gives the files that root has created to the directory's owner, who runs the broker.
+    fn set_owner(&self, path: &Path) -> io::Result<()> {
+        let dir = fs::metadata(self.dir)?;
+        let found = fs::symlink_metadata(path)?;
+        if found.uid() != 0 || dir.uid() == 0 {
+            return Ok(());
+        }
+        if found.is_dir() {
+            fs::read_dir(path)?.try_for_each(|entry| self.set_owner(&entry?.path()))?;
+        }
+        lchown(path, Some(dir.uid()), Some(dir.gid()))
+    }
+}
+
+fn is_empty(dir: &Path) -> io::Result<bool> {
+    fs::read_dir(dir)?.try_fold(true, |is_empty, entry| {
+        let name = entry?.file_name();
+        Ok(is_empty && IGNORED.iter().any(|it| name == *it))
+    })
+}
+
+fn unless_missing(result: io::Result<()>) -> io::Result<()> {
+    match result {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        result => result,
+    }
+}
+
+fn failure(dir: &Path, action: &'static str) -> impl FnOnce(io::Error) -> RestoreFailure {
+    move |error| RestoreFailure::DataDir(failed(dir, action)(error))
+}
