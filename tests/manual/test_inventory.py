@@ -12,6 +12,7 @@ from pages import BLOCKS, RUN, Block, find
 CELERY = "tests/queues/test_celery_recipe.py"
 BEAT = "tests/queues/test_celery_beat_recipe.py"
 CONTAINERS = "tests/manual/test_containers.py"
+BACKUP = "crates/cli/tests/cli/backup.rs"
 # The page, an excerpt of the block, and the test that reads it from the page.
 RUN_ELSEWHERE = [
     ("guides/recipes/celery.md", "from celery import", CELERY),
@@ -29,14 +30,18 @@ NOT_RUN = {
     "needs a Docker engine": [
         ("operations/deployment.md", "docker build", "crates/cli/tests/cli/container.rs"),
         ("operations/deployment.md", "docker compose", CONTAINERS),
+        ("operations/recovery.md", "docker compose", BACKUP),
     ],
     "needs Kubernetes": [
+        ("operations/recovery.md", "kubectl scale", BACKUP),
+        ("operations/recovery.md", "kubectl patch", CONTAINERS),
         ("operations/deployment.md", "helm install", CONTAINERS),
         ("operations/deployment.md", "kubectl patch", CONTAINERS),
         ("guides/autoscaling.md", "ScaledObject", "tests/queues/test_autoscaling_recipe.py"),
     ],
     "needs a running systemd": [
-        ("operations/deployment.md", "[Service]", "tests/manual/test_install.py")
+        ("operations/deployment.md", "[Service]", "tests/manual/test_install.py"),
+        ("operations/recovery.md", "systemctl stop", BACKUP),
     ],
     "compiles the broker for minutes, or runs this suite": [
         ("../README.md", "make run", ".ci/run"),
