@@ -35,6 +35,8 @@ def test_a_queue_restore_has_the_messages_of_a_whole_restore(
         if not name.startswith("full-") and (before := messages(name)):
             assert restore(name)["restored"] == 0, name
             broker.api("POST", f"queues/{quote(name)}/purge")
-            restored += restore(name)["restored"]
-            assert messages(name) == before, name
+            counts = restore(name)
+            restored += counts["restored"]
+            # This broker has ignored the fixture's age, but the command follows the system clock.
+            assert messages(name) == ([] if counts["expired"] == len(before) else before), name
     assert restored > 0

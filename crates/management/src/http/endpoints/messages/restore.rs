@@ -45,7 +45,8 @@ async fn restore(
 ) -> Answer<RestoredMessages> {
     let queue = import::open(&state, &auth, path, ACTION).await?;
     if !state.client.supports(Feature::QueueRestore) {
-        return Err(Problem::needs_finalize("the restore of a queue"));
+        let version = Feature::QueueRestore.version();
+        return Err(Problem::needs_version("the restore of a queue", version));
     }
     let Query(Options { dry_run }) = query.map_err(|error| bad(error.body_text()))?;
     let _permit = state.browsing.imports.acquire().await;
