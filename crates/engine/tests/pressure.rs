@@ -222,6 +222,8 @@ fn a_blocked_publisher_keeps_its_messages_in_flight_and_resumes() {
         b.publish_blockable("q", 256).refused.is_some()
     });
     assert!(is_refused && b.is_below_alarm());
+    // With less free memory, the keys alone exceed the share.
+    measure(&mut b.w.h, LIMIT_BYTES / 2);
     b.purge("q");
     assert!(b.w.h.engine.status().is_blocked(PUBLISHER));
     assert!(is_unblocked(&b.w.h.advance(WINDOW_MS)));
