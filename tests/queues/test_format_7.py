@@ -1,10 +1,13 @@
 """Data of format version 7 and of release 0.1.3. The fixtures' README describes them."""
 
+from collections.abc import Callable
 from datetime import UTC, datetime
+from pathlib import Path
 
 import pytest
+from pika.exceptions import ChannelClosedByBroker
 
-from broker import unpack
+from broker import Broker, unpack
 from checks import until
 from clients import Clients
 
@@ -32,6 +35,24 @@ def test_throttles_of_data_groups_keep_their_deliveries(start_broker, tmp_path, 
             clients.get(name, auto_ack=True)
             (bucket,) = broker.api("GET", f"throttles/{name}")["buckets"]
             assert bucket["counted"] == [3]
+
+
+@pytest.mark.parametrize("source", ["data", "backup"])
+def test_keys_stay_expired_and_implicit_exchanges_are_evicted(
+    start_broker: Callable[..., Broker], tmp_path: Path, source: str
+) -> None:
+    unpack("expiry-7", source, tmp_path)
+    broker = start_broker("--clock-trust-after-reboot=false", "--limits-exchanges-max=7")
+    with Clients(broker) as clients:
+        for key in ["expired", "live"]:
+            clients.publish("jobs", key, headers={"x-idempotency-key": key})
+        assert broker.api("GET", "queues/jobs")["counts"]["depth"] == 1
+        assert clients.amqp.basic_get("jobs")[2] == b"expired"
+        clients.amqp.exchange_declare("implicit", passive=True)
+        clients.amqp.exchange_declare("new")
+        clients.amqp.exchange_declare("declared", passive=True)
+        with pytest.raises(ChannelClosedByBroker, match="NOT_FOUND"):
+            clients.amqp.exchange_declare("implicit", passive=True)
 
 
 def check_keys(clients, queue, is_new):
