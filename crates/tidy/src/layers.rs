@@ -38,7 +38,10 @@ pub const LAYERS: &[Layer] = &[
     pure("tanda-base", &[]),
     pure("tanda-kv", &["tanda-base"]),
     pure("tanda-model", &["tanda-wire", "tanda-base", "tanda-kv"]),
-    pure("tanda-routing", &["tanda-wire", "tanda-model"]),
+    pure(
+        "tanda-routing",
+        &["tanda-wire", "tanda-base", "tanda-model"],
+    ),
     pure(
         "tanda-engine",
         &[

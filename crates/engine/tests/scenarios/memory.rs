@@ -17,8 +17,8 @@ use crate::scenarios::throttles::{by_key, per};
 /// More than the lanes that a queue leaves without an index.
 const BURST: u32 = 17_000;
 const BATCH: usize = 100;
-/// For the buffers of one step, and the indexes of the chunks.
-const CONSTANT_BYTES: i64 = 64 << 10;
+/// For the buffers of one step, the statistics of the busiest keys, and the indexes of the chunks.
+const CONSTANT_BYTES: i64 = 80 << 10;
 const DAY_MS: u64 = 86_400_000;
 const VHOST: VhostId = VhostId::DEFAULT;
 const WORKER: ConnId = ConnId(2);

@@ -14,7 +14,7 @@ use tanda_model::ids::ExchangeId;
 use tanda_model::topology::binding::{Binding, Target};
 use tanda_model::{ExchangeKind, LimitReached, QueueId, SharedLimit, UsageByVhost, VhostId};
 
-use self::record::{Declaration, TopologyRecord};
+use self::record::{Declaration, TopologyRecord, memory_of, name_of};
 use crate::exchange::Exchange;
 use crate::{ExchangeKinds, ScopedName, ScopedNameRef};
 
@@ -501,15 +501,4 @@ impl Topology {
             *own = own.saturating_sub(bytes);
         }
     }
-}
-
-fn name_of(it: &Declaration) -> ScopedName {
-    ScopedName {
-        vhost: it.vhost,
-        name: Arc::clone(&it.name),
-    }
-}
-
-fn memory_of(it: &Declaration) -> usize {
-    512 + 2 * it.name.len() + it.args.len()
 }

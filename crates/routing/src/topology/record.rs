@@ -7,6 +7,8 @@ use tanda_model::ids::ExchangeId;
 use tanda_model::topology::binding::Binding;
 use tanda_model::{ExchangeKind, VhostId};
 
+use crate::ScopedName;
+
 /// An exchange's declared properties.
 #[derive(Clone, Debug)]
 #[expect(missing_docs, reason = "the fields are those of `exchange.declare`")]
@@ -22,6 +24,17 @@ pub struct Declaration {
     pub is_implicit: bool,
     /// As received.
     pub args: Bytes,
+}
+
+pub(super) fn name_of(it: &Declaration) -> ScopedName {
+    ScopedName {
+        vhost: it.vhost,
+        name: Arc::clone(&it.name),
+    }
+}
+
+pub(super) fn memory_of(it: &Declaration) -> usize {
+    512 + 2 * it.name.len() + it.args.len()
 }
 
 /// A change to the virtual hosts, exchanges or bindings. A single node applies a change that

@@ -287,12 +287,6 @@ impl Queue {
         }
     }
 
-    /// Drops at most `budget` deduplication keys whose window has passed.
-    pub(crate) fn expire_dedup_keys(&mut self, now: Millis, budget: usize) {
-        let window_ms = self.settings().dedup_window_ms;
-        self.state.expire_dedup_keys(window_ms, now, budget);
-    }
-
     /// Drops stale lease entries and refreshes the oldest expiry time.
     pub(crate) fn sweep(&mut self) {
         if let Some(leases) = self.leases.allocated_mut() {

@@ -71,7 +71,10 @@ impl DedupKeys<'_> {
         budget: usize,
     ) {
         let queue = self.0.queue_mut(index);
-        queue.expire_dedup_keys(until, budget);
+        let window_ms = queue.settings().dedup_window_ms;
+        if let Some(dedup) = queue.state.dedup.allocated_mut() {
+            dedup.expire(window_ms, until, budget);
+        }
         if queue.dedup.should_log_expiry() {
             self.log_expiry(cx, index);
         }

@@ -365,9 +365,13 @@ impl QueueStore {
     ) -> Option<MessageId> {
         let (index, key) = self.state.queues.dedup_entry(index, dedup?);
         let queue = self.queue_mut(index);
-        // More than a publish adds, so that expiry keeps up with any rate.
-        queue.expire_dedup_keys(cx.now, 2);
         let window_ms = queue.settings().dedup_window_ms;
+        // More than a publish adds, so that expiry keeps up with any rate.
+        queue
+            .state
+            .dedup
+            .allocated_mut()?
+            .expire(window_ms, cx.now, 2);
         queue.dedup.find_unexpired(key, window_ms, cx.now)
     }
 

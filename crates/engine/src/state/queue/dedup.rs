@@ -224,7 +224,7 @@ impl Dedup {
     }
 
     /// On the leader: drops at most `budget` expired keys.
-    pub(super) fn expire(&mut self, window_ms: u64, now: Millis, budget: usize) {
+    pub(crate) fn expire(&mut self, window_ms: u64, now: Millis, budget: usize) {
         for _ in 0..budget {
             let Some(left) = self.pop_ended(window_ms, now) else {
                 break;

@@ -403,13 +403,6 @@ impl QueueState {
         self.unclassified.iter().map(|(slot, _)| *slot)
     }
 
-    /// Drops at most `budget` deduplication keys whose window has passed.
-    pub(crate) fn expire_dedup_keys(&mut self, window_ms: u64, now: Millis, budget: usize) {
-        if let Some(dedup) = self.dedup.allocated_mut() {
-            dedup.expire(window_ms, now, budget);
-        }
-    }
-
     /// Allocated memory that holds no message or key at the moment.
     pub(crate) fn spare_bytes(&self) -> usize {
         let used = self.entries.len() as usize * size_of::<entries::Entry>();
@@ -503,8 +496,6 @@ impl ShrinkIfSparse for QueueState {
         self.groups.shrink_if_sparse();
         self.expiries.shrink_if_sparse();
         self.body_lens.shrink_if_sparse();
-        if let Some(spilled) = self.spilled.allocated_mut() {
-            spilled.slots.shrink_if_sparse();
-        }
+        self.spilled.shrink_if_sparse();
     }
 }

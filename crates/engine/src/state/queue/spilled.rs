@@ -1,5 +1,6 @@
 //! The transient messages that were written to the log to save memory.
 
+use tanda_base::collections::ShrinkIfSparse;
 use tanda_model::manage::browse::Load;
 
 use super::entries::{Column, Slot};
@@ -10,6 +11,12 @@ pub(super) struct Spilled {
     pub(super) slots: Column<()>,
     /// All of them, also in mixed pages, with their content bytes.
     pub(super) total: Load,
+}
+
+impl ShrinkIfSparse for Spilled {
+    fn shrink_if_sparse(&mut self) {
+        self.slots.shrink_if_sparse();
+    }
 }
 
 impl Spilled {

@@ -108,7 +108,7 @@ impl ChunkWriter<'_> {
             .try_for_each(|it| self.write_record(cx, it, ahead_ms));
         if let Some(window_ms) = chunk.dedup_window_ms {
             let queue = &mut self.store.queue_mut(index).state;
-            queue.expire_dedup_keys(
+            queue.dedup.expire(
                 window_ms,
                 chunk.read_at.after_ms(ahead_ms),
                 EXPIRED_KEYS_MAX,
