@@ -195,12 +195,14 @@ impl<D: Disk> Reclaim<D> {
                 awaits_snapshot: self.blocked.contains_key(&file.index),
             }
         });
+        let space = &mut self.space;
         let survey = Survey {
             files: files.collect(),
             thresholds: self.rates.thresholds,
             segment_bytes: log.segment_bytes(),
+            is_space_scarce: space.headroom_bytes
+                < space.pinned.file_bytes - space.pinned.live_bytes,
         };
-        let space = &mut self.space;
         let gain = survey.gain_bytes();
         space.pinned = survey.pinned();
         space.dead_bytes = survey.dead_bytes();

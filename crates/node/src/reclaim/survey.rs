@@ -18,6 +18,8 @@ const LENGTH_BYTES: u64 = 4;
 const COLD_OVERHEAD_BYTES: u64 = 12 << 10;
 /// Copying a cold file must halve it, so that no setting copies the same contents for ever.
 const COLD_LIVE_PERCENT_MAX: u64 = 50;
+/// Replaces both limits while disk space is scarce. Each freed byte costs at most three copied.
+const SCARCE_LIVE_PERCENT_MAX: u64 = 75;
 
 /// Disk usage of the segments that recovery does not replay.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -58,13 +60,6 @@ impl FileUse {
     fn dead_bytes(&self) -> u64 {
         self.file.bytes - self.live_bytes()
     }
-
-    fn is_sparse(&self, live_percent_max: u64) -> bool {
-        let is_within = |percent| self.live_bytes() * 100 <= self.file.bytes * percent;
-        is_within(live_percent_max)
-            && (!self.file.is_cold
-                || is_within(COLD_LIVE_PERCENT_MAX) && self.dead_bytes() > COLD_OVERHEAD_BYTES)
-    }
 }
 
 /// The segment files at one moment, without the one that the log is writing.
@@ -72,6 +67,8 @@ pub(crate) struct Survey {
     pub(crate) files: Vec<FileUse>,
     pub(crate) thresholds: ReclaimThresholds,
     pub(crate) segment_bytes: u64,
+    /// The kept files have more dead space than the disk has free above its alarm.
+    pub(crate) is_space_scarce: bool,
 }
 
 impl Survey {
@@ -106,8 +103,15 @@ impl Survey {
     }
 
     fn sparse(&self) -> impl Iterator<Item = FileUse> {
-        self.occupied()
-            .filter(|it| it.is_sparse(self.thresholds.live_percent_max))
+        self.occupied().filter(|it| {
+            let percent = match (self.is_space_scarce, it.file.is_cold) {
+                (true, _) => SCARCE_LIVE_PERCENT_MAX,
+                (false, true) => self.thresholds.live_percent_max.min(COLD_LIVE_PERCENT_MAX),
+                (false, false) => self.thresholds.live_percent_max,
+            };
+            it.live_bytes() * 100 <= it.file.bytes * percent
+                && (!it.file.is_cold || it.dead_bytes() > COLD_OVERHEAD_BYTES)
+        })
     }
 
     /// Whether the dead space has reached the thresholds.

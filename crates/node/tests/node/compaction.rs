@@ -221,7 +221,7 @@ fn a_content_of_many_queues_is_copied_once_although_its_round_has_several_batche
     world.publish_all(batch);
     world.run_until_idle();
     world.node.store_mut().compactor().begin();
-    for _ in 0..100 {
+    for _ in 0..1_000 {
         // `World::run` would check all messages after each pass.
         while world.node.run(world.now) {}
         if !world.flush() && !world.background() {

@@ -132,6 +132,27 @@ fn the_rate_limit_holds_until_the_disk_alarm_is_near() {
 }
 
 #[test]
+fn mostly_live_files_are_copied_only_when_space_is_scarce() {
+    let mut world = world_with(config());
+    world.create(named("busy"));
+    for _ in 0..800 {
+        world.publish("q", &[vec![1; 1_000]]);
+        world.publish("busy", &[vec![2; 350]]);
+    }
+    delete(&mut world, "busy");
+    world.pass(10_000, 100);
+    assert_eq!(world.node.stats().copied.messages, 0);
+    let used = world.disk.used_bytes();
+    world.disk.set_capacity(Some(used + 3 * SEGMENT_BYTES));
+    world.pass(30_000, 100);
+    assert!(world.disk.used_bytes() < used - SEGMENT_BYTES);
+    let copied = world.node.stats().copied;
+    world.pass(30_000, 100);
+    assert_eq!(world.node.stats().copied, copied);
+    assert_eq!(ack(&mut world, 1, 1_000).len(), 800);
+}
+
+#[test]
 fn a_damaged_content_pins_only_its_own_file() {
     let mut world = world_with(small());
     world.publish("q", &[b"damaged".to_vec()]);
