@@ -1,5 +1,6 @@
 # A new volume for the first node of the release "tanda", and a pod in which `tanda restore` can
-# fill it; see docs/operations/recovery.md. Use the release's image, storage and memory limit.
+# fill it; see docs/operations/recovery.md. Use the release's image, storage, memory limit and
+# scheduling rules, so that the volume is created where the first node can run.
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:
@@ -8,6 +9,7 @@ metadata:
     app.kubernetes.io/name: tanda
     app.kubernetes.io/instance: tanda
 spec:
+  # storageClassName: NAME
   accessModes: [ReadWriteOnce]
   resources:
     requests:
@@ -18,6 +20,9 @@ kind: Pod
 metadata:
   name: tanda-restore
 spec:
+  imagePullSecrets: []
+  nodeSelector: {}
+  tolerations: []
   restartPolicy: Never
   terminationGracePeriodSeconds: 1
   automountServiceAccountToken: false

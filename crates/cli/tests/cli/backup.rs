@@ -3,7 +3,7 @@
 use std::{
     fs,
     io::Write,
-    os::unix::fs::{MetadataExt, chown},
+    os::unix::fs::{MetadataExt, chown, symlink},
     path::Path,
     process::Stdio,
 };
@@ -90,7 +90,10 @@ fn backup_overwrites_nothing_and_partial_files_are_rejected() {
         let target = dir.join("from-cut");
         let ran = restore(&cut, &target);
         assert_eq!(ran.code, 1, "{len}: {ran:?}");
-        assert!(!target.exists() && !dir.join("from-cut.restoring").exists());
+        match len {
+            ..=10 => assert!(!target.exists()),
+            _ => assert_no_start(&target, "has not finished"),
+        }
     }
     let missing = restore(&dir.file("none"), &dir.join("new"));
     assert_eq!(missing.code, 1, "{missing:?}");
@@ -136,6 +139,20 @@ fn a_restore_fills_a_volume_in_place_for_its_owner() {
     }
     assert!(restore(&file, &volume).err.contains("not empty"));
     assert_serves_backup(&volume);
+}
+
+#[test]
+fn a_restore_writes_through_no_link_in_the_volume() {
+    let dir = TempDir::new();
+    let file = small_backup(&dir);
+    fs::write(dir.join("other"), "kept").unwrap();
+    for name in ["identity", "identity.new", "clock", "restoring"] {
+        let volume = dir.join(name);
+        fs::create_dir(&volume).unwrap();
+        symlink(dir.join("other"), volume.join(name)).unwrap();
+        assert_eq!(restore(&file, &volume).code, 1, "{name}");
+        assert_eq!(fs::read(dir.join("other")).unwrap(), b"kept", "{name}");
+    }
 }
 
 #[test]

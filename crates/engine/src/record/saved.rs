@@ -178,6 +178,10 @@ impl SavedBatch {
             if messages.len() == Self::MESSAGES_MAX {
                 return Err(reader.problem(&format!("over {} messages", Self::MESSAGES_MAX)));
             }
+            if reader.offset() >= Self::FULL_BYTES {
+                let limit = Self::FULL_BYTES;
+                return Err(reader.problem(&format!("a message begins after {limit} bytes")));
+            }
             let image = Image::decode(reader)?;
             let ImageContent::Here { bytes: content, .. } = image.content else {
                 return Err(reader.problem("a message lacks its content"));

@@ -112,13 +112,18 @@ pub fn restore_and_list_omitted(
     data_dir: &Path,
 ) -> Result<(Restored, Vec<OmittedKey>), RestoreFailure> {
     let staging = Staging::begin(data_dir)?;
-    let filled = fill(backup, &staging.path()).inspect_err(|_| staging.abort())?;
+    let archive = open(backup).inspect_err(|_| staging.abort());
+    let archive = archive.map_err(RestoreFailure::Archive)?;
+    // A service would create a missing directory again, and start without data.
+    let filled = fill(archive, &staging.path()).inspect_err(|_| drop(staging.clear()))?;
     staging.commit().map(|()| filled)
 }
 
 /// Writes all records into a new directory and opens it once, so that an unusable backup fails now.
-fn fill(backup: impl Read, partial: &Path) -> Result<(Restored, Vec<OmittedKey>), RestoreFailure> {
-    let mut archive = open(backup).map_err(RestoreFailure::Archive)?;
+fn fill(
+    mut archive: StreamReader<impl Read>,
+    partial: &Path,
+) -> Result<(Restored, Vec<OmittedKey>), RestoreFailure> {
     let dir = DataDir::open(partial).map_err(RestoreFailure::DataDir)?;
     let disk = Arc::new(dir.shard().map_err(RestoreFailure::DataDir)?);
     let config = dir.node_config().map_err(RestoreFailure::DataDir)?;

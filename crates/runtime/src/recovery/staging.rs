@@ -4,11 +4,13 @@
 //! a subdirectory. A placeholder identity keeps brokers out until the real one replaces it.
 
 use std::{
-    fs::{self, File},
+    fs::{self, File, Metadata},
     io,
-    os::unix::fs::{MetadataExt, lchown},
+    os::unix::fs::{MetadataExt, fchown},
     path::{Path, PathBuf},
 };
+
+use rustix::fs::{Dir, Mode, OFlags, openat};
 
 use super::restore::RestoreFailure;
 use crate::{
@@ -54,7 +56,7 @@ impl<'a> Staging<'a> {
             is_new,
             _locks: (lock, placeholder.map_err(failure(dir, "write to"))?),
         };
-        let prepared = staging.set_owner(&identity).and_then(|()| staging.clear());
+        let prepared = staging.set_owner(IDENTITY).and_then(|()| staging.clear());
         prepared.map_err(failure(dir, "prepare"))?;
         Ok(staging)
     }
@@ -80,7 +82,7 @@ impl<'a> Staging<'a> {
 
     fn move_files(&self) -> io::Result<()> {
         let staged = self.path();
-        self.set_owner(&staged)?;
+        self.set_owner(STAGING)?;
         let move_up = |name| {
             fs::rename(staged.join(name), self.dir.join(name))?;
             File::open(self.dir)?.sync_all()
@@ -92,24 +94,41 @@ impl<'a> Staging<'a> {
         fs::remove_dir(&staged)
     }
 
-    fn clear(&self) -> io::Result<()> {
+    /// Removes everything but the placeholder.
+    pub(super) fn clear(&self) -> io::Result<()> {
         unless_missing(fs::remove_dir_all(self.path()))?;
         unless_missing(fs::remove_dir_all(self.dir.join(SHARD)))?;
         unless_missing(fs::remove_file(self.dir.join(anchor_file::NAME)))
     }
 
     /// Gives the files that root has created to the directory's owner, who runs the broker.
-    fn set_owner(&self, path: &Path) -> io::Result<()> {
-        let dir = fs::metadata(self.dir)?;
-        let found = fs::symlink_metadata(path)?;
-        if found.uid() != 0 || dir.uid() == 0 {
-            return Ok(());
+    fn set_owner(&self, name: &str) -> io::Result<()> {
+        let dir = File::open(self.dir)?;
+        let owner = dir.metadata()?;
+        match owner.uid() {
+            0 => Ok(()),
+            _ => change_owner(&dir, name.as_bytes(), &owner),
         }
-        if found.is_dir() {
-            fs::read_dir(path)?.try_for_each(|entry| self.set_owner(&entry?.path()))?;
-        }
-        lchown(path, Some(dir.uid()), Some(dir.gid()))
     }
+}
+
+/// Follows no link, because the owner could otherwise get any file of root.
+fn change_owner(parent: &File, name: &[u8], owner: &Metadata) -> io::Result<()> {
+    let flags = OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
+    let file = File::from(openat(parent, name, flags, Mode::empty())?);
+    let found = file.metadata()?;
+    if found.uid() != 0 || found.is_file() && found.nlink() > 1 {
+        return Ok(());
+    }
+    if found.is_dir() {
+        for entry in Dir::read_from(&file)? {
+            match entry?.file_name().to_bytes() {
+                b"." | b".." => {}
+                name => change_owner(&file, name, owner)?,
+            }
+        }
+    }
+    fchown(&file, Some(owner.uid()), Some(owner.gid()))
 }
 
 fn is_empty(dir: &Path) -> io::Result<bool> {

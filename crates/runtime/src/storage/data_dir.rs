@@ -369,6 +369,7 @@ pub(crate) fn write_new(path: &Path, disk: &RealDisk, name: &str, text: &str) ->
         .create(true)
         .truncate(false)
         .mode(0o600)
+        .custom_flags(rustix::fs::OFlags::NOFOLLOW.bits().cast_signed())
         .open(path.join(&new))?;
     file.try_lock()?;
     if path.join(name).exists() {

@@ -16,7 +16,7 @@ pub(super) fn check(dir: &Path) -> Result<(), DataDirError> {
     let problem = if let Some(nested) = nested_data_dir(dir) {
         format!(
             "it has no data, but {} has; move the contents of that subdirectory up, or pass it as \
-             --data-dir",
+             --data-dir; to start without data, move it out of this directory",
             nested.display()
         )
     } else if staged.exists() {

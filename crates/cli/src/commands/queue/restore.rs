@@ -21,6 +21,8 @@ use crate::{
     text::{counted, grouped, note, timestamps::utc},
 };
 
+/// The broker may read all pages of a long queue for one batch.
+const BATCH_TIMEOUT: Duration = Duration::from_secs(300);
 /// How long a batch is repeated while the broker is unavailable.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
 const RETRY_PAUSE: Duration = Duration::from_millis(250);
@@ -54,7 +56,7 @@ pub(super) async fn run(args: RestoreArgs, mut target: Target) -> Result<(), Fai
     let into = args.into.as_ref().unwrap_or(&args.name);
     let queue = queue_path(target.take_vhost().as_deref(), into);
     let path = |dry_run| format!("{queue}/restore?dry_run={dry_run}");
-    let api = target.http()?;
+    let mut api = target.http()?;
     // An empty batch checks the permission and the queue before the file is read.
     let checked = api.call_recent(Method::POST, &path(true), None).await;
     let mut total: RestoredMessages = decode(&checked.map_err(advise_creation)?)?;
@@ -72,6 +74,7 @@ pub(super) async fn run(args: RestoreArgs, mut target: Target) -> Result<(), Fai
         args.confirm
             .ask(&format!("restore queue {into:?}"), &question)?;
     }
+    api.timeout = BATCH_TIMEOUT;
     let api = KeepAlive::new(api);
     let mut progress = Progress::new("processed");
     while backup.remaining() > 0 {
@@ -149,7 +152,7 @@ fn advise_creation(failure: Failure) -> Failure {
 
 /// Repeating a batch is safe, because the broker skips the messages that it has.
 async fn send(api: &KeepAlive, path: &str, batch: Bytes) -> Result<RestoredMessages, Failure> {
-    let start = Instant::now();
+    let mut failed_at = None;
     loop {
         let failure = match api.send(Method::POST, path, batch.clone()).await {
             Ok((status, body)) => {
@@ -164,7 +167,7 @@ async fn send(api: &KeepAlive, path: &str, batch: Bytes) -> Result<RestoredMessa
             }
             Err(cause) => Failure::Refused(format!("cannot reach {}: {cause}", api.authority())),
         };
-        if start.elapsed() >= RETRY_TIMEOUT {
+        if failed_at.get_or_insert_with(Instant::now).elapsed() >= RETRY_TIMEOUT {
             return Err(failure);
         }
         tokio::time::sleep(RETRY_PAUSE).await;

@@ -86,9 +86,11 @@ impl MessageRestorer<'_> {
         let index = self.index;
         let new = incoming(saved);
         self.check(&new)?;
+        let awaits_script =
+            saved.image.unclassified.is_some() && self.core.queue(index).holds_publishes();
         let group = match self.group_of(&new, saved.image.group) {
             // A script can still supply the key, and a dead letter is in no group.
-            Err(_) if saved.image.unclassified.is_some() || index != self.source() => None,
+            Err(_) if awaits_script || index != self.source() => None,
             group => group?,
         };
         let dedup = saved

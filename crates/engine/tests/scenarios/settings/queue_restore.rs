@@ -326,6 +326,16 @@ fn a_full_disk_and_a_transient_queue_refuse_a_restore() {
 }
 
 #[test]
+fn an_oversized_batch_is_refused() {
+    let mut b = filled("", [job(&"x".repeat(10_000))]);
+    let mut saved = save(&mut b, "jobs");
+    let (clock, message) = saved.batch.split_at(8);
+    let messages = message.repeat(SavedBatch::FULL_BYTES / message.len() + 2);
+    saved.batch = [clock, &messages].concat().into();
+    assert!(b.call(saved).is_err());
+}
+
+#[test]
 fn a_damaged_batch_is_refused_or_leaves_a_valid_queue() {
     let message = job("a")
         .key("k")
