@@ -203,12 +203,16 @@ impl<D: Disk> Compactor<'_, D> {
         None
     }
 
-    /// Every older page referred to an obsolete file, so it has been rewritten or freed.
+    /// The rounds have rewritten every older page, unless all its contents were still unflushed.
     fn erase_page(&mut self) -> Option<Step> {
         Some(match self.0.pages.erase_next() {
             Erased::Slot => Step::ErasePages(self.0.now.after_ms(1)),
             Erased::AwaitsSnapshot => {
                 self.want_snapshot();
+                Step::ErasePages(self.0.now.after_ms(SURVEY_MS))
+            }
+            Erased::InUse(slot) => {
+                self.0.reclaim.begin_page_move(slot);
                 Step::ErasePages(self.0.now.after_ms(SURVEY_MS))
             }
             Erased::All => Step::EraseSnapshots(self.0.snapshots.sequence()),

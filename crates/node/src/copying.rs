@@ -28,7 +28,7 @@ impl<D: Disk> Store<D> {
     }
 
     /// Begins the task that a new survey calls for, and takes the next step. The `obsolete` files
-    /// of a compaction yield to those that free more space.
+    /// of a compaction yield to those that free more space only near the disk alarm.
     pub(crate) fn advance_reclaim(
         &mut self,
         state: &mut impl Machine,
@@ -41,7 +41,9 @@ impl<D: Disk> Store<D> {
             // A new cold file takes the space of a whole segment.
             if !self.is_full() || self.log.free_bytes() >= self.log.segment_bytes() {
                 let files = self.reclaim.choose(survey);
-                self.reclaim.begin_round(self.now, &mut self.log, &files);
+                if obsolete.is_empty() || self.reclaim.space.is_urgent {
+                    self.reclaim.begin_round(self.now, &mut self.log, &files);
+                }
                 self.reclaim.begin_round(self.now, &mut self.log, obsolete);
             }
             if let Some(from) = self.pages.take_move() {

@@ -51,6 +51,8 @@ pub(crate) enum Erased {
     Slot,
     /// A snapshot still references the next slot.
     AwaitsSnapshot,
+    /// The next slot holds a live page.
+    InUse(PageSlot),
     All,
 }
 
@@ -208,7 +210,10 @@ impl<D: Disk> PageFile<D> {
         };
         self.unerased.truncate(slot as usize + 1);
         if !self.free.contains(&slot) {
-            return Erased::AwaitsSnapshot;
+            return match self.retired.iter().any(|it| it.slot == slot) {
+                true => Erased::AwaitsSnapshot,
+                false => Erased::InUse(PageSlot(slot)),
+            };
         }
         self.buffer.clear();
         if let Err(error) = self.file().and_then(|file| self.write_buffer(&file, slot)) {

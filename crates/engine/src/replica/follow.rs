@@ -30,6 +30,7 @@ pub(super) struct Following {
     dedup_windows: DedupWindows,
     next_queue: QueueIndex,
     next_bucket: u32,
+    are_buckets_swept: bool,
     /// The memory of the queues in the last complete sweep, and so far in this one.
     queue_bytes: usize,
     swept_bytes: usize,
@@ -163,17 +164,20 @@ impl Replica {
     pub fn sweep(&mut self) -> bool {
         let had_garbage = self.state.keyspaces.free_garbage(SWEEP_STEPS as usize);
         let (now, it) = (self.newest_time(), &mut self.following);
-        if self
-            .throttles
-            .drop_idle(&mut it.next_bucket, SWEEP_STEPS, now)
+        if !it.are_buckets_swept
+            && self
+                .throttles
+                .drop_idle(&mut it.next_bucket, SWEEP_STEPS, now)
         {
             return true;
         }
+        it.are_buckets_swept = true;
         let mut steps = 0;
         while steps < SWEEP_STEPS as usize {
             steps += 1;
             if it.next_queue >= self.state.queues.end() {
                 (it.queue_bytes, it.swept_bytes, it.next_queue) = (it.swept_bytes, 0, 0);
+                it.are_buckets_swept = had_garbage;
                 return had_garbage;
             }
             if let Some(queue) = self.state.queues.get_mut(it.next_queue) {

@@ -91,8 +91,8 @@ impl NodeCompaction {
             }
             (Some(path), State::Deleting(since)) if since.elapsed() > DELETION_TIMEOUT => {
                 return Err(format!(
-                    "{} holds old data that the node does not use; delete it unless a backup is \
-                     running",
+                    "{} holds old data that the node does not use; unless a backup is running, \
+                     move it away, or delete it if you need not salvage it",
                     path.display()
                 ));
             }

@@ -231,6 +231,9 @@ impl Dedup {
             };
             self.unlogged += 1;
             self.unlogged_left = self.unlogged_left.max(left);
+            if self.unlogged >= UNLOGGED_MAX && self.should_log_expiry() {
+                break;
+            }
         }
     }
 

@@ -85,8 +85,9 @@ fn disk_use(reclaimable_bytes: u64, used_bytes: u64) -> (String, &'static str) {
         let advice = "Enlarge the volume, or add consumers to the longest queues.";
         return (String::new(), advice);
     }
-    let advice = "The broker is freeing that space, unless a backup is running. If the alarm stays \
-                  on, run `tanda compact` or enlarge the volume.";
+    let advice = "The broker is freeing that space, unless a backup is running or a node is down. \
+                  If the alarm stays on, enlarge the volume, or run `tanda compact` before the \
+                  disk is full.";
     (format!(" {}", reclaimable(reclaimable_bytes)), advice)
 }
 
@@ -98,7 +99,9 @@ fn slow_reclaim(node: &NodeStats, place: &str) -> Option<Alert> {
             reclaimable(node.reclaimable_bytes)
         ),
         advice: match &node.last_copy_error {
-            Some(error) => format!("Check the disk, because a copy has failed: {error}."),
+            Some(error) => format!(
+                "Raise `reclaim.rate`, and check the disk, because a copy has failed: {error}."
+            ),
             None => "Unless a backup is running, raise `reclaim.rate`.".to_owned(),
         },
         ..Alert::default()
