@@ -18,7 +18,11 @@ use crate::{BackupError, BackupSource, Follower, NodeConfig, OpenError, Snapshot
 /// A job that can run on any thread. Pass its outcome to `Node::on_background`; if the job is
 /// dropped, the node takes no more snapshots.
 #[must_use = "run it and pass the outcome to Node::on_background"]
-pub struct BackgroundJob<D: Disk>(pub(crate) Work<D>);
+pub struct BackgroundJob<D: Disk> {
+    pub(crate) work: Work<D>,
+    /// The disk alarm is near, so the caller should not rest after the job.
+    pub is_urgent: bool,
+}
 
 pub(crate) enum Work<D: Disk> {
     Snapshot(SnapshotWork<D>),
@@ -81,12 +85,15 @@ pub(crate) struct SnapshotOutcome<D: Disk> {
 impl<D: Disk> BackgroundJob<D> {
     /// A job that calls [`Follower::open`]; see [`BackgroundOutcome::into_reopened`].
     pub fn reopen(disk: Arc<D>, config: NodeConfig, now: Millis) -> Self {
-        Self(Work::Reopen(disk, Box::new(config), now))
+        Self {
+            work: Work::Reopen(disk, Box::new(config), now),
+            is_urgent: false,
+        }
     }
 
     /// Runs the job. May block on the disk.
     pub fn run(self) -> BackgroundOutcome<D> {
-        BackgroundOutcome(match self.0 {
+        BackgroundOutcome(match self.work {
             Work::Snapshot(work) => Outcome::Snapshot(work.run()),
             Work::Reserve(work) => Outcome::Reserved(work.run().ok()),
             Work::Pages(file) => Outcome::Pages(sync_pages(&*file)),

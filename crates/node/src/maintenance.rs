@@ -61,7 +61,10 @@ impl<D: Disk> Store<D> {
             .or_else(|| self.reclaim.job.take().map(Work::Copy))
             .or_else(|| self.compactor().take_job().map(Work::Remove))?;
         self.is_background_running = true;
-        Some(BackgroundJob(work))
+        Some(BackgroundJob {
+            work,
+            is_urgent: self.reclaim.space.is_urgent,
+        })
     }
 
     pub(crate) fn on_background(

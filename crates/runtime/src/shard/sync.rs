@@ -70,10 +70,13 @@ impl<D: Disk> Worker<BackgroundJob<D>> {
         spawn("background", move |work: Receiver<BackgroundJob<D>>| {
             for job in work {
                 let began = Instant::now();
+                let is_urgent = job.is_urgent;
                 let outcome = job.run();
                 let rest = (began.elapsed() * REST_PER_WORK).clamp(REST_MIN, REST_MAX);
                 inbox.finished(Finished::Background(outcome));
-                std::thread::sleep(rest);
+                if !is_urgent {
+                    std::thread::sleep(rest);
+                }
             }
         })
     }
