@@ -114,12 +114,9 @@ impl Engine {
         if engine.core.config().is_replicated {
             engine.watches.eviction.await_watches(now);
         }
-        engine.calls.epoch = cx.journal.order().0;
-        engine
-            .core
-            .change()
-            .route_changes_mut()
-            .start(engine.calls.epoch);
+        let epoch = cx.journal.order().0;
+        engine.calls.epoch = epoch;
+        engine.core.change().route_changes_mut().start(epoch);
         granting!(engine).start_tokens(now, granted);
         reconfigurer!(engine).match_exchanges();
         engine.start_queues(cx)?;
