@@ -1,6 +1,7 @@
 //! What each member of a broker uses, and how much more an aged one may use.
 
 use tanda_model::GroupId;
+use tanda_wal::mem_disk::MemDisk;
 
 use super::NAME;
 use crate::failure::{Check, Violation, ensure};
@@ -27,11 +28,12 @@ struct Footprint {
 }
 
 impl Footprints {
-    /// Crashes and restarts all nodes. A member's memory is what the allocator gets back from it.
+    /// Kills and restarts all nodes. A member's memory is what the allocator gets back from it.
     pub(super) fn take(broker: &mut Broker) -> Result<Self, Violation> {
         let mut all = Vec::new();
         for node in 0..broker.nodes() {
-            for (group, process, disk) in broker.crash(node) {
+            // A power loss would bring back removed files, which the running node did not have.
+            for (group, process, disk) in broker.crash(node, MemDisk::kill) {
                 let is_leader = process.node().is_some();
                 let freed = allocation_counter::measure(|| drop(process));
                 let memory_bytes = freed.bytes_current.unsigned_abs();

@@ -7,6 +7,7 @@ mod live;
 mod queue;
 
 use tanda_node::NodeConfig;
+use tanda_wal::mem_disk::MemDisk;
 
 use self::application::Application;
 use self::footprint::Footprints;
@@ -83,7 +84,7 @@ fn run_period(aged: &mut Application<'_>, day: &mut u64, end: u64, random: &mut 
         }
         if is_burst && random.one_in(3) || burst_day.is_some() && random.one_in(15) {
             let node = random.index(aged.client.broker.nodes());
-            aged.client.broker.crash(node);
+            aged.client.broker.crash(node, MemDisk::crash);
             aged.client.broker.restart()?;
             aged.client.reconnect()?;
         }

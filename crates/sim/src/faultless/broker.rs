@@ -109,12 +109,16 @@ impl Broker {
         self.layout.nodes
     }
 
-    /// Cuts a node's power. Returns its members, each with its disk.
-    pub(crate) fn crash(&mut self, node: usize) -> Vec<(GroupId, Process, MemDisk)> {
+    /// Stops a node, and applies `fault` to its disks. Returns its members, each with its disk.
+    pub(crate) fn crash(
+        &mut self,
+        node: usize,
+        fault: fn(&MemDisk) -> MemDisk,
+    ) -> Vec<(GroupId, Process, MemDisk)> {
         let shards = self.shards.extract_if(.., |key, _| key.0 == node);
         let members = shards.filter_map(|(key, shard)| {
             let (disk, _) = self.disks.get_mut(&key)?;
-            *disk = disk.crash();
+            *disk = fault(disk);
             Some((key.1, shard.process, disk.clone()))
         });
         members.collect()
