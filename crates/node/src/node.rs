@@ -425,7 +425,7 @@ impl<D: Disk> Node<D> {
             assert!(self.held.is_empty(), "outputs are held without a read");
         }
         assert!(
-            !waits || self.store.settled() < self.store.end(),
+            !waits || self.effects.is_paused() || self.store.settled() < self.store.end(),
             "{} effects wait for a log that is durable up to its end",
             self.effects.len()
         );

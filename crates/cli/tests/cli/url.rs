@@ -127,7 +127,11 @@ const IN_BROKER: &str = "\
     migrate --from 127.0.0.1:0 => exit 1: the HTTP API of the source
     user delete bert --yes
     vhost delete other --yes
+    queue create saved
     backup copy
+    queue restore saved --from copy --yes => restored 0 messages
+    queue delete saved --yes
+    compact => compacted 1 node
     health => ok
     status --vhost none => exit 3: none
     cluster status

@@ -60,8 +60,9 @@ fn check(settings: &str, scenario: impl Fn(&mut Harness, &Burst)) {
 }
 
 fn check_burst(count: u32, settings: &str, scenario: impl Fn(&mut Harness, &Burst)) {
+    type Survives = fn(&u32) -> bool;
     // The numbers count down, so the lowest are the newest.
-    let patterns: [(_, fn(&u32) -> bool); 2] =
+    let patterns: [(_, Survives); 2] =
         [("scattered", |it| it % 200 == 0), ("newest", |it| *it < 20)];
     for (name, survives) in patterns {
         let all = (0..count).rev();
