@@ -17,7 +17,7 @@ ALL = ".*"
 RULES = [
     (ALL, "health$|upgrade|whoami", ANYONE),
     ("get|delete", "session", ANYONE),
-    (ALL, "backup|keys|users|definitions|config|(topic-)?permissions", ADMINISTRATOR),
+    (ALL, "backup|compaction|keys|users|definitions|config|(topic-)?permissions", ADMINISTRATOR),
     (ALL, ".*/(import|restore)", ADMINISTRATOR),
     ("get", "cluster-name|vhost-limits|quotas", MANAGEMENT),
     ("get", "nodes?|history|throttles|cluster|/metrics|feature-flags|auth", MONITORING),

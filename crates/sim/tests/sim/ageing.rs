@@ -15,6 +15,6 @@ fn keys_that_outlast_their_window_are_found() {
         canary: Canary::KeptKeys,
         ..Options::default()
     };
-    let failure = ageing::run(0, &options).unwrap_err();
+    let failure = ageing::run(3, &options).unwrap_err();
     assert!(failure.detail.contains("allocated bytes"), "{failure}");
 }

@@ -142,17 +142,11 @@ fn a_trial_that_was_never_sent_leaves_its_job_untried() {
     for jobs in ["a1 a2", "a1 a2 a3"] {
         let mut b = with_jobs(settings, jobs);
         b.take("jobs", NACK);
-        b.worker("w", "jobs", None);
+        let worker = b.worker("w", "jobs", None);
         b.advance(100);
-        for _ in 0..3 {
-            let batches = b.batches();
-            let unsent = Settlement::Unsent {
-                consumer: batches[0].consumer,
-                deliveries: batches[0].items[0].deliveries,
-                redrives: 0,
-            };
-            assert_eq!(b.settle("jobs", &[("a2", unsent)]), [OK], "{jobs}");
-        }
+        b.undelivered(worker);
+        b.run();
+        assert_eq!(b.order(), ["a2"], "{jobs}");
     }
 }
 
