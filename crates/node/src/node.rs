@@ -262,13 +262,11 @@ impl<D: Disk> Node<D> {
         self.note_refusal();
     }
 
-    /// Durable effects must have left their queue first, since they may need an unused segment.
+    /// Durable effects may need an unused segment, so all but paused ones must be released first.
     fn sweep_segments(&mut self) {
-        if self.effects.is_paused() {
-            return;
-        }
-        let batches = self.held.iter().filter_map(|(_, event)| batch_of(event));
-        let held = batches
+        let paused = self.effects.iter().take_while(|_| self.effects.is_paused());
+        let events = self.held.iter().map(|(_, event)| event).chain(paused);
+        let held = (events.filter_map(batch_of))
             .flat_map(logged_contents)
             .chain(self.held_scripts.contents());
         self.store

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use tanda_model::{
     ApiKeyTable, ClusterView, ConnId, Event, GroupId, LinkReport, Millis, ReplyTo, Request,
-    ScriptJob, UserTable, VhostId, WallOffset,
+    ScriptJob, VhostId, WallOffset,
 };
 use tanda_node::{
     BackgroundJob, BackgroundOutcome, FetchOutcome, Node, NodeStats, RecoveryProgress, Store,
@@ -434,12 +434,6 @@ impl<D: Disk> Member<D> {
     #[must_use]
     pub const fn keys(&self) -> &Arc<ApiKeyTable> {
         &self.published.keys
-    }
-
-    /// The committed users; see [`Self::keys`].
-    #[must_use]
-    pub const fn users(&self) -> &Arc<UserTable> {
-        &self.published.users
     }
 
     /// All committed tables; see [`Self::keys`].

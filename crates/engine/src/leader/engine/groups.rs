@@ -67,9 +67,7 @@ impl Engine {
                 GroupReply::Served(served.collect())
             }
             // Only a cluster can pause events, and it answers these requests itself.
-            GroupRequest::PauseEvents(_) | GroupRequest::ResumeEvents(_) => {
-                GroupReply::EventsPaused(false)
-            }
+            GroupRequest::PauseEvents(_) | GroupRequest::ResumeEvents(_) => return,
             // The cluster holds the reply.
             GroupRequest::AwaitRoutes => GroupReply::RoutesCurrent,
             GroupRequest::AwaitDeletion(key, group) => {
