@@ -34,7 +34,7 @@ const SLOW_SYNCS: Latency = Latency {
     ..SLOW_LINKS
 };
 /// Background work only adds time, so the fastest of these attempts counts.
-const ATTEMPTS: usize = 3;
+const ATTEMPTS: usize = 6;
 
 /// What a client does.
 #[derive(Clone, Copy, Debug)]
