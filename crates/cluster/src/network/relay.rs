@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use tanda_consensus::TICK_MS;
-use tanda_model::{ClusterView, FaultyLink, Millis, NodeId};
+use tanda_model::{ClusterView, FaultyLink, LinkFault, Millis, NodeId};
 
 use crate::membership::configuration::NODES_MAX;
 use crate::network::link_faults::is_impaired;
@@ -87,8 +87,12 @@ impl Reachability {
         let current = self.routes.get(&to).and_then(|it| it.relay);
         let works = |relay: Option<NodeId>, faults: &[FaultyLink]| {
             let first = relay.unwrap_or(to);
-            // Without a report from `to`, assume that its links work in both directions.
-            let reaches = |id| self.hears(to, id) || !self.is_heard(to) && self.hears(id, to);
+            let fault = LinkFault::Blocked;
+            let is_blocked = |from| faults.contains(&FaultyLink { from, to, fault });
+            // Without a report from `to`, only the relay can tell that its link works one way.
+            let reaches = |id| {
+                self.hears(to, id) || !self.is_heard(to) && self.hears(id, to) && !is_blocked(id)
+            };
             self.hears(first, own_id)
                 && !is_impaired(faults, own_id, first)
                 && relay.is_none_or(|id| reaches(id) && !is_impaired(faults, id, to))

@@ -172,6 +172,18 @@ fn two_voters_serve_through_a_learner_if_their_link_is_impaired() {
 }
 
 #[test]
+fn no_node_relays_through_a_link_that_is_blocked_one_way() {
+    for blocked in [1, 2] {
+        let mut net = Net::new(4);
+        net.start_all();
+        net.create(0);
+        net.drops = Box::new(move |from, to, _| [(blocked, 0), (0, 3)].contains(&(from, to)));
+        net.pass(10_000);
+        assert!(confirms(&mut net, 3), "{blocked}");
+    }
+}
+
+#[test]
 fn a_lossy_node_gives_way_even_to_drained_nodes() {
     let mut net = with_queue(0);
     for host in [1, 2] {
