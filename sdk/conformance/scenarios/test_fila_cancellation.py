@@ -69,5 +69,5 @@ def test_an_outcome_and_a_partial_list_reach_the_caller(connect):
     details = {"id": "0" * 32, "queue": "q", "message": None, "history": history, "outcome": outcome}
     with http_peer((200, details), (200, {"removals": [], "missing_nodes": [{}]})) as (url, _):
         manage = connect.management(url)
-        has(manage("show", "q", message="k", by="idempotency_key").ok(), outcome=outcome)
+        has(manage("show", "q", message="k", by="idempotency_key", outcome=True).ok(), outcome=outcome)
         has(manage("removals", "q").ok(), partial=True)

@@ -127,47 +127,56 @@ func (c *Client) Controls(ctx context.Context, queue string, opts ControlsOption
 
 // Show returns a message of the queue or its dead-letter queue, with its failed attempts.
 func (c *Client) Show(ctx context.Context, queue string, s Selector) (MessageInfo, error) {
-	return c.ShowWith(ctx, queue, s, ShowOptions{})
+	details, err := c.ShowWith(ctx, queue, s, ShowOptions{})
+	return details.MessageInfo, err
 }
 
 // ShowWith is Show with options.
-func (c *Client) ShowWith(ctx context.Context, queue string, s Selector, opts ShowOptions) (MessageInfo, error) {
+func (c *Client) ShowWith(ctx context.Context, queue string, s Selector, opts ShowOptions) (MessageDetails, error) {
 	return c.message(ctx, c.lookup(http.MethodGet, queue, s, opts.query()))
 }
 
 // Cancel removes a message without dead-lettering it. It fails with [MessageLeased] while a consumer
 // holds the message.
 func (c *Client) Cancel(ctx context.Context, queue string, s Selector) (MessageInfo, error) {
-	return c.CancelWith(ctx, queue, s, CancelOptions{})
+	details, err := c.CancelWith(ctx, queue, s, CancelOptions{})
+	return details.MessageInfo, err
 }
 
 // ForceCancel is Cancel, but also ends a lease. The worker cancels the handler at its next renewal.
 func (c *Client) ForceCancel(ctx context.Context, queue string, s Selector) (MessageInfo, error) {
-	return c.CancelWith(ctx, queue, s, CancelOptions{Force: true})
+	details, err := c.CancelWith(ctx, queue, s, CancelOptions{Force: true})
+	return details.MessageInfo, err
 }
 
 // CancelWith is Cancel with options.
-func (c *Client) CancelWith(ctx context.Context, queue string, s Selector, opts CancelOptions) (MessageInfo, error) {
+func (c *Client) CancelWith(ctx context.Context, queue string, s Selector, opts CancelOptions) (MessageDetails, error) {
 	return c.message(ctx, c.lookup(http.MethodDelete, queue, s, opts.query()))
 }
 
 // Release ends a message's delay or backoff.
 func (c *Client) Release(ctx context.Context, queue string, s Selector) (MessageInfo, error) {
-	return c.ReleaseWith(ctx, queue, s, ShowOptions{})
+	details, err := c.ReleaseWith(ctx, queue, s, ShowOptions{})
+	return details.MessageInfo, err
 }
 
 // ReleaseWith is Release with options.
-func (c *Client) ReleaseWith(ctx context.Context, queue string, s Selector, opts ShowOptions) (MessageInfo, error) {
+func (c *Client) ReleaseWith(ctx context.Context, queue string, s Selector, opts ShowOptions) (MessageDetails, error) {
 	r := c.lookup(http.MethodPost, queue, s, opts.query())
 	r.path = append(r.path, "release")
 	return c.message(ctx, r)
 }
 
-// Remove removes the matching messages, and waits for the result. Leased ones need Force. The broker
+// Remove removes the matching messages that are not leased, and waits for the result. The broker
 // continues the removal if ctx ends or the connection fails. opts may be nil.
 func (c *Client) Remove(ctx context.Context, queue string, filter Filter, opts *RemoveOptions) (Removal, error) {
+	return c.RemoveWith(ctx, queue, RemovalSpec{Filter: filter, Options: *cmp.Or(opts, &RemoveOptions{})})
+}
+
+// RemoveWith is Remove with further conditions and options.
+func (c *Client) RemoveWith(ctx context.Context, queue string, spec RemovalSpec) (Removal, error) {
 	var job RemovalStatus
-	start := request{method: http.MethodPost, path: c.path(queue, "removals"), body: removalRequest{opts, filter}}
+	start := request{method: http.MethodPost, path: c.path(queue, "removals"), body: spec.request()}
 	if err := c.api.call(ctx, start, &job); err != nil {
 		return Removal{}, err
 	}
@@ -302,10 +311,10 @@ func (c *Client) lookup(method, queue string, s Selector, query url.Values) requ
 	return request{method: method, path: c.path(queue, "messages", s.value), query: query}
 }
 
-func (c *Client) message(ctx context.Context, r request) (MessageInfo, error) {
+func (c *Client) message(ctx context.Context, r request) (MessageDetails, error) {
 	var response messageResponse
 	if err := c.api.call(ctx, r, &response); err != nil {
-		return MessageInfo{}, err
+		return MessageDetails{}, err
 	}
 	return response.info()
 }

@@ -16,6 +16,13 @@ import (
 	"tanda.invalid/tanda/internal/testenv"
 )
 
+// A new field in one of these released structs would break the unkeyed literals of applications.
+var (
+	_ = Filter{"", nil, nil, "", ""}
+	_ = RemoveOptions{0, 0, false}
+	_ = MessageInfo{"", "", nil, History{}}
+)
+
 // serve answers requests in turn, each with "STATUS BODY". It cuts the connections of later ones.
 func serve(t *testing.T, answers ...string) (*Client, <-chan string) {
 	testenv.CheckGoroutines(t)

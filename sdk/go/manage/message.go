@@ -74,10 +74,17 @@ type MessageInfo struct {
 	// Message is nil if only the history remains, as after a cancellation.
 	Message *Message
 	History History
+}
+
+// MessageDetails is a [MessageInfo] with the results of [ShowOptions] and [CancelOptions].
+type MessageDetails struct {
+	MessageInfo
 	// HadLeft means that a cancellation with ForgetKey has found only the key.
 	HadLeft bool
-	// Outcome is set if [Client.Show] has found the idempotency key of a job that has ended.
+	// Outcome is set if [Client.ShowWith] has found the idempotency key of a job that has ended.
 	Outcome *Outcome
+
+	_ struct{}
 }
 
 // Outcome says how a job ended.
@@ -130,7 +137,7 @@ type Event struct {
 	Error, Reason string
 }
 
-// messageResponse adds the fields whose JSON form differs from that of [MessageInfo].
+// messageResponse adds the fields whose JSON form differs from that of [MessageDetails].
 type messageResponse struct {
 	ID, Queue string
 	Message   *struct {
@@ -155,7 +162,7 @@ type messageResponse struct {
 	}
 }
 
-func (r *messageResponse) info() (info MessageInfo, err error) {
+func (r *messageResponse) info() (info MessageDetails, err error) {
 	info.ID, info.Queue, info.HadLeft = r.ID, r.Queue, r.HadLeft
 	if o := r.Outcome; o != nil {
 		info.Outcome = &o.Outcome

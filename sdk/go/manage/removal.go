@@ -18,13 +18,6 @@ type Filter struct {
 	Contains string `json:"contains,omitempty"`
 	// Reason is the dead-letter reason.
 	Reason string `json:"reason,omitempty"`
-	// Error is the last error of a dead letter, apart from its IDs and numbers.
-	Error *string `json:"error,omitempty"`
-	// DeadLetters selects only dead letters, and Origin only those that left this queue last.
-	DeadLetters bool    `json:"dead_letters,omitempty"`
-	Origin      *string `json:"origin,omitempty"`
-	// ID is the broker's ID of one message.
-	ID *string `json:"id,omitempty"`
 }
 
 // RemoveOptions configures [Client.Remove]. The zero value removes all matching messages that wait.
@@ -34,10 +27,27 @@ type RemoveOptions struct {
 	Rate  int `json:"rate,omitempty"`
 	// DryRun only counts the messages.
 	DryRun bool `json:"dry_run,omitempty"`
+}
+
+// RemovalSpec is the argument of [Client.RemoveWith]. A message must match Filter, and each of Error,
+// DeadLetters, Origin and ID that is set. At least one condition is needed.
+type RemovalSpec struct {
+	Filter Filter
+	// Error is the last error of a dead letter, apart from its IDs and numbers.
+	Error *string
+	// DeadLetters selects only dead letters, and Origin only those that left this queue last.
+	DeadLetters bool
+	Origin      *string
+	// ID is the broker's ID of one message.
+	ID *string
+
+	Options RemoveOptions
 	// Force also removes leased messages. Their workers cancel the handlers at the next renewal.
-	Force bool `json:"force,omitempty"`
+	Force bool
 	// ForgetKey frees the deduplication keys, so that the jobs can be sent again.
-	ForgetKey bool `json:"forget_key,omitempty"`
+	ForgetKey bool
+
+	_ struct{}
 }
 
 // PurgeOptions configures [Client.Purge].
@@ -52,9 +62,20 @@ type Removal struct {
 	Matched, Removed, Skipped uint64
 }
 
-type removalRequest struct {
-	*RemoveOptions
-	Filter Filter `json:"filter"`
+func (s RemovalSpec) request() any {
+	type filter struct {
+		Filter
+		Error       *string `json:"error,omitempty"`
+		DeadLetters bool    `json:"dead_letters,omitempty"`
+		Origin      *string `json:"origin,omitempty"`
+		ID          *string `json:"id,omitempty"`
+	}
+	return struct {
+		RemoveOptions
+		Filter    filter `json:"filter"`
+		Force     bool   `json:"force,omitempty"`
+		ForgetKey bool   `json:"forget_key,omitempty"`
+	}{s.Options, filter{s.Filter, s.Error, s.DeadLetters, s.Origin, s.ID}, s.Force, s.ForgetKey}
 }
 
 // RemovalList has the running and recently ended removals of a queue, oldest first.

@@ -48,14 +48,14 @@ var manageCommands = map[string]command{
 	},
 	"manage.show": func(ctx context.Context, a object) (object, error) {
 		if opts := showOptions(a); opts.PayloadBytes != nil || opts.Outcome {
-			return messageInfo(manager(a).ShowWith(ctx, a.string("queue"), selector(a), opts))
+			return messageDetails(manager(a).ShowWith(ctx, a.string("queue"), selector(a), opts))
 		}
 		return messageInfo(manager(a).Show(ctx, a.string("queue"), selector(a)))
 	},
 	"manage.cancel": func(ctx context.Context, a object) (object, error) {
 		if a.bool("forget_key") {
 			opts := manage.CancelOptions{Force: a.bool("force"), ForgetKey: true}
-			return messageInfo(manager(a).CancelWith(ctx, a.string("queue"), selector(a), opts))
+			return messageDetails(manager(a).CancelWith(ctx, a.string("queue"), selector(a), opts))
 		}
 		cancel := manager(a).Cancel
 		if a.bool("force") {
@@ -65,19 +65,20 @@ var manageCommands = map[string]command{
 	},
 	"manage.release": func(ctx context.Context, a object) (object, error) {
 		if opts := showOptions(a); opts.PayloadBytes != nil {
-			return messageInfo(manager(a).ReleaseWith(ctx, a.string("queue"), selector(a), opts))
+			return messageDetails(manager(a).ReleaseWith(ctx, a.string("queue"), selector(a), opts))
 		}
 		return messageInfo(manager(a).Release(ctx, a.string("queue"), selector(a)))
 	},
 	"manage.remove": func(ctx context.Context, a object) (object, error) {
 		f := a.object("filter")
-		r, err := manager(a).Remove(ctx, a.string("queue"), manage.Filter{
-			State: f.string("state"), FairnessKey: optionalString(f, "fairness_key"), ID: optionalString(f, "id"),
-			Headers: f.strings("header"), Contains: f.string("contains"), Reason: f.string("reason"),
+		r, err := manager(a).RemoveWith(ctx, a.string("queue"), manage.RemovalSpec{
+			Filter: manage.Filter{
+				State: f.string("state"), FairnessKey: optionalString(f, "fairness_key"),
+				Headers: f.strings("header"), Contains: f.string("contains"), Reason: f.string("reason"),
+			},
 			Error: optionalString(f, "error"), DeadLetters: f.bool("dead_letters"), Origin: optionalString(f, "origin"),
-		}, &manage.RemoveOptions{
-			Count: a.int("count"), Rate: a.int("rate"), DryRun: a.bool("dry_run"),
-			Force: a.bool("force"), ForgetKey: a.bool("forget_key"),
+			ID: optionalString(f, "id"), Force: a.bool("force"), ForgetKey: a.bool("forget_key"),
+			Options: manage.RemoveOptions{Count: a.int("count"), Rate: a.int("rate"), DryRun: a.bool("dry_run")},
 		})
 		return object{"matched": r.Matched, "removed": r.Removed}, err
 	},
@@ -183,6 +184,10 @@ func selector(a object) manage.Selector {
 }
 
 func messageInfo(info manage.MessageInfo, err error) (object, error) {
+	return messageDetails(manage.MessageDetails{MessageInfo: info}, err)
+}
+
+func messageDetails(info manage.MessageDetails, err error) (object, error) {
 	var state any
 	if info.Message != nil {
 		state = info.Message.State
