@@ -26,6 +26,8 @@ COMMANDS = {
 # Patterns of the other routes, by the reason why they have no command here.
 OTHERS = {
     "remove polls it": "GET removals/{id}",
+    "send_job_batch reads it": "GET batch-header",
+    "test_fila_job_batches.py has them": "GET batches(/{batch})?|POST batches/{batch}/(close|cancel)",
     "RabbitMQ's API": "GET bindings|DELETE contents|POST get",
     "configuration": r"\w+ (settings|schedules).*",
     "monitoring": "GET (consumers|demand|explain|history|stats|messages|dead-letters|dead-letter-targets)",

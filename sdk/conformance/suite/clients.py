@@ -191,7 +191,7 @@ class Management:
         self._name = driver.handle("manager")
         self.opening = driver.call("manage.open", manager=self._name, **options)
 
-    def __call__(self, op: str, queue: str, **arguments: Any) -> Reply:
+    def __call__(self, op: str, queue: str | None = None, **arguments: Any) -> Reply:
         self.opening.ok()
         return self._driver.call(f"manage.{op}", manager=self._name, queue=queue, **arguments)
 

@@ -114,6 +114,22 @@ func (c *Client) LimitKey(ctx context.Context, queue, fairnessKey string, limits
 	return c.control(ctx, queue, "limit", body)
 }
 
+// SetBucketLimits replaces the limits that queues and policies give one bucket. An empty list restores
+// them. bucket has a value for each part of the throttle's key. If the throttle counts cost, a limit's
+// Deliveries is the total cost.
+func (c *Client) SetBucketLimits(ctx context.Context, throttle string, bucket []string, limits []fila.Limit) error {
+	encoded := make([]map[string]any, len(limits))
+	for i, limit := range limits {
+		encoded[i] = map[string]any{"max_deliveries": limit.Deliveries, "window_ms": link.Milliseconds(limit.Per)}
+	}
+	r := request{method: http.MethodPut, path: []string{"api", "tanda", "throttles", throttle, "limits"}}
+	r.body = map[string]any{"bucket": append([]string{}, bucket...), "limits": encoded} // A nil slice would be null.
+	if c.vhost != "" {
+		r.query = url.Values{"vhost": {c.vhost}}
+	}
+	return c.api.call(ctx, r, &struct{}{})
+}
+
 // Controls returns a queue's pauses, cooldowns and limits.
 func (c *Client) Controls(ctx context.Context, queue string, opts ControlsOptions) (Controls, error) {
 	r := request{method: http.MethodGet, path: c.path(queue, "controls")}
@@ -262,6 +278,81 @@ func (c *Client) Schedules(ctx context.Context, queue string, filter ScheduleFil
 		}
 		r.query.Set("cursor", *page.NextCursor)
 	}
+}
+
+// SendJobBatch sends jobs with the batch's header and fairness key, waits for their confirms, and
+// closes the batch. If a send fails, it returns that error and does not close the batch. If all jobs
+// have idempotency keys, the call is safe to repeat within the queue's dedup-window. then may be nil.
+func (c *Client) SendJobBatch(
+	ctx context.Context, producer fila.Producer, id JobBatchID, messages []fila.Message, then *FinalJob,
+) (JobBatch, error) {
+	if err := checkSegment(id.Name); err != nil {
+		return JobBatch{}, link.Invalid(err)
+	}
+	var queue struct {
+		Header string `json:"batch_header"`
+	}
+	if err := c.api.call(ctx, request{method: http.MethodGet, path: c.path(id.Queue, "batch-header")}, &queue); err != nil {
+		return JobBatch{}, err
+	}
+	jobs, err := id.jobs(messages, queue.Header)
+	if err != nil {
+		return JobBatch{}, err
+	}
+	for i, result := range producer.EnqueueBatch(ctx, jobs) {
+		if result.Err != nil {
+			return JobBatch{}, fmt.Errorf("manage: job %d is unconfirmed, so this call has not closed the batch: %w", i, result.Err)
+		}
+	}
+	// With jobs, an unknown batch means that they are elsewhere, so no final job may run.
+	return c.CloseJobBatch(ctx, id, CloseJobBatchOptions{Then: then, AllowEmpty: len(jobs) == 0})
+}
+
+// CloseJobBatch lets a batch finish once it has no pending job.
+func (c *Client) CloseJobBatch(ctx context.Context, id JobBatchID, opts CloseJobBatchOptions) (JobBatch, error) {
+	return c.onJobBatch(ctx, http.MethodPost, id, opts.request(), "close")
+}
+
+// CancelJobBatch removes a batch's waiting and running jobs. The broker stores no final job.
+func (c *Client) CancelJobBatch(ctx context.Context, id JobBatchID) (JobBatch, error) {
+	return c.onJobBatch(ctx, http.MethodPost, id, nil, "cancel")
+}
+
+// JobBatch returns a batch's progress. A missing one gives [BatchNotFound].
+func (c *Client) JobBatch(ctx context.Context, id JobBatchID) (JobBatch, error) {
+	return c.onJobBatch(ctx, http.MethodGet, id, nil)
+}
+
+// JobBatches returns a queue's matching batches, by fairness key and name.
+func (c *Client) JobBatches(ctx context.Context, queue string, filter JobBatchFilter) ([]JobBatch, error) {
+	r := request{method: http.MethodGet, path: c.path(queue, "batches"), query: url.Values{}}
+	if filter.FairnessKey != nil {
+		r.query.Set("fairness_key", *filter.FairnessKey)
+	}
+	if filter.State != "" {
+		r.query.Set("state", filter.State)
+	}
+	var found []JobBatch
+	for {
+		var page jobBatchPage
+		if err := c.api.call(ctx, r, &page); err != nil {
+			return nil, err
+		}
+		for _, response := range page.Batches {
+			found = append(found, response.batch())
+		}
+		if page.NextCursor == nil {
+			return found, nil
+		}
+		r.query.Set("cursor", *page.NextCursor)
+	}
+}
+
+func (c *Client) onJobBatch(ctx context.Context, method string, id JobBatchID, body any, action ...string) (JobBatch, error) {
+	var response jobBatchResponse
+	path := append(c.path(id.Queue, "batches", id.Name), action...)
+	err := c.api.call(ctx, request{method, path, url.Values{"fairness_key": {id.FairnessKey}}, body}, &response)
+	return response.batch(), err
 }
 
 func (c *Client) ensure(ctx context.Context, queue string, named Settings, update bool) (created bool, err error) {

@@ -117,9 +117,8 @@ func (e *endpoint) call(ctx context.Context, r request, result any) (err error) 
 func (e *endpoint) encode(ctx context.Context, r request) (encoded *http.Request, err error) {
 	target := e.base
 	for _, segment := range r.path {
-		// Proxies resolve these segments, so that the path would name another object.
-		if segment == "" || segment == "." || segment == ".." {
-			return nil, fmt.Errorf("a name or ID is %q, which a URL cannot contain", segment)
+		if err := checkSegment(segment); err != nil {
+			return nil, err
 		}
 		target += "/" + strings.ReplaceAll(url.QueryEscape(segment), "+", "%20")
 	}
@@ -133,6 +132,14 @@ func (e *endpoint) encode(ctx context.Context, r request) (encoded *http.Request
 		encoded.Header, encoded.URL.RawQuery = e.header.Clone(), r.query.Encode()
 	}
 	return encoded, err
+}
+
+func checkSegment(segment string) error {
+	// Proxies resolve these segments, so that the path would name another object.
+	if segment == "" || segment == "." || segment == ".." {
+		return fmt.Errorf("a name or ID is %q, which a URL cannot contain", segment)
+	}
+	return nil
 }
 
 func (e *endpoint) exchange(r *http.Request) (status int, body []byte, err error) {

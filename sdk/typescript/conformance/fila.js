@@ -16,7 +16,7 @@ function renamed(value, rename) {
 const input = (value) => renamed(value, camel);
 const output = (value) => renamed(value, (key) => snake(key).replace(/_at$/, "_at_ms"));
 
-const message = ({ payload, json, headers, ...rest }) => ({
+export const message = ({ payload, json, headers, ...rest }) => ({
   ...input(rest),
   headers,
   ...(json === undefined ? { payload: fromBase64(payload) } : { json }),

@@ -2,6 +2,7 @@
 
 import { Management } from "tanda-client";
 import { camel, fromBase64, mapEntries, snake, toBase64 } from "./driver.js";
+import { message as toMessage } from "./fila.js";
 
 const camelKeys = (fields) => mapEntries(fields, (name, value) => [camel(name), value]);
 
@@ -27,6 +28,14 @@ const onMessage =
     return { id: info.id, queue: info.queue, state, ...ending, events: info.history.events };
   };
 
+const batchOptions = ({ then, ...options }) =>
+  then ? { ...options, finalJob: toMessage({ payload: "", ...then }) } : options;
+
+const onBatch =
+  (action) =>
+  (management, queue, { name, ...options }) =>
+    management[action](queue, name, batchOptions(options)).then(asInApi);
+
 const COMMANDS = {
   ensure_queue: async (management, queue, { settings, update }) => ({
     created: await management.ensureQueue(queue, settings, { update }),
@@ -35,6 +44,8 @@ const COMMANDS = {
   resume: (management, queue, options) => management.resume(queue, options),
   limit_key: (management, queue, { fairnessKey, ...limits }) =>
     management.limitKey(queue, fairnessKey, limits),
+  set_bucket_limits: (management, _, { throttle, bucket, limits }) =>
+    management.setBucketLimits(throttle, bucket, limits.map(camelKeys)),
   controls: (management, queue, options) => management.controls(queue, options).then(asInApi),
   show: onMessage("show"),
   cancel: onMessage("cancel"),
@@ -53,6 +64,16 @@ const COMMANDS = {
   schedules: async (management, queue, filter) => ({
     schedules: (await management.schedules(queue, filter)).map(present),
   }),
+  send_job_batch: (management, queue, { name, messages, ...options }, { producer }) =>
+    management
+      .sendJobBatch(producer, queue, name, messages.map(toMessage), batchOptions(options))
+      .then(asInApi),
+  close_job_batch: onBatch("closeJobBatch"),
+  cancel_job_batch: onBatch("cancelJobBatch"),
+  job_batch: onBatch("jobBatch"),
+  job_batches: async (management, queue, filter) => ({
+    batches: asInApi(await management.jobBatches(queue, filter)),
+  }),
 };
 
 export const management = (readTls) => (driver) => ({
@@ -62,6 +83,7 @@ export const management = (readTls) => (driver) => ({
   },
   ...mapEntries(COMMANDS, (op, run) => [
     `manage.${op}`,
-    ({ manager, queue, ...args }) => run(driver.handles.get(manager), queue, camelKeys(args)),
+    ({ manager, queue, client, ...args }) =>
+      run(driver.handles.get(manager), queue, camelKeys(args), driver.handles.get(client)),
   ]),
 });

@@ -35,6 +35,9 @@ test("invalid arguments send nothing", async (t) => {
     await assert.rejects(management.remove("q", { ...scope, state: "ready" }), TypeError);
     await assert.rejects(management.remove("q", { state: "ready" }, { count: value }), TypeError);
   }
+  const misspelt = { final: { queue: "f" } };
+  await assert.rejects(management.closeJobBatch("q", "b", misspelt), /no option final/);
+  await assert.rejects(management.sendJobBatch({}, "q", "b", [], misspelt), /no option final/);
   await assert.rejects(management.pause("q", { durationMs: NaN }), RangeError);
   await assert.rejects(management.ensureQueue("q", { "max-length": NaN }), RangeError);
   for (const options of [{ tls: {} }, { password: "p" }, { apiKey: "k", username: "u" }]) {

@@ -3,7 +3,7 @@
 use std::fmt::Display;
 
 use serde_json::{Value, json};
-use tanda_client::management::ManagementError;
+use tanda_client::management::{ManagementError, SendJobBatchError};
 use tanda_client::{ConnectError, RequestError, SubscriptionError, WorkerError, fire};
 
 pub(crate) type Reply = Result<Value, Failure>;
@@ -100,6 +100,15 @@ impl From<ManagementError> for Failure {
         failure
             .set("retryable", error.retryable())
             .set("outcome_unknown", error.outcome_unknown())
+    }
+}
+
+impl From<SendJobBatchError> for Failure {
+    fn from(error: SendJobBatchError) -> Self {
+        match error {
+            SendJobBatchError::Send(error) => error.into(),
+            SendJobBatchError::Management(error) => error.into(),
+        }
     }
 }
 

@@ -157,7 +157,7 @@ fn receipt(sent: Result<Receipt, RequestError>) -> Reply {
     Ok(json!({ "id": receipt.id.to_string(), "duplicate": receipt.duplicate }))
 }
 
-fn message(fields: Arguments<'_>) -> Result<Message, Failure> {
+pub(crate) fn message(fields: Arguments<'_>) -> Result<Message, Failure> {
     let mut message = Message::to(fields.text("queue"))
         .payload(fields.bytes("payload")?)
         .with(fields.optional_text("fairness_key"), Message::fairness_key)

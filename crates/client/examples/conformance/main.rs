@@ -7,6 +7,7 @@ mod failure;
 mod fila;
 mod fire;
 mod handles;
+mod job_batch;
 mod manage;
 mod schedule;
 mod token;
@@ -39,7 +40,7 @@ impl Driver {
         match op.split_once('.') {
             Some(("fire", op)) => self.fire.execute(op, command).await,
             Some(("token", "set")) => Ok(token::set(command)),
-            Some(("manage", op)) => self.managers.execute(op, command).await,
+            Some(("manage", op)) => self.managers.execute(&self.fila, op, command).await,
             Some(("fila" | "trace", op)) => self.fila.execute(op, command).await,
             Some(("admin", op)) => {
                 admin::execute(&self.fila.client(command)?.admin(), op, command).await

@@ -9,13 +9,18 @@ use tanda_client::management::{
 use crate::arguments::{Arguments, With};
 use crate::failure::{Failure, Reply, done};
 use crate::handles::Handles;
-use crate::{schedule, token};
+use crate::{fila, job_batch, schedule, token};
 
 #[derive(Default)]
 pub(crate) struct Managers(Handles<Management>);
 
 impl Managers {
-    pub(crate) async fn execute(&self, op: &str, command: Arguments<'_>) -> Reply {
+    pub(crate) async fn execute(
+        &self,
+        clients: &fila::Clients,
+        op: &str,
+        command: Arguments<'_>,
+    ) -> Reply {
         if op == "open" {
             self.0.insert(command.get("manager"), open(command)?);
             return Ok(done(()));
@@ -46,6 +51,7 @@ impl Managers {
                     .with(change("weight").transpose()?, KeyLimits::weight);
                 manager.limit_key(queue, key.unwrap_or(""), limits).await?;
             }
+            "set_bucket_limits" => return set_bucket_limits(&manager, command).await,
             "remove" => {
                 let counts = manager.remove(queue, remove(command)).await?;
                 return Ok(json!({ "matched": counts.matched, "removed": counts.removed }));
@@ -68,6 +74,9 @@ impl Managers {
             "set_schedule" | "delete_schedule" | "schedules" => {
                 return schedule::execute(&manager, op, command).await;
             }
+            _ if op.contains("job_batch") => {
+                return job_batch::execute(&manager, clients, op, command).await;
+            }
             _ => return message(&manager, op, command).await,
         }
         Ok(done(()))
@@ -86,6 +95,16 @@ fn open(command: Arguments<'_>) -> Result<Management, Failure> {
         .with(command.optional_text("vhost"), ManagementBuilder::vhost)
         .with(command.tls()?, ManagementBuilder::tls);
     Ok(builder.build()?)
+}
+
+async fn set_bucket_limits(manager: &Management, command: Arguments<'_>) -> Reply {
+    let limit = |it: Arguments<'_>| it.number("max_deliveries").zip(it.duration("window_ms"));
+    let limits: Vec<_> = command.list("limits").filter_map(limit).collect();
+    let bucket = command.texts("bucket");
+    manager
+        .set_bucket_limits(command.text("throttle"), &bucket, &limits)
+        .await?;
+    Ok(done(()))
 }
 
 fn remove(command: Arguments<'_>) -> Remove {

@@ -5,6 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST, HeaderValue};
 use hyper::{Method, Request, StatusCode};
+use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tanda_http::{Connection, Stream, percent_encode};
@@ -34,6 +35,30 @@ pub(super) struct Http {
 impl Http {
     pub(super) async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, ManagementError> {
         self.call(Method::GET, path, None).await
+    }
+
+    /// Reads all pages of a list. `filter` has the query parameters.
+    pub(super) async fn list<T: DeserializeOwned>(
+        &self,
+        path: &str,
+        filter: &[(&str, Option<&str>)],
+    ) -> Result<Vec<T>, ManagementError> {
+        let filter: String = filter
+            .iter()
+            .map(|(name, value)| parameter(name, *value))
+            .collect();
+        let mut all = Vec::new();
+        let mut cursor = String::new();
+        loop {
+            let page: Page<T> = self
+                .get(&format!("{path}?limit=1000{filter}{cursor}"))
+                .await?;
+            all.extend(page.items);
+            if page.next_cursor.is_none() {
+                return Ok(all);
+            }
+            cursor = parameter("cursor", page.next_cursor.as_deref());
+        }
     }
 
     pub(super) async fn call<T: DeserializeOwned>(
@@ -113,6 +138,17 @@ impl Http {
             reason: format!("no response from the HTTP API at {}: {cause}", self.address),
         })
     }
+}
+
+#[derive(Deserialize)]
+struct Page<T> {
+    #[serde(alias = "schedules", alias = "batches")]
+    items: Vec<T>,
+    next_cursor: Option<String>,
+}
+
+fn parameter(name: &str, value: Option<&str>) -> String {
+    value.map_or_else(String::new, |it| format!("&{name}={}", percent_encode(it)))
 }
 
 /// Percent-encodes one segment of a path.

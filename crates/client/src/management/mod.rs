@@ -18,6 +18,7 @@ mod builder;
 mod controls;
 mod error;
 mod http;
+mod job_batch;
 mod message;
 mod options;
 mod removal;
@@ -38,10 +39,15 @@ use tanda_http::percent_encode;
 
 use crate::log::Log;
 use crate::message::whole_ms;
+use crate::{Message, Producer};
 pub use builder::ManagementBuilder;
 pub use controls::{Controls, Cooldown, KeyControls, KeyLimits, Pause};
 pub use error::ManagementError;
 use http::{Http, segment};
+pub use job_batch::{
+    CloseJobBatchOptions, FinalJob, FinalJobStatus, JobBatch, JobBatchFilter, JobBatchId,
+    SendJobBatchError,
+};
 pub use message::{
     DeadLetter, History, HistoryEvent, MessageInfo, Outcome, Selector, StoredMessage,
 };
@@ -155,6 +161,29 @@ impl Management {
             limits,
         };
         self.control(queue, "limit", control).await
+    }
+
+    /// Replaces the limits that queues and policies give one bucket. An empty list restores them.
+    ///
+    /// `bucket` has a value for each part of the throttle's key. Each limit is a number of
+    /// deliveries, or a total cost if the throttle counts cost, and its window.
+    ///
+    /// # Errors
+    /// Fails if nothing declares the throttle, or without the permission to set policies.
+    pub async fn set_bucket_limits(
+        &self,
+        throttle: &str,
+        bucket: &[&str],
+        limits: &[(u64, Duration)],
+    ) -> Result<(), ManagementError> {
+        let throttle = segment("throttle", throttle)?;
+        let query = self.vhost.as_ref().map(|it| format!("?vhost={it}"));
+        let path = format!("/api/tanda/throttles/{throttle}/limits") + &query.unwrap_or_default();
+        let limit = |&(max, per)| json!({ "max_deliveries": max, "window_ms": whole_ms(per) });
+        let limits: Value = limits.iter().map(limit).collect();
+        let body = json!({ "bucket": bucket, "limits": limits });
+        let answer = self.http.call(Method::PUT, &path, Some(body));
+        answer.await.map(|IgnoredAny| ())
     }
 
     /// Returns a queue's pauses, cooldowns and limits. The keys include `fairness_key`.
@@ -350,7 +379,85 @@ impl Management {
         queue: &str,
         fairness_key: Option<&str>,
     ) -> Result<Vec<Schedule>, ManagementError> {
-        schedule::list(&self.http, &self.path(queue, "schedules")?, fairness_key).await
+        let filter = [("fairness_key", fairness_key)];
+        self.http
+            .list(&self.path(queue, "schedules")?, &filter)
+            .await
+    }
+
+    /// Sends jobs with the batch's header and fairness key, waits for their confirms, and closes
+    /// the batch. If all jobs have idempotency keys, the call is safe to repeat within the queue's
+    /// `dedup-window`.
+    ///
+    /// # Errors
+    /// `no_batch_header`, and those of [`close_job_batch`](Self::close_job_batch). If a send fails,
+    /// the call does not close the batch.
+    pub async fn send_job_batch(
+        &self,
+        producer: &Producer,
+        id: &JobBatchId,
+        messages: Vec<Message>,
+        then: Option<FinalJob>,
+    ) -> Result<JobBatch, SendJobBatchError> {
+        let path = self.path(&id.queue, &id.route("/close")?)?;
+        // With jobs, an unknown batch means that they are elsewhere, so no final job may run.
+        let allow_empty = messages.is_empty();
+        let body = json!(CloseJobBatchOptions { then, allow_empty });
+        let header_path = self.path(&id.queue, "batch-header")?;
+        let BatchHeader { batch_header } = self.http.get(&header_path).await?;
+        let jobs = id.jobs(messages, batch_header.as_deref())?;
+        job_batch::send(producer, jobs)
+            .await
+            .map_err(SendJobBatchError::Send)?;
+        Ok(self.http.call(Method::POST, &path, Some(body)).await?)
+    }
+
+    /// Lets a batch finish once it has no pending job.
+    ///
+    /// # Errors
+    /// `batch_not_found`, `final_queue_not_found`.
+    pub async fn close_job_batch(
+        &self,
+        id: &JobBatchId,
+        options: CloseJobBatchOptions,
+    ) -> Result<JobBatch, ManagementError> {
+        let path = self.path(&id.queue, &id.route("/close")?)?;
+        self.http
+            .call(Method::POST, &path, Some(json!(options)))
+            .await
+    }
+
+    /// Removes a batch's waiting and running jobs. The broker stores no final job.
+    ///
+    /// # Errors
+    /// `batch_not_found`, `batch_finished`.
+    pub async fn cancel_job_batch(&self, id: &JobBatchId) -> Result<JobBatch, ManagementError> {
+        let path = self.path(&id.queue, &id.route("/cancel")?)?;
+        self.http.call(Method::POST, &path, None).await
+    }
+
+    /// Returns a batch's progress.
+    ///
+    /// # Errors
+    /// `batch_not_found`.
+    pub async fn job_batch(&self, id: &JobBatchId) -> Result<JobBatch, ManagementError> {
+        self.http.get(&self.path(&id.queue, &id.route("")?)?).await
+    }
+
+    /// Lists a queue's matching batches, by fairness key and name.
+    ///
+    /// # Errors
+    /// `queue_not_found`.
+    pub async fn job_batches(
+        &self,
+        queue: &str,
+        filter: JobBatchFilter,
+    ) -> Result<Vec<JobBatch>, ManagementError> {
+        let filter = [
+            ("fairness_key", filter.fairness_key.as_deref()),
+            ("state", filter.state.as_deref()),
+        ];
+        self.http.list(&self.path(queue, "batches")?, &filter).await
     }
 
     async fn control(
@@ -394,6 +501,11 @@ struct Control<'a> {
 #[derive(Deserialize)]
 struct Scope {
     vhost: String,
+}
+
+#[derive(Deserialize)]
+struct BatchHeader {
+    batch_header: Option<String>,
 }
 
 #[derive(Deserialize)]

@@ -5,10 +5,7 @@ use std::time::Duration;
 use data_encoding::BASE64;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
-use tanda_http::percent_encode;
 
-use super::ManagementError;
-use super::http::Http;
 use crate::message::whole_ms;
 
 /// The times and the message of a schedule, for
@@ -188,32 +185,4 @@ pub struct MissedOccurrence {
     pub cause: String,
     /// A description of the cause.
     pub error: String,
-}
-
-#[derive(Deserialize)]
-struct Page {
-    schedules: Vec<Schedule>,
-    next_cursor: Option<String>,
-}
-
-/// Reads all pages of the list at `path`.
-pub(super) async fn list(
-    http: &Http,
-    path: &str,
-    fairness_key: Option<&str>,
-) -> Result<Vec<Schedule>, ManagementError> {
-    let parameter = |name, value: Option<&str>| {
-        value.map_or_else(String::new, |it| format!("&{name}={}", percent_encode(it)))
-    };
-    let (mut all, mut cursor) = (Vec::new(), None);
-    loop {
-        let query =
-            parameter("fairness_key", fairness_key) + &parameter("cursor", cursor.as_deref());
-        let page: Page = http.get(&format!("{path}?limit=1000{query}")).await?;
-        all.extend(page.schedules);
-        cursor = page.next_cursor;
-        if cursor.is_none() {
-            return Ok(all);
-        }
-    }
 }

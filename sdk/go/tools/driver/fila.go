@@ -104,10 +104,12 @@ func throttle(a object) fila.Throttle {
 	return fila.Throttle{
 		Name: a.string("name"), Key: each(a.objects("key"), keyPart),
 		ExemptMissingKey: a["when_key_missing"] == "unthrottled",
-		Limits: each(a.objects("limits"), func(l object) fila.Limit {
-			return fila.Limit{Deliveries: uint64(l.int("max_deliveries")), Per: l.ms("window_ms")}
-		}),
+		Limits:           each(a.objects("limits"), limit),
 	}
+}
+
+func limit(a object) fila.Limit {
+	return fila.Limit{Deliveries: uint64(a.int("max_deliveries")), Per: a.ms("window_ms")}
 }
 
 func keyPart(a object) fila.KeyPart {

@@ -82,7 +82,7 @@ func run(ctx context.Context, a object) (object, error) {
 		}
 		return delivery, err
 	default:
-		for _, commands := range []map[string]command{fireCommands, filaCommands, workerCommands, manageCommands} {
+		for _, commands := range []map[string]command{fireCommands, filaCommands, workerCommands, manageCommands, jobBatchCommands} {
 			if run := commands[op]; run != nil {
 				return run(ctx, a)
 			}

@@ -39,6 +39,9 @@ var manageCommands = map[string]command{
 		limits := manage.KeyLimits{Limit: override(a, "limit"), Weight: override(a, "weight")}
 		return nil, manager(a).LimitKey(ctx, a.string("queue"), a.string("fairness_key"), limits)
 	},
+	"manage.set_bucket_limits": func(ctx context.Context, a object) (object, error) {
+		return nil, manager(a).SetBucketLimits(ctx, a.string("throttle"), a.strings("bucket"), each(a.objects("limits"), limit))
+	},
 	"manage.controls": func(ctx context.Context, a object) (object, error) {
 		c, err := manager(a).Controls(ctx, a.string("queue"), manage.ControlsOptions{FairnessKey: optionalString(a, "fairness_key")})
 		return object{

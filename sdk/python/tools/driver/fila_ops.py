@@ -3,7 +3,7 @@
 import asyncio
 import os
 import time
-from base64 import b64decode, b64encode
+from base64 import b64encode
 from collections.abc import Callable
 from concurrent.futures import Future, wait
 from typing import Any
@@ -11,6 +11,7 @@ from typing import Any
 from tanda import fila
 
 from . import trace_ops
+from .arguments import to_limits, to_message
 from .context import emit, in_seconds, results_json, unix_ms
 
 
@@ -19,14 +20,7 @@ def key_parts(parts):
 
 
 def _throttle(limits, key=None, **fields):
-    limits = [fila.Limit(it["max_deliveries"], per=it["window_ms"] / 1000) for it in limits]
-    return fila.Throttle(limits=limits, key=key_parts(key), **fields)
-
-
-def _message(payload="", json=None, **fields):
-    if json is not None:
-        return fila.Message.json(value=json, **in_seconds(fields))
-    return fila.Message(payload=b64decode(payload), **in_seconds(fields))
+    return fila.Throttle(limits=to_limits(limits), key=key_parts(key), **fields)
 
 
 def _receipt_json(receipt):
@@ -51,16 +45,16 @@ async def connect(context, client, addresses, tracing=False, **options):
 
 
 async def send(context, client, message):
-    return _receipt_json(await context.call(client.producer.send, _message(**message)))
+    return _receipt_json(await context.call(client.producer.send, to_message(**message)))
 
 
 async def send_batch(context, client, messages):
-    results = await context.call(client.producer.send_batch, [_message(**it) for it in messages])
+    results = await context.call(client.producer.send_batch, [to_message(**it) for it in messages])
     return results_json(results, _receipt_json)
 
 
 async def send_many(context, client, messages):
-    messages = [_message(**it) for it in messages]
+    messages = [to_message(**it) for it in messages]
     return await context.pipeline(client.producer.submit, messages, _receipt_json)
 
 

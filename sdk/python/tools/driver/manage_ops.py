@@ -9,6 +9,8 @@ from typing import Any
 from tanda.management import (
     AsyncManagement,
     Controls,
+    FinalJob,
+    JobBatch,
     Management,
     MessageInfo,
     Removal,
@@ -17,6 +19,7 @@ from tanda.management import (
     Schedule,
 )
 
+from .arguments import to_limits, to_message
 from .context import Context, in_seconds, unix_ms
 
 _DURATIONS = "every", "spread", "catch_up", "ttl"
@@ -34,12 +37,19 @@ async def run(context: Context, op: str, manager: str, **fields: Any) -> dict[st
         message = fields.pop("message", {})
         fields = in_seconds(fields | message | {"payload": b64decode(message.get("payload", ""))})
     names = [fields.pop(it) for it in ("queue", "message", "removal") if it in fields]
+    if "limits" in fields:
+        fields["limits"] = to_limits(fields["limits"])
+    if then := fields.get("then"):
+        fields["then"] = FinalJob(**then | {"payload": b64decode(then.get("payload", ""))})
+    if op == "send_job_batch":
+        names.insert(0, context.handles[fields.pop("client")].producer)
+        fields["messages"] = (to_message(**it) for it in fields["messages"])
     match await context.call(getattr(context.handles[manager], op), *names, **fields):
         case bool(created):
             return {"created": created}
         case int(purged):
             return {"purged": purged}
-        case Controls() | Removal() | RemovalList() | RemovalStatus() as record:
+        case Controls() | JobBatch() | Removal() | RemovalList() | RemovalStatus() as record:
             return asdict(record)
         case MessageInfo(id, queue, message, history, had_left, outcome):
             state = message and message["state"]
@@ -47,6 +57,8 @@ async def run(context: Context, op: str, manager: str, **fields: Any) -> dict[st
             return {"id": str(id), "queue": queue, "state": state, **ending, **asdict(history)}
         case Schedule() as schedule:
             return asdict(schedule, dict_factory=_fields_json)
+        case list(batches) if op == "job_batches":
+            return {"batches": [asdict(it) for it in batches]}
         case list(schedules):
             return {"schedules": [asdict(it, dict_factory=_fields_json) for it in schedules]}
     return {}

@@ -4,12 +4,15 @@ import { Log } from "../core/log.js";
 import type { Abortable } from "../core/options.js";
 import { type Known, UnknownOptions } from "../core/unknown-options.js";
 import { toKey } from "../fila/message.js";
-import type { Key } from "../fila/model.js";
+import type { Key, MessageInput, Throttle } from "../fila/model.js";
+import type { Producer } from "../fila/producer.js";
 import { ManagementError } from "./errors.js";
 import {
   enabled,
   type ScheduleResponse,
+  toClosingRequest,
   toControls,
+  toJobBatch,
   toMessageInfo,
   toQuery,
   toRemovalStatus,
@@ -18,6 +21,7 @@ import {
   toScheduleRequest,
 } from "./fields.js";
 import { Http, segment, stringify } from "./http.js";
+import { toJobs } from "./job-batches.js";
 import type * as model from "./model.js";
 import { compare, DEFAULTS, type Setting } from "./settings.js";
 
@@ -43,10 +47,7 @@ interface RemovalsResponse {
   missing_nodes?: object[];
 }
 
-interface SchedulePage {
-  schedules: ScheduleResponse[];
-  next_cursor: string | null;
-}
+type Page<T> = Record<"schedules" | "batches", T[]> & { next_cursor: string | null };
 
 /**
  * Creates queues and schedules, and controls jobs, through the broker's HTTP API. It keeps no
@@ -111,6 +112,25 @@ export class Management {
   /** Gives one fairness key its own concurrency limit or weight. */
   limitKey(queue: string, fairnessKey: Key, limits: model.KeyLimits & Abortable): Promise<void> {
     return this.#control(queue, "limit", { ...limits, fairnessKey });
+  }
+
+  /**
+   * Replaces the limits that queues and policies give one bucket. An empty list restores them.
+   * `bucket` has a value for each part of the throttle's key. If the throttle counts cost, a limit's
+   * `maxDeliveries` is the total cost.
+   */
+  async setBucketLimits(
+    throttle: string,
+    bucket: Key | Key[],
+    limits: Throttle["limits"],
+    { signal }: Abortable = {},
+  ): Promise<void> {
+    const query = this.#vhost === undefined ? "" : `?vhost=${this.#vhost}`;
+    const path = `/api/tanda/throttles/${segment("the throttle", throttle)}/limits${query}`;
+    await this.#http.request("PUT", path, signal, {
+      bucket: [bucket].flat().map((it) => toKey("the bucket", it)),
+      limits: limits.map((it) => toRequest(it)),
+    });
   }
 
   /** Returns a queue's pauses, cooldowns and limits. */
@@ -224,19 +244,98 @@ export class Management {
   }
 
   /** Returns a queue's schedules by name. */
-  async schedules(
+  async schedules(queue: string, filter: model.ScheduleFilter = {}): Promise<model.Schedule[]> {
+    return (await this.#list<ScheduleResponse>(queue, "schedules", filter)).map(toSchedule);
+  }
+
+  /**
+   * Sends jobs with the batch's header and fairness key, waits for their confirms, and closes the
+   * batch. If a send fails, the call throws its error and does not close the batch. If all jobs
+   * have idempotency keys, the call is safe to repeat within the queue's `dedup-window`.
+   */
+  async sendJobBatch(
+    producer: Producer,
     queue: string,
-    { signal, ...filter }: model.ScheduleFilter = {},
-  ): Promise<model.Schedule[]> {
+    name: Key,
+    messages: Iterable<MessageInput>,
+    { finalJob, ...options }: model.SendJobBatchOptions = {},
+  ): Promise<model.JobBatch> {
+    const { fairnessKey, signal } = options;
+    const path = this.#batchPath(queue, name, options, "/close");
+    const given = [...messages];
+    // With jobs, an unknown batch means that they are elsewhere, so no final job may run.
+    const body = toClosingRequest(finalJob, given.length === 0);
+    const header = await this.#batchHeader(queue, signal);
+    const jobs = toJobs(given, { queue, name, fairnessKey, header });
+    for (const result of await producer.sendBatch(jobs, { signal })) {
+      if (result.status === "rejected") throw result.reason;
+    }
+    return toJobBatch(await this.#http.request("POST", path, signal, body));
+  }
+
+  /** Lets a batch finish once it has no pending job. */
+  async closeJobBatch(
+    queue: string,
+    name: Key,
+    { finalJob, allowEmpty, ...options }: model.CloseJobBatchOptions = {},
+  ): Promise<model.JobBatch> {
+    const path = this.#batchPath(queue, name, options, "/close");
+    const body = toClosingRequest(finalJob, allowEmpty);
+    return toJobBatch(await this.#http.request("POST", path, options.signal, body));
+  }
+
+  /** Removes a batch's waiting and running jobs. The broker stores no final job. */
+  async cancelJobBatch(
+    queue: string,
+    name: Key,
+    options: model.JobBatchOptions = {},
+  ): Promise<model.JobBatch> {
+    const path = this.#batchPath(queue, name, options, "/cancel");
+    return toJobBatch(await this.#http.request("POST", path, options.signal));
+  }
+
+  /** Returns a batch's progress. A missing one gives `batch_not_found`. */
+  async jobBatch(
+    queue: string,
+    name: Key,
+    options: model.JobBatchOptions = {},
+  ): Promise<model.JobBatch> {
+    const path = this.#batchPath(queue, name, options);
+    return toJobBatch(await this.#http.request("GET", path, options.signal));
+  }
+
+  /** Returns a queue's matching batches, by fairness key and name. */
+  async jobBatches(queue: string, filter: model.JobBatchFilter = {}): Promise<model.JobBatch[]> {
+    return (await this.#list<object>(queue, "batches", filter)).map(toJobBatch);
+  }
+
+  async #batchHeader(queue: string, signal?: AbortSignal) {
+    const path = `${this.#path(queue)}/batch-header`;
+    return (await this.#http.request<{ batch_header: unknown }>("GET", path, signal)).batch_header;
+  }
+
+  async #list<T>(queue: string, route: "schedules" | "batches", { signal, ...filter }: Abortable) {
     const query = new URLSearchParams(Object.entries(toRequest(filter)));
-    const found: model.Schedule[] = [];
+    const found: T[] = [];
     for (;;) {
-      const path = `${this.#path(queue)}/schedules?${query}`;
-      const page = await this.#http.request<SchedulePage>("GET", path, signal);
-      found.push(...page.schedules.map(toSchedule));
+      const path = `${this.#path(queue)}/${route}?${query}`;
+      const page = await this.#http.request<Page<T>>("GET", path, signal);
+      found.push(...page[route]);
       if (page.next_cursor == null) return found;
       query.set("cursor", page.next_cursor);
     }
+  }
+
+  #batchPath(queue: string, name: Key, options: model.JobBatchOptions, action = ""): string {
+    // A batch that is closed without its misspelled final job cannot get that job later.
+    const unknown = Object.keys(options).find((it) => it !== "fairnessKey" && it !== "signal");
+    if (unknown !== undefined) {
+      const advice = unknown === "then" ? "use finalJob" : "check its spelling";
+      throw new TypeError(`this call has no option ${unknown}; ${advice}`);
+    }
+    const batch = segment("the name", toKey<never>("the name", name));
+    const query = toQuery({ fairnessKey: options.fairnessKey });
+    return `${this.#path(queue)}/batches/${batch}${action}?${query}`;
   }
 
   #schedulePath(queue: string, name: Key): string {

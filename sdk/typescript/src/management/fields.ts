@@ -5,6 +5,8 @@ import { toBytes } from "../core/bytes.js";
 import { toKey } from "../fila/message.js";
 import type {
   Controls,
+  FinalJob,
+  JobBatch,
   MessageInfo,
   RemovalStatus,
   Schedule,
@@ -98,6 +100,15 @@ export interface ScheduleResponse {
 
 export function toSchedule({ message, ...fields }: ScheduleResponse): Schedule {
   return { ...renamed(fields, camel), message: renamed(withBytes(message), camel) } as Schedule;
+}
+
+export function toClosingRequest(job: FinalJob | undefined, allowEmpty?: boolean): object {
+  // biome-ignore lint/suspicious/noThenProperty: The API names the field, and it is no function.
+  return given({ allowEmpty, then: job && given(withEncodedPayload(job)) });
+}
+
+export function toJobBatch(response: object): JobBatch {
+  return { changed: false, ...fromResponse(response) } as JobBatch;
 }
 
 function withEncodedPayload({ json, payload, ...fields }: ScheduledMessageInput): object {

@@ -304,3 +304,54 @@ export interface ScheduleFilter extends Abortable {
   /** Lists only the schedules whose message has this key. */
   fairnessKey?: Key;
 }
+
+/** Selects a job batch, together with its queue and name. */
+export interface JobBatchOptions extends Abortable {
+  /** Default: the batch's jobs have no fairness key. */
+  fairnessKey?: Key;
+}
+
+/** The options of `sendJobBatch`. */
+export interface SendJobBatchOptions extends JobBatchOptions {
+  finalJob?: FinalJob;
+}
+
+/** The options of `closeJobBatch`. */
+export interface CloseJobBatchOptions extends SendJobBatchOptions {
+  /** Lets an unknown batch finish at once, without jobs. */
+  allowEmpty?: boolean;
+}
+
+/** The job that the broker stores when a batch finishes. It has the batch's fairness key. */
+export interface FinalJob extends Pick<ScheduledMessageInput, "payload" | "json" | "contentType"> {
+  queue: string;
+  headers?: Record<string, string>;
+}
+
+/** The progress of a batch. */
+export interface JobBatch {
+  name: string;
+  fairnessKey: string;
+  state: "open" | "closed" | "finished" | "cancelled";
+  /** The sum of the other four counts. */
+  total: number;
+  pending: number;
+  completed: number;
+  failed: number;
+  removed: number;
+  createdAt: number;
+  /** `error` says why the queue has refused a waiting job. */
+  finalJob: {
+    queue: string;
+    state: "planned" | "waiting" | "stored" | "dropped";
+    error: string | null;
+  } | null;
+  /** This call has closed or cancelled the batch. */
+  changed: boolean;
+}
+
+/** The options of `jobBatches`. */
+export interface JobBatchFilter extends Abortable {
+  fairnessKey?: Key;
+  state?: JobBatch["state"];
+}

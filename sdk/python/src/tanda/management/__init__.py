@@ -1,8 +1,9 @@
-"""Queue creation, job controls and schedules, over the broker's HTTP API."""
+"""Queue creation, job controls, job batches and schedules, over the broker's HTTP API."""
 
 from ._asyncio import AsyncManagement
 from ._client import Management
 from ._controls import Controls, Cooldown, KeyControls, Pause
+from ._job_batches import FinalJob, FinalJobStatus, JobBatch
 from ._records import (
     Event,
     Filter,
@@ -21,7 +22,10 @@ __all__ = [
     "Cooldown",
     "Event",
     "Filter",
+    "FinalJob",
+    "FinalJobStatus",
     "History",
+    "JobBatch",
     "KeyControls",
     "Management",
     "MessageInfo",

@@ -4,12 +4,14 @@ import asyncio
 import functools
 import inspect
 import ssl
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable, Coroutine, Iterable
 from typing import Any, Concatenate, ParamSpec, TypeVar
 
-from .._arguments import Duration
+from .._arguments import Duration, Key, invalid
 from .._token import CALLBACK_TIMEOUT, TokenCallback
+from ..fila import AsyncProducer, Message
 from ._client import Management, enabled, poll_delays
+from ._job_batches import FinalJob, JobBatch, Submission, require_confirmed
 from ._records import Filter, Removal
 
 P = ParamSpec("P")
@@ -60,6 +62,7 @@ class AsyncManagement:
     pause = _in_thread(Management.pause)
     resume = _in_thread(Management.resume)
     limit_key = _in_thread(Management.limit_key)
+    set_bucket_limits = _in_thread(Management.set_bucket_limits)
     controls = _in_thread(Management.controls)
     show = _in_thread(Management.show)
     cancel = _in_thread(Management.cancel)
@@ -70,6 +73,30 @@ class AsyncManagement:
     set_schedule = _in_thread(Management.set_schedule)
     delete_schedule = _in_thread(Management.delete_schedule)
     schedules = _in_thread(Management.schedules)
+    close_job_batch = _in_thread(Management.close_job_batch)
+    cancel_job_batch = _in_thread(Management.cancel_job_batch)
+    job_batch = _in_thread(Management.job_batch)
+    job_batches = _in_thread(Management.job_batches)
+
+    async def send_job_batch(
+        self,
+        producer: AsyncProducer,
+        queue: str,
+        name: Key,
+        messages: Iterable[Message],
+        *,
+        fairness_key: Key | None = None,
+        then: FinalJob | None = None,
+    ) -> JobBatch:
+        """See `Management.send_job_batch`."""
+        if not isinstance(producer, AsyncProducer):
+            raise invalid("producer", producer, "use the producer of a fila.AsyncClient")
+        self._loop = asyncio.get_running_loop()
+        path = self._inner._batch_path(queue, name, fairness_key, "/close")
+        submission = Submission(queue, name, fairness_key, messages, then)
+        header = await asyncio.to_thread(self._inner._batch_header, queue)
+        require_confirmed(await producer.send_batch(submission.jobs(header)))
+        return await asyncio.to_thread(self._inner._change_batch, path, submission.closing)
 
     async def remove(
         self,

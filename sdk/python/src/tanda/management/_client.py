@@ -2,17 +2,27 @@
 
 import ssl
 import time
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from datetime import tzinfo
 from types import EllipsisType
 from typing import Literal
 from urllib.parse import urlencode
 
-from .._arguments import Duration, Key, to_key, to_millis
+from .._arguments import Duration, Key, invalid, to_key, to_millis
 from .._errors import InvalidArgumentError, ManagementError
 from .._log import Log
+from ..fila import Limit, Message, Producer
 from ._controls import Controls, decode_controls
 from ._http import Http, login, segment
+from ._job_batches import (
+    FinalJob,
+    JobBatch,
+    JobBatchState,
+    Submission,
+    decode_job_batch,
+    encode_closing,
+    require_confirmed,
+)
 from ._records import (
     Filter,
     MessageInfo,
@@ -24,7 +34,7 @@ from ._records import (
     decode_removal,
     decode_removals,
 )
-from ._schedules import Schedule, decode_page, decode_schedule, encode_payload, zone_name
+from ._schedules import Schedule, decode_schedule, encode_payload, zone_name
 from ._settings import DEFAULTS, changes, normalize
 
 By = Literal["id", "idempotency_key", "message_id"]
@@ -113,6 +123,24 @@ class Management:
             "weight": weight,
         }
         self._control(queue, "limit", {name: it for name, it in body.items() if it is not ...})
+
+    def set_bucket_limits(
+        self, throttle: str, bucket: Key | Sequence[Key], limits: Iterable[Limit]
+    ) -> None:
+        """Replace the limits that queues and policies give one bucket. An empty list restores them.
+
+        `bucket` has a value for each part of the throttle's key. If the throttle counts cost, a
+        limit's `max_deliveries` is the total cost.
+        """
+        values = bucket if isinstance(bucket, list | tuple) else [bucket]
+        body = {
+            "bucket": [to_key("bucket", it) for it in values],
+            "limits": [
+                {"max_deliveries": it.max_deliveries, **_in_millis(window=it.per)} for it in limits
+            ],
+        }
+        query = f"?vhost={self._vhost}" if self._vhost else ""
+        self._http.request("PUT", f"/api/tanda/throttles/{segment(throttle)}/limits{query}", body)
 
     def controls(self, queue: str, *, fairness_key: Key | None = None) -> Controls:
         """Return a queue's pauses, cooldowns and limits. The keys include `fairness_key`."""
@@ -286,13 +314,78 @@ class Management:
     def schedules(self, queue: str, *, fairness_key: Key | EllipsisType = ...) -> list[Schedule]:
         """Return a queue's schedules by name: all, or those whose message has `fairness_key`."""
         query = _selection(fairness_key=fairness_key)
-        found: list[Schedule] = []
-        while True:
-            path = f"{self._path(queue)}/schedules?{urlencode(query)}"
-            page, query["cursor"] = self._http.fetch("GET", path, decode_page)
-            found += page
-            if query["cursor"] is None:
-                return found
+        path = f"{self._path(queue)}/schedules"
+        return self._http.fetch_pages(path, query, "schedules", decode_schedule)
+
+    def send_job_batch(
+        self,
+        producer: Producer,
+        queue: str,
+        name: Key,
+        messages: Iterable[Message],
+        *,
+        fairness_key: Key | None = None,
+        then: FinalJob | None = None,
+    ) -> JobBatch:
+        """Send jobs with the batch's header and key, wait for their confirms, and close the batch.
+
+        If a send fails, the call raises its error and does not close the batch. If all jobs have
+        idempotency keys, the call is safe to repeat within the queue's `dedup-window`.
+        """
+        if not isinstance(producer, Producer):
+            raise invalid("producer", producer, "use the producer of a fila.Client")
+        path = self._batch_path(queue, name, fairness_key, "/close")
+        submission = Submission(queue, name, fairness_key, messages, then)
+        require_confirmed(producer.send_batch(submission.jobs(self._batch_header(queue))))
+        return self._change_batch(path, submission.closing)
+
+    def close_job_batch(
+        self,
+        queue: str,
+        name: Key,
+        *,
+        fairness_key: Key | None = None,
+        then: FinalJob | None = None,
+        allow_empty: bool = False,
+    ) -> JobBatch:
+        """Let a batch finish once it has no pending job. An unknown batch needs `allow_empty`."""
+        path = self._batch_path(queue, name, fairness_key, "/close")
+        return self._change_batch(path, encode_closing(then, allow_empty=allow_empty))
+
+    def cancel_job_batch(
+        self, queue: str, name: Key, *, fairness_key: Key | None = None
+    ) -> JobBatch:
+        """Remove a batch's waiting and running jobs. The broker stores no final job."""
+        return self._change_batch(self._batch_path(queue, name, fairness_key, "/cancel"))
+
+    def job_batch(self, queue: str, name: Key, *, fairness_key: Key | None = None) -> JobBatch:
+        """Return a batch's progress. A missing one gives `batch_not_found`."""
+        path = self._batch_path(queue, name, fairness_key)
+        return self._http.fetch("GET", path, decode_job_batch)
+
+    def job_batches(
+        self,
+        queue: str,
+        *,
+        fairness_key: Key | EllipsisType = ...,
+        state: JobBatchState | EllipsisType = ...,
+    ) -> list[JobBatch]:
+        """Return a queue's matching batches, by fairness key and name."""
+        query = _selection(fairness_key=fairness_key, state=state)
+        path = f"{self._path(queue)}/batches"
+        return self._http.fetch_pages(path, query, "batches", decode_job_batch)
+
+    def _batch_header(self, queue: str) -> str | None:
+        path = f"{self._path(queue)}/batch-header"
+        header: str | None = self._http.fetch("GET", path, lambda it: it["batch_header"])
+        return header
+
+    def _change_batch(self, path: str, body: object = None) -> JobBatch:
+        return self._http.fetch("POST", path, decode_job_batch, body)
+
+    def _batch_path(self, queue: str, name: Key, key: Key | None, action: str = "") -> str:
+        batch = segment(to_key("name", name))
+        return f"{self._path(queue)}/batches/{batch}{action}?{_query(fairness_key=key)}"
 
     def _schedule_path(self, queue: str, name: Key) -> str:
         return f"{self._path(queue)}/schedules/{segment(to_key('name', name))}"

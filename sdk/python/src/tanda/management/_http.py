@@ -8,7 +8,7 @@ from collections.abc import Callable
 from contextlib import closing, suppress
 from http.client import HTTPConnection, HTTPException, HTTPSConnection, IncompleteRead
 from typing import Any, TypeVar
-from urllib.parse import quote, urlsplit
+from urllib.parse import quote, urlencode, urlsplit
 
 from .._arguments import Duration, to_timeout
 from .._errors import ConnectionLostError, InvalidArgumentError, ManagementError, ProtocolError
@@ -63,6 +63,22 @@ class Http:
         except _WRONG_SHAPE as cause:
             error = ProtocolError(f"{self._url.netloc} sent an unexpected response; check the URL")
             raise error._copy(outcome_unknown=method != "GET") from cause
+
+    def fetch_pages(
+        self, path: str, query: dict[str, object], field: str, decode: Callable[[Any], T]
+    ) -> list[T]:
+        """Return the items that all pages of a list have in `field`."""
+
+        def decode_page(body: Any) -> tuple[list[T], str | None]:
+            return [decode(it) for it in body[field]], body["next_cursor"]
+
+        found: list[T] = []
+        while True:
+            page, cursor = self.fetch("GET", f"{path}?{urlencode(query)}", decode_page)
+            found += page
+            if cursor is None:
+                return found
+            query = query | {"cursor": cursor}
 
     def request(self, method: str, path: str, body: object = None) -> bytes:
         payload = None if body is None else encode(body).encode()

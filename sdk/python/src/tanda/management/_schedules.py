@@ -87,11 +87,6 @@ def encode_payload(payload: bytes | str | None, json: object) -> dict[str, objec
         ) from None
 
 
-def decode_page(body: Any) -> tuple[list[Schedule], str | None]:
-    """Return the schedules, and the cursor of the next page."""
-    return [decode_schedule(it) for it in body["schedules"]], body["next_cursor"]
-
-
 def decode_schedule(body: Any) -> Schedule:
     missed = body["missed"]
     return Schedule(

@@ -1,0 +1,121 @@
+package manage
+
+import (
+	"cmp"
+	"encoding/base64"
+	"fmt"
+	"maps"
+	"net/http"
+	"time"
+
+	"tanda.invalid/tanda/fila"
+)
+
+// JobBatchID identifies a job batch. FairnessKey is "" for jobs without one.
+type JobBatchID struct{ Queue, FairnessKey, Name string }
+
+// JobBatch is the progress of a batch.
+type JobBatch struct {
+	Name        string
+	FairnessKey string `json:"fairness_key"`
+	// State is "open", "closed", "finished" or "cancelled".
+	State string
+	// Total is the sum of the other four counts.
+	Total, Pending, Completed, Failed, Removed uint64
+	CreatedAt                                  time.Time
+	FinalJob                                   *FinalJobStatus `json:"final_job"`
+	// Changed means that this call has closed or cancelled the batch.
+	Changed bool
+
+	_ struct{}
+}
+
+// FinalJob is the job that the broker stores when a batch finishes. It has the batch's fairness key.
+type FinalJob struct {
+	Queue       string
+	Payload     []byte
+	Headers     map[string]string
+	ContentType string
+
+	_ struct{}
+}
+
+// FinalJobStatus is the progress of a final job.
+type FinalJobStatus struct {
+	// State is "planned", "waiting", "stored" or "dropped". Error says why the queue has refused a waiting job.
+	Queue, State, Error string
+
+	_ struct{}
+}
+
+// CloseJobBatchOptions configures [Client.CloseJobBatch].
+type CloseJobBatchOptions struct {
+	Then *FinalJob
+	// AllowEmpty lets an unknown batch finish at once, without jobs.
+	AllowEmpty bool
+
+	_ struct{}
+}
+
+// JobBatchFilter selects the batches that match every field that is set.
+type JobBatchFilter struct {
+	// FairnessKey is a pointer, because "" is the key of jobs without one.
+	FairnessKey *string
+	State       string
+
+	_ struct{}
+}
+
+// jobs returns copies of the messages that have the batch's header and fairness key.
+func (id JobBatchID) jobs(messages []fila.Message, header string) ([]fila.Message, error) {
+	if header == "" {
+		return nil, &Error{http.StatusConflict, NoBatchHeader, fmt.Sprintf(
+			"the queue %q has no batch-header; set one to use job batches", id.Queue)}
+	}
+	jobs := make([]fila.Message, len(messages))
+	for i, m := range messages {
+		headers := map[string]string{header: id.Name}
+		maps.Copy(headers, m.Headers)
+		m.Headers, m.FairnessKey = headers, cmp.Or(m.FairnessKey, id.FairnessKey)
+		for _, field := range []struct{ name, have, want string }{
+			{"queue", m.Queue, id.Queue},
+			{"fairness key", m.FairnessKey, id.FairnessKey},
+			{"batch header", headers[header], id.Name},
+		} {
+			if field.have != field.want {
+				return nil, invalid("a job's %s is %q; it must match the batch's %q", field.name, field.have, field.want)
+			}
+		}
+		jobs[i] = m
+	}
+	return jobs, nil
+}
+
+func (o CloseJobBatchOptions) request() any {
+	body := map[string]any{"allow_empty": o.AllowEmpty}
+	if job := o.Then; job != nil {
+		body["then"] = struct {
+			Queue       string            `json:"queue"`
+			Payload     string            `json:"payload"`
+			Encoding    string            `json:"payload_encoding"`
+			Headers     map[string]string `json:"headers,omitempty"`
+			ContentType string            `json:"content_type,omitempty"`
+		}{job.Queue, base64.StdEncoding.EncodeToString(job.Payload), "base64", job.Headers, job.ContentType}
+	}
+	return body
+}
+
+type jobBatchResponse struct {
+	JobBatch
+	CreatedAt timestamp `json:"created_at_ms"`
+}
+
+func (r jobBatchResponse) batch() JobBatch {
+	r.JobBatch.CreatedAt = r.CreatedAt.time()
+	return r.JobBatch
+}
+
+type jobBatchPage struct {
+	Batches    []jobBatchResponse
+	NextCursor *string `json:"next_cursor"`
+}

@@ -1,0 +1,120 @@
+"""Job batches, which count how their jobs end and can store a final job."""
+
+from collections.abc import Iterable, Mapping
+from dataclasses import KW_ONLY, dataclass, field, replace
+from typing import Any, Literal
+
+from .._arguments import Key, invalid, to_key
+from .._errors import ManagementError, TandaError
+from ..fila import Message, Receipt
+from ._http import encode
+from ._records import decode_record
+from ._schedules import encode_payload
+
+JobBatchState = Literal["open", "closed", "finished", "cancelled"]
+
+
+@dataclass(frozen=True)
+class FinalJob:
+    """The job that the broker stores when a batch finishes. It has the batch's fairness key."""
+
+    queue: str
+    payload: bytes | str | None = field(default=None, repr=False)
+    _: KW_ONLY
+    json: object = field(default=..., repr=False)
+    """Instead of `payload`, a value to encode as JSON."""
+    headers: Mapping[str, str] | None = field(default=None, repr=False)
+    content_type: str | None = None
+
+
+@dataclass(frozen=True)
+class FinalJobStatus:
+    """The progress of a final job."""
+
+    queue: str
+    state: Literal["planned", "waiting", "stored", "dropped"]
+    error: str | None
+    """Why the queue has refused a waiting job."""
+
+
+@dataclass(frozen=True)
+class JobBatch:
+    """The progress of a batch. `total` is the sum of the other four counts."""
+
+    name: str
+    fairness_key: str
+    state: JobBatchState
+    total: int
+    pending: int
+    completed: int
+    failed: int
+    removed: int
+    created_at_ms: int
+    final_job: FinalJobStatus | None
+    changed: bool
+    """Whether this call has closed or cancelled the batch."""
+
+
+class Submission:
+    """The jobs and the closing request of `send_job_batch`, checked before any job is sent."""
+
+    def __init__(
+        self,
+        queue: str,
+        name: Key,
+        fairness_key: Key | None,
+        messages: Iterable[Message],
+        then: FinalJob | None,
+    ) -> None:
+        self._queue = queue
+        self._name = to_key("name", name)
+        self._key = _key_text(fairness_key)
+        self._messages = list(messages)
+        # With jobs, an unknown batch means that they are elsewhere, so no final job may run.
+        self.closing = encode_closing(then, allow_empty=not self._messages)
+        encode(self.closing)
+
+    def jobs(self, header: str | None) -> list[Message]:
+        if header is None:
+            text = f"the queue {self._queue!r} has no batch-header; set one to use job batches"
+            raise ManagementError(text, 409, "no_batch_header")
+        return [self._job(it, header) for it in self._messages]
+
+    def _job(self, message: Message, header: str) -> Message:
+        headers = {header: self._name, **(message.headers or {})}
+        for what, found, wanted in (
+            ("queue", message.queue, self._queue),
+            ("fairness key", _key_text(message.fairness_key) or self._key, self._key),
+            ("batch header", headers[header], self._name),
+        ):
+            if found != wanted:
+                raise invalid(f"a job's {what}", found, f"it must match the batch's {wanted!r}")
+        return replace(message, headers=headers, fairness_key=self._key or None)
+
+
+def require_confirmed(results: Iterable[Receipt | TandaError]) -> None:
+    for result in results:
+        if isinstance(result, TandaError):
+            result.add_note("This call has not closed the job batch. Other jobs may be stored.")
+            raise result
+
+
+def encode_closing(then: FinalJob | None, *, allow_empty: bool) -> dict[str, object]:
+    if then is None:
+        return {"allow_empty": allow_empty}
+    if not isinstance(then, FinalJob):
+        raise invalid("then", then, "use a FinalJob")
+    job = encode_payload(then.payload, then.json)
+    job |= {"queue": then.queue, "headers": dict(then.headers or {})}
+    if then.content_type is not None:
+        job["content_type"] = then.content_type
+    return {"allow_empty": allow_empty, "then": job}
+
+
+def decode_job_batch(body: Any) -> JobBatch:
+    final_job = body["final_job"] and decode_record(FinalJobStatus, body["final_job"])
+    return decode_record(JobBatch, {"changed": False, **body, "final_job": final_job})
+
+
+def _key_text(key: Key | None) -> str:
+    return "" if key is None else to_key("fairness_key", key)

@@ -1,0 +1,36 @@
+// Prepares the jobs of `sendJobBatch`.
+
+import { toKey } from "../fila/message.js";
+import type { Key, MessageInput } from "../fila/model.js";
+import { ManagementError } from "./errors.js";
+
+interface Target {
+  queue: string;
+  name: Key;
+  fairnessKey: Key | undefined;
+  /** The queue's `batch-header`. */
+  header: unknown;
+}
+
+/** Returns copies of the messages that have the batch's header and fairness key. */
+export function toJobs(messages: MessageInput[], target: Target): MessageInput[] {
+  const { queue, header } = target;
+  if (typeof header !== "string") {
+    const problem = `the queue "${queue}" has no batch-header; set one to use job batches`;
+    throw new ManagementError(409, "no_batch_header", problem);
+  }
+  const name = toKey<never>("the name", target.name);
+  const key = toKey<never>("fairnessKey", target.fairnessKey ?? "");
+  return messages.map((message) => {
+    const headers = { [header]: name, ...message.headers };
+    requireSame("queue", message.queue, queue);
+    requireSame("fairness key", toKey("fairnessKey", message.fairnessKey) || key, key);
+    requireSame("batch header", headers[header], name);
+    return { ...message, headers, ...(key && { fairnessKey: key }) };
+  });
+}
+
+function requireSame(what: string, found: unknown, wanted: string): void {
+  if (found === wanted) return;
+  throw new TypeError(`a job's ${what} is "${found}"; it must match the batch's "${wanted}"`);
+}
