@@ -111,6 +111,7 @@ pub const LEADER: Order = Order {
         "attach",
         "activate",
         "groups",
+        "job_batches",
         "admin",
         "host",
         "engine",

@@ -22,6 +22,7 @@ mod groups;
 mod history;
 pub(crate) mod host;
 mod inspect;
+mod job_batches;
 mod jobs;
 mod kv;
 mod metrics;

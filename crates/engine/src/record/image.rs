@@ -3,9 +3,10 @@
 use tanda_model::{Form, Lsn, MessageId, Millis, QueueId, ReplayError};
 
 use super::classified::UnclassifiedFields;
+use super::job_batch::BatchNumber;
 use super::lifetime::Lifetime;
 use super::page::PagedLane;
-use super::reader::{Reader, decode_form, decode_narrow};
+use super::reader::{Reader, decode_narrow, form_of};
 use super::{Kind, begin, put_len, put_short, put_varint};
 
 /// Flags for the optional fields of a message image.
@@ -25,7 +26,7 @@ mod has {
     pub(super) const ATTRIBUTES: u16 = 512;
     pub(super) const UNCLASSIFIED: u16 = 1024;
     pub(super) const EXPIRES: u16 = 2048;
-    /// A content form byte follows; absent for Fila.
+    /// A content form byte follows; absent for Fila outside a job batch.
     pub(super) const FORM: u16 = 4096;
     /// The body length follows.
     pub(super) const BODY: u16 = 8192;
@@ -34,6 +35,9 @@ mod has {
     /// Only with `DUE`; no field follows.
     pub(super) const CONSUMER_DELAY: u16 = 32768;
 }
+
+/// Set in the form byte if the number of a job batch follows it. The flags have no free bit.
+const FORM_HAS_BATCH: u8 = 0x80;
 
 /// Where an image's content is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -75,6 +79,7 @@ pub(crate) struct Image<'a> {
     pub(crate) body_len: Option<u32>,
     /// See [`super::stored::StoredMessage::is_spilled`].
     pub(crate) is_spilled: bool,
+    pub(crate) batch: Option<BatchNumber>,
 }
 
 /// Offset of the entry count.
@@ -126,7 +131,10 @@ impl Image<'_> {
         if let Some(lifetime) = self.expires {
             lifetime.encode(out);
         }
-        if self.form != Form::Fila {
+        if let Some(number) = self.batch {
+            out.push(self.form.byte() | FORM_HAS_BATCH);
+            put_varint(out, number);
+        } else if self.form != Form::Fila {
             out.push(self.form.byte());
         }
         if let Some(len) = self.body_len {
@@ -163,7 +171,7 @@ impl Image<'_> {
             (self.attributes, has::ATTRIBUTES),
             (self.unclassified.is_some(), has::UNCLASSIFIED),
             (self.expires.is_some(), has::EXPIRES),
-            (self.form != Form::Fila, has::FORM),
+            (self.form != Form::Fila || self.batch.is_some(), has::FORM),
             (self.body_len.is_some(), has::BODY),
             (self.is_spilled, has::SPILLED),
         ];
@@ -218,6 +226,7 @@ impl<'a> Image<'a> {
             form: Form::Fila,
             body_len: None,
             is_spilled: has(has::SPILLED),
+            batch: None,
         };
         if has(has::WEIGHTS) {
             (image.weight, image.key_weight) = (reader.u32()?, reader.u32()?);
@@ -246,7 +255,7 @@ impl<'a> Image<'a> {
             image.expires = Some(Lifetime::decode(reader)?);
         }
         if has(has::FORM) {
-            image.form = decode_form(reader)?;
+            (image.form, image.batch) = decode_form_and_batch(reader)?;
         }
         image.body_len = has(has::BODY).then(|| reader.u32()).transpose()?;
         let len = reader.u32()?;
@@ -260,6 +269,15 @@ impl<'a> Image<'a> {
         };
         Ok(image)
     }
+}
+
+fn decode_form_and_batch(
+    reader: &mut Reader<'_>,
+) -> Result<(Form, Option<BatchNumber>), ReplayError> {
+    let byte = reader.u8()?;
+    let form = form_of(reader, byte & !FORM_HAS_BATCH)?;
+    let batch = (byte & FORM_HAS_BATCH != 0).then(|| reader.varint());
+    Ok((form, batch.transpose()?))
 }
 
 fn decode_flags(reader: &mut Reader<'_>) -> Result<u16, ReplayError> {

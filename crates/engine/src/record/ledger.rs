@@ -44,6 +44,6 @@ pub(crate) fn decode_reason(reader: &mut Reader<'_>) -> Result<DepartureReason, 
     reader.u8().map(DepartureReason::from_code)
 }
 
-fn decode_count(reader: &mut Reader<'_>) -> Result<u64, ReplayError> {
+pub(super) fn decode_count(reader: &mut Reader<'_>) -> Result<u64, ReplayError> {
     Ok(reader.varint()?.min(COUNT_MAX))
 }

@@ -13,6 +13,7 @@ pub(crate) mod declared_throttles;
 pub(crate) mod dedup_key;
 pub(crate) mod definition;
 pub(crate) mod image;
+pub(crate) mod job_batch;
 pub(crate) mod ledger;
 pub(crate) mod lifetime;
 pub(crate) mod orphan;
@@ -146,6 +147,8 @@ kinds! {
     ScheduleFired = 47,
     /// Like `Postponed`, but the delay ends if the message moves to another queue.
     ConsumerDelay = 52,
+    /// The state of a job batch was set, or batches were forgotten.
+    JobBatch = 53,
 }
 
 /// Why messages moved.

@@ -9,6 +9,7 @@ use super::{Kind, begin, put_long, put_positions, put_short};
 
 const HAS_ROUTING_KEY: u8 = 1;
 const AT_LEAST_ONCE: u8 = 2;
+const IS_FINAL_JOB: u8 = 4;
 
 #[derive(Clone, Debug)]
 pub(crate) enum OrphanRecord {
@@ -32,6 +33,9 @@ pub(crate) struct Orphan {
     pub(crate) routing_key: Option<String>,
     /// A full `reject-publish-dlx` target does not dead-letter such a letter.
     pub(crate) at_least_once: bool,
+    /// The orphan is the final job of a batch. `exchange` then holds its queue, and `routing_key`
+    /// its fairness key.
+    pub(crate) is_final_job: bool,
     pub(crate) content: Bytes,
 }
 
@@ -48,7 +52,8 @@ impl OrphanRecord {
                 put_short(out, it.exchange.as_bytes());
                 out.push(
                     (u8::from(it.routing_key.is_some()) * HAS_ROUTING_KEY)
-                        | (u8::from(it.at_least_once) * AT_LEAST_ONCE),
+                        | (u8::from(it.at_least_once) * AT_LEAST_ONCE)
+                        | (u8::from(it.is_final_job) * IS_FINAL_JOB),
                 );
                 if let Some(key) = &it.routing_key {
                     put_short(out, key.as_bytes());
@@ -81,6 +86,7 @@ impl OrphanRecord {
                 flags = reader.u8()?;
                 flags & AT_LEAST_ONCE != 0
             },
+            is_final_job: flags & IS_FINAL_JOB != 0,
             routing_key: match flags & HAS_ROUTING_KEY {
                 0 => None,
                 _ => Some(reader.short()?.to_owned()),
@@ -98,7 +104,7 @@ fn decode_reason(reader: &mut Reader<'_>) -> Result<DeadLetterReason, ReplayErro
 
 impl Orphan {
     pub(crate) fn letter(&self) -> Letter {
-        Letter {
+        let mut letter = Letter {
             vhost: self.vhost,
             message: Message {
                 id: self.id,
@@ -115,7 +121,15 @@ impl Orphan {
                 routing_key: self.routing_key.clone(),
                 at_least_once: self.at_least_once,
             },
+        };
+        if self.is_final_job {
+            letter.message.key = self.routing_key.clone().unwrap_or_default();
+            letter.address = Address::Queue {
+                name: self.exchange.clone(),
+                is_dry_run: false,
+            };
         }
+        letter
     }
 
     /// This also bounds the size of the orphan's record.

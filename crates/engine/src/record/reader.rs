@@ -37,6 +37,10 @@ impl Header {
 
 pub(crate) fn decode_form(reader: &mut Reader<'_>) -> Result<Form, ReplayError> {
     let byte = reader.u8()?;
+    form_of(reader, byte)
+}
+
+pub(super) fn form_of(reader: &Reader<'_>, byte: u8) -> Result<Form, ReplayError> {
     Form::from_byte(byte).ok_or_else(|| reader.problem(&format!("content form {byte} is unknown")))
 }
 

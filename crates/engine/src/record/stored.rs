@@ -4,6 +4,7 @@ use tanda_model::{Form, Lsn, MessageId, Millis, QueueId, ReplayError};
 
 use super::atomic::HEADER;
 use super::classified::UnclassifiedFields;
+use super::job_batch::Joining;
 use super::lifetime::Lifetime;
 use super::reader::{Reader, decode_form};
 use super::{Kind, begin, put_short};
@@ -30,7 +31,8 @@ mod more {
     pub(super) const FORM: u8 = 8;
     pub(super) const BODY: u8 = 16;
     pub(super) const SPILLED: u8 = 32;
-    pub(super) const ALL: u8 = ATTRIBUTES | UNCLASSIFIED | EXPIRES | FORM | BODY | SPILLED;
+    pub(super) const BATCH: u8 = 64;
+    pub(super) const ALL: u8 = ATTRIBUTES | UNCLASSIFIED | EXPIRES | FORM | BODY | SPILLED | BATCH;
 }
 
 /// The first fields of the record.
@@ -90,8 +92,10 @@ pub(crate) struct StoredMessage<'a> {
     pub(crate) form: Form,
     /// The length of the body, in a queue with a limit on bytes.
     pub(crate) body_len: Option<u32>,
-    /// The message is transient, and is logged only to save memory. The next leader removes it.
+    /// The message is transient, and is logged only to save memory or for the counts of its job
+    /// batch. The next leader removes it.
     pub(crate) is_spilled: bool,
+    pub(crate) batch: Option<Joining<'a>>,
     /// The length of the content, with attributes.
     pub(crate) len: u32,
 }
@@ -165,6 +169,7 @@ impl<'a> StoredMessage<'a> {
             (self.form != Form::Fila, more::FORM),
             (self.body_len.is_some(), more::BODY),
             (self.is_spilled, more::SPILLED),
+            (self.batch.is_some(), more::BATCH),
         ];
         let set = flags.into_iter().filter(|(is_set, _)| *is_set);
         let more = set.fold(0, |all, (_, flag)| all | flag);
@@ -183,6 +188,9 @@ impl<'a> StoredMessage<'a> {
         }
         if let Some(len) = self.body_len {
             out.extend_from_slice(&len.to_be_bytes());
+        }
+        if let Some(joining) = self.batch {
+            joining.encode(out);
         }
         has::MORE
     }
@@ -231,6 +239,9 @@ impl<'a> StoredMessage<'a> {
             Form::Fila
         };
         self.body_len = has(more::BODY).then(|| reader.u32()).transpose()?;
+        self.batch = has(more::BATCH)
+            .then(|| Joining::decode(reader))
+            .transpose()?;
         Ok(())
     }
 }

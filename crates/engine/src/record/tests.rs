@@ -5,6 +5,7 @@ use super::classified::{
 };
 use super::dedup_key::{KeyImage, Outcome};
 use super::image::{Image, ImageContent, begin_counted, finish_counted};
+use super::job_batch::Joining;
 use super::page::{PagedLane, decode_pages, encode_page_loaded, encode_pages};
 use super::reader::Header;
 use super::stored::{StoredAt, StoredHead, StoredMessage};
@@ -137,6 +138,7 @@ fn truncated_records_are_errors() {
         form: Form::Amqp,
         body_len: Some(7),
         is_spilled: true,
+        batch: Some(Joining::New("doc")),
         len: 17,
     };
     let here = first.encode(&mut out, [b"content", b"attributes"], None);
@@ -187,7 +189,7 @@ fn every_kind_has_its_byte() {
             assert_eq!(kind as u8, byte);
         }
     }
-    assert_eq!((0..=255).filter_map(Kind::from_byte).count(), 43);
+    assert_eq!((0..=255).filter_map(Kind::from_byte).count(), 44);
 }
 
 #[test]
@@ -240,6 +242,7 @@ fn image(n: u64) -> Image<'static> {
         attributes: !plain,
         body_len: (!plain).then_some(4),
         is_spilled: !plain,
+        batch: (!plain).then_some(300),
         unclassified: (!plain).then(known),
         expires: (!plain).then_some(Lifetime {
             ends_at: Millis(77),

@@ -122,9 +122,14 @@ impl Merge {
             let record = schedule::encode(header.queue, header.time, name, paused);
             return Ok(self.on_messages(group, header.queue, record));
         }
+        // Nor must it repeat final jobs, so its messages run outside any batch.
+        if header.kind == Kind::JobBatch && !self.is_home(group, header.queue) {
+            return Ok(None);
+        }
         if matches!(
             header.kind,
             Kind::Image
+                | Kind::JobBatch
                 | Kind::Remembered
                 | Kind::Weights
                 | Kind::Control

@@ -12,6 +12,7 @@ use crate::record::atomic::{absolute, is_relative};
 use crate::record::classified::{Classified, ClassifiedFields};
 use crate::record::dedup_key::{KEEPS_OUTCOMES, KeyImage};
 use crate::record::image::{Image, ImageContent};
+use crate::record::job_batch::JobBatchRecord;
 use crate::record::lifetime::Lifetime;
 use crate::record::reader::{Header, Reader};
 use crate::record::relay::RelayRecord;
@@ -22,6 +23,7 @@ use crate::state::State;
 use crate::state::messages::{LeaseChange, MessageChange};
 use crate::state::queue::QueueState;
 use crate::state::queue::entries::{Flags, Slot};
+use crate::state::queue::job_batches::changes::BatchChange;
 use crate::state::queue::ledger::LedgerChange;
 use crate::state::queue::schedules::ScheduleChange;
 use crate::state::queues::QueueRole;
@@ -208,15 +210,15 @@ impl MessageReplay<'_> {
             if entry.flags.has(Flags::DEDUP) && !queue.state.is_named() {
                 orphans.push(entry.id);
             }
+            self.count_departure(index, slot, header.time, reason);
             self.apply(index, MessageChange::Removed(slot, header.time, outcome));
-            self.count_departure(index, reason);
         }
         Ok(orphans)
     }
 
     pub(super) fn moved(
         &mut self,
-        from: QueueId,
+        header: Header,
         reader: &mut Reader<'_>,
     ) -> Result<(), ReplayError> {
         let to = QueueId(reader.u32()?);
@@ -237,7 +239,7 @@ impl MessageReplay<'_> {
         if old.len() != new.len() {
             return Err(reader.problem("a move has unequal lists of positions"));
         }
-        let Some(from) = self.state.queues.index_of(from) else {
+        let Some(from) = self.state.queues.index_of(header.queue) else {
             return Ok(());
         };
         for (old, position) in old.into_iter().zip(new) {
@@ -245,7 +247,7 @@ impl MessageReplay<'_> {
                 self.count_unknown(from);
                 continue;
             };
-            self.count_departure(from, departure);
+            self.count_departure(from, slot, header.time, departure);
             let to = self.state.queues.index_or_placeholder(to);
             let slot = self.apply(
                 from,
@@ -266,7 +268,18 @@ impl MessageReplay<'_> {
         Ok(())
     }
 
-    fn count_departure(&mut self, index: QueueIndex, reason: Option<DepartureReason>) {
+    /// Call while the message is in the queue.
+    fn count_departure(
+        &mut self,
+        index: QueueIndex,
+        slot: Slot,
+        time: Millis,
+        reason: Option<DepartureReason>,
+    ) {
+        if let Some(reason) = reason {
+            let change = BatchChange::Departing(&[slot], time, reason);
+            self.apply(index, MessageChange::JobBatch(change));
+        }
         self.apply(
             index,
             MessageChange::Counted(LedgerChange::Departed(reason, 1)),
@@ -354,6 +367,17 @@ impl MessageReplay<'_> {
     ) -> Result<(), ReplayError> {
         let index = self.state.queues.index_or_placeholder(queue);
         self.apply(index, MessageChange::Relay(&RelayRecord::decode(reader)?));
+        Ok(())
+    }
+
+    pub(super) fn job_batch(
+        &mut self,
+        queue: QueueId,
+        reader: &mut Reader<'_>,
+    ) -> Result<(), ReplayError> {
+        let record = JobBatchRecord::decode(reader)?;
+        let index = self.state.queues.index_or_placeholder(queue);
+        self.apply(index, MessageChange::JobBatch(BatchChange::Record(&record)));
         Ok(())
     }
 

@@ -263,7 +263,10 @@ fn place_for(queue: &QueueState, record: &PageWritten, slots: &[Slot]) -> Option
     let fits = |&slot: &Slot| match record.kind {
         PageKind::Lane => {
             let entry = queue.entries.at(slot);
-            entry.lane == lane && !entry.flags.has(Flags::EXPIRES) && !queue.is_spilled(slot)
+            entry.lane == lane
+                && !entry.flags.has(Flags::EXPIRES)
+                && !queue.is_spilled(slot)
+                && queue.batch_of(slot).is_none()
         }
         // In a restored log, the messages of a dead-letter queue can precede its name.
         PageKind::Ready => !is_grouped(slot) || !queue.is_named(),

@@ -1,7 +1,7 @@
 //! Snapshots: the replicated state at one log position, taken in slices while it changes
 //! ([ADR 5](../../../../docs/adr/0005-snapshots-pages-cold-segments.md)).
 //!
-//! Messages, schedules and unexpired deduplication keys are copied exactly as they were
+//! Messages, schedules, job batches and unexpired deduplication keys are copied exactly as they were
 //! ([`super::queue::snapshot`]), and so is key-value data. The rest, such as policies, users and
 //! bindings, may be newer than that position. Its records set absolute values, so the log can be
 //! replayed onto it.
@@ -220,7 +220,9 @@ impl SnapshotProgress {
                 out.extend(queues.records(index).map(|it| it.to_bytes(self.now)));
                 *left = left.saturating_sub(out.len() - own);
             }
-            let first = match queues.at(index).state().schedules {
+            let queue = queues.at(index).state();
+            let first = match queue.schedules {
+                _ if queue.job_batches.is_some() => QueueStage::JobBatches(0),
                 Some(_) => QueueStage::Schedules(None),
                 None => QueueStage::Slots(0),
             };

@@ -156,6 +156,13 @@ fn transient_bodies() {
 }
 
 #[test]
+fn job_batches() {
+    check_messages("batch-header=b batch-retention=1000", |it| {
+        job("").key(&it).header("b", &it)
+    });
+}
+
+#[test]
 fn deduplication_keys() {
     check_messages("dedup-window=1000", |it| job("").idempotency(&it));
 }

@@ -211,6 +211,7 @@ const fn is_read(request: &manage::Request) -> bool {
         manage::Request::Messages(messages::Request::ShowOutcome(_)) => true,
         manage::Request::Messages(messages::Request::ForgetTenant(it)) => it.dry_run,
         manage::Request::Schedules(it) => it.is_read(),
+        manage::Request::JobBatches(it) => it.is_read(),
         manage::Request::Import(it) => matches!(
             it,
             manage::import::Request::CheckImport(_) | manage::import::Request::FindMessages(_)

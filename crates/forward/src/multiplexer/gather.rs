@@ -177,6 +177,7 @@ fn cursor(request: &mut AdminRequest) -> Option<&mut u32> {
     | Monitor(monitor::Request::SampleTemporary(monitor::SampleTemporary { from }))
     | Monitor(monitor::Request::SampleQueues(monitor::SampleQueues { from, .. }))
     | Work(work::Request::SampleTimingFaults(work::SampleTimingFaults { from }))
+    | Work(work::Request::SampleJobBatches(work::SampleJobBatches { from }))
     | Work(work::Request::SampleTenant(work::SampleTenant { from, .. }))
     | Work(work::Request::SampleWork(work::SampleWork { from, .. }))
     | Consumers(consumers::Request::ListConsumers(consumers::ListConsumers {
@@ -214,6 +215,7 @@ pub(super) fn continue_list(reply: &mut AdminReply, group: GroupId, next: Option
     | Monitor(monitor::Reply::SampleLedgers(monitor::Slice { next, .. }))
     | Monitor(monitor::Reply::SampleTemporary(monitor::Slice { next, .. }))
     | Work(work::Reply::SampleTimingFaults(monitor::Slice { next, .. }))
+    | Work(work::Reply::SampleJobBatches(monitor::Slice { next, .. }))
     | Work(work::Reply::SampleTenant(monitor::Slice { next, .. }))
     | Work(work::Reply::SampleWork(monitor::Slice { next, .. }))
     | Monitor(monitor::Reply::SampleQueues(monitor::Slice { next, .. })) = &mut **reply

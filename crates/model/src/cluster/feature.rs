@@ -133,6 +133,8 @@ features! {
     ForcedRemoval since 4,
     /// A request can read one fairness key in all queues.
     TenantReports since 4,
+    /// Queues have job batches.
+    JobBatches since 4,
     /// Requests can delete a queue that is idle, and list implicit exchanges.
     Pruning since 4,
 }

@@ -383,6 +383,7 @@ impl AdminRequest {
                 Messages(manage::messages::Request::ShowOutcome(it)) => (it.vhost, &it.name),
                 Messages(manage::messages::Request::ForgetTenant(it)) => (it.vhost, &it.name),
                 manage::Request::Schedules(it) => it.queue(),
+                manage::Request::JobBatches(it) => it.queue(),
                 Work(manage::work::Request::ShowWork(it)) => (it.vhost, &it.name),
                 Work(manage::work::Request::ShowJobs(it)) => (it.vhost, &it.name),
                 Work(manage::work::Request::ShowShares(it)) => (it.vhost, &it.name),

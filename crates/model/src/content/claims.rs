@@ -13,6 +13,8 @@ const KEY: &[u8] = &[0xff];
 const WEIGHT: &[u8] = &[0xfe];
 /// The attribute with the priority of a dead letter whose properties have none.
 pub const PRIORITY: &[u8] = &[0xf0];
+/// The attribute with the queue and the job batch in which a dead letter has failed.
+pub const FAILED_IN: &[u8] = &[0xf2];
 
 /// A producer's fairness key and weight.
 pub type Claims<'a> = (&'a str, u32);
@@ -85,6 +87,7 @@ pub fn attributes_of(
     let own = [
         kept(b""),
         kept(PRIORITY),
+        kept(FAILED_IN),
         kept(OWN_DEATHS),
         other_key.map(|_| (KEY, key.as_bytes())),
         other_weight.map(|_| (WEIGHT, &weight_bytes[..])),

@@ -179,6 +179,8 @@ pub struct Forgotten {
     /// Keys of any tenant that stay, because their messages left before
     /// [`crate::Feature::KeyOutcomes`].
     pub unattributed_keys: u64,
+    /// The tenant's finished and cancelled job batches.
+    pub batches: u64,
 }
 
 /// What the leader remembers of a message. A queue shares this with its automatic dead-letter

@@ -58,6 +58,7 @@ pub mod catalog;
 pub mod consumers;
 pub mod controls;
 pub mod import;
+pub mod job_batches;
 pub mod messages;
 pub mod monitor;
 pub mod outcomes;
@@ -107,6 +108,8 @@ pub enum Request {
     Work(work::Request),
     /// Sets, lists and controls schedules.
     Schedules(schedules::Request),
+    /// Closes, cancels and lists job batches.
+    JobBatches(job_batches::Request),
 }
 
 /// The reply to a [`Request`] of the same family.
@@ -140,6 +143,8 @@ pub enum Reply {
     Work(work::Reply),
     /// See [`Request::Schedules`].
     Schedules(schedules::Reply),
+    /// See [`Request::JobBatches`].
+    JobBatches(job_batches::Reply),
 }
 
 impl Reply {
@@ -159,6 +164,7 @@ impl Reply {
             Self::Settings(reply) => reply.weight_bytes(),
             Self::Catalog(reply) => reply.weight_bytes(),
             Self::Schedules(reply) => reply.weight_bytes(),
+            Self::JobBatches(reply) => reply.weight_bytes(),
             Self::Work(reply) => reply.weight_bytes(),
             Self::Import(_) => 0,
         }

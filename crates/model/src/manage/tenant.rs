@@ -5,6 +5,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::controls::PauseReport;
+use super::job_batches::JobBatchCounts;
 use super::outcomes::RunningJob;
 use super::work::Cooldown;
 use crate::{DeadLetterCause, MessageId};
@@ -35,6 +36,8 @@ pub struct TenantSample {
     pub max_in_flight: Option<u32>,
     /// The key's schedules.
     pub schedules: TenantSchedules,
+    /// The key's job batches.
+    pub batches: JobBatchCounts,
     /// What the queue knows of the request's idempotency key.
     pub job: KeyMatch,
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use super::job_batches::JobBatchSummary;
 use super::monitor::Slice;
 use super::outcomes::JobReport;
 use super::shares::ShareReport;
@@ -69,6 +70,12 @@ family! { Work:
         /// Also finds the queues that remember this key.
         idempotency_key: Option<String>,
     } -> Slice<Vec<TenantSample>>;
+    /// Like [`super::monitor::SampleQueues`], for the queues that have an idle batch or a blocked
+    /// final job. Needs [`crate::Feature::JobBatches`].
+    SampleJobBatches {
+        /// 0, or the `next` of the previous slice.
+        from: u32,
+    } -> Slice<Vec<JobBatchSummary>>;
 }
 
 /// The queues of a [`SampleWork`].
@@ -186,6 +193,7 @@ impl Reply {
                 let lanes = it.iter().flat_map(|it| &it.lanes);
                 lanes.map(|it| size_of_val(it) + it.key.len()).sum()
             }
+            Self::SampleJobBatches(slice) => slice.part.len() * KEY_BYTES,
             Self::SampleTenant(slice) => slice.part.len() * KEY_BYTES,
             Self::SampleTimingFaults(slice) => size_of_val(slice.part.as_slice()),
             Self::SampleWork(slice) => size_of_val(slice.part.as_slice()),

@@ -238,12 +238,13 @@ pub enum PublishError {
     Limited(Limit),
     /// The disk is full or the log failed: try again later.
     Storage,
-    /// The header that the queue reads as the priority or the TTL is not a number in range.
+    /// The header that the queue reads as the priority, the TTL or the job batch is invalid.
     InvalidHeader,
 }
 
 impl PublishError {
     /// The text for [`Self::InvalidHeader`].
     pub const INVALID_HEADER: &str = "the queue's priority-header needs an integer of 0 to 255, \
-        and its ttl-header an integer of milliseconds; correct the message's header";
+        its ttl-header an integer of milliseconds, and its batch-header 1 to 255 bytes of text \
+        other than . and ..; correct the message's header";
 }

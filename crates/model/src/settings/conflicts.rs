@@ -1,6 +1,7 @@
 //! Combinations of values that no queue can have. Each error names both settings.
 
 use super::{QueueDefinition, Setting, SettingError, SettingValue, Values};
+use crate::manage::job_batches::FINAL_JOB_HEADERS;
 use crate::topology::args::quoted;
 
 /// The setting of `error` contradicts the `other`.
@@ -29,6 +30,12 @@ pub(super) fn among(values: &Values) -> Vec<Conflict> {
         (Ordering, true, OrderingKey, is_by_key),
         (Setting::DebounceMax, true, Setting::Debounce, true),
         (
+            Setting::ScriptFailure,
+            is_not(Setting::ScriptFailure, "reject".into()),
+            Setting::BatchHeader,
+            false,
+        ),
+        (
             DelayedRetryType,
             is_not(DelayedRetryType, "disabled".into()),
             DelayedRetryMin,
@@ -55,7 +62,21 @@ pub(super) fn among(values: &Values) -> Vec<Conflict> {
         let error = check_order(values, other, high).err();
         found.extend(error.map(|error| Conflict { error, other }));
     }
+    found.extend(reserved_batch_header(values));
     found
+}
+
+/// Every final job has these headers, so it would start a batch that nothing closes.
+fn reserved_batch_header(values: &Values) -> Option<Conflict> {
+    let setting = Setting::BatchHeader;
+    let name = values.get(setting)?.to_key()?.pop()?.name;
+    let rest = format!("is '{name}', which the broker sets on final jobs; use another header");
+    FINAL_JOB_HEADERS
+        .contains(&name.as_str())
+        .then(|| Conflict {
+            error: SettingError::new(setting, rest),
+            other: setting,
+        })
 }
 
 /// Checks that a queue with `debounce` has an ordering. A policy may rely on its queues' own.

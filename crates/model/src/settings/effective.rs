@@ -119,6 +119,8 @@ pub struct QueueSettings {
     pub dedup_key: Option<Vec<KeyPart>>,
     pub dedup_window_ms: u64,
     pub dedup_dead_letters: bool,
+    pub batch_header: Option<Arc<str>>,
+    pub batch_retention_ms: u64,
     pub on_enqueue: Option<Arc<str>>,
     pub on_failure: Option<Arc<str>>,
     /// Identifies `on_enqueue`.
@@ -191,6 +193,8 @@ impl QueueSettings {
             dedup_key: from.get(S::DedupKey).and_then(|it| it.to_key()),
             dedup_window_ms: number(S::DedupWindow).unwrap_or(0),
             dedup_dead_letters: flag(S::DedupDeadLetters),
+            batch_header: header(from, S::BatchHeader),
+            batch_retention_ms: number(S::BatchRetention).unwrap_or(0),
             on_enqueue: text(S::OnEnqueue),
             on_failure: text(S::OnFailure),
             script_version: script_version(from),

@@ -402,6 +402,13 @@ settings! {
         DedupDeadLetters = "dedup-dead-letters", Flag, SOURCE_ONLY, since: 3,
             defaults: [Is(true); 3];
     }
+    "Job batches" {
+        /// The header with the name of a message's job batch.
+        BatchHeader = "batch-header", Header, SOURCE_ONLY, since: 4;
+        /// How long the queue remembers a job batch after its last job has left.
+        BatchRetention = "batch-retention", duration(1), SOURCE_ONLY, since: 4,
+            defaults: [Number(86_400_000); 3];
+    }
     "Scripts" {
         /// The Lua script that classifies each new message.
         OnEnqueue = "on-enqueue", Script, SOURCE_ONLY;

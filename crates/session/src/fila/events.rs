@@ -148,7 +148,8 @@ fn route_hints<'a>(cluster: &'a Cluster, queues: &'a [(Arc<str>, GroupId)]) -> V
 /// The quota or queue setting that refused a message.
 const fn configured_limit(result: &PublishResult) -> Option<Limit> {
     if let PublishResult::Refused(PublishError::Limited(limit)) = *result
-        && let Limit::StoredBytes(_) | Limit::PublishRate | Limit::KeyLength(..) = limit
+        && let Limit::StoredBytes(_) | Limit::PublishRate | Limit::KeyLength(..) | Limit::KeyBatches =
+            limit
     {
         return Some(limit);
     }

@@ -34,7 +34,7 @@ pub(crate) struct OnlyIf {
     /// The queue has no ready messages.
     pub(crate) empty: bool,
     /// Neither the queue nor its automatic dead-letter queue has a message in any state, a
-    /// schedule or a consumer.
+    /// schedule, an unfinished job batch or a consumer.
     pub(crate) idle: bool,
 }
 
@@ -126,9 +126,11 @@ impl Remover<'_> {
     fn is_idle(&self, index: QueueIndex) -> bool {
         self.core.lookup().with_dead_letters(index).all(|index| {
             let queue = self.core.queue(index);
+            let batches = queue.batches().counts();
             queue.messages() == 0
                 && queue.pending_dead_letters.len() == 0
                 && queue.schedules.is_none()
+                && batches.open + batches.closed + batches.waiting_final_jobs == 0
                 && !queue.consumers.has_any()
         })
     }

@@ -3,9 +3,10 @@
 
 mod emptied;
 pub(crate) mod gets;
+mod job_batches;
 mod ledgers;
+mod queue_timers;
 pub(crate) mod receipts;
-mod schedules;
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -16,9 +17,10 @@ use tanda_model::{EngineConfig, Millis, QueueId};
 
 use self::emptied::Emptied;
 use self::gets::WaitingGets;
+use self::job_batches::BatchAgenda;
 use self::ledgers::UnloggedLedgers;
+use self::queue_timers::QueueTimers;
 use self::receipts::ReceiptAgenda;
-use self::schedules::ScheduleTimers;
 use crate::leader::paging::agenda::PagingAgenda;
 use crate::leader::paging::reads::ReadWait;
 use crate::leader::policy::agenda::PolicyAgenda;
@@ -55,7 +57,9 @@ pub(crate) struct Agenda {
     pub(crate) are_dead_letters_costly: bool,
     pub(crate) receipts: ReceiptAgenda,
     pub(crate) policies: PolicyAgenda,
-    pub(crate) schedules: ScheduleTimers,
+    /// In wall time.
+    pub(crate) schedules: QueueTimers,
+    pub(crate) job_batches: BatchAgenda,
     /// Queues that have left the meta group, and still have messages or keys in it.
     pub(crate) discards: BTreeSet<QueueId>,
     /// After an upgrade: when and at which queue the logging of earlier key expiries continues.
@@ -122,6 +126,7 @@ impl Agenda {
             self.receipts.next_time(),
             self.emptied.next_time(),
             self.ledgers.next_time(),
+            self.job_batches.timers.next_time(),
             self.earlier_expiries.map(|(at, _)| at),
         ]
         .into_iter()
@@ -147,6 +152,7 @@ impl Agenda {
     pub(crate) fn unschedule(&mut self, index: QueueIndex, queue: &Queue) {
         self.timers.remove(&(queue.armed, index));
         self.schedules.remove(queue.identity().id);
+        self.job_batches.timers.remove(queue.identity().id);
         if queue.runnable {
             self.runnable.retain(|other| *other != index);
         }

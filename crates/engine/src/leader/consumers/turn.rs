@@ -23,6 +23,8 @@ pub(crate) struct PassScratch {
     pub(crate) served: Vec<u32>,
     /// Messages removed on delivery.
     pub(crate) gone: Vec<Slot>,
+    /// Jobs of cancelled batches whose turn came before their removal.
+    pub(crate) cancelled: Vec<Slot>,
     /// Log positions that this turn has found in memory.
     pub(crate) cached: Range<u64>,
     /// Pages that this pass may still read.

@@ -38,7 +38,7 @@ pub(crate) struct Offer<'a> {
 pub(crate) enum Origin {
     /// A queue of this engine, which takes the outcome in the same atomic step.
     Local(QueueIndex),
-    /// A rejected publish, which no queue holds and nobody repeats.
+    /// A rejected publish or a local final job. No queue holds it, and it needs no receipt.
     Unstored,
     /// A batch with this stamp. Without one, a deduplication key stands in for the receipt.
     Call(Option<BatchStamp>),
@@ -376,7 +376,12 @@ impl Offer<'_> {
             priority: message.priority,
             transient: self.is_transient,
             parked: None,
-            origin: incoming::Origin::Letter,
+            // A final job names its queue as a redrive does, but waits for room there.
+            origin: match (self.arrival.is_redrive, self.options.waits_for_room) {
+                (false, _) => incoming::Origin::Letter,
+                (true, false) => incoming::Origin::Redriven,
+                (true, true) => incoming::Origin::FinalJob,
+            },
         }
     }
 }

@@ -8,6 +8,7 @@ use tanda_model::{Content, DeadLetterProblem, Feature, VhostId};
 
 use crate::leader::consumers::Consumers;
 use crate::leader::context::Cx;
+use crate::leader::queue::dead_letters::failed_in::FailedIn;
 use crate::leader::routing::{RouteScratch, Router};
 use crate::leader::store::QueueStore;
 use crate::leader::watch::Watches;
@@ -50,7 +51,7 @@ impl LetterRouter<'_> {
         } = letter;
         match address {
             Address::Queue { name, is_dry_run } => {
-                let mut routed = self.route_redrive(vhost, message, &name);
+                let mut routed = route_to_queue(self.store, vhost, message, &name);
                 routed.arrival.queues.retain(|_| !is_dry_run);
                 routed
             }
@@ -76,29 +77,6 @@ impl LetterRouter<'_> {
                 };
                 self.route_dead_letter(cx, vhost, &message, &death, options)
             }
-        }
-    }
-
-    fn route_redrive(&self, vhost: VhostId, message: Message, name: &str) -> Routed {
-        let target = match self
-            .store
-            .lookup()
-            .find_open(vhost, name)
-            .map(|it| self.store.queue(it))
-        {
-            None => Err(DeadLetterProblem::NoRoute),
-            Some(queue) if queue.is_dead_letter() => Err(DeadLetterProblem::Cycle),
-            Some(queue) => Ok((queue.identity().id, false)),
-        };
-        Routed {
-            arrival: Arrival {
-                message,
-                queues: target.into_iter().collect(),
-                is_redrive: true,
-            },
-            outcome: target.err().map(Outcome::failed).unwrap_or_default(),
-            persistent: None,
-            has_new_route: false,
         }
     }
 
@@ -150,6 +128,7 @@ impl LetterRouter<'_> {
                 .notify(cx, self.consumers, content, &keys, &watches);
         }
         let targets = found.into_iter().map(|it| self.store.queue(it).identity());
+        let failed_in = FailedIn::of(original).map(|it| it.add_to(&letter.attributes));
         let arrival = Arrival {
             queues: targets
                 .map(|it| (it.id, letter.history.has(&it.name)))
@@ -158,7 +137,7 @@ impl LetterRouter<'_> {
             message: Message {
                 form: letter.form,
                 content: letter.content.into(),
-                attributes: letter.attributes.into(),
+                attributes: failed_in.unwrap_or(letter.attributes).into(),
                 key: letter.fairness_key,
                 weight: claimed_weight(original),
                 priority: letter.priority.unwrap_or(message.priority),
@@ -178,6 +157,34 @@ impl LetterRouter<'_> {
         let mut ids = targets.iter().map(|it| self.store.queue(*it).identity().id);
         self.known
             .is_some_and(|known| ids.any(|id| self.store.route_changes().is_newer(id, known)))
+    }
+}
+
+/// Routes a redriven message or a final job.
+pub(crate) fn route_to_queue(
+    store: &QueueStore,
+    vhost: VhostId,
+    message: Message,
+    name: &str,
+) -> Routed {
+    let target = match store
+        .lookup()
+        .find_open(vhost, name)
+        .map(|it| store.queue(it))
+    {
+        None => Err(DeadLetterProblem::NoRoute),
+        Some(queue) if queue.is_dead_letter() => Err(DeadLetterProblem::Cycle),
+        Some(queue) => Ok((queue.identity().id, false)),
+    };
+    Routed {
+        arrival: Arrival {
+            message,
+            queues: target.into_iter().collect(),
+            is_redrive: true,
+        },
+        outcome: target.err().map(Outcome::failed).unwrap_or_default(),
+        persistent: None,
+        has_new_route: false,
     }
 }
 

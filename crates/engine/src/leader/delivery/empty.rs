@@ -15,6 +15,7 @@ const BUCKET_WAITS_MAX: u32 = 8;
 pub(super) struct EmptyCheck {
     index: QueueIndex,
     in_wait_lists: u64,
+    messages: u64,
 }
 
 impl EmptyCheck {
@@ -23,6 +24,7 @@ impl EmptyCheck {
         Self {
             index,
             in_wait_lists: store.queue(index).throttled.in_wait_lists(),
+            messages: store.queue(index).messages(),
         }
     }
 
@@ -40,8 +42,10 @@ impl EmptyCheck {
         let QueueParts { queue, agenda, .. } = store.queue_parts(index);
         let gets = &mut agenda.gets;
         let throttled = &queue.throttled;
-        // The request may have spent its budget on throttled messages.
-        let has_unchecked = throttled.in_wait_lists() > self.in_wait_lists && queue.ready() > 0;
+        // The request may have spent its budget on throttled messages, or on cancelled jobs.
+        let has_skipped = throttled.in_wait_lists() > self.in_wait_lists
+            || queue.job_batches.is_some() && queue.messages() < self.messages;
+        let has_unchecked = has_skipped && queue.ready() > 0;
         if has_unchecked
             || throttled.has_work()
             || throttled.is_any() && throttles.draining.contains(&index)

@@ -309,6 +309,10 @@ impl Scheduler<'_> {
         let queue = self.core.queue_mut(index);
         let (expires_at, taken) = take_for(cx, queue, recipient, trial, pass);
         let slot = match taken {
+            Taken::Message(slot) if pass.cancelled.last() == Some(&slot) => {
+                self.core.gate().unwake(cx.now, index, slot);
+                return Picked::Again;
+            }
             Taken::Message(slot) => slot,
             Taken::InPage(lane) => return self.in_next_page(index, lane),
             Taken::Nothing => return Picked::Nothing,

@@ -14,6 +14,8 @@ use crate::state::queue::entries::{Entry, Flags};
 ///
 /// A no-ack message is leased too if the node or the session may withhold it, so that it can be
 /// requeued. The session ends that lease when it has written the message.
+///
+/// A job of a cancelled batch goes to `pass.cancelled` instead.
 #[inline]
 pub(super) fn take_for(
     cx: &mut Cx<'_>,
@@ -37,6 +39,14 @@ pub(super) fn take_for(
     let Taken::Message(slot) = taken else {
         return (expires_at, taken);
     };
+    if queue
+        .job_batches
+        .as_ref()
+        .is_some_and(|it| it.is_cancelled(slot))
+    {
+        pass.cancelled.push(slot);
+        return (expires_at, taken);
+    }
     let mut holder = recipient.holder;
     if recipient.lease == LeaseMode::NoAck {
         let entry = queue.entries.at(slot);

@@ -6,6 +6,7 @@ use tanda_model::{DepartureReason, Lsn, Millis, Ordering};
 use crate::leader::consumers::turn::PassScratch;
 use crate::leader::context::Cx;
 use crate::leader::core::LeaderCore;
+use crate::leader::store::dedup_keys::{DedupKeys, KeyFate};
 use crate::leader::store::lease_log::LeaseLog;
 use crate::leader::store::messages::Messages;
 
@@ -49,6 +50,10 @@ impl TurnLog<'_> {
                 DepartureReason::DeliveredNoAck,
             );
             pass.gone.clear();
+        }
+        if !pass.cancelled.is_empty() {
+            let slots = core::mem::take(&mut pass.cancelled);
+            DedupKeys(self.core).cancel_messages(cx, index, &slots, KeyFate::Forget);
         }
         let queue = self.core.store.queue(index);
         if !queue.remembers_deliveries() {

@@ -284,6 +284,7 @@ impl Engine {
                 let reply = ControlAdmin(&mut self.core.change()).on_request(cx, it);
                 cx.answer(to, reply.into());
             }
+            Request::JobBatches(it) => job_batch_admin!(self).on_request(cx, to, it),
             Request::Schedules(it) => {
                 let reply = schedule_admin!(self).on_request(cx, it);
                 cx.answer(to, reply.into());
@@ -332,6 +333,7 @@ impl Engine {
         let Some(mut job) = job else { return };
         let result = job_runner!(self).job_slice(cx, &mut job);
         match result {
+            SliceResult::Done(_) if job.is_background() => {}
             SliceResult::Done(reply) => cx.answer(job.reply, *reply),
             SliceResult::Ask(candidates) => {
                 script_jobs!(self).classify_dead_letters(job, candidates)
@@ -402,6 +404,7 @@ impl Engine {
     ) -> Lsn {
         for index in self.core.lookup().with_dead_letters(index) {
             dead_letters!(self).flush_dead_letters(cx, index);
+            job_batch_runner!(self).before_deletion(cx, index);
             orphan_keeper!(self).on_source_deleted(cx, index);
         }
         let it = self.core.queue(index).identity();

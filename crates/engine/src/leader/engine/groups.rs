@@ -180,6 +180,9 @@ impl Engine {
             CallPurpose::Orphans(id, batch) => {
                 orphan_keeper!(self).on_orphans_sent(cx, id, batch, result);
             }
+            CallPurpose::FinalJobs(id, numbers) => {
+                job_batch_runner!(self).on_relayed(cx, id, &numbers, result)
+            }
             CallPurpose::Redrive(job) => {
                 let job = departure_sender!(self).on_redrive_relayed(cx, *job, result);
                 self.jobs.push_back(job);

@@ -47,6 +47,8 @@ handlers! {
     granting = crate::leader::groups::throttle_grants::Granting(
         core.store, core.throttles; calls, grantor
     );
+    job_batch_admin = crate::leader::job_batches::admin::BatchAdmin(core; jobs);
+    job_batch_runner = crate::leader::job_batches::runner::BatchRunner(core; inbound, calls, jobs);
     job_runner = crate::leader::jobs::JobRunner(core; inbound, routes, deleted_queues);
     job_starter = crate::leader::jobs::start::JobStarter(core; jobs);
     kv = crate::leader::kv::Kv(core; routes, watches);

@@ -181,6 +181,7 @@ impl Engine {
         }
         Trimmer::new(&mut self.core.change()).scan_backlog(cx);
         dead_letters!(self).run_dead_letters(cx);
+        job_batch_runner!(self).run(cx);
         self.run_urgent(cx);
         self.core.change().flow().run_waiters(now);
         Gets::new(&mut self.core.change()).retry_waiting(cx);
@@ -300,13 +301,15 @@ impl Engine {
     /// sent if the log has failed.
     pub fn waiting_replies(&self) -> impl Iterator<Item = ReplyTo> {
         let of_scripts = self.scripts.waiting_replies();
-        let of_jobs = self.jobs.iter().map(|job| job.reply);
+        let requested = self.jobs.iter().filter(|job| !job.is_background());
+        let of_jobs = requested.map(|job| job.reply);
         let deferred = self.replies.replies().chain(self.declarations.replies());
         let of_deletions = self.closed.replies().chain(self.vhost_deletions.replies());
         deferred
             .chain(of_scripts)
             .chain(of_jobs)
             .chain(of_deletions)
+            .chain(self.core.agenda().job_batches.replies())
             .chain(self.core.agenda().gets.replies())
     }
 

@@ -7,6 +7,7 @@ use tanda_model::{
 };
 
 use super::growth::PlannedSuccessors;
+use super::job_batch::{self, BatchClaim};
 use super::key_limits::{KeyLimits, PlannedKeys};
 use super::{Inbound, RefusedMessage};
 use crate::leader::context::Cx;
@@ -112,6 +113,9 @@ impl Admitter<'_> {
         mut planned: Option<&mut Planned>,
     ) -> Result<bool, PublishError> {
         let queue = self.store.queue(index);
+        if let Some(claim) = BatchClaim::of(queue, new, self.store.config()) {
+            claim.check(queue, new)?;
+        }
         let successor = Successor::new(queue, new, group, self.store.config());
         let growth = successor.and_then(|it| match &mut planned {
             Some(planned) => planned.successors.add(index, &it, new),
@@ -144,6 +148,7 @@ impl Admitter<'_> {
                 self.store.pressure().describe(limit)
             }
             Limit::StoredBytes(account) => self.store.quotas().describe_stored_bytes(account),
+            Limit::KeyBatches => job_batch::describe_limit(),
             Limit::PublishRate => "a publish rate limit is reached".to_owned(),
             Limit::KeyLength(queue, lane) => KeyLimits::describe(self.store.queues(), queue, lane),
         }

@@ -8,12 +8,13 @@ use crate::leader::queue::Queue;
 use crate::leader::queue::incoming::{Incoming, Origin};
 use crate::leader::store::lane_weight::LaneWeight;
 
-/// The weight of a new message. A scheduled message without one gets that of its key, and so does
-/// a copy that a consumer has republished.
+/// The weight of a new message. A scheduled message without one gets that of its key, and so do a
+/// final job and a copy that a consumer has republished.
 #[inline]
 pub(super) fn message_weight(queue: &Queue, new: &Incoming<'_>, key: &str) -> u32 {
     let header = || Content::new(new.form, new.content).header(NAME_HEADER.as_bytes());
-    if queue.schedules.is_none() || new.weight != 0 || header().is_none() {
+    let is_scheduled = queue.schedules.is_some() && new.weight == 0 && header().is_some();
+    if !is_scheduled && new.origin != Origin::FinalJob {
         return new.weight;
     }
     let lane = queue.keys.find(key, new.priority_in(queue));

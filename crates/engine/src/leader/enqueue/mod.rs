@@ -4,6 +4,7 @@ pub(crate) mod admission;
 mod blocked;
 mod growth;
 pub(crate) mod import;
+mod job_batch;
 pub(crate) mod key_limits;
 mod key_weight;
 pub(crate) mod message_ids;

@@ -127,6 +127,7 @@ impl MessageRestorer<'_> {
             expires: self.lifetime_of(saved),
             body_len: queue.limits().measure_body(new.form, new.content),
             is_spilled: false,
+            batch: None,
             ..saved.image
         };
         let record = self.begin_record(cx, Kind::Image, index);
@@ -246,6 +247,6 @@ fn incoming<'a>(saved: &SavedMessage<'a>) -> Incoming<'a> {
         priority: saved.image.priority,
         transient: false,
         parked: None,
-        origin: Origin::Imported,
+        origin: Origin::Restored,
     }
 }

@@ -8,6 +8,7 @@ use tanda_model::{Lsn, MessageId, Millis, PublishError, PublishResult};
 
 use super::Inbound;
 use super::admission::{Admitter, Target};
+use super::job_batch::BatchClaim;
 use super::key_weight::{kept_weight, message_weight};
 use super::open_record::SharedBody;
 use crate::leader::context::Cx;
@@ -117,8 +118,7 @@ impl Writer<'_> {
         if self.inbound.open.large.is_some() {
             self.finish_store(cx);
         }
-        let queues = shared.as_ref().map_or(1, |shared| shared.queues.max(1));
-        let (is_transient, is_spilled) = self.place_transient(index, new, queues);
+        let (is_transient, is_spilled) = self.place_transient(index, new, shared.as_deref());
         if is_transient && (self.inbound.open.head.count > 0 || self.inbound.open.queue != index) {
             // The message takes a position, and the positions of a record are consecutive.
             self.finish_store(cx);
@@ -131,10 +131,8 @@ impl Writer<'_> {
         let successor = Successor::new(queue, new, keys.group, self.core.config());
         let debounced = successor.map(|it| it.plan(id.enqueued_at()));
         let due = debounced.as_ref().map_or(due, |it| due.max(it.due));
-        #[expect(
-            clippy::cast_possible_truncation,
-            reason = "checked against message_bytes_max"
-        )]
+        let claim = BatchClaim::of(queue, new, self.core.config());
+        #[expect(clippy::cast_possible_truncation, reason = "the size was checked")]
         let message = &StoredMessage {
             key: &key,
             weight: message_weight(queue, new, &key),
@@ -148,6 +146,7 @@ impl Writer<'_> {
             form: new.form,
             body_len: queue.limits().measure_body(new.form, new.content),
             is_spilled,
+            batch: claim.as_ref().and_then(|it| it.joining(queue, new)),
             len: (new.content.len() + new.attributes.len()) as u32,
         };
         let may_record = Recorder::may_record_all(queue);
@@ -205,24 +204,26 @@ impl Writer<'_> {
     }
 
     /// Whether a new message stays in memory only, and whether it is transient but goes to the log
-    /// to save memory.
+    /// to save memory, or so that its job batch can count it after a restart.
     #[inline]
     fn place_transient(
         &mut self,
         index: QueueIndex,
         new: &Incoming<'_>,
-        queues: usize,
+        shared: Option<&SharedBody>,
     ) -> (bool, bool) {
         let queue = self.core.queue(index);
         if !new.is_transient_in(queue) || self.core.config().is_replicated {
             return (false, false);
         }
         let len = new.content.len();
+        let queues = shared.map_or(1, |shared| shared.queues.max(1));
         let total = self
             .core
             .queue_bytes()
             .saturating_add(len.saturating_mul(queues));
-        let spills = self.core.config().is_hot(queue.memory_counted + len, total);
+        let spills = self.core.config().is_hot(queue.memory_counted + len, total)
+            || BatchClaim::of(queue, new, self.core.config()).is_some();
         self.inbound.open.spilled += u64::from(spills);
         (!spills, spills)
     }

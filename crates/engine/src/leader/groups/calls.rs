@@ -12,6 +12,7 @@ use super::dead_letters::receipts::ReceiptCheck;
 use super::dead_letters::relay::Recipients;
 use crate::leader::context::Cx;
 use crate::leader::jobs::Job;
+use crate::record::job_batch::BatchNumber;
 use crate::record::orphan::Orphan;
 
 /// What a call is for.
@@ -34,6 +35,7 @@ pub(crate) enum CallPurpose {
     Receipts(ReceiptCheck),
     Depart(SentBatch),
     Orphans(QueueId, Vec<Orphan>),
+    FinalJobs(QueueId, Vec<BatchNumber>),
     Redrive(Box<Job>),
     Tokens,
     Allotments,

@@ -52,7 +52,7 @@ impl Inspector<'_> {
             exhausted_quotas: self.quotas.exhausted(queue),
             full_key: self.key_limits.full_key(queue),
             script_backlog: Hooks::backlog(queue) as u64,
-            unreadable_page_retry_at: (queue.stalled.front().map(|(at, _)| *at))
+            unreadable_page_retry_at: (queue.paged.stalled.front().map(|(at, _)| *at))
                 .or_else(|| queue.paged.unreadable_until()),
             dead_letter_queue: dead_letters
                 .map(|it| (it.identity().name.to_string(), it.messages())),

@@ -9,6 +9,7 @@ pub(crate) mod details;
 mod exchanges;
 mod explain;
 mod invariants;
+pub(crate) mod job_batches;
 mod jobs;
 pub(crate) mod key_lookup;
 pub(crate) mod listing;

@@ -2,12 +2,13 @@
 
 use tanda_model::manage::monitor::Slice;
 use tanda_model::manage::work::{
-    Demand, REPORTED_COOLDOWNS_MAX, Reply, Request, SampleWork, Selection, ShowWork, TimingFaults,
-    WorkReport, WorkSample, WorkStats,
+    Demand, REPORTED_COOLDOWNS_MAX, Reply, Request, SampleWork, Selection, ShowWork, WorkReport,
+    WorkSample, WorkStats,
 };
 use tanda_model::{Millis, QueueNotFound};
 
 use super::demand::DemandCount;
+use super::job_batches::BatchReports;
 use super::jobs::JobSearch;
 use super::sampler::{QUEUE_COST, SLICE_BUDGET};
 use super::shares;
@@ -43,7 +44,12 @@ impl<'a> WorkQueries<'a> {
                 Reply::SampleTenant(TenantSearch::new(self.core, it).slice(cx))
             }
             Request::SampleTimingFaults(it) => {
-                Reply::SampleTimingFaults(self.timing_faults(it.from))
+                Reply::SampleTimingFaults(self.faults(it.from, TimingWatch::report))
+            }
+            Request::SampleJobBatches(it) => {
+                Reply::SampleJobBatches(self.faults(it.from, |queue, now| {
+                    BatchReports::new(queue, now).problems()
+                }))
             }
             Request::ShowShares(it) => {
                 let index = self.core.find_in(it.vhost, &it.name).ok_or(QueueNotFound);
@@ -114,14 +120,14 @@ impl<'a> WorkQueries<'a> {
         Slice { part, next }
     }
 
-    fn timing_faults(&mut self, from: u32) -> Slice<Vec<TimingFaults>> {
+    fn faults<T>(&mut self, from: u32, report: fn(&Queue, Millis) -> Option<T>) -> Slice<Vec<T>> {
         let mut indexes = from..self.core.queues().end();
         let mut part = Vec::new();
         while self.spent < SLICE_BUDGET
             && let Some(index) = indexes.next()
         {
             let queue = self.core.queues().get(index).filter(|it| it.is_listed());
-            let faults = queue.and_then(|it| TimingWatch::report(it, self.now));
+            let faults = queue.and_then(|it| report(it, self.now));
             self.spent += if faults.is_some() { QUEUE_COST } else { 1 };
             part.extend(faults);
         }

@@ -1,4 +1,5 @@
-//! Forgets the history of a fairness key, and the deduplication keys of its finished messages.
+//! Forgets the history of a fairness key, its ended job batches, and the deduplication keys of its
+//! finished messages.
 
 use core::ops::Range;
 
@@ -9,6 +10,8 @@ use tanda_model::manage::messages::{ForgetTenant, Forgotten, Reply};
 use crate::leader::context::Cx;
 use crate::leader::store::QueueStore;
 use crate::leader::store::dedup_keys::DedupKeys;
+use crate::leader::store::job_batches::BatchLog;
+use crate::record::job_batch::BatchNumber;
 use crate::state::queue::dedup::window_end;
 
 /// The keys that a slice examines, and the histories that it forgets.
@@ -22,6 +25,7 @@ const HASHED_BYTES_MAX: usize = 256 << 10;
 pub(crate) struct Forgetting {
     request: ForgetTenant,
     key_slots: Range<usize>,
+    batches: Range<BatchNumber>,
     histories_left: usize,
     counts: Forgotten,
 }
@@ -34,6 +38,7 @@ impl Forgetting {
             .messages_of(queue.identity().id, &request.fairness_key);
         Self {
             key_slots: 0..queue.dedup.slots(),
+            batches: 0..queue.next_position(),
             histories_left: if request.dry_run { 0 } else { histories },
             counts: Forgotten {
                 histories: histories as u64,
@@ -51,14 +56,44 @@ impl Forgetting {
         index: QueueIndex,
     ) -> Option<AdminReply> {
         self.forget_keys(cx, store, index);
+        self.forget_batches(cx, store, index);
         let count = self.histories_left.min(SLICE_ITEMS);
         self.histories_left -= count;
         let parts = store.queue_parts(index);
         parts
             .histories
             .forget(parts.queue.identity().id, &self.request.fairness_key, count);
-        let is_done = self.key_slots.is_empty() && self.histories_left == 0;
+        let is_done =
+            self.key_slots.is_empty() && self.batches.is_empty() && self.histories_left == 0;
         is_done.then(|| Reply::ForgetTenant(Ok(self.counts)).into())
+    }
+
+    fn forget_batches(&mut self, cx: &mut Cx<'_>, store: &mut QueueStore, index: QueueIndex) {
+        let table = store.queue(index).batches();
+        let Range { start, end } = self.batches;
+        let mut rest = table.from(start).take_while(|(number, _)| *number < end);
+        let mut forgotten = Vec::new();
+        let mut busy = Vec::new();
+        for (number, it) in rest.by_ref().take(SLICE_ITEMS) {
+            if *it.key != *self.request.fairness_key || !it.state.has_ended() {
+                continue;
+            }
+            if it.is_settled() {
+                forgotten.push(number);
+            } else if it.waiting_job().is_none() {
+                busy.push(number);
+            }
+        }
+        self.batches.start = rest.next().map_or(end, |(number, _)| number);
+        drop(rest);
+        self.counts.batches += (forgotten.len() + busy.len()) as u64;
+        if !self.request.dry_run {
+            let mut log = BatchLog::new(store, index);
+            log.forget(cx, forgotten);
+            for number in busy {
+                log.update(cx, number, |it| it.is_obsolete = true);
+            }
+        }
     }
 
     fn forget_keys(&mut self, cx: &mut Cx<'_>, store: &mut QueueStore, index: QueueIndex) {

@@ -1,6 +1,7 @@
 //! Long operations that run in slices: peek, redrive, purge, search, statistics and listings.
 
 mod batch_search;
+pub(crate) mod cancel_batch;
 pub(crate) mod candidates;
 pub(crate) mod explain;
 mod filter;
@@ -20,6 +21,7 @@ mod stay;
 mod taker;
 
 use tanda_model::cluster::call::Letter;
+use tanda_model::cluster::group::CALLS;
 use tanda_model::dead_letter::relay::Batch;
 use tanda_model::manage::browse::BrowseError;
 use tanda_model::manage::import::RestoreError;
@@ -29,6 +31,7 @@ use tanda_model::{
     AdminReply, QueueId, QueueInfo, QueueNotFound, QueueSummary, ReplyTo, ThrottleNotFound,
 };
 
+use self::cancel_batch::Cancelling;
 use self::candidates::Candidates;
 use self::explain::{Explainer, Explaining};
 use self::filtered_redrive::Redriving;
@@ -71,6 +74,7 @@ pub(crate) enum Work {
     Explain(Explaining),
     Message(Box<MessageJob>),
     Removal(Box<Removing>),
+    CancelBatch(Box<Cancelling>),
     ForgetTenant(Box<Forgetting>),
     Restore(Box<Restoring>),
     Find(Box<Finding>),
@@ -133,6 +137,7 @@ impl JobRunner<'_> {
             (Work::Message(work), Some(index)) => {
                 MessageActions::new(self.core, index).slice(cx, work)
             }
+            (Work::CancelBatch(work), Some(index)) => work.slice(cx, self.core, index, job.reply),
             (Work::Removal(step), Some(_)) => step.slice(cx, self.core),
             (Work::ForgetTenant(work), Some(index)) => work.slice(cx, self.core, index),
             (Work::Restore(work), Some(index)) => work.slice(cx, self.core, self.inbound, index),
@@ -158,6 +163,7 @@ impl Job {
             Work::RedriveStep(step) => step.reply(Some(BrowseError::NotFound)),
             Work::Peek(_) => browse::Reply::Peek(Err(BrowseError::NotFound)).into(),
             Work::Purge(work) => work.reply(),
+            Work::CancelBatch(work) => work.reply(),
             Work::Message(_) => {
                 messages::Reply::OnMessage(Err(MessageError::Queue(BrowseError::NotFound))).into()
             }
@@ -181,6 +187,20 @@ impl Job {
     pub(crate) fn of(queue: &Queue, reply: ReplyTo, work: Work) -> Self {
         let queue = Some(queue.identity().id);
         Self { reply, queue, work }
+    }
+
+    /// A job that the leader starts by itself. A queue has at most one.
+    pub(crate) fn background(queue: &Queue, work: Work) -> Self {
+        // No request of this connection starts a job, so the address is unique.
+        let reply = ReplyTo {
+            conn: CALLS,
+            token: queue.identity().id.0,
+        };
+        Self::of(queue, reply, work)
+    }
+
+    pub(crate) fn is_background(&self) -> bool {
+        self.reply.conn == CALLS
     }
 
     /// A job that belongs to no queue.

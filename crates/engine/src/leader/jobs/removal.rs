@@ -2,8 +2,8 @@
 
 use tanda_model::ids::QueueIndex;
 use tanda_model::manage::browse::{BrowseError, Filter};
-use tanda_model::manage::messages::{EventKind, RemovalProgress, RemovalStep, Reply};
-use tanda_model::{AdminReply, Content, DepartureReason, LeaseMode, ReplyTo};
+use tanda_model::manage::messages::{RemovalProgress, RemovalStep, Reply};
+use tanda_model::{AdminReply, Content, LeaseMode, ReplyTo};
 
 use super::filter::Matcher;
 use super::scan::{Scan, WINDOW_MESSAGES};
@@ -11,11 +11,9 @@ use super::taker::{NotTaken, Taker};
 use crate::leader::context::Cx;
 use crate::leader::core::LeaderCore;
 use crate::leader::queue::Queue;
-use crate::leader::queue::activity::Activity;
 use crate::leader::queue::browse::found::Found;
 use crate::leader::store::access::QueueParts;
 use crate::leader::store::dedup_keys::{DedupKeys, KeyFate};
-use crate::leader::store::recorder::Recorder;
 use crate::state::queue::entries::{Flags, Location, Slot};
 
 #[derive(Debug)]
@@ -37,6 +35,8 @@ pub(super) enum RemovalMode {
     Waiting(KeyFate),
     /// Includes leased messages.
     Forced(KeyFate),
+    /// Like `Forced`, for the jobs of cancelled batches.
+    CancelledBatches,
 }
 
 impl RemovalMode {
@@ -44,7 +44,7 @@ impl RemovalMode {
         match self {
             Self::Waiting(KeyFate::Remember) => Reply::RemovalStep(result).into(),
             Self::Waiting(KeyFate::Forget) => Reply::ForgettingStep(result).into(),
-            Self::Forced(_) => Reply::ForcedStep(result).into(),
+            Self::Forced(_) | Self::CancelledBatches => Reply::ForcedStep(result).into(),
         }
     }
 }
@@ -71,6 +71,15 @@ impl Removing {
 
     /// Runs one slice, and returns the reply after the last.
     pub(super) fn slice(&mut self, cx: &mut Cx<'_>, core: &mut LeaderCore) -> Option<AdminReply> {
+        self.advance(cx, core).map(|result| self.reply(result))
+    }
+
+    /// Runs one slice, and returns the result after the last.
+    pub(super) fn advance(
+        &mut self,
+        cx: &mut Cx<'_>,
+        core: &mut LeaderCore,
+    ) -> Option<Result<RemovalProgress, BrowseError>> {
         if !self.request.dry_run {
             core.note_job_step(self.index, cx.now);
         }
@@ -81,7 +90,10 @@ impl Removing {
             .begin_slice(cx, queue, storage, &Filter::default());
         if filled == Ok(true) && !self.is_over {
             self.is_over = self.visit_some(cx, core);
-            let (RemovalMode::Waiting(keys) | RemovalMode::Forced(keys)) = self.mode;
+            let keys = match self.mode {
+                RemovalMode::Waiting(keys) | RemovalMode::Forced(keys) => keys,
+                RemovalMode::CancelledBatches => KeyFate::Forget,
+            };
             cancel(
                 cx,
                 core,
@@ -94,7 +106,7 @@ impl Removing {
         if is_done {
             self.progress.next = self.scan.close(core.queue_mut(self.index));
         }
-        is_done.then(|| self.reply(filled.map(|_| self.progress)))
+        is_done.then(|| filled.map(|_| self.progress))
     }
 
     pub(super) fn reply(&self, result: Result<RemovalProgress, BrowseError>) -> AdminReply {
@@ -135,7 +147,14 @@ impl Removing {
     ) -> Result<bool, NotTaken> {
         let (queues, storage) = core.queues_and_storage();
         let (queue, matcher) = (queues.at(self.index), Matcher(&self.request.filter));
-        if !matcher.matches_found(queue, found) {
+        let is_cancelled = || {
+            found
+                .batch
+                .is_some_and(|it| queue.batches().is_cancelled(it))
+        };
+        if !matcher.matches_found(queue, found)
+            || matches!(self.mode, RemovalMode::CancelledBatches) && !is_cancelled()
+        {
             return Ok(false);
         }
         if matcher.needs_content() {
@@ -151,7 +170,7 @@ impl Removing {
                 return Ok(false);
             }
         }
-        if matches!(self.mode, RemovalMode::Forced(_))
+        if !matches!(self.mode, RemovalMode::Waiting(_))
             && let Some(lease) = queue.leases.find(found.message.id)
         {
             if !self.request.dry_run {
@@ -186,13 +205,7 @@ pub(super) fn cancel(
     for slot in slots {
         end_lease(core, index, *slot);
     }
-    let store = &mut core.store;
-    Recorder::new(store, index).record(slots, EventKind::Cancelled);
-    DedupKeys(store).remove_messages(cx, index, slots, (DepartureReason::Cancelled, keys));
-    let queue = store.queue_mut(index);
-    // The next message of an ordering group must not overtake one that a crash would restore.
-    queue.stored_lsn = queue.last_lsn;
-    Activity::rare_mut(queue, cx.now).cancelled += slots.len() as u64;
+    DedupKeys(core).cancel_messages(cx, index, slots, keys);
 }
 
 /// Ends the message's lease, if it has one.

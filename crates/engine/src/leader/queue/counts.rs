@@ -12,7 +12,7 @@ impl Queue {
         let due = self.next_due_at();
         let lease = self.leases.next_end();
         let dedup = self.dedup.next_end(self.settings().dedup_window_ms);
-        let page = self.stalled.front().map(|(at, _)| *at);
+        let page = self.paged.stalled.front().map(|(at, _)| *at);
         let parked = self.parking.next_deadline();
         let held = self.throttled.held.front().map(|(at, _)| *at);
         let expiry = self.expiry.next(&self.paged);
@@ -42,8 +42,9 @@ impl Queue {
     /// delayed message or a schedule.
     pub(crate) fn unused_until(&self) -> Option<Millis> {
         let expires_ms = self.settings().expires_ms?;
-        let is_busy =
-            self.in_flight() + self.delayed_len() > 0 || self.pending_dead_letters.len() > 0;
+        let is_busy = self.in_flight() + self.delayed_len() > 0
+            || self.pending_dead_letters.len() > 0
+            || self.batches().counts().waiting_final_jobs > 0;
         let is_used = self.consumers.has_any() || self.schedules.is_some();
         (!is_used && !is_busy).then(|| {
             self.used_at

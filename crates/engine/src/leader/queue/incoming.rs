@@ -45,10 +45,22 @@ pub(crate) struct Incoming<'a> {
 pub(crate) enum Origin {
     Published,
     Imported,
-    /// As a dead letter, or by a redrive.
+    /// As a dead letter.
     Letter,
     /// Likewise, to a queue that the message has been in before.
     Returned,
+    Redriven,
+    /// From a backup.
+    Restored,
+    /// From a job batch that has finished.
+    FinalJob,
+}
+
+impl Origin {
+    /// Whether the message comes from a queue, and not from a client.
+    pub(crate) const fn is_letter(self) -> bool {
+        !matches!(self, Self::Published | Self::Imported | Self::Restored)
+    }
 }
 
 /// The state of a new message whose script failed.
@@ -153,7 +165,7 @@ impl<'a> Incoming<'a> {
     #[inline]
     pub(crate) fn due_time_in(&self, queue: &Queue) -> DueTime {
         match &queue.settings().due_header {
-            Some(name) if !matches!(self.origin, Origin::Letter | Origin::Returned) => {
+            Some(name) if !self.origin.is_letter() || self.origin == Origin::FinalJob => {
                 DueTime::of_header(Content::new(self.form, self.content), name)
             }
             Some(_) | None => DueTime::Absent,

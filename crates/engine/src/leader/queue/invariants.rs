@@ -20,6 +20,13 @@ pub(crate) fn assert_all(queue: &Queue) {
     }
     queue.paged.assert_invariants(&queue.state.mixed);
     assert_parking(queue);
+    if let Some(it) = queue
+        .job_batches
+        .as_ref()
+        .filter(|_| queue.placement().is_here())
+    {
+        it.assert_invariants(queue);
+    }
     waking::assert_invariants(queue);
     expiry::assert_invariants(queue);
     TenantLimits(queue).assert_invariants();

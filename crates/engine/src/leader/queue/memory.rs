@@ -1,7 +1,5 @@
 //! The memory of a queue: the parts that are allocated on first use, their size, and their release.
 
-use std::collections::VecDeque;
-
 use tanda_base::collections::{IncrementalMap, ShrinkIfSparse};
 use tanda_model::Millis;
 
@@ -58,8 +56,6 @@ part!(Turns);
 
 part!(Throttled);
 
-part!(VecDeque<(Millis, u32)>);
-
 part!(BodyLens);
 
 impl Queue {
@@ -101,7 +97,6 @@ impl Queue {
         self.parking.free_if(Parking::is_unused);
         self.windows.free_if(Windows::is_empty);
         self.throttled.free_if(Throttled::is_unused);
-        self.stalled.free_if(VecDeque::is_empty);
         self.body_lens.free_if(BodyLens::is_unused);
         self.consumers.trim();
     }
@@ -113,7 +108,9 @@ impl ShrinkIfSparse for Queue {
         self.lanes.shrink_if_sparse();
         self.leases.shrink_if_sparse();
         self.throttled.shrink_if_sparse();
-        self.stalled.shrink_if_sparse();
+        if let Some(it) = self.paged.allocated_mut() {
+            it.stalled.shrink_if_sparse();
+        }
         if let Some(it) = &mut self.tenants {
             it.shrink_if_sparse();
         }

@@ -26,7 +26,6 @@ pub(crate) mod tenants;
 pub(crate) mod throttled;
 
 use core::ops::Deref;
-use std::collections::VecDeque;
 use std::sync::Arc;
 
 use tanda_base::collections::IncrementalMap;
@@ -113,8 +112,6 @@ pub(crate) struct Queue {
     pub(crate) awaits_trim: bool,
     /// Messages and lanes waiting for throttles.
     pub(crate) throttled: Lazy<Throttled>,
-    /// Lanes with an unreadable page, with their retry times.
-    pub(crate) stalled: Lazy<VecDeque<(Millis, u32)>>,
     /// The value of [`Queue::memory_bytes`] included in the engine's total.
     pub(crate) memory_counted: usize,
     /// Whether `memory_counted` is included in the occupied memory of the virtual host.
@@ -165,7 +162,6 @@ impl QueueRole for Queue {
             awaits_page: false,
             awaits_trim: false,
             throttled: Lazy::default(),
-            stalled: Lazy::default(),
             memory_counted: 0,
             leases_counted: 0,
             is_counted_occupied: false,

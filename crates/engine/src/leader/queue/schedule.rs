@@ -87,7 +87,8 @@ impl Queue {
     }
 
     /// Whether a ready message belongs in its lane's ordered set, from which it can move to a mixed
-    /// page. A lane page cannot hold an expiry time or a transient message, and needs a long lane.
+    /// page. A lane page cannot hold an expiry time, a job batch or a transient message, and needs
+    /// a long lane.
     #[inline]
     fn avoids_fifo(&self, slot: Slot) -> bool {
         let entry = self.entries.at(slot);
@@ -98,6 +99,7 @@ impl Queue {
         };
         entry.flags.has(Flags::EXPIRES)
             || self.is_spilled(slot)
+            || self.batch_of(slot).is_some()
             || (self.saves_memory && needs_mixed_page())
     }
 
@@ -194,12 +196,14 @@ impl Queue {
     /// Stalls a lane with an unreadable page until `again`.
     pub(crate) fn stall(&mut self, lane: u32, again: Millis) {
         self.lanes.stall(lane);
-        self.stalled.push_back((again, lane));
+        self.paged.stalled.push_back((again, lane));
     }
 
     /// Resumes stalled lanes whose retry is due.
     pub(crate) fn end_stalls(&mut self, now: Millis) {
-        while let Some((_, lane)) = self.stalled.pop_front_if(|(at, _)| *at <= now) {
+        while let Some(paged) = self.paged.allocated_mut()
+            && let Some((_, lane)) = paged.stalled.pop_front_if(|(at, _)| *at <= now)
+        {
             self.lanes.end_stall(&self.state.entries, lane);
         }
     }

@@ -7,12 +7,13 @@
 
 use bytes::{Buf, Bytes};
 use tanda_model::ids::QueueIndex;
+use tanda_model::manage::job_batches::NAME_BYTES_MAX;
 use tanda_model::{EngineConfig, Lsn, Millis, Output, PageSlot, PublishError, QueueId};
 
 use super::QueueStore;
 use crate::leader::context::Cx;
 use crate::leader::queue::Queue;
-use crate::leader::queue::incoming::{Incoming, Origin};
+use crate::leader::queue::incoming::Incoming;
 use crate::record::atomic::{HEADER, LENGTH, RELATIVE, is_relative};
 use crate::record::{Kind, begin, put_long};
 use crate::state::queue::entries::Slot;
@@ -24,6 +25,8 @@ use crate::{ContentRead, Journal};
 const MESSAGE_BYTES_MAX: usize = 176;
 /// The record that restores the weight of a message's lane, without the key.
 const WEIGHTS_BYTES_MAX: usize = 64;
+/// The field with which a message creates a job batch.
+const JOINING_BYTES_MAX: usize = 3 + NAME_BYTES_MAX;
 
 /// Bytes remaining in an atomic step's record. An oversized record fails the log, so any step whose
 /// size a client controls must reserve here first.
@@ -46,7 +49,10 @@ impl AtomicBudget {
         targets.into_iter().try_for_each(|index| {
             let queue = queues.at(index);
             let key = new.fairness_key_in(queue).len();
-            if new.origin == Origin::Letter || queue.holds_publishes() {
+            if queue.settings().batch_header.is_some() || queue.job_batches.is_some() {
+                self.take(JOINING_BYTES_MAX)?;
+            }
+            if new.origin.is_letter() || queue.holds_publishes() {
                 self.take(WEIGHTS_BYTES_MAX + key)?;
             }
             self.take(MESSAGE_BYTES_MAX + key + new.idempotency_key.len())

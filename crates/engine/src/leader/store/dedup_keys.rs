@@ -1,11 +1,14 @@
 //! Ends deduplication keys, when they expire or earlier, and logs that for the replicas.
 
 use tanda_model::ids::QueueIndex;
+use tanda_model::manage::messages::EventKind;
 use tanda_model::{DepartureReason, Feature, MessageId, Millis};
 
 use super::QueueStore;
 use super::messages::Messages;
+use super::recorder::Recorder;
 use crate::leader::context::Cx;
+use crate::leader::queue::activity::Activity;
 use crate::record::dedup_key::KeyImage;
 use crate::record::image::{begin_counted, finish_counted};
 use crate::record::{Kind, POSITIONS_MAX};
@@ -45,6 +48,22 @@ impl DedupKeys<'_> {
                 DedupKeys(store).forget(cx, index, &keys);
             });
         }
+    }
+
+    /// Removes cancelled messages that no consumer holds.
+    pub(crate) fn cancel_messages(
+        &mut self,
+        cx: &mut Cx<'_>,
+        index: QueueIndex,
+        slots: &[Slot],
+        fate: KeyFate,
+    ) {
+        Recorder::new(self.0, index).record(slots, EventKind::Cancelled);
+        self.remove_messages(cx, index, slots, (DepartureReason::Cancelled, fate));
+        let queue = self.0.queue_mut(index);
+        // The next message of an ordering group must not overtake one that a crash would restore.
+        queue.stored_lsn = queue.last_lsn;
+        Activity::rare_mut(queue, cx.now).cancelled += slots.len() as u64;
     }
 
     fn of_message(&self, index: QueueIndex, slot: Slot) -> Option<HeldKey> {

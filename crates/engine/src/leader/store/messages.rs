@@ -24,6 +24,7 @@ use crate::record::image::Image;
 use crate::record::{Kind, MOVE_HAS_DEPARTURE, MoveReason, POSITIONS_MAX, begin, put_positions};
 use crate::state::messages::{LeaseChange, MessageChange};
 use crate::state::queue::entries::{Flags, Location, Slot};
+use crate::state::queue::job_batches::changes::BatchChange;
 use crate::storage::fetches::Waiter;
 
 /// Content bytes that one move reads for a byte limit.
@@ -54,7 +55,7 @@ impl Messages<'_> {
     ) {
         let keeps_outcomes = self.store.config.supports(Feature::KeyOutcomes);
         for slots in slots.chunks(POSITIONS_MAX) {
-            TimingWatch::on_departure(self.store.queue_mut(index), slots);
+            self.before_departure(cx, index, slots, reason);
             let mut positions = core::mem::take(&mut self.store.positions);
             positions.clear();
             let mut has_dedup_key = false;
@@ -90,6 +91,19 @@ impl Messages<'_> {
             positions.clear();
             self.store.positions = positions;
         }
+    }
+
+    #[inline(always)]
+    fn before_departure(
+        &mut self,
+        cx: &Cx<'_>,
+        index: QueueIndex,
+        slots: &[Slot],
+        reason: DepartureReason,
+    ) {
+        TimingWatch::on_departure(self.store.queue_mut(index), slots);
+        let change = BatchChange::Departing(slots, cx.now, reason);
+        self.store.apply(index, MessageChange::JobBatch(change));
     }
 
     /// Like [`Self::remove_all`], with a reason for each message.
@@ -149,7 +163,7 @@ impl Messages<'_> {
             .lifetime_from(cx.now, None, &self.store.config);
         let mut bytes_left = MEASURED_BYTES_MAX;
         for slots in slots.chunks(POSITIONS_MAX) {
-            TimingWatch::on_departure(self.store.queue_mut(from), slots);
+            self.before_departure(cx, from, slots, departure);
             let (mut old, mut new) = (Vec::new(), Vec::new());
             for &slot in slots {
                 let position = self.store.queue(to).next_position();
@@ -389,7 +403,8 @@ impl Messages<'_> {
             let queue = store.state.queues.at_mut(index);
             queue.consumers.forget_awaited();
             let has_keys = queue.dedup.len() > 0 || !queue.transit.is_empty();
-            if queue.messages() > 0 || has_keys || queue.schedules.is_some() {
+            let has_batches = queue.batches().counts().total() > 0;
+            if queue.messages() > 0 || has_keys || has_batches || queue.schedules.is_some() {
                 store.agenda.discards.insert(queue.identity().id);
             }
         }

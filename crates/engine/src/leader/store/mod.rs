@@ -6,6 +6,7 @@ pub(crate) mod accounting;
 pub(crate) mod atomic;
 pub(crate) mod dedup_keys;
 pub(crate) mod guard;
+pub(crate) mod job_batches;
 pub(crate) mod lane_weight;
 pub(crate) mod lease_budget;
 pub(crate) mod lease_log;
@@ -254,6 +255,9 @@ impl QueueStore {
         let wait = ReadWait::of(&self.storage.fetches, index, queue, self.metrics.now);
         self.agenda.paging.note(index, queue, &self.config, wait);
         self.agenda.list_for_scripts(index, queue);
+        if queue.job_batches.is_some() {
+            self.agenda.job_batches.on_change(queue, self.metrics.now);
+        }
         if may_reorder {
             self.note_emptied(index);
         }

@@ -4,6 +4,7 @@ use bytes::Bytes;
 use tanda_model::MessageId;
 
 use super::entries::{Entry, Flags, Location, NIL, Slot};
+use super::job_batches::changes::BatchChanges;
 use super::ledger::LedgerChange;
 use super::transit::Transit;
 use super::unclassified::Unclassified;
@@ -70,6 +71,9 @@ impl QueueState {
         if let Some(fields) = message.unclassified {
             self.unclassified.insert(slot, Unclassified::of(fields));
         }
+        if let Some(joining) = message.batch {
+            BatchChanges(self).join(slot, joining);
+        }
 
         slot
     }
@@ -89,6 +93,7 @@ impl QueueState {
             form: image.form,
             body_len: image.body_len,
             is_spilled: image.is_spilled,
+            batch: None,
             len: image.content.len(),
         };
         // A snapshot lists messages in any order.
@@ -102,6 +107,9 @@ impl QueueState {
             entry.flags = entry.flags.with(Flags::DEDUP);
         }
         self.keys.at_mut(entry.lane).weight = image.key_weight.max(1);
+        if let Some(number) = image.batch {
+            BatchChanges(self).set_member(slot, number);
+        }
         if image.has_consumer_delay {
             self.timings.set(slot, image.due.map(Timing::ConsumerDelay));
         }
@@ -274,6 +282,7 @@ impl QueueState {
             self.spilled.total.bytes += summary.spilled.bytes;
         }
         self.mixed.insert(page);
+        self.mixed.is_from_snapshot = true;
     }
 
     fn count_restored(&mut self, page: &mut PageRef, segments: &mut SegmentRefs) {
@@ -326,6 +335,9 @@ impl QueueState {
             if let Some(rest) = self.keys.at(lane).mixed.checked_sub(1) {
                 self.keys.at_mut(lane).mixed = rest;
                 self.keys.release(lane);
+            }
+            if let Some(it) = self.job_batches.as_mut().filter(|_| image.batch.is_some()) {
+                it.paged_members = it.paged_members.saturating_sub(1);
             }
             if image.is_spilled {
                 self.spilled.subtract(image.content.len());
@@ -395,6 +407,9 @@ impl QueueState {
         self.groups.remove(slot);
         self.expiries.remove(slot);
         self.body_lens.remove(slot);
+        if let Some(it) = &mut self.job_batches {
+            it.members.remove(slot);
+        }
         if let Some(spilled) = self.spilled.allocated_mut() {
             spilled.slots.remove(slot);
         }

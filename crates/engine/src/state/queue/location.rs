@@ -124,6 +124,12 @@ impl QueueState {
     pub(crate) fn page_out(&mut self, slots: &[Slot], mut page: PageRef) {
         let mut lane = NIL;
         for slot in slots {
+            if let Some(it) = &mut self.job_batches
+                && it.members.get(*slot).is_some()
+            {
+                debug_assert_ne!(page.kind, PageKind::Lane, "a job would leave its batch");
+                it.paged_members += 1;
+            }
             lane = self.evict(*slot).lane;
             if page.kind != PageKind::Lane {
                 self.preserve_mixed_lanes(lane..lane + 1);

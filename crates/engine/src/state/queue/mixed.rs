@@ -24,6 +24,8 @@ pub(crate) struct MixedPages {
     memory_bytes: usize,
     /// The queue has had a mixed page since it was last empty.
     was_used: bool,
+    /// Since then, a snapshot has added a page without reading its messages.
+    pub(super) is_from_snapshot: bool,
 }
 
 impl MixedPages {

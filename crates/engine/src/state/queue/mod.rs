@@ -5,6 +5,7 @@ pub(crate) mod controls;
 pub(crate) mod dedup;
 pub(crate) mod entries;
 pub(super) mod invariants;
+pub(crate) mod job_batches;
 pub(crate) mod keys;
 pub(crate) mod ledger;
 pub(crate) mod location;
@@ -32,6 +33,8 @@ use tanda_model::{DeliveryDurability, EngineConfig, Ledger, Millis, PageSlot, Re
 use self::controls::Controls;
 use self::dedup::Dedup;
 use self::entries::{Column, Entries, Flags, Slot};
+use self::job_batches::JobBatches;
+use self::job_batches::table::BatchTable;
 use self::keys::FairnessKeys;
 use self::ledger::{LedgerChange, LedgerState};
 use self::mixed::MixedPages;
@@ -47,6 +50,7 @@ use super::lazy::{Lazy, Seed, part};
 use super::queues::UNNAMED;
 use crate::record::clients::QueueClients;
 use crate::record::control::{Control, ControlRecord};
+use crate::record::job_batch::BatchNumber;
 use crate::record::lifetime::Lifetime;
 use crate::record::queue::{Identity, Role};
 
@@ -81,6 +85,7 @@ pub(crate) struct QueueState {
     is_replicated: bool,
     pub(crate) controls: Option<Box<Controls>>,
     pub(crate) schedules: Option<Box<Schedules>>,
+    pub(crate) job_batches: Option<Box<JobBatches>>,
     pub(crate) entries: Entries,
     pub(crate) keys: Lazy<FairnessKeys>,
     pub(crate) mixed: Lazy<MixedPages>,
@@ -147,6 +152,7 @@ impl QueueState {
             is_replicated: engine.is_replicated,
             controls: None,
             schedules: None,
+            job_batches: None,
             entries: Entries::default(),
             keys: Lazy::new(seed),
             mixed: Lazy::default(),
@@ -243,6 +249,17 @@ impl QueueState {
         self.schedules.take_if(|it| it.len() == 0);
     }
 
+    pub(crate) fn batches(&self) -> &BatchTable {
+        static EMPTY: BatchTable = BatchTable::EMPTY;
+        self.job_batches.as_ref().map_or(&EMPTY, |it| &it.table)
+    }
+
+    /// The job batch of a message.
+    #[inline]
+    pub(crate) fn batch_of(&self, slot: Slot) -> Option<BatchNumber> {
+        self.job_batches.as_ref()?.members.get(slot).copied()
+    }
+
     /// The fairness key of a message.
     #[inline]
     pub(crate) fn key_of(&self, slot: Slot) -> &str {
@@ -268,6 +285,7 @@ impl QueueState {
         tracker.controls = self.control_records().map(|it| it.key).collect();
         let schedules = self.schedules.iter().flat_map(|it| it.after(None));
         tracker.schedules = schedules.map(|(name, _)| Arc::clone(name)).collect();
+        tracker.batches = self.batches().from(0).map(|(number, _)| number).collect();
         self.copies.tracker = Some(Box::new(tracker));
     }
 
@@ -414,6 +432,10 @@ impl QueueState {
         self.own.memory_bytes(self.shares_settings)
             + CATALOG_BYTES
             + self.ledger.memory_bytes()
+            + self
+                .job_batches
+                .as_deref()
+                .map_or(0, JobBatches::memory_bytes)
             + self.schedules.as_deref().map_or(0, Schedules::memory_bytes)
             + self.controls.as_deref().map_or(0, Controls::memory_bytes)
             + self
@@ -452,6 +474,10 @@ impl QueueState {
         self.mixed.free_if(|it| it.messages() == 0);
         self.spilled.free_if(|it| it.total.messages == 0);
         self.dedup.free_if(Dedup::is_unused);
+        self.job_batches.take_if(|it| it.is_unused());
+        if let Some(it) = self.job_batches.as_mut().filter(|it| it.members.is_empty()) {
+            it.members = Column::new();
+        }
         self.transient.free_if(|it| it.len() == 0);
         self.timings.free_if(Column::is_empty);
         self.groups.free_if(Column::is_empty);
@@ -497,5 +523,8 @@ impl ShrinkIfSparse for QueueState {
         self.expiries.shrink_if_sparse();
         self.body_lens.shrink_if_sparse();
         self.spilled.shrink_if_sparse();
+        if let Some(it) = &mut self.job_batches {
+            it.members.shrink_if_sparse();
+        }
     }
 }

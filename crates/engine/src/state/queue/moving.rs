@@ -4,9 +4,11 @@ use bytes::Bytes;
 use tanda_model::Millis;
 
 use super::entries::{Entry, Flags, Slot};
+use super::job_batches::changes::BatchChanges;
 use super::ledger::LedgerChange;
 use super::unclassified::Unclassified;
 use super::{QueueState, Timing};
+use crate::record::job_batch::{BatchNumber, Joining};
 use crate::record::lifetime::Lifetime;
 use crate::record::page::PagedLane;
 use crate::record::{DEAD_LETTER_MARKER_MAX, MoveReason};
@@ -22,6 +24,7 @@ pub(in crate::state) struct Moving {
     /// The content of a transient message.
     body: Option<Bytes>,
     is_spilled: bool,
+    batch: Option<BatchNumber>,
     unclassified: Option<Unclassified>,
 }
 
@@ -36,6 +39,7 @@ impl Moving {
             due: queue.due(slot).filter(|_| !queue.has_consumer_delay(slot)),
             body: queue.transient.of(entry).map(Bytes::copy_from_slice),
             is_spilled: queue.is_spilled(slot),
+            batch: queue.batch_of(slot),
             unclassified: queue.unclassified.get(&slot).cloned(),
             entry: queue.remove(slot),
         }
@@ -90,6 +94,13 @@ impl Moving {
             queue
                 .unclassified
                 .insert(slot, self.unclassified.unwrap_or_default());
+        }
+        match self.batch {
+            Some(number) if reason == MoveReason::Redrive => {
+                BatchChanges(queue).join(slot, Joining::Redriven(number))
+            }
+            Some(number) => BatchChanges(queue).set_member(slot, number),
+            None => {}
         }
         if self.is_spilled {
             queue.spilled.insert(slot, entry.len);

@@ -3,7 +3,7 @@
 //! Every entry has a generation bit. A snapshot begins by flipping the engine's generation, which
 //! marks all existing entries as not yet copied. A change copies such an entry first, and a walk
 //! copies the rest. New messages get the new bit, because their records follow in the log.
-//! Schedules and deduplication keys have such a bit too.
+//! Schedules, job batches and deduplication keys have such a bit too.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -13,11 +13,13 @@ use tanda_model::Millis;
 
 use super::QueueState;
 use super::entries::{Flags, Slot};
+use super::job_batches::changes::BatchChanges;
 use super::keys::PageCursor;
 use super::unclassified::Unclassified;
 use crate::record::Kind;
 use crate::record::classified::UnclassifiedFields;
 use crate::record::image::{Image, ImageContent, begin_counted, finish_counted};
+use crate::record::job_batch::BatchNumber;
 use crate::record::page::{encode_mixed_lanes, encode_mixed_pages, encode_pages, encode_weights};
 use crate::storage::page_ref::PageRef;
 
@@ -64,7 +66,7 @@ pub(crate) struct Images {
     /// The record under construction; empty when there is none.
     open: Vec<u8>,
     count: u32,
-    full: Vec<Vec<u8>>,
+    pub(super) full: Vec<Vec<u8>>,
 }
 
 impl Images {
@@ -143,6 +145,7 @@ impl QueueState {
             form: entry.flags.form(),
             body_len: self.body_len(slot),
             is_spilled: self.is_spilled(slot),
+            batch: self.batch_of(slot),
         }
     }
 
@@ -213,6 +216,7 @@ impl QueueState {
     ) -> bool {
         let budget = *left + 1;
         match stage {
+            QueueStage::JobBatches(from) => *stage = self.snapshot_job_batch(*from, left),
             QueueStage::Schedules(after) => *stage = self.snapshot_schedule(after.take(), left),
             QueueStage::Slots(from) => {
                 self.preserve_transit();
@@ -270,6 +274,16 @@ impl QueueState {
         }
         out.append(&mut self.copies.images.full);
         false
+    }
+
+    fn snapshot_job_batch(&mut self, from: BatchNumber, left: &mut usize) -> QueueStage {
+        let Some((number, _)) = self.batches().from(from).next() else {
+            return QueueStage::Schedules(None);
+        };
+        *left = left.saturating_sub(BatchChanges(self).preserve(number) / 64);
+        number
+            .checked_add(1)
+            .map_or(QueueStage::Schedules(None), QueueStage::JobBatches)
     }
 
     fn snapshot_schedule(&mut self, after: Option<Arc<str>>, left: &mut usize) -> QueueStage {
@@ -347,6 +361,8 @@ impl QueueState {
 /// How far a snapshot has come in one queue.
 #[derive(Debug)]
 pub(in crate::state) enum QueueStage {
+    /// The job batches from this number on.
+    JobBatches(BatchNumber),
     /// The schedules after this one.
     Schedules(Option<Arc<str>>),
     Slots(Slot),

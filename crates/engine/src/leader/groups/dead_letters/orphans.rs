@@ -1,4 +1,4 @@
-//! Sends *orphans*, the dead letters of deleted queues, until their targets have them.
+//! Sends *orphans*, the dead letters and final jobs of deleted queues, until their targets have them.
 //!
 //! A deletion first logs the queue's waiting dead letters with their contents, so that they need
 //! nothing of the queue. Each deleted queue has one batch in flight.
@@ -15,12 +15,15 @@ use tanda_model::{
 use crate::leader::context::Cx;
 use crate::leader::dead_letter::departures::{BATCH_BYTES, BATCH_LETTERS, stamp};
 use crate::leader::queue::Queue;
+use crate::leader::queue::dead_letters::final_job::final_job;
 use crate::leader::queue::dead_letters::outgoing::Outgoing;
 use crate::leader::store::QueueStore;
 use crate::leader::store::messages::Messages;
 use crate::record::catalog::CatalogRecord;
+use crate::record::job_batch::BatchNumber;
 use crate::record::orphan::{Orphan, OrphanRecord};
 use crate::state::orphans::Orphans;
+use crate::state::queue::job_batches::table::Task;
 
 const RETRY_MS: u64 = 200;
 const BATCHES_IN_FLIGHT_MAX: usize = 16;
@@ -96,28 +99,36 @@ pub(crate) struct OrphanKeeper<'a> {
 impl OrphanKeeper<'_> {
     /// Adopts the dead letters that a queue still has at its deletion, or reports them as dropped.
     pub(crate) fn on_source_deleted(&mut self, cx: &mut Cx<'_>, index: QueueIndex) {
-        let adopted = match self.store.config().has_groups {
+        let (adopted, adopted_final) = match self.store.config().has_groups {
             true => self.adopt_orphans(cx, index),
-            false => 0,
+            false => (0, 0),
         };
         let left = (self.store.queue(index).pending_dead_letters.len() - adopted) as u64;
         if left > 0 {
             let totals = &mut self.store.metrics_mut().totals;
             totals.add_departures(DepartureReason::DeadLetterDropped, left);
+        }
+        let left =
+            left + (waiting_final_jobs(self.store.queue(index)).count() - adopted_final) as u64;
+        if left > 0 {
             let problem = DeadLetterProblem::QueueDeleted;
             Messages::new(self.store).report(index, problem, DeadLetterFate::Dropped, left);
         }
     }
 
-    /// Keeps the waiting dead letters of a queue that is being deleted. Returns their number.
+    /// Keeps the waiting dead letters and final jobs of a queue that is being deleted. Returns the
+    /// number of each.
     ///
     /// If a crash keeps these records but not the deletion, the targets recognize the repetitions.
-    fn adopt_orphans(&mut self, cx: &mut Cx<'_>, index: QueueIndex) -> usize {
+    fn adopt_orphans(&mut self, cx: &mut Cx<'_>, index: QueueIndex) -> (usize, usize) {
         // One queue leaves room for others.
         let room = self.room_bytes() / 2;
         let queue = self.store.queue(index);
         let positions = queue.pending_dead_letters.waiting.positions(0);
-        let orphans = take_bytes(positions.filter_map(|it| read(cx, queue, it)), room);
+        let final_jobs = waiting_final_jobs(queue).filter_map(|it| final_job(queue, it));
+        let letters = positions.filter_map(|it| read(cx, queue, it));
+        let orphans = take_bytes(final_jobs.chain(letters), room);
+        let final_count = orphans.iter().filter(|it| it.is_final_job).count();
         let (id, count) = (queue.identity().id, orphans.len());
         let bytes = orphans.iter().map(Orphan::memory_bytes).sum();
         let may_log =
@@ -135,7 +146,7 @@ impl OrphanKeeper<'_> {
         if count > 0 {
             self.orphans.ready.push_back(id);
         }
-        count
+        (count - final_count, final_count)
     }
 
     fn room_bytes(&self) -> usize {
@@ -180,7 +191,9 @@ impl OrphanKeeper<'_> {
                 true => DepartureReason::DeadLetterDropped,
                 false => DepartureReason::dead_lettered(orphan.reason),
             };
-            self.store.metrics_mut().totals.add_departures(reason, 1);
+            if !orphan.is_final_job {
+                self.store.metrics_mut().totals.add_departures(reason, 1);
+            }
             if let Some(problem) = outcome.failure {
                 let report = DeadLetterReport {
                     vhost: self.store.lookup().vhost_text(orphan.vhost),
@@ -207,6 +220,14 @@ impl OrphanKeeper<'_> {
             self.store.commit(cx, CatalogRecord::Orphan(record));
         }
     }
+}
+
+/// The spare copy of a move has none.
+fn waiting_final_jobs(queue: &Queue) -> impl Iterator<Item = BatchNumber> {
+    let waiting = queue.batches().with_task(Task::SendFinalJob);
+    waiting
+        .map(|it| it.1)
+        .take_while(|_| queue.placement().is_here())
 }
 
 fn options_of(orphans: &[Orphan]) -> Vec<LetterOptions> {
@@ -250,6 +271,7 @@ fn read(cx: &mut Cx<'_>, queue: &Queue, position: u64) -> Option<Orphan> {
             exchange: rules.exchange.to_string(),
             routing_key: rules.routing_key.as_deref().map(str::to_owned),
             at_least_once: Outgoing(queue).options(*waiter).waits_for_room,
+            is_final_job: false,
             content: message.content,
         })
 }

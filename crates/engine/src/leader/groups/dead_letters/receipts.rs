@@ -117,6 +117,10 @@ impl ReceiptChecker<'_> {
         let is_gone = |position: &u64| {
             queue.pending_dead_letters.waiting.at(*position).is_none()
                 && queue.transit.redrive_destination(*position).is_none()
+                && queue
+                    .batches()
+                    .get(*position)
+                    .is_none_or(|it| it.waiting_job().is_none())
         };
         ReturnKind::LettersGone(positions.iter().map(is_gone).collect())
     }

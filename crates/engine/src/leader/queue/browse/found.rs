@@ -5,6 +5,7 @@ use tanda_model::Millis;
 use crate::leader::context::Cx;
 use crate::leader::queue::Queue;
 use crate::record::image::Image;
+use crate::record::job_batch::BatchNumber;
 use crate::state::queue::entries::{Location, Slot};
 use crate::state::queue::{QueueState, mixed};
 use crate::storage::Storage;
@@ -31,6 +32,7 @@ pub(crate) struct Found {
     /// The body length that was stored with the message.
     pub(crate) body_len: Option<u32>,
     pub(crate) is_transient: bool,
+    pub(crate) batch: Option<BatchNumber>,
 }
 
 impl Found {
@@ -46,6 +48,7 @@ impl Found {
             group: None,
             body_len: None,
             is_transient: false,
+            batch: None,
         }
     }
 
@@ -58,6 +61,7 @@ impl Found {
             group: image.group,
             body_len: image.body_len,
             is_transient: image.is_spilled,
+            batch: image.batch,
             ..Self::in_lane_page(lane, image.into())
         }
     }
@@ -107,6 +111,7 @@ impl Found {
             group: queue.group(slot),
             body_len: queue.body_len(slot),
             is_transient: queue.is_transient_message(slot),
+            batch: queue.batch_of(slot),
             ..Self::in_lane_page(entry.lane, entry.into())
         }
     }

@@ -2,6 +2,8 @@
 
 pub(crate) mod backlog;
 mod blocked;
+pub(crate) mod failed_in;
+pub(crate) mod final_job;
 pub(crate) mod outgoing;
 pub(crate) mod rules;
 mod sweep;

@@ -11,6 +11,7 @@ use tanda_model::dead_letter::cause::StoredCause;
 use tanda_model::dead_letter::relay::{LetterOptions, Obstacle, Outcome};
 use tanda_model::{Content, DeadLetterProblem, Form, Millis};
 
+use super::failed_in::FailedIn;
 use super::rules::keeps_dead_letters;
 use super::waiter::{LetterKind, Waiter};
 use crate::leader::context::Cx;
@@ -99,6 +100,10 @@ impl Outgoing<'_> {
         if cause.is_some_and(|it| it.is_stale(&queue.identity().name, entry.redrives)) {
             bytes = StoredCause::replace(content, None);
         }
+        if let Some(batch) = queue.batch_of(slot) {
+            let attributes = bytes.split_off(Content::new(form, &bytes).without_attributes().len());
+            bytes.extend(FailedIn::new(queue, batch).add_to(&attributes));
+        }
         let claimed = self.with_claims(
             Content::new(form, &bytes),
             (queue.key_of(slot), entry.weight),
@@ -155,12 +160,19 @@ impl Outgoing<'_> {
             .into_iter()
             .chain(settings.ttl_header.as_deref());
         let has_own_ttl = !queue.is_dead_letter() && ttl_headers.any(|it| header(it).is_some());
+        let failed_in = match found.batch {
+            Some(batch) => queue.is_dead_letter().then(|| FailedIn::new(queue, batch)),
+            None => FailedIn::of(content),
+        };
         let ready_at = now.max(found.due.unwrap_or(now));
         Message {
             id: found.message.id,
             source: queue.identity().id,
             form: content.form(),
             content: Origins::restore(content, to).into(),
+            attributes: failed_in
+                .map(|it| it.add_to(&[]).into())
+                .unwrap_or_default(),
             key,
             weight: found.message.weight,
             priority: priority.unwrap_or_else(|| self.priority(content, found.lane)),

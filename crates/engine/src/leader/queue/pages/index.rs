@@ -1,6 +1,6 @@
-//! When each mixed page of a queue must be loaded because of the time.
+//! When each page of a queue must be loaded because of the time.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use tanda_model::Millis;
 
@@ -28,6 +28,8 @@ pub(crate) struct PageIndex {
     expiry_resumes_at: Millis,
     /// The last page that could not be read, and the time of its retry.
     unreadable: Option<(u64, Millis)>,
+    /// Lanes with an unreadable page, with their retry times.
+    pub(crate) stalled: VecDeque<(Millis, u32)>,
     /// The size of the page that consumers loaded last.
     pub(super) last_loaded: u32,
     pub(super) cursors: Cursors,
@@ -128,7 +130,7 @@ impl PageIndex {
     }
 
     pub(in crate::leader::queue) fn is_empty(&self) -> bool {
-        self.pages.is_empty()
+        self.pages.is_empty() && self.stalled.is_empty()
     }
 
     pub(in crate::leader::queue) fn memory_bytes(&self) -> usize {

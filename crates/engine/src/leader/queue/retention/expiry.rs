@@ -477,7 +477,7 @@ pub(crate) fn assert_invariants(queue: &Queue) {
         });
         let oldest = oldest.map(|slot| queue.entries.at(slot).id.enqueued_at());
         if let Some(oldest) = oldest.min()
-            && queue.stalled.is_empty()
+            && queue.paged.stalled.is_empty()
         {
             let noted = queue.expiry.oldest;
             let in_time = noted.is_some_and(|at| at <= oldest.after_ms(ttl_ms));

@@ -11,6 +11,7 @@ use crate::record::Kind;
 use crate::record::catalog::CatalogRecord;
 use crate::record::control::ControlRecord;
 use crate::record::image::{Image, ImageContent, begin_counted, finish_counted};
+use crate::record::job_batch::JobBatchRecord;
 use crate::record::page::{PageWritten, encode_weights};
 use crate::state::queue::entries::Slot;
 use crate::state::queue::keys::PageCursor;
@@ -68,7 +69,10 @@ impl Walk {
     pub(super) fn backlog(&self, queue: &Queue, tracker: &CopyTracker) -> u64 {
         let schedule_bytes =
             (queue.schedules.as_ref()).map_or(0, |it| it.memory_bytes() / it.len());
+        let batches = queue.batches();
+        let batch_bytes = batches.memory_bytes() as u64 / batches.counts().total().max(1);
         (queue.messages() - tracker.messages) * MESSAGE_COST
+            + tracker.batches.len() as u64 * batch_bytes
             + (tracker.schedules.len() * schedule_bytes) as u64
             + (queue.bytes() - tracker.bytes)
             + (self.keys.len() + tracker.keys.len()) as u64 * KEY_COST
@@ -190,6 +194,7 @@ impl QueueReader<'_> {
         self.read_keys(cx.now);
         self.read_pages(cx)?;
         self.read_slots(cx)?;
+        self.read_job_batches(cx.now);
         self.read_transit();
         self.chunk.close_images();
         Some(())
@@ -230,6 +235,20 @@ impl QueueReader<'_> {
             && let Some(name) = self.tracker.schedules.pop_first()
         {
             let record = Schedules::record(self.queue.schedules.as_deref(), self.id(), &name);
+            self.chunk.charge(MESSAGE_COST + record.len() as u64);
+            self.chunk.push(record);
+        }
+    }
+
+    fn read_job_batches(&mut self, now: Millis) {
+        while self.chunk.has_room()
+            && let Some(number) = self.tracker.batches.pop_first()
+        {
+            let record = match self.queue.batches().get(number) {
+                Some(batch) => JobBatchRecord::Set(number, batch.clone()),
+                None => JobBatchRecord::Forgotten(vec![number]),
+            };
+            let record = record.to_bytes(self.id(), now);
             self.chunk.charge(MESSAGE_COST + record.len() as u64);
             self.chunk.push(record);
         }

@@ -14,7 +14,9 @@ use crate::leader::context::Cx;
 use crate::leader::groups::moves::import::{Importer, decode_queue, shift_due};
 use crate::leader::store::QueueStore;
 use crate::leader::store::accounting::Accounting;
+use crate::leader::store::job_batches::BatchLog;
 use crate::leader::store::schedules::ScheduleLog;
+use crate::record::job_batch::JobBatchRecord;
 use crate::record::page::{PageWritten, PagedLane};
 use crate::record::reader::{Header, Reader};
 use crate::record::relay::RelayRecord;
@@ -163,6 +165,13 @@ impl ChunkWriter<'_> {
                 let new = schedule::decode(reader).ok()?;
                 let new = new.map(|(spec, progress)| (spec.into(), progress));
                 ScheduleLog(self.store).write(cx, index, name, new);
+            }
+            Kind::JobBatch => {
+                let mut record = JobBatchRecord::decode(reader).ok()?;
+                if let JobBatchRecord::Set(_, batch) = &mut record {
+                    batch.active_at = batch.active_at.after_ms(ahead_ms);
+                }
+                BatchLog::new(self.store, index).write(cx, &record);
             }
             Kind::Ledger => {
                 let counts = ledger::decode(reader).ok()?;

@@ -1,4 +1,4 @@
-//! The wall times at which the schedules of each queue need a pass.
+//! The time at which each queue needs a pass, for one kind of work.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,13 +6,13 @@ use tanda_model::{Millis, QueueId};
 
 /// An entry may be early, or outlive its queue.
 #[derive(Debug, Default)]
-pub(crate) struct ScheduleTimers {
+pub(crate) struct QueueTimers {
     by_time: BTreeSet<(Millis, QueueId)>,
     by_queue: BTreeMap<QueueId, Millis>,
 }
 
-impl ScheduleTimers {
-    /// A wall time that has always passed.
+impl QueueTimers {
+    /// A time that has always passed.
     const NOW: Millis = Millis(0);
 
     pub(crate) fn next_time(&self) -> Option<Millis> {
@@ -23,6 +23,13 @@ impl ScheduleTimers {
         self.remove(queue);
         self.by_queue.insert(queue, at);
         self.by_time.insert((at, queue));
+    }
+
+    /// Like [`Self::set`], but keeps an earlier time.
+    pub(crate) fn advance(&mut self, queue: QueueId, at: Millis) {
+        if self.by_queue.get(&queue).is_none_or(|it| at < *it) {
+            self.set(queue, at);
+        }
     }
 
     pub(crate) fn remove(&mut self, queue: QueueId) {
@@ -41,8 +48,8 @@ impl ScheduleTimers {
         self.by_time = self.by_queue.keys().map(|it| (Self::NOW, *it)).collect();
     }
 
-    pub(crate) fn pop_due(&mut self, wall: Millis) -> Option<QueueId> {
-        let (_, queue) = *self.by_time.first().filter(|(at, _)| *at <= wall)?;
+    pub(crate) fn pop_due(&mut self, now: Millis) -> Option<QueueId> {
+        let (_, queue) = *self.by_time.first().filter(|(at, _)| *at <= now)?;
         self.remove(queue);
         Some(queue)
     }

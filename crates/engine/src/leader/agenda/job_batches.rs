@@ -1,0 +1,44 @@
+//! The queues whose job batches need a pass.
+
+use std::collections::BTreeMap;
+
+use tanda_model::manage::job_batches::CancelJobBatch;
+use tanda_model::{Millis, QueueId, ReplyTo};
+
+use super::queue_timers::QueueTimers;
+use crate::leader::queue::Queue;
+use crate::state::queue::job_batches::table::Task;
+
+#[derive(Debug, Default)]
+pub(crate) struct BatchAgenda {
+    pub(crate) timers: QueueTimers,
+    /// The queues whose final jobs are on their way to other groups, with the cancellations that
+    /// wait for the outcome.
+    pub(crate) sending: BTreeMap<QueueId, Vec<(ReplyTo, CancelJobBatch)>>,
+}
+
+impl BatchAgenda {
+    #[inline(never)]
+    pub(crate) fn on_change(&mut self, queue: &Queue, now: Millis) {
+        let id = queue.identity().id;
+        let retention_ms = queue.settings().batch_retention_ms;
+        let send = (!self.sending.contains_key(&id)).then_some(Task::SendFinalJob);
+        let tasks = [Task::Finish, Task::RemoveJobs]
+            .into_iter()
+            .chain(Task::FORGET)
+            .chain(send);
+        let times = tasks.filter_map(|task| {
+            let (at, _) = queue.batches().with_task(task).next()?;
+            Some(at.after_ms(task.delay_ms(retention_ms)))
+        });
+        match times.min() {
+            // A queue that has had its turn goes behind those that are due already.
+            Some(at) => self.timers.advance(id, at.max(now)),
+            None => self.timers.remove(id),
+        }
+    }
+
+    pub(crate) fn replies(&self) -> impl Iterator<Item = ReplyTo> {
+        self.sending.values().flatten().map(|(to, _)| *to)
+    }
+}

@@ -1,0 +1,76 @@
+//! Finds the job batch of a new message.
+
+use std::borrow::Cow;
+
+use tanda_model::manage::job_batches::{KEY_BATCHES_MAX, parse_name};
+use tanda_model::{Content, EngineConfig, Feature, Limit, PublishError};
+
+use crate::leader::queue::Queue;
+use crate::leader::queue::dead_letters::failed_in::FailedIn;
+use crate::leader::queue::incoming::{Incoming, Origin};
+use crate::record::job_batch::Joining;
+
+/// What a message says about its batch.
+pub(super) enum BatchClaim<'a> {
+    /// The value of the queue's `batch-header`.
+    Header(Cow<'a, [u8]>),
+    Redriven(FailedIn),
+}
+
+impl<'a> BatchClaim<'a> {
+    #[inline(always)]
+    pub(super) fn of(queue: &Queue, new: &Incoming<'a>, config: &EngineConfig) -> Option<Self> {
+        if new.origin == Origin::Redriven {
+            return FailedIn::among(new.attributes).map(Self::Redriven);
+        }
+        let name = queue.settings().batch_header.as_ref()?;
+        let value = Content::new(new.form, new.content).header(name.as_bytes())?;
+        let may_join = config.supports(Feature::JobBatches) && new.origin != Origin::Restored;
+        may_join.then_some(Self::Header(value))
+    }
+
+    /// Fails if a client's message cannot join its batch. A letter runs outside any batch instead,
+    /// because it would otherwise be lost or hold back other letters.
+    #[inline(never)]
+    pub(super) fn check(&self, queue: &Queue, new: &Incoming<'_>) -> Result<(), PublishError> {
+        let (Self::Header(value), false) = (self, new.origin.is_letter()) else {
+            return Ok(());
+        };
+        parse_name(value).ok_or(PublishError::InvalidHeader)?;
+        if queue.batches().counts().total() >= KEY_BATCHES_MAX
+            && queue.batches().is_full(&new.fairness_key_in(queue))
+            && let Some(Joining::New(_)) = self.joining(queue, new)
+        {
+            return Err(PublishError::Limited(Limit::KeyBatches));
+        }
+        Ok(())
+    }
+
+    /// `None` if the message runs outside any batch.
+    #[inline(never)]
+    pub(super) fn joining(&self, queue: &Queue, new: &Incoming<'_>) -> Option<Joining<'_>> {
+        let name = match self {
+            Self::Header(value) => parse_name(value)?,
+            Self::Redriven(it) => {
+                // An exchange can create several copies of one failed job.
+                let has_failure = queue.batches().get(it.batch)?.jobs.failed > 0;
+                let returns = has_failure && it.queue == queue.identity().id;
+                return returns.then_some(Joining::Redriven(it.batch));
+            }
+        };
+        let key = new.fairness_key_in(queue);
+        match queue.batches().find(&key, name) {
+            Some((number, it)) if !it.state.has_ended() => Some(Joining::Existing(number)),
+            _ if new.origin.is_letter() && queue.batches().is_full(&key) => None,
+            _ => Some(Joining::New(name)),
+        }
+    }
+}
+
+/// The text for [`Limit::KeyBatches`].
+pub(super) fn describe_limit() -> String {
+    format!(
+        "the fairness key has {KEY_BATCHES_MAX} unfinished job batches in the queue, which is the \
+         limit; close or cancel some"
+    )
+}

@@ -1,0 +1,110 @@
+//! Reports the job batches of a queue.
+
+use tanda_model::Millis;
+use tanda_model::manage::job_batches::{
+    FinalJobReport, FinalJobState, IDLE_MS, JobBatchName, JobBatchPage, JobBatchReport,
+    JobBatchSummary, ListJobBatches, PAGE_BATCHES_MAX,
+};
+
+use crate::leader::queue::Queue;
+use crate::record::job_batch::{BatchNumber, Fate};
+use crate::state::queue::job_batches::table::Task;
+
+/// The bytes of fairness keys that a page examines, and the least that a batch counts for.
+const PAGE_BYTES: usize = 1 << 20;
+const VISIT_BYTES: usize = 512;
+
+#[derive(derive_more::Constructor)]
+pub(crate) struct BatchReports<'a> {
+    queue: &'a Queue,
+    now: Millis,
+}
+
+impl BatchReports<'_> {
+    pub(crate) fn one(&self, number: BatchNumber) -> Option<Box<JobBatchReport>> {
+        let table = self.queue.batches();
+        let it = table.get(number)?;
+        let state = match it.fate {
+            Some(Fate::Stored) => FinalJobState::Stored,
+            Some(Fate::Dropped) => FinalJobState::Dropped,
+            None if it.state.has_ended() => FinalJobState::Waiting(table.retry(number).problem),
+            None => FinalJobState::Planned,
+        };
+        Some(Box::new(JobBatchReport {
+            fairness_key: it.key.to_string(),
+            name: it.name.to_string(),
+            state: it.state,
+            jobs: it.jobs,
+            age_ms: it.created_at.until(self.now),
+            idle_ms: (it.jobs.pending == 0).then(|| it.active_at.until(self.now)),
+            then: it.then.as_ref().map(|job| FinalJobReport {
+                queue: job.queue.clone(),
+                state,
+            }),
+        }))
+    }
+
+    pub(crate) fn page(&self, request: &ListJobBatches) -> JobBatchPage {
+        let table = self.queue.batches();
+        let key = request.fairness_key.as_deref();
+        let mut page = JobBatchPage {
+            counts: key.map_or_else(|| table.counts(), |it| table.counts_of(it)),
+            ..JobBatchPage::default()
+        };
+        let limit = request.limit.clamp(1, PAGE_BATCHES_MAX) as usize;
+        let after = request
+            .after
+            .as_ref()
+            .map(|it| (&*it.fairness_key, &*it.name));
+        // No batch has the empty name.
+        let mut after = after.unwrap_or_default().max((key.unwrap_or_default(), ""));
+        let mut bytes = 0;
+        while let Some((number, it)) = table.find_after(after.0, after.1)
+            && key.is_none_or(|key| *key == *it.key)
+        {
+            if page.batches.len() == limit || bytes >= PAGE_BYTES {
+                page.next = Some(JobBatchName {
+                    fairness_key: after.0.to_owned(),
+                    name: after.1.to_owned(),
+                });
+                break;
+            }
+            if request.state.is_none_or(|state| state == it.state) {
+                page.batches.extend(self.one(number).map(|it| *it));
+            }
+            after = (&it.key, &it.name);
+            bytes += VISIT_BYTES + it.key.len();
+        }
+        page
+    }
+
+    pub(crate) fn summary(&self) -> JobBatchSummary {
+        let table = self.queue.batches();
+        let most = PAGE_BATCHES_MAX as usize;
+        let open = table.with_task(Task::ForgetOpen).take(most);
+        let mut idle = open
+            .take_while(|(since, _)| since.until(self.now) >= IDLE_MS)
+            .peekable();
+        // Untried jobs come first. The lowest number keeps the example the same between retries.
+        let tried = table
+            .with_task(Task::SendFinalJob)
+            .rev()
+            .take(most)
+            .map(|it| it.1);
+        let blocked = tried.filter(|it| table.retry(*it).problem.is_some()).min();
+        JobBatchSummary {
+            vhost: self.queue.identity().vhost,
+            queue: self.queue.identity().name.clone(),
+            counts: table.counts(),
+            longest_idle: idle.peek().and_then(|it| self.one(it.1)),
+            idle: idle.count() as u64,
+            blocked: blocked.and_then(|it| self.one(it)),
+        }
+    }
+
+    /// The summary, if a batch is idle or a final job is blocked.
+    pub(super) fn problems(&self) -> Option<JobBatchSummary> {
+        self.queue.job_batches.as_ref()?;
+        Some(self.summary()).filter(|it| it.idle > 0 || it.blocked.is_some())
+    }
+}

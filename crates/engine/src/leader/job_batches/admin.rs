@@ -1,0 +1,243 @@
+//! Answers the requests about job batches.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use tanda_model::ids::QueueIndex;
+use tanda_model::manage::job_batches::{
+    CancelJobBatch, CloseJobBatch, JobBatchError, JobBatchRef, JobBatchReport, JobBatchState,
+    JobBatchUpdate, NAME_BYTES_MAX, Reply, Request, parse_name,
+};
+use tanda_model::{Feature, ReplyTo, VhostId};
+
+use crate::leader::context::Cx;
+use crate::leader::inspect::job_batches::BatchReports;
+use crate::leader::jobs::cancel_batch::Cancelling;
+use crate::leader::jobs::{Job, Work};
+use crate::leader::store::QueueStore;
+use crate::leader::store::job_batches::BatchLog;
+use crate::record::job_batch::{BatchNumber, JobBatch};
+
+/// The cancellations of one queue that may wait for the outcome of its final jobs.
+const HELD_MAX: usize = 256;
+/// The final jobs that one cancellation drops.
+const NAMESAKES_MAX: usize = 1024;
+/// With this many long operations, a cancellation leaves its removal to the background.
+const JOBS_MAX: usize = 64;
+
+#[derive(derive_more::Constructor)]
+pub(crate) struct BatchAdmin<'a> {
+    store: &'a mut QueueStore,
+    jobs: &'a mut VecDeque<Job>,
+}
+
+impl BatchAdmin<'_> {
+    pub(crate) fn on_request(&mut self, cx: &mut Cx<'_>, to: ReplyTo, request: Request) {
+        let (vhost, queue) = request.queue();
+        let index = self.find_queue(vhost, queue);
+        let reply = match request {
+            Request::CancelJobBatch(it) => return self.on_cancel(cx, to, it),
+            Request::CloseJobBatch(it) => {
+                Reply::CloseJobBatch(index.and_then(|index| self.close(cx, index, it)))
+            }
+            Request::ShowJobBatch(it) => Reply::ShowJobBatch(
+                index.and_then(|index| self.report(cx, index, self.find(index, &it.batch)?.0)),
+            ),
+            Request::ListJobBatches(it) => {
+                Reply::ListJobBatches(index.map(|index| self.reports(cx, index).page(&it)))
+            }
+            Request::SummarizeJobBatches(_) => Reply::SummarizeJobBatches(
+                index.map(|index| self.reports(cx, index).summary().into()),
+            ),
+        };
+        cx.answer(to, reply.into());
+    }
+
+    pub(super) fn on_cancel(&mut self, cx: &mut Cx<'_>, to: ReplyTo, request: CancelJobBatch) {
+        if let Some(result) = self.cancel(cx, to, request).transpose() {
+            cx.answer(to, Reply::CancelJobBatch(result).into());
+        }
+    }
+
+    fn close(
+        &mut self,
+        cx: &mut Cx<'_>,
+        index: QueueIndex,
+        request: CloseJobBatch,
+    ) -> Result<JobBatchUpdate, JobBatchError> {
+        if let Some(job) = &request.then {
+            job.check().map_err(JobBatchError::Invalid)?;
+        }
+        let (number, mut batch) = match self.find(index, &request.batch) {
+            Ok((number, batch)) => (number, batch.clone()),
+            Err(JobBatchError::NotFound) if request.allow_empty => {
+                self.empty_batch(cx, index, &request.batch)?
+            }
+            Err(error) => return Err(error),
+        };
+        let is_changed = batch.state == JobBatchState::Open;
+        if is_changed {
+            if let Some(mut job) = request.then {
+                self.check_room(cx, index, job.content_bytes())?;
+                // A decoded request may share a much larger buffer.
+                job.payload = job.payload.to_vec().into();
+                job.content_type.take_if(|it| it.is_empty());
+                batch.then = Some(Arc::from(job));
+            }
+            batch.state = match batch.jobs.pending {
+                0 => JobBatchState::Finished,
+                _ => JobBatchState::Closed,
+            };
+            batch.active_at = batch.active_at.max(cx.now);
+            BatchLog::new(self.store, index).set(cx, number, batch);
+        }
+        let batch = self.report(cx, index, number)?;
+        Ok(JobBatchUpdate { is_changed, batch })
+    }
+
+    fn empty_batch(
+        &self,
+        cx: &Cx<'_>,
+        index: QueueIndex,
+        it: &JobBatchRef,
+    ) -> Result<(BatchNumber, JobBatch), JobBatchError> {
+        let queue = self.store.queue(index);
+        if queue.batches().is_full(&it.fairness_key) {
+            return Err(JobBatchError::TooMany);
+        }
+        self.check_room(cx, index, it.fairness_key.len() + it.name.len())?;
+        Ok((
+            queue.next_position(),
+            JobBatch::new(&it.fairness_key, &it.name, cx.now),
+        ))
+    }
+
+    fn check_room(
+        &self,
+        cx: &Cx<'_>,
+        index: QueueIndex,
+        bytes: usize,
+    ) -> Result<(), JobBatchError> {
+        let store = &*self.store;
+        if store.space().is_full || !cx.journal.has_room_for(bytes) {
+            let text = format!("{}; try again later", store.space().shortage);
+            return Err(JobBatchError::NoRoom(text));
+        }
+        let pressure = store.pressure();
+        if let Some(limit) = pressure.on_queue(store.queues(), index).next() {
+            return Err(JobBatchError::NoRoom(pressure.describe(limit)));
+        }
+        let vhost = store.queue(index).identity().vhost;
+        pressure
+            .check_topology(store.topology(), vhost)
+            .map_err(JobBatchError::NoRoom)
+    }
+
+    /// `None` if the reply follows later.
+    fn cancel(
+        &mut self,
+        cx: &mut Cx<'_>,
+        to: ReplyTo,
+        request: CancelJobBatch,
+    ) -> Result<Option<JobBatchUpdate>, JobBatchError> {
+        let index = self.find_queue(request.batch.vhost, &request.batch.queue)?;
+        let (number, batch) = self.find(index, &request.batch)?;
+        let table = self.store.queue(index).batches();
+        let mut cancelled = vec![number];
+        if batch.state.has_ended() {
+            cancelled = table.waiting_namesakes(batch).take(NAMESAKES_MAX).collect();
+            if cancelled.is_empty() && batch.state == JobBatchState::Finished {
+                return Err(JobBatchError::Finished);
+            }
+            let is_in_doubt = |it: &BatchNumber| !table.retry(*it).is_refused;
+            if self.store.config().has_groups && cancelled.iter().any(is_in_doubt) {
+                return self.hold(index, to, request).map(|()| None);
+            }
+        }
+        let is_changed = !cancelled.is_empty();
+        let number = cancelled.first().copied().unwrap_or(number);
+        for number in cancelled.into_iter().rev() {
+            BatchLog::new(self.store, index).cancel(cx, number);
+        }
+        let batch = self.report(cx, index, number)?;
+        let update = JobBatchUpdate { is_changed, batch };
+        if update.batch.jobs.pending == 0 || self.jobs.len() >= JOBS_MAX {
+            return Ok(Some(update));
+        }
+        let work = Work::CancelBatch(Cancelling::new(number, update).into());
+        self.jobs
+            .push_back(Job::of(self.store.queue(index), to, work));
+        Ok(None)
+    }
+
+    /// A final job that another group may have stored cannot be reported as dropped.
+    fn hold(
+        &mut self,
+        index: QueueIndex,
+        to: ReplyTo,
+        request: CancelJobBatch,
+    ) -> Result<(), JobBatchError> {
+        const IN_DOUBT: &str = "the final job's queue has not answered yet, and may have stored \
+            the job; try again later";
+        let id = self.store.queue(index).identity().id;
+        let held = self.store.agenda_mut().job_batches.sending.get_mut(&id);
+        held.filter(|it| it.len() < HELD_MAX)
+            .map(|it| it.push((to, request)))
+            .ok_or_else(|| JobBatchError::NoRoom(IN_DOUBT.to_owned()))
+    }
+
+    fn find_queue(&self, vhost: VhostId, name: &str) -> Result<QueueIndex, JobBatchError> {
+        if !self.store.config().supports(Feature::JobBatches) {
+            return Err(JobBatchError::NeedsFinalize);
+        }
+        self.store
+            .find_in(vhost, name)
+            .ok_or(JobBatchError::QueueNotFound)
+    }
+
+    fn find(
+        &self,
+        index: QueueIndex,
+        it: &JobBatchRef,
+    ) -> Result<(BatchNumber, &JobBatch), JobBatchError> {
+        check_names(it).map_err(JobBatchError::Invalid)?;
+        let queue = self.store.queue(index);
+        let error = match queue.settings().batch_header {
+            Some(_) => JobBatchError::NotFound,
+            None => JobBatchError::NoBatchHeader,
+        };
+        queue
+            .batches()
+            .find(&it.fairness_key, &it.name)
+            .ok_or(error)
+    }
+
+    fn report(
+        &self,
+        cx: &Cx<'_>,
+        index: QueueIndex,
+        number: BatchNumber,
+    ) -> Result<Box<JobBatchReport>, JobBatchError> {
+        self.reports(cx, index)
+            .one(number)
+            .ok_or(JobBatchError::NotFound)
+    }
+
+    fn reports(&self, cx: &Cx<'_>, index: QueueIndex) -> BatchReports<'_> {
+        BatchReports::new(self.store.queue(index), cx.now)
+    }
+}
+
+fn check_names(it: &JobBatchRef) -> Result<(), String> {
+    let len = it.fairness_key.len();
+    if len > u16::MAX.into() {
+        return Err(format!(
+            "the fairness key has {len} bytes; use at most {}",
+            u16::MAX
+        ));
+    }
+    let len = it.name.len();
+    parse_name(it.name.as_bytes()).map(drop).ok_or_else(|| {
+        format!("the batch's name has {len} bytes; use 1 to {NAME_BYTES_MAX}, but not . or ..")
+    })
+}

@@ -1,0 +1,168 @@
+//! Does the tasks of job batches when they are due.
+
+use std::collections::VecDeque;
+
+use tanda_model::cluster::call::ReturnKind;
+use tanda_model::ids::QueueIndex;
+use tanda_model::manage::job_batches::{
+    FinalJob, JobBatchError, JobBatchState, JobBatchUpdate, Reply,
+};
+use tanda_model::{Millis, QueueId};
+
+use super::admin::BatchAdmin;
+use super::final_jobs::FinalJobSender;
+use crate::leader::context::Cx;
+use crate::leader::core::LeaderCore;
+use crate::leader::enqueue::Inbound;
+use crate::leader::groups::calls::Calls;
+use crate::leader::inspect::job_batches::BatchReports;
+use crate::leader::jobs::cancel_batch::Cancelling;
+use crate::leader::jobs::{Job, Work};
+use crate::leader::store::job_batches::BatchLog;
+use crate::record::job_batch::BatchNumber;
+use crate::state::queue::job_batches::table::{Retry, Task};
+
+/// The queues of one pass, and the batches of each for one task.
+const PASS_QUEUES: usize = 4;
+const TASK_BATCHES: usize = 128;
+/// The wait for disk space, or for jobs that cannot be removed yet.
+const RETRY_MS: u64 = 200;
+
+#[derive(derive_more::Constructor)]
+pub(crate) struct BatchRunner<'a> {
+    core: &'a mut LeaderCore,
+    inbound: &'a mut Inbound,
+    calls: &'a mut Calls,
+    jobs: &'a mut VecDeque<Job>,
+}
+
+impl BatchRunner<'_> {
+    #[inline]
+    pub(crate) fn run(&mut self, cx: &mut Cx<'_>) {
+        for _ in 0..PASS_QUEUES {
+            let Some(id) = self.core.agenda_mut().job_batches.timers.pop_due(cx.now) else {
+                break;
+            };
+            if let Some(index) = self.core.lookup().served(id) {
+                self.run_queue(cx, index);
+            }
+        }
+    }
+
+    /// Finishes the batches whose last job has just left. With groups, their final jobs then become
+    /// orphans.
+    pub(crate) fn before_deletion(&mut self, cx: &mut Cx<'_>, index: QueueIndex) {
+        let queue = self.core.queue(index);
+        if !queue.placement().is_here() {
+            return;
+        }
+        for (_, number) in queue.batches().with_task(Task::Finish).collect::<Vec<_>>() {
+            self.finish(cx, index, number);
+        }
+        if !self.core.config().has_groups {
+            self.sender(index).flush(cx);
+        }
+    }
+
+    pub(crate) fn on_relayed(
+        &mut self,
+        cx: &mut Cx<'_>,
+        id: QueueId,
+        numbers: &[BatchNumber],
+        result: Option<ReturnKind>,
+    ) {
+        let held = self
+            .core
+            .agenda_mut()
+            .job_batches
+            .sending
+            .remove(&id)
+            .unwrap_or_default();
+        let Some(index) = self.core.lookup().served(id) else {
+            for (to, _) in held {
+                let text = "the queue was moved or deleted meanwhile; try again".to_owned();
+                cx.answer(
+                    to,
+                    Reply::CancelJobBatch(Err(JobBatchError::NoRoom(text))).into(),
+                );
+            }
+            return;
+        };
+        self.sender(index).on_relayed(cx, numbers, result);
+        for (to, request) in held {
+            BatchAdmin::new(self.core, self.jobs).on_cancel(cx, to, request);
+        }
+        drop(self.core.changing(index));
+    }
+
+    #[inline(never)]
+    fn run_queue(&mut self, cx: &mut Cx<'_>, index: QueueIndex) {
+        for number in self.due(index, Task::Finish, cx.now) {
+            self.finish(cx, index, number);
+        }
+        for number in self.due(index, Task::RemoveJobs, cx.now) {
+            self.resume_cancellation(cx, index, number);
+        }
+        let waiting = self.due(index, Task::SendFinalJob, cx.now);
+        self.sender(index).send(cx, &waiting);
+        for task in Task::FORGET {
+            let numbers = self.due(index, task, cx.now);
+            BatchLog::new(self.core, index).forget(cx, numbers);
+        }
+        // The bookkeeping sets the timer again.
+        drop(self.core.changing(index));
+    }
+
+    fn due(&self, index: QueueIndex, task: Task, now: Millis) -> Vec<BatchNumber> {
+        let queue = self.core.queue(index);
+        let delay_ms = task.delay_ms(queue.settings().batch_retention_ms);
+        let all = queue.batches().with_task(task).take(TASK_BATCHES);
+        all.map_while(|(at, number)| (at.after_ms(delay_ms) <= now).then_some(number))
+            .collect()
+    }
+
+    fn finish(&mut self, cx: &mut Cx<'_>, index: QueueIndex, number: BatchNumber) {
+        let batch = self.core.queue(index).batches().get(number);
+        let bytes = batch
+            .and_then(|it| it.then.as_deref())
+            .map(FinalJob::content_bytes);
+        // The record repeats the final job, which must not use the space that is kept for acks.
+        if bytes.is_some_and(|it| !cx.journal.has_room_for(it)) {
+            return self.postpone(index, number, cx.now.after_ms(RETRY_MS));
+        }
+        BatchLog::new(self.core, index).update(cx, number, |it| it.state = JobBatchState::Finished);
+    }
+
+    /// Removes the jobs that a request or an earlier leader has left.
+    fn resume_cancellation(&mut self, cx: &Cx<'_>, index: QueueIndex, number: BatchNumber) {
+        let queue = self.core.queue(index);
+        let id = Some(queue.identity().id);
+        let is_running = |it: &Job| it.queue == id && matches!(it.work, Work::CancelBatch(_));
+        let mut delay_ms = RETRY_MS / 4;
+        if !self.jobs.iter().any(is_running)
+            && let Some(batch) = BatchReports::new(queue, cx.now).one(number)
+        {
+            let is_changed = false;
+            let work = Cancelling::new(number, JobBatchUpdate { is_changed, batch });
+            self.jobs
+                .push_back(Job::background(queue, Work::CancelBatch(work.into())));
+            // The other batches go first next time.
+            delay_ms = RETRY_MS;
+        }
+        self.postpone(index, number, cx.now.after_ms(delay_ms));
+    }
+
+    fn postpone(&mut self, index: QueueIndex, number: BatchNumber, at: Millis) {
+        BatchLog::new(self.core, index).retry(
+            number,
+            Retry {
+                at,
+                ..Retry::default()
+            },
+        );
+    }
+
+    fn sender(&mut self, index: QueueIndex) -> FinalJobSender<'_> {
+        FinalJobSender::new(self.core, self.inbound, self.calls, index)
+    }
+}

@@ -1,0 +1,102 @@
+//! Logs and applies changes of job batches.
+
+use tanda_model::ids::QueueIndex;
+use tanda_model::manage::job_batches::JobBatchState;
+
+use super::QueueStore;
+use crate::leader::context::Cx;
+use crate::record::job_batch::{BatchNumber, Fate, JobBatch, JobBatchRecord};
+use crate::state::messages::MessageChange;
+use crate::state::queue::job_batches::JobBatches;
+use crate::state::queue::job_batches::changes::BatchChange;
+use crate::state::queue::job_batches::table::Retry;
+use crate::state::queue::mixed;
+
+/// A record holds a batch's counts, so no `Stored` record may be open.
+#[derive(derive_more::Constructor)]
+pub(crate) struct BatchLog<'a> {
+    store: &'a mut QueueStore,
+    index: QueueIndex,
+}
+
+impl BatchLog<'_> {
+    pub(crate) fn write(&mut self, cx: &mut Cx<'_>, record: &JobBatchRecord) {
+        let id = self.store.queue(self.index).identity().id;
+        cx.journal.append(&record.to_bytes(id, cx.now));
+        self.apply(BatchChange::Record(record));
+    }
+
+    pub(crate) fn set(&mut self, cx: &mut Cx<'_>, number: BatchNumber, batch: JobBatch) {
+        let key = batch.key.clone();
+        self.write(cx, &JobBatchRecord::Set(number, batch));
+        let surplus = self.store.queue(self.index).batches().surplus_of(&key);
+        self.forget(cx, Vec::from_iter(surplus.filter(|it| *it != number)));
+    }
+
+    pub(crate) fn update(
+        &mut self,
+        cx: &mut Cx<'_>,
+        number: BatchNumber,
+        change: impl FnOnce(&mut JobBatch),
+    ) {
+        if let Some(mut batch) = self.store.queue(self.index).batches().get(number).cloned() {
+            change(&mut batch);
+            batch.active_at = batch.active_at.max(cx.now);
+            self.set(cx, number, batch);
+        }
+    }
+
+    /// Ends a batch without its final job. The caller removes the other jobs.
+    pub(crate) fn cancel(&mut self, cx: &mut Cx<'_>, number: BatchNumber) {
+        self.update(cx, number, |it| {
+            it.state = JobBatchState::Cancelled;
+            it.end_final_job(Fate::Dropped);
+        });
+    }
+
+    pub(crate) fn forget(&mut self, cx: &mut Cx<'_>, mut numbers: Vec<BatchNumber>) {
+        if !numbers.is_empty() {
+            numbers.sort_unstable();
+            self.write(cx, &JobBatchRecord::Forgotten(numbers));
+        }
+    }
+
+    pub(crate) fn retry(&mut self, number: BatchNumber, retry: Retry) {
+        self.apply(BatchChange::Retry(number, retry));
+    }
+
+    /// Counts the jobs that a backup or a salvage has left out as failed. If a page is unreadable,
+    /// the counts stay as they are.
+    pub(crate) fn recount(&mut self, cx: &mut Cx<'_>) -> Option<()> {
+        let (queues, storage) = self.store.queues_and_storage();
+        let queue = queues.at(self.index);
+        queue
+            .job_batches
+            .as_ref()
+            .filter(|it| it.needs_recount(queue))?;
+        let mut found = JobBatches::count_in_memory(queue);
+        let mut bytes = Vec::new();
+        for page in queue.mixed.after(0) {
+            let images = mixed::read(storage, cx.journal, queue.identity().id, page, &mut bytes)?;
+            for number in images.iter().filter_map(|it| it.batch) {
+                *found.entry(number).or_default() += 1;
+            }
+        }
+        let wrong = queue.batches().from(0).filter_map(|(number, it)| {
+            let pending = found.get(&number).copied().unwrap_or(0);
+            (pending != it.jobs.pending).then_some((number, pending))
+        });
+        for (number, pending) in wrong.collect::<Vec<_>>() {
+            self.update(cx, number, |it| {
+                it.jobs.failed += it.jobs.pending.saturating_sub(pending);
+                it.jobs.pending = pending;
+            });
+        }
+        Some(())
+    }
+
+    fn apply(&mut self, change: BatchChange<'_>) {
+        self.store
+            .apply(self.index, MessageChange::JobBatch(change));
+    }
+}

@@ -1,0 +1,311 @@
+//! The batches of a queue, with indexes by name and by the work that they need.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound::{Excluded, Included, Unbounded};
+use std::sync::Arc;
+
+use tanda_model::manage::job_batches::{FinalJob, JobBatchCounts, JobBatchState, KEY_BATCHES_MAX};
+use tanda_model::{DeadLetterProblem, Millis};
+
+use crate::record::job_batch::{BatchNumber, JobBatch};
+
+/// Approximate memory without texts, with tree nodes that are half full.
+const BATCH_BYTES: usize = size_of::<Row>() + 184;
+const KEY_BYTES: usize = 128;
+const ENDED_BYTES: usize = 48;
+
+/// What the leader must do next with a batch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Task {
+    Finish,
+    RemoveJobs,
+    SendFinalJob,
+    ForgetObsolete,
+    /// The times of these two are the start of the retention.
+    ForgetOpen,
+    ForgetEnded,
+}
+
+/// The last attempt at a task. It is not logged, so a new leader tries at once.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Retry {
+    pub(crate) at: Millis,
+    pub(crate) problem: Option<DeadLetterProblem>,
+    /// The final job's queue is known not to have the job.
+    pub(crate) is_refused: bool,
+}
+
+#[derive(Debug)]
+pub(super) struct Row {
+    pub(super) batch: JobBatch,
+    pub(super) retry: Retry,
+    /// The snapshot generation in which the batch was last saved or changed.
+    pub(super) is_odd: bool,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct BatchTable {
+    rows: BTreeMap<BatchNumber, Box<Row>>,
+    /// By fairness key and name.
+    names: BTreeSet<(Arc<str>, Arc<str>, BatchNumber)>,
+    tasks: BTreeSet<(Task, Millis, BatchNumber)>,
+    /// The ended batches without a waiting final job, by fairness key.
+    ended: BTreeSet<(Arc<str>, BatchNumber)>,
+    keys: BTreeMap<Arc<str>, JobBatchCounts>,
+    counts: JobBatchCounts,
+    bytes: usize,
+}
+
+impl BatchTable {
+    pub(in crate::state::queue) const EMPTY: Self = Self {
+        rows: BTreeMap::new(),
+        names: BTreeSet::new(),
+        tasks: BTreeSet::new(),
+        ended: BTreeSet::new(),
+        keys: BTreeMap::new(),
+        counts: JobBatchCounts {
+            open: 0,
+            closed: 0,
+            finished: 0,
+            cancelled: 0,
+            waiting_final_jobs: 0,
+        },
+        bytes: 0,
+    };
+
+    pub(crate) fn get(&self, number: BatchNumber) -> Option<&JobBatch> {
+        self.rows.get(&number).map(|it| &it.batch)
+    }
+
+    pub(crate) fn retry(&self, number: BatchNumber) -> Retry {
+        self.rows
+            .get(&number)
+            .map(|it| it.retry)
+            .unwrap_or_default()
+    }
+
+    pub(crate) fn is_cancelled(&self, number: BatchNumber) -> bool {
+        self.get(number)
+            .is_some_and(|it| it.state == JobBatchState::Cancelled)
+    }
+
+    /// The batches from this number on.
+    pub(crate) fn from(
+        &self,
+        first: BatchNumber,
+    ) -> impl Iterator<Item = (BatchNumber, &JobBatch)> {
+        self.rows
+            .range(first..)
+            .map(|(number, it)| (*number, &it.batch))
+    }
+
+    /// The newest batch of a name.
+    pub(crate) fn find(&self, key: &str, name: &str) -> Option<(BatchNumber, &JobBatch)> {
+        let end = (
+            Arc::clone(self.keys.get_key_value(key)?.0),
+            name.into(),
+            u64::MAX,
+        );
+        let (_, _, number) = self.names.range((Unbounded, Included(end))).next_back()?;
+        let batch = self.get(*number)?;
+        (*batch.key == *key && *batch.name == *name).then_some((*number, batch))
+    }
+
+    /// The newest batch of the next name, which may belong to a later key.
+    pub(crate) fn find_after(&self, key: &str, name: &str) -> Option<(BatchNumber, &JobBatch)> {
+        let start = (key.into(), name.into(), u64::MAX);
+        let (key, name, _) = self.names.range((Excluded(start), Unbounded)).next()?;
+        self.find(key, name)
+    }
+
+    /// The batches of a name whose final jobs wait, newest first.
+    pub(crate) fn waiting_namesakes(&self, of: &JobBatch) -> impl Iterator<Item = BatchNumber> {
+        let bound = |number| (Arc::clone(&of.key), Arc::clone(&of.name), number);
+        let all = self
+            .names
+            .range(bound(0)..=bound(u64::MAX))
+            .rev()
+            .map(|it| it.2);
+        all.filter(|it| self.get(*it).is_some_and(|it| it.waiting_job().is_some()))
+    }
+
+    /// The batches that need a task, by time.
+    pub(crate) fn with_task(
+        &self,
+        task: Task,
+    ) -> impl DoubleEndedIterator<Item = (Millis, BatchNumber)> {
+        let all = (task, Millis(0), 0)..=(task, Millis::NEVER, u64::MAX);
+        self.tasks.range(all).map(|(_, at, number)| (*at, *number))
+    }
+
+    pub(crate) const fn counts(&self) -> JobBatchCounts {
+        self.counts
+    }
+
+    pub(crate) fn counts_of(&self, key: &str) -> JobBatchCounts {
+        self.keys.get(key).copied().unwrap_or_default()
+    }
+
+    /// Whether a fairness key may have no further batch.
+    pub(crate) fn is_full(&self, key: &str) -> bool {
+        let it = self.counts_of(key);
+        it.open + it.closed + it.waiting_final_jobs >= KEY_BATCHES_MAX
+    }
+
+    /// The oldest settled batch of a key that has too many ended ones.
+    pub(crate) fn surplus_of(&self, key: &Arc<str>) -> Option<BatchNumber> {
+        let it = self.counts_of(key);
+        if it.finished + it.cancelled - it.waiting_final_jobs <= KEY_BATCHES_MAX {
+            return None;
+        }
+        let own = self
+            .ended
+            .range((Arc::clone(key), 0)..=(Arc::clone(key), u64::MAX));
+        own.map(|it| it.1)
+            .find(|it| self.get(*it).is_some_and(JobBatch::is_settled))
+    }
+
+    pub(crate) fn memory_bytes(&self) -> usize {
+        self.bytes + self.ended.len() * ENDED_BYTES
+    }
+
+    /// `change` must keep the batch's names, state and final job.
+    pub(super) fn edit<T>(
+        &mut self,
+        number: BatchNumber,
+        change: impl FnOnce(&mut Row) -> T,
+    ) -> Option<T> {
+        let row = self.rows.get_mut(&number)?;
+        let old = row.task(number);
+        let result = change(row);
+        let new = row.task(number);
+        if old != new {
+            if let Some(old) = old {
+                self.tasks.remove(&old);
+            }
+            self.tasks.extend(new);
+        }
+        Some(result)
+    }
+
+    pub(super) fn insert(&mut self, number: BatchNumber, mut batch: JobBatch, is_odd: bool) {
+        self.remove(number);
+        match self.keys.get_key_value(&batch.key) {
+            Some((shared, _)) => batch.key = Arc::clone(shared),
+            None => self.bytes += KEY_BYTES + batch.key.len(),
+        }
+        let key = || Arc::clone(&batch.key);
+        for counts in [&mut self.counts, self.keys.entry(key()).or_default()] {
+            counters(counts, &batch).for_each(|it| *it += 1);
+        }
+        self.names.insert((key(), Arc::clone(&batch.name), number));
+        if batch.state.has_ended() && batch.waiting_job().is_none() {
+            self.ended.insert((key(), number));
+        }
+        let row = Row {
+            batch,
+            retry: Retry::default(),
+            is_odd,
+        };
+        self.bytes += row.memory_bytes();
+        self.tasks.extend(row.task(number));
+        self.rows.insert(number, Box::new(row));
+    }
+
+    pub(super) fn remove(&mut self, number: BatchNumber) {
+        let Some(row) = self.rows.remove(&number) else {
+            return;
+        };
+        self.bytes -= row.memory_bytes();
+        if let Some(task) = row.task(number) {
+            self.tasks.remove(&task);
+        }
+        let batch = row.batch;
+        for counts in self
+            .keys
+            .get_mut(&batch.key)
+            .into_iter()
+            .chain([&mut self.counts])
+        {
+            counters(counts, &batch).for_each(|it| *it -= 1);
+        }
+        if self.counts_of(&batch.key).total() == 0 {
+            self.keys.remove(&batch.key);
+            self.bytes -= KEY_BYTES + batch.key.len();
+        }
+        self.ended.remove(&(Arc::clone(&batch.key), number));
+        self.names.remove(&(batch.key, batch.name, number));
+    }
+
+    pub(super) fn assert_invariants(&self) {
+        let mut rebuilt = Self::default();
+        for (number, row) in &self.rows {
+            rebuilt.insert(*number, row.batch.clone(), row.is_odd);
+            rebuilt.edit(*number, |it| it.retry = row.retry);
+        }
+        assert_eq!(self.names, rebuilt.names);
+        assert_eq!(self.tasks, rebuilt.tasks);
+        assert_eq!(self.ended, rebuilt.ended);
+        assert_eq!(self.keys, rebuilt.keys);
+        assert_eq!((self.counts, self.bytes), (rebuilt.counts, rebuilt.bytes));
+    }
+}
+
+impl Task {
+    pub(crate) const FORGET: [Self; 3] =
+        [Self::ForgetObsolete, Self::ForgetOpen, Self::ForgetEnded];
+
+    /// The time from a batch's entry in [`BatchTable::with_task`] until the task is due.
+    pub(crate) const fn delay_ms(self, retention_ms: u64) -> u64 {
+        match self {
+            Self::Finish | Self::RemoveJobs | Self::SendFinalJob | Self::ForgetObsolete => 0,
+            Self::ForgetOpen | Self::ForgetEnded => retention_ms,
+        }
+    }
+}
+
+impl Row {
+    fn task(&self, number: BatchNumber) -> Option<(Task, Millis, BatchNumber)> {
+        use JobBatchState::{Cancelled, Closed, Finished, Open};
+        let batch = &self.batch;
+        let (task, at) = match (batch.state, batch.jobs.pending) {
+            _ if batch.waiting_job().is_some() => (Task::SendFinalJob, self.retry.at),
+            (Cancelled, 1..) => (Task::RemoveJobs, self.retry.at),
+            (Open | Closed | Finished, 1..) => return None,
+            (Open, 0) => (Task::ForgetOpen, batch.active_at),
+            (Closed, 0) => (Task::Finish, self.retry.at),
+            (Finished | Cancelled, 0) if batch.is_obsolete => (Task::ForgetObsolete, Millis(0)),
+            (Finished | Cancelled, 0) => (Task::ForgetEnded, batch.active_at),
+        };
+        Some((task, at, number))
+    }
+
+    fn memory_bytes(&self) -> usize {
+        let job_bytes = |it: &FinalJob| {
+            let type_bytes = it.content_type.as_ref().map_or(0, String::len);
+            size_of_val(it)
+                + type_bytes
+                + size_of_val(&*it.headers)
+                + it.queue.len()
+                + it.content_bytes()
+        };
+        BATCH_BYTES + self.batch.name.len() + self.batch.then.as_deref().map_or(0, job_bytes)
+    }
+}
+
+/// The counters that include a batch.
+fn counters<'a>(
+    counts: &'a mut JobBatchCounts,
+    batch: &JobBatch,
+) -> impl Iterator<Item = &'a mut u64> {
+    let of_state = match batch.state {
+        JobBatchState::Open => &mut counts.open,
+        JobBatchState::Closed => &mut counts.closed,
+        JobBatchState::Finished => &mut counts.finished,
+        JobBatchState::Cancelled => &mut counts.cancelled,
+    };
+    let waiting = batch
+        .waiting_job()
+        .and(Some(&mut counts.waiting_final_jobs));
+    waiting.into_iter().chain([of_state])
+}
