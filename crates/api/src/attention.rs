@@ -126,4 +126,7 @@ pub struct AttentionSubject {
     /// A schedule that has missed an occurrence.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub schedule: Option<String>,
+    /// A batch of `fairness_key` that is idle, or whose final job waits.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub batch: Option<String>,
 }

@@ -54,6 +54,7 @@ pub mod explain;
 pub mod health;
 pub mod identity;
 pub mod import;
+pub mod job_batch;
 pub mod key;
 pub mod ledger;
 pub mod message;

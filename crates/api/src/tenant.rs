@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     controls::{Cooldown, Pause},
     explain::Finding,
+    job_batch::JobBatch,
     message::MessageDetails,
 };
 
@@ -42,9 +43,14 @@ pub struct TenantQueue {
     pub schedules: u64,
     /// The first 5, for a caller who may read the queue.
     pub schedule_names: Vec<String>,
+    /// The batches that are open or closed, or whose final job waits.
+    pub batches: u64,
+    /// Up to 5 that are open or closed. Only the first 20 queues with such batches list them.
+    pub first_batches: Vec<JobBatch>,
     /// Null for a caller who may neither configure nor monitor the queue.
     pub controls: Option<TenantControls>,
-    /// Why messages wait. Without `controls`, only the findings about dead letters and schedules.
+    /// Why messages wait. Without `controls`, only the findings about dead letters, schedules and
+    /// final jobs.
     pub findings: Vec<Finding>,
 }
 
@@ -99,6 +105,8 @@ pub struct ForgottenHistory {
     pub keys: u64,
     /// Keys of any tenant that an earlier release stored. They stay until their window ends.
     pub unattributed_keys: u64,
+    /// The finished and cancelled batches that were forgotten.
+    pub batches: u64,
 }
 
 impl TenantQueue {

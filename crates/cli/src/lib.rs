@@ -16,10 +16,10 @@ use clap::{Parser, Subcommand};
 
 use args::config_args;
 use commands::{
-    acl, amaquet, backup, bench, check_config, cluster, compact, completions, config, connection,
-    consume, consumer, definitions, demo, doctor, exchange, health, key, man_pages, message,
-    migrate, permission, policy, queue, quota, redrive, repair, schedule, send, serve, status,
-    tenant, throttle, top, user, vhost,
+    acl, amaquet, backup, batch, bench, check_config, cluster, compact, completions, config,
+    connection, consume, consumer, definitions, demo, doctor, exchange, health, key, man_pages,
+    message, migrate, permission, policy, queue, quota, redrive, repair, schedule, send, serve,
+    status, tenant, throttle, top, user, vhost,
 };
 use connect::{TargetArgs, credentials};
 use failure::Failure;
@@ -60,6 +60,9 @@ enum Command {
     /// Show, pause, resume or remove one fairness key in all queues.
     #[command(subcommand)]
     Tenant(tenant::TenantCommand),
+    /// Close, show, cancel or list batches of jobs.
+    #[command(subcommand)]
+    Batch(batch::BatchCommand),
     /// Manage schedules, which store a message in a queue at set times.
     #[command(subcommand)]
     Schedule(schedule::ScheduleCommand),
@@ -185,6 +188,7 @@ pub fn run() -> ExitCode {
         Command::Queue(command) => block_on(queue::run(command, target)),
         Command::Message(command) => block_on(message::run(command, target)),
         Command::Tenant(command) => block_on(tenant::run(command, target)),
+        Command::Batch(command) => block_on(batch::run(command, target)),
         Command::Schedule(command) => block_on(schedule::run(command, target)),
         Command::Send(args) => block_on(send::run(*args, target)),
         Command::Consume(args) => block_on(consume::run(*args, target)),

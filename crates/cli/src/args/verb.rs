@@ -113,7 +113,7 @@ mod tests {
     use crate::{Cli, command_line::definition};
 
     /// The standard verbs that do not apply to a noun.
-    const EXEMPT: [(&str, &str); 12] = [
+    const EXEMPT: [(&str, &str); 13] = [
         // The properties are fixed.
         ("exchange", "update"),
         // Clients create these. A consumer has no unique name.
@@ -124,6 +124,8 @@ mod tests {
         ("message", "create list update delete"),
         // `set` does both, so that an application can repeat it at every start.
         ("schedule", "create update"),
+        // The first job creates a batch, and the broker forgets it.
+        ("batch", "create update delete"),
         // These exist as long as their owner.
         ("quota", "create"),
         ("acl", "create list delete"),

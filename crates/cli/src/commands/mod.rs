@@ -5,6 +5,7 @@
 pub(crate) mod acl;
 pub(crate) mod amaquet;
 pub(crate) mod backup;
+pub(crate) mod batch;
 pub(crate) mod bench;
 pub(crate) mod check_config;
 pub(crate) mod cluster;

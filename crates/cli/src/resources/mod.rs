@@ -6,6 +6,7 @@ pub(crate) mod definitions;
 pub(crate) mod effective_settings;
 pub(crate) mod grants;
 pub(crate) mod health;
+pub(crate) mod job_batches;
 pub(crate) mod jobs;
 pub(crate) mod lists;
 pub(crate) mod losses;

@@ -52,6 +52,12 @@ const IN_VHOST: &str = "\
     schedule run q yearly => stored
     schedule delete q yearly => deleted
     queue purge q --yes --forget-key => 2 messages
+    queue update q --batch-header upload => updated
+    send q page --header upload=doc
+    batch close q doc --then plain => 1 pending job
+    batch show q doc => plain (planned)
+    batch cancel q doc --yes => cancelled
+    batch list q => cancelled
     exchange create x --type fanout
     exchange show x => fanout
     exchange declare x --type fanout

@@ -1,12 +1,13 @@
-//! One entry of a definitions list. Reading a field removes it, so that unread fields can be
-//! reported.
+//! One entry of a definitions list, or the body of a request. Reading a field removes it, so that
+//! unread fields can be reported.
 
 use serde_json::{Map, Value};
 use tanda_api::user::Tags;
+use tanda_wire::base64;
 
 use super::unsupported;
 
-pub(super) type Object = Map<String, Value>;
+pub(crate) type Object = Map<String, Value>;
 
 /// Why an entry is not imported.
 #[derive(Debug)]
@@ -23,7 +24,7 @@ impl From<String> for Rejection {
 }
 
 #[derive(Clone, Debug, Default)]
-pub(super) struct Entry {
+pub(crate) struct Entry {
     fields: Object,
     /// Settings that are ignored although the entry is imported.
     notes: Vec<String>,
@@ -32,7 +33,7 @@ pub(super) struct Entry {
 }
 
 impl Entry {
-    pub(super) const fn new(fields: Object) -> Self {
+    pub(crate) const fn new(fields: Object) -> Self {
         let notes = Vec::new();
         Self {
             fields,
@@ -47,11 +48,11 @@ impl Entry {
     }
 
     /// `null` counts as absent.
-    pub(super) fn take(&mut self, key: &str) -> Option<Value> {
+    pub(crate) fn take(&mut self, key: &str) -> Option<Value> {
         self.fields.remove(key).filter(|value| !value.is_null())
     }
 
-    pub(super) fn optional_text(&mut self, key: &str) -> Result<Option<String>, String> {
+    pub(crate) fn optional_text(&mut self, key: &str) -> Result<Option<String>, String> {
         match self.take(key) {
             None => Ok(None),
             Some(Value::String(text)) => Ok(Some(text)),
@@ -59,7 +60,7 @@ impl Entry {
         }
     }
 
-    pub(super) fn text(&mut self, key: &str) -> Result<String, String> {
+    pub(crate) fn text(&mut self, key: &str) -> Result<String, String> {
         let text = self.optional_text(key)?;
         text.ok_or_else(|| format!("{key:?} is missing"))
     }
@@ -69,13 +70,27 @@ impl Entry {
         Ok(text.unwrap_or_else(|| default.to_owned()))
     }
 
-    pub(super) fn flag(&mut self, key: &str) -> Result<Option<bool>, String> {
+    pub(crate) fn flag(&mut self, key: &str) -> Result<Option<bool>, String> {
         let Some(value) = self.take(key) else {
             return Ok(None);
         };
         let flag = value.as_bool().or_else(|| value.as_str()?.parse().ok());
         flag.map(Some)
             .ok_or_else(|| format!("{key:?} must be true or false"))
+    }
+
+    /// Reads `payload` and `payload_encoding`.
+    pub(crate) fn payload(&mut self) -> Result<Vec<u8>, String> {
+        let payload = self.text_or("payload", "")?;
+        match self.text_or("payload_encoding", "string")?.as_str() {
+            "string" => Ok(payload.into_bytes()),
+            "base64" => base64::decode_leniently(&payload).ok_or_else(|| {
+                "payload_encoding is base64, but payload is not valid base64".to_owned()
+            }),
+            other => Err(format!(
+                "payload_encoding is {other:?}; use string or base64"
+            )),
+        }
     }
 
     /// An array of strings, or one comma-separated string.
@@ -96,7 +111,7 @@ impl Entry {
     }
 
     /// An absent object is empty.
-    pub(super) fn object(&mut self, key: &str) -> Result<Object, String> {
+    pub(crate) fn object(&mut self, key: &str) -> Result<Object, String> {
         match self.take(key) {
             None => Ok(Object::new()),
             Some(Value::Object(object)) => Ok(object),
@@ -111,7 +126,7 @@ impl Entry {
     }
 
     /// Fails if a field has not been read.
-    pub(super) fn deny_unread(&self, known: &str) -> Result<(), String> {
+    pub(crate) fn deny_unread(&self, known: &str) -> Result<(), String> {
         let mut unread = self.fields.iter().filter(|(_, value)| !value.is_null());
         unread.next().map_or(Ok(()), |(key, _)| {
             Err(format!("unknown field {key:?}; the fields are {known}"))

@@ -11,7 +11,7 @@ mod configured;
 mod contents;
 mod document;
 mod dry_run;
-mod entry;
+pub(crate) mod entry;
 mod export;
 pub(crate) mod failed_jobs;
 mod fila;

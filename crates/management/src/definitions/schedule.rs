@@ -12,7 +12,6 @@ use tanda_model::{
         CATCH_UP_MS_DEFAULT, Calendar, FAIRNESS_HEADER, Rule, ScheduleSpec, ScheduledMessage,
     },
 };
-use tanda_wire::base64;
 
 use super::{
     InVhost,
@@ -143,17 +142,7 @@ fn rule(cron: Option<String>, zone: Option<String>, every_ms: Option<u64>) -> Re
 }
 
 fn read_message(mut entry: Entry) -> Result<ScheduledMessage, String> {
-    let payload = entry.text_or("payload", "")?;
-    let payload = match entry.text_or("payload_encoding", "string")?.as_str() {
-        "string" => payload.into_bytes(),
-        "base64" => base64::decode_leniently(&payload)
-            .ok_or("payload_encoding is base64, but payload is not valid base64")?,
-        other => {
-            return Err(format!(
-                "payload_encoding is {other:?}; use string or base64"
-            ));
-        }
-    };
+    let payload = entry.payload()?;
     let headers = entry.object("headers")?;
     if let Some((name, why)) = PUBLISH_HEADERS.iter().find(|it| headers.contains_key(it.0)) {
         return Err(format!(

@@ -135,6 +135,10 @@ impl LossText<'_> {
                 "a quota of stored bytes was reached",
                 "Start more consumers, or raise the quota's max-stored-bytes.",
             ),
+            Some(E::Limited(Limit::KeyBatches)) => (
+                "their fairness key had too many unfinished batches",
+                "Have the application close or cancel its batches.",
+            ),
             Some(E::Limited(_)) => (
                 "memory was short",
                 "Start more consumers, or raise memory.limit.",
@@ -148,7 +152,7 @@ impl LossText<'_> {
                 "Correct the publisher or ordering-key.",
             ),
             Some(E::InvalidHeader) => (
-                "the header with their priority or TTL was invalid",
+                "the header with their priority, TTL or batch was invalid",
                 "Correct the publisher.",
             ),
             Some(E::TooLarge) => (

@@ -10,6 +10,7 @@ pub(crate) mod cooldowns;
 mod dead_letters;
 mod delays;
 mod history;
+pub(crate) mod job_batches;
 pub(crate) mod keys;
 pub(crate) mod losses;
 pub(crate) mod memory;
@@ -27,8 +28,8 @@ use tanda_api::redrive::Job;
 use tanda_model::{
     ConnId, ExplanationDetails, MessageId, Millis, QueueExplanation,
     manage::{
-        controls::ControlReport, messages::MessageReport, outcomes::JobReport,
-        schedules::ScheduleReport, settings::SettingsReport, work::WorkReport,
+        controls::ControlReport, job_batches::JobBatchSummary, messages::MessageReport,
+        outcomes::JobReport, schedules::ScheduleReport, settings::SettingsReport, work::WorkReport,
     },
     settings::{Setting, SettingValue, Source},
 };
@@ -59,6 +60,7 @@ pub(crate) struct Facts<'a> {
     pub(crate) jobs: &'a JobReport,
     /// A schedule that has a miss.
     pub(crate) missed: Option<&'a ScheduleReport>,
+    pub(crate) batches: Option<&'a JobBatchSummary>,
     /// The message to explain, with its history.
     pub(crate) message: Option<&'a MessageReport>,
     pub(crate) vhost: &'a str,
@@ -87,6 +89,7 @@ pub(crate) fn findings(facts: &Facts<'_>, id: Option<MessageId>) -> Vec<Finding>
         waiting::findings(facts),
         arrivals::findings(facts),
         schedules::finding(facts).into_iter().collect(),
+        job_batches::findings(facts),
         quotas::findings(facts),
         dead_letters::findings(facts),
         losses::findings(facts),

@@ -40,6 +40,7 @@ impl TenantFindings<'_> {
             None => Vec::new(),
         };
         all.extend(self.missed_schedules());
+        all.extend(self.waiting_final_jobs());
         all
     }
 
@@ -183,6 +184,18 @@ impl TenantFindings<'_> {
             self.draft("schedule_missed", Severity::Warning, cause)
                 .advice(format!("{list} lists its schedules."))
                 .ends("The warning ends when the schedule stores a message, or is paused.")
+        })
+    }
+
+    fn waiting_final_jobs(&self) -> Option<Finding> {
+        let waiting = self.sample.batches.waiting_final_jobs;
+        (waiting > 0).then(|| {
+            let jobs = counted(waiting, "final job");
+            let cause = format!("The tenant has {jobs} waiting to be stored.");
+            let list = self.command("batch list", &key_flag(Some(self.key)));
+            self.draft("final_job_waiting", Severity::Warning, cause)
+                .advice(format!("{list} lists its batches."))
+                .ends("A final job waits until its queue stores it, or the batch is cancelled.")
         })
     }
 

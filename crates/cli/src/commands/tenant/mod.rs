@@ -11,13 +11,13 @@ use crate::{connect::Target, failure::Failure};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum TenantCommand {
-    /// Show a tenant's backlog and why it waits, running jobs, dead letters, limits and schedules.
+    /// Show a tenant's backlog and why it waits, dead letters, limits, batches and schedules.
     Show(show::ShowArgs),
     /// Stop delivering a tenant's messages in all queues.
     Pause(pause::PauseArgs),
     /// End a tenant's pauses and cooldowns in all queues.
     Resume(KeyArg),
-    /// Remove a tenant's schedules, messages, deduplication keys, limits and history.
+    /// Remove a tenant's schedules, batches, messages, deduplication keys, limits and history.
     Remove(remove::RemoveArgs),
 }
 

@@ -6,6 +6,7 @@ use clap::Args;
 use serde::Serialize;
 use serde_json::json;
 use tanda_api::{
+    job_batch::{JobBatch, JobBatchChange},
     message::Filter,
     removal::{Removal, StartRemoval},
     schedule::SchedulePage,
@@ -22,7 +23,7 @@ use crate::{
     failure::Failure,
     input::ConfirmArgs,
     output::{Output, json_or_text},
-    resources::jobs::Jobs,
+    resources::{job_batches::JobBatches, jobs::Jobs},
     text::{Table, counted, note},
 };
 
@@ -100,6 +101,7 @@ impl Remover<'_> {
             if !self.report.errors.contains(&queue.name) {
                 let removed = self.report.of(queue);
                 removed.schedules = queue.schedules;
+                removed.batches = queue.batches;
                 removed.messages = queue.messages();
                 removed.controls = control_count(queue);
                 let result = self.forget_history(queue).await;
@@ -128,6 +130,10 @@ impl Remover<'_> {
                     counted(queue.messages(), "message"),
                     counted(queue.schedules, "schedule"),
                 );
+                self.report.errors.add(&queue.name, error);
+            } else if queue.batches > 0 {
+                let error = "the tenant still has a batch in progress; stop its publishers, and \
+                             see `tanda batch list`";
                 self.report.errors.add(&queue.name, error);
             } else if !self.report.errors.contains(&queue.name) {
                 let result = self.clear_controls(queue).await;
@@ -179,18 +185,55 @@ impl Remover<'_> {
     async fn remove_all_messages(&mut self) -> Result<Tenant, Failure> {
         for _ in 0..PASSES_MAX {
             let tenant = self.client.in_all_queues().await?;
-            let is_open =
-                |it: &&TenantQueue| it.messages() > 0 && !self.report.errors.contains(&it.name);
+            let is_open = |it: &&TenantQueue| {
+                it.messages() + it.batches > 0 && !self.report.errors.contains(&it.name)
+            };
             let open: Vec<_> = tenant.queues.iter().filter(is_open).collect();
             if open.is_empty() {
                 return Ok(tenant);
             }
-            for queue in open {
-                let result = self.remove_messages(queue).await;
+            // Removing the last job of a closed batch would store its final job.
+            for queue in open.iter().filter(|it| it.batches > 0) {
+                let result = self.cancel_batches(queue).await;
                 self.report.errors.record(&queue.name, result);
+            }
+            for queue in open {
+                if queue.messages() > 0 && !self.report.errors.contains(&queue.name) {
+                    let result = self.remove_messages(queue).await;
+                    self.report.errors.record(&queue.name, result);
+                }
             }
         }
         self.client.in_all_queues().await
+    }
+
+    async fn cancel_batches(&mut self, queue: &TenantQueue) -> Result<(), Failure> {
+        let batches = JobBatches {
+            api: &self.client.api,
+            queue_path: self.path_of(queue),
+            fairness_key: Some(&self.client.key),
+        };
+        let mut all = Vec::new();
+        batches.list(None, |it, _| all.push(it)).await?;
+        // Otherwise a newer batch of the same name hides a waiting final job.
+        if all.iter().any(JobBatch::is_cancellable) {
+            all.retain(JobBatch::is_cancellable);
+        }
+        for before in all {
+            match batches.cancel(&before.name).await {
+                Ok(Some(JobBatchChange {
+                    batch,
+                    changed: true,
+                })) => {
+                    let removed = self.report.of(queue);
+                    removed.batches += 1;
+                    removed.messages += batch.removed.saturating_sub(before.removed);
+                }
+                Ok(_) | Err(Failure::NotFound(_)) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(())
     }
 
     /// The messages' deduplication keys go with the history.
@@ -278,6 +321,8 @@ struct Report {
 #[derive(Default, PartialEq, Eq, Serialize)]
 struct Removed {
     schedules: u64,
+    /// Those that the removal cancels.
+    batches: u64,
     messages: u64,
     /// Pauses, cooldowns, limits and weights.
     controls: u64,
@@ -301,11 +346,19 @@ impl Report {
             true => out.line(format_args!("{verb} nothing of tenant {key:?}"))?,
             false => out.line(format_args!("{verb} from tenant {key:?}:"))?,
         }
-        let numbers = ["SCHEDULES", "MESSAGES", "CONTROLS", "KEYS", "HISTORIES"];
+        let numbers = [
+            "SCHEDULES",
+            "BATCHES",
+            "MESSAGES",
+            "CONTROLS",
+            "KEYS",
+            "HISTORIES",
+        ];
         let mut table = Table::new(&["QUEUE"], &numbers);
         for (name, it) in &self.queues {
             let numbers = [
                 it.schedules,
+                it.batches,
                 it.messages,
                 it.controls,
                 it.keys,

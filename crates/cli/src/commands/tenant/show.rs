@@ -128,7 +128,7 @@ fn print(out: &mut Output, tenant: &Tenant) -> Result<(), Failure> {
 }
 
 fn is_only_paused(queue: &TenantQueue) -> bool {
-    queue.messages() + queue.schedules == 0
+    queue.messages() + queue.schedules + queue.batches == 0
         && (queue.controls.as_ref()).is_some_and(|it| it.cooldown.is_none() && !it.has_override())
 }
 
@@ -163,6 +163,21 @@ fn details(queue: &TenantQueue) -> Vec<String> {
     for it in &queue.running {
         let age = rough(it.age_ms);
         lines.push(format!("Message {} has been in flight for {age}.", it.id));
+    }
+    for it in &queue.first_batches {
+        lines.push(format!(
+            "Batch {:?} is {}, with {} of {} pending.",
+            it.name,
+            it.state,
+            grouped(it.pending),
+            counted(it.total, "job")
+        ));
+    }
+    if queue.batches > queue.first_batches.len() as u64 {
+        let count = grouped(queue.batches);
+        lines.push(format!(
+            "Batches in progress: {count}. `tanda batch list` shows them."
+        ));
     }
     if !queue.schedule_names.is_empty() {
         let names = some_of(&queue.schedule_names, queue.schedules);

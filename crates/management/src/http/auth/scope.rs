@@ -5,14 +5,16 @@ use std::sync::Arc;
 use axum::http::StatusCode;
 use serde::Deserialize;
 use tanda_model::{
-    Caller, Feature, Permission as Granted, TopologyError, VhostId,
+    Caller, Feature, Permission as Granted, Subject, TopologyError, VhostId,
     manage::{monitor::SampleQueue, settings::ShowCreator},
 };
 use tanda_runtime::login::users::KeyIdentity;
 use tanda_session::{
     Permits,
+    amqp::{MessageRefused, SingleMessage},
     login::{Identity, Permission, TopicAccess},
 };
+use tanda_wire::amqp::{Properties, ShortStr};
 
 use super::AuthContext;
 use crate::http::principal::Principal;
@@ -103,6 +105,14 @@ impl Scope {
         ))
     }
 
+    /// Counts one message against the publish rates of the virtual host and the caller.
+    pub(crate) fn charge_publish(&self, state: &ApiState) -> Result<(), Problem> {
+        let mut subjects = vec![Subject::Vhost(self.vhost.as_str().into())];
+        subjects.extend(self.auth.subject());
+        let allowance = state.node.quotas().take(&subjects, state.clock.now(), 1);
+        (allowance.refusal).map_or(Ok(()), |it| Err(Problem::limited(&it.error.to_string())))
+    }
+
     /// Audits a denial and returns its response.
     pub(crate) fn forbidden(&self, text: String) -> Problem {
         drop(self.auth.check(false, self.action, &self.object));
@@ -135,6 +145,21 @@ impl Scope {
     pub(crate) fn audit_other(&self, action: &str, object: &str) {
         self.auth
             .audit_success(action, &audit_name(&self.vhost, object));
+    }
+}
+
+/// Checks a publish to a queue. For an API key the check needs the queue's name, because its grants
+/// restrict the keys of the default exchange.
+pub(crate) fn may_publish(permits: Permits<'_>, queue: &str) -> Result<(), String> {
+    let message = SingleMessage {
+        exchange: ShortStr::clip(""),
+        routing_key: ShortStr::clip(queue),
+        properties: Properties::default(),
+        body: &[],
+    };
+    match message.into_batch(VhostId::default(), permits) {
+        Ok(_) => Ok(()),
+        Err(MessageRefused::Forbidden(text) | MessageRefused::Invalid(text)) => Err(text),
     }
 }
 

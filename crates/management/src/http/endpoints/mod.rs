@@ -9,6 +9,7 @@ pub(crate) mod connections;
 mod definitions;
 pub(crate) mod health;
 pub(crate) mod history;
+mod job_batches;
 mod keys;
 mod limits;
 pub(crate) mod login;
@@ -48,6 +49,7 @@ const MODULES: &[fn(&mut Routes)] = &[
     queues::controls::routes,
     definitions::routes,
     health::checks::routes,
+    job_batches::routes,
     keys::routes,
     messages::routes,
     login::routes,

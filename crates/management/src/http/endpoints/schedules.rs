@@ -8,24 +8,22 @@ use axum::{
 use serde::Deserialize;
 use tanda_api::schedule::{self as api, Schedule, SchedulePage, ScheduleRun};
 use tanda_model::{
-    AdminCall, Feature, Millis, PublishError, Subject, VhostId,
+    AdminCall, Feature, Millis, PublishError, VhostId,
     manage::schedules::{
         ListSchedules, OnSchedule, PAGE_SCHEDULES_MAX, RunSchedule, ScheduleAction, ScheduleError,
         ScheduleReport, SetOutcome, SetSchedule,
     },
     schedule::{MissCause, SCHEDULES_MAX, zone_data_version},
 };
-use tanda_session::{
-    Permits,
-    amqp::{MessageRefused, SingleMessage},
-    login::Permission,
-};
-use tanda_wire::amqp::{Properties, ShortStr};
+use tanda_session::{Permits, login::Permission};
 
 use crate::blocking;
 use crate::definitions::schedule::{NewSchedule, to_json};
 use crate::explain::schedules::{miss_text, refusal_text};
-use crate::http::auth::{AuthContext, scope::Scope};
+use crate::http::auth::{
+    AuthContext,
+    scope::{Scope, may_publish},
+};
 use crate::http::protocol::{Answer, EmptyAnswer, Json, Problem, Query, bad, no_query, object};
 use crate::http::route_table::Routes;
 use crate::http::state::{Api, ApiState};
@@ -165,20 +163,9 @@ async fn set(
 }
 
 async fn run(state: Api, auth: AuthContext, path: Params, query: RawQuery) -> Answer<ScheduleRun> {
-    let vhost = path
-        .vhost
-        .as_deref()
-        .unwrap_or_else(|| auth.default_vhost());
-    let subjects = [Subject::Vhost(vhost.into())]
-        .into_iter()
-        .chain(auth.subject());
-    let subjects: Vec<_> = subjects.collect();
     let target = Target::open(&state, auth, "RunSchedule", path.0, may_change).await?;
     no_query(query)?;
-    let allowance = state.node.quotas().take(&subjects, state.clock.now(), 1);
-    if let Some(refusal) = allowance.refusal {
-        return Err(Problem::limited(&refusal.error.to_string()));
-    }
+    target.scope.charge_publish(&state)?;
     let request = RunSchedule {
         vhost: target.vhost,
         queue: target.queue.clone(),
@@ -211,20 +198,9 @@ fn may_read(permits: Permits<'_>, queue: &str) -> Result<(), String> {
     permits.authorize(Permission::Read, "queue", queue)
 }
 
-/// The second check is that of a publish to the queue. For an API key it needs the queue's name,
-/// because its grants restrict the keys of the default exchange.
 fn may_change(permits: Permits<'_>, queue: &str) -> Result<(), String> {
     permits.authorize(Permission::Configure, "queue", queue)?;
-    let message = SingleMessage {
-        exchange: ShortStr::clip(""),
-        routing_key: ShortStr::clip(queue),
-        properties: Properties::default(),
-        body: &[],
-    };
-    match message.into_batch(VhostId::default(), permits) {
-        Ok(_) => Ok(()),
-        Err(MessageRefused::Forbidden(text) | MessageRefused::Invalid(text)) => Err(text),
-    }
+    may_publish(permits, queue)
 }
 
 /// A queue or schedule that the client may access.

@@ -1,12 +1,16 @@
 //! `GET /api/tanda/tenants/{key}`: one fairness key in all queues of a virtual host.
 
+use std::{collections::BTreeMap, sync::Arc};
+
 use axum::extract::{Path, RawQuery};
+use tanda_api::job_batch::JobBatch;
 use tanda_api::tenant::{RunningMessage, Tenant, TenantControls, TenantQueue};
 use tanda_model::{
     Millis, Permission, VhostId,
     manage::{
+        job_batches::{JobBatchState, ListJobBatches},
         schedules::{ListSchedules, PAGE_SCHEDULES_MAX},
-        tenant::TenantSample,
+        tenant::{NAMED_MAX, TenantSample},
     },
 };
 
@@ -18,7 +22,11 @@ use crate::http::protocol::{Answer, Json, Problem, Query, bad_query};
 use crate::http::queries::controls::describe_pause;
 use crate::http::route_table::Routes;
 use crate::http::state::{Api, ApiState};
+use crate::http::views::job_batches;
 use crate::http::views::tenant_scan::{PATHS, TenantPath, TenantScan};
+
+/// Further queues report only the number of their batches.
+const QUEUES_WITH_BATCHES_MAX: usize = 20;
 
 pub(super) fn routes(routes: &mut Routes) {
     for path in PATHS {
@@ -46,10 +54,12 @@ async fn show(
     for sample in &mut scan.samples {
         count_remaining_schedules(&state, scan.vhost, &path.key, sample).await?;
     }
+    let batches = first_batches(&state, &scan, &path.key).await;
     let tenant = blocking::run(move || {
         let describer = Describer {
             principal: &auth.principal,
             key: &path.key,
+            batches,
             commands: Commands {
                 vhost: &scan.vhost_name,
                 is_default_vhost: scan.vhost_name == auth.default_vhost(),
@@ -94,10 +104,45 @@ async fn count_remaining_schedules(
     Ok(())
 }
 
+/// Some unfinished batches of each queue. They are examples, so a failed read only omits them.
+async fn first_batches(
+    state: &ApiState,
+    scan: &TenantScan,
+    key: &str,
+) -> BTreeMap<Arc<str>, Vec<JobBatch>> {
+    let mut all = BTreeMap::new();
+    let samples = (scan.samples.iter()).filter(|it| it.batches.open + it.batches.closed > 0);
+    for sample in samples.take(QUEUES_WITH_BATCHES_MAX) {
+        let mut found = Vec::new();
+        for selected in [JobBatchState::Closed, JobBatchState::Open] {
+            let request = ListJobBatches {
+                vhost: scan.vhost,
+                queue: sample.name.to_string(),
+                fairness_key: Some(key.to_owned()),
+                state: Some(selected),
+                after: None,
+                limit: u32::try_from(NAMED_MAX).unwrap_or(1),
+            };
+            if let Ok(Ok(page)) = state.client.ask(request).await {
+                found.extend(page.batches);
+            }
+        }
+        let describe = |it| job_batches::describe(it, state.clock.wall_now());
+        let first = found.into_iter().take(NAMED_MAX).map(describe);
+        all.insert(Arc::clone(&sample.name), first.collect());
+    }
+    all
+}
+
+const fn cancellable_batches(sample: &TenantSample) -> u64 {
+    sample.batches.open + sample.batches.closed + sample.batches.waiting_final_jobs
+}
+
 /// Shows of each sample what the routes of its queue would show this caller.
 struct Describer<'a> {
     principal: &'a Principal,
     key: &'a str,
+    batches: BTreeMap<Arc<str>, Vec<JobBatch>>,
     commands: Commands<'a>,
     now: Millis,
 }
@@ -106,6 +151,7 @@ impl Describer<'_> {
     fn has_any(&self, sample: &TenantSample) -> bool {
         sample.backlog.is_some()
             || sample.schedules.count > 0
+            || cancellable_batches(sample) > 0
             || sample.has_controls() && self.may_inspect(sample)
     }
 
@@ -155,6 +201,8 @@ impl Describer<'_> {
             running: running.collect(),
             findings: findings.all(controls.as_ref()),
             controls,
+            batches: cancellable_batches(&sample),
+            first_batches: self.batches.get(&sample.name).cloned().unwrap_or_default(),
             schedules: sample.schedules.count,
             schedule_names: sample.schedules.names,
         }

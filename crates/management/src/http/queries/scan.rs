@@ -12,11 +12,14 @@ use tanda_model::{
     manage::{
         catalog::SliceCounts,
         controls::ControlSummary,
+        job_batches::JobBatchSummary,
         monitor::{
             Depths, GROUP_SHIFT, QueueSample, SampleControls, SampleDirectory, SampleLedgers,
             SampleQueues, SampleTemporary, Slice, SumQueues, TemporaryQueue,
         },
-        work::{SampleTimingFaults, SampleWork, Selection, TimingFaults, WorkStats},
+        work::{
+            SampleJobBatches, SampleTimingFaults, SampleWork, Selection, TimingFaults, WorkStats,
+        },
     },
 };
 use tanda_runtime::client::{ClientError, LocalClient};
@@ -169,6 +172,15 @@ impl<'a> QueueScan<'a> {
             return Ok(Vec::new());
         }
         let slices = self.visit(|from| SampleTimingFaults { from }).await?;
+        Ok(slices.into_iter().flatten().collect())
+    }
+
+    /// The queues with an idle batch or a blocked final job.
+    pub(crate) async fn job_batches(&mut self) -> Result<Vec<JobBatchSummary>, ClientError> {
+        if !self.client.supports(Feature::JobBatches) {
+            return Ok(Vec::new());
+        }
+        let slices = self.visit(|from| SampleJobBatches { from }).await?;
         Ok(slices.into_iter().flatten().collect())
     }
 

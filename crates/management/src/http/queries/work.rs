@@ -1,9 +1,10 @@
-//! Reads a queue's demand, its jobs, its cooldowns and its missed schedules.
+//! Reads a queue's demand, its jobs, its cooldowns, its batches and its missed schedules.
 
 use tanda_api::queue;
 use tanda_model::{
     Feature, QueueNotFound, VhostId,
     manage::{
+        job_batches::{JobBatchSummary, SummarizeJobBatches},
         outcomes::JobReport,
         schedules::{ListSchedules, ScheduleReport},
         shares::ShareReport,
@@ -90,6 +91,22 @@ pub(crate) async fn first_missed(
         limit: 1,
     };
     deps.client.ask(request).await.ok()?.ok()?.schedules.pop()
+}
+
+/// `None` until the cluster is finalized, and if the queue has been deleted.
+pub(crate) async fn batches(
+    deps: &ApiDeps,
+    vhost: VhostId,
+    name: &str,
+) -> Result<Option<Box<JobBatchSummary>>, Problem> {
+    if !deps.client.supports(Feature::JobBatches) {
+        return Ok(None);
+    }
+    let request = SummarizeJobBatches {
+        vhost,
+        queue: name.to_owned(),
+    };
+    Ok(deps.client.ask(request).await?.ok())
 }
 
 pub(crate) const fn describe_demand(demand: Demand) -> queue::Demand {

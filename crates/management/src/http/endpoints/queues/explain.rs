@@ -53,6 +53,7 @@ impl Viewer<'_> {
             0 => None,
             _ => work::first_missed(self.state, self.vhost_id, &queue.name).await,
         };
+        let batches = work::batches(self.state, self.vhost_id, &queue.name).await?;
         let now = self.state.clock.wall_now();
         let facts = Facts {
             queue,
@@ -61,6 +62,7 @@ impl Viewer<'_> {
             work: &work,
             jobs: &jobs.unwrap_or_default(),
             missed: missed.as_ref(),
+            batches: batches.as_deref(),
             message: report.as_ref(),
             vhost: self.vhost,
             is_default_vhost: self.vhost == self.state.config.fila_vhost,

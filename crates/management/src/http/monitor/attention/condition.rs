@@ -5,7 +5,7 @@ use std::sync::Arc;
 use tanda_api::attention::{AttentionState, AttentionSubject};
 use tanda_model::{
     ConnId, Millis, PublishError,
-    manage::{outcomes::UnmatchedKey, schedules::ScheduleReport},
+    manage::{job_batches::JobBatchReport, outcomes::UnmatchedKey, schedules::ScheduleReport},
 };
 
 use crate::explain::losses::Loss;
@@ -30,6 +30,8 @@ pub(crate) struct Subject {
     pub(crate) has_future_eta: bool,
     /// The schedule that has a miss.
     pub(crate) schedule: Option<Box<ScheduleReport>>,
+    /// The batch that is idle, or whose final job waits.
+    pub(crate) batch: Option<Box<JobBatchReport>>,
     pub(crate) unmatched_key: Option<UnmatchedKey>,
 }
 
@@ -68,6 +70,12 @@ pub(crate) enum Cause {
     },
     ScheduleMissed {
         schedules: u64,
+    },
+    FinalJobWaiting {
+        jobs: u64,
+    },
+    BatchIdle {
+        batches: u64,
     },
     SlowTenant {
         is_stalled: bool,
@@ -133,6 +141,8 @@ impl Cause {
             Self::Retrying => (State::Failing, "retrying"),
             Self::CoolingDown { .. } => (State::Failing, "cooling_down"),
             Self::ScheduleMissed { .. } => (State::Failing, "schedule_missed"),
+            Self::FinalJobWaiting { .. } => (State::Stuck, "final_job_waiting"),
+            Self::BatchIdle { .. } => (State::Failing, "batch_idle"),
             Self::SlowTenant { is_stalled: true } => (State::Stuck, "slow_tenant"),
             Self::SlowTenant { is_stalled: false } => (State::Slow, "slow_tenant"),
             Self::Growing { .. } => (State::Growing, "growing"),

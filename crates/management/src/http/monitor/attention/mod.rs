@@ -10,6 +10,7 @@
 
 pub(crate) mod condition;
 mod inspection;
+mod job_batches;
 mod job_findings;
 mod job_trend;
 mod outcome_trend;

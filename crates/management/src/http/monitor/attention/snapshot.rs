@@ -64,7 +64,9 @@ impl Entry {
                 && of_outcomes.iter().all(|other| other.cause.state() <= state)
         });
         others.extend(of_outcomes);
-        let condition = leading.or_else(|| (!others.is_empty()).then(|| others.remove(0)))?;
+        let worst = others.iter().map(|it| it.cause.state()).max();
+        let first = others.iter().position(|it| Some(it.cause.state()) == worst);
+        let condition = leading.or_else(|| Some(others.remove(first?)))?;
         Some(Self {
             queue,
             depths,

@@ -83,6 +83,7 @@ impl Updater {
 
         let mut problems = WorkProblems::of_all(&self.0.deps, &self.0.attention.snapshot()).await?;
         WorkProblems::add_timing_faults(&mut problems, &self.0).await?;
+        WorkProblems::add_job_batches(&mut problems, &self.0).await?;
         let scan = QueueScan::begin(&self.0.deps.client).await;
         let unavailable = scan.unavailable_queues(None).await.ok()?;
         let mut snapshot = self.empty_snapshot(round, &scan).await?;
@@ -218,7 +219,7 @@ pub(super) fn fill(
         };
         let found = rules.condition();
         let mut lost = losses.remove(&queue).unwrap_or_default();
-        lost.extend(own.timing_faults);
+        lost.extend(own.independent);
         if let Some(entry) = Entry::new(queue.clone(), trend.depths, found, own.conditions, lost) {
             trend.on_listed(&entry.condition);
             snapshot.entries.push(entry);
@@ -237,7 +238,7 @@ pub(super) fn fill(
     }
     let empty = problems.into_iter().filter_map(|(queue, it)| {
         let mut lost = losses.remove(&queue).unwrap_or_default();
-        lost.extend(it.timing_faults);
+        lost.extend(it.independent);
         Entry::new(queue, Depths::default(), None, it.conditions, lost)
     });
     snapshot.entries.extend(empty);

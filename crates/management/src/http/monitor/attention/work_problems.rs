@@ -1,5 +1,5 @@
-//! Finds the queues that have a cooldown, a missed schedule or a timing fault. Such a queue may be
-//! empty, and then has no trend.
+//! Finds the queues that have a cooldown, a missed schedule, a timing fault or a problem with a
+//! batch. Such a queue may be empty, and then has no trend.
 
 use std::{cmp::Reverse, collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -10,6 +10,7 @@ use tokio::time::{Instant, timeout_at};
 use super::{
     Snapshot,
     condition::{Cause, Condition, Subject},
+    job_batches,
     snapshot::QueueName,
     timing_faults,
 };
@@ -27,7 +28,7 @@ const DETAILS_TIME_MAX: Duration = Duration::from_secs(2);
 pub(super) struct WorkProblems {
     pub(super) conditions: Vec<Condition>,
     /// These explain no other condition, so they come last.
-    pub(super) timing_faults: Vec<Condition>,
+    pub(super) independent: Vec<Condition>,
     /// The messages of the cooling keys; the maximum if they are unknown, and 0 if other keys'
     /// messages could be delivered.
     pub(super) cooling_messages: u64,
@@ -105,7 +106,29 @@ impl WorkProblems {
             };
             for mut it in timing_faults::conditions(&faults, now, monitor.attention.threshold_ms) {
                 it.since = previous.since(&queue, it.cause).unwrap_or(it.since);
-                all.entry(queue.clone()).or_default().timing_faults.push(it);
+                all.entry(queue.clone()).or_default().independent.push(it);
+            }
+        }
+        Some(())
+    }
+
+    /// `None` if the broker does not answer.
+    pub(super) async fn add_job_batches(
+        all: &mut BTreeMap<QueueName, Self>,
+        monitor: &Monitor,
+    ) -> Option<()> {
+        let mut scan = QueueScan::begin(&monitor.deps.client).await;
+        let found = scan.job_batches().await.ok()?;
+        let previous = monitor.attention.snapshot();
+        let now = monitor.deps.clock.now();
+        for summary in found {
+            let queue = QueueName {
+                vhost: summary.vhost,
+                name: Arc::clone(&summary.queue),
+            };
+            for mut it in job_batches::conditions(summary, now, monitor.attention.threshold_ms) {
+                it.since = previous.since(&queue, it.cause).unwrap_or(it.since);
+                all.entry(queue.clone()).or_default().independent.push(it);
             }
         }
         Some(())

@@ -1,0 +1,167 @@
+//! `tanda batch`.
+
+mod close;
+
+use clap::{Args, Subcommand, builder::NonEmptyStringValueParser};
+use serde_json::json;
+use tanda_api::job_batch::{FinalJob, JobBatch, JobBatchState};
+use tanda_text::{grouped, utc};
+
+use crate::{
+    connect::{Target, decode, queue_path},
+    failure::Failure,
+    input::ConfirmArgs,
+    output::{Cell, Listing, Selection, done, json_or_text},
+    resources::job_batches::JobBatches,
+    text::counted,
+};
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum BatchCommand {
+    /// Let a batch finish when its last job has ended, and name its final job.
+    Close(Box<close::CloseArgs>),
+    /// Show a batch's state and progress.
+    Show(Subject),
+    /// Remove a batch's waiting and running jobs; no final job follows.
+    Cancel(CancelArgs),
+    /// List a queue's batches.
+    List(ListArgs),
+}
+
+/// One batch.
+#[derive(Args, Debug)]
+pub(crate) struct Subject {
+    /// Queue name
+    #[arg(value_parser = NonEmptyStringValueParser::new())]
+    queue: String,
+    /// Batch name: the value of the queue's batch-header in the jobs
+    #[arg(value_parser = NonEmptyStringValueParser::new())]
+    name: String,
+    /// The fairness key of the batch's jobs [default: none]
+    #[arg(long, value_name = "KEY")]
+    fairness_key: Option<String>,
+}
+
+#[derive(Args, Debug)]
+pub(crate) struct CancelArgs {
+    #[command(flatten)]
+    subject: Subject,
+    #[command(flatten)]
+    confirm: ConfirmArgs,
+}
+
+#[derive(Args, Debug)]
+pub(crate) struct ListArgs {
+    /// Queue name
+    #[arg(value_parser = NonEmptyStringValueParser::new())]
+    queue: String,
+    /// Only the batches of this fairness key
+    #[arg(long, value_name = "KEY")]
+    fairness_key: Option<String>,
+    /// Only the batches in this state
+    #[arg(long, value_parser = ["open", "closed", "finished", "cancelled"])]
+    state: Option<String>,
+    #[command(flatten)]
+    selection: Selection,
+}
+
+pub(crate) async fn run(command: BatchCommand, mut target: Target) -> Result<(), Failure> {
+    let vhost = target.take_vhost();
+    let api = target.http()?;
+    let (queue, key) = match &command {
+        BatchCommand::Close(it) => (&it.subject.queue, &it.subject.fairness_key),
+        BatchCommand::Cancel(it) => (&it.subject.queue, &it.subject.fairness_key),
+        BatchCommand::Show(it) => (&it.queue, &it.fairness_key),
+        BatchCommand::List(it) => (&it.queue, &it.fairness_key),
+    };
+    let batches = JobBatches {
+        api: &api,
+        queue_path: queue_path(vhost.as_deref(), queue),
+        fairness_key: key.as_deref(),
+    };
+    match &command {
+        BatchCommand::Close(args) => close::run(&batches, args, target.json).await,
+        BatchCommand::Cancel(args) => cancel(&batches, args, target.json).await,
+        BatchCommand::Show(it) => show(&batches, &it.name, target.json).await,
+        BatchCommand::List(args) => list(&batches, args, target.json).await,
+    }
+}
+
+async fn show(batches: &JobBatches<'_>, name: &str, is_json: bool) -> Result<(), Failure> {
+    let response = batches.show(name).await?;
+    let batch: JobBatch = decode(&response)?;
+    json_or_text(is_json, &response, |out| {
+        out.field("batch", &batch.name)?;
+        out.field("fairness key", key(&batch))?;
+        out.field("state", &batch.state)?;
+        out.field("created", utc(batch.created_at_ms))?;
+        for (label, count) in COUNTS.iter().zip(counts(&batch)) {
+            out.field(&label.to_lowercase(), grouped(count))?;
+        }
+        out.field("final job", final_job(batch.final_job.as_ref()))?;
+        let error = batch.final_job.as_ref().and_then(|it| it.error.as_ref());
+        error.map_or(Ok(()), |it| out.field("error", it))
+    })
+}
+
+async fn cancel(batches: &JobBatches<'_>, args: &CancelArgs, is_json: bool) -> Result<(), Failure> {
+    let Subject { queue, name, .. } = &args.subject;
+    let batch: JobBatch = decode(&batches.show(name).await?)?;
+    let action = format!("cancel batch {name:?} of {queue:?}");
+    let jobs = counted(batch.pending, "pending job");
+    let question = format!("Permanently {action}, with {jobs} and any final job?");
+    args.confirm.ask(&action, &question)?;
+    let Some(change) = batches.cancel(name).await? else {
+        return Err(Failure::Refused(format!(
+            "cannot {action}: it has already finished; to stop its final job, use `tanda message \
+             cancel`"
+        )));
+    };
+    let sentence = if !change.changed {
+        format!("batch {name} of {queue} is already cancelled")
+    } else if matches!(
+        batch.state,
+        JobBatchState::Finished | JobBatchState::Cancelled
+    ) {
+        format!("dropped the waiting final job of batch {name} of {queue}")
+    } else {
+        format!("cancelled batch {name} of {queue}")
+    };
+    done(is_json, &json!(change), &sentence)
+}
+
+async fn list(batches: &JobBatches<'_>, args: &ListArgs, is_json: bool) -> Result<(), Failure> {
+    let mut listing = Listing::new(&["NAME", "FAIRNESS KEY", "STATE", "FINAL JOB"], &COUNTS);
+    let pages = batches.list(args.state.as_deref(), |it, object| {
+        let texts = [
+            it.name.clone(),
+            key(&it).to_owned(),
+            it.state.to_string(),
+            final_job(it.final_job.as_ref()),
+        ];
+        let cells = texts.map(Cell::from).into_iter();
+        listing.add(object.clone(), cells.chain(counts(&it).map(Cell::from)));
+    });
+    pages.await?;
+    listing.print(&args.selection, is_json)
+}
+
+const COUNTS: [&str; 5] = ["TOTAL", "PENDING", "COMPLETED", "FAILED", "REMOVED"];
+
+const fn counts(it: &JobBatch) -> [u64; COUNTS.len()] {
+    [it.total, it.pending, it.completed, it.failed, it.removed]
+}
+
+fn key(batch: &JobBatch) -> &str {
+    match batch.fairness_key.as_str() {
+        "" => "-",
+        key => key,
+    }
+}
+
+fn final_job(job: Option<&FinalJob>) -> String {
+    job.map_or_else(
+        || "-".to_owned(),
+        |it| format!("{} ({})", it.queue, it.state),
+    )
+}

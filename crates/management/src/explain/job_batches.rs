@@ -1,0 +1,105 @@
+//! Says which batches of a queue need an operator.
+
+use tanda_api::explain::{Finding, ObjectKind, Severity};
+use tanda_model::{
+    DeadLetterProblem,
+    manage::job_batches::{FinalJobReport, FinalJobState, JobBatchReport, PAGE_BATCHES_MAX},
+};
+use tanda_text::{durations::rough, grouped};
+
+use super::{
+    Draft, Facts,
+    text::{Commands, key_flag, quoted},
+};
+
+pub(super) fn findings(facts: &Facts<'_>) -> Vec<Finding> {
+    let Some(summary) = facts.batches else {
+        return Vec::new();
+    };
+    let text = |batch| BatchText {
+        batch,
+        queue: &facts.queue.name,
+        commands: facts.commands(),
+    };
+    let draft = |code, (cause, advice): (String, String)| {
+        Draft::new(code, Severity::Warning, cause)
+            .object(ObjectKind::Queue, &facts.queue.name)
+            .advice(advice)
+    };
+    let blocked = summary.blocked.as_deref().map(|it| {
+        let sentences = text(it).final_job_waiting(summary.counts.waiting_final_jobs);
+        draft("final_job_waiting", sentences)
+            .ends("The job waits until its queue stores it, or the batch is cancelled.")
+    });
+    let idle = summary.longest_idle.as_deref().map(|it| {
+        draft("batch_idle", text(it).idle(summary.idle))
+            .ends("The broker forgets the batch at the end of its batch-retention.")
+    });
+    blocked.into_iter().chain(idle).collect()
+}
+
+/// Writes the cause and the advice for a batch that is one of `count` with the same problem.
+pub(crate) struct BatchText<'a> {
+    pub(crate) batch: &'a JobBatchReport,
+    pub(crate) queue: &'a str,
+    pub(crate) commands: Commands<'a>,
+}
+
+impl BatchText<'_> {
+    pub(crate) fn final_job_waiting(&self, count: u64) -> (String, String) {
+        let reason = self.batch.then.as_ref().and_then(refusal_text);
+        let reason = reason.map_or_else(String::new, |it| format!(", because {it}"));
+        let mut cause = format!("The final job of batch {} waits{reason}.", self.name());
+        if count > 1 {
+            cause.push_str(&format!(" In total, {} final jobs wait.", grouped(count)));
+        }
+        let advice = "The broker keeps trying. Create the final job's queue, or remove the cause \
+                      of the refusal.";
+        (cause, advice.to_owned())
+    }
+
+    pub(crate) fn idle(&self, count: u64) -> (String, String) {
+        let name = self.name();
+        let time = rough(self.batch.idle_ms.unwrap_or(0));
+        let mut cause = format!("Batch {name} is open, and has had no pending job for {time}.");
+        if count > 1 {
+            let is_exact = count < u64::from(PAGE_BATCHES_MAX);
+            let start = if is_exact { "In total," } else { "At least" };
+            cause.push_str(&format!(" {start} {} batches are idle.", grouped(count)));
+        }
+        let arguments = [self.queue, &self.batch.name];
+        let close = (self.commands).queue("batch close", &arguments, &key_flag(self.key()));
+        let advice = format!(
+            "Check that the application has sent all jobs. {close} finishes the batch; add --then \
+             if it needs a final job."
+        );
+        (cause, advice)
+    }
+
+    fn name(&self) -> String {
+        let owner = self
+            .key()
+            .map(|it| format!(" of fairness key {}", quoted(it)));
+        quoted(&self.batch.name) + &owner.unwrap_or_default()
+    }
+
+    fn key(&self) -> Option<&str> {
+        Some(self.batch.fairness_key.as_str()).filter(|it| !it.is_empty())
+    }
+}
+
+/// Why the last attempt to store a final job has failed, as a clause.
+pub(crate) fn refusal_text(job: &FinalJobReport) -> Option<String> {
+    use DeadLetterProblem::{
+        Cycle, Limit, NoRoute, QueueDeleted, Refused, RouteTooCostly, Storage,
+    };
+    let FinalJobState::Waiting(Some(problem)) = job.state else {
+        return None;
+    };
+    let predicate = match problem {
+        NoRoute => "does not exist",
+        Storage => "has not answered, or is out of memory or storage",
+        Refused | RouteTooCostly | Cycle | Limit | QueueDeleted => "is full or refuses the job",
+    };
+    Some(format!("the queue {} {predicate}", quoted(&job.queue)))
+}

@@ -1,0 +1,152 @@
+//! Shows, closes and cancels the job batches of a queue.
+
+mod closing;
+mod request;
+mod target;
+
+use axum::{
+    body::Bytes,
+    extract::{Path, RawQuery},
+};
+use tanda_api::job_batch::{self as api, BatchHeader, JobBatch, JobBatchChange, JobBatchPage};
+use tanda_model::{
+    manage::job_batches::{
+        CancelJobBatch, CloseJobBatch, JobBatchState, JobBatchUpdate, ShowJobBatch,
+    },
+    settings::Setting,
+};
+
+use self::closing::Closing;
+use self::target::{Action, BatchPath, Target};
+use crate::http::auth::AuthContext;
+use crate::http::protocol::{Answer, Json, Problem, bad, object};
+use crate::http::route_table::Routes;
+use crate::http::state::{Api, ApiState};
+use crate::http::views::job_batches::describe;
+use crate::settings::effective_value;
+
+pub(super) fn routes(routes: &mut Routes) {
+    for queue in [
+        "/api/tanda/queues/{name}",
+        "/api/tanda/vhosts/{vhost}/queues/{name}",
+    ] {
+        let summary = "Show the header that names a job's batch";
+        routes.get(&format!("{queue}/batch-header"), summary, header);
+        routes
+            .get(&format!("{queue}/batches"), "List a queue's batches", list)
+            .query(request::LIST);
+        let path = |rest| format!("{queue}/batches/{{batch}}{rest}");
+        routes
+            .get(&path(""), "Show a batch", show)
+            .query(request::SINGLE);
+        routes
+            .post(&path("/close"), "Close a batch", close)
+            .query(request::SINGLE)
+            .body::<api::CloseJobBatch>();
+        routes
+            .post(&path("/cancel"), "Cancel a batch", cancel)
+            .query(request::SINGLE);
+    }
+}
+
+type Params = Path<BatchPath>;
+
+/// A publisher needs this setting, and may not read the others.
+async fn header(state: Api, auth: AuthContext, path: Params) -> Answer<BatchHeader> {
+    let target = Target::open(&state, &auth, Action::Show, path.0).await?;
+    let settings = target.settings_of(&target.batch.queue).await?;
+    let settings = settings.ok_or_else(|| Problem::queue_not_found(&target.batch.queue))?;
+    let value = effective_value(&settings, Setting::BatchHeader);
+    Ok(Json(BatchHeader {
+        batch_header: value.and_then(|it| Some(it.to_key()?.pop()?.name)),
+    }))
+}
+
+async fn list(
+    state: Api,
+    auth: AuthContext,
+    path: Params,
+    query: RawQuery,
+) -> Answer<JobBatchPage> {
+    let target = Target::open(&state, &auth, Action::List, path.0).await?;
+    let page = target.ask(request::list(&target.batch, &query)?).await?;
+    let now = state.clock.wall_now();
+    let batches = page.batches.into_iter().map(|it| describe(it, now));
+    Ok(Json(JobBatchPage {
+        batches: batches.collect(),
+        next_cursor: page.next.as_ref().map(request::cursor),
+        total: page.counts.total(),
+    }))
+}
+
+async fn show(state: Api, auth: AuthContext, path: Params, query: RawQuery) -> Answer<JobBatch> {
+    let mut target = Target::open(&state, &auth, Action::Show, path.0).await?;
+    let batch = target.select(&query)?;
+    let report = target.ask(ShowJobBatch { batch }).await?;
+    Ok(Json(describe(*report, state.clock.wall_now())))
+}
+
+async fn close(
+    state: Api,
+    auth: AuthContext,
+    path: Params,
+    query: RawQuery,
+    body: Bytes,
+) -> Answer<JobBatchChange> {
+    let mut target = Target::open(&state, &auth, Action::Close, path.0).await?;
+    let batch = target.select(&query)?;
+    let Closing { then, allow_empty } = Closing::parse(object(&body)?).map_err(bad)?;
+    if let Some(job) = &then {
+        target.require_publish(&job.queue)?;
+        if let Err(problem) = target.admit_final_job(&job.queue).await {
+            // A repeated close succeeds, whatever has happened to the queue since.
+            let known = target.ask(ShowJobBatch { batch }).await.ok();
+            let closed = known.filter(|it| it.state != JobBatchState::Open);
+            let update = JobBatchUpdate {
+                batch: closed.ok_or(problem)?,
+                is_changed: false,
+            };
+            return Ok(respond(&state, update));
+        }
+    }
+    let request = CloseJobBatch {
+        batch,
+        then,
+        allow_empty,
+    };
+    Ok(respond(&state, target.ask(request).await?))
+}
+
+async fn cancel(
+    state: Api,
+    auth: AuthContext,
+    path: Params,
+    query: RawQuery,
+    body: Bytes,
+) -> Answer<JobBatchChange> {
+    let mut target = Target::open(&state, &auth, Action::Cancel, path.0).await?;
+    let batch = target.select(&query)?;
+    // To ignore a fairness key in the body would cancel another batch.
+    if let Some(field) = object::<serde_json::Map<_, _>>(&body)?.keys().next() {
+        return Err(bad(format!(
+            "the body has the field {field:?}; send no body, and put fairness_key into the query"
+        )));
+    }
+    let scope = &target.scope;
+    scope
+        .require_owner(&state, batch.vhost, &batch.queue)
+        .await?;
+    let details = format!(
+        ", batch {}, fairness key {}",
+        batch.name, batch.fairness_key
+    );
+    let change = target.ask(CancelJobBatch { batch });
+    Ok(respond(&state, scope.audited(&details, change).await?))
+}
+
+fn respond(state: &ApiState, update: JobBatchUpdate) -> Json<JobBatchChange> {
+    Json(JobBatchChange {
+        batch: describe(*update.batch, state.clock.wall_now()),
+        changed: update.is_changed,
+    })
+}

@@ -1,0 +1,196 @@
+//! The queue or batch of a request, with its permissions and errors.
+
+use axum::{extract::RawQuery, http::StatusCode};
+use serde::Deserialize;
+use tanda_model::{
+    AdminCall, Feature,
+    manage::{
+        job_batches::{JobBatchError, JobBatchRef, KEY_BATCHES_MAX, NAME_BYTES_MAX, parse_name},
+        settings::{SettingsReport, ShowSettings},
+    },
+};
+use tanda_session::{Permits, login::Permission};
+
+use super::request;
+use crate::http::auth::{
+    AuthContext,
+    scope::{Scope, may_publish},
+};
+use crate::http::protocol::{Problem, bad};
+use crate::http::state::ApiState;
+
+#[derive(Deserialize)]
+pub(super) struct BatchPath {
+    vhost: Option<String>,
+    #[serde(rename = "name")]
+    queue: String,
+    /// Empty in the paths about a whole queue.
+    #[serde(default)]
+    batch: String,
+}
+
+#[derive(Clone, Copy)]
+pub(super) enum Action {
+    List,
+    Show,
+    Close,
+    Cancel,
+}
+
+impl Action {
+    const fn audit_name(self) -> &'static str {
+        match self {
+            Self::List => "ListBatches",
+            Self::Show => "ShowBatch",
+            Self::Close => "CloseBatch",
+            Self::Cancel => "CancelBatch",
+        }
+    }
+
+    fn check(self, auth: &AuthContext, permits: Permits<'_>, queue: &str) -> Result<(), String> {
+        let may_read = || permits.authorize(Permission::Read, "queue", queue);
+        match self {
+            Self::List | Self::Show if auth.principal.can_inspect(permits.vhost, queue) => Ok(()),
+            Self::List | Self::Cancel => may_read(),
+            Self::Show => may_publish(permits, queue).or_else(|_| may_read()),
+            Self::Close => may_publish(permits, queue),
+        }
+    }
+}
+
+pub(super) struct Target<'a> {
+    state: &'a ApiState,
+    pub(super) scope: Scope,
+    pub(super) batch: JobBatchRef,
+}
+
+impl<'a> Target<'a> {
+    pub(super) async fn open(
+        state: &'a ApiState,
+        auth: &AuthContext,
+        action: Action,
+        path: BatchPath,
+    ) -> Result<Self, Problem> {
+        let vhost = (path.vhost.as_deref()).unwrap_or_else(|| auth.default_vhost());
+        let scope = Scope::new(auth.clone(), action.audit_name(), vhost, &path.queue);
+        let vhost = scope
+            .open(state, |it| action.check(auth, it, &path.queue))
+            .await?;
+        // An older leader cannot decode the requests.
+        if !state.client.supports(Feature::JobBatches) {
+            return Err(needs_finalize());
+        }
+        let batch = JobBatchRef {
+            vhost,
+            queue: path.queue,
+            fairness_key: String::new(),
+            name: path.batch,
+        };
+        Ok(Self {
+            state,
+            scope,
+            batch,
+        })
+    }
+
+    /// Selects the batch that the path and the query name.
+    pub(super) fn select(&mut self, query: &RawQuery) -> Result<JobBatchRef, Problem> {
+        let name = &self.batch.name;
+        if parse_name(name.as_bytes()).is_none() {
+            return Err(bad(format!(
+                "{name:?} is not the name of a batch; use 1 to {NAME_BYTES_MAX} bytes, other than \
+                 \".\" and \"..\""
+            )));
+        }
+        self.batch.fairness_key = request::fairness_key(query)?;
+        Ok(self.batch.clone())
+    }
+
+    pub(super) fn require_publish(&self, queue: &str) -> Result<(), Problem> {
+        may_publish(self.scope.permits(), queue).map_err(|text| self.scope.forbidden(text))
+    }
+
+    /// Checks the job's queue, which can be in another group, and counts the job as a publish.
+    pub(super) async fn admit_final_job(&self, queue: &str) -> Result<(), Problem> {
+        if self.settings_of(queue).await?.is_none() {
+            return Err(Problem::new(
+                StatusCode::NOT_FOUND,
+                "final_queue_not_found",
+                format!("the queue {queue:?} for the final job does not exist"),
+                "create that queue, and close the batch again",
+            ));
+        }
+        if let Some(source) = queue.strip_suffix(".dlq")
+            && (self.settings_of(source).await?).is_some_and(|it| it.definition.is_paired)
+        {
+            return Err(bad(format!(
+                "{queue:?} takes only the dead letters of {source:?}; choose another queue for \
+                 the final job"
+            )));
+        }
+        self.scope.charge_publish(self.state)
+    }
+
+    /// `None` if the virtual host has no such queue.
+    pub(super) async fn settings_of(
+        &self,
+        queue: &str,
+    ) -> Result<Option<Box<SettingsReport>>, Problem> {
+        let request = ShowSettings {
+            vhost: self.batch.vhost,
+            name: queue.to_owned(),
+        };
+        Ok(self.state.client.ask(request).await?.ok())
+    }
+
+    pub(super) async fn ask<T>(
+        &self,
+        request: impl AdminCall<Reply = Result<T, JobBatchError>>,
+    ) -> Result<T, Problem> {
+        let outcome = self.state.client.ask(request).await?;
+        outcome.map_err(|error| self.problem(error))
+    }
+
+    fn problem(&self, error: JobBatchError) -> Problem {
+        let JobBatchRef { queue, name, .. } = &self.batch;
+        let owner = match self.batch.fairness_key.as_str() {
+            "" => "without a fairness key".to_owned(),
+            key => format!("with the fairness key {key:?}"),
+        };
+        match error {
+            JobBatchError::QueueNotFound => Problem::queue_not_found(queue),
+            JobBatchError::NotFound => Problem::new(
+                StatusCode::NOT_FOUND,
+                "batch_not_found",
+                format!("the queue {queue:?} has no batch {name:?} {owner}"),
+                "check the name and the fairness key with `tanda batch list`; a batch exists from \
+                 its first job until the end of its batch-retention",
+            ),
+            JobBatchError::NoBatchHeader => Problem::new(
+                StatusCode::CONFLICT,
+                "no_batch_header",
+                format!("the queue {queue:?} has no batch {name:?}, and no batch-header"),
+                "set batch-header with `tanda queue update` before you send the jobs",
+            ),
+            JobBatchError::Finished => Problem::new(
+                StatusCode::CONFLICT,
+                "batch_finished",
+                format!("the batch {name:?} {owner} has already finished"),
+                "to stop its final job, cancel that message in its queue",
+            ),
+            JobBatchError::TooMany => Problem::new(
+                StatusCode::TOO_MANY_REQUESTS,
+                "too_many_batches",
+                format!("the queue {queue:?} has {KEY_BATCHES_MAX} unfinished batches {owner}"),
+                "that is the limit; close or cancel some of them",
+            ),
+            JobBatchError::NeedsFinalize => needs_finalize(),
+            JobBatchError::Invalid(text) => bad(text),
+            JobBatchError::NoRoom(text) => Problem::insufficient_storage(text),
+        }
+    }
+}
+
+fn needs_finalize() -> Problem {
+    Problem::needs_version("a job batch", Feature::JobBatches.version())
+}

@@ -1,0 +1,42 @@
+//! Describes a job batch.
+
+use tanda_api::job_batch::{self as api, JobBatch};
+use tanda_model::{
+    Millis,
+    manage::job_batches::{FinalJobReport, FinalJobState, JobBatchReport, JobBatchState},
+};
+
+use crate::explain::job_batches::refusal_text;
+
+pub(crate) fn describe(report: JobBatchReport, now: Millis) -> JobBatch {
+    JobBatch {
+        name: report.name,
+        fairness_key: report.fairness_key,
+        state: match report.state {
+            JobBatchState::Open => api::JobBatchState::Open,
+            JobBatchState::Closed => api::JobBatchState::Closed,
+            JobBatchState::Finished => api::JobBatchState::Finished,
+            JobBatchState::Cancelled => api::JobBatchState::Cancelled,
+        },
+        total: report.jobs.total(),
+        pending: report.jobs.pending,
+        completed: report.jobs.completed,
+        failed: report.jobs.failed,
+        removed: report.jobs.removed,
+        created_at_ms: now.0.saturating_sub(report.age_ms),
+        final_job: report.then.map(final_job),
+    }
+}
+
+fn final_job(job: FinalJobReport) -> api::FinalJob {
+    api::FinalJob {
+        error: refusal_text(&job),
+        queue: job.queue,
+        state: match job.state {
+            FinalJobState::Planned => api::FinalJobState::Planned,
+            FinalJobState::Waiting(_) => api::FinalJobState::Waiting,
+            FinalJobState::Stored => api::FinalJobState::Stored,
+            FinalJobState::Dropped => api::FinalJobState::Dropped,
+        },
+    }
+}
