@@ -84,7 +84,8 @@ const HINTS: &[(ErrorCode, &str)] = &[
     ),
     (
         ErrorCode::InvalidFrame,
-        "the broker cannot read the request; a message may be larger than limits.max_message",
+        "the broker cannot read the request; a message may be larger than limits.max_message, or \
+         have an invalid value in its queue's priority-header, ttl-header or batch-header",
     ),
     (
         ErrorCode::CreditExhausted,

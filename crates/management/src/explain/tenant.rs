@@ -192,9 +192,9 @@ impl TenantFindings<'_> {
         (waiting > 0).then(|| {
             let jobs = counted(waiting, "final job");
             let cause = format!("The tenant has {jobs} waiting to be stored.");
-            let list = self.command("batch list", &key_flag(Some(self.key)));
+            let explain = self.command("queue explain", "");
             self.draft("final_job_waiting", Severity::Warning, cause)
-                .advice(format!("{list} lists its batches."))
+                .advice(format!("{explain} shows why final jobs wait."))
                 .ends("A final job waits until its queue stores it, or the batch is cancelled.")
         })
     }

@@ -85,7 +85,13 @@ fn confirm(confirm: ConfirmArgs, tenant: &Tenant) -> Result<(), Failure> {
     );
     let messages = counted(sum(TenantQueue::messages), "message");
     let schedules = counted(sum(|it| it.schedules), "schedule");
-    let question = format!("Permanently {action}, where it now has {messages} and {schedules}?");
+    let batches = match sum(|it| it.batches) {
+        0 => String::new(),
+        1 => ", 1 batch".to_owned(),
+        count => format!(", {} batches", grouped(count)),
+    };
+    let question =
+        format!("Permanently {action}, where it now has {messages}{batches} and {schedules}?");
     confirm.ask(&action, &question)
 }
 
@@ -184,27 +190,44 @@ impl Remover<'_> {
     /// Returns what remains.
     async fn remove_all_messages(&mut self) -> Result<Tenant, Failure> {
         for _ in 0..PASSES_MAX {
-            let tenant = self.client.in_all_queues().await?;
-            let is_open = |it: &&TenantQueue| {
-                it.messages() + it.batches > 0 && !self.report.errors.contains(&it.name)
-            };
-            let open: Vec<_> = tenant.queues.iter().filter(is_open).collect();
+            let tenant = self.cancel_all_batches().await?;
+            let open = self.queues_with(&tenant, TenantQueue::messages);
             if open.is_empty() {
                 return Ok(tenant);
             }
             // Removing the last job of a closed batch would store its final job.
-            for queue in open.iter().filter(|it| it.batches > 0) {
-                let result = self.cancel_batches(queue).await;
+            for queue in open.into_iter().filter(|it| it.batches == 0) {
+                let result = self.remove_messages(queue).await;
                 self.report.errors.record(&queue.name, result);
-            }
-            for queue in open {
-                if queue.messages() > 0 && !self.report.errors.contains(&queue.name) {
-                    let result = self.remove_messages(queue).await;
-                    self.report.errors.record(&queue.name, result);
-                }
             }
         }
         self.client.in_all_queues().await
+    }
+
+    /// Returns what remains. A second pass drops the final jobs that newer batches have hidden.
+    async fn cancel_all_batches(&mut self) -> Result<Tenant, Failure> {
+        for _ in 0..PASSES_MAX {
+            let tenant = self.client.in_all_queues().await?;
+            let open = self.queues_with(&tenant, |it| it.batches);
+            if open.is_empty() {
+                return Ok(tenant);
+            }
+            for queue in open {
+                let result = self.cancel_batches(queue).await;
+                self.report.errors.record(&queue.name, result);
+            }
+        }
+        self.client.in_all_queues().await
+    }
+
+    /// Leaves out the queues that have failed.
+    fn queues_with<'t>(
+        &self,
+        tenant: &'t Tenant,
+        count: fn(&TenantQueue) -> u64,
+    ) -> Vec<&'t TenantQueue> {
+        let is_open = |it: &&TenantQueue| count(it) > 0 && !self.report.errors.contains(&it.name);
+        tenant.queues.iter().filter(is_open).collect()
     }
 
     async fn cancel_batches(&mut self, queue: &TenantQueue) -> Result<(), Failure> {
@@ -230,6 +253,7 @@ impl Remover<'_> {
                     removed.messages += batch.removed.saturating_sub(before.removed);
                 }
                 Ok(_) | Err(Failure::NotFound(_)) => {}
+                Err(Failure::Refused(text)) => self.report.errors.add(&queue.name, text),
                 Err(error) => return Err(error),
             }
         }
