@@ -57,6 +57,14 @@ class Operations(unittest.TestCase):
                 f"tanda/vhosts/{SEGMENT}/queues/{SEGMENT}/schedules/{SEGMENT}",
                 {"cron": "@yearly"},
             ),
+            *(
+                request
+                for queue in (f"tanda/queues/{SEGMENT}", f"tanda/vhosts/{SEGMENT}/queues/{SEGMENT}")
+                for request in [
+                    ("patch", f"{queue}/settings", {"batch-header": "upload"}),
+                    ("post", f"{queue}/batches/{SEGMENT}/close", {"allow_empty": True}),
+                ]
+            ),
             ("put", f"exchanges/{both}", {"type": "topic"}),
             ("post", f"bindings/{SEGMENT}/e/{SEGMENT}/q/{SEGMENT}", {"routing_key": ""}),
             ("post", f"bindings/{SEGMENT}/e/{SEGMENT}/e/{SEGMENT}", {"routing_key": ""}),

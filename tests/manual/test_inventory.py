@@ -11,10 +11,13 @@ from pages import BLOCKS, RUN, Block, find
 
 CELERY = "tests/queues/test_celery_recipe.py"
 BEAT = "tests/queues/test_celery_beat_recipe.py"
+BATCHES = "tests/queues/test_batches.py"
 CONTAINERS = "tests/manual/test_containers.py"
 BACKUP = "crates/cli/tests/cli/backup.rs"
 # The page, an excerpt of the block, and the test that reads it from the page.
 RUN_ELSEWHERE = [
+    ("guides/batches.md", "from celery import", BATCHES),
+    ("guides/batches.md", "celery -A", BATCHES),
     ("guides/recipes/cancel.md", "def cancel_upload", "tests/queues/test_removals.py"),
     ("guides/recipes/celery.md", "from celery import", CELERY),
     ("guides/recipes/celery.md", "from tasks import", CELERY),
