@@ -46,7 +46,7 @@ def test_a_publisher_can_repeat_the_call_and_gets_one_final_job(connect, fila, b
     assert job["payload"] == b"\xff"
     has(job["headers"], **{"docId": "7", "x-batch": BATCH["name"], "x-batch-failed": "1"})
     has(send(), state="finished", total=3, completed=2, failed=1, changed=False)
-    broker.wait_for(final, depth=1)
+    broker.wait_for(final, depth=0, in_flight=1)
 
 
 def test_a_failed_send_leaves_the_batch_open_until_a_repeat_succeeds(fila, manage, queue):
@@ -56,6 +56,24 @@ def test_a_failed_send_leaves_the_batch_open_until_a_repeat_succeeds(fila, manag
     has(manage("job_batch", queue, name="b").ok(), state="open", total=2)
     manage("ensure_queue", queue, settings={"max-length": 9}, update=True).ok()
     has(manage("send_job_batch", queue, **call).ok(), state="closed", total=3, fairness_key="")
+
+
+def test_a_batch_can_be_closed_after_its_final_job_was_refused(fila, manage, queue):
+    batch = {"name": "b", "then": {"queue": f"{queue}-final"}}
+    sent = manage("send_job_batch", queue, client=fila.name, messages=jobs(queue, 2, payload=b"x"), **batch)
+    sent.error("http", "final_queue_not_found")
+    fila.create(f"{queue}-final")
+    has(manage("close_job_batch", queue, **batch).ok(), total=2, changed=True)
+
+
+@pytest.mark.tcp_only
+def test_the_jobs_after_a_cancellation_get_no_final_job(connect, fila, queue):
+    counts = {"total": 1, "pending": 1, "completed": 0, "failed": 0, "removed": 0}
+    rest = BATCH | counts | {"state": "open", "created_at_ms": 7, "final_job": None}
+    call = BATCH | {"client": fila.name, "messages": jobs(queue, 2, payload=b"x")}
+    with http_peer((200, {"batch_header": "upload"}), (200, rest), (200, rest)) as (url, requests):
+        connect.management(url)("send_job_batch", queue, **call).error("http", "batch_incomplete")
+    assert [it.method for it in requests] == ["GET", "GET"]
 
 
 def test_a_wrong_call_sends_nothing(fila, manage, broker, queue):
@@ -90,7 +108,7 @@ def test_a_close_and_a_cancellation_select_one_tenants_batch(fila, manage, broke
         found = manage("job_batches", queue, **selection).ok()["batches"]
         return {it["fairness_key"]: it["state"] for it in found}
 
-    for tenant in (None, "a", "b"):
+    for tenant in ("", "a", "b"):
         fila.fill(queue, [b"x"] * 2, fairness_key=tenant, headers={"upload": "7"})
     has(manage("close_job_batch", queue, name="7", fairness_key="a").ok(), changed=True, final_job=None)
     for changed in (True, False):

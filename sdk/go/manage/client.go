@@ -299,13 +299,21 @@ func (c *Client) SendJobBatch(
 	if err != nil {
 		return JobBatch{}, err
 	}
+	var stored uint64
 	for i, result := range producer.EnqueueBatch(ctx, jobs) {
 		if result.Err != nil {
 			return JobBatch{}, fmt.Errorf("manage: job %d is unconfirmed, so this call has not closed the batch: %w", i, result.Err)
 		}
+		if !result.Duplicate {
+			stored++
+		}
 	}
 	// With jobs, an unknown batch means that they are elsewhere, so no final job may run.
-	return c.CloseJobBatch(ctx, id, CloseJobBatchOptions{Then: then, AllowEmpty: len(jobs) == 0})
+	batch, err := c.closeIfComplete(ctx, id, stored, CloseJobBatchOptions{Then: then, AllowEmpty: len(jobs) == 0})
+	if err != nil {
+		err = fmt.Errorf("%w (the jobs were stored, but closing their batch failed)", err)
+	}
+	return batch, err
 }
 
 // CloseJobBatch lets a batch finish once it has no pending job.
@@ -346,6 +354,19 @@ func (c *Client) JobBatches(ctx context.Context, queue string, filter JobBatchFi
 		}
 		r.query.Set("cursor", *page.NextCursor)
 	}
+}
+
+func (c *Client) closeIfComplete(ctx context.Context, id JobBatchID, stored uint64, opts CloseJobBatchOptions) (JobBatch, error) {
+	if stored > 0 {
+		switch batch, err := c.JobBatch(ctx, id); {
+		case err != nil:
+			return JobBatch{}, err
+		case batch.Total < stored:
+			return JobBatch{}, &Error{http.StatusConflict, BatchIncomplete, fmt.Sprintf(
+				"the batch has only %d of %d new jobs; if it was cancelled during this call, cancel it again", batch.Total, stored)}
+		}
+	}
+	return c.CloseJobBatch(ctx, id, opts)
 }
 
 func (c *Client) onJobBatch(ctx context.Context, method string, id JobBatchID, body any, action ...string) (JobBatch, error) {

@@ -12,23 +12,26 @@ import (
 // Code is an error code of the HTTP API. Test for one with errors.Is(err, manage.MessageLeased).
 type Code string
 
-// The codes that programs most often handle. The last three come from this package.
+// The codes that programs most often handle. The last four come from this package.
 const (
-	QueueNotFound     Code = "queue_not_found"
-	MessageNotFound   Code = "message_not_found"
-	MessageLeased     Code = "message_leased"
-	MessageNotDelayed Code = "message_not_delayed"
-	ScheduleNotFound  Code = "schedule_not_found"
-	TooManySchedules  Code = "too_many_schedules"
-	TooManyRemovals   Code = "too_many_removals"
-	BatchNotFound     Code = "batch_not_found"
-	BatchFinished     Code = "batch_finished"
-	NoBatchHeader     Code = "no_batch_header"
-	TooManyBatches    Code = "too_many_batches"
-	NeedsFinalize     Code = "needs_finalize"
-	SettingsDiffer    Code = "settings_differ"
-	RemovalFailed     Code = "removal_failed"
-	RemovalCancelled  Code = "removal_cancelled"
+	QueueNotFound      Code = "queue_not_found"
+	MessageNotFound    Code = "message_not_found"
+	MessageLeased      Code = "message_leased"
+	MessageNotDelayed  Code = "message_not_delayed"
+	ScheduleNotFound   Code = "schedule_not_found"
+	TooManySchedules   Code = "too_many_schedules"
+	TooManyRemovals    Code = "too_many_removals"
+	BatchNotFound      Code = "batch_not_found"
+	BatchFinished      Code = "batch_finished"
+	NoBatchHeader      Code = "no_batch_header"
+	TooManyBatches     Code = "too_many_batches"
+	FinalQueueNotFound Code = "final_queue_not_found"
+	ThrottleNotFound   Code = "throttle_not_found"
+	NeedsFinalize      Code = "needs_finalize"
+	BatchIncomplete    Code = "batch_incomplete"
+	SettingsDiffer     Code = "settings_differ"
+	RemovalFailed      Code = "removal_failed"
+	RemovalCancelled   Code = "removal_cancelled"
 )
 
 func (c Code) Error() string { return string(c) }

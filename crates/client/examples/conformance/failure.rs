@@ -107,7 +107,7 @@ impl From<SendJobBatchError> for Failure {
     fn from(error: SendJobBatchError) -> Self {
         match error {
             SendJobBatchError::Send(error) => error.into(),
-            SendJobBatchError::Management(error) => error.into(),
+            SendJobBatchError::Check(error) | SendJobBatchError::Close(error) => error.into(),
         }
     }
 }

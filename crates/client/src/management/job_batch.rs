@@ -110,6 +110,20 @@ pub struct JobBatch {
     pub changed: bool,
 }
 
+impl JobBatch {
+    pub(super) fn require_complete(&self, stored: u64) -> Result<(), ManagementError> {
+        if self.total >= stored {
+            return Ok(());
+        }
+        let problem = format!(
+            "the batch has only {} of {stored} new jobs; if it was cancelled during this call, \
+             cancel it again",
+            self.total
+        );
+        Err(ManagementError::conflict("batch_incomplete", problem))
+    }
+}
+
 /// The progress of a final job.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[non_exhaustive]
@@ -211,16 +225,20 @@ impl JobBatchFilter {
 /// Why [`Management::send_job_batch`](super::Management::send_job_batch) failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum SendJobBatchError {
+    /// A check failed, and no job was sent.
+    #[error(transparent)]
+    Check(#[from] ManagementError),
     /// The send of a job failed. Other jobs may be stored.
     #[error("a job is unconfirmed, so this call has not closed the batch: {0}")]
     Send(RequestError),
-    /// A check before the sends failed, or the request that closes the batch did.
-    #[error(transparent)]
-    Management(#[from] ManagementError),
+    /// All jobs were stored, but closing their batch failed.
+    #[error("the jobs were stored, but closing their batch failed: {0}")]
+    Close(ManagementError),
 }
 
 /// Submits the jobs separately, because a single request could exceed the broker's size limit.
-pub(super) async fn send(producer: &Producer, jobs: Vec<Message>) -> Result<(), RequestError> {
+/// Returns the number of those that are not duplicates.
+pub(super) async fn send(producer: &Producer, jobs: Vec<Message>) -> Result<u64, RequestError> {
     let mut confirms = Vec::with_capacity(jobs.len());
     let mut result = Ok(());
     for job in jobs {
@@ -229,9 +247,10 @@ pub(super) async fn send(producer: &Producer, jobs: Vec<Message>) -> Result<(), 
             break;
         }
     }
+    let mut stored = 0;
     // A job that is still in transit would start a new batch after the caller's cancellation.
     for confirm in confirms {
-        result = result.and(confirm.await.map(drop));
+        result = result.and(confirm.await.map(|it| stored += u64::from(!it.duplicate)));
     }
-    result
+    result.map(|()| stored)
 }

@@ -390,8 +390,8 @@ impl Management {
     /// `dedup-window`.
     ///
     /// # Errors
-    /// `no_batch_header`, and those of [`close_job_batch`](Self::close_job_batch). If a send fails,
-    /// the call does not close the batch.
+    /// `no_batch_header`, `batch_incomplete`, and those of [`Self::close_job_batch`]. If a send
+    /// fails, the call does not close the batch.
     pub async fn send_job_batch(
         &self,
         producer: &Producer,
@@ -406,10 +406,16 @@ impl Management {
         let header_path = self.path(&id.queue, "batch-header")?;
         let BatchHeader { batch_header } = self.http.get(&header_path).await?;
         let jobs = id.jobs(messages, batch_header.as_deref())?;
-        job_batch::send(producer, jobs)
+        let stored = job_batch::send(producer, jobs)
             .await
             .map_err(SendJobBatchError::Send)?;
-        Ok(self.http.call(Method::POST, &path, Some(body)).await?)
+        let close = async {
+            if stored > 0 {
+                self.job_batch(id).await?.require_complete(stored)?;
+            }
+            self.http.call(Method::POST, &path, Some(body)).await
+        };
+        close.await.map_err(SendJobBatchError::Close)
     }
 
     /// Lets a batch finish once it has no pending job.

@@ -57,9 +57,18 @@ export class BrokerError<Code = string | number> extends TandaError {
 /** Copies `error` with `outcomeUnknown` set, because other calls may share the original. */
 export function withUnknownOutcome<E>(error: E): E {
   if (!(error instanceof TandaError) || error.outcomeUnknown) return error;
-  const copy = new TandaError(error.message, "cause" in error ? { cause: error.cause } : {});
+  return Object.assign(copyOf(error, error.message), { outcomeUnknown: true });
+}
+
+/** Copies `error` with `context` after its message. */
+export function withContext<E>(error: E, context: string): E {
+  return error instanceof TandaError ? copyOf(error, `${error.message} (${context})`) : error;
+}
+
+function copyOf<E extends TandaError>(error: E, message: string): E {
+  const copy = new TandaError(message, "cause" in error ? { cause: error.cause } : {});
   Object.setPrototypeOf(copy, Object.getPrototypeOf(error));
-  return Object.assign(copy, error, { stack: error.stack, outcomeUnknown: true });
+  return Object.assign(copy, error, { stack: error.stack?.replace(error.message, () => message) });
 }
 
 /** The message of any thrown value. */

@@ -1,5 +1,5 @@
 import { backoff, sleep } from "../core/async.js";
-import { withUnknownOutcome } from "../core/errors.js";
+import { withContext, withUnknownOutcome } from "../core/errors.js";
 import { Log } from "../core/log.js";
 import type { Abortable } from "../core/options.js";
 import { type Known, UnknownOptions } from "../core/unknown-options.js";
@@ -21,7 +21,7 @@ import {
   toScheduleRequest,
 } from "./fields.js";
 import { Http, segment, stringify } from "./http.js";
-import { toJobs } from "./job-batches.js";
+import { countStored, requireComplete, toJobs } from "./job-batches.js";
 import type * as model from "./model.js";
 import { compare, DEFAULTS, type Setting } from "./settings.js";
 
@@ -267,10 +267,13 @@ export class Management {
     const body = toClosingRequest(finalJob, given.length === 0);
     const header = await this.#batchHeader(queue, signal);
     const jobs = toJobs(given, { queue, name, fairnessKey, header });
-    for (const result of await producer.sendBatch(jobs, { signal })) {
-      if (result.status === "rejected") throw result.reason;
+    const stored = countStored(await producer.sendBatch(jobs, { signal }));
+    try {
+      if (stored > 0) requireComplete(await this.jobBatch(queue, name, options), stored);
+      return toJobBatch(await this.#http.request("POST", path, signal, body));
+    } catch (error) {
+      throw withContext(error, "the jobs were stored, but closing their batch failed");
     }
-    return toJobBatch(await this.#http.request("POST", path, signal, body));
   }
 
   /** Lets a batch finish once it has no pending job. */

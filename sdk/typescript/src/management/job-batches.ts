@@ -1,7 +1,8 @@
-// Prepares the jobs of `sendJobBatch`.
+// Prepares and checks the jobs of `sendJobBatch`.
 
+import { withContext } from "../core/errors.js";
 import { toKey } from "../fila/message.js";
-import type { Key, MessageInput } from "../fila/model.js";
+import type { Key, MessageInput, Sent } from "../fila/model.js";
 import { ManagementError } from "./errors.js";
 
 interface Target {
@@ -28,6 +29,21 @@ export function toJobs(messages: MessageInput[], target: Target): MessageInput[]
     requireSame("batch header", headers[header], name);
     return { ...message, headers, ...(key && { fairnessKey: key }) };
   });
+}
+
+/** Returns the number of jobs that are not duplicates, or throws the first error. */
+export function countStored(results: PromiseSettledResult<Sent>[]): number {
+  return results.filter((result) => {
+    if (result.status === "fulfilled") return !result.value.duplicate;
+    throw withContext(result.reason, "this call has not closed the batch");
+  }).length;
+}
+
+export function requireComplete({ total }: { total: number }, stored: number): void {
+  if (total >= stored) return;
+  const problem = `the batch has only ${total} of ${stored} new jobs`;
+  const advice = "if it was cancelled during this call, cancel it again";
+  throw new ManagementError(409, "batch_incomplete", `${problem}; ${advice}`);
 }
 
 function requireSame(what: string, found: unknown, wanted: string): void {

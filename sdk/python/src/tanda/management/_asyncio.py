@@ -11,7 +11,7 @@ from .._arguments import Duration, Key, invalid
 from .._token import CALLBACK_TIMEOUT, TokenCallback
 from ..fila import AsyncProducer, Message
 from ._client import Management, enabled, poll_delays
-from ._job_batches import FinalJob, JobBatch, Submission, require_confirmed
+from ._job_batches import FinalJob, JobBatch, Submission
 from ._records import Filter, Removal
 
 P = ParamSpec("P")
@@ -92,11 +92,11 @@ class AsyncManagement:
         if not isinstance(producer, AsyncProducer):
             raise invalid("producer", producer, "use the producer of a fila.AsyncClient")
         self._loop = asyncio.get_running_loop()
-        path = self._inner._batch_path(queue, name, fairness_key, "/close")
+        path = functools.partial(self._inner._batch_path, queue, name, fairness_key)
         submission = Submission(queue, name, fairness_key, messages, then)
         header = await asyncio.to_thread(self._inner._batch_header, queue)
-        require_confirmed(await producer.send_batch(submission.jobs(header)))
-        return await asyncio.to_thread(self._inner._change_batch, path, submission.closing)
+        results = await producer.send_batch(submission.jobs(header))
+        return await asyncio.to_thread(submission.close, self._inner._http, path, results)
 
     async def remove(
         self,

@@ -1,5 +1,6 @@
 """The blocking management client."""
 
+import functools
 import ssl
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -21,7 +22,6 @@ from ._job_batches import (
     Submission,
     decode_job_batch,
     encode_closing,
-    require_confirmed,
 )
 from ._records import (
     Filter,
@@ -334,10 +334,10 @@ class Management:
         """
         if not isinstance(producer, Producer):
             raise invalid("producer", producer, "use the producer of a fila.Client")
-        path = self._batch_path(queue, name, fairness_key, "/close")
+        path = functools.partial(self._batch_path, queue, name, fairness_key)
         submission = Submission(queue, name, fairness_key, messages, then)
-        require_confirmed(producer.send_batch(submission.jobs(self._batch_header(queue))))
-        return self._change_batch(path, submission.closing)
+        results = producer.send_batch(submission.jobs(self._batch_header(queue)))
+        return submission.close(self._http, path, results)
 
     def close_job_batch(
         self,

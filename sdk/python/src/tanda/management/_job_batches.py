@@ -1,13 +1,13 @@
 """Job batches, which count how their jobs end and can store a final job."""
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import KW_ONLY, dataclass, field, replace
 from typing import Any, Literal
 
 from .._arguments import Key, invalid, to_key
 from .._errors import ManagementError, TandaError
 from ..fila import Message, Receipt
-from ._http import encode
+from ._http import Http, encode, segment
 from ._records import decode_record
 from ._schedules import encode_payload
 
@@ -68,17 +68,38 @@ class Submission:
     ) -> None:
         self._queue = queue
         self._name = to_key("name", name)
+        segment(self._name)
         self._key = _key_text(fairness_key)
         self._messages = list(messages)
         # With jobs, an unknown batch means that they are elsewhere, so no final job may run.
-        self.closing = encode_closing(then, allow_empty=not self._messages)
-        encode(self.closing)
+        self._closing = encode_closing(then, allow_empty=not self._messages)
+        encode(self._closing)
 
     def jobs(self, header: str | None) -> list[Message]:
         if header is None:
             text = f"the queue {self._queue!r} has no batch-header; set one to use job batches"
             raise ManagementError(text, 409, "no_batch_header")
         return [self._job(it, header) for it in self._messages]
+
+    def close(
+        self, http: Http, path: Callable[[str], str], results: list[Receipt | TandaError]
+    ) -> JobBatch:
+        """Close the batch if it has all jobs. `path` returns the path of an action on the batch."""
+        stored = 0
+        for result in results:
+            if isinstance(result, TandaError):
+                result.add_note("This call has not closed the job batch. Other jobs may be stored.")
+                raise result
+            stored += not result.duplicate
+        try:
+            if stored and (total := http.fetch("GET", path(""), decode_job_batch).total) < stored:
+                text = f"the batch has only {total} of {stored} new jobs"
+                advice = "if it was cancelled during this call, cancel it again"
+                raise ManagementError(f"{text}; {advice}", 409, "batch_incomplete")
+            return http.fetch("POST", path("/close"), decode_job_batch, self._closing)
+        except TandaError as error:
+            error.add_note("The jobs were stored, but closing their batch failed.")
+            raise
 
     def _job(self, message: Message, header: str) -> Message:
         headers = {header: self._name, **(message.headers or {})}
@@ -90,13 +111,6 @@ class Submission:
             if found != wanted:
                 raise invalid(f"a job's {what}", found, f"it must match the batch's {wanted!r}")
         return replace(message, headers=headers, fairness_key=self._key or None)
-
-
-def require_confirmed(results: Iterable[Receipt | TandaError]) -> None:
-    for result in results:
-        if isinstance(result, TandaError):
-            result.add_note("This call has not closed the job batch. Other jobs may be stored.")
-            raise result
 
 
 def encode_closing(then: FinalJob | None, *, allow_empty: bool) -> dict[str, object]:
