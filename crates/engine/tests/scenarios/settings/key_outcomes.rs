@@ -29,6 +29,7 @@ impl Broker {
             histories,
             keys,
             unattributed_keys,
+            ..
         } = self.call(request).unwrap();
         [histories, keys, unattributed_keys]
     }

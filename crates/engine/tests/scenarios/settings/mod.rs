@@ -11,6 +11,7 @@ mod expires;
 mod forget_keys;
 mod history;
 mod import;
+mod job_batches;
 mod key_expiry;
 mod key_outcomes;
 mod ledger;

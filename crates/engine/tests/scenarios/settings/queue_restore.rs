@@ -21,7 +21,7 @@ fn filled(settings: &str, messages: impl IntoIterator<Item = Msg>) -> Broker {
     b
 }
 
-fn save(b: &mut Broker, name: &str) -> RestoreMessages {
+pub(super) fn save(b: &mut Broker, name: &str) -> RestoreMessages {
     let records = back_up(b);
     let mut finder = QueueFinder::new("/", name);
     let queue = records.iter().find_map(|it| finder.push(it).unwrap());

@@ -32,7 +32,7 @@ pub(super) fn back_up(b: &mut Broker) -> Vec<Vec<u8>> {
 }
 
 /// Returns the started broker, and the number of pages that replay has written.
-fn restore(original: &mut Broker, queue_hot: u64) -> (Broker, usize) {
+pub(super) fn restore(original: &mut Broker, queue_hot: u64) -> (Broker, usize) {
     let config = original.h.config.clone();
     let mut planner = PagePlanner::new(EngineConfig {
         queue_hot,

@@ -1,0 +1,102 @@
+//! The memory of batches and of their jobs, and backups that lack some jobs.
+
+use tanda_model::manage::job_batches::CloseJobBatch;
+use tanda_model::{AdminCall, EngineConfig};
+
+use super::super::restored_pages;
+use super::{closing_empty, member, member_of, named, paged, with_queues};
+use crate::harness::{Harness, Msg, build};
+use crate::scenarios::broker::{Broker, transient};
+
+const COUNT: i64 = 5_000;
+
+/// The counted and the allocated bytes that each message adds after the first [`COUNT`].
+fn bytes_per_message(settings: &str, message: fn(i64) -> Msg) -> [i64; 2] {
+    let [before, after] = [COUNT, 2 * COUNT].map(|count| {
+        let config = EngineConfig {
+            queue_hot: 512,
+            ..EngineConfig::default()
+        };
+        let mut b = with_queues(Broker::over(Harness::with_config(config)), settings);
+        let messages = Vec::from_iter((0..count).map(message));
+        b.h.checking_once(|h| {
+            messages.chunks(100).for_each(|it| drop(h.publish_ids(it)));
+            h.advance(2_000);
+        });
+        let counted = b.h.engine.memory_bytes().cast_signed();
+        [
+            counted,
+            -allocation_counter::measure(|| drop(b.h.engine)).bytes_current,
+        ]
+    });
+    [0, 1].map(|it| (after[it] - before[it]) / COUNT)
+}
+
+#[test]
+fn an_open_batch_takes_under_500_bytes_even_with_a_tenant_of_its_own() {
+    let [counted, allocated] = bytes_per_message("max-length=0 history=off", |it| {
+        member_of(&format!("upload-{it:06}"), "a").key(&format!("tenant-{it:06}"))
+    });
+    assert!(allocated < 500, "{allocated}");
+    assert!(
+        (counted - allocated).abs() < allocated / 10,
+        "{counted} of {allocated}"
+    );
+}
+
+#[test]
+fn ended_batches_take_a_bounded_part_of_the_memory_at_the_cost_of_the_busiest_tenant() {
+    let config = EngineConfig {
+        memory_limit_bytes: 8 << 20,
+        ..EngineConfig::default()
+    };
+    let mut b = with_queues(Broker::over(Harness::with_config(config)), "");
+    b.call(closing_empty("doc", "done")).unwrap();
+    let busy = |number: u32| {
+        let mut request = CloseJobBatch {
+            then: None,
+            ..closing_empty(&number.to_string(), "")
+        };
+        request.batch.fairness_key = "busy".to_owned();
+        request
+    };
+    b.h.checking_once(|h| (0..1_100).for_each(|it| drop(h.admin(busy(it).into_request()))));
+    let batches = [named("doc"), busy(0).batch, busy(100).batch];
+    assert_eq!(
+        batches.map(|it| b.progress_of(it)),
+        ["finished", "NotFound", "finished"]
+    );
+}
+
+#[test]
+fn the_jobs_of_a_large_batch_stay_paged() {
+    // The entry of a message in memory has 64 bytes.
+    let bytes = bytes_per_message("", |_| member("a"));
+    assert!(bytes.iter().all(|it| *it < 64), "{bytes:?}");
+}
+
+#[test]
+fn jobs_without_a_ttl_keep_their_batch_in_pages() {
+    let mut b = paged("");
+    b.send(&vec![member("a"); 60]);
+    assert!(b.h.journal.pages.len() > 5);
+    b.assert_lasting_progress("open pending=60");
+    b.admin(build::purge_queue("jobs"));
+    b.assert_lasting_progress("open removed=60");
+}
+
+#[test]
+fn the_transient_jobs_that_a_backup_omits_have_failed() {
+    let mut original = paged("");
+    for _ in 0..30 {
+        original.send(&[
+            member("a"),
+            transient("b").key("acme").header("upload", "doc"),
+        ]);
+    }
+    original.close_batch();
+    let (mut b, _) = restored_pages::restore(&mut original, 8);
+    b.assert_lasting_progress("closed pending=30 failed=30");
+    b.take_all("jobs");
+    assert_eq!(b.final_jobs(), "doc 30 30 0");
+}
