@@ -167,6 +167,20 @@ canaries! {
     UnfinishedCompactions,
     /// The restore of a queue does not search its named dead-letter queue.
     IgnoredDeadLetters,
+    /// Some jobs of a batch reach the broker without its name.
+    UncountedJobs,
+    /// The requests to close a batch are dropped.
+    ForgottenCloses,
+    /// A final job is stored as soon as its batch is closed.
+    EarlyFinalJobs,
+    /// A batch is closed without its final job.
+    LostFinalJobs,
+    /// A batch that finishes at once gets two final jobs.
+    RepeatedFinalJobs,
+    /// The end of a batch resets its tenant's weight.
+    ResetWeights,
+    /// A queue remembers batches for longer than their retention.
+    KeptBatches,
 }
 
 impl Canary {

@@ -29,6 +29,7 @@ mod faults;
 mod history;
 mod host;
 mod invariants;
+pub mod job_batches;
 mod liveness;
 pub mod pairs;
 mod random;

@@ -8,7 +8,9 @@ use std::time::{Duration, Instant};
 
 use tanda_sim::pairs::{self, PairCounts};
 use tanda_sim::shares::{self, ShareCounts};
-use tanda_sim::{Canary, Coverage, Failure, Options, ageing, differential, restores, run};
+use tanda_sim::{
+    Canary, Coverage, Failure, Options, ageing, differential, job_batches, restores, run,
+};
 
 const USAGE: &str = "\
 usage: tanda-sim [OPTIONS]
@@ -20,6 +22,7 @@ usage: tanda-sim [OPTIONS]
   --shares       checks that every tenant gets its share of the deliveries or the workers' time
   --ageing       compares a broker after months of use with a new one that holds the same
   --restores     restores one queue from a backup, beside failing jobs and with crashes
+  --batches      closes and cancels job batches during crashes, leader changes and moves
   --shards N     data groups per node of a cluster (default: 1 or 2, by the seed)
   --seeds A..B   runs the seeds from A up to B, B left out (default 0..100); A.. has no end
   --seed N       runs one seed
@@ -48,6 +51,7 @@ enum Test {
     Shares,
     Ageing,
     Restores,
+    Batches,
 }
 
 #[derive(Default)]
@@ -89,6 +93,7 @@ impl Summary {
             Test::Shares => shares::run(seed, &arguments.options).map(|it| self.shares.add(&it)),
             Test::Ageing => ageing::run(seed, &arguments.options),
             Test::Restores => restores::run(seed, &arguments.options),
+            Test::Batches => job_batches::run(seed, &arguments.options),
             Test::Differential => self.compare(seed, &arguments.options),
             Test::Faults => self.simulate(seed, arguments),
         };
@@ -160,7 +165,9 @@ impl Summary {
             Test::Faults if is_usual => self.coverage.shortfalls(),
             Test::Pairs => self.pairs.shortfalls(),
             Test::Shares => self.shares.shortfalls(),
-            Test::Faults | Test::Differential | Test::Ageing | Test::Restores => Vec::new(),
+            Test::Faults | Test::Differential | Test::Ageing | Test::Restores | Test::Batches => {
+                Vec::new()
+            }
         };
         for line in &shortfalls {
             println!("{line}");
@@ -211,6 +218,7 @@ fn parse(mut arguments: impl Iterator<Item = String>) -> Option<Arguments> {
             "--shares" => parsed.test = Test::Shares,
             "--ageing" => parsed.test = Test::Ageing,
             "--restores" => parsed.test = Test::Restores,
+            "--batches" => parsed.test = Test::Batches,
             "--shards" => parsed.options.shards = Some(arguments.next()?.parse().ok()?),
             "--plain" => parsed.options.draws_settings = false,
             "--log" => parsed.options.keeps_log = true,

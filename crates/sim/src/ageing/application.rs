@@ -173,7 +173,7 @@ impl<'a> Application<'a> {
                     retry_after_ms,
                 }
             } else {
-                // The job of a schedule has no number.
+                // A final job or the job of a schedule has no number.
                 self.live.jobs.remove(&number.unwrap_or(0));
                 Settlement::Ack
             };

@@ -2,6 +2,7 @@
 //! broker with the same live state (`docs/internals/simulator.md`).
 
 mod application;
+mod batches;
 mod footprint;
 mod live;
 mod queue;
@@ -56,7 +57,9 @@ fn start(seed: u64, canary: Canary, trace: &mut Trace) -> Result<Application<'_>
         },
         canary,
     )?;
-    Application::create(seed, canary, Client::connect(broker, trace)?)
+    let mut application = Application::create(seed, canary, Client::connect(broker, trace)?)?;
+    batches::create_queue(&mut application.client, canary)?;
+    Ok(application)
 }
 
 /// Scales the defaults down like the segments, so that a burst is paged and fills many files.
@@ -81,6 +84,7 @@ fn run_period(aged: &mut Application<'_>, day: &mut u64, end: u64, random: &mut 
             aged.add_burst()?;
         }
         aged.add_daily_work()?;
+        batches::use_new_names(&mut aged.client, *day)?;
         if random.one_in(5) {
             aged.change_policies()?;
         }

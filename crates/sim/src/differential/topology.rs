@@ -255,7 +255,14 @@ impl Queue {
                     (S::ExpectDrops, SettingValue::Flag(true)),
                 ],
             ),
-            (20, &[(S::DedupDeadLetters, SettingValue::Flag(false))]),
+            (
+                20,
+                &[
+                    (S::DedupDeadLetters, SettingValue::Flag(false)),
+                    (S::BatchHeader, GROUP_HEADER.into()),
+                    (S::BatchRetention, 1000.into()),
+                ],
+            ),
             (
                 20 * u64::from(self.scope == Scope::All),
                 &[

@@ -124,8 +124,10 @@ impl Broker {
         members.collect()
     }
 
-    /// Starts the nodes that are down, and waits like [`Self::start`].
+    /// Starts the nodes that are down, and waits until every group has its planned leader.
     pub(crate) fn restart(&mut self) -> Check {
+        // Clients disable rebalancing, so a node does not regain the groups that it has lost.
+        let needs_balance = self.disks.is_empty();
         for node in 0..self.layout.nodes {
             if !self.shards.contains_key(&(node, GroupId::META)) {
                 let config = self.member_config(node);
@@ -133,11 +135,13 @@ impl Broker {
             }
         }
         let deadline = self.now.after_ms(FORMING_MS_MAX);
-        while !self.is_ready() {
+        while !self.is_ready(needs_balance) {
             self.now = self.now.after_ms(TICK_MS);
             self.run()?;
             if self.now > deadline {
-                return Err(stuck("the cluster does not form"));
+                let member = self.shards.values().find_map(|it| it.process.member());
+                let groups = member.map(|it| &it.view().groups);
+                return Err(stuck(&format!("the cluster does not form: {groups:?}")));
             }
         }
         Ok(())
@@ -197,7 +201,7 @@ impl Broker {
         Ok(())
     }
 
-    fn is_ready(&self) -> bool {
+    fn is_ready(&self, needs_balance: bool) -> bool {
         let mut members = self.shards.iter().filter(|it| it.0.1.is_meta());
         members.all(|(_, shard)| {
             shard.process.member().map(Member::view).is_none_or(|view| {
@@ -207,7 +211,7 @@ impl Broker {
                     .filter(|it| Some(it.planned_leader) == view.own_id);
                 view.own_state == OwnState::Current
                     && view.groups.iter().all(|it| it.is_settled())
-                    && led.count() == usize::from(self.layout.shards)
+                    && (!needs_balance || led.count() == usize::from(self.layout.shards))
             })
         })
     }

@@ -91,12 +91,16 @@ impl<'a> Client<'a> {
     }
 
     pub(crate) fn ask_without_waiting(&mut self, request: AdminRequest) {
+        self.request_without_waiting(|reply| Request::Admin { reply, request });
+    }
+
+    pub(crate) fn request_without_waiting(&mut self, request: impl FnOnce(ReplyTo) -> Request) {
         self.token += 1;
         let reply = ReplyTo {
             conn: self.conn,
             token: self.token,
         };
-        self.submit(Request::Admin { reply, request });
+        self.submit(request(reply));
     }
 
     pub(crate) fn send(&mut self, request: QueueRequest) -> Result<Event, Violation> {
@@ -143,13 +147,8 @@ impl<'a> Client<'a> {
         &mut self,
         request: impl FnOnce(ReplyTo) -> Request,
     ) -> Result<Event, Violation> {
-        self.token += 1;
         self.reply = None;
-        let token = self.token;
-        self.submit(request(ReplyTo {
-            conn: self.conn,
-            token,
-        }));
+        self.request_without_waiting(request);
         let end = self.broker.now.after_ms(REPLY_MS_MAX);
         while self.reply.is_none() && self.advance(end)? {}
         let reply = self.reply.take();

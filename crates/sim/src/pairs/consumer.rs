@@ -1,6 +1,6 @@
 //! Receives the source queue's messages in every mode, and settles them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use tanda_model::{
     Content, Event, FrameLimit, GetSpec, LeaseMode, QueueEvent, QueueRequest, SettleBatch,
@@ -19,6 +19,8 @@ use crate::settings::throttle;
 
 #[derive(Default)]
 pub(super) struct Consumer {
+    /// The tags of the messages that were acknowledged, or needed no acknowledgement.
+    pub(super) completed: BTreeSet<u64>,
     /// The tokens of the open subscriptions.
     subscriptions: Vec<u32>,
     /// The modes of each subscription and get, by token.
@@ -104,6 +106,7 @@ impl Consumer {
                 client.note(|| format!("  receives {tag}, leased at {}", batch.leased_at.0));
                 losses.delivered.insert(tag);
                 if client.auto_acks.contains(&token) {
+                    self.completed.insert(tag);
                     losses.on_finished(tag);
                 } else {
                     let ack = SettleItem {
@@ -140,6 +143,7 @@ impl Consumer {
         for ((tag, item), result) in held.into_iter().zip(results) {
             client.note(|| format!("settles {tag} with {:?}: {result:?}", item.settlement));
             if item.settlement == Settlement::Ack && result.is_ok() {
+                self.completed.insert(tag);
                 losses.on_finished(tag);
             }
         }

@@ -23,6 +23,7 @@ pub(super) enum Factor {
     Setting(Setting),
     Mode(Mode),
     Action(Action),
+    Batch(BatchAction),
 }
 
 macro_rules! listed {
@@ -47,6 +48,11 @@ listed! {
 listed! {
     /// What an operator does to a queue.
     Action: Update Policy Pause Limit Weight Cancel Release Remove Purge Redrive Move RunSchedule
+}
+
+listed! {
+    /// What an application does to a job batch.
+    BatchAction: Close Cancel
 }
 
 /// The pairs that have acted on one queue.
@@ -132,7 +138,8 @@ fn all_pairs() -> impl Iterator<Item = [Factor; 2]> {
     let settings = Setting::ALL.iter().copied().map(Factor::Setting);
     let modes = Mode::ALL.iter().copied().map(Factor::Mode);
     let actions = Action::ALL.iter().copied().map(Factor::Action);
-    pairs_of(settings.chain(modes).chain(actions))
+    let of_batches = BatchAction::ALL.iter().copied().map(Factor::Batch);
+    pairs_of(settings.chain(modes).chain(actions).chain(of_batches))
 }
 
 fn pairs_of(all: impl Iterator<Item = Factor> + Clone) -> impl Iterator<Item = [Factor; 2]> {

@@ -27,7 +27,7 @@ pub(super) struct Message {
     idempotency_key: Option<String>,
     payload: String,
     own_fairness_key: &'static str,
-    headers: Vec<(&'static str, String)>,
+    pub(super) headers: Vec<(&'static str, String)>,
     has_attributes: bool,
 }
 
@@ -119,7 +119,7 @@ impl Message {
         }))
     }
 
-    fn header(&self, name: &str) -> Option<String> {
+    pub(super) fn header(&self, name: &str) -> Option<String> {
         Some(self.headers.iter().find(|it| it.0 == name)?.1.clone())
     }
 }

@@ -1,6 +1,7 @@
 //! The pair test: combines every setting, consumer mode and operator action with every other, and
 //! accounts for each message after each step (`docs/internals/simulator.md`).
 
+mod batches;
 mod config;
 mod consumer;
 mod factor;
@@ -54,7 +55,7 @@ fn run_family(
     layout.configure = configure;
     let broker = Broker::start(random.draw(), layout, canary)?;
     trace.note(broker.now, || format!("{layout:?}"));
-    let workload = Workload::create(Client::connect(broker, trace)?, random)?;
+    let workload = Workload::create(Client::connect(broker, trace)?, random, canary)?;
     Ok(workload.run()?.into())
 }
 

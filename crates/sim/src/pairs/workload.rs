@@ -6,6 +6,7 @@ use tanda_model::manage::messages;
 use tanda_model::settings::Setting;
 use tanda_model::{PublishResult, Settlement};
 
+use super::batches::Batches;
 use super::config::{self, SOURCE};
 use super::consumer::{Consumer, draw_modes, draw_subscription};
 use super::factor::{Action, Factor, Reached};
@@ -13,6 +14,7 @@ use super::keys::{Keys, Publish};
 use super::losses::Losses;
 use super::message::{self, Message};
 use super::operator::Operator;
+use crate::Canary;
 use crate::clients::settings::requests::settlement;
 use crate::failure::{Check, Violation, ensure};
 use crate::faultless::{Client, Latency};
@@ -37,14 +39,22 @@ pub(super) struct Workload<'a> {
     source: Listing,
     losses: Losses,
     keys: Keys,
+    batches: Option<Batches>,
     reached: Reached,
     next_tag: u64,
 }
 
 impl<'a> Workload<'a> {
-    pub(super) fn create(mut client: Client<'a>, mut random: Random) -> Result<Self, Violation> {
+    pub(super) fn create(
+        mut client: Client<'a>,
+        mut random: Random,
+        canary: Canary,
+    ) -> Result<Self, Violation> {
+        let mut history = config::create(&mut client, &mut random)?;
+        let of_batches = Random::stream(random.clone().draw(), "batches");
         Ok(Self {
-            history: config::create(&mut client, &mut random)?,
+            batches: Batches::create(&mut client, &mut history, of_batches, canary)?,
+            history,
             source: client.list(SOURCE)?,
             client,
             random,
@@ -66,6 +76,10 @@ impl<'a> Workload<'a> {
                 ..7 => self.operate()?,
                 _ => self.consume()?,
             }
+            self.end_batch()?;
+        }
+        if let Some(batches) = &mut self.batches {
+            batches.close_all(&mut self.client)?;
         }
         self.operator().begin_drain()?;
         self.inspect()?;
@@ -83,9 +97,10 @@ impl<'a> Workload<'a> {
     }
 
     fn publish(&mut self) -> Check {
-        let messages = Vec::from_iter((0..self.random.length(16)).map(|_| self.draw_message()));
-        let results = message::publish(&mut self.client, &mut self.random, &messages)?;
+        let mut messages = Vec::from_iter((0..self.random.length(16)).map(|_| self.draw_message()));
         let may_park = self.source.effective(Setting::ScriptFailure) == Some(&"park".into());
+        self.assign_batches(&mut messages, may_park);
+        let results = message::publish(&mut self.client, &mut self.random, &messages)?;
         self.on_published(messages.into_iter().zip(results).collect(), may_park)
     }
 
@@ -94,9 +109,18 @@ impl<'a> Workload<'a> {
         while !message.suits_schedule() {
             message = self.draw_message();
         }
+        self.assign_batches(core::slice::from_mut(&mut message), true);
         let result = message.schedule(&mut self.client)?;
         self.on_published(Vec::from_iter(result.map(|it| (message, it))), true)?;
         Ok(result.is_some())
+    }
+
+    /// The fairness key of a batch is uncertain if its job may be stored before the script has run.
+    fn assign_batches(&mut self, messages: &mut [Message], may_park: bool) {
+        let is_certain = !may_park || self.source.effective(Setting::OnEnqueue).is_none();
+        if let Some(batches) = self.batches.as_mut().filter(|_| is_certain) {
+            messages.iter_mut().for_each(|it| batches.assign(it));
+        }
     }
 
     fn on_published(&mut self, results: Vec<(Message, PublishResult)>, may_park: bool) -> Check {
@@ -106,6 +130,9 @@ impl<'a> Workload<'a> {
             self.client.note(|| format!("{message:?}: {result:?}"));
             if let PublishResult::Stored(_) = result {
                 self.losses.on_stored(message, &debounce_keys);
+                if let Some(batches) = &mut self.batches {
+                    batches.on_stored(message);
+                }
                 self.losses
                     .unclassified
                     .extend(may_park.then_some(message.tag));
@@ -142,11 +169,25 @@ impl<'a> Workload<'a> {
             Action::Move => operator.move_queue(),
             Action::RunSchedule => self.run_schedule(),
         }?;
+        if let Some(batches) = &mut self.batches {
+            batches.action = Some(action);
+        }
         if has_acted {
             let settings = config::in_effect(&self.source);
             self.reached.add(Factor::Action(action), &settings);
         }
         self.inspect().map(drop)
+    }
+
+    fn end_batch(&mut self) -> Check {
+        if let Some(batches) = &mut self.batches
+            && let Some(action) = batches.operate(&mut self.client, &mut self.losses)?
+        {
+            self.reached
+                .add(Factor::Batch(action), &config::in_effect(&self.source));
+            self.inspect()?;
+        }
+        Ok(())
     }
 
     const fn operator(&mut self) -> Operator<'_, 'a> {
@@ -283,7 +324,16 @@ impl<'a> Workload<'a> {
                     Vec::from_iter(own)
                 )
             });
-            let checked = self.losses.check(source.messages.iter().chain(&letters));
+            let of_batches = self.batches.as_mut().map_or(Ok(()), |it| {
+                it.check(
+                    &mut self.client,
+                    &source.messages,
+                    &letters,
+                    &self.consumer.completed,
+                )
+            });
+            let checked =
+                of_batches.and_then(|()| self.losses.check(source.messages.iter().chain(&letters)));
             if checked.is_ok() || self.client.broker.now >= deadline {
                 checked?;
                 self.keys.check_order(&source)?;

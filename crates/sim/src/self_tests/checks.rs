@@ -18,7 +18,7 @@ use crate::invariants::bounded_memory::{self, Bounds};
 use crate::invariants::replicas_equal::Digests;
 use crate::invariants::{dedup, discards, fair_in_windows};
 use crate::random::Random;
-use crate::settings::{Family, Operation};
+use crate::settings::{DRAWN_SEPARATELY, Family, Operation};
 
 fn falls_short(performed: usize, skipped: usize) -> bool {
     let counter = CheckCounter::default();
@@ -81,7 +81,7 @@ pub fn every_changeable_setting_is_drawn_with_valid_values() {
     let all = Setting::ALL
         .iter()
         .copied()
-        .filter(|it| !it.spec().is_fixed);
+        .filter(|it| !it.spec().is_fixed && !DRAWN_SEPARATELY.contains(it));
     assert_eq!(drawn, all.collect());
 }
 

@@ -18,6 +18,8 @@ pub(crate) const PRIORITY_HEADER: &str = "priority";
 /// The fairness keys that get controls; `None` is the whole queue.
 pub(crate) const CONTROLLED: [Option<&str>; 5] =
     [None, Some(""), Some("0"), Some("1"), Some("script-0")];
+/// The settings that only their own workloads draw.
+pub(crate) const DRAWN_SEPARATELY: &[Setting] = &[Setting::BatchHeader, Setting::BatchRetention];
 
 /// A source queue with its dead-letter targets.
 #[derive(Clone, Debug)]
@@ -134,7 +136,10 @@ impl Family {
     /// Sets or resets one setting in `of`.
     pub(crate) fn changes(&self, random: &mut Random, name: &str, of: u64) -> Changes {
         let mut changes = Changes::default();
-        for &setting in Setting::ALL {
+        for &setting in Setting::ALL
+            .iter()
+            .filter(|it| !DRAWN_SEPARATELY.contains(it))
+        {
             if random.one_in(of) && (name == self.source || !setting.spec().is_source_only) {
                 let is_reset = random.one_in(5) && setting != Setting::DeadLetterQueue;
                 let values = self.draw_values(random, name, setting).into_iter();
@@ -183,6 +188,7 @@ impl Family {
             S::RetryMax | S::DelayedRetryMax | S::CooldownMax | S::MaxWait => {
                 random.between(1_000, 3_000).into()
             }
+            S::BatchHeader | S::BatchRetention => return Vec::new(),
             S::RetryJitter => random.between(0, 100).into(),
             S::DueHeader => DUE_HEADER.into(),
             S::TtlHeader => TTL_HEADER.into(),

@@ -7,7 +7,8 @@ mod provision;
 
 pub(crate) use creator::{Creator, EXCHANGE, Operation, is_policy_key};
 pub(crate) use draw::{
-    CONTROLLED, DUE_HEADER, Family, PRIORITY_HEADER, TTL_HEADER, ordering, ordering_parts, throttle,
+    CONTROLLED, DRAWN_SEPARATELY, DUE_HEADER, Family, PRIORITY_HEADER, TTL_HEADER, ordering,
+    ordering_parts, throttle,
 };
 pub(crate) use listing::{Ask, Listing};
 pub(crate) use provision::provision;

@@ -2,6 +2,7 @@
 //! max-min share (`docs/internals/simulator.md`).
 
 mod backlog;
+mod batches;
 mod cooldown;
 mod counts;
 mod levels;

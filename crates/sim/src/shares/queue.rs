@@ -10,6 +10,7 @@ use tanda_model::{
 };
 
 use super::backlog::Job;
+use super::batches::Upload;
 use super::scenario::{QueueSpec, Scenario, TenantSpec, ThrottleKey};
 use super::worker::Delivery;
 use crate::Canary;
@@ -22,7 +23,7 @@ use crate::random::Random;
 use crate::settings::{Operation, PRIORITY_HEADER};
 use crate::trace::Trace;
 
-const NAME: &str = "jobs";
+pub(super) const NAME: &str = "jobs";
 const THROTTLE_HEADER: &str = "account";
 /// The connection of the first worker, which also publishes.
 const FIRST_CONN: u64 = 2;
@@ -32,6 +33,7 @@ pub(super) struct Queue {
     /// The node of all connections, so that the requests keep their order.
     node: usize,
     token: u32,
+    has_batches: bool,
     canary: Canary,
 }
 
@@ -49,7 +51,12 @@ impl Queue {
         for (number, tenant) in scenario.tenants.iter().enumerate() {
             set_controls(&mut client, number, tenant, canary)?;
         }
+        let batches = Upload::draw_settings(seed, canary);
+        if let Some(update) = &batches {
+            client.apply(NAME, update)?;
+        }
         let mut queue = Self {
+            has_batches: batches.is_some(),
             broker: client.broker,
             node: random.index(scenario.layout.nodes),
             token: 0,
@@ -82,19 +89,40 @@ impl Queue {
     }
 
     pub(super) fn publish(&mut self, tenant: &TenantSpec, jobs: &[Job]) {
+        // Every second tenant uses batches.
+        let (last, others) = match jobs {
+            [others @ .., last]
+                if self.has_batches && last.tenant % 2 == 0 && !others.is_empty() =>
+            {
+                (last, others)
+            }
+            _ => return self.publish_in(None, tenant, jobs),
+        };
+        let upload = Upload {
+            tenant: last.tenant,
+            number: self.token,
+        };
+        self.publish_in(Some(&upload), tenant, others);
+        let weight = weight(tenant, self.canary).filter(|_| self.canary != Canary::ResetWeights);
+        self.send(0, upload.jobs_to_cancel(weight.unwrap_or(1)));
+        for request in upload.end(*last, headers(tenant, *last)) {
+            self.token += 1;
+            let reply = ReplyTo {
+                conn: subscription(0).conn,
+                token: self.token,
+            };
+            self.submit(Request::Admin { reply, request });
+        }
+    }
+
+    fn publish_in(&mut self, upload: Option<&Upload>, tenant: &TenantSpec, jobs: &[Job]) {
         let mut data = Vec::new();
         let target = PublishTarget::Name(append(&mut data, NAME));
         let weight = weight(tenant, self.canary).filter(|_| !tenant.has_weight_override);
         let items = jobs.iter().map(|job| {
             let key = job.tenant.to_string();
-            let mut headers = Vec::new();
-            headers.extend(
-                tenant
-                    .ordering_groups
-                    .map(|_| (GROUP_HEADER, format!("{key}-{}", job.group))),
-            );
-            headers.extend(tenant.is_throttled.then(|| (THROTTLE_HEADER, key.clone())));
-            headers.extend((job.priority > 0).then(|| (PRIORITY_HEADER, job.priority.to_string())));
+            let mut headers = headers(tenant, *job);
+            headers.extend(upload.map(Upload::header));
             let start = data.len();
             encode_fila(&mut data, &headers, &job.encode());
             PublishItem {
@@ -157,6 +185,7 @@ impl Queue {
                 Event::Queue(_, QueueEvent::Settled(results))
                     if results.iter().all(Result::is_ok) => {}
                 Event::Queue(_, QueueEvent::Subscribed(..) | QueueEvent::Placed(_)) => {}
+                Event::Admin { reply, .. } if Upload::is_confirmed_by(&reply) => {}
                 other => return Err(stuck(&format!("a request fails with {other:?}"))),
             }
         }
@@ -200,6 +229,19 @@ impl Queue {
     fn submit(&mut self, request: Request) {
         self.broker.submit(self.node, request);
     }
+}
+
+fn headers(tenant: &TenantSpec, job: Job) -> Vec<(&'static str, String)> {
+    let key = job.tenant.to_string();
+    let mut headers = Vec::new();
+    headers.extend(
+        tenant
+            .ordering_groups
+            .map(|_| (GROUP_HEADER, format!("{key}-{}", job.group))),
+    );
+    headers.extend(tenant.is_throttled.then(|| (THROTTLE_HEADER, key.clone())));
+    headers.extend((job.priority > 0).then(|| (PRIORITY_HEADER, job.priority.to_string())));
+    headers
 }
 
 const fn subscription(worker: usize) -> SubId {

@@ -10,6 +10,18 @@ fn a_single_node_and_a_cluster_need_no_more_after_a_year() {
 }
 
 #[test]
+fn batches_that_outlast_their_retention_are_found() {
+    let options = Options {
+        canary: Canary::KeptBatches,
+        ..Options::default()
+    };
+    let failure = ageing::run(0, &options).unwrap_err();
+    for resource in ["allocated bytes", "bytes read at a restart"] {
+        assert!(failure.detail.contains(resource), "{failure}");
+    }
+}
+
+#[test]
 fn keys_that_outlast_their_window_are_found() {
     let options = Options {
         canary: Canary::KeptKeys,

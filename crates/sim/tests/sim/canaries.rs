@@ -153,18 +153,25 @@ const IN_CLUSTER: &[(Canary, u64, u64, &[&str])] = &[
 /// A cluster commits transient messages and unconfirmed publishes like all others.
 const HARMLESS: &[Canary] = &[Canary::EarlyConfirms, Canary::TransientFire];
 
-/// These apply only to the pair, share, ageing or restore test.
+/// These apply only to the pair, share, ageing, restore or batch test.
 const OF_OTHER_TESTS: &[Canary] = &[
+    Canary::EarlyFinalJobs,
     Canary::EqualWeights,
+    Canary::ForgottenCloses,
     Canary::IgnoredDeadLetters,
     Canary::IgnoredJobTimes,
     Canary::IgnoredTenants,
+    Canary::KeptBatches,
     Canary::KeptKeys,
     Canary::KeptPredecessors,
+    Canary::LostFinalJobs,
     Canary::LoweredCredit,
     Canary::MergedGroups,
+    Canary::RepeatedFinalJobs,
+    Canary::ResetWeights,
     Canary::SkippedTrials,
     Canary::StalledThrottles,
+    Canary::UncountedJobs,
     Canary::WithheldDeliveries,
 ];
 

@@ -4,6 +4,7 @@ mod ageing;
 mod canaries;
 mod cluster;
 mod differential;
+mod job_batches;
 mod pairs;
 mod restores;
 mod round_trips;

@@ -24,6 +24,7 @@ fn the_canaries_are_found() {
         (Canary::KeptPredecessors, 8, "the latest debounced"),
         (Canary::MergedGroups, 1, "is accounted for"),
         (Canary::StalledThrottles, 1, "keeps moving"),
+        (Canary::UncountedJobs, 0, "counts each job once"),
         (Canary::WithheldDeliveries, 0, "is accounted for"),
     ] {
         let options = Options {

@@ -25,6 +25,7 @@ fn the_canaries_are_found() {
         (Canary::IgnoredJobTimes, 37, "goes first"),
         (Canary::IgnoredJobTimes, 16, "gets its share"),
         (Canary::LoweredCredit, 34, "free credit is used"),
+        (Canary::ResetWeights, 37, "gets its share"),
         (Canary::SkippedTrials, 5, "block no good ones"),
     ] {
         let options = Options {

@@ -1,0 +1,61 @@
+//! Builds the requests about job batches.
+
+use tanda_model::manage::job_batches::{CloseJobBatch, FinalJob, JobBatchRef};
+use tanda_model::{Form, PublishBatch, PublishItem, PublishTarget, QueueRequest, VhostId};
+
+use super::HEADER;
+use crate::clients::settings::requests::{append, encode_fila, span};
+use crate::history::TAG_HEADER;
+
+pub(crate) fn batch_ref(queue: &str, tenant: &str, name: &str) -> JobBatchRef {
+    JobBatchRef {
+        vhost: VhostId::DEFAULT,
+        queue: queue.to_owned(),
+        fairness_key: tenant.to_owned(),
+        name: name.to_owned(),
+    }
+}
+
+pub(crate) fn close(batch: JobBatchRef, then: Option<FinalJob>) -> CloseJobBatch {
+    CloseJobBatch {
+        batch,
+        then: then.map(Box::new),
+        allow_empty: true,
+    }
+}
+
+/// Jobs for one publish.
+#[derive(Default)]
+pub(crate) struct Jobs {
+    items: Vec<PublishItem>,
+    data: Vec<u8>,
+}
+
+impl Jobs {
+    /// The tag is also the job's idempotency key.
+    pub(crate) fn add(&mut self, batch: &JobBatchRef, tag: u64, template: PublishItem) {
+        let data = &mut self.data;
+        let start = data.len();
+        encode_fila(
+            data,
+            &[(HEADER, batch.name.clone()), (TAG_HEADER, tag.to_string())],
+            b"job",
+        );
+        self.items.push(PublishItem {
+            form: Form::Fila,
+            content: span(start..data.len()),
+            target: PublishTarget::Name(append(data, &batch.queue)),
+            fairness_key: append(data, &batch.fairness_key),
+            idempotency_key: Some(append(data, &tag.to_string())),
+            ..template
+        });
+    }
+
+    pub(crate) fn into_request(self) -> QueueRequest {
+        QueueRequest::Publish(PublishBatch {
+            items: self.items,
+            data: self.data.into(),
+            ..PublishBatch::default()
+        })
+    }
+}
