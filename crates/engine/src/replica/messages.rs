@@ -82,6 +82,14 @@ impl Address {
         Lsn(self.record.0.saturating_add(offset as u64))
     }
 
+    /// The address of the record at this offset of an `Atomic` record.
+    pub(super) const fn nested(self, offset: usize) -> Self {
+        Self {
+            record: self.of(offset),
+            atomic: Some(self.record),
+        }
+    }
+
     /// Resolves a shared content, which must precede the record.
     fn shared(self, content: Lsn) -> Option<Lsn> {
         let found = if is_relative(content) {

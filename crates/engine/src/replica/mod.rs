@@ -296,11 +296,7 @@ impl Replica {
             }),
             Kind::Atomic => records_in(record).try_for_each(|next| {
                 let (offset, next) = next?;
-                let inner = Address {
-                    record: at.of(offset),
-                    atomic: Some(at.record),
-                };
-                self.replay_at(inner, next, store)
+                self.replay_at(at.nested(offset), next, store)
             }),
         }
     }

@@ -1,7 +1,7 @@
 //! Snapshots: the replicated state at one log position, taken in slices while it changes
 //! ([ADR 5](../../../../docs/adr/0005-snapshots-pages-cold-segments.md)).
 //!
-//! Messages, schedules, job batches and unexpired deduplication keys are copied exactly as they were
+//! Messages, schedules, job batches and unexpired deduplication keys are copied as they were
 //! ([`super::queue::snapshot`]), and so is key-value data. The rest, such as policies, users and
 //! bindings, may be newer than that position. Its records set absolute values, so the log can be
 //! replayed onto it.

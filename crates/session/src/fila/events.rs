@@ -148,8 +148,10 @@ fn route_hints<'a>(cluster: &'a Cluster, queues: &'a [(Arc<str>, GroupId)]) -> V
 /// The quota or queue setting that refused a message.
 const fn configured_limit(result: &PublishResult) -> Option<Limit> {
     if let PublishResult::Refused(PublishError::Limited(limit)) = *result
-        && let Limit::StoredBytes(_) | Limit::PublishRate | Limit::KeyLength(..) | Limit::KeyBatches =
-            limit
+        && matches!(
+            limit,
+            Limit::StoredBytes(_) | Limit::PublishRate | Limit::KeyLength(..) | Limit::KeyBatches
+        )
     {
         return Some(limit);
     }

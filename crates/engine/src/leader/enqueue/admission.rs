@@ -7,7 +7,7 @@ use tanda_model::{
 };
 
 use super::growth::PlannedSuccessors;
-use super::job_batch::{self, BatchClaim};
+use super::job_batch::{self, NamedBatch};
 use super::key_limits::{KeyLimits, PlannedKeys};
 use super::{Inbound, RefusedMessage};
 use crate::leader::context::Cx;
@@ -113,8 +113,8 @@ impl Admitter<'_> {
         mut planned: Option<&mut Planned>,
     ) -> Result<bool, PublishError> {
         let queue = self.store.queue(index);
-        if let Some(claim) = BatchClaim::of(queue, new, self.store.config()) {
-            claim.check(queue, new)?;
+        if let Some(named) = NamedBatch::of(queue, new, self.store.config()) {
+            named.check(queue, new)?;
         }
         let successor = Successor::new(queue, new, group, self.store.config());
         let growth = successor.and_then(|it| match &mut planned {

@@ -11,13 +11,13 @@ use crate::leader::queue::incoming::{Incoming, Origin};
 use crate::record::job_batch::Joining;
 
 /// What a message says about its batch.
-pub(super) enum BatchClaim<'a> {
+pub(super) enum NamedBatch<'a> {
     /// The value of the queue's `batch-header`.
     Header(Cow<'a, [u8]>),
     Redriven(FailedIn),
 }
 
-impl<'a> BatchClaim<'a> {
+impl<'a> NamedBatch<'a> {
     #[inline(always)]
     pub(super) fn of(queue: &Queue, new: &Incoming<'a>, config: &EngineConfig) -> Option<Self> {
         if new.origin == Origin::Redriven {

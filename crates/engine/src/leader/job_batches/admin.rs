@@ -164,9 +164,10 @@ impl BatchAdmin<'_> {
         if update.batch.jobs.pending == 0 || self.jobs.len() >= JOBS_MAX {
             return Ok(Some(update));
         }
-        let work = Work::CancelBatch(Cancelling::new(number, update).into());
-        self.jobs
-            .push_back(Job::of(self.store.queue(index), to, work));
+        let queue = self.store.queue(index);
+        let work =
+            Work::CancelBatch(Cancelling::of_request(queue.batches(), number, update).into());
+        self.jobs.push_back(Job::of(queue, to, work));
         Ok(None)
     }
 
@@ -236,8 +237,14 @@ fn check_names(it: &JobBatchRef) -> Result<(), String> {
             u16::MAX
         ));
     }
-    let len = it.name.len();
-    parse_name(it.name.as_bytes()).map(drop).ok_or_else(|| {
-        format!("the batch's name has {len} bytes; use 1 to {NAME_BYTES_MAX}, but not . or ..")
-    })
+    match (parse_name(it.name.as_bytes()), it.name.len()) {
+        (Some(_), _) => Ok(()),
+        (None, 1..=NAME_BYTES_MAX) => Err(format!(
+            "a URL cannot have the batch name '{}'; use another",
+            it.name
+        )),
+        (None, len) => Err(format!(
+            "the batch's name has {len} bytes; use 1 to {NAME_BYTES_MAX}"
+        )),
+    }
 }

@@ -21,7 +21,7 @@ use crate::leader::queue::dead_letters::final_job::final_job;
 use crate::leader::store::QueueStore;
 use crate::leader::store::job_batches::BatchLog;
 use crate::record::job_batch::{BatchNumber, Fate};
-use crate::state::queue::job_batches::table::{Retry, Task};
+use crate::state::queue::job_batches::table::Retry;
 
 const RETRY_MS_MIN: u64 = 20;
 const RETRY_MS_MAX: u64 = 1_000;
@@ -64,18 +64,6 @@ impl FinalJobSender<'_> {
         }
         for (letter, options) in letters.items.into_iter().zip(letters.options) {
             self.store(cx, letter, options);
-        }
-    }
-
-    /// On a single node, tries all jobs of a queue that is being deleted.
-    pub(super) fn flush(&mut self, cx: &mut Cx<'_>) {
-        let waiting = self
-            .core
-            .queue(self.index)
-            .batches()
-            .with_task(Task::SendFinalJob);
-        for (_, number) in waiting.collect::<Vec<_>>() {
-            self.send(cx, &[number]);
         }
     }
 

@@ -4,9 +4,7 @@ use std::collections::VecDeque;
 
 use tanda_model::cluster::call::ReturnKind;
 use tanda_model::ids::QueueIndex;
-use tanda_model::manage::job_batches::{
-    FinalJob, JobBatchError, JobBatchState, JobBatchUpdate, Reply,
-};
+use tanda_model::manage::job_batches::{FinalJob, JobBatchError, JobBatchState, Reply};
 use tanda_model::{Millis, QueueId};
 
 use super::admin::BatchAdmin;
@@ -15,7 +13,6 @@ use crate::leader::context::Cx;
 use crate::leader::core::LeaderCore;
 use crate::leader::enqueue::Inbound;
 use crate::leader::groups::calls::Calls;
-use crate::leader::inspect::job_batches::BatchReports;
 use crate::leader::jobs::cancel_batch::Cancelling;
 use crate::leader::jobs::{Job, Work};
 use crate::leader::store::job_batches::BatchLog;
@@ -27,6 +24,9 @@ const PASS_QUEUES: usize = 4;
 const TASK_BATCHES: usize = 128;
 /// The wait for disk space, or for jobs that cannot be removed yet.
 const RETRY_MS: u64 = 200;
+const RETRY_MS_MAX: u64 = 10_000;
+/// The batches that the deletion of a queue finishes, and the final jobs that it tries.
+const DELETION_BATCHES: usize = 4096;
 
 #[derive(derive_more::Constructor)]
 pub(crate) struct BatchRunner<'a> {
@@ -56,11 +56,24 @@ impl BatchRunner<'_> {
         if !queue.placement().is_here() {
             return;
         }
-        for (_, number) in queue.batches().with_task(Task::Finish).collect::<Vec<_>>() {
+        for (_, number) in queue
+            .batches()
+            .with_task(Task::Finish)
+            .take(DELETION_BATCHES)
+            .collect::<Vec<_>>()
+        {
             self.finish(cx, index, number);
         }
         if !self.core.config().has_groups {
-            self.sender(index).flush(cx);
+            // Untried jobs come first.
+            let waiting = self
+                .core
+                .queue(index)
+                .batches()
+                .with_task(Task::SendFinalJob);
+            for (_, number) in waiting.take(DELETION_BATCHES).collect::<Vec<_>>() {
+                self.sender(index).send(cx, &[number]);
+            }
         }
     }
 
@@ -100,9 +113,7 @@ impl BatchRunner<'_> {
         for number in self.due(index, Task::Finish, cx.now) {
             self.finish(cx, index, number);
         }
-        for number in self.due(index, Task::RemoveJobs, cx.now) {
-            self.resume_cancellation(cx, index, number);
-        }
+        self.resume_cancellations(cx, index);
         let waiting = self.due(index, Task::SendFinalJob, cx.now);
         self.sender(index).send(cx, &waiting);
         for task in Task::FORGET {
@@ -133,23 +144,25 @@ impl BatchRunner<'_> {
         BatchLog::new(self.core, index).update(cx, number, |it| it.state = JobBatchState::Finished);
     }
 
-    /// Removes the jobs that a request or an earlier leader has left.
-    fn resume_cancellation(&mut self, cx: &Cx<'_>, index: QueueIndex, number: BatchNumber) {
+    /// Removes the jobs that requests or an earlier leader have left, in one pass for all batches.
+    fn resume_cancellations(&mut self, cx: &Cx<'_>, index: QueueIndex) {
+        let due = self.due(index, Task::RemoveJobs, cx.now);
         let queue = self.core.queue(index);
         let id = Some(queue.identity().id);
         let is_running = |it: &Job| it.queue == id && matches!(it.work, Work::CancelBatch(_));
-        let mut delay_ms = RETRY_MS / 4;
-        if !self.jobs.iter().any(is_running)
-            && let Some(batch) = BatchReports::new(queue, cx.now).one(number)
-        {
-            let is_changed = false;
-            let work = Cancelling::new(number, JobBatchUpdate { is_changed, batch });
-            self.jobs
-                .push_back(Job::background(queue, Work::CancelBatch(work.into())));
-            // The other batches go first next time.
-            delay_ms = RETRY_MS;
+        if !due.is_empty() && !self.jobs.iter().any(is_running) {
+            let work = Work::CancelBatch(Cancelling::of_all(queue.batches()).into());
+            self.jobs.push_back(Job::background(queue, work));
         }
-        self.postpone(index, number, cx.now.after_ms(delay_ms));
+        for number in due {
+            let batch = self.core.queue(index).batches().get(number);
+            let stuck_ms = batch.map_or(0, |it| it.active_at.until(cx.now));
+            self.postpone(
+                index,
+                number,
+                cx.now.after_ms(stuck_ms.clamp(RETRY_MS, RETRY_MS_MAX)),
+            );
+        }
     }
 
     fn postpone(&mut self, index: QueueIndex, number: BatchNumber, at: Millis) {

@@ -1,8 +1,10 @@
-//! Removes the jobs of a cancelled batch, in one pass over their positions.
+//! Removes the jobs of cancelled batches, in one pass over their positions.
+
+use core::ops::Range;
 
 use tanda_model::ids::QueueIndex;
 use tanda_model::manage::browse::Filter;
-use tanda_model::manage::job_batches::{JobBatchUpdate, Reply};
+use tanda_model::manage::job_batches::{JobBatchError, JobBatchUpdate, Reply};
 use tanda_model::manage::messages::RemovalStep;
 use tanda_model::{AdminReply, ReplyTo};
 
@@ -10,25 +12,42 @@ use super::removal::{RemovalMode, Removing};
 use crate::leader::context::Cx;
 use crate::leader::core::LeaderCore;
 use crate::leader::inspect::job_batches::BatchReports;
+use crate::leader::queue::Queue;
 use crate::record::job_batch::BatchNumber;
+use crate::state::queue::job_batches::table::{BatchTable, Task};
+
+/// The batches whose positions one pass is sure to cover.
+const BATCHES_MAX: usize = 16 * 1024;
 
 #[derive(Debug)]
 pub(crate) struct Cancelling {
-    number: BatchNumber,
-    /// The position at which the next step begins.
-    next: u64,
+    positions: Range<u64>,
     step: Option<Removing>,
-    /// The batch may be forgotten before the pass ends, so each slice updates this.
-    update: JobBatchUpdate,
+    /// The batch of a request. It may be forgotten during the pass, so each slice updates this.
+    requested: Option<(BatchNumber, JobBatchUpdate)>,
 }
 
 impl Cancelling {
-    pub(crate) const fn new(number: BatchNumber, update: JobBatchUpdate) -> Self {
+    pub(crate) fn of_request(
+        table: &BatchTable,
+        number: BatchNumber,
+        update: JobBatchUpdate,
+    ) -> Self {
         Self {
-            number,
-            next: number,
+            positions: positions_of(table, number),
             step: None,
-            update,
+            requested: Some((number, update)),
+        }
+    }
+
+    pub(crate) fn of_all(table: &BatchTable) -> Self {
+        let all = table.with_task(Task::RemoveJobs).take(BATCHES_MAX);
+        let ranges = all.map(|(_, number)| positions_of(table, number));
+        let positions = ranges.reduce(|a, b| a.start.min(b.start)..a.end.max(b.end));
+        Self {
+            positions: positions.unwrap_or_default(),
+            step: None,
+            requested: None,
         }
     }
 
@@ -41,7 +60,7 @@ impl Cancelling {
         owner: ReplyTo,
     ) -> Option<AdminReply> {
         if self.step.is_none()
-            && let Some(request) = self.next_step(core, index)
+            && let Some(request) = self.next_step(core.queue(index))
         {
             let mode = RemovalMode::CancelledBatches;
             self.step = Some(Removing::start(
@@ -54,28 +73,37 @@ impl Cancelling {
         }
         if let Some(result) = self.step.as_mut().and_then(|it| it.advance(cx, core)) {
             self.step = None;
-            self.next = result.map_or(u64::MAX, |it| it.next);
+            self.positions.start = result.map_or(u64::MAX, |it| it.next);
         }
-        if let Some(report) = BatchReports::new(core.queue(index), cx.now).one(self.number) {
-            self.update.batch = report;
+        let queue = core.queue(index);
+        if let Some((number, update)) = &mut self.requested
+            && let Some(report) = BatchReports::new(queue, cx.now).one(*number)
+        {
+            update.batch = report;
         }
-        (self.step.is_none() && self.next_step(core, index).is_none()).then(|| self.reply())
+        (self.step.is_none() && self.next_step(queue).is_none()).then(|| self.reply())
     }
 
     pub(super) fn reply(&self) -> AdminReply {
-        Reply::CancelJobBatch(Ok(self.update.clone())).into()
+        let update = self.requested.as_ref().map(|(_, it)| it.clone());
+        Reply::CancelJobBatch(update.ok_or(JobBatchError::NotFound)).into()
     }
 
-    fn next_step(&self, core: &LeaderCore, index: QueueIndex) -> Option<RemovalStep> {
-        let queue = core.queue(index);
-        let batch = queue.batches().get(self.number)?;
-        let positions = self.next..batch.last_position.saturating_add(1);
-        (batch.jobs.pending > 0 && !positions.is_empty()).then(|| RemovalStep {
+    fn next_step(&self, queue: &Queue) -> Option<RemovalStep> {
+        queue.batches().with_task(Task::RemoveJobs).next()?;
+        (!self.positions.is_empty()).then(|| RemovalStep {
             queue: queue.identity().id,
-            positions,
+            positions: self.positions.clone(),
             filter: Filter::default(),
             count: u64::MAX,
             dry_run: false,
         })
     }
+}
+
+fn positions_of(table: &BatchTable, number: BatchNumber) -> Range<u64> {
+    number
+        ..table
+            .get(number)
+            .map_or(number, |it| it.last_position.saturating_add(1))
 }

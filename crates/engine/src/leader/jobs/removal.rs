@@ -57,8 +57,11 @@ impl Removing {
         request: RemovalStep,
         mode: RemovalMode,
     ) -> Self {
+        let mut scan = Scan::open(queue, owner, request.positions.clone(), WINDOW_MESSAGES);
+        // A later pass tries such a page again.
+        scan.skips_unreadable = matches!(mode, RemovalMode::CancelledBatches);
         Self {
-            scan: Scan::open(queue, owner, request.positions.clone(), WINDOW_MESSAGES),
+            scan,
             request,
             mode,
             index,

@@ -12,6 +12,10 @@ use crate::state::queue::job_batches::changes::BatchChange;
 use crate::state::queue::job_batches::table::Retry;
 use crate::state::queue::mixed;
 
+/// A queue remembers this many ended batches, or one for this much free memory.
+const ENDED_MIN: usize = 1024;
+const BYTES_PER_ENDED: usize = 4096;
+
 /// A record holds a batch's counts, so no `Stored` record may be open.
 #[derive(derive_more::Constructor)]
 pub(crate) struct BatchLog<'a> {
@@ -29,8 +33,24 @@ impl BatchLog<'_> {
     pub(crate) fn set(&mut self, cx: &mut Cx<'_>, number: BatchNumber, batch: JobBatch) {
         let key = batch.key.clone();
         self.write(cx, &JobBatchRecord::Set(number, batch));
-        let surplus = self.store.queue(self.index).batches().surplus_of(&key);
-        self.forget(cx, Vec::from_iter(surplus.filter(|it| *it != number)));
+        // More than the record can add, so that the batches shrink to a lower limit.
+        for _ in 0..2 {
+            let surplus = self
+                .store
+                .queue(self.index)
+                .batches()
+                .surplus(&key, self.ended_max());
+            self.forget(cx, Vec::from_iter(surplus.filter(|it| *it != number)));
+        }
+    }
+
+    /// No consumer frees ended batches, so they must not cause a restriction of their queue.
+    fn ended_max(&self) -> usize {
+        let Ok(limit @ 1..) = usize::try_from(self.store.config.memory_limit_bytes) else {
+            return usize::MAX;
+        };
+        let free_bytes = (limit / 2).saturating_sub(self.store.queue_bytes);
+        ENDED_MIN.max(free_bytes / BYTES_PER_ENDED)
     }
 
     pub(crate) fn update(

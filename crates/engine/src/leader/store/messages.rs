@@ -102,8 +102,10 @@ impl Messages<'_> {
         reason: DepartureReason,
     ) {
         TimingWatch::on_departure(self.store.queue_mut(index), slots);
-        let change = BatchChange::Departing(slots, cx.now, reason);
-        self.store.apply(index, MessageChange::JobBatch(change));
+        if self.store.queue(index).job_batches.is_some() {
+            let change = BatchChange::Departing(slots, cx.now, reason);
+            self.store.apply(index, MessageChange::JobBatch(change));
+        }
     }
 
     /// Like [`Self::remove_all`], with a reason for each message.

@@ -1,5 +1,6 @@
 //! The effect of each setting, on each type of queue, by each way of setting it.
 
+use tanda_model::manage::job_batches::SummarizeJobBatches;
 use tanda_model::settings::{QueueType, Reach, Setting as S};
 use tanda_model::{ApplyTo, LeaseMode, PolicyKind, Settlement};
 
@@ -306,6 +307,18 @@ pub(super) const CASES: &[Case] = &[
         repeated_dead_letter,
     ),
     (
+        S::BatchHeader,
+        "",
+        [("t", "1"), ("other", "0")],
+        open_batches,
+    ),
+    (
+        S::BatchRetention,
+        "batch-header=t",
+        [("100", "0"), ("5000", "1")],
+        open_batches,
+    ),
+    (
         S::OnEnqueue,
         "",
         [("strict", "a c"), ("v1", "a b c")],
@@ -580,6 +593,17 @@ fn repeated(b: &mut Broker) -> String {
     b.take_all("jobs");
     b.advance(200);
     b.offer(job("b").idempotency("k"))
+}
+
+fn open_batches(b: &mut Broker) -> String {
+    b.offer(job("a").header("t", "doc"));
+    b.take_all("jobs");
+    b.advance(200);
+    let summary = b.call(SummarizeJobBatches {
+        vhost: super::VHOST,
+        queue: "jobs".to_owned(),
+    });
+    summary.unwrap().counts.open.to_string()
 }
 
 fn history(b: &mut Broker) -> String {

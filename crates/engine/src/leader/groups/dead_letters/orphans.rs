@@ -1,4 +1,4 @@
-//! Sends *orphans*, the dead letters and final jobs of deleted queues, until their targets have them.
+//! Sends *orphans*, the dead letters and final jobs of deleted queues, to their targets.
 //!
 //! A deletion first logs the queue's waiting dead letters with their contents, so that they need
 //! nothing of the queue. Each deleted queue has one batch in flight.

@@ -152,11 +152,18 @@ impl BatchTable {
         it.open + it.closed + it.waiting_final_jobs >= KEY_BATCHES_MAX
     }
 
-    /// The oldest settled batch of a key that has too many ended ones.
-    pub(crate) fn surplus_of(&self, key: &Arc<str>) -> Option<BatchNumber> {
+    /// A settled batch to forget early, if the key has too many ended batches or the queue has more
+    /// than `most`. A key with over 1 % of them gives up its own oldest.
+    pub(crate) fn surplus(&self, key: &Arc<str>, most: usize) -> Option<BatchNumber> {
         let it = self.counts_of(key);
-        if it.finished + it.cancelled - it.waiting_final_jobs <= KEY_BATCHES_MAX {
-            return None;
+        let of_key = it.finished + it.cancelled - it.waiting_final_jobs;
+        if of_key <= KEY_BATCHES_MAX {
+            if self.ended.len() <= most {
+                return None;
+            }
+            if of_key * 100 <= self.ended.len() as u64 {
+                return Some(self.with_task(Task::ForgetEnded).next()?.1);
+            }
         }
         let own = self
             .ended
