@@ -66,6 +66,7 @@ fn throttles(queue: &str) -> Vec<ThrottleSpec> {
         }],
         key: key.to_vec(),
         missing: MissingThrottleKey::SharedBucket,
+        counts: tanda_model::ThrottleUnit::Deliveries,
     };
     let part = |kind, name: &str| build::key_part(kind, name);
     vec![

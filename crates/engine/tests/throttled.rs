@@ -46,6 +46,7 @@ fn throttles() -> Vec<ThrottleSpec> {
         limits: limits.to_vec(),
         key,
         missing: MissingThrottleKey::SharedBucket,
+        counts: tanda_model::ThrottleUnit::Deliveries,
     };
     vec![
         throttle("all", &[limit(6, 1_000)], Vec::new()),

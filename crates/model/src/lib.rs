@@ -9,6 +9,7 @@ pub mod auth;
 pub mod cluster;
 pub mod config;
 pub mod content;
+pub mod cost;
 pub mod dead_letter;
 pub mod ids;
 pub mod keys;
@@ -123,7 +124,7 @@ pub use throttle::args::{ThrottleArgumentError, parse_throttles};
 pub use throttle::limit::ThrottleLimit;
 pub use throttle::name::ThrottleName;
 pub use throttle::stats::{BucketStats, ThrottleNotFound, ThrottleStats, ThrottleSummary};
-pub use throttle::{MissingThrottleKey, ThrottleSpec, check_declarations};
+pub use throttle::{MissingThrottleKey, ThrottleSpec, ThrottleUnit, check_declarations};
 pub use topology::{
     BindingInfo, BindingSpec, DeclareQueue, DeclaredQueue, Destination, ExchangeInfo, ExchangeKind,
     ExchangeSpec, TopologyCode, TopologyError, VhostInfo,

@@ -59,7 +59,7 @@ pub(crate) fn subscribe_refusal(
         ),
         SubscribeError::ThrottleConflict { name } => (
             TopologyCode::PreconditionFailed,
-            format!("inequivalent throttle '{name}': others declare it with another key"),
+            format!("inequivalent throttle '{name}': others declare it with another key or unit"),
         ),
         SubscribeError::ResourceLocked(text) => (TopologyCode::ResourceLocked, text),
         SubscribeError::AccessRefused(text) => (TopologyCode::AccessRefused, text),

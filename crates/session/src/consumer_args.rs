@@ -3,7 +3,7 @@
 //! `x-priority` is a number; higher is served first. `x-consumer-timeout` is the time in
 //! milliseconds to settle a delivery. The engine parses and validates `x-throttles`.
 
-use tanda_model::{ThrottleArgumentError, ThrottleSpec, parse_throttles};
+use tanda_model::{ThrottleArgumentError, ThrottleSpec, ThrottleUnit, parse_throttles};
 use tanda_wire::amqp::{Table, Value};
 use tanda_wire::cursor::DecodeError;
 
@@ -67,7 +67,15 @@ pub(crate) fn throttles(arguments: Table<'_>) -> Result<Vec<ThrottleSpec>, Argum
     let Some(value) = value else {
         return Ok(Vec::new());
     };
-    parse_throttles(value).map_err(|error| match error {
+    let checked = parse_throttles(value).and_then(|specs| {
+        if specs.iter().any(|it| it.counts == ThrottleUnit::Cost) {
+            return Err(ThrottleArgumentError::Invalid(
+                "a consumer's throttle cannot count cost; declare it on the queue or in a policy",
+            ));
+        }
+        Ok(specs)
+    });
+    checked.map_err(|error| match error {
         ThrottleArgumentError::Layout(error) => ArgumentError::Layout(error),
         ThrottleArgumentError::Invalid(reason) => {
             ArgumentError::Invalid(format!("invalid arg 'x-throttles': {reason}"))

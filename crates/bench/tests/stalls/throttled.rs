@@ -26,6 +26,7 @@ fn an_hour(kind: KeyKind, name: &str) -> SubscribeSpec {
         limits: vec![limit],
         key: vec![part],
         missing: MissingThrottleKey::SharedBucket,
+        counts: tanda_model::ThrottleUnit::Deliveries,
     };
     SubscribeSpec {
         throttles: vec![throttle],

@@ -63,6 +63,7 @@ fn three_deliveries() -> Vec<ThrottleSpec> {
         }],
         key: Vec::new(),
         missing: MissingThrottleKey::SharedBucket,
+        counts: tanda_model::ThrottleUnit::Deliveries,
     }]
 }
 

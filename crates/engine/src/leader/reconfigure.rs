@@ -14,6 +14,7 @@ use crate::leader::policy::agenda::PolicyWalk;
 use crate::leader::policy::overlay::Overlay;
 use crate::leader::policy::set::{Matched, Object};
 use crate::leader::policy::{OBJECT_WORK, Policies};
+use crate::leader::queue::activity::costs::CostWatch;
 use crate::leader::queue::activity::key_matches::KeyMatches;
 use crate::leader::queue::tenants::TenantGate;
 use crate::leader::store::access::QueueParts;
@@ -21,6 +22,7 @@ use crate::leader::store::dedup_keys::DedupKeys;
 use crate::leader::store::lease_log::LeaseLog;
 use crate::leader::throttle::{namespace, queue_keys};
 use crate::record::queue::QueueRecord;
+use crate::throttle::rules::Declarer;
 
 /// The work of one slice. Skipping an object costs 1, and so does a simple pattern.
 const SLICE_WORK: usize = 4096;
@@ -99,6 +101,7 @@ impl Reconfigurer<'_> {
         }
         if self.core.placement(index).is_here() {
             self.set_throttles(cx.now, index);
+            self.follow_unit_conflict(index);
             let QueueParts { queue, config, .. } = self.core.queue_parts(index);
             if has_changed || queue.tenants.is_none() {
                 TenantGate(queue).follow_changes(None, config.hasher());
@@ -112,6 +115,7 @@ impl Reconfigurer<'_> {
         let (id, was_listed) = (queue.identity().id, queue.policy.is_catching_up());
         queue.follow_settings(before, now);
         KeyMatches::follow_settings(queue, before);
+        CostWatch::follow_settings(queue, before);
         if queue.policy.is_catching_up() && !was_listed {
             agenda.backlogs.push_back(id);
         }
@@ -137,9 +141,12 @@ impl Reconfigurer<'_> {
     /// Call before a queue is deleted.
     pub(crate) fn withdraw_policy_throttles(&mut self, now: Millis, index: QueueIndex) {
         let old = self.core.queue_mut(index).policy.take_throttles();
-        self.core
-            .gate()
-            .withdraw(now, index, old.as_deref().map_or(&[], Vec::as_slice));
+        self.core.gate().withdraw(
+            now,
+            index,
+            Declarer::Queue,
+            old.as_deref().map_or(&[], Vec::as_slice),
+        );
     }
 
     /// Changes the ordering once no message has a key of the old one. The change is logged, because
@@ -185,11 +192,25 @@ impl Reconfigurer<'_> {
             self.policies.conflicts.insert(vhost);
             return;
         }
-        self.core.gate().declare(now, index, specs);
+        self.core.gate().declare(now, index, Declarer::Queue, specs);
         self.withdraw_policy_throttles(now, index);
         if let Some((declared, new)) = declared.zip(new) {
             let queue = self.core.queue_mut(index);
             queue.policy.set_throttles(declared, new);
+        }
+    }
+
+    /// Stops a queue while declarations disagree on a unit. Queues change a shared throttle one
+    /// after another, and the first would otherwise deliver its backlog without any limit.
+    fn follow_unit_conflict(&mut self, index: QueueIndex) {
+        let queue = self.core.store.queue(index);
+        let has_conflict =
+            namespace::unit_conflict(self.core.config(), &self.core.throttles, queue).is_some();
+        if has_conflict {
+            self.policies.conflicts.insert(queue.identity().vhost);
+        }
+        if has_conflict != queue.throttled.has_unit_conflict {
+            self.core.queue_mut(index).throttled.has_unit_conflict = has_conflict;
         }
     }
 

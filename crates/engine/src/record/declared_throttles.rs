@@ -1,6 +1,6 @@
 //! The throttles that the consumers of a queue have declared, as part of its clients.
 
-use tanda_model::{MissingThrottleKey, ReplayError, ThrottleLimit, ThrottleSpec};
+use tanda_model::{MissingThrottleKey, ReplayError, ThrottleLimit, ThrottleSpec, ThrottleUnit};
 
 use super::definition::{decode_key, encode_key, put_u64, unknown};
 use super::reader::{Reader, decode_narrow};
@@ -74,6 +74,7 @@ impl DeclaredThrottles {
                     byte => return Err(unknown(reader, "rule for a missing key", byte)),
                 },
                 limits: Vec::new(),
+                counts: ThrottleUnit::Deliveries,
             };
             for _ in 0..reader.varint()? {
                 spec.limits.push(ThrottleLimit {

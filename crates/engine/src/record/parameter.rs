@@ -2,10 +2,10 @@
 //! (docs/formats/records.md).
 
 use bytes::Bytes;
-use tanda_model::manage::policy::{PolicyEntry, QueueTypes};
+use tanda_model::manage::policy::{PolicyEntry, QueueTypes, ThrottleOverride};
 use tanda_model::{
     ApplyTo, Millis, ParameterKey, Policy, PolicyKind, QueueId, QueueKind, Quota, ReplayError,
-    Resource, VhostId, VhostMetadata,
+    Resource, ThrottleLimit, VhostId, VhostMetadata,
 };
 
 use super::reader::Reader;
@@ -146,4 +146,48 @@ pub(crate) fn decode_quota(value: &[u8]) -> Option<Quota> {
         quota.0.insert(*resource, reader.u64().ok()?.cast_signed());
     }
     Some(quota)
+}
+
+/// The name has the throttle and then the bucket's values, each as `LENGTH:TEXT`.
+pub(crate) fn encode_override(vhost: VhostId, entry: &ThrottleOverride) -> ParameterRecord {
+    let parts = core::iter::once(&entry.throttle).chain(&entry.bucket);
+    let parts: Vec<_> = parts.map(|it| format!("{}:{it}", it.len())).collect();
+    let numbers = entry
+        .limits
+        .iter()
+        .flat_map(|it| [it.max_deliveries, it.window_ms]);
+    let value: Bytes = numbers.flat_map(u64::to_be_bytes).collect();
+    ParameterRecord {
+        key: ParameterKey::of_override(vhost, parts.concat()),
+        value: (!value.is_empty()).then_some(value),
+    }
+}
+
+/// An empty value stands for a deleted override.
+pub(crate) fn decode_override(
+    key: &ParameterKey,
+    value: &[u8],
+) -> Option<(VhostId, ThrottleOverride)> {
+    let vhost = key.vhost.filter(|_| key.is_override())?;
+    let mut rest = key.name.as_str();
+    let mut parts = core::iter::from_fn(|| {
+        let (len, after) = rest.split_once(':')?;
+        let (part, after) = after.split_at_checked(len.parse().ok()?)?;
+        rest = after;
+        Some(part.to_owned())
+    });
+    let mut entry = ThrottleOverride {
+        throttle: parts.next()?,
+        bucket: parts.collect(),
+        limits: Vec::new(),
+    };
+    let mut reader = Reader::new(value);
+    while reader.has_more() {
+        let mut number = || reader.u64().ok().filter(|it| *it > 0);
+        entry.limits.push(ThrottleLimit {
+            max_deliveries: number()?,
+            window_ms: number()?,
+        });
+    }
+    Some((vhost, entry))
 }

@@ -17,16 +17,28 @@ pub(crate) struct Parameters {
     values: BTreeMap<ParameterKey, Bytes>,
     bytes: usize,
     quotas: usize,
+    /// The number of overrides, and their part of `bytes`.
+    overrides: usize,
+    override_bytes: usize,
 }
 
 impl Parameters {
-    /// The number of parameters other than quotas, of which each subject has at most one.
+    /// The number of parameters other than quotas and overrides, which have their own limits.
     pub(crate) fn len(&self) -> usize {
-        self.values.len() - self.quotas
+        self.values.len() - self.quotas - self.overrides
+    }
+
+    pub(crate) const fn override_count(&self) -> usize {
+        self.overrides
+    }
+
+    pub(crate) const fn bytes_without_overrides(&self) -> usize {
+        self.bytes - self.override_bytes
     }
 
     pub(crate) const fn memory_bytes(&self) -> usize {
-        self.bytes
+        // The leader has every override in its index too.
+        self.bytes + self.override_bytes
     }
 
     pub(crate) fn get(&self, key: &ParameterKey) -> Option<&Bytes> {
@@ -76,6 +88,10 @@ impl Parameters {
         if let Some(value) = value {
             self.bytes += memory_of(&key, &value);
             self.quotas += usize::from(key.is_quota());
+            if key.is_override() {
+                self.overrides += 1;
+                self.override_bytes += memory_of(&key, &value);
+            }
             self.values.insert(key, value);
         }
     }
@@ -84,6 +100,10 @@ impl Parameters {
         if let Some(old) = self.values.remove(key) {
             self.bytes -= memory_of(key, &old);
             self.quotas -= usize::from(key.is_quota());
+            if key.is_override() {
+                self.overrides -= 1;
+                self.override_bytes -= memory_of(key, &old);
+            }
         }
     }
 
@@ -105,6 +125,8 @@ impl Parameters {
         let bytes = self.values.iter().map(|(key, value)| memory_of(key, value));
         assert_eq!(bytes.sum::<usize>(), self.bytes, "memory of parameters");
         assert_eq!(self.quotas().count(), self.quotas, "quotas");
+        let overrides = self.keys().filter(|it| it.is_override());
+        assert_eq!(overrides.count(), self.overrides, "overrides");
     }
 }
 

@@ -37,6 +37,8 @@ pub(crate) struct Bucket {
     /// In wake-up order.
     pub(crate) waiters: VecDeque<Waiter>,
     pub(super) turns: QueueTurns,
+    /// A claim has been used, and no job may make the next until the queues have taken turns.
+    pub(crate) awaits_queue_turns: bool,
     /// Whether the bucket is in `open`.
     is_open: bool,
     /// The timer's deadline.
@@ -193,7 +195,8 @@ impl Buckets {
         self.arm(bucket, at);
     }
 
-    pub(super) fn arm(&mut self, bucket: u32, at: Option<Millis>) {
+    /// Sets the time at which the bucket is followed again.
+    pub(crate) fn arm(&mut self, bucket: u32, at: Option<Millis>) {
         let before = core::mem::replace(&mut self.at_mut(bucket).armed, at);
         if before == at {
             return;
@@ -239,6 +242,7 @@ impl Buckets {
             let it = self.slots.get_mut(bucket);
             if let Some(it) = it.filter(|it| it.is_open) {
                 it.is_open = false;
+                it.awaits_queue_turns = false;
                 return Some(bucket);
             }
         }
@@ -281,6 +285,7 @@ impl Bucket {
             history: History::default(),
             waiters: VecDeque::new(),
             turns: QueueTurns::NEW,
+            awaits_queue_turns: false,
             is_open: false,
             armed: None,
         }
@@ -289,6 +294,10 @@ impl Bucket {
     /// Sorts the waiting queues into turn order. Returns the first if there are several.
     pub(crate) fn take_turns(&mut self, available: u64) -> Option<QueueIndex> {
         self.turns.sort(self.waiters.make_contiguous(), available)
+    }
+
+    pub(crate) fn has_waiters_besides(&self, queue: QueueIndex) -> bool {
+        self.waiters.iter().any(|it| it.0 != queue)
     }
 
     pub(crate) fn waiting_queues(&self) -> u32 {

@@ -9,6 +9,7 @@ use tanda_model::{Millis, ThrottleLimit};
 use super::buckets::BucketKey;
 use super::entry::Throttle;
 use super::history::{History, NextAvailable};
+use super::overrides::BucketLimits;
 use super::registry::Throttles;
 
 /// A release wakes only its own bucket, so the overlapping buckets poll for it.
@@ -42,6 +43,10 @@ impl<'a> Capacity<'a> {
         })
     }
 
+    pub(crate) fn limits(self) -> BucketLimits<'a> {
+        self.throttles.overrides.limits_of(self.throttle, self.key)
+    }
+
     /// The buckets with the same values in overlapping throttles.
     pub(crate) fn overlapping(self) -> impl Iterator<Item = u32> {
         let find = move |&throttle| {
@@ -61,17 +66,34 @@ impl<'a> Capacity<'a> {
 
     /// How many more deliveries all limits allow now.
     pub(crate) fn available(self, now: Millis) -> u64 {
-        let limits = self.throttle.rules.limits().iter();
+        let limits = self.limits().iter();
         let left = limits.map(|it| it.max_deliveries.saturating_sub(self.counted(*it, now)));
         left.min().unwrap_or(u64::MAX)
     }
 
-    /// When all limits allow another delivery.
-    pub(crate) fn next_available(self, now: Millis) -> NextAvailable {
-        if let Some(own) = self.own.filter(|_| self.overlapping().next().is_none()) {
-            return own.next_available(&self.throttle.rules, now);
+    /// What a job of this cost is charged. More than a lower limit fills that limit's window for
+    /// no longer than the limit itself would.
+    pub(crate) fn amount_of(self, cost: u32) -> u32 {
+        if !self.throttle.counts_cost() {
+            return 1;
         }
-        if self.available(now) > 0 {
+        let highest = self.limits().iter().map(|it| it.max_deliveries).max();
+        highest
+            .and_then(|it| u32::try_from(it).ok())
+            .map_or(cost, |it| it.min(cost))
+    }
+
+    fn allows(self, amount: u64, now: Millis) -> bool {
+        let mut limits = self.limits().iter();
+        limits.all(|it| self.counted(*it, now) <= it.max_deliveries.saturating_sub(amount))
+    }
+
+    /// When all limits allow this amount.
+    pub(crate) fn next_available(self, amount: u64, now: Millis) -> NextAvailable {
+        if let Some(own) = self.own.filter(|_| self.overlapping().next().is_none()) {
+            return own.next_available(self.limits(), amount, now);
+        }
+        if self.allows(amount, now) {
             return NextAvailable::Now;
         }
         if self.histories().any(|it| it.reserved() > 0) {
@@ -81,7 +103,7 @@ impl<'a> Capacity<'a> {
         let (mut full, mut free) = (now, now.after_ms(self.throttle.rules.longest_ms()));
         while full.until(free) > 1 {
             let middle = full.after_ms(full.until(free) / 2);
-            if self.available(middle) > 0 {
+            if self.allows(amount, middle) {
                 free = middle;
             } else {
                 full = middle;

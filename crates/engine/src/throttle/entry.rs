@@ -5,12 +5,12 @@ use std::sync::Arc;
 
 use tanda_model::cluster::throttle::{HistoryCursor, ThrottleId};
 use tanda_model::ids::QueueIndex;
-use tanda_model::{GroupId, KeyKind, KeyPart, Millis, ThrottleLimit, ThrottleName, VhostId};
+use tanda_model::{GroupId, KeyKind, KeyPart, Millis, ThrottleName, ThrottleUnit, VhostId};
 
 use super::rules::Rules;
 
 /// The granularity of a throttle's key.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Scope {
     /// No key: a queue's messages wait together.
     Queue,
@@ -54,6 +54,8 @@ pub(crate) struct Throttle {
     pub(crate) overlapping: Vec<u32>,
     pub(crate) key: Arc<[KeyPart]>,
     pub(crate) scope: Scope,
+    /// The unit of the latest declaration. The queues of this group take precedence.
+    pub(crate) counts: ThrottleUnit,
     pub(crate) rules: Rules,
     /// Declaring subscribers per queue.
     pub(crate) queues: BTreeMap<QueueIndex, u32>,
@@ -71,6 +73,10 @@ impl Throttle {
 
     pub(crate) const fn is_declared(&self) -> bool {
         self.subscribers > 0 || !self.remote.is_empty()
+    }
+
+    pub(crate) fn counts_cost(&self) -> bool {
+        self.counts == ThrottleUnit::Cost
     }
 
     pub(crate) fn id(&self) -> ThrottleId {
@@ -98,15 +104,6 @@ impl Throttle {
             Some(since)
         } else {
             None
-        }
-    }
-
-    /// The limit, if no other one counts this throttle's deliveries. An allotment needs that,
-    /// because the grantor does not learn how often its tokens are used.
-    pub(crate) fn sole_limit(&self) -> Option<ThrottleLimit> {
-        match self.rules.limits() {
-            [limit] if self.overlapping.is_empty() => Some(*limit),
-            _ => None,
         }
     }
 }

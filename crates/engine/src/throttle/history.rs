@@ -3,13 +3,14 @@
 //! Limits of up to [`EXACT_MAX`] deliveries are exact to the millisecond, from the timestamps of
 //! recent deliveries. Larger limits are counted in slots of 1/1024 of the window; a slot leaves the
 //! window only with its last millisecond. A delivery that was granted but not yet sent always
-//! counts as happening now.
+//! counts as happening now. A job of cost n counts as n deliveries.
 
 use std::collections::VecDeque;
 
 use tanda_base::collections::ShrinkIfSparse;
 use tanda_model::{Millis, ThrottleLimit};
 
+use super::overrides::BucketLimits;
 use super::rules::Rules;
 
 /// Limits of at most this many deliveries are exact.
@@ -60,17 +61,38 @@ impl History {
         inside.saturating_add(self.reserved)
     }
 
+    /// A small limit needs the slots too if timestamps are missing, as they are for an override.
     fn coarse_of(&self, limit: ThrottleLimit) -> Option<&Coarse> {
         let of = |it: &&Coarse| it.window_ms == limit.window_ms;
-        let is_coarse = limit.max_deliveries > EXACT_MAX;
-        is_coarse.then(|| self.coarse.iter().find(of)).flatten()
+        let known = self.instants.len() as u64;
+        let lacks_instants = |it: &Coarse| known < limit.max_deliveries.min(it.inside);
+        self.coarse
+            .iter()
+            .find(of)
+            .filter(|it| limit.max_deliveries > EXACT_MAX || lacks_instants(it))
     }
 
-    /// When all limits allow another delivery.
-    pub(crate) fn next_available(&self, rules: &Rules, now: Millis) -> NextAvailable {
-        let limits = rules.limits().iter();
-        let next = limits.map(|it| self.next_below(*it, it.max_deliveries, now));
+    /// When all limits allow this amount.
+    pub(crate) fn next_available(
+        &self,
+        limits: BucketLimits<'_>,
+        amount: u64,
+        now: Millis,
+    ) -> NextAvailable {
+        let limits = limits.iter();
+        let next = limits.map(|it| self.next_within(*it, it.max_deliveries, amount, now));
         next.max().unwrap_or(NextAvailable::Now)
+    }
+
+    /// When `amount` fits into `max` of a limit. A greater amount needs an empty window.
+    pub(super) fn next_within(
+        &self,
+        limit: ThrottleLimit,
+        max: u64,
+        amount: u64,
+        now: Millis,
+    ) -> NextAvailable {
+        self.next_below(limit, max - amount.min(max).saturating_sub(1), now)
     }
 
     /// When fewer than `max` count inside a limit's window. `max` must not exceed the limit.
@@ -105,10 +127,10 @@ impl History {
         self.reserved = self.reserved.saturating_sub(amount);
     }
 
-    /// Records a granted delivery as sent now.
-    pub(crate) fn release(&mut self, rules: &Rules, now: Millis) {
-        self.refund(1);
-        self.add(rules, now, 1);
+    /// Records a granted amount as sent now.
+    pub(crate) fn release(&mut self, rules: &Rules, now: Millis, amount: u64) {
+        self.refund(amount);
+        self.add(rules, now, amount);
     }
 
     /// Records deliveries sent at `at`, or with the newest one if a merge has added a later one.
@@ -181,29 +203,29 @@ impl History {
         self.instants.shrink_if_sparse();
     }
 
-    /// Syncs the slot counters with the rules. A new counter is seeded from the known timestamps.
-    fn follow(&mut self, rules: &Rules, now: Millis) {
+    /// Syncs the slot counters with the rules. A new counter is seeded from all that is known.
+    pub(super) fn follow(&mut self, rules: &Rules, now: Millis) {
         if self.version == rules.version() {
             return;
         }
         self.version = rules.version();
         let asked = rules.coarse();
-        self.coarse.retain(|it| asked.contains(&it.window_ms));
         for window_ms in asked {
             if self.coarse.iter().any(|it| it.window_ms == *window_ms) {
                 continue;
             }
-            let mut fresh = Coarse {
-                window_ms: *window_ms,
-                slots: VecDeque::new(),
-                inside: 0,
-            };
-            for at in &self.instants {
-                fresh.add(*at, 1);
+            let mut fresh = Coarse::of(*window_ms, self.instants.iter().map(|at| (*at, 1)));
+            for other in &self.coarse {
+                let amounts = other
+                    .slots
+                    .iter()
+                    .map(|(slot, count)| (other.last_time(*slot).min(now), *count));
+                fresh.merge(Coarse::of(*window_ms, amounts));
             }
             fresh.expire(now);
             self.coarse.push(fresh);
         }
+        self.coarse.retain(|it| asked.contains(&it.window_ms));
         self.trim(rules, now);
     }
 
@@ -249,11 +271,6 @@ impl History {
         coarse.inside = coarse.inside.saturating_add(slot.1);
     }
 
-    /// Completes loading from a snapshot under this rules version.
-    pub(crate) const fn loaded(&mut self, version: u64) {
-        self.version = version;
-    }
-
     /// Heap usage.
     pub(crate) fn memory_bytes(&self) -> usize {
         let slots = self.coarse.iter().map(|it| it.slots.capacity());
@@ -264,14 +281,27 @@ impl History {
 }
 
 impl Coarse {
+    fn of(window_ms: u64, amounts: impl Iterator<Item = (Millis, u64)>) -> Self {
+        let mut it = Self {
+            window_ms,
+            slots: VecDeque::new(),
+            inside: 0,
+        };
+        amounts.for_each(|(at, count)| it.add(at, count));
+        it
+    }
+
     const fn slot_ms(&self) -> u64 {
         self.window_ms.div_ceil(SLOTS)
     }
 
     /// When the slot's last millisecond leaves the window.
     const fn end(&self, slot: u64) -> Millis {
-        let last = slot.saturating_add(1).saturating_mul(self.slot_ms()) - 1;
-        Millis(last).after_ms(self.window_ms)
+        self.last_time(slot).after_ms(self.window_ms)
+    }
+
+    const fn last_time(&self, slot: u64) -> Millis {
+        Millis(slot.saturating_add(1).saturating_mul(self.slot_ms()) - 1)
     }
 
     fn add(&mut self, at: Millis, count: u64) {

@@ -7,6 +7,12 @@ use super::registry::Throttles;
 impl Throttles {
     pub(crate) fn assert_invariants(&self) {
         self.buckets.assert_invariants();
+        for bucket in self.claims.buckets() {
+            assert!(
+                self.buckets.live(bucket).is_some(),
+                "removed bucket {bucket} has a claim"
+            );
+        }
         let mut reserved = vec![0_u64; self.buckets.end() as usize];
         for (bucket, amount) in self.permits.charged() {
             if let Some(count) = reserved.get_mut(bucket as usize) {

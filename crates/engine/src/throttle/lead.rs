@@ -9,6 +9,7 @@ use tanda_model::{Millis, ThrottleLimit};
 
 use super::allotments::WINDOW_MS_MAX;
 use super::history::{History, NextAvailable};
+use super::overrides::BucketLimits;
 
 /// Leaves most of a term for a slow commit.
 const LEAD_MS_MAX: u64 = 250;
@@ -56,7 +57,7 @@ impl Lead {
 #[derive(Clone, Copy)]
 pub(super) struct LeadCapacity<'a> {
     pub(super) history: &'a History,
-    pub(super) limits: &'a [ThrottleLimit],
+    pub(super) limits: BucketLimits<'a>,
     /// The most that this group may use of a limit.
     pub(super) tokens: u64,
     /// This leader has measured the commits of all deliveries since then.
@@ -74,12 +75,12 @@ impl LeadCapacity<'_> {
         left.min().unwrap_or(u64::MAX)
     }
 
-    pub(super) fn next_available(self) -> NextAvailable {
+    pub(super) fn next_available(self, amount: u64) -> NextAvailable {
         let next = self.limits.iter().map(|it| {
             let send_at = self.send_at(*it);
             match self
                 .history
-                .next_below(*it, self.tokens.min(it.max_deliveries), send_at)
+                .next_within(*it, self.tokens.min(it.max_deliveries), amount, send_at)
             {
                 NextAvailable::At(at) => NextAvailable::At(self.now.after_ms(send_at.until(at))),
                 next @ (NextAvailable::Now | NextAvailable::OnRelease) => next,
@@ -90,7 +91,7 @@ impl LeadCapacity<'_> {
 
     /// Whether the next delivery has no capacity yet, so that the node may have to hold it.
     pub(super) fn is_early(self, amount: u32) -> bool {
-        Self { lead_ms: 0, ..self }.available() < u64::from(amount)
+        Self { lead_ms: 0, ..self }.next_available(amount.into()) != NextAvailable::Now
     }
 
     /// A window gets no lead if it may hold a delivery whose commit was faster.

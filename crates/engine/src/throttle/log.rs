@@ -9,7 +9,7 @@ use tanda_model::{GroupId, Lsn, Millis, QueueId};
 
 use super::buckets::BucketKey;
 use super::entry::Throttle;
-use super::permits::Released;
+use super::permits::{BucketAmount, Released};
 use super::registry::Throttles;
 use super::rules::Rules;
 use super::term::TERM_MS_MIN;
@@ -36,22 +36,11 @@ const DISTANCE: core::ops::Range<usize> = 27..35;
 const STATE_BUCKETS: u32 = 256;
 
 impl Throttles {
-    /// Logs a turn's charges and clears `charged`, which lists each bucket once per charge.
+    /// Logs a turn's charges and clears `charged`.
     pub(crate) fn write_charges(
         &mut self,
         log: &mut RecordWriter<'_>,
-        charged: &mut Vec<u32>,
-        permits: u32,
-    ) {
-        self.write_amounts(log, charged, 1, permits);
-    }
-
-    /// Like [`Self::write_charges`], for charges of `amount` each.
-    pub(crate) fn write_amounts(
-        &mut self,
-        log: &mut RecordWriter<'_>,
-        charged: &mut Vec<u32>,
-        amount: u32,
+        charged: &mut Vec<BucketAmount>,
         permits: u32,
     ) {
         if charged.is_empty() {
@@ -59,7 +48,7 @@ impl Throttles {
         }
         let at = log.journal.order();
         let released = self.permits.released();
-        self.write_buckets(log, charged, amount, |record, rules| {
+        self.write_buckets(log, charged, |record, rules| {
             record.push(Subkind::Charged as u8);
             put_released(record, released);
             if let Some(rules) = rules {
@@ -72,19 +61,17 @@ impl Throttles {
         permits_out.end_turn(at, log.journal.order(), permits);
     }
 
-    /// Logs refunds of `amount` each. `buckets` lists each bucket once per charge; all must
-    /// still exist.
+    /// Logs refunds. Their buckets must still exist.
     pub(crate) fn write_refunded(
         &mut self,
         log: &mut RecordWriter<'_>,
-        buckets: &mut [u32],
-        amount: u32,
+        buckets: &mut [BucketAmount],
     ) {
-        if buckets.is_empty() || amount == 0 {
+        if buckets.iter().all(|it| it.1 == 0) {
             return;
         }
         let head = |record: &mut Vec<u8>, _: Option<&Rules>| record.push(Subkind::Refunded as u8);
-        self.write_buckets(log, buckets, amount, head);
+        self.write_buckets(log, buckets, head);
         self.permits.on_written(log.journal.order());
     }
 
@@ -92,14 +79,13 @@ impl Throttles {
     fn write_buckets(
         &mut self,
         log: &mut RecordWriter<'_>,
-        buckets: &mut [u32],
-        amount: u32,
+        buckets: &mut [BucketAmount],
         head: impl Fn(&mut Vec<u8>, Option<&Rules>),
     ) {
         let all = &self.buckets;
-        buckets.sort_unstable_by_key(|it| (all.at(*it).throttle, *it));
-        for of_throttle in buckets.chunk_by(|a, b| all.at(*a).throttle == all.at(*b).throttle) {
-            let Some(throttle) = of_throttle.first().map(|it| all.at(*it).throttle) else {
+        buckets.sort_unstable_by_key(|it| (all.at(it.0).throttle, it.0));
+        for of_throttle in buckets.chunk_by(|a, b| all.at(a.0).throttle == all.at(b.0).throttle) {
+            let Some(throttle) = of_throttle.first().map(|it| all.at(it.0).throttle) else {
                 continue;
             };
             let Some(it) = self.at(throttle) else {
@@ -110,11 +96,13 @@ impl Throttles {
             head(record, Some(&it.rules));
             put_short(record, it.name.as_bytes());
             encode_key(record, &it.key);
-            put_len(record, of_throttle.chunk_by(|a, b| a == b).count());
-            for same in of_throttle.chunk_by(|a, b| a == b) {
-                let Some(bucket) = same.first() else { continue };
+            put_len(record, of_throttle.chunk_by(|a, b| a.0 == b.0).count());
+            for same in of_throttle.chunk_by(|a, b| a.0 == b.0) {
+                let Some((bucket, _)) = same.first() else {
+                    continue;
+                };
                 put_bucket(record, all.at(*bucket).key());
-                put_varint(record, same.len() as u64 * u64::from(amount));
+                put_varint(record, same.iter().map(|it| u64::from(it.1)).sum());
             }
             log.journal.append(record);
         }

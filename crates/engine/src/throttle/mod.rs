@@ -11,19 +11,23 @@
 //! ```
 
 pub(crate) mod allotments;
-mod availability;
+pub(crate) mod availability;
 pub(crate) mod backup;
 pub(crate) mod buckets;
 pub(crate) mod capacity;
+pub(crate) mod claims;
+pub(crate) mod declarations;
 pub(crate) mod entry;
 pub(crate) mod history;
 mod invariants;
 pub(crate) mod lead;
 pub(crate) mod lines;
 pub(crate) mod log;
+pub(crate) mod overrides;
 pub(crate) mod permits;
 pub(crate) mod registry;
 pub(crate) mod replay;
+mod request_parts;
 pub(crate) mod rules;
 pub(crate) mod term;
 pub(crate) mod tokens;

@@ -15,6 +15,9 @@ use super::registry::Throttles;
 /// Maximum delay before a release is logged.
 const LOG_DELAY_MS: u64 = 100;
 
+/// A bucket, and an amount of it.
+pub(crate) type BucketAmount = (u32, u32);
+
 /// All outstanding permits.
 #[derive(Debug, Default)]
 pub(crate) struct Permits {
@@ -58,10 +61,10 @@ pub(crate) struct Released {
 
 impl Permits {
     /// Creates a permit for an amount of each bucket in the current turn; 0 if there are none.
-    pub(crate) fn grant(&mut self, buckets: impl Iterator<Item = u32>, amount: u32) -> u32 {
+    pub(crate) fn grant(&mut self, amounts: &[BucketAmount]) -> u32 {
         let turn = self.first_turn + self.turns.len() as u64;
         let mut head = NIL;
-        for bucket in buckets {
+        for &(bucket, amount) in amounts {
             let charge = Charge {
                 bucket,
                 amount,
@@ -80,17 +83,18 @@ impl Permits {
         self.end = end;
     }
 
-    pub(super) fn buckets_of(&self, permit: u32) -> impl Iterator<Item = u32> {
+    pub(super) fn charges_of(&self, permit: u32) -> impl Iterator<Item = BucketAmount> {
         let first = self.charges.get(permit.wrapping_sub(1));
-        core::iter::successors(first, |it| self.charges.get(it.next)).map(|it| it.bucket)
+        core::iter::successors(first, |it| self.charges.get(it.next))
+            .map(|it| (it.bucket, it.amount))
     }
 
-    /// Ends a sent or refunded permit, appending its buckets to `out`.
-    pub(crate) fn finish(&mut self, permit: u32, out: &mut Vec<u32>) {
+    /// Ends a sent or refunded permit, appending its charges to `out`.
+    pub(crate) fn finish(&mut self, permit: u32, out: &mut Vec<BucketAmount>) {
         let mut walk = permit.wrapping_sub(1);
         let mut turn = None;
         while let Some(charge) = self.charges.remove(walk) {
-            out.push(charge.bucket);
+            out.push((charge.bucket, charge.amount));
             turn = Some(charge.turn);
             walk = charge.next;
         }
@@ -154,7 +158,7 @@ impl Permits {
     }
 
     /// The buckets and amounts of all outstanding permits, with repeats.
-    pub(crate) fn charged(&self) -> Vec<(u32, u32)> {
+    pub(crate) fn charged(&self) -> Vec<BucketAmount> {
         self.charges
             .values()
             .map(|it| (it.bucket, it.amount))
@@ -172,14 +176,14 @@ pub(crate) enum Outcome {
 }
 
 impl Throttles {
-    /// Ends the permits of deliveries and returns their buckets, once per charge. The buckets exist
+    /// Ends the permits of deliveries and returns their charges. The buckets exist
     /// until passed to [`Self::follow_buckets`].
     pub(crate) fn end_permits(
         &mut self,
         now: Millis,
         permits: impl Iterator<Item = u32>,
         outcome: Outcome,
-    ) -> Vec<u32> {
+    ) -> Vec<BucketAmount> {
         let mut buckets = Vec::new();
         for permit in permits {
             self.permits.finish(permit, &mut buckets);
@@ -187,17 +191,20 @@ impl Throttles {
         if outcome == Outcome::Sent {
             self.permits.on_release(now);
         }
-        for bucket in &buckets {
+        for &(bucket, amount) in &buckets {
             match outcome {
-                Outcome::Sent => self.change_history(*bucket, |it, rules| it.release(rules, now)),
-                Outcome::Refunded => self.buckets.change(*bucket, |it| it.refund(1)),
+                Outcome::Sent => {
+                    self.change_history(bucket, |it, rules| it.release(rules, now, amount.into()))
+                }
+                Outcome::Refunded => self.buckets.change(bucket, |it| it.refund(amount.into())),
             }
         }
         buckets
     }
 
     /// Updates buckets after their permits ended, removing idle ones.
-    pub(crate) fn follow_buckets(&mut self, now: Millis, mut buckets: Vec<u32>) {
+    pub(crate) fn follow_buckets(&mut self, now: Millis, buckets: impl IntoIterator<Item = u32>) {
+        let mut buckets = Vec::from_iter(buckets);
         buckets.sort_unstable();
         buckets.dedup();
         for bucket in buckets {

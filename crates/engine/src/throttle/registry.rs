@@ -8,17 +8,21 @@ use std::sync::Arc;
 
 use ahash::RandomState;
 use tanda_model::ids::{NIL, QueueIndex};
-use tanda_model::{GroupId, KeyPart, Millis, SubscribeError, ThrottleName, ThrottleSpec, VhostId};
+use tanda_model::{
+    GroupId, KeyPart, Millis, ThrottleLimit, ThrottleName, ThrottleSpec, ThrottleUnit, VhostId,
+};
 
 use super::availability::Availability;
-use super::buckets::Buckets;
+use super::buckets::{BucketKey, Buckets};
+use super::claims::{ClaimState, Claims};
 use super::entry::{Ownership, Scope, Throttle};
 use super::history::{History, NextAvailable};
 use super::lines::Lines;
+use super::overrides::{BucketLimits, Overrides};
 use super::permits::Permits;
-use super::rules::Rules;
+use super::rules::{Declarer, Rules};
 use super::term::TERM_MS_MIN;
-use super::tokens::{Need, Tokens};
+use super::tokens::Tokens;
 
 /// All throttles of the shard.
 #[derive(Debug)]
@@ -28,7 +32,10 @@ pub(crate) struct Throttles {
     slots: Vec<Option<Throttle>>,
     by_name: BTreeMap<Arc<str>, Vec<u32>>,
     pub(crate) buckets: Buckets,
+    pub(crate) claims: Claims,
     pub(crate) permits: Permits,
+    /// Only in a leader.
+    pub(crate) overrides: Overrides,
     /// Throttles whose limits changed, with the next bucket to recheck.
     pub(crate) recheck: VecDeque<(u32, u32)>,
     /// Queues with messages still waiting for a withdrawn throttle.
@@ -54,7 +61,9 @@ impl Throttles {
             slots: Vec::new(),
             by_name: BTreeMap::new(),
             buckets: Buckets::new(hasher),
+            claims: Claims::default(),
             permits: Permits::default(),
+            overrides: Overrides::default(),
             recheck: VecDeque::new(),
             draining: Vec::new(),
             has_freed_name: false,
@@ -125,6 +134,7 @@ impl Throttles {
             overlapping: overlapping.clone(),
             key: key.into(),
             scope: Scope::of(key),
+            counts: ThrottleUnit::Deliveries,
             rules: Rules::default(),
             queues: BTreeMap::new(),
             subscribers: 0,
@@ -152,55 +162,24 @@ impl Throttles {
         at
     }
 
-    /// Checks declarations against those of other subscribers.
-    pub(crate) fn check(
-        &self,
-        vhost: Option<VhostId>,
-        throttles: &[ThrottleSpec],
-        limits_max: usize,
-    ) -> Result<(), SubscribeError> {
-        for spec in throttles {
-            let name = || spec.name.clone();
-            let qualified = spec.qualified_name(vhost);
-            let foreign = self
-                .tokens
-                .as_ref()
-                .and_then(|it| it.foreign_key(&qualified));
-            if foreign.is_some_and(|key| *key != *spec.key) {
-                return Err(SubscribeError::ThrottleConflict { name: name() });
-            }
-            let Some(other) = self.declared(&qualified).and_then(|at| self.at(at)) else {
-                continue;
-            };
-            if *other.key != *spec.key {
-                return Err(SubscribeError::ThrottleConflict { name: name() });
-            }
-            let count = other.rules.with(spec);
-            if count > limits_max {
-                return Err(SubscribeError::InvalidThrottle {
-                    name: name(),
-                    problem: format!(
-                        "all subscribers together declare {count} limits: {limits_max} are allowed"
-                    ),
-                });
-            }
-        }
-        Ok(())
-    }
-
     /// Adds a subscriber's declaration and returns the throttle's index.
     pub(crate) fn declare(
         &mut self,
         vhost: Option<VhostId>,
         spec: &ThrottleSpec,
         queue: QueueIndex,
+        by: Declarer,
         now: Millis,
     ) -> u32 {
-        let at = self.find_or_add(&spec.qualified_name(vhost), &spec.key);
+        let name = spec.qualified_name(vhost);
+        let at = self.find_or_add(&name, &spec.key);
+        let kept = self.overrides.history_limits(&name);
         if let Some(it) = self.at_mut(at) {
             it.subscribers += 1;
+            it.counts = spec.counts;
             *it.queues.entry(queue).or_default() += 1;
-            it.rules.declare(spec, now);
+            it.rules.keep_for_overrides(kept, now);
+            it.rules.declare(spec, by.replaceable(spec), now);
         }
         self.on_subscribers_changed(at);
         at
@@ -211,6 +190,7 @@ impl Throttles {
         &mut self,
         spec: &ThrottleSpec,
         queue: QueueIndex,
+        by: Declarer,
         now: Millis,
     ) -> Option<u32> {
         let is_own = |it: &Throttle| *it.key == *spec.key && it.queues.contains_key(&queue);
@@ -223,38 +203,33 @@ impl Throttles {
                     it.queues.remove(&queue);
                 }
             }
-            it.rules.withdraw(spec, now);
+            it.rules.withdraw(spec, by.replaceable(spec), now);
         }
         self.on_subscribers_changed(at);
         self.drop_idle(at);
         Some(at)
     }
 
-    /// Adds a data group's declaration, whose name is qualified.
-    pub(crate) fn declare_remote(&mut self, group: GroupId, spec: &ThrottleSpec, now: Millis) {
-        let at = self.find_or_add(&spec.name, &spec.key);
-        if let Some(it) = self.at_mut(at) {
-            it.remote.push(group);
-            it.rules.declare(spec, now);
-        }
-        self.on_subscribers_changed(at);
-    }
-
-    pub(crate) fn withdraw_remote(&mut self, group: GroupId, spec: &ThrottleSpec, now: Millis) {
-        let Some(at) = self.find(&spec.name, &spec.key) else {
-            return;
-        };
-        if let Some(it) = self.at_mut(at) {
-            if let Some(position) = it.remote.iter().position(|it| *it == group) {
-                it.remote.remove(position);
+    /// Call after a change of a bucket's override. `name` is a qualified name.
+    pub(crate) fn on_overridden(&mut self, name: &str, values: &[u8], now: Millis) {
+        for at in self.by_name.get(name).cloned().unwrap_or_default() {
+            let kept = self.overrides.history_limits(name);
+            if let Some(it) = self.at_mut(at) {
+                it.rules.keep_for_overrides(kept, now);
             }
-            it.rules.withdraw(spec, now);
+            let key = BucketKey {
+                throttle: at,
+                shared: false,
+                values,
+            };
+            if let Some(bucket) = self.buckets.find(key) {
+                self.change_history(bucket, |it, rules| it.follow(rules, now));
+                self.follow(bucket, now);
+            }
         }
-        self.on_subscribers_changed(at);
-        self.drop_idle(at);
     }
 
-    fn on_subscribers_changed(&mut self, at: u32) {
+    pub(super) fn on_subscribers_changed(&mut self, at: u32) {
         self.redeclare();
         self.has_freed_name |= self.at(at).is_some_and(|it| !it.is_declared());
         self.on_changed(at);
@@ -270,6 +245,7 @@ impl Throttles {
 
     /// Schedules a check of the buckets and the owner of a throttle, and of those that it overlaps.
     fn on_changed(&mut self, at: u32) {
+        self.claims.review_all();
         let overlapping = self.at(at).map(|it| it.overlapping.clone());
         for at in overlapping.into_iter().flatten().chain([at]) {
             if self.at(at).is_some_and(|it| it.owner().is_some()) {
@@ -310,6 +286,24 @@ impl Throttles {
         self.at(self.buckets.at(bucket).throttle)
     }
 
+    /// The limits of a bucket, which need not exist.
+    pub(crate) fn limits_of(&self, key: BucketKey<'_>) -> BucketLimits<'_> {
+        (self.at(key.throttle)).map_or_else(BucketLimits::default, |it| {
+            self.overrides.limits_of(it, key)
+        })
+    }
+
+    /// A bucket's limit, if no other one counts its deliveries. An allotment needs that, because
+    /// the grantor does not learn how often its tokens are used. A part of a limit may be too small
+    /// for a job, so a bucket that counts cost has none.
+    pub(crate) fn sole_limit(&self, bucket: u32) -> Option<ThrottleLimit> {
+        let throttle = self.of_bucket(bucket).filter(|it| !it.counts_cost())?;
+        let is_alone = throttle.overlapping.is_empty();
+        self.limits_of(self.buckets.at(bucket).key())
+            .sole()
+            .filter(|_| is_alone)
+    }
+
     /// Whether another group has deliveries that count in this throttle.
     pub(crate) fn lacks_history(&self, throttle: &Throttle) -> bool {
         if self.tokens.is_some() {
@@ -320,15 +314,15 @@ impl Throttles {
     }
 
     pub(crate) fn available(&self, bucket: u32, now: Millis) -> u64 {
-        Availability::new(self, bucket, now).amount()
+        Availability::new(self, bucket, now).room()
     }
 
     pub(crate) fn next_available(&self, bucket: u32, now: Millis) -> NextAvailable {
-        Availability::new(self, bucket, now).next_time()
+        Availability::new(self, bucket, now).next_wake()
     }
 
     /// Finds or creates a bucket.
-    pub(crate) fn bucket(&mut self, key: super::buckets::BucketKey<'_>) -> u32 {
+    pub(crate) fn bucket(&mut self, key: BucketKey<'_>) -> u32 {
         let before = self.buckets.len();
         let vhost = self.at(key.throttle).and_then(|it| it.vhost);
         let bucket = self.buckets.find_or_add(key, vhost);
@@ -346,31 +340,29 @@ impl Throttles {
             return;
         };
         let has_waiters = !self.buckets.at(bucket).waiters.is_empty();
+        if !has_waiters
+            && self
+                .claims
+                .get(bucket)
+                .is_some_and(|it| it.state == ClaimState::Waiting)
+        {
+            self.claims.remove(bucket);
+        }
         let next = has_waiters.then(|| self.next_available(bucket, now));
-        let slot = self.slots.get_mut(throttle as usize);
-        let Some(it) = slot.and_then(Option::as_mut) else {
+        let need = Availability::new(self, bucket, now).need();
+        let has_tokens = (self.tokens.as_mut().zip(need))
+            .is_some_and(|(tokens, need)| tokens.follow(now, bucket, need));
+        if !has_waiters
+            && (has_tokens || self.lines.has(bucket) || self.claims.get(bucket).is_some())
+        {
+            return;
+        }
+        let Some(Some(it)) = self.slots.get_mut(throttle as usize) else {
             return;
         };
-        if let Some(tokens) = &mut self.tokens {
-            let own = self.buckets.at(bucket);
-            let needs_tokens = it.owned_since().is_none();
-            let inherited = tokens.inherited.get(&bucket).copied().unwrap_or(0);
-            let need = Need {
-                throttle,
-                sole_limit: it.sole_limit().filter(|_| needs_tokens),
-                has_waiters: has_waiters && it.subscribers > 0 && needs_tokens,
-                has_capacity: next == Some(NextAvailable::Now),
-                has_unsent: own.history.reserved() > inherited,
-            };
-            if tokens.follow(now, bucket, need) && !has_waiters {
-                return;
-            }
-        }
-        if !has_waiters && self.lines.has(bucket) {
-            return;
-        }
         if self.buckets.follow(bucket, &it.rules, next, now) {
             it.buckets -= 1;
+            self.claims.on_bucket_removed(bucket);
             self.drop_idle(throttle);
         }
     }
@@ -427,6 +419,8 @@ impl Throttles {
             .is_some_and(|it| !it.waiters.is_empty())
         {
             self.buckets.rest(bucket, self.next_available(bucket, now));
+        } else if let Some(until) = self.claims.needs_bucket_until(bucket, now) {
+            self.buckets.arm(bucket, Some(until));
         } else {
             self.follow(bucket, now);
         }
@@ -436,7 +430,10 @@ impl Throttles {
     pub(crate) fn next_time(&self) -> Option<Millis> {
         let note = self.permits.log_due_at();
         let bucket = self.buckets.next_time();
-        [note, bucket].into_iter().flatten().min()
+        [note, bucket, self.claims.next_time()]
+            .into_iter()
+            .flatten()
+            .min()
     }
 
     pub(crate) fn has_work(&self, now: Millis) -> bool {
@@ -449,6 +446,7 @@ impl Throttles {
 
     pub(crate) fn memory_bytes(&self) -> usize {
         self.buckets.memory_bytes()
+            + self.claims.memory_bytes()
             + self.permits.memory_bytes()
             + self.tokens.as_ref().map_or(0, |it| it.memory_bytes())
     }

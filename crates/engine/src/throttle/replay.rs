@@ -133,11 +133,8 @@ impl ThrottleReplay {
     }
 
     fn read_state(&mut self, bucket: u32, reader: &mut Reader<'_>) -> Result<(), ReplayError> {
-        let mut history = read_history(reader)?;
+        let history = read_history(reader)?;
         self.newest_time = history.instants().fold(self.newest_time, Millis::max);
-        if let Some(it) = self.throttles.of_bucket(bucket) {
-            history.loaded(it.rules.version());
-        }
         self.throttles.buckets.change(bucket, |it| *it = history);
         Ok(())
     }

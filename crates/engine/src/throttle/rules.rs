@@ -7,12 +7,34 @@ use super::history::EXACT_MAX;
 /// Maximum withdrawn limits whose history is kept; each adds cost to every bucket.
 const WITHDRAWN_MAX: usize = 64;
 
+/// Who declares a throttle.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Declarer {
+    Consumer,
+    /// A queue's own settings, or its policy.
+    Queue,
+}
+
+impl Declarer {
+    /// The limits of a declaration that an override replaces.
+    pub(super) fn replaceable(self, spec: &ThrottleSpec) -> &[ThrottleLimit] {
+        match self {
+            Self::Consumer => &[],
+            Self::Queue => &spec.limits,
+        }
+    }
+}
+
 /// The combined limits of a throttle's declarations.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Rules {
     declared: Vec<Declared>,
     /// The active limits, sorted.
     limits: Vec<ThrottleLimit>,
+    /// Those that a consumer declares, which also apply to a bucket with an override.
+    of_consumers: Vec<ThrottleLimit>,
+    /// The limits whose history the overrides need.
+    of_overrides: Vec<ThrottleLimit>,
     /// Windows that are counted in slots.
     coarse: Vec<u64>,
     /// Maximum timestamps kept per history.
@@ -29,6 +51,8 @@ pub(crate) struct Rules {
 struct Declared {
     limit: ThrottleLimit,
     declarations: u32,
+    /// The declarations by consumers.
+    consumers: u32,
     /// Once withdrawn, the limit's history is kept until this time.
     until: Millis,
 }
@@ -37,6 +61,31 @@ impl Rules {
     /// The distinct active limits, by window.
     pub(crate) fn limits(&self) -> &[ThrottleLimit] {
         &self.limits
+    }
+
+    pub(super) fn of_consumers(&self) -> &[ThrottleLimit] {
+        &self.of_consumers
+    }
+
+    /// The active limits that an override replaces.
+    pub(super) fn replaceable(&self) -> Vec<ThrottleLimit> {
+        let limits = self.limits.iter().copied();
+        limits
+            .filter(|it| !self.of_consumers.contains(it))
+            .collect()
+    }
+
+    pub(super) const fn has_overrides(&self) -> bool {
+        !self.of_overrides.is_empty()
+    }
+
+    /// Keeps the history of these limits, and that of the previous ones for one more window.
+    pub(super) fn keep_for_overrides(&mut self, limits: Vec<ThrottleLimit>, now: Millis) {
+        // The previous limits come first, because adding a limit drops the expired ones.
+        let old = core::mem::replace(&mut self.of_overrides, limits.clone());
+        for limit in old.into_iter().chain(limits) {
+            self.keep(limit, now);
+        }
     }
 
     pub(crate) fn coarse(&self) -> &[u64] {
@@ -78,13 +127,20 @@ impl Rules {
         self.limits.len() + fresh.len()
     }
 
-    pub(crate) fn declare(&mut self, spec: &ThrottleSpec, now: Millis) {
+    pub(crate) fn declare(
+        &mut self,
+        spec: &ThrottleSpec,
+        replaceable: &[ThrottleLimit],
+        now: Millis,
+    ) {
         self.shared += u32::from(spec.missing == MissingThrottleKey::SharedBucket);
         for limit in distinct(&spec.limits) {
+            let consumers = u32::from(!replaceable.contains(&limit));
             match self.declared.binary_search_by_key(&limit, |it| it.limit) {
                 Ok(at) => {
                     if let Some(it) = self.declared.get_mut(at) {
                         it.declarations += 1;
+                        it.consumers += consumers;
                     }
                 }
                 Err(at) => self.declared.insert(
@@ -92,6 +148,7 @@ impl Rules {
                     Declared {
                         limit,
                         declarations: 1,
+                        consumers,
                         until: Millis(0),
                     },
                 ),
@@ -100,19 +157,25 @@ impl Rules {
         self.recompute(now);
     }
 
-    pub(crate) fn withdraw(&mut self, spec: &ThrottleSpec, now: Millis) {
+    pub(crate) fn withdraw(
+        &mut self,
+        spec: &ThrottleSpec,
+        replaceable: &[ThrottleLimit],
+        now: Millis,
+    ) {
         self.shared -= u32::from(spec.missing == MissingThrottleKey::SharedBucket);
         for limit in distinct(&spec.limits) {
             let found = self.declared.iter_mut().find(|it| it.limit == limit);
             if let Some(it) = found {
                 it.declarations -= 1;
+                it.consumers -= u32::from(!replaceable.contains(&limit));
                 it.until = now.after_ms(limit.window_ms);
             }
         }
         self.recompute(now);
     }
 
-    /// In replay: retains a limit under which deliveries were made.
+    /// Retains the history of a limit for one window, without enforcing the limit.
     pub(crate) fn keep(&mut self, limit: ThrottleLimit, now: Millis) {
         let until = now.after_ms(limit.window_ms);
         match self.declared.binary_search_by_key(&limit, |it| it.limit) {
@@ -127,6 +190,7 @@ impl Rules {
                 Declared {
                     limit,
                     declarations: 0,
+                    consumers: 0,
                     until,
                 },
             ),
@@ -136,21 +200,26 @@ impl Rules {
 
     /// Drops excess withdrawn limits, earliest expiry first.
     fn forget_withdrawn(&mut self) {
-        let withdrawn = self.declared.iter().filter(|it| it.declarations == 0);
+        let is_needed =
+            |it: &Declared| it.declarations > 0 || self.of_overrides.contains(&it.limit);
+        let withdrawn = self.declared.iter().filter(|it| !is_needed(it));
         let mut ends: Vec<_> = withdrawn.map(|it| (it.until, it.limit)).collect();
         ends.sort_unstable();
         if let Some(last_gone) = ends.into_iter().nth_back(WITHDRAWN_MAX) {
-            let stays = |it: &Declared| it.declarations > 0 || (it.until, it.limit) > last_gone;
+            let stays = |it: &Declared| is_needed(it) || (it.until, it.limit) > last_gone;
             self.declared.retain(stays);
         }
     }
 
     fn recompute(&mut self, now: Millis) {
-        self.declared
-            .retain(|it| it.declarations > 0 || it.until > now);
+        self.declared.retain(|it| {
+            it.declarations > 0 || it.until > now || self.of_overrides.contains(&it.limit)
+        });
         self.forget_withdrawn();
         let apply = self.declared.iter().filter(|it| it.declarations > 0);
         self.limits = apply.map(|it| it.limit).collect();
+        let of_consumers = self.declared.iter().filter(|it| it.consumers > 0);
+        self.of_consumers = of_consumers.map(|it| it.limit).collect();
         let kept = self.declared.iter().map(|it| it.limit);
         let is_exact = |it: &ThrottleLimit| it.max_deliveries <= EXACT_MAX;
         self.coarse = kept

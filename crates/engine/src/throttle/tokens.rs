@@ -3,16 +3,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bytes::Bytes;
 use tanda_model::cluster::allotment::{Allotment, AllotmentAsk};
-use tanda_model::cluster::call::{Ask, CallKind, Grant, TokenRequest};
-use tanda_model::cluster::throttle::{AllotmentRequest, GrantRequest, HistoryCursor, ThrottleId};
-use tanda_model::{GroupId, KeyPart, Millis, ThrottleLimit, ThrottleSpec};
+use tanda_model::cluster::call::{CallKind, Grant, TokenRequest};
+use tanda_model::cluster::throttle::{AllotmentRequest, GrantRequest};
+use tanda_model::{GroupId, KeyPart, Millis, ThrottleLimit};
 
 use super::allotments::Allotments;
-use super::entry::Ownership;
+use super::availability::Availability;
 use super::lead::Lead;
 use super::registry::Throttles;
+use super::request_parts::RequestParts;
 use super::term::{Delays, TERM_MS_MIN};
 
 /// Unused tokens go back after this time, because other groups may need them.
@@ -57,6 +57,8 @@ struct Supply {
     demand: u32,
     /// The last ask got less than it wanted.
     is_short: bool,
+    /// The last answer was [`Grant::Oversized`].
+    is_oversized: bool,
     state: State,
 }
 
@@ -85,6 +87,22 @@ impl Tokens {
         }
     }
 
+    /// Whether the bucket has tokens for a job of this amount.
+    pub(super) fn covers(&self, bucket: u32, now: Millis, amount: u32) -> bool {
+        let left = self.available(bucket, now);
+        left == u64::from(amount) || left > amount.into() && !self.is_oversized(bucket)
+    }
+
+    /// Whether the bucket's tokens exceed a limit, which may be that of another group.
+    pub(crate) fn is_oversized(&self, bucket: u32) -> bool {
+        self.supplies.get(&bucket).is_some_and(|it| it.is_oversized)
+    }
+
+    pub(super) fn is_refused(&self, bucket: u32, now: Millis) -> bool {
+        let state = self.supplies.get(&bucket).map(|it| it.state);
+        matches!(state, Some(State::Waiting { until }) if now < until)
+    }
+
     pub(super) fn on_used(&mut self, bucket: u32, amount: u32) {
         if let Some(State::Holding { count, used, .. }) =
             self.supplies.get_mut(&bucket).map(|it| &mut it.state)
@@ -102,11 +120,11 @@ impl Tokens {
     }
 
     /// The next ask follows the used tokens, so it shrinks to what the group can send in time.
-    pub(super) fn on_refunded(&mut self, bucket: u32) {
+    pub(super) fn on_refunded(&mut self, bucket: u32, amount: u32) {
         if let Some(State::Holding { used, .. }) =
             self.supplies.get_mut(&bucket).map(|it| &mut it.state)
         {
-            *used = used.saturating_sub(1);
+            *used = used.saturating_sub(amount);
         }
     }
 
@@ -148,17 +166,21 @@ impl Tokens {
             {
                 return true;
             }
-            Some(State::Holding {
-                count, used, until, ..
-            }) if need.has_unsent || used < count && now < until => {
+            Some(State::Holding { .. })
+                if need.has_unsent || self.covers(bucket, now, need.cost.unwrap_or(1)) =>
+            {
                 return true;
             }
             Some(State::Holding {
-                id, count, used, ..
+                id,
+                count,
+                used,
+                until,
+                ..
             }) => {
                 self.reports.push((id, used));
-                demand = if used == count {
-                    demand.max(2 * used)
+                demand = if used == count || now < until {
+                    demand.max(used.saturating_mul(2))
                 } else {
                     used.max(1)
                 };
@@ -170,8 +192,11 @@ impl Tokens {
         } else if need.has_waiters && need.has_capacity && !need.has_unsent {
             // The deliveries of a former allotment go first, because they have a shorter term.
             let supply = Supply {
-                demand: demand.min(ASK_TOKENS_MAX),
+                demand: need
+                    .cost
+                    .map_or_else(|| demand.min(ASK_TOKENS_MAX), |it| it.max(demand)),
                 is_short: false,
+                is_oversized: false,
                 state: State::Asking,
             };
             self.supplies.insert(bucket, supply);
@@ -226,8 +251,10 @@ impl Tokens {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Need {
     pub(super) throttle: u32,
-    /// See `Throttle::sole_limit`.
+    /// See `Throttles::sole_limit`.
     pub(super) sole_limit: Option<ThrottleLimit>,
+    /// If the throttle counts cost, the amount of the next job.
+    pub(super) cost: Option<u32>,
     pub(super) has_waiters: bool,
     /// This group's own deliveries leave room in the windows.
     pub(super) has_capacity: bool,
@@ -267,7 +294,8 @@ impl Throttles {
         {
             tokens.timers.remove(&(at, bucket));
             let has_waiters = (self.buckets.live(bucket)).is_some_and(|it| !it.waiters.is_empty());
-            if !(has_waiters && tokens.pause_if_unused(now, bucket)) {
+            let may_pause = has_waiters && !Availability::new(self, bucket, now).renews_tokens();
+            if !(may_pause && self.tokens.as_mut()?.pause_if_unused(now, bucket)) {
                 self.follow(bucket, now);
             }
         }
@@ -301,10 +329,10 @@ impl Throttles {
         let asks = buckets.iter().copied().zip(demands);
         let request = TokenRequest {
             group,
-            declared: must_declare.then(|| self.declarations()),
+            declared: must_declare.then(|| RequestParts(self).declarations()),
             reports,
             asks: asks
-                .map(|(bucket, tokens)| self.ask(bucket, tokens))
+                .map(|(bucket, tokens)| RequestParts(self).ask(bucket, tokens))
                 .collect(),
         };
         if !may_own {
@@ -313,27 +341,21 @@ impl Throttles {
         let queues = buckets
             .iter()
             .map(|at| self.buckets.at(*at).waiting_queues());
+        let declared = self
+            .iter()
+            .take_while(|_| must_declare)
+            .filter(|(_, it)| it.subscribers > 0);
         Some(CallKind::Grants(Box::new(GrantRequest {
             tokens: request,
             term_ms,
             queues: queues.collect(),
-            cursors: self.cursors(&buckets),
+            jobs: buckets
+                .iter()
+                .map(|at| Availability::new(self, *at, now).next_job())
+                .collect(),
+            cursors: RequestParts(self).cursors(&buckets),
+            replaceable: declared.map(|(_, it)| it.rules.replaceable()).collect(),
         })))
-    }
-
-    fn cursors(&self, buckets: &[u32]) -> Vec<(ThrottleId, HistoryCursor)> {
-        let throttles: BTreeSet<_> = buckets
-            .iter()
-            .map(|at| self.buckets.at(*at).throttle)
-            .collect();
-        let cursors = throttles.into_iter().filter_map(|at| {
-            let it = self.at(at)?;
-            let Ownership::Receiving(cursor) = it.ownership else {
-                return None;
-            };
-            Some((it.id(), cursor))
-        });
-        cursors.collect()
     }
 
     /// The next request for allotments, if one is due.
@@ -349,7 +371,7 @@ impl Throttles {
             .take_due(now, &self.buckets);
         let tokens = self.tokens.as_ref().filter(|_| !due.is_empty())?;
         let asks = due.iter().map(|(bucket, it)| AllotmentAsk {
-            ask: self.ask(*bucket, it.wanted),
+            ask: RequestParts(self).ask(*bucket, it.wanted),
             limit: it.limit,
             held: it.held,
         });
@@ -362,28 +384,6 @@ impl Throttles {
             asks: asks.zip(queues).collect(),
             call_ms: tokens.delays.call_ms,
         }))
-    }
-
-    fn declarations(&self) -> Vec<ThrottleSpec> {
-        let declared = self.iter().filter(|(_, it)| it.subscribers > 0);
-        let specs = declared.map(|(_, it)| ThrottleSpec {
-            name: it.name.to_string(),
-            limits: it.rules.limits().to_vec(),
-            key: it.key.to_vec(),
-            missing: it.rules.missing(),
-        });
-        specs.collect()
-    }
-
-    fn ask(&self, bucket: u32, tokens: u32) -> Ask {
-        let (it, throttle) = (self.buckets.at(bucket), self.of_bucket(bucket));
-        Ask {
-            name: throttle.map(|it| it.name.to_string()).unwrap_or_default(),
-            key: throttle.map(|it| it.key.to_vec()).unwrap_or_default(),
-            shared: it.shared,
-            values: Bytes::copy_from_slice(&it.values),
-            tokens,
-        }
     }
 
     /// Takes the grantor's answers about allotments; none if the call has failed.
@@ -416,7 +416,7 @@ impl Throttles {
         let keep_ms = KEEP_MS.max((it.delays.calls_per_message() + 1) * asked_at.until(now));
         for (bucket, grant) in buckets.iter().zip(grants) {
             let (state, until) = match grant {
-                Grant::Tokens { id, count } => {
+                Grant::Tokens { id, count } | Grant::Oversized { id, count } => {
                     let until = asked_at.after_ms(it.term_ms).min(now.after_ms(keep_ms));
                     (
                         State::Holding {
@@ -440,9 +440,11 @@ impl Throttles {
             if let Some(supply) = it.supplies.get_mut(bucket) {
                 supply.is_short =
                     !matches!(grant, Grant::Tokens { count, .. } if count >= supply.demand);
+                supply.is_oversized = matches!(grant, Grant::Oversized { .. });
                 supply.state = state;
             }
         }
+        self.claims.review_all();
         for bucket in buckets {
             self.follow(bucket, now);
         }

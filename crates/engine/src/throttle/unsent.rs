@@ -3,6 +3,7 @@
 use tanda_model::{DeliveryBatch, Millis};
 
 use super::entry::Throttle;
+use super::permits::BucketAmount;
 use super::registry::Throttles;
 use super::term::{Delays, TERM_MS_MIN};
 
@@ -20,9 +21,9 @@ impl UnsentTokens<'_> {
             return true;
         }
         let mut are_counted = true;
-        let mut buckets = self.buckets();
-        buckets.dedup();
-        for bucket in buckets {
+        let mut charges = self.charges();
+        charges.dedup_by_key(|it| it.0);
+        for (bucket, _) in charges {
             let throttle = self.throttles.buckets.at(bucket).throttle;
             let window_ms = self
                 .throttles
@@ -45,18 +46,17 @@ impl UnsentTokens<'_> {
 
     /// Call before the permits end.
     pub(crate) fn refund(self) {
-        for bucket in self.buckets() {
+        for (bucket, amount) in self.charges() {
             if let Some(tokens) = &mut self.throttles.tokens {
-                tokens.on_refunded(bucket);
+                tokens.on_refunded(bucket, amount);
             }
         }
     }
 
-    /// Once for each token.
-    fn buckets(&self) -> Vec<u32> {
+    fn charges(&self) -> Vec<BucketAmount> {
         let items = self.batch.items.iter();
         items
-            .flat_map(|it| self.throttles.permits.buckets_of(it.permit))
+            .flat_map(|it| self.throttles.permits.charges_of(it.permit))
             .collect()
     }
 }

@@ -18,6 +18,14 @@ pub(crate) fn push(out: &mut Vec<u8>, value: &[u8]) {
     put_short(out, short.as_bytes());
 }
 
+pub(crate) fn encode(texts: &[String]) -> Vec<u8> {
+    let mut out = Vec::new();
+    for text in texts {
+        push(&mut out, text.as_bytes());
+    }
+    out
+}
+
 pub(crate) fn iter(mut rest: &[u8]) -> impl Iterator<Item = &[u8]> {
     core::iter::from_fn(move || {
         let (len, after) = rest.split_first_chunk::<2>()?;

@@ -1,5 +1,6 @@
 //! The protocols between groups, over links with latency and on a simulated clock.
 
+mod costs;
 mod moves;
 mod network;
 mod policies;

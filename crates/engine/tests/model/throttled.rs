@@ -64,6 +64,7 @@ impl Throttle {
                 .into_iter()
                 .collect(),
             missing: MissingThrottleKey::SharedBucket,
+            counts: tanda_model::ThrottleUnit::Deliveries,
         }
     }
 

@@ -120,6 +120,7 @@ fn a_throttled_message_expires() {
             window_ms: 60_000,
         }],
         missing: MissingThrottleKey::default(),
+        counts: tanda_model::ThrottleUnit::Deliveries,
     };
     b.throttled("w", "jobs", None, &[throttle]);
     let message = |name: &str| job(name).header("to", "x");

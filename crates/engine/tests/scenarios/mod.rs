@@ -47,7 +47,7 @@ mod script_failures;
 mod script_parking;
 mod script_redrive;
 pub(crate) mod scripted;
-mod settings;
+pub(crate) mod settings;
 mod several_queues;
 mod slices;
 mod statistics;

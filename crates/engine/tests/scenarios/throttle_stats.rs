@@ -70,6 +70,7 @@ fn the_state_of_a_throttle_and_its_buckets() {
         limits: keyed().limits,
         key: keyed().key,
         missing: MissingThrottleKey::SharedBucket,
+        counts: tanda_model::ThrottleUnit::Deliveries,
         subscribers: 3,
     };
     let bucket = |values: &[&str], waiting| BucketStats {

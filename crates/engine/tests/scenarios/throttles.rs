@@ -18,6 +18,7 @@ pub(crate) fn per(name: &str, max: u64, window_ms: u64) -> ThrottleSpec {
         }],
         key: Vec::new(),
         missing: MissingThrottleKey::SharedBucket,
+        counts: tanda_model::ThrottleUnit::Deliveries,
     }
 }
 

@@ -196,6 +196,7 @@ const fn is_read(request: &manage::Request) -> bool {
             request,
             policy::Request::ListPolicies(_)
                 | policy::Request::ListPolicyEntries(_)
+                | policy::Request::ListThrottleOverrides(_)
                 | policy::Request::ListVhostMetadata(_)
                 | policy::Request::ListParameters(_)
         ),

@@ -101,7 +101,7 @@ fn add_managed(sum: &mut manage::Reply, group: GroupId, reply: manage::Reply) {
     use consumers::Reply::ConsumersOfConnection;
     use manage::Reply::{Consumers, Monitor, Throttles};
     use monitor::Reply::{ReadBroker, ReadLedgerTotals, ServedKeys};
-    use throttles::Reply::ListThrottles;
+    use throttles::Reply::{ListThrottles, ReadOverriddenBuckets};
     match (sum, reply) {
         (Monitor(ReadLedgerTotals(sum)), Monitor(ReadLedgerTotals(more))) => *sum += &more,
         (Monitor(ReadBroker(sum)), Monitor(ReadBroker(it))) => sum.add_group(group, &it),
@@ -112,6 +112,14 @@ fn add_managed(sum: &mut manage::Reply, group: GroupId, reply: manage::Reply) {
         (Consumers(ConsumersOfConnection(all)), Consumers(ConsumersOfConnection(more))) => {
             all.extend(more);
             all.truncate(consumers::CONSUMERS_MAX);
+        }
+        (Throttles(ReadOverriddenBuckets(all)), Throttles(ReadOverriddenBuckets(more))) => {
+            for (known, more) in all.iter_mut().zip(more) {
+                for (limit, counted) in more {
+                    let most = known.entry(limit).or_default();
+                    *most = counted.max(*most);
+                }
+            }
         }
         (Throttles(ListThrottles(all)), Throttles(ListThrottles(more))) => {
             for it in more {

@@ -349,6 +349,7 @@ fn throttle(script: &mut Script<'_>) -> ThrottleSummary {
         limits: vec![limit; script.pick(3)],
         key: vec![part; script.pick(3)],
         missing: MissingThrottleKey::SharedBucket,
+        counts: tanda_model::ThrottleUnit::Deliveries,
         subscribers: script.u32(),
     }
 }

@@ -196,7 +196,7 @@ pub struct Shared {
     pub config: Vec<(String, String)>,
     /// The quotas on stored bytes.
     pub limits: Vec<ByteLimit>,
-    /// The throttles that other groups declare, with their keys.
+    /// The throttles that other groups declare, each with its [`ThrottleSpec::signature`].
     pub throttles: Vec<(String, Vec<KeyPart>)>,
 }
 
@@ -393,6 +393,13 @@ pub enum Grant {
     Wait {
         /// The time after which to ask again.
         ms: u64,
+    },
+    /// Tokens that exceed a limit, so only one job may use them. Needs [`crate::Feature::Costs`].
+    Oversized {
+        /// As for `Tokens`.
+        id: u64,
+        /// The job's cost.
+        count: u32,
     },
 }
 

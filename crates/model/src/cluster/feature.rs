@@ -119,6 +119,10 @@ features! {
     DueShares since 4,
     /// A data group can own a throttle, and its tokens follow its queues and its speed.
     ThrottleOwners since 4,
+    /// Throttles and fairness can count the costs of jobs.
+    Costs since 4,
+    /// A bucket of a throttle can have its own limits.
+    ThrottleOverrides since 4,
     /// A request can store the messages of a backup in a queue.
     QueueRestore since 4,
     /// Nodes probe their links, and exchange their faults and their fitness to lead.

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::cluster::allotment::AllotmentAsk;
 use crate::cluster::call::TokenRequest;
-use crate::{GroupId, KeyPart};
+use crate::{GroupId, KeyPart, ThrottleLimit};
 
 /// A request for tokens, which the meta group may answer by handing over their throttle.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -16,8 +16,21 @@ pub struct GrantRequest {
     pub term_ms: u64,
     /// For each ask, the number of queues that wait for its bucket.
     pub queues: Vec<u32>,
+    /// For each ask, the job that goes next, if the throttle counts cost.
+    pub jobs: Vec<Option<NextJob>>,
     /// The histories of which the group has received a part.
     pub cursors: Vec<(ThrottleId, HistoryCursor)>,
+    /// For each declaration, the limits that an override replaces, because no consumer has them.
+    pub replaceable: Vec<Vec<ThrottleLimit>>,
+}
+
+/// The job for which a group asks. Fewer tokens than its cost are of no use.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NextJob {
+    /// The tokens that it needs.
+    pub cost: u32,
+    /// Nothing else holds the job back, so other groups wait for it.
+    pub keeps_turn: bool,
 }
 
 /// A request for allotments.

@@ -2,6 +2,7 @@
 
 pub use crate::parameter::name_set::NameSet;
 pub use crate::parameter::policy::{PolicyEntry, QueueTypes};
+pub use crate::throttle::overrides::ThrottleOverride;
 use crate::{ParameterKey, Policy, PolicyKind, TopologyError, VhostId, VhostInfo, VhostMetadata};
 
 /// The most policies and parameters of one virtual host, and the most global parameters.
@@ -83,6 +84,23 @@ family! { Policy:
         /// The virtual host.
         vhost: VhostId,
     } -> Vec<PolicyEntry>;
+
+    /// Sets an override, or deletes it if it has no limits. The reply has the bucket's previous
+    /// override, and is sent once every group has the change. Needs cluster version 4.
+    SetThrottleOverride {
+        /// The virtual host.
+        vhost: VhostId,
+        /// The override.
+        entry: ThrottleOverride,
+    } -> Result<Vec<crate::ThrottleLimit>, TopologyError>;
+
+    /// Lists overrides, in no particular order. Needs cluster version 4.
+    ListThrottleOverrides {
+        /// `None` selects all virtual hosts.
+        vhost: Option<VhostId>,
+        /// Only the buckets with this value in some part.
+        value: Option<String>,
+    } -> Vec<(VhostId, ThrottleOverride)>;
 }
 
 impl Reply {
@@ -98,7 +116,9 @@ impl Reply {
             Self::ListParameters(all) => {
                 all.iter().map(|(key, it)| key.name.len() + it.len()).sum()
             }
+            Self::ListThrottleOverrides(all) => all.iter().map(|it| it.1.weight_bytes()).sum(),
             Self::SetPolicy(_)
+            | Self::SetThrottleOverride(_)
             | Self::SetPolicies(_)
             | Self::ClearPolicy(_)
             | Self::SetVhostMetadata(_)

@@ -2,6 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::cost::CostReport;
+
 /// The reply to [`super::work::ShowShares`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ShareReport {
@@ -9,10 +11,10 @@ pub struct ShareReport {
     pub lanes: Vec<LaneDemand>,
     /// Where the next report continues, if there are more lanes.
     pub next: Option<u32>,
-    /// The deliveries per 1,000 seconds that throttles allow each fairness key.
-    pub key_rate_milli_max: Option<u64>,
     /// Only in the first report of a queue with `fairness: time`.
     pub worker_time: Option<WorkerTime>,
+    /// Only in the first report of a queue that counts costs.
+    pub costs: Option<CostReport>,
 }
 
 /// One fairness key at one priority.
@@ -30,6 +32,10 @@ pub struct LaneDemand {
     pub limit: Option<u32>,
     /// The key may start no further lease now.
     pub is_at_limit: bool,
+    /// The deliveries per 1,000 seconds that throttles allow the key.
+    pub rate_milli_max: Option<u64>,
+    /// The same for the cost.
+    pub cost_milli_max: Option<u64>,
 }
 
 /// The recent time of jobs, as the mean number of busy workers in millionths.

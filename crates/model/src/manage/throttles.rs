@@ -1,6 +1,8 @@
 //! The list of throttles.
 
-use crate::ThrottleSummary;
+use std::collections::BTreeMap;
+
+use crate::{ThrottleLimit, ThrottleSummary};
 
 family! { Throttles:
     /// Lists the declared throttles by name.
@@ -10,12 +12,23 @@ family! { Throttles:
         /// The maximum number of throttles.
         limit: usize,
     } -> Vec<ThrottleSummary>;
+
+    /// For each bucket that has an override, reads the limits in effect and the amounts in their
+    /// windows. Other buckets get an empty map. Needs cluster version 4.
+    ReadOverriddenBuckets {
+        /// The qualified name.
+        throttle: String,
+        /// The values of each bucket.
+        buckets: Vec<Vec<String>>,
+    } -> Vec<BTreeMap<ThrottleLimit, u64>>;
 }
 
 impl Reply {
     pub(super) fn weight_bytes(&self) -> usize {
-        let Self::ListThrottles(throttles) = self;
         let bytes = |it: &ThrottleSummary| size_of_val(it) + it.name.len();
-        throttles.iter().map(bytes).sum()
+        match self {
+            Self::ListThrottles(throttles) => throttles.iter().map(bytes).sum(),
+            Self::ReadOverriddenBuckets(buckets) => size_of_val(buckets.as_slice()),
+        }
     }
 }

@@ -10,6 +10,7 @@ use super::monitor::Slice;
 use super::outcomes::JobReport;
 use super::shares::ShareReport;
 use super::tenant::TenantSample;
+use crate::cost::CostFaults;
 use crate::{MessageId, QueueNotFound, VhostId};
 
 /// The most cooldowns in a [`WorkReport`].
@@ -159,6 +160,8 @@ pub struct TimingFaults {
     pub invalid_due_times: Option<InvalidDueTimes>,
     /// The job without a TTL that has been postponed repeatedly for the longest time.
     pub postponed: Option<PostponedJob>,
+    /// Costs that were not counted as intended.
+    pub costs: Option<Box<CostFaults>>,
 }
 
 /// Messages that were not delayed, because their due time was invalid.

@@ -223,7 +223,7 @@ pub enum SubscribeError {
         /// What is wrong and what is allowed.
         problem: String,
     },
-    /// Other subscribers declare this throttle with another key.
+    /// Other subscribers declare this throttle with another key, or it counts cost.
     ThrottleConflict {
         /// The throttle's name.
         name: String,

@@ -16,6 +16,8 @@ pub(crate) const VHOST_QUOTA_COMPONENT: &str = "vhost-limits";
 /// The global components that hold the quotas of users by name, and of API keys by id.
 pub const USER_QUOTA_COMPONENT: &str = "user-limits";
 pub(crate) const KEY_QUOTA_COMPONENT: &str = "key-limits";
+/// The component that holds the overrides of throttles.
+const OVERRIDE_COMPONENT: &str = "throttle-limits";
 
 /// Identifies a parameter.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -73,6 +75,20 @@ impl ParameterKey {
         }
     }
 
+    /// The key of a throttle's override. `name` identifies the throttle and the bucket.
+    pub fn of_override(vhost: VhostId, name: String) -> Self {
+        Self {
+            vhost: Some(vhost),
+            component: OVERRIDE_COMPONENT.to_owned(),
+            name,
+        }
+    }
+
+    /// Whether the parameter holds a throttle's override.
+    pub fn is_override(&self) -> bool {
+        self.component == OVERRIDE_COMPONENT
+    }
+
     /// Whether the parameter holds a quota.
     pub fn is_quota(&self) -> bool {
         matches!(
@@ -85,6 +101,7 @@ impl ParameterKey {
     pub fn is_reserved(&self) -> bool {
         self.component == VHOST_COMPONENT
             || self.is_quota()
+            || self.is_override()
             || policy::PolicyKind::of(self).is_some()
     }
 }

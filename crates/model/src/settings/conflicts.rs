@@ -1,6 +1,7 @@
 //! Combinations of values that no queue can have. Each error names both settings.
 
 use super::{QueueDefinition, Setting, SettingError, SettingValue, Values};
+use crate::ThrottleUnit;
 use crate::manage::job_batches::FINAL_JOB_HEADERS;
 use crate::topology::args::quoted;
 
@@ -89,6 +90,31 @@ pub(super) fn check_debounce(values: &Values) -> Result<(), SettingError> {
     let rest =
         "needs an ordering, whose groups it applies to; set 'ordering-key' too, or remove it";
     Err(SettingError::new(Setting::Debounce, rest))
+}
+
+/// Checks that a queue that counts costs has a header for them. A policy may rely on its queues'
+/// own.
+pub(super) fn check_costs(values: &Values) -> Result<(), SettingError> {
+    if values.has(Setting::CostHeader) {
+        return Ok(());
+    }
+    let throttles = values.get(Setting::Throttles);
+    let mut throttles = throttles.into_iter().flat_map(SettingValue::to_throttles);
+    let (setting, value) = if values.get(Setting::Fairness) == Some(&"cost".into()) {
+        (Setting::Fairness, "is cost".to_owned())
+    } else if let Some(it) = throttles.find(|it| it.counts == ThrottleUnit::Cost) {
+        (
+            Setting::Throttles,
+            format!("has {:?} with counts=cost", it.name),
+        )
+    } else {
+        return Ok(());
+    };
+    let rest = format!(
+        "{value}, which needs 'cost-header'; name the header with a message's cost, or count \
+         deliveries"
+    );
+    Err(SettingError::new(setting, rest))
 }
 
 /// Checks a queue's values against its lifetime.

@@ -331,6 +331,7 @@ impl QueueDefinition {
             let rest = "can be true only on a queue that was created with it; name a queue";
             return Err(SettingError::new(setting, rest));
         }
+        conflicts::check_costs(&self.values)?;
         conflicts::check_debounce(&self.values)?;
         conflicts::check_lifetime(self)
     }

@@ -8,7 +8,7 @@ use super::{Resolver, Setting, SettingValue, Source};
 use crate::manage::outcomes::Expectations;
 use crate::{
     AmqpOverflow, DelayedRetry, DeliveryDurability, KeyKind, KeyPart, Ordering, Overflow,
-    RetryPolicy, ScriptFailure, ThrottleSpec,
+    RetryPolicy, ScriptFailure, ThrottleSpec, ThrottleUnit,
 };
 
 /// The events that the leader remembers of a queue's messages.
@@ -49,6 +49,15 @@ pub struct CooldownRule {
     pub max_ms: u64,
     /// How often in a row one message may be the trial. It exceeds the limits on attempts.
     pub trials_max: u32,
+}
+
+/// How a queue whose throttles or fairness count costs gets and uses them.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CostRule {
+    /// `cost-header`. Without it, every cost is 1.
+    pub header: Option<Arc<str>>,
+    /// `fairness` is `cost`.
+    pub shares_cost: bool,
 }
 
 /// How long a new message of an ordering group waits.
@@ -93,6 +102,8 @@ pub struct QueueSettings {
     /// The operator policy's value, which also caps the limits of single keys.
     pub key_in_flight_cap: Option<u32>,
     pub shares_time: bool,
+    /// `None` if nothing counts costs.
+    pub costs: Option<Arc<CostRule>>,
     pub history: HistoryMode,
     pub throttles: Option<Arc<Vec<ThrottleSpec>>>,
     pub durability: DeliveryDurability,
@@ -164,6 +175,7 @@ impl QueueSettings {
             max_key_in_flight: count(S::MaxInFlightPerKey),
             key_in_flight_cap: from.policy.and_then(|it| it.key_in_flight_cap),
             shares_time: from.is(S::Fairness, "time"),
+            costs: costs(from).map(Arc::new),
             history: history_mode(from),
             throttles: throttles(from),
             durability: match from.is(S::Durability, "fast") {
@@ -281,6 +293,16 @@ fn cooldown(from: &Resolver<'_>) -> Option<CooldownRule> {
     })
 }
 
+fn costs(from: &Resolver<'_>) -> Option<CostRule> {
+    let shares_cost = from.is(Setting::Fairness, "cost");
+    let counts_cost = |it: &ThrottleSpec| it.counts == ThrottleUnit::Cost;
+    let is_used = shares_cost || throttles(from).is_some_and(|it| it.iter().any(counts_cost));
+    is_used.then(|| CostRule {
+        header: header(from, Setting::CostHeader),
+        shares_cost,
+    })
+}
+
 fn debounce(from: &Resolver<'_>) -> Option<DebounceRule> {
     let wait_ms = number(from, Setting::Debounce).filter(|_| !from.is_debounce_pending())?;
     let max_ms = number(from, Setting::DebounceMax)?.max(wait_ms);
@@ -321,6 +343,8 @@ fn throttles(from: &Resolver<'_>) -> Option<Arc<Vec<ThrottleSpec>>> {
     let own = from.queue.values.get(Setting::Throttles);
     for own in own.into_iter().flat_map(SettingValue::to_throttles) {
         match all.iter_mut().find(|it| it.name == own.name) {
+            // Limits in another unit have no meaning there. `status` reports the conflict.
+            Some(namesake) if namesake.counts != own.counts => {}
             Some(namesake) => namesake.limits.extend(own.limits),
             None => all.push(own),
         }

@@ -18,7 +18,9 @@ mod value;
 mod values;
 
 pub use definition::{QueueDefinition, QueueType};
-pub use effective::{CooldownRule, DeadLetterTarget, DebounceRule, HistoryMode, QueueSettings};
+pub use effective::{
+    CooldownRule, CostRule, DeadLetterTarget, DebounceRule, HistoryMode, QueueSettings,
+};
 pub use key_value::{KeyTable, KeyValue};
 pub use presets::Presets;
 pub use resolver::{PolicyValues, Resolver, Source};

@@ -281,6 +281,9 @@ settings! {
         MaxInFlightPerKey = "max-in-flight-per-key", integer(1, COUNT_MAX), IN_FLIGHT;
         /// Rate limits for all consumers of the queue.
         Throttles = "throttles", Throttles, PLAIN, precedence: Precedence::Both;
+        /// The header with a message's cost, for `fairness: cost` and throttles with `counts=cost`.
+        /// A cost is a whole number from 0. A missing or invalid cost is 1.
+        CostHeader = "cost-header", Header, PLAIN, since: 4;
     }
     "Durability" {
         /// A `committed` queue syncs each lease to disk before it delivers. A `fast` queue does not
@@ -370,8 +373,8 @@ settings! {
     }
     "Fairness, ordering and deduplication" {
         /// What the fairness keys share in proportion to their weights: the number of `deliveries`,
-        /// or the consumers' `time`.
-        Fairness = "fairness", Choice(&["deliveries", "time"]), PLAIN,
+        /// the consumers' `time`, or the `cost` of the messages.
+        Fairness = "fairness", Choice(&["deliveries", "time", "cost"]), PLAIN,
             defaults: [Word("deliveries"); 3];
         /// The header from which a message gets its fairness key, unless its publisher gave one.
         FairnessKey = "fairness-key", Header, PLAIN, is_legacy_argument: true;

@@ -6,6 +6,8 @@ use serde::{Deserialize, Serialize};
 use tanda_wire::amqp::{ShortStr, Table, TableWriter, Value};
 
 use super::{KeyValue, Setting, SettingValue};
+use crate::Feature;
+use crate::throttle::args::has_counts;
 use crate::topology::args::quoted;
 
 /// Settings with their values.
@@ -175,10 +177,14 @@ impl Setting {
         value: Option<&SettingValue>,
         cluster_version: u16,
     ) -> Result<(), SettingError> {
-        let is_new_value = self == Self::Overflow && value == Some(&"drop-largest".into());
-        let (since, value) = match is_new_value {
-            true => (3, "with the value drop-largest "),
-            false => (self.spec().since, ""),
+        let costs = Feature::Costs.version();
+        let (since, value) = match (self, value.and_then(SettingValue::as_text)) {
+            (Self::Overflow, Some("drop-largest")) => (3, "with the value drop-largest "),
+            (Self::Fairness, Some("cost")) => (costs, "with the value cost "),
+            (Self::Throttles, _) if value.is_some_and(|it| has_counts(it.to_amqp())) => {
+                (costs, "with the field counts ")
+            }
+            _ => (self.spec().since, ""),
         };
         if since <= cluster_version {
             return Ok(());

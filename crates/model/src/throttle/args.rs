@@ -4,7 +4,7 @@
 //!
 //! ```text
 //! { "name": text, "key": [part, ...], "max_deliveries": n, "window_ms": n,
-//!   "when_key_missing": "shared" | "unthrottled" }
+//!   "when_key_missing": "shared" | "unthrottled", "counts": "deliveries" | "cost" }
 //! ```
 //!
 //! For several limits, use `limits`: an array of tables with `max_deliveries` and `window_ms`.
@@ -15,18 +15,19 @@ use tanda_wire::cursor::DecodeError;
 use self::ThrottleArgumentError::Invalid;
 use crate::keys::syntax::KeySyntax;
 use crate::settings::key_text::KeyText;
-use crate::{KeyPart, MissingThrottleKey, ThrottleLimit, ThrottleSpec};
+use crate::{KeyPart, MissingThrottleKey, ThrottleLimit, ThrottleSpec, ThrottleUnit};
 
 /// Bounds parsing; validation rejects more anyway.
 const THROTTLES_MAX: usize = 64;
 
-const FIELDS: [&str; 6] = [
+const FIELDS: [&str; 7] = [
     "name",
     "key",
     "max_deliveries",
     "window_ms",
     "limits",
     "when_key_missing",
+    "counts",
 ];
 
 /// Why a value does not describe throttles.
@@ -76,6 +77,14 @@ pub(crate) fn check_throttle_fields(value: &Value<'_>) -> Result<(), String> {
     Ok(())
 }
 
+/// Whether a throttle has the field `counts`, which earlier releases refuse with any value.
+pub(crate) fn has_counts(value: Value<'_>) -> bool {
+    let tables = tables(value).unwrap_or_default();
+    tables
+        .iter()
+        .any(|it| matches!(it.find(b"counts"), Ok(Some(_))))
+}
+
 fn spec(table: Table<'_>) -> Result<ThrottleSpec, ThrottleArgumentError> {
     let name = text(table.find(b"name")?).ok_or(Invalid("each throttle needs a name"))?;
     let missing = match text(table.find(b"when_key_missing")?).as_deref() {
@@ -86,6 +95,11 @@ fn spec(table: Table<'_>) -> Result<ThrottleSpec, ThrottleArgumentError> {
                 "when_key_missing must be \"shared\" or \"unthrottled\"",
             ));
         }
+    };
+    let counts = match table.find(b"counts")?.map(|it| it.as_long_string()) {
+        None | Some(Some(b"deliveries")) => ThrottleUnit::Deliveries,
+        Some(Some(b"cost")) => ThrottleUnit::Cost,
+        Some(_) => return Err(Invalid("counts must be \"deliveries\" or \"cost\"")),
     };
     let mut limits = Vec::new();
     if let Some(value) = table.find(b"limits")? {
@@ -111,6 +125,7 @@ fn spec(table: Table<'_>) -> Result<ThrottleSpec, ThrottleArgumentError> {
         limits,
         key,
         missing,
+        counts,
     })
 }
 

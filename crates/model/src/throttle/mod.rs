@@ -3,14 +3,19 @@
 pub mod args;
 pub mod limit;
 pub mod name;
+pub mod overrides;
+mod packed;
 pub mod stats;
 
 use serde::{Deserialize, Serialize};
 
+use self::packed::PackedSpec;
+use crate::cost::COST_LIMIT_MAX;
 use crate::{KeyKind, KeyPart, Limits, SubscribeError, ThrottleLimit, ThrottleName, VhostId};
 
 /// A throttle as one subscriber declares it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "PackedSpec", into = "PackedSpec")]
 pub struct ThrottleSpec {
     /// Subscribers that declare the same name in one namespace share its buckets.
     pub name: String,
@@ -20,6 +25,8 @@ pub struct ThrottleSpec {
     pub key: Vec<KeyPart>,
     /// What happens to messages that lack a part of the key.
     pub missing: MissingThrottleKey,
+    /// What the limits count.
+    pub counts: ThrottleUnit,
 }
 
 impl ThrottleSpec {
@@ -28,6 +35,29 @@ impl ThrottleSpec {
         let name = &self.name;
         ThrottleName { name, vhost }.to_string()
     }
+
+    /// What all declarations of a name must agree on, in the form that the meta group passes on:
+    /// the key, and then [`Self::COST_MARK`] if the throttle counts cost.
+    pub fn signature(&self) -> Vec<KeyPart> {
+        let mark = (self.counts == ThrottleUnit::Cost).then_some(Self::COST_MARK);
+        self.key.iter().cloned().chain(mark).collect()
+    }
+
+    /// A part that no throttle's key can have.
+    pub const COST_MARK: KeyPart = KeyPart {
+        kind: KeyKind::Payload,
+        name: String::new(),
+    };
+}
+
+/// What a throttle counts.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum ThrottleUnit {
+    /// Each delivery counts as 1.
+    #[default]
+    Deliveries,
+    /// Each delivery counts as its [`crate::cost::Cost`].
+    Cost,
 }
 
 /// What a throttle does with a message that lacks a part of its key.
@@ -73,29 +103,46 @@ pub fn check_declarations(
 }
 
 fn check(throttle: &ThrottleSpec, limits: &Limits) -> Result<(), String> {
-    let len = throttle.name.len();
+    check_name(&throttle.name)?;
+    check_limits(&throttle.limits, limits)?;
+    let mut amounts = throttle.limits.iter().map(|it| it.max_deliveries);
+    if throttle.counts == ThrottleUnit::Cost
+        && let Some(amount) = amounts.find(|it| *it > COST_LIMIT_MAX)
+    {
+        return Err(format!(
+            "the limit {amount} exceeds the highest cost, {COST_LIMIT_MAX}: use a larger unit"
+        ));
+    }
+    check_key(&throttle.key, limits)
+}
+
+fn check_name(name: &str) -> Result<(), String> {
+    let len = name.len();
     if len == 0 || len > NAME_BYTES_MAX {
         return Err(format!(
             "a throttle name must have 1 to {NAME_BYTES_MAX} bytes, but this one has {len}"
         ));
     }
-    let (count, max) = (throttle.limits.len(), limits.throttle_limits_max);
+    Ok(())
+}
+
+fn check_limits(all: &[ThrottleLimit], limits: &Limits) -> Result<(), String> {
+    let (count, max) = (all.len(), limits.throttle_limits_max);
     if count == 0 || count > max {
         return Err(format!(
             "a throttle must have 1 to {max} limits, but this one has {count}"
         ));
     }
     let zero = |it: &&ThrottleLimit| it.max_deliveries == 0 || it.window_ms == 0;
-    if let Some(it) = throttle.limits.iter().find(zero) {
+    if let Some(it) = all.iter().find(zero) {
         let (deliveries, ms) = (it.max_deliveries, it.window_ms);
         return Err(format!(
             "{deliveries} deliveries in {ms} ms: both must be 1 or more"
         ));
     }
-    check_key(&throttle.key, limits)?;
-    for limit in &throttle.limits {
+    for limit in all {
         let implied = |it: &&ThrottleLimit| *it != limit && it.implies(*limit);
-        if let Some(other) = throttle.limits.iter().find(implied) {
+        if let Some(other) = all.iter().find(implied) {
             return Err(format!(
                 "{} deliveries in {} ms are never reached, because {} in {} ms are reached first: \
                  leave that limit out",

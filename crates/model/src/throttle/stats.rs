@@ -2,10 +2,12 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{KeyPart, Millis, MissingThrottleKey, ThrottleLimit};
+use super::packed::PackedSummary;
+use crate::{KeyPart, Millis, MissingThrottleKey, ThrottleLimit, ThrottleUnit};
 
 /// A throttle's effective settings.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "PackedSummary", into = "PackedSummary")]
 pub struct ThrottleSummary {
     /// Its [qualified name](crate::ThrottleName); in a queue's statistics, the declared one.
     pub name: String,
@@ -15,6 +17,8 @@ pub struct ThrottleSummary {
     pub key: Vec<KeyPart>,
     /// What happens to messages that lack a part of the key.
     pub missing: MissingThrottleKey,
+    /// What the limits count.
+    pub counts: ThrottleUnit,
     /// Subscribers that declare the throttle.
     pub subscribers: u32,
 }
@@ -43,11 +47,11 @@ pub struct BucketStats {
     pub shared: bool,
     /// The key's values; empty for an unkeyed throttle or the shared bucket.
     pub values: Vec<String>,
-    /// Deliveries in each limit's window, including those not yet sent.
+    /// Deliveries or costs in each limit's window, including those not yet sent.
     pub counted: Vec<u64>,
     /// Messages waiting for the bucket.
     pub waiting: u64,
-    /// When all limits allow another delivery; zero = now.
+    /// When all limits allow the next delivery; zero = now.
     pub next_room_at: Millis,
 }
 

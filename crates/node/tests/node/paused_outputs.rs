@@ -44,6 +44,7 @@ fn a_throttle_counts_a_delivery_from_the_end_of_the_pause() {
         }],
         key: Vec::new(),
         missing: MissingThrottleKey::Unthrottled,
+        counts: tanda_model::ThrottleUnit::Deliveries,
     };
     let (mut world, sub) = paused(LeaseMode::Timed, vec![throttle]);
     world.pass(1_900, 100);

@@ -75,8 +75,8 @@ pub(super) fn subscribe(error: &SubscribeError) -> (ErrorCode, String) {
         SubscribeError::ThrottleConflict { name } => (
             ErrorCode::ThrottleConflict,
             format!(
-                "throttle {name:?} is declared by other subscribers with another key: use theirs, \
-                 or another name"
+                "throttle {name:?} is declared by other subscribers with another key, or counts \
+                 cost: use their key, or another name"
             ),
         ),
     }

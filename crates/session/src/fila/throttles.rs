@@ -57,6 +57,7 @@ fn spec<'a>(declaration: &ThrottleDeclaration<'a>) -> Result<ThrottleSpec, Inval
         limits: limits.collect(),
         key,
         missing,
+        counts: tanda_model::ThrottleUnit::Deliveries,
     })
 }
 

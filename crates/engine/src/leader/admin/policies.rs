@@ -1,9 +1,9 @@
 //! Policies and other parameters.
 
-use tanda_model::manage::policy::{ListPolicies, PolicyEntry, Reply, Request};
+use tanda_model::manage::policy::{ListPolicies, PolicyEntry, Reply, Request, SetThrottleOverride};
 use tanda_model::parameter::definition::Definition;
 use tanda_model::settings::NEEDS_FINALIZE;
-use tanda_model::{Feature, PolicyKind, ReplyTo, TopologyError, VhostId};
+use tanda_model::{Feature, PolicyKind, ReplyTo, ThrottleLimit, TopologyError, VhostId};
 
 use crate::leader::catalog::Catalog;
 use crate::leader::catalog::parameters::ParameterAdmin;
@@ -14,6 +14,7 @@ use crate::leader::policy::Policies;
 use crate::leader::policy::set::PolicySet;
 use crate::leader::reconfigure::Reconfigurer;
 use crate::leader::routing::RouteScratch;
+use crate::leader::throttle::overrides::OverrideAdmin;
 use crate::leader::watch::Watches;
 
 /// Stores policies and parameters.
@@ -81,8 +82,32 @@ impl PolicyAdmin<'_> {
             Request::ListParameters(it) => {
                 Reply::ListParameters(ParameterAdmin(self.core).list(it.vhost))
             }
+            Request::SetThrottleOverride(it) => {
+                Reply::SetThrottleOverride(self.set_override(cx, it))
+            }
+            Request::ListThrottleOverrides(it) => {
+                Reply::ListThrottleOverrides(self.overrides().list(&it))
+            }
         };
         Some((to, reply))
+    }
+
+    fn set_override(
+        &mut self,
+        cx: &mut Cx<'_>,
+        request: SetThrottleOverride,
+    ) -> Result<Vec<ThrottleLimit>, TopologyError> {
+        let (record, previous) = self.overrides().prepare(request.vhost, &request.entry)?;
+        let key = record.key.clone();
+        if self.core.parameters().get(&key) != record.value.as_ref() {
+            self.core.commit(cx, record.into());
+            self.overrides().follow(cx.now, &key);
+        }
+        Ok(previous)
+    }
+
+    fn overrides(&mut self) -> OverrideAdmin<'_> {
+        OverrideAdmin::new(&self.core.store, &mut self.core.throttles)
     }
 
     /// Stores policies in one record and starts to apply them; the walk sends the reply. Returns a

@@ -43,6 +43,8 @@ pub(crate) struct Agenda {
     pub(super) gets: WaitingGets,
     /// Queues whose wait lists need a page or can go on.
     pub(super) wait_lists: VecDeque<QueueIndex>,
+    /// A queue that counts costs has changed, so its jobs may have lost their claims.
+    pub(super) must_review_claims: bool,
     pub(super) returns: VecDeque<PendingRequeue>,
     pub(super) emptied: Emptied,
     /// Queues whose next single active consumer can start, because the last lease has ended.
@@ -81,6 +83,7 @@ impl Agenda {
             queue.runnable = true;
             self.runnable.push_back(index);
         }
+        self.must_review_claims |= queue.throttled.is_any() && queue.settings().costs.is_some();
         if queue.throttled.must_be_scheduled() {
             queue.throttled.set_scheduled(true);
             self.wait_lists.push_back(index);
@@ -140,6 +143,7 @@ impl Agenda {
             || self.gets.has_work()
             || self.paging.has_work()
             || !self.wait_lists.is_empty()
+            || self.must_review_claims
             || !self.handovers.is_empty()
             || !self.scripts.is_empty()
             || !self.dead_letters.is_empty()

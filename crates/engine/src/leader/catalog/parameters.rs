@@ -119,7 +119,7 @@ impl ParameterAdmin<'_> {
                 .0
                 .parameters()
                 .of(key.vhost)
-                .filter(|it| !it.0.is_quota());
+                .filter(|it| !it.0.is_quota() && !it.0.is_override());
             counted.map(|(_, value)| value.len())
         };
         let (count, bytes) = (scope().count(), scope().sum::<usize>());
@@ -129,7 +129,7 @@ impl ParameterAdmin<'_> {
             (bytes, growth, SCOPE_BYTES_MAX, "bytes per virtual host"),
             (all.len(), added, PARAMETERS_MAX, "in all"),
             (
-                all.memory_bytes(),
+                all.bytes_without_overrides(),
                 growth,
                 PARAMETER_BYTES_MAX,
                 "bytes in all",

@@ -15,6 +15,7 @@ use crate::leader::throttle::admit::ThrottleGate;
 use crate::leader::throttle::kept::KeptThrottles;
 use crate::leader::throttle::{consumer_keys, namespace};
 use crate::throttle::registry::Throttles;
+use crate::throttle::rules::Declarer;
 
 /// Adds consumers to a queue and removes them.
 #[derive(derive_more::Constructor)]
@@ -97,7 +98,12 @@ impl Subscriptions<'_> {
         spec: &SubscribeSpec,
     ) {
         let throttles = self.throttles_of(index, spec);
-        ThrottleGate::new(self.store, self.throttles).declare(now, index, &throttles);
+        ThrottleGate::new(self.store, self.throttles).declare(
+            now,
+            index,
+            Declarer::Consumer,
+            &throttles,
+        );
         let queue = self.store.queue_mut(index);
         // An attached consumer is older than those that have subscribed since.
         let number_of = |it: u32| self.consumers.at(it).map(|it| it.number);
@@ -209,7 +215,12 @@ impl Subscriptions<'_> {
                 .remove(priority, frame_limit, consumer);
         }
         queue.used_at = cx.now;
-        ThrottleGate::new(self.store, self.throttles).withdraw(cx.now, index, &throttles);
+        ThrottleGate::new(self.store, self.throttles).withdraw(
+            cx.now,
+            index,
+            Declarer::Consumer,
+            &throttles,
+        );
         if !throttles.is_empty() {
             self.store.note_clients(index);
         }
@@ -257,6 +268,7 @@ impl Subscriptions<'_> {
                 ThrottleGate::new(self.store, self.throttles).withdraw(
                     now,
                     index,
+                    Declarer::Consumer,
                     &it.options.throttles,
                 );
             }

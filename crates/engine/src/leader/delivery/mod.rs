@@ -4,6 +4,7 @@
 //! Within a queue the lanes pick the message and the consumers take turns. A turn's leases form one
 //! record, which its deliveries wait for.
 
+mod admit;
 mod batch;
 mod empty;
 pub(crate) mod evict;
@@ -21,6 +22,7 @@ use tanda_model::ids::QueueIndex;
 use tanda_model::manage::monitor::Counter;
 use tanda_model::{DeliveryBatch, Event, Got, LeaseMode, Millis, QueueEvent};
 
+use self::admit::{admit, in_next_page};
 use self::batch::{add_item, new_batch};
 use self::evict::Evictor;
 use self::take::take_for;
@@ -33,15 +35,14 @@ use crate::leader::paging::READS_MAX;
 use crate::leader::paging::prefetch::Prefetcher;
 use crate::leader::paging::reads::ReadWait;
 use crate::leader::queue::consumers::turns::Turn;
-use crate::leader::queue::lanes::oldest::Subset;
 use crate::leader::queue::lanes::peek::LanePage;
 use crate::leader::queue::lanes::picks::Taken;
-use crate::leader::queue::tenants::trial::{Trial, TrialWait};
-use crate::leader::queue::tenants::{TenantGate, Verdict};
+use crate::leader::queue::tenants::{Delivered, TenantGate};
 use crate::leader::store::access::QueueParts;
 use crate::leader::store::accounting::Accounting;
 use crate::leader::store::recorder::Recorder;
-use crate::leader::throttle::admit::{Admission, CONTENT_READS_MAX};
+use crate::leader::throttle::admit::CONTENT_READS_MAX;
+use crate::leader::throttle::cost_gate::CostGate;
 use crate::state::messages::LeaseChange;
 use crate::state::queue::entries::{Flags, Location, Slot};
 
@@ -271,39 +272,22 @@ impl Scheduler<'_> {
         recipient: Recipient,
         pass: &mut PassScratch,
     ) -> Picked {
-        let queue = self.core.queue_mut(index);
-        let (throttled, has_tenants) = (queue.throttled.is_any(), queue.tenants.is_some());
+        let queue = self.core.queue(index);
+        let throttled = queue.throttled.is_any();
+        let has_tenants = queue.tenants.is_some();
         let mut trial = None;
-        // Before the throttles, so that a message that must wait uses none of their capacity.
-        if has_tenants {
-            match TenantGate(queue).admit(cx.now, recipient.frame_limit) {
-                Verdict::Deliver => {}
-                Verdict::Held(lane) => {
-                    self.core
-                        .gate()
-                        .unwake_lane(cx.now, index, lane, &mut pass.throttle);
-                    return Picked::Again;
-                }
-                Verdict::Nothing => return Picked::Nothing,
-            }
-            trial = match Trial::choose(queue, cx.now, recipient.frame_limit).transpose() {
-                Ok(trial) => trial,
-                Err(TrialWait::InPage(page)) => return Picked::InPage(page),
-                Err(TrialWait::Paused) => return Picked::Again,
-            };
-        }
-        if throttled {
-            match self.core.gate().admit(
+        let mut counts_costs = false;
+        if throttled || has_tenants {
+            counts_costs = queue.settings().costs.is_some();
+            match admit(
+                self.core,
                 cx,
                 index,
                 recipient.frame_limit,
-                trial,
                 &mut pass.throttle,
             ) {
-                Admission::Go => {}
-                Admission::Again => return Picked::Again,
-                Admission::InPage(lane) => return self.in_next_page(index, lane),
-                Admission::Nothing => return Picked::Nothing,
+                Ok(it) => trial = it,
+                Err(picked) => return picked,
             }
         }
         let queue = self.core.queue_mut(index);
@@ -314,13 +298,22 @@ impl Scheduler<'_> {
                 return Picked::Again;
             }
             Taken::Message(slot) => slot,
-            Taken::InPage(lane) => return self.in_next_page(index, lane),
+            Taken::InPage(lane) => return in_next_page(self.core, index, lane),
             Taken::Nothing => return Picked::Nothing,
         };
         // The throttle that woke a message may have been withdrawn since.
         let has_woken = queue.throttled.has_woken();
         if has_tenants {
-            TenantGate(queue).on_delivery(cx.now, recipient.number, slot);
+            let delivered = Delivered {
+                consumer: recipient.number,
+                slot,
+                cost: if counts_costs {
+                    pass.throttle.fairness_cost()
+                } else {
+                    1
+                },
+            };
+            TenantGate(queue).on_delivery(cx.now, delivered);
         }
         Accounting::new(self.core).on_taken(index, slot);
         self.core
@@ -333,16 +326,14 @@ impl Scheduler<'_> {
         } else {
             0
         };
+        if counts_costs {
+            CostGate::new(self.core.gate(), index, cx.now).on_delivery(slot, &pass.throttle);
+        }
         Picked::Message(Delivery {
             slot,
             permit,
             expires_at,
         })
-    }
-
-    fn in_next_page(&self, index: QueueIndex, lane: u32) -> Picked {
-        let lanes = &self.core.queue(index).lanes;
-        Picked::InPage(LanePage::next(lanes, lane, Subset::All))
     }
 
     /// Adds a message to its consumer's batch for this turn.

@@ -10,9 +10,12 @@ use crate::leader::paging::READS_MAX;
 use crate::leader::paging::reads::PageReads;
 use crate::leader::queue::throttled::BucketRef;
 use crate::leader::queue::throttled::waking::Waker;
+use crate::leader::throttle::claim_review::ClaimReview;
 use crate::leader::throttle::namespace::{configured, current};
 use crate::leader::throttle::sorter::Sorter;
 use crate::storage::fetches::Waiter;
+use crate::throttle::entry::Throttle;
+use crate::throttle::rules::Declarer;
 
 /// Queues that one pass of [`migrate`] visits.
 const MIGRATE_QUEUES: u32 = 64;
@@ -36,12 +39,16 @@ impl ThrottleWaker<'_> {
     /// Runs one bounded pass of throttle timers and wake-ups.
     pub(crate) fn run_throttles(&mut self, cx: &mut Cx<'_>) {
         self.serve_wait_lists(cx);
+        if core::mem::take(&mut self.core.agenda_mut().must_review_claims) {
+            self.core.throttles.claims.review_all();
+        }
         if !self.core.throttles.has_work(cx.now) {
             return;
         }
         self.migrate_throttles(cx.now);
         self.recheck_buckets(cx.now);
         self.drain_queues(cx.now);
+        self.claims(cx.now).run();
         for _ in 0..WAKE_BUCKETS {
             let Some(bucket) = self.core.throttles.buckets.pop_due(cx.now) else {
                 break;
@@ -56,9 +63,35 @@ impl ThrottleWaker<'_> {
             let Some(bucket) = self.core.throttles.buckets.pop_open() else {
                 break;
             };
+            if let Some(index) = self.claims(cx.now).offer(bucket) {
+                // The other queues stay registered, so that the next claim passes to them.
+                if self
+                    .core
+                    .throttles
+                    .buckets
+                    .at(bucket)
+                    .has_waiters_besides(index)
+                {
+                    Scheduler::new(self.core).catch_up(cx, index);
+                    left = left.saturating_sub(TURN_COST);
+                }
+                self.core.throttles.follow(bucket, cx.now);
+                continue;
+            }
             let throttles = &mut self.core.throttles;
             let available = throttles.available(bucket, cx.now);
-            let first = throttles.buckets.at_mut(bucket).take_turns(available);
+            // A queue can take all the capacity, and then claim as much again.
+            let burst = match throttles
+                .of_bucket(bucket)
+                .is_some_and(Throttle::counts_cost)
+            {
+                true => throttles
+                    .limits_of(throttles.buckets.at(bucket).key())
+                    .lowest()
+                    .saturating_mul(2 * available),
+                false => available,
+            };
+            let first = throttles.buckets.at_mut(bucket).take_turns(burst);
             self.open(cx.now, bucket, available, &mut left);
             // Serve it now; otherwise a busy queue that is already scheduled would always take the
             // capacity first.
@@ -70,6 +103,10 @@ impl ThrottleWaker<'_> {
         self.core
             .throttles
             .log_released(&mut cx.writer(self.core.store.record_mut()));
+    }
+
+    fn claims(&mut self, now: Millis) -> ClaimReview<'_> {
+        ClaimReview::new(&mut self.core.store, &mut self.core.throttles, now)
     }
 
     /// Loads pages for the wait lists of one queue, sorts its lanes, and lets the lists go on.
@@ -153,6 +190,11 @@ impl ThrottleWaker<'_> {
         let (throttle, waiters) = (it.throttle, it.waiters.len());
         let hold = BucketRef { throttle, bucket };
         let woken_max = self.core.config().throttled_hot as usize;
+        let counts_cost = self
+            .core
+            .throttles
+            .at(throttle)
+            .is_some_and(Throttle::counts_cost);
         let mut more = false;
         for _ in 0..waiters {
             if available == 0 || *left == 0 {
@@ -166,7 +208,13 @@ impl ThrottleWaker<'_> {
             let Some(queue) = core.store.try_queue_mut(index) else {
                 continue;
             };
-            let woken = Waker::new(queue).wake(hold, priority, available.min(*left), woken_max);
+            let woken = Waker::new(queue).wake(
+                hold,
+                priority,
+                available.min(*left),
+                woken_max,
+                counts_cost,
+            );
             *left = left.saturating_sub(woken.steps.max(1));
             more |= woken.more;
             if queue.throttled.unlist(hold, priority) {
@@ -209,9 +257,16 @@ impl ThrottleWaker<'_> {
                 let specs = consumers
                     .flat_map(|it| &it.options.throttles)
                     .chain(queue.consumers.kept_throttles());
-                let specs: Vec<_> = specs.chain(queue.policy.throttles()).cloned().collect();
-                self.core.gate().withdraw(now, index, &specs);
-                self.core.gate().declare(now, index, &specs);
+                let all = [
+                    (Declarer::Consumer, specs.cloned().collect()),
+                    (Declarer::Queue, queue.policy.throttles().to_vec()),
+                ];
+                for (by, specs) in &all {
+                    self.core.gate().withdraw(now, index, *by, specs);
+                }
+                for (by, specs) in &all {
+                    self.core.gate().declare(now, index, *by, specs);
+                }
             }
         }
     }

@@ -297,7 +297,7 @@ impl Engine {
             Request::ChangeSettings(it) => updater!(self).on_change_settings(cx, to, it),
             Request::Settings(it) => cx.answer(to, self.inspector().on_settings(&it).into()),
             Request::Throttles(it) => {
-                let reply = self.inspector().list_throttles(it);
+                let reply = self.inspector().on_throttles(cx.now, it);
                 reply_after(cx, to, self.core.catalog_lsn(), reply.into());
             }
         }
@@ -374,6 +374,7 @@ impl Engine {
             VhostSlice::Vhost(id, replies) => {
                 self.delete_queues(cx, self.core.lookup().sources_in(id));
                 catalog!(self).delete_empty_vhost(cx, id);
+                self.core.change().throttles.overrides.on_vhost_deleted(id);
                 for to in replies {
                     self.answer(cx, to, AdminReply::VhostDeleted(Ok(id)));
                 }

@@ -264,7 +264,7 @@ impl Engine {
             let permits = permits.map(|item| core::mem::take(&mut item.permit));
             let throttles = &mut self.core.change().throttles;
             let buckets = throttles.end_permits(now, permits, Outcome::Sent);
-            throttles.follow_buckets(now, buckets);
+            throttles.follow_buckets(now, buckets.iter().map(|it| it.0));
         }
     }
 

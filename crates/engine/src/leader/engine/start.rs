@@ -36,6 +36,7 @@ use crate::leader::settle::outcome::SettleScratch;
 use crate::leader::store::QueueStore;
 use crate::leader::store::guard::Guarded;
 use crate::leader::store::lease_log::LeaseLog;
+use crate::leader::throttle::overrides::OverrideAdmin;
 use crate::leader::watch::Watches;
 use crate::record::page::encode_page_loaded;
 use crate::{Engine, Journal, Replica};
@@ -132,6 +133,7 @@ impl Engine {
     /// which may have no schedule yet.
     fn start_queues(&mut self, cx: &mut Cx<'_>) -> Result<(), ReplayError> {
         let core = &mut *self.core.change();
+        OverrideAdmin::new(&core.store, &mut core.throttles).start(cx.now);
         for index in 0..core.queues().end() {
             if core.queues().get(index).is_some() {
                 Placements::new(core, &mut self.directory).on_queue_added(index);

@@ -10,13 +10,16 @@ use crate::leader::queue::Queue;
 use crate::leader::queue::tenants::TenantLimits;
 use crate::leader::throttle::wanted::{BucketFinder, Scratch};
 use crate::throttle::capacity::Capacity;
+use crate::throttle::claims::ClaimState;
 use crate::throttle::entry::Scope;
 
-/// One computation. It changes nothing, and every estimate in it errs upwards.
+/// One computation. It changes nothing, and every estimate but that of costs errs upwards.
 pub(super) struct DemandCount<'a> {
     core: &'a LeaderCore,
     queue: &'a Queue,
     now: Millis,
+    /// What each message is taken to cost.
+    cost: u64,
     is_exact: bool,
     /// A throttle holds back a message that could otherwise start.
     is_throttled: bool,
@@ -25,11 +28,17 @@ pub(super) struct DemandCount<'a> {
 }
 
 impl<'a> DemandCount<'a> {
-    pub(super) const fn new(core: &'a LeaderCore, queue: &'a Queue, now: Millis) -> Self {
+    pub(super) const fn new(
+        core: &'a LeaderCore,
+        queue: &'a Queue,
+        now: Millis,
+        cost: u64,
+    ) -> Self {
         Self {
             core,
             queue,
             now,
+            cost,
             is_exact: true,
             is_throttled: false,
             visited: 0,
@@ -50,7 +59,10 @@ impl<'a> DemandCount<'a> {
     fn could_start(&mut self) -> u64 {
         let (queue, free) = (self.queue, TenantLimits(self.queue).free_slots());
         let in_wait_lists = queue.throttled.in_wait_lists();
-        if free == 0 || queue.lanes.ready() + in_wait_lists == 0 {
+        if free == 0
+            || queue.throttled.has_unit_conflict
+            || queue.lanes.ready() + in_wait_lists == 0
+        {
             return 0;
         }
         let has = |scope| queue.throttled.applying().any(|it| it.1 == scope);
@@ -101,16 +113,20 @@ impl<'a> DemandCount<'a> {
                 Some(bucket) => Capacity::of_bucket(throttles, bucket),
                 None => Capacity::of_missing(throttles, it.key(&scratch.bytes)),
             };
-            let room = capacity.and_then(|it| match is_known {
+            let mut room = capacity.and_then(|it| match is_known {
                 true => Some(it.available(self.now)),
-                false => (it
-                    .throttle
-                    .rules
-                    .limits()
-                    .iter()
-                    .map(|it| it.max_deliveries))
-                .min(),
+                false => (it.limits().iter().map(|it| it.max_deliveries)).min(),
             });
+            if capacity.is_some_and(|it| it.throttle.counts_cost()) {
+                self.is_exact = false;
+                let claim = it.bucket.and_then(|it| throttles.claims.get(it));
+                room = match is_known && claim.is_some_and(|it| it.state == ClaimState::Waiting) {
+                    true => Some(0),
+                    false => room
+                        .filter(|_| self.cost > 0)
+                        .map(|it| it.div_ceil(self.cost)),
+                };
+            }
             allowed = allowed.min(room.unwrap_or(u64::MAX));
         }
         self.is_throttled |= allowed < wanted;

@@ -161,7 +161,7 @@ impl Inspector<'_> {
         fullest.sort_unstable_by_key(|(waiting, bucket)| (Reverse(*waiting), *bucket));
         let describe = |(waiting, bucket): (u64, u32)| {
             let name = self.throttles.of_bucket(bucket)?.declared_name().to_owned();
-            let stats = self.bucket_stats(cx.now, bucket);
+            let stats = self.bucket_stats(cx.now, bucket, 1);
             Some((name, BucketStats { waiting, ..stats }))
         };
         let named = fullest.into_iter().take(NAMED_MAX);

@@ -235,10 +235,10 @@ impl Inspector<'_> {
             queue,
             throttles: self.throttles,
         };
-        let bucket = finder.waits_for(cx, message)?;
+        let (bucket, amount) = finder.waits_for(cx, message)?;
         Some(MessageStatus::Throttled {
             throttle: self.throttles.of_bucket(bucket)?.declared_name().to_owned(),
-            bucket: Box::new(self.bucket_stats(cx.now, bucket)),
+            bucket: Box::new(self.bucket_stats(cx.now, bucket, amount)),
             attempts,
         })
     }

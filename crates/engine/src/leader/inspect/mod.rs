@@ -3,6 +3,7 @@
 pub(crate) mod catalog;
 pub(crate) mod consistency;
 pub(crate) mod consumers;
+mod costs;
 mod demand;
 mod describe;
 pub(crate) mod details;

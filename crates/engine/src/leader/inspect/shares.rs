@@ -3,19 +3,34 @@
 use tanda_model::Millis;
 use tanda_model::manage::shares::{LaneDemand, ShareReport};
 
+use super::costs::QueueCosts;
 use crate::leader::core::LeaderCore;
 use crate::leader::queue::Queue;
 use crate::leader::queue::activity::jobs::Jobs;
 use crate::leader::queue::tenants::TenantLimits;
-use crate::throttle::entry::Scope;
+use crate::leader::throttle::wanted::{BucketFinder, Scratch};
 
 /// Lanes in one report.
 const SLICE_LANES: u32 = 2048;
 
 pub(super) fn report(core: &LeaderCore, queue: &Queue, from: u32, now: Millis) -> ShareReport {
     let (lanes, next) = queue.lanes.some(from, SLICE_LANES);
+    let throttles = &core.throttles;
     let lanes = lanes.filter_map(|(number, lane)| {
         let key = queue.keys.get(number).filter(|it| it.held > 0)?;
+        let mut scratch = Scratch::default();
+        BucketFinder { queue, throttles }.want_lane(number, &mut scratch);
+        let rate_milli_max = |counts_cost| {
+            let keys = scratch.wanted.iter().map(|it| it.key(&scratch.bytes));
+            keys.filter(|key| {
+                throttles
+                    .at(key.throttle)
+                    .is_some_and(|it| it.counts_cost() == counts_cost)
+            })
+            .flat_map(|key| throttles.limits_of(key).iter())
+            .map(|it| it.max_deliveries.saturating_mul(1_000_000) / it.window_ms.max(1))
+            .min()
+        };
         Some(LaneDemand {
             key: key.name.to_string(),
             weight: queue.weight_of(number).min(core.config().limits.weight_max),
@@ -31,18 +46,17 @@ pub(super) fn report(core: &LeaderCore, queue: &Queue, from: u32, now: Millis) -
             },
             limit: limit_of(queue, &key.name),
             is_at_limit: TenantLimits(queue).free_slots_of(&key.name) == 0,
+            rate_milli_max: rate_milli_max(false),
+            cost_milli_max: rate_milli_max(true),
         })
     });
-    let by_key = queue.throttled.applying().filter(|it| it.1 == Scope::Lane);
-    let rates = by_key
-        .filter_map(|(number, _)| core.throttles.at(number))
-        .flat_map(|it| it.rules.limits())
-        .map(|it| it.max_deliveries.saturating_mul(1_000_000) / it.window_ms.max(1));
     let has_time = from == 0 && queue.settings().shares_time;
     ShareReport {
         lanes: lanes.collect(),
         next,
-        key_rate_milli_max: rates.min(),
+        costs: (from == 0)
+            .then(|| QueueCosts::new(core, queue, now).report())
+            .flatten(),
         worker_time: has_time.then(|| Jobs::worker_time(queue, now)),
     }
 }

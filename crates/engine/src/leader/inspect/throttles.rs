@@ -1,20 +1,23 @@
 //! Throttle and bucket statistics, gathered in slices.
 
 use std::cmp::Reverse;
-use std::collections::{BinaryHeap, VecDeque};
+use std::collections::{BTreeMap, BinaryHeap, VecDeque};
 
 use tanda_model::ids::QueueIndex;
 use tanda_model::manage::throttles::{Reply, Request};
 use tanda_model::{
-    AdminReply, BucketStats, Millis, ThrottleNotFound, ThrottleStats, ThrottleSummary,
+    AdminReply, BucketStats, Millis, ThrottleLimit, ThrottleNotFound, ThrottleStats,
+    ThrottleSummary,
 };
 
 use super::Inspector;
 use crate::leader::queue::throttled::BucketRef;
+use crate::throttle::availability::Availability;
 use crate::throttle::buckets::{Bucket, BucketKey};
 use crate::throttle::capacity::Capacity;
 use crate::throttle::entry::Throttle;
 use crate::throttle::history::NextAvailable;
+use crate::throttle::registry::Throttles;
 use crate::throttle::values;
 
 /// Progress of collecting a throttle's statistics.
@@ -65,11 +68,12 @@ impl Inspector<'_> {
             let Some((bucket, capacity)) = self.listed(at, number) else {
                 continue;
             };
-            let mut limits = throttle.rules.limits().iter();
+            let mut limits = capacity.limits().iter();
             let active = limits.any(|limit| capacity.counted(*limit, now) > 0);
             let waiting = self.waiting_for(number, bucket);
             walk.active += u64::from(active);
-            walk.at_limit += u64::from(capacity.available(now) == 0);
+            let next = capacity.next_available(self.claimed(now, number).into(), now);
+            walk.at_limit += u64::from(next != NextAvailable::Now);
             walk.waiting += waiting;
             if active || waiting > 0 {
                 walk.most.push(Reverse((waiting, Reverse(number))));
@@ -94,7 +98,7 @@ impl Inspector<'_> {
                     throttle: at,
                     ..bucket.key()
                 };
-                walk.shown.push(self.stats_of_key(now, key));
+                walk.shown.push(self.stats_of_key(now, key, 1));
             }
         }
         if !walk.rest.is_empty() {
@@ -135,23 +139,28 @@ impl Inspector<'_> {
         (name, shared, texts): (&str, bool, &[String]),
     ) -> Result<BucketStats, ThrottleNotFound> {
         let at = self.throttles.declared(name).ok_or(ThrottleNotFound)?;
-        let mut bytes = Vec::new();
-        for text in texts.iter().filter(|_| !shared) {
-            values::push(&mut bytes, text.as_bytes());
-        }
+        let bytes = values::encode(if shared { &[] } else { texts });
         let key = BucketKey {
             throttle: at,
             shared,
             values: &bytes,
         };
-        Ok(self.stats_of_key(now, key))
+        Ok(self.stats_of_key(now, key, 1))
     }
 
-    pub(crate) fn bucket_stats(&self, now: Millis, number: u32) -> BucketStats {
-        self.stats_of_key(now, self.throttles.buckets.at(number).key())
+    /// The amount that a bucket's next job needs, or 1 if that is unknown.
+    fn claimed(&self, now: Millis, bucket: u32) -> u32 {
+        Availability::new(self.throttles, bucket, now)
+            .claim()
+            .map_or(1, |it| it.1)
     }
 
-    fn stats_of_key(&self, now: Millis, key: BucketKey<'_>) -> BucketStats {
+    /// The state of a bucket for a job of this amount.
+    pub(crate) fn bucket_stats(&self, now: Millis, number: u32, amount: u32) -> BucketStats {
+        self.stats_of_key(now, self.throttles.buckets.at(number).key(), amount)
+    }
+
+    fn stats_of_key(&self, now: Millis, key: BucketKey<'_>, amount: u32) -> BucketStats {
         let buckets = &self.throttles.buckets;
         let found = buckets.find(key).map(|number| (number, buckets.at(number)));
         let capacity = match found {
@@ -162,17 +171,16 @@ impl Inspector<'_> {
             let limits = it.throttle.rules.limits().iter();
             limits.map(|limit| it.counted(*limit, now))
         });
+        let amount = u64::from(found.map_or(1, |it| self.claimed(now, it.0)).max(amount));
         let next = capacity.map_or(NextAvailable::Now, |it| {
-            let (rules, next) = (&it.throttle.rules, it.next_available(now));
+            let (rules, next) = (&it.throttle.rules, it.next_available(amount, now));
             let Some((_, bucket)) = found.filter(|_| next == NextAvailable::OnRelease) else {
                 return next;
             };
             // Estimate as if all outstanding deliveries were sent now.
             let mut history = bucket.history.clone();
-            for _ in 0..history.reserved() {
-                history.release(rules, now);
-            }
-            history.next_available(rules, now)
+            history.release(rules, now, history.reserved());
+            history.next_available(it.limits(), amount, now)
         });
         BucketStats {
             shared: key.shared,
@@ -233,10 +241,41 @@ impl Inspector<'_> {
         summaries
     }
 
-    pub(crate) fn list_throttles(&self, request: Request) -> Reply {
-        let Request::ListThrottles(list) = request;
-        Reply::ListThrottles(self.throttles_after(list.after.as_deref(), list.limit))
+    pub(crate) fn on_throttles(&self, now: Millis, request: Request) -> Reply {
+        match request {
+            Request::ListThrottles(it) => {
+                Reply::ListThrottles(self.throttles_after(it.after.as_deref(), it.limit))
+            }
+            Request::ReadOverriddenBuckets(it) => {
+                let usage = it
+                    .buckets
+                    .iter()
+                    .map(|texts| overridden_usage(self.throttles, now, &it.throttle, texts));
+                Reply::ReadOverriddenBuckets(usage.map(Option::unwrap_or_default).collect())
+            }
+        }
     }
+}
+
+/// The amount in the window of each limit of a bucket; `None` unless the bucket has an override.
+fn overridden_usage(
+    throttles: &Throttles,
+    now: Millis,
+    name: &str,
+    texts: &[String],
+) -> Option<BTreeMap<ThrottleLimit, u64>> {
+    let key = BucketKey {
+        throttle: throttles.declared(name)?,
+        shared: false,
+        values: &values::encode(texts),
+    };
+    let capacity = match throttles.buckets.find(key) {
+        Some(bucket) => Capacity::of_bucket(throttles, bucket)?,
+        None => Capacity::of_missing(throttles, key)?,
+    };
+    let limits = capacity.limits();
+    let usage = limits.iter().map(|it| (*it, capacity.counted(*it, now)));
+    limits.is_overridden().then(|| usage.collect())
 }
 
 impl Throttle {
@@ -246,6 +285,7 @@ impl Throttle {
             limits: self.rules.limits().to_vec(),
             key: self.key.to_vec(),
             missing: self.rules.missing(),
+            counts: self.counts,
             subscribers,
         }
     }

@@ -7,6 +7,7 @@ use tanda_model::manage::work::{
 };
 use tanda_model::{Millis, QueueNotFound};
 
+use super::costs::QueueCosts;
 use super::demand::DemandCount;
 use super::job_batches::BatchReports;
 use super::jobs::JobSearch;
@@ -38,13 +39,16 @@ impl<'a> WorkQueries<'a> {
 
     pub(crate) fn on_request(&mut self, cx: &mut Cx<'_>, request: &Request) -> Reply {
         match request {
-            Request::ShowWork(it) => Reply::ShowWork(self.show(it)),
-            Request::SampleWork(it) => Reply::SampleWork(self.sample(it)),
+            Request::ShowWork(it) => Reply::ShowWork(self.show(cx, it)),
+            Request::SampleWork(it) => Reply::SampleWork(self.sample(cx, it)),
             Request::SampleTenant(it) => {
                 Reply::SampleTenant(TenantSearch::new(self.core, it).slice(cx))
             }
             Request::SampleTimingFaults(it) => {
-                Reply::SampleTimingFaults(self.faults(it.from, TimingWatch::report))
+                let core = self.core;
+                Reply::SampleTimingFaults(self.faults(it.from, |queue, now| {
+                    TimingWatch::report(queue, now, QueueCosts::new(core, queue, now).faults())
+                }))
             }
             Request::SampleJobBatches(it) => {
                 Reply::SampleJobBatches(self.faults(it.from, |queue, now| {
@@ -68,7 +72,7 @@ impl<'a> WorkQueries<'a> {
         }
     }
 
-    fn show(&mut self, it: &ShowWork) -> Result<WorkReport, QueueNotFound> {
+    fn show(&mut self, cx: &mut Cx<'_>, it: &ShowWork) -> Result<WorkReport, QueueNotFound> {
         let index = self.core.find_in(it.vhost, &it.name).ok_or(QueueNotFound)?;
         let queue = self.core.queue(index);
         let is_listed = |(number, key): &(usize, &str)| {
@@ -82,13 +86,13 @@ impl<'a> WorkQueries<'a> {
         Ok(WorkReport {
             cooldowns: cooldowns.collect(),
             stats: WorkStats {
-                demand: self.demand(queue),
+                demand: self.demand(cx, queue),
                 ..self.stats(queue)
             },
         })
     }
 
-    fn sample(&mut self, it: &SampleWork) -> Slice<Vec<WorkSample>> {
+    fn sample(&mut self, cx: &mut Cx<'_>, it: &SampleWork) -> Slice<Vec<WorkSample>> {
         let (queues, mut part) = (self.core.queues(), Vec::new());
         let mut indexes = it.from..queues.end();
         while self.spent < SLICE_BUDGET
@@ -105,7 +109,7 @@ impl<'a> WorkQueries<'a> {
             let mut stats = self.stats(queue);
             let is_selected = match it.selection {
                 Selection::All => {
-                    stats.demand = self.demand(queue);
+                    stats.demand = self.demand(cx, queue);
                     true
                 }
                 Selection::Problems => stats.cooling_keys + stats.missed_schedules > 0,
@@ -120,7 +124,11 @@ impl<'a> WorkQueries<'a> {
         Slice { part, next }
     }
 
-    fn faults<T>(&mut self, from: u32, report: fn(&Queue, Millis) -> Option<T>) -> Slice<Vec<T>> {
+    fn faults<T>(
+        &mut self,
+        from: u32,
+        report: impl Fn(&Queue, Millis) -> Option<T>,
+    ) -> Slice<Vec<T>> {
         let mut indexes = from..self.core.queues().end();
         let mut part = Vec::new();
         while self.spent < SLICE_BUDGET
@@ -150,8 +158,9 @@ impl<'a> WorkQueries<'a> {
     }
 
     /// A frozen queue has no lanes or leases, so it would seem to have no demand.
-    fn demand(&mut self, queue: &Queue) -> Option<Demand> {
-        let mut count = DemandCount::new(self.core, queue, self.now);
+    fn demand(&mut self, cx: &mut Cx<'_>, queue: &Queue) -> Option<Demand> {
+        let cost = QueueCosts::new(self.core, queue, self.now).usual_cost(cx);
+        let mut count = DemandCount::new(self.core, queue, self.now, cost.unwrap_or(1));
         let demand = queue.placement().is_here().then(|| count.count());
         self.spent += count.visited * LANE_COST;
         demand

@@ -55,7 +55,7 @@ impl Queue {
 
     /// Whether there is a deliverable message and a consumer able to take it.
     pub(crate) fn can_deliver(&self) -> bool {
-        let open = self.throttled.closed == 0 && !self.consumers.is_returning();
+        let open = !self.throttled.is_closed() && !self.consumers.is_returning();
         open && self.next_turn().is_some()
             && (self.tenants.is_none() || TenantLimits(self).is_open())
     }
@@ -112,7 +112,7 @@ impl Queue {
 
     /// Messages waiting for a throttle, in blocked lanes or individually.
     fn throttled(&self) -> u64 {
-        let in_lanes = if self.throttled.closed > 0 {
+        let in_lanes = if self.throttled.is_closed() {
             self.lanes.ready()
         } else {
             self.lanes.throttled_ready()

@@ -253,12 +253,12 @@ impl Requeuer<'_> {
             .core
             .throttles
             .end_permits(cx.now, permits, Outcome::Refunded);
-        self.core.throttles.write_refunded(
-            &mut cx.writer(self.core.store.record_mut()),
-            &mut buckets,
-            1,
-        );
-        self.core.throttles.follow_buckets(cx.now, buckets);
+        self.core
+            .throttles
+            .write_refunded(&mut cx.writer(self.core.store.record_mut()), &mut buckets);
+        self.core
+            .throttles
+            .follow_buckets(cx.now, buckets.iter().map(|it| it.0));
         if let Some(consumer) = self.core.consumers.index_of(batch.consumer)
             && let Some((it, own)) = self.core.consumers.with_conn(consumer)
             // A consumer that was attached again has the credit that its node counted.

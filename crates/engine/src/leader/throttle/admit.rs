@@ -8,11 +8,11 @@ use tanda_model::{FrameLimit, Millis, ThrottleSpec};
 
 use super::limits::ThrottleLimits;
 use super::namespace;
+use super::wait_list::WaitListEntry;
 use super::wanted::{BucketFinder, Scratch, Subject, Wanted};
 use crate::ContentRead;
 use crate::leader::context::Cx;
 use crate::leader::paging::prefetch::Prefetcher;
-use crate::leader::queue::activity::key_matches::KeyMatches;
 use crate::leader::queue::lanes::picks::Taken;
 use crate::leader::queue::tenants::trial::Trial;
 use crate::leader::queue::throttled::BucketRef;
@@ -24,6 +24,7 @@ use crate::storage::fetches::Waiter;
 use crate::throttle::capacity::Capacity;
 use crate::throttle::entry::Scope;
 use crate::throttle::registry::Throttles;
+use crate::throttle::rules::Declarer;
 
 /// The result of checking the next message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,12 +48,12 @@ const RETRY_MS: u64 = 1_000;
 /// Decides whether throttles let the next message of a queue go, and charges it.
 #[derive(derive_more::Constructor)]
 pub(crate) struct ThrottleGate<'a> {
-    store: &'a mut QueueStore,
-    throttles: &'a mut Throttles,
+    pub(super) store: &'a mut QueueStore,
+    pub(super) throttles: &'a mut Throttles,
 }
 
 impl ThrottleGate<'_> {
-    fn finder(&self, index: QueueIndex) -> BucketFinder<'_> {
+    pub(super) fn finder(&self, index: QueueIndex) -> BucketFinder<'_> {
         BucketFinder {
             queue: self.store.queue(index),
             throttles: self.throttles,
@@ -60,11 +61,17 @@ impl ThrottleGate<'_> {
     }
 
     /// Adds a subscriber's throttle declarations.
-    pub(crate) fn declare(&mut self, now: Millis, index: QueueIndex, throttles: &[ThrottleSpec]) {
+    pub(crate) fn declare(
+        &mut self,
+        now: Millis,
+        index: QueueIndex,
+        by: Declarer,
+        throttles: &[ThrottleSpec],
+    ) {
         let vhost =
             namespace::current(self.store.config(), self.throttles, self.store.queue(index));
         for spec in throttles {
-            let at = self.throttles.declare(vhost, spec, index, now);
+            let at = self.throttles.declare(vhost, spec, index, by, now);
             let Some(scope) = self.throttles.at(at).map(|it| it.scope) else {
                 continue;
             };
@@ -73,9 +80,15 @@ impl ThrottleGate<'_> {
     }
 
     /// Removes a subscriber's throttle declarations.
-    pub(crate) fn withdraw(&mut self, now: Millis, index: QueueIndex, throttles: &[ThrottleSpec]) {
+    pub(crate) fn withdraw(
+        &mut self,
+        now: Millis,
+        index: QueueIndex,
+        by: Declarer,
+        throttles: &[ThrottleSpec],
+    ) {
         for spec in throttles {
-            let at = self.throttles.withdraw(spec, index, now);
+            let at = self.throttles.withdraw(spec, index, by, now);
             let queue = self.store.try_queue_mut(index);
             if let (Some(at), Some(queue)) = (at, queue)
                 && queue.throttled.withdraw(at)
@@ -106,33 +119,57 @@ impl ThrottleGate<'_> {
         if self.block_lane(cx.now, index, lane, scratch) {
             return Admission::Again;
         }
-        if let Some(hold) = self.releasing_bucket(index, lane) {
-            // The release unblocks the lane. The bucket has capacity, and would do so at once.
-            Waker::new(self.store.queue_mut(index)).block_lane(hold, lane);
-            self.unwake_lane(cx.now, index, lane, scratch);
+        if self.yield_to_wait_list(cx.now, index, lane, trial, scratch) {
             return Admission::Again;
         }
-        let queue = self.store.queue_mut(index);
-        let has_capacity = |bucket| self.throttles.available(bucket, cx.now) > 0;
-        if trial.is_some_and(|it| it.wake_untried(queue, has_capacity)) {
-            return Admission::Again;
-        }
+        let queue = self.store.queue(index);
         let by_message = queue.throttled.applying().any(|it| it.1 == Scope::Message);
         let head = || queue.lanes.head_of(&queue.state.entries, lane);
         match trial.map_or_else(head, |it| Taken::Message(it.slot)) {
             Taken::Message(_) if !by_message => Admission::Go,
             Taken::Message(slot) => {
                 let admission = self.admit_message(cx, index, slot, Waiter::Queue(index), scratch);
-                match admission {
-                    Some(Admission::Go) => self.store.queue_mut(index).throttled.skipped = 0,
-                    Some(Admission::Again) => self.count_skipped(cx.now, index, lane, scratch),
-                    Some(Admission::InPage(_) | Admission::Nothing) | None => {}
-                }
-                admission.unwrap_or(Admission::Again)
+                self.count_admission(cx.now, index, lane, admission, scratch)
             }
             Taken::InPage(lane) => Admission::InPage(lane),
             Taken::Nothing => Admission::Nothing,
         }
+    }
+
+    /// If a wait list has the lane's next message, awaits or wakes that, and returns true.
+    pub(super) fn yield_to_wait_list(
+        &mut self,
+        now: Millis,
+        index: QueueIndex,
+        lane: u32,
+        trial: Option<Trial>,
+        scratch: &mut Scratch,
+    ) -> bool {
+        if let Some(hold) = self.releasing_bucket(index, lane) {
+            // The release unblocks the lane. The bucket has capacity, and would do so at once.
+            Waker::new(self.store.queue_mut(index)).block_lane(hold, lane);
+            self.unwake_lane(now, index, lane, scratch);
+            return true;
+        }
+        let has_capacity = |bucket| self.throttles.available(bucket, now) > 0;
+        trial.is_some_and(|it| it.wake_untried(self.store.queue_mut(index), has_capacity))
+    }
+
+    /// Counts the messages that move to wait lists in a row. `None` means that the lane is blocked.
+    pub(super) fn count_admission(
+        &mut self,
+        now: Millis,
+        index: QueueIndex,
+        lane: u32,
+        admission: Option<Admission>,
+        scratch: &mut Scratch,
+    ) -> Admission {
+        match admission {
+            Some(Admission::Go) => self.store.queue_mut(index).throttled.skipped = 0,
+            Some(Admission::Again) => self.count_skipped(now, index, lane, scratch),
+            Some(Admission::InPage(_) | Admission::Nothing) | None => {}
+        }
+        admission.unwrap_or(Admission::Again)
     }
 
     /// After a slice of throttled messages in a row, leaves the lane to the background sorter.
@@ -167,51 +204,36 @@ impl ThrottleGate<'_> {
     /// Charges the admitted message and returns its permit; 0 if no throttle applies.
     pub(crate) fn charge(&mut self, now: Millis, index: QueueIndex, scratch: &mut Scratch) -> u32 {
         let before = scratch.charged.len();
-        for wanted in &scratch.wanted {
+        for wanted in scratch.wanted.iter_mut().filter(|it| it.amount > 0) {
             let bucket = self.throttles.bucket(wanted.key(&scratch.bytes));
-            self.throttles.charge(bucket, index, now, 1);
-            scratch.charged.push(bucket);
+            wanted.bucket = Some(bucket);
+            self.throttles.charge(bucket, index, now, wanted.amount);
+            scratch.charged.push((bucket, wanted.amount));
         }
         let charged = scratch.charged.get(before..).unwrap_or_default();
-        let permit = self.throttles.permits.grant(charged.iter().copied(), 1);
+        let permit = self.throttles.permits.grant(charged);
         scratch.permits += u32::from(permit != 0);
-        for (wanted, bucket) in scratch.wanted.iter().zip(charged) {
-            if self.throttles.available(*bucket, now) == 0 {
-                self.on_full(now, index, wanted, *bucket);
+        let unkeyed = scratch
+            .wanted
+            .iter()
+            .filter(|it| it.scope == Scope::Queue && !it.counts_cost);
+        for hold in unkeyed.filter_map(Wanted::hold) {
+            if self.throttles.available(hold.bucket, now) == 0 {
+                self.close(now, index, hold);
             }
         }
-        self.count_keys(index, &scratch.wanted);
+        scratch.count_keys(self.store.queue_mut(index), self.throttles);
         permit
     }
 
-    /// Notes for each throttle with a key whether the admitted message has had that key.
-    fn count_keys(&mut self, index: QueueIndex, wanted: &[Wanted]) {
-        let queue = self.store.queue_mut(index);
-        for position in 0.. {
-            let Some((number, scope)) = queue.throttled.applying().nth(position) else {
-                break;
-            };
-            if let Some(it) = self.throttles.at(number).filter(|_| scope != Scope::Queue) {
-                let has_key = wanted.iter().any(|it| it.throttle == number && !it.shared);
-                KeyMatches::on_throttled(queue, number, it.declared_name(), has_key);
-            }
-        }
-    }
-
-    /// Blocks the queue when an unkeyed bucket becomes exhausted.
-    fn on_full(&mut self, now: Millis, index: QueueIndex, wanted: &Wanted, bucket: u32) {
-        let hold = BucketRef {
-            throttle: wanted.throttle,
-            bucket,
-        };
-        if wanted.scope == Scope::Queue {
-            let is_new = self.store.queue_mut(index).throttled.close(hold);
-            self.register_waiter(now, index, 0, hold, is_new);
-        }
+    /// Blocks the whole queue.
+    pub(super) fn close(&mut self, now: Millis, index: QueueIndex, hold: BucketRef) {
+        let is_new = self.store.queue_mut(index).throttled.close(hold);
+        self.register_waiter(now, index, 0, hold, is_new);
     }
 
     /// Registers a new waiter with its bucket and updates the bucket's timer.
-    fn register_waiter(
+    pub(super) fn register_waiter(
         &mut self,
         now: Millis,
         index: QueueIndex,
@@ -233,8 +255,7 @@ impl ThrottleGate<'_> {
         let Some(hold) = self.full(&scratch.wanted, now) else {
             return false;
         };
-        let is_new = self.store.queue_mut(index).throttled.close(hold);
-        self.register_waiter(now, index, 0, hold, is_new);
+        self.close(now, index, hold);
         true
     }
 
@@ -261,11 +282,8 @@ impl ThrottleGate<'_> {
 
     /// The first exhausted bucket.
     fn full(&self, wanted: &[Wanted], now: Millis) -> Option<BucketRef> {
-        wanted.iter().find_map(|it| {
-            let bucket = it.bucket?;
-            let throttle = it.throttle;
-            (self.throttles.available(bucket, now) == 0).then_some(BucketRef { throttle, bucket })
-        })
+        let mut holds = wanted.iter().filter_map(Wanted::hold);
+        holds.find(|it| self.throttles.available(it.bucket, now) == 0)
     }
 
     /// Checks throttles keyed by fairness key. Returns true if the lane is now blocked.
@@ -291,7 +309,7 @@ impl ThrottleGate<'_> {
         true
     }
 
-    fn block(
+    pub(super) fn block(
         &mut self,
         now: Millis,
         index: QueueIndex,
@@ -323,7 +341,7 @@ impl ThrottleGate<'_> {
         scratch.holds = woken;
     }
 
-    fn limits(&self) -> ThrottleLimits<'_> {
+    pub(super) fn limits(&self) -> ThrottleLimits<'_> {
         ThrottleLimits::new(
             self.store.config(),
             self.throttles,
@@ -332,7 +350,13 @@ impl ThrottleGate<'_> {
     }
 
     /// Blocks a lane until memory may be available.
-    fn hold_lane(&mut self, now: Millis, index: QueueIndex, lane: u32, scratch: &mut Scratch) {
+    pub(super) fn hold_lane(
+        &mut self,
+        now: Millis,
+        index: QueueIndex,
+        lane: u32,
+        scratch: &mut Scratch,
+    ) {
         let queue = self.store.queue_mut(index);
         queue.lanes.block(lane);
         let again = now.after_ms(RETRY_MS);
@@ -362,54 +386,25 @@ impl ThrottleGate<'_> {
             return None;
         }
         self.add_first_missing(cx.now, first, scratch);
-        let queue = self.store.queue(index);
-        let priority = queue.keys.priority(lane);
-        let (throttled, position) = (&queue.throttled, queue.entries.at(slot).position);
-        // A trial overtakes the waiting messages, of which the oldest have usually failed.
-        let is_trial = queue
-            .tenants
-            .as_ref()
-            .is_some_and(|it| it.cooldowns.needs_trial(queue.key_of(slot)));
-        let woken_from = throttled.woken_from(lane, slot);
-        let wanted = scratch.wanted.get(first..).unwrap_or_default();
-        let full = wanted.iter().find_map(|it| {
-            let bucket = it.bucket?;
-            let throttle = it.throttle;
-            let hold = BucketRef { throttle, bucket };
-            let available = self.throttles.available(bucket, cx.now);
-            let waits = available == 0
-                || !is_trial
-                    && (woken_from.is_none() && throttled.is_claimed(hold, priority, available)
-                        || throttled.has_earlier(hold, lane, position)
-                        || throttled.is_outranked(hold, priority));
-            waits.then_some((hold, available))
-        });
-        let Some((hold, available)) = full else {
-            return Some(Admission::Go);
+        let message = WaitListEntry {
+            index,
+            slot,
+            now: cx.now,
         };
-        // Only messages that come from pages add to the memory.
-        if woken_from.is_none() && queue.paged() > 0 && self.limits().wait_lists_are_full(queue) {
-            self.hold_lane(cx.now, index, lane, scratch);
-            return None;
+        let mut holds = scratch.wanted.iter().skip(first).filter_map(Wanted::hold);
+        let full = holds.find_map(|hold| {
+            let available = self.throttles.available(hold.bucket, cx.now);
+            (available == 0 || message.would_overtake(self.store, hold, available))
+                .then_some((hold, available))
+        });
+        match full {
+            Some((hold, available)) => message.insert(self, hold, available == 0, scratch),
+            None => Some(Admission::Go),
         }
-        let QueueParts { queue, config, .. } = self.store.queue_parts(index);
-        queue.lanes.take_slot(&queue.state.entries, slot);
-        let woken_by = queue.throttled.unwake(lane, slot);
-        let signature = scratch.signature(first, &config.hasher());
-        let is_new = Waker::new(queue).add_to_wait_list(hold, slot, signature);
-        if let (Some(list), Some(signature), 0) = (woken_from, signature, available) {
-            queue.throttled.suspend_for(list, hold, signature);
-        }
-        self.register_waiter(cx.now, index, priority, hold, is_new);
-        // This can be the same bucket, which would have been freed while it had no waiter.
-        if let Some(woken_by) = woken_by {
-            self.throttles.follow(woken_by.bucket, cx.now);
-        }
-        Some(Admission::Again)
     }
 
     /// Reads what the keys need of a lane's next message, or says what happens instead.
-    fn read_headers(
+    pub(super) fn read_headers(
         &mut self,
         cx: &mut Cx<'_>,
         index: QueueIndex,

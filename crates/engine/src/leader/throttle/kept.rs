@@ -10,6 +10,7 @@ use super::admit::ThrottleGate;
 use super::namespace;
 use crate::leader::store::QueueStore;
 use crate::throttle::registry::Throttles;
+use crate::throttle::rules::Declarer;
 
 /// Declares each distinct throttle of one queue's detached consumers once.
 #[derive(derive_more::Constructor)]
@@ -45,7 +46,12 @@ impl KeptThrottles<'_> {
         }
         let queue = self.store.queue_mut(self.index);
         if queue.consumers.keep_throttle(spec, consumers) {
-            ThrottleGate::new(self.store, self.throttles).declare(now, self.index, specs);
+            ThrottleGate::new(self.store, self.throttles).declare(
+                now,
+                self.index,
+                Declarer::Consumer,
+                specs,
+            );
         }
     }
 
@@ -71,6 +77,7 @@ impl KeptThrottles<'_> {
         ThrottleGate::new(self.store, self.throttles).withdraw(
             now,
             self.index,
+            Declarer::Consumer,
             slice::from_ref(spec),
         );
     }

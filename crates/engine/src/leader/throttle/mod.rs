@@ -1,10 +1,15 @@
 //! Throttle checks in the scheduler: admitting, parking and waking messages.
 
 pub(crate) mod admit;
+pub(crate) mod claim_review;
 pub(crate) mod consumer_keys;
+pub(crate) mod cost_gate;
+mod job_claims;
 pub(crate) mod kept;
 mod limits;
 pub(crate) mod namespace;
+pub(crate) mod overrides;
 pub(crate) mod queue_keys;
 pub(crate) mod sorter;
+mod wait_list;
 pub(crate) mod wanted;

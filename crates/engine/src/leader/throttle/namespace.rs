@@ -1,10 +1,12 @@
 //! Chooses the namespace of a queue's throttles: its virtual host, or `None` for the whole broker.
 
 use tanda_model::ids::QueueIndex;
+use tanda_model::settings::Setting;
 use tanda_model::{EngineConfig, Feature, SubscribeError, ThrottleName, ThrottleSpec, VhostId};
 
 use crate::leader::queue::Queue;
 use crate::leader::store::QueueStore;
+use crate::throttle::declarations::DeclarationCheck;
 use crate::throttle::registry::Throttles;
 
 /// The namespace of a queue's next declaration. All its declarations share one.
@@ -35,7 +37,28 @@ pub(crate) fn check(
 ) -> Result<(), SubscribeError> {
     let config = store.config();
     let vhost = current(config, throttles, store.queue(index));
-    throttles.check(vhost, specs, 4 * config.limits.throttle_limits_max)
+    DeclarationCheck(throttles).check(vhost, specs, 4 * config.limits.throttle_limits_max)
+}
+
+/// A throttle of the queue to which its policy, another queue or a consumer gives another unit.
+pub(crate) fn unit_conflict(
+    config: &EngineConfig,
+    throttles: &Throttles,
+    queue: &Queue,
+) -> Option<String> {
+    let effective = queue.settings().throttles.as_ref()?;
+    let own = queue
+        .policy
+        .values()
+        .and_then(|_| queue.definition().values.get(Setting::Throttles));
+    let own = own.map(|it| it.to_throttles()).unwrap_or_default();
+    let vhost = current(config, throttles, queue);
+    let conflict = effective.iter().find(|spec| {
+        own.iter()
+            .any(|it| it.name == spec.name && it.counts != spec.counts)
+            || DeclarationCheck(throttles).has_other_unit(vhost, spec)
+    });
+    Some(conflict?.name.clone())
 }
 
 /// The qualified name of the throttle that a request for statistics means. The request has an

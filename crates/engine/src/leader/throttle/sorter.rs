@@ -4,6 +4,7 @@
 use tanda_model::ids::QueueIndex;
 
 use super::admit::{Admission, CONTENT_READS_MAX, ThrottleGate};
+use super::cost_gate::CostGate;
 use super::wanted::Scratch;
 use crate::leader::context::Cx;
 use crate::leader::paging::reads::PageReads;
@@ -66,8 +67,18 @@ impl Sorter<'_> {
             let is_fetched = match queue.lanes.head_of(&queue.entries, lane) {
                 Taken::Message(slot) => {
                     scratch.clear();
+                    let counts_costs = queue.settings().costs.is_some();
                     let mut gate = ThrottleGate::new(self.store, self.throttles);
-                    match gate.admit_message(cx, index, slot, reads.waiter, scratch) {
+                    let admission = match counts_costs {
+                        true => CostGate::new(gate, index, cx.now).admit_message(
+                            cx,
+                            slot,
+                            reads.waiter,
+                            scratch,
+                        ),
+                        false => gate.admit_message(cx, index, slot, reads.waiter, scratch),
+                    };
+                    match admission {
                         None => return Turn::Done,
                         Some(Admission::Go) => return self.release(lane),
                         Some(admission) => admission == Admission::Again,

@@ -2,19 +2,25 @@
 
 use core::hash::{BuildHasher, Hash, Hasher};
 use core::ops::Range;
+use std::sync::Arc;
 
 use tanda_model::content::fila::Pairs;
+use tanda_model::cost::{Cost, FAIRNESS_COST_MAX};
 use tanda_model::{Content, Form, KeyKind, KeyPart, Lsn, MissingThrottleKey};
 
 use crate::ContentRead;
 use crate::leader::context::Cx;
 use crate::leader::queue::Queue;
+use crate::leader::queue::activity::key_matches::KeyMatches;
 use crate::leader::queue::browse::found::Found;
 use crate::leader::queue::throttled::BucketRef;
 use crate::state::queue::entries::{Entry, Flags, Slot};
+use crate::throttle::availability::Availability;
 use crate::throttle::buckets::{BucketKey, Buckets};
+use crate::throttle::capacity::Capacity;
 use crate::throttle::entry::Scope;
 use crate::throttle::history::NextAvailable;
+use crate::throttle::permits::BucketAmount;
 use crate::throttle::registry::Throttles;
 use crate::throttle::values;
 
@@ -34,8 +40,10 @@ pub(crate) struct Scratch {
     pub(crate) attributes: Vec<u8>,
     /// Remaining disk reads in this pass.
     pub(crate) reads: u32,
-    /// Buckets charged in this turn, once per charge.
-    pub(crate) charged: Vec<u32>,
+    /// `None` unless the queue has a `cost-header`, and the message is readable.
+    pub(super) header_cost: Option<Cost>,
+    /// The charges of this turn.
+    pub(crate) charged: Vec<BucketAmount>,
     /// Permits granted in this turn.
     pub(crate) permits: u32,
     pub(crate) holds: Vec<BucketRef>,
@@ -51,6 +59,9 @@ pub(crate) struct Wanted {
     values: Range<usize>,
     /// `None` if the bucket does not exist yet.
     pub(crate) bucket: Option<u32>,
+    pub(super) counts_cost: bool,
+    /// What the delivery is charged.
+    pub(super) amount: u32,
 }
 
 /// The message whose buckets are wanted.
@@ -102,19 +113,24 @@ pub(crate) struct BucketFinder<'a> {
 }
 
 impl BucketFinder<'_> {
-    /// Of a message's exhausted buckets, the last to regain capacity.
-    pub(crate) fn waits_for(&self, cx: &mut Cx<'_>, message: Subject) -> Option<u32> {
-        let wanted = self.all(cx, message);
+    /// Of the buckets that lack capacity for a message, the last to regain it, and the amount that
+    /// the message needs of that bucket.
+    pub(crate) fn waits_for(&self, cx: &mut Cx<'_>, message: Subject) -> Option<BucketAmount> {
+        let wanted = self.all(cx, message).wanted;
         let next = |it: &Wanted| {
             let bucket = it.bucket?;
-            let next = self.throttles.next_available(bucket, cx.now);
-            (next != NextAvailable::Now).then_some((next, bucket))
+            let availability = Availability::new(self.throttles, bucket, cx.now);
+            if it.amount == 0 && availability.claim().is_none() {
+                return None;
+            }
+            let next = availability.next_turn(it.amount);
+            (next != NextAvailable::Now).then_some((next, (bucket, it.amount)))
         };
-        let latest = wanted.iter().filter_map(next).max();
-        latest.map(|(_, bucket)| bucket)
+        Some(wanted.iter().filter_map(next).max()?.1)
     }
 
-    fn all(&self, cx: &mut Cx<'_>, message: Subject) -> Vec<Wanted> {
+    /// Reads a message's buckets and cost outside of a pass.
+    pub(crate) fn all(&self, cx: &mut Cx<'_>, message: Subject) -> Scratch {
         let mut scratch = Scratch {
             reads: 1,
             ..Scratch::default()
@@ -126,8 +142,31 @@ impl BucketFinder<'_> {
             .is_some_and(ContentRead::is_read)
         {
             self.want_message(message, &mut scratch);
+            self.read_cost(message, &mut scratch);
         }
-        scratch.wanted
+        scratch
+    }
+
+    /// Sets the cost of a message whose headers have been read, and the amounts of its buckets.
+    pub(super) fn read_cost(&self, message: Subject, scratch: &mut Scratch) {
+        let content = Content::new(message.flags.form(), &scratch.content);
+        let parse = |name: &Arc<str>| Cost::parse(content.header(name.as_bytes()).as_deref());
+        scratch.header_cost = self.cost_header().map(parse);
+        self.set_amounts(scratch);
+    }
+
+    pub(super) fn set_amounts(&self, scratch: &mut Scratch) {
+        let cost = scratch.cost();
+        for wanted in &mut scratch.wanted {
+            if let Some(it) = Capacity::of_missing(self.throttles, wanted.key(&scratch.bytes)) {
+                wanted.counts_cost = it.throttle.counts_cost();
+                wanted.amount = it.amount_of(cost);
+            }
+        }
+    }
+
+    pub(super) fn cost_header(&self) -> Option<&Arc<str>> {
+        self.queue.settings().costs.as_ref()?.header.as_ref()
     }
 
     pub(crate) fn want_queue(&self, scratch: &mut Scratch) {
@@ -163,7 +202,9 @@ impl BucketFinder<'_> {
     }
 
     pub(super) fn needs_content(&self, message: Subject) -> bool {
-        self.key_parts().any(|it| it.header_name().is_some()) || self.needs_attributes(message)
+        self.key_parts().any(|it| it.header_name().is_some())
+            || self.cost_header().is_some()
+            || self.needs_attributes(message)
     }
 
     fn needs_attributes(&self, message: Subject) -> bool {
@@ -178,8 +219,8 @@ impl BucketFinder<'_> {
             .flat_map(|it| it.key.iter())
     }
 
-    /// Reads the headers and attributes that the throttle keys need; `None` if the read budget is
-    /// exhausted.
+    /// Reads the headers and attributes that the keys and the cost need; `None` if the read budget
+    /// is exhausted.
     pub(crate) fn read_headers(
         &self,
         cx: &mut Cx<'_>,
@@ -281,10 +322,45 @@ impl Scratch {
     pub(super) fn clear(&mut self) {
         self.wanted.clear();
         self.bytes.clear();
+        self.header_cost = None;
     }
 
-    /// A hash of the message's buckets from `first` on, if there are several.
-    pub(super) fn signature(&self, first: usize, hasher: &impl BuildHasher) -> Option<u64> {
+    pub(crate) fn cost(&self) -> u32 {
+        self.header_cost.map_or(1, Cost::amount)
+    }
+
+    /// What `fairness: cost` charges: no more than the message's buckets do.
+    pub(crate) fn fairness_cost(&self) -> u32 {
+        let amounts = self
+            .wanted
+            .iter()
+            .filter(|it| it.counts_cost)
+            .map(|it| it.amount);
+        amounts
+            .max()
+            .unwrap_or_else(|| self.cost())
+            .clamp(1, FAIRNESS_COST_MAX)
+    }
+
+    /// Notes for each throttle with a key whether the admitted message has had that key.
+    pub(super) fn count_keys(&self, queue: &mut Queue, throttles: &Throttles) {
+        for position in 0.. {
+            let Some((number, scope)) = queue.throttled.applying().nth(position) else {
+                break;
+            };
+            if let Some(it) = throttles.at(number).filter(|_| scope != Scope::Queue) {
+                let has_key = self
+                    .wanted
+                    .iter()
+                    .any(|it| it.throttle == number && !it.shared);
+                KeyMatches::on_throttled(queue, number, it.declared_name(), has_key);
+            }
+        }
+    }
+
+    /// A hash of the message's buckets with wait lists, if there are several.
+    pub(super) fn signature(&self, hasher: &impl BuildHasher) -> Option<u64> {
+        let first = self.wanted.partition_point(|it| it.scope != Scope::Message);
         let wanted = self.wanted.get(first..).filter(|it| it.len() > 1)?;
         let mut hasher = hasher.build_hasher();
         for key in wanted.iter().map(|it| it.key(&self.bytes)) {
@@ -315,6 +391,8 @@ impl Scratch {
             shared,
             values,
             bucket: None,
+            counts_cost: false,
+            amount: 1,
         };
         wanted.bucket = buckets.find(wanted.key(&self.bytes));
         self.wanted.push(wanted);
@@ -322,6 +400,13 @@ impl Scratch {
 }
 
 impl Wanted {
+    pub(super) fn hold(&self) -> Option<BucketRef> {
+        Some(BucketRef {
+            throttle: self.throttle,
+            bucket: self.bucket?,
+        })
+    }
+
     pub(crate) fn key<'a>(&self, bytes: &'a [u8]) -> BucketKey<'a> {
         BucketKey {
             throttle: self.throttle,

@@ -129,6 +129,7 @@ fn a_throttle_whose_name_has_another_key_is_pending() {
         }],
         key: Vec::new(),
         missing: MissingThrottleKey::SharedBucket,
+        counts: tanda_model::ThrottleUnit::Deliveries,
     });
     let sub = b.consumer(CLIENT, "w", spec);
     b.define_as(throttled(1, Some("tenant")));

@@ -3,6 +3,8 @@
 mod changes;
 mod controls;
 mod cooldowns;
+mod cost_turns;
+mod costs;
 mod dead_letter_queues;
 mod debounce;
 mod demand;
@@ -54,8 +56,8 @@ fn scripted() -> Broker {
 }
 
 /// Encodes `name=value` pairs. `throttles=N` allows N deliveries a second, `[a,b]` is an array, and
-/// `null` restores the default.
-fn table(prefix: &str, pairs: &str) -> Bytes {
+/// `null` restores the default. For other throttles, see [`costs::write_throttles`].
+pub(crate) fn table(prefix: &str, pairs: &str) -> Bytes {
     let mut out = Vec::new();
     for (name, text) in pairs
         .split_whitespace()
@@ -75,6 +77,10 @@ fn table(prefix: &str, pairs: &str) -> Bytes {
             (Ok(number), _) => Value::I64(number),
             (_, Ok(flag)) => Value::Bool(flag),
             _ if text == "null" => Value::Void,
+            _ if name == "throttles" && text.contains('/') => {
+                costs::write_throttles(text, &mut items);
+                Value::Array(Array::new(&items).unwrap())
+            }
             _ if text.starts_with('[') => {
                 text.trim_matches(['[', ']'])
                     .split(',')

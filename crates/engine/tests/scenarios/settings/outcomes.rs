@@ -124,6 +124,7 @@ fn the_key_of_a_throttle_is_unmatched_until_a_delivery_has_it() {
             }],
             key: vec![build::key_part(KeyKind::Header, "to")],
             missing,
+            counts: tanda_model::ThrottleUnit::Deliveries,
         };
         let mut b = Broker::with_settings("");
         b.throttled("w", "jobs", None, &[throttle]);

@@ -116,6 +116,7 @@ fn throttles_are_declared_with_a_consume() {
             part(KeyKind::Attribute, "tier"),
         ],
         missing: MissingThrottleKey::Unthrottled,
+        counts: tanda_model::ThrottleUnit::Deliveries,
     };
     assert_eq!(spec.throttles, [expected]);
 }

@@ -34,6 +34,7 @@ pub(super) fn of_engine() -> ThrottleSummary {
             part(KeyKind::Attribute, "tier"),
         ],
         missing: MissingThrottleKey::Unthrottled,
+        counts: tanda_model::ThrottleUnit::Deliveries,
         subscribers: 2,
     }
 }

@@ -211,7 +211,7 @@ fn a_refused_subscription_says_why_and_leaves_no_trace() {
         ),
         (
             SubscribeError::ThrottleConflict { name: text() },
-            "code=406 msg=inequivalent throttle 'text': others declare it with another key",
+            "code=406 msg=inequivalent throttle 'text': others declare it with another key or unit",
         ),
         (SubscribeError::TokenInUse, "code=541 msg=token in use"),
     ] {

@@ -15,6 +15,7 @@ use crate::leader::context::Cx;
 use crate::leader::groups::calls::{CallPurpose, Calls};
 use crate::leader::policy::Policies;
 use crate::leader::store::QueueStore;
+use crate::leader::throttle::overrides::OverrideAdmin;
 use crate::record::catalog::CatalogRecord;
 use crate::record::parameter::ParameterRecord;
 use crate::throttle::registry::Throttles;
@@ -116,7 +117,9 @@ impl Orders<'_> {
         }
         let mut changes = all.parameters;
         changes.retain(|(key, value)| self.store.state().parameters.get(key) != value.as_ref());
-        let vhosts: BTreeSet<_> = changes.iter().filter_map(|(key, _)| key.vhost).collect();
+        let keys = changes.iter().map(|(key, _)| key.clone());
+        let (overrides, others): (Vec<_>, Vec<_>) = keys.partition(ParameterKey::is_override);
+        let vhosts: BTreeSet<_> = others.iter().filter_map(|key| key.vhost).collect();
         // The next leader must not start with a policy but without the one that overrides it.
         let mut step = self.store.atomic_mut().begin(cx);
         for (key, value) in changes {
@@ -124,6 +127,9 @@ impl Orders<'_> {
                 .commit(&mut step.cx(), ParameterRecord { key, value }.into());
         }
         self.store.atomic_mut().end(step);
+        for key in overrides {
+            OverrideAdmin::new(self.store, self.throttles).follow(cx.now, &key);
+        }
         for vhost in vhosts {
             self.policies.reload(vhost, &self.store.state().parameters);
             self.store.agenda_mut().policies.start_walk(vhost, None);

@@ -100,12 +100,14 @@ impl Sharing {
 /// Whether a reply reports a change that the data groups must have first. A deletion that finds no
 /// policy counts too, because it may repeat one whose reply was lost.
 pub(crate) fn is_shared_change(reply: &AdminReply) -> bool {
-    use policy::Reply::{ClearPolicy, SetPolicies, SetPolicy, SetVhostMetadata};
+    use policy::Reply::{
+        ClearPolicy, SetPolicies, SetPolicy, SetThrottleOverride, SetVhostMetadata,
+    };
     if let AdminReply::Manage(reply) = reply {
         return matches!(
             **reply,
             manage::Reply::Policy(SetPolicy(Ok(_)) | ClearPolicy(_) | SetVhostMetadata(Ok(())))
-                | manage::Reply::Policy(SetPolicies(Ok(_)))
+                | manage::Reply::Policy(SetPolicies(Ok(_)) | SetThrottleOverride(Ok(_)))
                 | manage::Reply::Quotas(quotas::Reply::ChangeQuota(Ok(_)))
         );
     }

@@ -45,7 +45,7 @@ pub(crate) struct Delegator<'a>(pub(crate) Granting<'a>);
 impl Delegator<'_> {
     /// Answers with the throttles that the group may own, and with tokens of the others.
     pub(crate) fn on_request(&mut self, cx: &mut Cx<'_>, mut request: GrantRequest) -> ReturnKind {
-        let is_unknown = self.0.take_reports(cx, &mut request.tokens);
+        let is_unknown = self.0.take_reports(cx, &mut request);
         let chunks = self.delegate(cx, &request);
         ReturnKind::Delegated(self.0.grant_all(cx, &request), is_unknown, chunks)
     }

@@ -5,22 +5,23 @@
 
 pub(crate) mod allotter;
 pub(crate) mod handover;
+mod turn;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use tanda_model::cluster::call::{Ask, Grant, ReturnKind, TokenRequest};
 use tanda_model::cluster::throttle::GrantRequest;
-use tanda_model::{Feature, GroupId, KeyPart, Lsn, Millis, ThrottleSpec};
+use tanda_model::{Feature, GroupId, KeyPart, Lsn, Millis, ThrottleLimit, ThrottleSpec};
 
 use self::allotter::Demands;
 use self::handover::Recalls;
+use self::turn::{Answer, GroupTurn};
 use super::calls::{CallPurpose, Calls};
 use crate::leader::context::Cx;
 use crate::leader::store::QueueStore;
 use crate::leader::store::shared_changes::SharedKey;
 use crate::throttle::buckets::BucketKey;
-use crate::throttle::capacity::Capacity;
-use crate::throttle::history::NextAvailable;
+use crate::throttle::declarations::RemoteDeclarations;
 use crate::throttle::registry::Throttles;
 use crate::throttle::term::{TERM_MS_MAX, TERM_MS_MIN};
 
@@ -32,14 +33,19 @@ const RETRY_MS: u64 = 10;
 /// How late a group may ask again without losing its turn.
 const TURN_MS: u64 = 200;
 
+/// A data group's throttle, and those of its limits that an override replaces.
+type Declaration = (ThrottleSpec, Vec<ThrottleLimit>);
+
 #[derive(Debug, Default)]
 pub(crate) struct Grantor {
-    declared: BTreeMap<GroupId, Vec<ThrottleSpec>>,
+    declared: BTreeMap<GroupId, Vec<Declaration>>,
     /// By id.
     open: BTreeMap<u64, OpenGrant>,
     /// The end and the id of each.
     ends: BTreeSet<(Millis, u64)>,
     next_id: u64,
+    /// By bucket, the unused tokens that the current request has reported.
+    returned: BTreeMap<u32, u32>,
     recalls: Recalls,
     demands: Demands,
     sweep_at: Millis,
@@ -65,11 +71,13 @@ impl Grantor {
             .min()
     }
 
-    /// The names and keys that other data groups declare.
+    /// The names and signatures that other data groups declare.
     pub(super) fn throttles_outside(&self, group: GroupId) -> Vec<(String, Vec<KeyPart>)> {
         let others = self.declared.iter().filter(|(other, _)| **other != group);
         let specs = others.flat_map(|(_, specs)| specs);
-        specs.map(|it| (it.name.clone(), it.key.clone())).collect()
+        specs
+            .map(|(it, _)| (it.name.clone(), it.signature()))
+            .collect()
     }
 }
 
@@ -100,21 +108,34 @@ impl Granting<'_> {
     }
 
     /// Answers a group that does not have [`Feature::ThrottleOwners`] yet.
-    pub(crate) fn grant_tokens(&mut self, cx: &mut Cx<'_>, mut tokens: TokenRequest) -> ReturnKind {
-        let is_unknown = self.take_reports(cx, &mut tokens);
-        let request = GrantRequest {
+    pub(crate) fn grant_tokens(&mut self, cx: &mut Cx<'_>, tokens: TokenRequest) -> ReturnKind {
+        let mut request = GrantRequest {
             tokens,
             ..GrantRequest::default()
         };
+        let is_unknown = self.take_reports(cx, &mut request);
         ReturnKind::Granted(self.grant_all(cx, &request), is_unknown)
     }
 
     /// Applies the declarations and reports. Returns whether the group must declare again.
-    fn take_reports(&mut self, cx: &mut Cx<'_>, request: &mut TokenRequest) -> bool {
+    fn take_reports(&mut self, cx: &mut Cx<'_>, request: &mut GrantRequest) -> bool {
+        let replaceable = request
+            .replaceable
+            .drain(..)
+            .chain(core::iter::repeat_with(Vec::new));
+        let request = &mut request.tokens;
         if let Some(declared) = request.declared.take() {
-            self.redeclare(cx.now, request.group, declared);
+            self.redeclare(
+                cx.now,
+                request.group,
+                declared.into_iter().zip(replaceable).collect(),
+            );
         }
+        self.grantor.returned.clear();
         for (id, used) in request.reports.drain(..) {
+            if let Some(it) = self.grantor.open.get(&id).filter(|it| it.amount > used) {
+                self.grantor.returned.insert(it.bucket, it.amount - used);
+            }
             self.end_grant(cx, id, used);
         }
         // A late request of the group's former leader may have replaced its declarations.
@@ -126,75 +147,62 @@ impl Granting<'_> {
     }
 
     fn grant_all(&mut self, cx: &mut Cx<'_>, request: &GrantRequest) -> Vec<Grant> {
-        let queues = request.queues.iter().copied().chain(core::iter::repeat(1));
-        let grants = request.tokens.asks.iter().zip(queues).map(|(ask, queues)| {
-            let grant = self.grant(cx, request, ask, queues);
+        let grants = (0..request.tokens.asks.len()).map(|at| {
+            let grant = self.grant(cx, request, at);
             grant.unwrap_or(Grant::Wait { ms: RETRY_MS })
         });
         grants.collect()
     }
 
-    fn redeclare(&mut self, now: Millis, group: GroupId, declared: Vec<ThrottleSpec>) {
-        for spec in &declared {
-            self.throttles.declare_remote(group, spec, now);
+    fn redeclare(&mut self, now: Millis, group: GroupId, declared: Vec<Declaration>) {
+        for (spec, replaceable) in &declared {
+            RemoteDeclarations(self.throttles).declare(group, spec, replaceable, now);
         }
-        let names = |all: &[ThrottleSpec]| -> Vec<_> {
+        let names = |all: &[Declaration]| -> Vec<_> {
             all.iter()
-                .map(|it| (it.name.clone(), it.key.clone()))
+                .map(|(it, _)| (it.name.clone(), it.signature()))
                 .collect()
         };
         let new = names(&declared);
         let old = self.grantor.declared.insert(group, declared);
-        for spec in old.iter().flatten() {
-            self.throttles.withdraw_remote(group, spec, now);
+        for (spec, replaceable) in old.iter().flatten() {
+            RemoteDeclarations(self.throttles).withdraw(group, spec, replaceable, now);
         }
         if names(&old.unwrap_or_default()) != new {
             self.store.shared_mut().add(SharedKey::Throttles);
         }
     }
 
-    /// `None` if the throttle is unknown or has an owner.
-    fn grant(
-        &mut self,
-        cx: &mut Cx<'_>,
-        request: &GrantRequest,
-        ask: &Ask,
-        queues: u32,
-    ) -> Option<Grant> {
-        let group = request.tokens.group;
-        let term_ms = request.term_ms.clamp(TERM_MS_MIN, TERM_MS_MAX);
-        let now = cx.now;
+    /// Answers the ask at this index; `None` if the throttle is unknown or has an owner.
+    fn grant(&mut self, cx: &mut Cx<'_>, request: &GrantRequest, at: usize) -> Option<Grant> {
+        let ask = request.tokens.asks.get(at)?;
         let bucket = self.bucket_of(ask)?;
-        let capacity = Capacity::of_bucket(self.throttles, bucket)?;
-        let available = u32::try_from(capacity.available(now)).unwrap_or(u32::MAX);
-        let ms = match capacity.next_available(now) {
-            NextAvailable::At(at) => now.until(at),
-            NextAvailable::Now | NextAvailable::OnRelease => RETRY_MS,
-        };
-        let count = ask.tokens.min(available);
-        let lines = &mut self.throttles.lines;
-        let waits = count == 0 || lines.yields_until(now, bucket, group).is_some();
-        if waits {
-            // A slow group also needs longer to ask again.
-            lines.wait(
-                bucket,
-                group,
-                now.after_ms(ms).after_ms(TURN_MS + term_ms - TERM_MS_MIN),
-            );
-        }
-        lines.set_queues(bucket, group, queues);
-        lines.set_queues(
+        let term_ms = request.term_ms.clamp(TERM_MS_MIN, TERM_MS_MAX);
+        let turn = GroupTurn {
             bucket,
-            GroupId::META,
-            self.throttles.buckets.at(bucket).waiting_queues(),
-        );
-        if waits {
-            self.throttles.follow(bucket, now);
-            return Some(Grant::Wait { ms });
-        }
-        lines.on_served(now, bucket, group, count);
-        let id = self.open_grant(cx, bucket, count, term_ms);
-        Some(Grant::Tokens { id, count })
+            group: request.tokens.group,
+            queues: request.queues.get(at).copied().unwrap_or(1),
+            job: request.jobs.get(at).copied().flatten(),
+            returned: self.grantor.returned.remove(&bucket).unwrap_or(0),
+            term_ms,
+            now: cx.now,
+        };
+        Some(match turn.take(self.throttles, ask.tokens)? {
+            Answer::Wait { ms } => {
+                self.throttles.follow(bucket, cx.now);
+                Grant::Wait { ms }
+            }
+            Answer::Tokens {
+                count,
+                is_oversized,
+            } => {
+                let id = self.open_grant(cx, bucket, count, term_ms);
+                match is_oversized {
+                    true => Grant::Oversized { id, count },
+                    false => Grant::Tokens { id, count },
+                }
+            }
+        })
     }
 
     /// The throttle of an ask; `None` if no data group is known to declare it.
@@ -227,13 +235,13 @@ impl Granting<'_> {
         let id = self.add_grant(cx.now, bucket, amount, term_ms);
         let log = &mut cx.writer(self.store.record_mut());
         self.throttles
-            .write_amounts(log, &mut vec![bucket], amount, 1);
+            .write_charges(log, &mut vec![(bucket, amount)], 1);
         self.throttles.follow(bucket, cx.now);
         id
     }
 
     fn add_grant(&mut self, now: Millis, bucket: u32, amount: u32, term_ms: u64) -> u64 {
-        let permit = self.throttles.permits.grant([bucket].into_iter(), amount);
+        let permit = self.throttles.permits.grant(&[(bucket, amount)]);
         // A report that was meant for an earlier leader must match no grant.
         let grantor = &mut self.grantor;
         grantor.next_id += 1;
@@ -268,7 +276,7 @@ impl Granting<'_> {
             throttles.add(grant.bucket, cx.now, used.into());
         }
         let log = &mut cx.writer(self.store.record_mut());
-        throttles.write_refunded(log, &mut [grant.bucket], grant.amount - used);
+        throttles.write_refunded(log, &mut [(grant.bucket, grant.amount - used)]);
         throttles.follow(grant.bucket, cx.now);
     }
 
@@ -307,8 +315,18 @@ impl Granting<'_> {
     pub(crate) fn run_tokens(&mut self, cx: &mut Cx<'_>) {
         self.expire_grants(cx);
         let config = self.store.config();
+        let may_own = config.supports(Feature::ThrottleOwners);
+        if self
+            .throttles
+            .tokens
+            .as_ref()
+            .is_some_and(|it| it.may_own != may_own)
+        {
+            // The older request does not say which limits an override replaces.
+            self.throttles.redeclare();
+        }
         if let Some(tokens) = &mut self.throttles.tokens {
-            tokens.may_own = config.supports(Feature::ThrottleOwners);
+            tokens.may_own = may_own;
             tokens.allotments.are_supported = config.supports(Feature::Allotments);
         }
         if let Some(call) = self.throttles.take_token_request(cx.now, config.group) {

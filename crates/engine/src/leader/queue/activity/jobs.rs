@@ -3,11 +3,13 @@
 use std::collections::BTreeMap;
 
 use ahash::RandomState;
+use tanda_model::cost::CostReport;
 use tanda_model::manage::outcomes::{JobCounts, KeyJobs};
 use tanda_model::manage::shares::WorkerTime;
 use tanda_model::{Millis, Settlement};
 
 use super::Activity;
+use super::costs::CostWatch;
 use super::served_keys::ServedKeys;
 use super::tally::{JobEnd, Tally};
 use crate::leader::queue::Queue;
@@ -24,6 +26,7 @@ pub(crate) struct Jobs {
     /// Kept apart, so that a message without a key needs no lookup.
     unkeyed: Tally,
     pub(super) keys: Option<Box<ServedKeys>>,
+    pub(super) costs: Option<Box<CostWatch>>,
 }
 
 impl JobEnd {
@@ -77,6 +80,45 @@ impl Jobs {
         };
         if let Some(it) = own {
             it.on_delivery(now, wait_ms, needs_ack);
+        }
+    }
+
+    /// Adds to the rates of cost, and returns the queue's watch.
+    pub(super) fn on_cost(
+        queue: &mut Queue,
+        now: Millis,
+        slot: Slot,
+        cost: u32,
+    ) -> Option<&mut CostWatch> {
+        let (jobs, key) = Self::with_key(queue, now, slot)?;
+        jobs.all.add_cost(now, cost);
+        let own = match key.is_empty() {
+            true => Some(&mut jobs.unkeyed),
+            false => jobs
+                .keys
+                .as_mut()
+                .and_then(|it| it.find(now, key, JobEnd::Completed)),
+        };
+        if let Some(it) = own {
+            it.add_cost(now, cost);
+        }
+        Some(jobs.costs.get_or_insert_default())
+    }
+
+    /// A report with only the rates.
+    pub(crate) fn cost_rates(&self, now: Millis) -> CostReport {
+        let rate = |it: &Tally| it.cost().read(now).rate_milli;
+        let all = self
+            .keys
+            .iter()
+            .flat_map(|it| it.tallies())
+            .chain([("", &self.unkeyed)]);
+        let mut keys: Vec<_> = all.map(|(key, it)| (key.to_owned(), rate(it))).collect();
+        keys.sort_unstable();
+        CostReport {
+            rate_milli: rate(&self.all),
+            keys,
+            ..CostReport::default()
         }
     }
 
@@ -178,7 +220,8 @@ impl Jobs {
     pub(super) fn memory_bytes(&self) -> usize {
         let keys = self.keys.as_ref();
         let (count, bytes) = keys.map_or((0, 0), |it| (it.len(), it.memory_bytes()));
-        size_of::<Self>() + bytes + self.all.extra_bytes(count + 2)
+        let costs = self.costs.as_deref().map_or(0, size_of_val);
+        size_of::<Self>() + bytes + costs + self.all.extra_bytes(count + 2)
     }
 }
 

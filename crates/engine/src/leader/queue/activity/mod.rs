@@ -1,6 +1,7 @@
 //! The counters of one queue.
 
 mod busy_time;
+pub(crate) mod costs;
 pub(crate) mod jobs;
 pub(crate) mod key_matches;
 mod served_keys;

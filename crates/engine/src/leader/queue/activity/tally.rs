@@ -1,7 +1,7 @@
 //! The counts of one series of jobs.
 
 use tanda_model::manage::outcomes::{Durations, JobCounts, Streak};
-use tanda_model::{MessageId, Millis};
+use tanda_model::{MessageId, Meter, Millis};
 
 use super::busy_time::BusyTime;
 
@@ -28,7 +28,8 @@ pub(super) struct Tally {
     details: Option<Box<Details>>,
 }
 
-/// What most queues never need: the jobs that ended without an acknowledgement, and worker time.
+/// What most queues never need: the jobs that ended without an acknowledgement, worker time and
+/// costs.
 #[derive(Debug, Default)]
 struct Details {
     failed: u64,
@@ -39,9 +40,21 @@ struct Details {
     failed_message: MessageId,
     /// Only with `fairness: time`.
     busy: Option<BusyTime>,
+    cost: Meter,
 }
 
 impl Tally {
+    pub(super) fn cost(&self) -> Meter {
+        self.details.as_ref().map(|it| it.cost).unwrap_or_default()
+    }
+
+    pub(super) fn add_cost(&mut self, now: Millis, cost: u32) {
+        self.details
+            .get_or_insert_default()
+            .cost
+            .add(now, cost.into());
+    }
+
     pub(super) fn busy(&self) -> Option<BusyTime> {
         self.details.as_ref()?.busy
     }
@@ -131,7 +144,7 @@ impl Tally {
         let ends = self
             .details
             .as_ref()
-            .map_or(0, |it| it.failed + it.deferred);
+            .map_or(0, |it| it.failed + it.deferred + it.cost.total());
         let ends = self.busy().map_or(ends, |_| u64::MAX);
         tallies.min(ends.try_into().unwrap_or(usize::MAX)) * size_of::<Details>()
     }

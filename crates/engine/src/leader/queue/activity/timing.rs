@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use tanda_model::cost::CostFaults;
 use tanda_model::manage::work::{InvalidDueTimes, PostponedJob, TimingFaults};
 use tanda_model::{MessageId, Millis};
 
@@ -91,8 +92,17 @@ impl TimingWatch {
         }
     }
 
-    pub(crate) fn report(queue: &Queue, now: Millis) -> Option<TimingFaults> {
-        let this = queue.activity.as_ref()?.timing.as_ref()?;
+    pub(crate) fn report(
+        queue: &Queue,
+        now: Millis,
+        costs: Option<Box<CostFaults>>,
+    ) -> Option<TimingFaults> {
+        let unused = Self::default();
+        let this = queue
+            .activity
+            .as_ref()
+            .and_then(|it| it.timing.as_deref())
+            .unwrap_or(&unused);
         let settings = queue.settings();
         let invalid_due_times = (this.invalid_count > 0).then(|| InvalidDueTimes {
             messages: this.invalid_count,
@@ -109,11 +119,14 @@ impl TimingWatch {
             .filter(|it| it.count >= POSTPONEMENTS_MIN)
             .max_by_key(|it| it.age_ms)
             .filter(|it| settings.message_ttl_ms.is_none() && Some(it.age_ms) > max_wait_ms);
-        (invalid_due_times.is_some() || postponed.is_some()).then(|| TimingFaults {
-            vhost: queue.identity().vhost,
-            name: queue.identity().name.clone(),
-            invalid_due_times,
-            postponed,
+        (invalid_due_times.is_some() || postponed.is_some() || costs.is_some()).then(|| {
+            TimingFaults {
+                vhost: queue.identity().vhost,
+                name: queue.identity().name.clone(),
+                invalid_due_times,
+                postponed,
+                costs,
+            }
         })
     }
 

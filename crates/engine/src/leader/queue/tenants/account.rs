@@ -3,7 +3,7 @@
 use tanda_model::Millis;
 
 /// Charges are in microseconds. A round of time fairness gives each weight unit a millisecond,
-/// which is also the least that a job costs.
+/// which is also the least that a job costs. A unit of cost counts as a millisecond.
 pub(super) const MS: u64 = 1_000;
 /// The estimate is an average of about this many jobs.
 const AVERAGED_JOBS: u8 = 16;
@@ -63,7 +63,7 @@ pub(super) struct Account {
     starts: u64,
     pub(super) standing: Standing,
     pub(super) tier: u8,
-    /// With time fairness: the hash of the key and the tier.
+    /// With fairness by time or cost: the hash of the key and the tier.
     pub(super) hash: u64,
 }
 

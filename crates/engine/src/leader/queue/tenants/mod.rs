@@ -31,7 +31,7 @@ use self::account::Standing;
 use self::cooldown::{Cooldowns, Outcome};
 use self::lease_counts::LeaseCounts;
 pub(crate) use self::limits::TenantLimits;
-use self::ranking::{Ranking, find_sibling};
+use self::ranking::Ranking;
 use self::rules::{RankRules, withholds_messages};
 use self::worker::End;
 use super::Queue;
@@ -136,6 +136,15 @@ impl ShrinkIfSparse for Tenants {
         self.leases.shrink_if_sparse();
         self.drained.shrink_if_sparse();
     }
+}
+
+/// A message that was taken for a consumer.
+#[derive(Clone, Copy)]
+pub(crate) struct Delivered {
+    pub(crate) consumer: u64,
+    pub(crate) slot: Slot,
+    /// Only with `fairness: cost`: what the key is charged.
+    pub(crate) cost: u32,
 }
 
 /// The result of checking the next lane.
@@ -346,7 +355,8 @@ impl TenantGate<'_> {
     }
 
     /// Call after a message was taken for a consumer.
-    pub(crate) fn on_delivery(&mut self, now: Millis, consumer: u64, slot: Slot) {
+    pub(crate) fn on_delivery(&mut self, now: Millis, delivered: Delivered) {
+        let slot = delivered.slot;
         let queue = &mut *self.0;
         let trials_max = (queue.settings().cooldown.as_ref()).map_or(0, |it| it.trials_max);
         let Some(tenants) = queue.tenants.as_deref_mut() else {
@@ -357,10 +367,28 @@ impl TenantGate<'_> {
             (tenants.cooldowns).on_delivery(state.key_of(slot), (slot, entry), trials_max);
         }
         if let Some(ranking) = &mut tenants.ranking {
-            ranking.on_delivery(now, consumer, slot, &queue.lanes, state);
+            ranking.on_delivery(now, delivered, &queue.lanes, state);
         }
         if entry.location == Location::Leased {
             tenants.on_lease(entry.lane);
         }
     }
+}
+
+/// Any lane with the same key that matches, which can be `lane` itself.
+fn find_sibling(
+    lanes: &Lanes,
+    queue: &QueueState,
+    lane: u32,
+    matches: impl Fn(&Lane) -> bool,
+) -> Option<u32> {
+    let mut found = None;
+    queue
+        .keys
+        .visit_lanes(&queue.keys.get(lane)?.name, |other, _| {
+            if lanes.lane(other).is_some_and(&matches) {
+                found = Some(other);
+            }
+        });
+    found
 }

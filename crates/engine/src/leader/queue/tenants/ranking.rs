@@ -18,6 +18,7 @@ use super::order::{LaneOrder, Rank};
 use super::rules::RankRules;
 use super::tier::Tier;
 use super::worker::End;
+use super::{Delivered, find_sibling};
 use crate::leader::queue::lanes::{Lane, LaneChanges, Lanes};
 use crate::state::queue::QueueState;
 use crate::state::queue::entries::{Location, Slot};
@@ -245,10 +246,10 @@ impl Ranking {
         let number =
             (self.accounts.of_lane(lane)).unwrap_or_else(|| self.attach(now, lane, lanes, queue));
         let weight = u64::from(queue.weight_of(lane).min(lanes.weight_max).max(1));
-        let quantum = if self.rules.shares_time {
-            1
-        } else {
+        let quantum = if self.rules.shares_deliveries() {
             lanes.quantum().unsigned_abs()
+        } else {
+            1
         };
         (self.accounts.at_mut(number)).set_round_us((weight * MS).saturating_mul(quantum));
         number
@@ -268,7 +269,7 @@ impl Ranking {
         let number = found.unwrap_or_else(|| {
             let mut account = Account::default();
             account.tier = tier;
-            if self.rules.shares_time {
+            if !self.rules.shares_deliveries() {
                 account.hash = self.hasher.hash_one((&key.name, tier));
                 if let Some(debt) = self.debts.take(account.hash) {
                     account.advance_to(now, debt.round);
@@ -284,8 +285,11 @@ impl Ranking {
     pub(super) fn on_delivery(
         &mut self,
         now: Millis,
-        consumer: u64,
-        slot: Slot,
+        Delivered {
+            consumer,
+            slot,
+            cost,
+        }: Delivered,
         lanes: &Lanes,
         queue: &QueueState,
     ) {
@@ -323,6 +327,19 @@ impl Ranking {
             expected_ms: u32::try_from(account.estimate.us / MS).unwrap_or(u32::MAX),
             arrival_level: is_first.then_some(tier.level),
         };
+        if self.rules.shares_cost {
+            // The charge is known, as if the job had already ended.
+            account.open += 1;
+            let us = u64::from(cost) * MS;
+            return self.charge(
+                now,
+                JobTime {
+                    job,
+                    us,
+                    end: End::Finished,
+                },
+            );
+        }
         let is_measured = self.rules.shares_time
             && entry.location == Location::Leased
             && (self.times).on_delivery(consumer, slot, job, &mut self.accounts);
@@ -416,22 +433,4 @@ impl Ranking {
             assert_eq!(queue.entries.at(slot).location, Location::Leased);
         }
     }
-}
-
-/// Any lane with the same key that matches, which can be `lane` itself.
-pub(super) fn find_sibling(
-    lanes: &Lanes,
-    queue: &QueueState,
-    lane: u32,
-    matches: impl Fn(&Lane) -> bool,
-) -> Option<u32> {
-    let mut found = None;
-    queue
-        .keys
-        .visit_lanes(&queue.keys.get(lane)?.name, |other, _| {
-            if lanes.lane(other).is_some_and(&matches) {
-                found = Some(other);
-            }
-        });
-    found
 }

@@ -7,8 +7,8 @@ use crate::throttle::entry::Scope;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct RankRules {
-    /// Otherwise only deliveries count.
     pub(super) shares_time: bool,
+    pub(super) shares_cost: bool,
     pub(super) spans_priorities: bool,
 }
 
@@ -17,6 +17,11 @@ impl RankRules {
     pub(super) fn of(queue: &Queue) -> Option<Self> {
         let rules = Self {
             shares_time: queue.settings().shares_time,
+            shares_cost: queue
+                .settings()
+                .costs
+                .as_ref()
+                .is_some_and(|it| it.shares_cost),
             spans_priorities: queue.settings().prioritizes_by_key,
         };
         let is_ranked = queue
@@ -25,6 +30,10 @@ impl RankRules {
             .is_some_and(|it| it.ranking.is_some());
         let has_rivals = queue.keys.len() > usize::from(!is_ranked);
         (rules != Self::default() || has_rivals && disturbs_rounds(queue)).then_some(rules)
+    }
+
+    pub(super) const fn shares_deliveries(self) -> bool {
+        !self.shares_time && !self.shares_cost
     }
 
     pub(super) const fn tier(self, priority: u8) -> u8 {

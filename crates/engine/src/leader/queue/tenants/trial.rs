@@ -42,6 +42,15 @@ pub(crate) enum TrialWait {
 }
 
 impl Trial {
+    /// A job with a claim on a bucket is taken out of order like a trial.
+    pub(crate) const fn of_claimant(slot: Slot, lane: u32) -> Self {
+        Self {
+            slot,
+            turn: lane,
+            is_tried: false,
+        }
+    }
+
     /// `None` unless the key that has the turn needs a trial.
     #[inline]
     pub(crate) fn choose(

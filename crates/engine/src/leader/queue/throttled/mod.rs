@@ -6,6 +6,7 @@
 //! are *woken*: returned to their lanes at their positions. A list whose messages could not be
 //! delivered is *suspended*: it takes no turns, so that its backlog stays in its pages.
 
+pub(crate) mod list_turns;
 mod wait;
 pub(crate) mod wait_lists;
 pub(crate) mod wait_pages;
@@ -54,6 +55,8 @@ pub(crate) struct Throttled {
     pub(in crate::leader::queue) in_wait_lists: u64,
     /// Number of buckets that block the whole queue.
     pub(in crate::leader::queue) closed: u32,
+    /// The declarations of one of its throttles disagree on `counts`, which blocks the queue.
+    pub(crate) has_unit_conflict: bool,
     /// Lanes waiting for bucket memory, with their retry times.
     pub(crate) held: VecDeque<(Millis, u32)>,
 }
@@ -77,9 +80,9 @@ impl ShrinkIfSparse for Throttled {
 }
 
 impl Throttled {
-    /// Whether a bucket blocks the whole queue.
+    /// Whether a throttle blocks the whole queue.
     pub(crate) const fn is_closed(&self) -> bool {
-        self.closed > 0
+        self.closed > 0 || self.has_unit_conflict
     }
 
     pub(crate) const fn in_wait_lists(&self) -> u64 {
@@ -140,7 +143,7 @@ impl Throttled {
 
     /// Whether a throttle applies or still has waiting messages.
     pub(crate) const fn is_any(&self) -> bool {
-        !self.active.is_empty()
+        !self.active.is_empty() || self.has_unit_conflict
     }
 
     #[inline]
@@ -202,9 +205,21 @@ impl Throttled {
     }
 
     /// Whether the messages that wait for the bucket at a priority need all of `room`.
-    pub(crate) fn is_claimed(&self, hold: BucketRef, priority: u8, room: u64) -> bool {
+    pub(crate) fn is_needed(&self, hold: BucketRef, priority: u8, room: u64) -> bool {
         let wait = self.wait(hold, priority);
         wait.is_some_and(|it| it.in_wait_lists.saturating_add(it.reserved) >= room)
+    }
+
+    /// Whether a bucket blocks the whole queue, or this lane.
+    pub(crate) fn blocks(&self, hold: BucketRef, lane: u32, priority: u8) -> bool {
+        self.wait(hold, 0).is_some_and(|it| it.closed)
+            || self
+                .wait(hold, priority)
+                .is_some_and(|it| it.lanes.contains(&lane))
+    }
+
+    pub(crate) fn bucket_of_list(&self, list: u32) -> Option<u32> {
+        Some(self.lists.get(list)?.key.bucket)
     }
 
     /// Whether a message of the lane before `position` waits for the bucket.

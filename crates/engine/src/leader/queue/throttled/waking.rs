@@ -89,6 +89,7 @@ impl<'a> Waker<'a> {
         priority: u8,
         room: u64,
         woken_max: usize,
+        counts_cost: bool,
     ) -> Woken {
         self.unblock(hold, priority);
         let mut woken = Woken::default();
@@ -111,7 +112,12 @@ impl<'a> Waker<'a> {
                 || self.throttled.woken() >= woken_max
                     && wait_list.woken as usize > woken_max / lists.len();
             match head {
-                Head::Message(slot) if !has_enough => self.wake_message(list, slot),
+                Head::Message(slot) if !has_enough => {
+                    if !counts_cost {
+                        self.use_turn(list);
+                    }
+                    self.wake_message(list, slot);
+                }
                 _ if has_enough && wait_list.unreserved > 0 => self.throttled.suspend(list),
                 Head::InPage(page) if lists.is_unreadable(page) => self.throttled.suspend(list),
                 // The list keeps its turn until a woken message has left or the page is loaded.
@@ -123,7 +129,7 @@ impl<'a> Waker<'a> {
     }
 
     /// Releases the queue, the lanes and the lists of other buckets that wait for a bucket.
-    fn unblock(&mut self, hold: BucketRef, priority: u8) {
+    pub(crate) fn unblock(&mut self, hold: BucketRef, priority: u8) {
         let Some(wait) = self.throttled.wait_mut(hold, priority) else {
             return;
         };
@@ -138,8 +144,7 @@ impl<'a> Waker<'a> {
         self.throttled.closed -= u32::from(opens);
     }
 
-    /// Wakes the first message of the list whose turn it is.
-    fn wake_message(&mut self, list: u32, slot: Slot) {
+    fn use_turn(&mut self, list: u32) {
         let wait_list = self.throttled.lists.at_mut(list);
         let (lane, next) = (wait_list.key.lane, wait_list.next);
         if wait_list.deficit <= 0 {
@@ -150,6 +155,11 @@ impl<'a> Waker<'a> {
         if wait_list.deficit <= 0 {
             self.throttled.change_wait(list, |wait| wait.current = next);
         }
+    }
+
+    /// Wakes a message of a list.
+    pub(crate) fn wake_message(&mut self, list: u32, slot: Slot) {
+        let lane = self.throttled.lists.at(list).key.lane;
         // Messages in a blocked or oversized lane do not use up capacity that others could take.
         let reserves = !self.lanes.at(lane).blocked && !self.lanes.has_size_class(lane);
         self.throttled.add_woken(list, slot, reserves);

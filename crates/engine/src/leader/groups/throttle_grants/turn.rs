@@ -1,0 +1,106 @@
+//! Decides how many single-use tokens of a bucket a group gets, or how long it waits.
+
+use tanda_model::cluster::throttle::NextJob;
+use tanda_model::{GroupId, Millis};
+
+use super::{RETRY_MS, TURN_MS};
+use crate::throttle::availability::Availability;
+use crate::throttle::capacity::Capacity;
+use crate::throttle::history::NextAvailable;
+use crate::throttle::registry::Throttles;
+use crate::throttle::term::TERM_MS_MIN;
+
+/// A group confirms its job's turn this often, because cheaper jobs of others could go instead.
+const CONFIRM_MS: u64 = 1_000;
+
+pub(super) struct GroupTurn {
+    pub(super) bucket: u32,
+    pub(super) group: GroupId,
+    pub(super) queues: u32,
+    pub(super) job: Option<NextJob>,
+    /// The unused tokens that came back with the ask. The group has had its turn for them.
+    pub(super) returned: u32,
+    pub(super) term_ms: u64,
+    pub(super) now: Millis,
+}
+
+pub(super) enum Answer {
+    Tokens { count: u32, is_oversized: bool },
+    Wait { ms: u64 },
+}
+
+impl GroupTurn {
+    pub(super) fn take(&self, throttles: &mut Throttles, wanted: u32) -> Option<Answer> {
+        let Self {
+            bucket, group, now, ..
+        } = *self;
+        self.line_up_own_job(throttles);
+        let capacity = Capacity::of_bucket(throttles, bucket)?;
+        let cost = self.job.map_or(1, |it| it.cost.max(1));
+        let available = u32::try_from(capacity.available(now)).unwrap_or(u32::MAX);
+        // The next jobs probably cost about the same, and could not use a remainder.
+        let count = if wanted <= available {
+            wanted
+        } else {
+            available - available % cost
+        };
+        let count = count.max(cost);
+        let is_oversized = u64::from(cost) > capacity.limits().lowest();
+        let next = capacity.next_available(cost.into(), now);
+        let is_renewal = self.job.is_some_and(|it| it.keeps_turn) && self.returned >= cost;
+        let lines = &mut throttles.lines;
+        let yields_until = lines
+            .yields_until(now, bucket, group)
+            .filter(|_| !is_renewal);
+        let waits = next != NextAvailable::Now || yields_until.is_some();
+        let mut ms = self.ms_until(next);
+        if self.job.is_some() {
+            let of_other = yields_until.map_or(0, |it| now.until(it).saturating_sub(TURN_MS));
+            ms = ms.max(of_other).min(CONFIRM_MS);
+        }
+        if waits {
+            // A slow group also needs longer to ask again.
+            let until = now
+                .after_ms(ms)
+                .after_ms(TURN_MS + self.term_ms - TERM_MS_MIN);
+            let keeps_turn = self.job.is_none_or(|it| it.keeps_turn);
+            lines.wait(bucket, group, if keeps_turn { until } else { now });
+        }
+        lines.set_queues(bucket, group, self.queues);
+        lines.set_queues(
+            bucket,
+            GroupId::META,
+            throttles.buckets.at(bucket).waiting_queues(),
+        );
+        if waits {
+            return Some(Answer::Wait { ms });
+        }
+        let added = count.saturating_sub(if is_renewal { self.returned } else { 0 });
+        if added > 0 {
+            lines.on_served(now, bucket, group, added);
+        }
+        Some(Answer::Tokens {
+            count,
+            is_oversized,
+        })
+    }
+
+    /// The meta group's own queues send no asks, so their claim joins the line here.
+    fn line_up_own_job(&self, throttles: &mut Throttles) {
+        let job = Availability::new(throttles, self.bucket, self.now).next_job();
+        if let Some(job) = job.filter(|it| it.keeps_turn)
+            && let Some(capacity) = Capacity::of_bucket(throttles, self.bucket)
+        {
+            let ms = self.ms_until(capacity.next_available(job.cost.into(), self.now));
+            let until = self.now.after_ms(ms.min(CONFIRM_MS) + TURN_MS);
+            throttles.lines.wait(self.bucket, GroupId::META, until);
+        }
+    }
+
+    const fn ms_until(&self, next: NextAvailable) -> u64 {
+        match next {
+            NextAvailable::At(at) => self.now.until(at),
+            NextAvailable::Now | NextAvailable::OnRelease => RETRY_MS,
+        }
+    }
+}

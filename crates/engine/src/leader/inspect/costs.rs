@@ -1,0 +1,97 @@
+//! Reports the costs of one queue.
+
+use std::collections::BTreeSet;
+
+use tanda_model::Millis;
+use tanda_model::cost::{CostFaults, CostReport, CostTurn};
+
+use crate::leader::context::Cx;
+use crate::leader::core::LeaderCore;
+use crate::leader::queue::Queue;
+use crate::leader::queue::activity::costs::CostWatch;
+use crate::leader::queue::activity::jobs::Jobs;
+use crate::leader::queue::lanes::picks::Taken;
+use crate::leader::throttle::namespace;
+use crate::leader::throttle::wanted::{BucketFinder, Subject};
+use crate::throttle::values;
+
+const TURNS_MAX: usize = 256;
+
+#[derive(derive_more::Constructor)]
+pub(super) struct QueueCosts<'a> {
+    core: &'a LeaderCore,
+    queue: &'a Queue,
+    now: Millis,
+}
+
+impl QueueCosts<'_> {
+    pub(super) fn report(&self) -> Option<CostReport> {
+        let rule = self.queue.settings().costs.as_ref()?;
+        let waits = self.queue.throttled.waits().take(TURNS_MAX);
+        let buckets: BTreeSet<_> = waits.map(|it| it.0.bucket).collect();
+        Some(CostReport {
+            shares_cost: rule.shares_cost,
+            turns: buckets.into_iter().filter_map(|it| self.turn(it)).collect(),
+            ..Jobs::of(self.queue)
+                .map(|it| it.cost_rates(self.now))
+                .unwrap_or_default()
+        })
+    }
+
+    pub(super) fn faults(&self) -> Option<Box<CostFaults>> {
+        let faults = CostFaults {
+            lacks_header: self
+                .queue
+                .settings()
+                .costs
+                .as_ref()
+                .is_some_and(|it| it.header.is_none()),
+            conflict: namespace::unit_conflict(
+                self.core.config(),
+                &self.core.throttles,
+                self.queue,
+            ),
+            ..CostWatch::faults(self.queue, self.now).unwrap_or_default()
+        };
+        (faults != CostFaults::default()).then(|| Box::new(faults))
+    }
+
+    /// The mean of the recent costs. Before the first delivery, the next message stands in for it.
+    pub(super) fn usual_cost(&self, cx: &mut Cx<'_>) -> Option<u64> {
+        let queue = self.queue;
+        queue
+            .settings()
+            .costs
+            .as_ref()
+            .filter(|_| queue.throttled.is_any())?;
+        CostWatch::mean(queue).or_else(|| {
+            let lane = queue.lanes.ring_fronts().next()?;
+            let Taken::Message(slot) = queue.lanes.head_of(&queue.entries, lane) else {
+                return None;
+            };
+            let finder = BucketFinder {
+                queue,
+                throttles: &self.core.throttles,
+            };
+            Some(
+                finder
+                    .all(cx, Subject::in_memory(queue, slot))
+                    .cost()
+                    .into(),
+            )
+        })
+    }
+
+    fn turn(&self, bucket: u32) -> Option<CostTurn> {
+        let throttles = &self.core.throttles;
+        let claim = throttles.claims.get(bucket)?;
+        let throttle = throttles.of_bucket(bucket).filter(|it| it.counts_cost())?;
+        let is_own = self.core.index_of(self.queue.identity().id) == Some(claim.job.queue);
+        Some(CostTurn {
+            throttle: throttle.declared_name().to_owned(),
+            values: values::texts(&throttles.buckets.at(bucket).values),
+            message: is_own.then_some(claim.job.id),
+            cost: claim.cost,
+        })
+    }
+}

@@ -1,0 +1,172 @@
+//! Wakes a claimant when it fits, and ends its claim when something else holds it back.
+//!
+//! Almost any change of a queue can hold a job back, so the claims are reviewed afterwards, at a
+//! bounded rate.
+
+use tanda_model::Millis;
+use tanda_model::ids::QueueIndex;
+
+use super::wanted::{BucketFinder, Scratch};
+use crate::leader::queue::Queue;
+use crate::leader::queue::tenants::TenantLimits;
+use crate::leader::queue::throttled::BucketRef;
+use crate::leader::queue::throttled::waking::Waker;
+use crate::leader::store::QueueStore;
+use crate::state::queue::entries::{Entry, Location};
+use crate::throttle::availability::Availability;
+use crate::throttle::claims::{ClaimState, Claimant};
+use crate::throttle::entry::Scope;
+use crate::throttle::registry::Throttles;
+
+#[derive(derive_more::Constructor)]
+pub(crate) struct ClaimReview<'a> {
+    store: &'a mut QueueStore,
+    throttles: &'a mut Throttles,
+    now: Millis,
+}
+
+/// What a review has found about a claim that stays.
+struct ClaimantStatus {
+    is_stalled: bool,
+    /// The claimed bucket blocks the job, which a rival in its lane or queue can cause too.
+    needs_wake: bool,
+}
+
+impl ClaimReview<'_> {
+    pub(crate) fn run(&mut self) {
+        for bucket in self.throttles.claims.take_due(self.now) {
+            match self
+                .review(bucket)
+                .zip(self.throttles.claims.get_mut(bucket))
+            {
+                Some((status, claim)) => {
+                    claim.is_stalled = status.is_stalled;
+                    if !status.needs_wake || claim.state == ClaimState::Waiting {
+                        continue;
+                    }
+                    claim.state = ClaimState::Waiting;
+                }
+                None => self.throttles.claims.remove(bucket),
+            }
+            self.throttles.follow(bucket, self.now);
+        }
+    }
+
+    /// Wakes the bucket's claimant if it waits and now fits, and returns its queue.
+    pub(crate) fn offer(&mut self, bucket: u32) -> Option<QueueIndex> {
+        let availability = Availability::new(self.throttles, bucket, self.now);
+        let (claim, amount) = availability.claim()?;
+        if claim.state != ClaimState::Waiting || !availability.fits(amount) {
+            return None;
+        }
+        let job = claim.job;
+        if self.review(bucket).is_none() {
+            self.throttles.claims.remove(bucket);
+            return None;
+        }
+        let key = self.throttles.buckets.at(bucket).key();
+        let hold = BucketRef {
+            throttle: key.throttle,
+            bucket,
+        };
+        let window_ms = self.throttles.limits_of(key).longest_ms();
+        self.throttles.claims.offer(bucket, self.now, window_ms);
+        let queue = self.store.queue_mut(job.queue);
+        let entry = queue.entries.at(job.slot);
+        let list = entry.next;
+        if listed_at(queue, entry) == Some(bucket) {
+            Waker::new(queue).wake_message(list, job.slot);
+        }
+        self.throttles
+            .buckets
+            .at_mut(bucket)
+            .waiters
+            .retain(|&(index, priority)| {
+                if index != job.queue {
+                    return true;
+                }
+                Waker::new(queue).unblock(hold, priority);
+                let waits = queue.throttled.unlist(hold, priority);
+                if waits {
+                    queue.throttled.relist(hold, priority);
+                }
+                waits
+            });
+        Some(job.queue)
+    }
+
+    /// `None` if the claim must end.
+    fn review(&self, bucket: u32) -> Option<ClaimantStatus> {
+        let throttles = &*self.throttles;
+        let claim = throttles.claims.get(bucket)?;
+        let queue = self
+            .store
+            .queues()
+            .get(claim.job.queue)
+            .filter(|it| it.placement().is_here())?;
+        let entry = pending_entry(queue, claim.job)?;
+        let own = throttles.buckets.at(bucket);
+        let is_kept_for = |other| Availability::new(throttles, bucket, self.now).is_kept_for(other);
+        if queue.settings().costs.as_ref()?.header != claim.header
+            || !queue.throttled.applying().any(|it| it.0 == own.throttle)
+            || !listed_at(queue, entry).is_none_or(is_kept_for)
+        {
+            return None;
+        }
+        let consumer = queue
+            .consumers
+            .turns
+            .front(|limit| queue.lanes.fits_any(entry.lane, &[limit]));
+        let mut is_stalled = consumer.is_none() || !TenantLimits(queue).is_open();
+        let blockers = blockers(&BucketFinder { queue, throttles }, entry.lane);
+        for (_, scope) in blockers.iter().filter(|it| !is_kept_for(it.0)) {
+            if *scope == Scope::Lane {
+                return None;
+            }
+            is_stalled = true;
+        }
+        // Another consumer of the queue could take smaller messages.
+        let has_rivals = own.has_waiters_besides(claim.job.queue)
+            || consumer.is_none() && queue.next_turn().is_some();
+        let is_lane_free = !queue.lanes.at(entry.lane).is_blocked();
+        let needs_wake = entry.location == Location::Ready
+            && (blockers.contains(&(bucket, Scope::Lane))
+                || is_lane_free && blockers.contains(&(bucket, Scope::Queue)));
+        (!is_stalled || !has_rivals).then_some(ClaimantStatus {
+            is_stalled,
+            needs_wake,
+        })
+    }
+}
+
+/// The job's message, if it waits for its delivery and its fairness key may start one.
+pub(super) fn pending_entry(queue: &Queue, job: Claimant) -> Option<&Entry> {
+    queue.entries.live(job.slot).filter(|it| {
+        it.id == job.id
+            && matches!(it.location, Location::Ready | Location::Throttled)
+            && TenantLimits(queue).free_slots_of(queue.key_of(job.slot)) > 0
+    })
+}
+
+/// The bucket in whose wait list a message is.
+fn listed_at(queue: &Queue, entry: &Entry) -> Option<u32> {
+    let list = (entry.location == Location::Throttled).then_some(entry.next)?;
+    queue.throttled.bucket_of_list(list)
+}
+
+/// The buckets that block a lane or its whole queue.
+fn blockers(finder: &BucketFinder<'_>, lane: u32) -> Vec<(u32, Scope)> {
+    let mut scratch = Scratch::default();
+    finder.want_queue(&mut scratch);
+    finder.want_lane(lane, &mut scratch);
+    let priority = finder.queue.keys.priority(lane);
+    let blocking = scratch.wanted.iter().filter_map(|it| {
+        let hold = it.hold()?;
+        finder
+            .queue
+            .throttled
+            .blocks(hold, lane, priority)
+            .then_some((hold.bucket, it.scope))
+    });
+    blocking.collect()
+}

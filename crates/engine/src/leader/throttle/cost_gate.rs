@@ -1,0 +1,355 @@
+//! Admits the next message of a queue that counts costs.
+//!
+//! Whether a bucket has capacity depends on the message, so this gate reads the message before it
+//! checks any bucket. It checks the narrowest keys first: a job that its tenant's own limit holds
+//! back must not claim a bucket that all tenants share.
+
+use std::cmp::Reverse;
+
+use tanda_model::cost::FAIRNESS_COST_MAX;
+use tanda_model::ids::QueueIndex;
+use tanda_model::{FrameLimit, Millis};
+
+use super::admit::{Admission, ThrottleGate};
+use super::claim_review::pending_entry;
+use super::job_claims::JobClaims;
+use super::wait_list::WaitListEntry;
+use super::wanted::{Scratch, Subject, Wanted};
+use crate::leader::context::Cx;
+use crate::leader::queue::activity::costs::{CostWatch, DeliveredCost};
+use crate::leader::queue::lanes::picks::Taken;
+use crate::leader::queue::tenants::trial::Trial;
+use crate::leader::queue::throttled::BucketRef;
+use crate::leader::queue::throttled::list_turns::ListTurn;
+use crate::state::queue::entries::{Location, Slot};
+use crate::storage::fetches::Waiter;
+use crate::throttle::availability::Availability;
+use crate::throttle::capacity::Capacity;
+use crate::throttle::claims::{ClaimState, Claimant};
+use crate::throttle::entry::Scope;
+use crate::throttle::history::NextAvailable;
+
+#[derive(derive_more::Constructor)]
+pub(crate) struct CostGate<'a> {
+    gate: ThrottleGate<'a>,
+    index: QueueIndex,
+    now: Millis,
+}
+
+/// Why a job must wait for a bucket.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Refusal {
+    /// Messages in the bucket's wait lists go first.
+    OutOfTurn,
+    Full,
+}
+
+impl CostGate<'_> {
+    /// Like [`ThrottleGate::admit`]. Sets `trial` if a claimant goes before the scheduler's choice.
+    pub(crate) fn admit(
+        &mut self,
+        cx: &mut Cx<'_>,
+        limit: FrameLimit,
+        trial: &mut Option<Trial>,
+        scratch: &mut Scratch,
+    ) -> Admission {
+        let Self { index, now, .. } = *self;
+        let queue = self.gate.store.queue(index);
+        let Some(mut lane) = queue.lanes.turn_lane(queue, limit) else {
+            return Admission::Nothing;
+        };
+        if self
+            .gate
+            .yield_to_wait_list(now, index, lane, *trial, scratch)
+        {
+            return Admission::Again;
+        }
+        self.want_shared(lane, scratch);
+        let queue = self.gate.store.queue(index);
+        let head = || queue.lanes.head_of(&queue.entries, lane);
+        let mut slot = match trial.map_or_else(head, |it| Taken::Message(it.slot)) {
+            Taken::Message(slot) => slot,
+            Taken::InPage(lane) => return Admission::InPage(lane),
+            Taken::Nothing => return Admission::Nothing,
+        };
+        let claimant = scratch
+            .wanted
+            .iter()
+            .find_map(|it| self.ready_claimant(it.bucket?, limit));
+        if let Some(claimant) = claimant.filter(|it| *it != slot) {
+            slot = claimant;
+            lane = queue.entries.at(slot).lane;
+            *trial = Some(Trial::of_claimant(slot, lane));
+            self.want_shared(lane, scratch);
+        }
+        let admission = self.check(cx, slot, lane, Waiter::Queue(index), scratch);
+        if !self.gate.store.queue(index).throttled.is_any() {
+            return admission.unwrap_or(Admission::Again);
+        }
+        self.gate
+            .count_admission(now, index, lane, admission, scratch)
+    }
+
+    /// Like [`ThrottleGate::admit_message`].
+    pub(super) fn admit_message(
+        &mut self,
+        cx: &mut Cx<'_>,
+        slot: Slot,
+        waiter: Waiter,
+        scratch: &mut Scratch,
+    ) -> Option<Admission> {
+        let lane = self.gate.store.queue(self.index).entries.at(slot).lane;
+        self.check(cx, slot, lane, waiter, scratch)
+    }
+
+    /// Call after the admitted message has been charged.
+    pub(crate) fn on_delivery(&mut self, slot: Slot, scratch: &Scratch) {
+        let job = self.job(slot);
+        let queue = self.gate.store.queue_mut(self.index);
+        let throttles = &mut *self.gate.throttles;
+        let lane = queue.entries.at(slot).lane;
+        let mut delivered = DeliveredCost {
+            header: scratch.header_cost,
+            charged: scratch.fairness_cost(),
+            exceeded: None,
+        };
+        for wanted in &scratch.wanted {
+            let Some(hold @ BucketRef { bucket, .. }) = wanted.hold() else {
+                continue;
+            };
+            if let Some(it) = Capacity::of_bucket(throttles, bucket).filter(|_| wanted.counts_cost)
+            {
+                let tokens = throttles.tokens.as_ref().filter(|_| wanted.amount > 0);
+                if u64::from(scratch.cost()) > it.limits().lowest()
+                    || tokens.is_some_and(|it| it.is_oversized(bucket))
+                {
+                    delivered.exceeded = Some(it.throttle.declared_name().to_owned());
+                }
+                if wanted.scope == Scope::Message {
+                    ListTurn::new(queue, hold, lane)
+                        .charge(delivered.charged, it.amount_of(FAIRNESS_COST_MAX));
+                }
+            }
+            if throttles.claims.is_held_by(bucket, job) {
+                throttles.claims.remove(bucket);
+                let it = throttles.buckets.at_mut(bucket);
+                it.awaits_queue_turns = it.has_waiters_besides(self.index);
+                throttles.follow(bucket, self.now);
+            }
+        }
+        CostWatch::on_delivery(queue, self.now, slot, delivered);
+    }
+
+    /// Finds the buckets that all messages of a lane need.
+    fn want_shared(&self, lane: u32, scratch: &mut Scratch) {
+        scratch.clear();
+        let finder = self.gate.finder(self.index);
+        finder.want_queue(scratch);
+        finder.want_lane(lane, scratch);
+    }
+
+    /// The claimant of a bucket, if a consumer of this queue with this limit can take it.
+    fn ready_claimant(&self, bucket: u32, limit: FrameLimit) -> Option<Slot> {
+        let job = Some(self.gate.throttles.claims.get(bucket)?.job)
+            .filter(|it| it.queue == self.index)?;
+        let queue = self.gate.store.queue(self.index);
+        let entry = pending_entry(queue, job).filter(|it| it.location == Location::Ready)?;
+        // A key that needs a trial chooses its message itself.
+        let needs_trial = queue
+            .tenants
+            .as_ref()
+            .is_some_and(|it| it.cooldowns.needs_trial(queue.key_of(job.slot)));
+        let is_ready = queue.lanes.can_take(&queue.entries, job.slot)
+            && queue.lanes.fits_any(entry.lane, &[limit]);
+        (is_ready && !needs_trial).then_some(job.slot)
+    }
+
+    /// `None` if `lane`, which has the turn, is now blocked.
+    fn check(
+        &mut self,
+        cx: &mut Cx<'_>,
+        slot: Slot,
+        lane: u32,
+        waiter: Waiter,
+        scratch: &mut Scratch,
+    ) -> Option<Admission> {
+        let Self { index, now, .. } = *self;
+        match self.gate.read_headers(cx, index, slot, waiter, scratch) {
+            Ok(()) => {
+                let finder = self.gate.finder(index);
+                let message = Subject::in_memory(finder.queue, slot);
+                finder.want_message(message, scratch);
+                finder.read_cost(message, scratch);
+            }
+            // The message is damaged, and costs 1 until the delivery path finds that too.
+            Err(Admission::Go) => {
+                let finder = self.gate.finder(index);
+                finder.set_amounts(scratch);
+            }
+            Err(admission) => return Some(admission),
+        }
+        if self.gate.limits().lacks_memory(scratch) {
+            self.gate.hold_lane(now, index, lane, scratch);
+            return None;
+        }
+        if let Some(tokens) = &mut self.gate.throttles.tokens {
+            tokens.delays.on_buckets_needed(scratch.wanted.len());
+        }
+        let job = self.job(slot);
+        for wanted in &scratch.wanted {
+            self.end_unusable_claim(job, wanted);
+        }
+        let Some((wanted, refusal)) = self.awaited(job, scratch) else {
+            return Some(Admission::Go);
+        };
+        let mut wanted = wanted.clone();
+        wanted.bucket = Some(self.gate.throttles.bucket(wanted.key(&scratch.bytes)));
+        self.wait(job, lane, &wanted, refusal, scratch)
+    }
+
+    /// Ends another job's claim if its queue is stalled, or if this queue has passed it over.
+    fn end_unusable_claim(&mut self, job: Claimant, wanted: &Wanted) {
+        let throttles = &mut *self.gate.throttles;
+        let Some((bucket, claim)) = wanted
+            .bucket
+            .and_then(|it| Some((it, throttles.claims.get(it)?)))
+        else {
+            return;
+        };
+        let queue = self.gate.store.queue(self.index);
+        let is_unusable = match claim.job.queue == job.queue {
+            false => claim.is_stalled,
+            true => {
+                claim.job != job
+                    && pending_entry(queue, claim.job).is_none_or(|it| {
+                        wanted.scope != Scope::Message
+                            && it.location == Location::Ready
+                            && !queue.lanes.at(it.lane).is_blocked()
+                    })
+            }
+        };
+        if is_unusable {
+            throttles.claims.remove(bucket);
+            throttles.buckets.arm(bucket, Some(self.now));
+        }
+    }
+
+    /// The bucket for which the job must wait first.
+    fn awaited<'s>(&self, job: Claimant, scratch: &'s Scratch) -> Option<(&'s Wanted, Refusal)> {
+        let throttles = &*self.gate.throttles;
+        let refusals = || {
+            scratch
+                .wanted
+                .iter()
+                .filter_map(|it| Some((it, self.refusal(job, it, &scratch.bytes)?)))
+        };
+        let narrowest = refusals().min_by_key(|(it, _)| (Reverse(it.scope), it.counts_cost))?;
+        // Otherwise, the job could be waiting for one busy bucket whenever the other is unclaimed.
+        let resumed = refusals().find(|(it, _)| {
+            it.bucket
+                .zip(narrowest.0.bucket)
+                .is_some_and(|(bucket, other)| {
+                    bucket != other
+                        && (throttles.claims.is_candidate(bucket, job)
+                            || throttles.claims.is_held_by(bucket, job))
+                        && Availability::new(throttles, bucket, self.now).is_kept_for(other)
+                })
+        });
+        resumed.or(Some(narrowest))
+    }
+
+    fn refusal(&self, job: Claimant, wanted: &Wanted, bytes: &[u8]) -> Option<Refusal> {
+        let throttles = &*self.gate.throttles;
+        let Some(hold) = wanted.hold() else {
+            let it =
+                Capacity::of_missing(throttles, wanted.key(bytes)).filter(|_| wanted.amount > 0)?;
+            let is_full = it.next_available(wanted.amount.into(), self.now) != NextAvailable::Now;
+            return (is_full || throttles.lacks_history(it.throttle)).then_some(Refusal::Full);
+        };
+        let availability = Availability::new(throttles, hold.bucket, self.now);
+        if throttles.claims.is_held_by(hold.bucket, job) {
+            return (wanted.amount > 0 && !availability.fits(wanted.amount))
+                .then_some(Refusal::Full);
+        }
+        let room = || throttles.available(hold.bucket, self.now).max(1);
+        if wanted.scope == Scope::Message
+            && self
+                .entry(job)
+                .would_overtake(self.gate.store, hold, room())
+        {
+            return Some(Refusal::OutOfTurn);
+        }
+        (wanted.amount > 0 && !availability.fits_beside_claim(wanted.amount))
+            .then_some(Refusal::Full)
+    }
+
+    /// Lets the job, its lane or its queue wait for a bucket.
+    fn wait(
+        &mut self,
+        job: Claimant,
+        lane: u32,
+        wanted: &Wanted,
+        refusal: Refusal,
+        scratch: &mut Scratch,
+    ) -> Option<Admission> {
+        let Self { index, now, .. } = *self;
+        let hold = wanted.hold()?;
+        let header = self.gate.finder(index).cost_header().cloned();
+        let throttles = &mut *self.gate.throttles;
+        let mut claims = JobClaims {
+            throttles,
+            job,
+            scratch,
+            header,
+            now,
+        };
+        let had_turn = claims.keep_or_end(hold.bucket);
+        if refusal == Refusal::Full {
+            claims.claim(wanted, had_turn);
+        }
+        match wanted.scope {
+            Scope::Queue => {
+                self.gate.close(now, index, hold);
+                Some(Admission::Nothing)
+            }
+            Scope::Lane => {
+                self.gate.block(now, index, lane, hold, scratch);
+                None
+            }
+            Scope::Message => {
+                // The list that this would suspend may have the job to which the bucket is offered.
+                let is_full = throttles.available(hold.bucket, now) == 0
+                    && throttles
+                        .claims
+                        .get(hold.bucket)
+                        .is_none_or(|it| it.state == ClaimState::Waiting);
+                let admission = self
+                    .entry(job)
+                    .insert(&mut self.gate, hold, is_full, scratch);
+                if admission.is_none() {
+                    self.gate.throttles.follow(hold.bucket, now);
+                } else if refusal == Refusal::Full && wanted.counts_cost {
+                    ListTurn::new(self.gate.store.queue_mut(index), hold, lane).keep();
+                }
+                admission
+            }
+        }
+    }
+
+    fn job(&self, slot: Slot) -> Claimant {
+        let id = self.gate.store.queue(self.index).entries.at(slot).id;
+        Claimant {
+            queue: self.index,
+            slot,
+            id,
+        }
+    }
+
+    const fn entry(&self, job: Claimant) -> WaitListEntry {
+        WaitListEntry {
+            index: job.queue,
+            slot: job.slot,
+            now: self.now,
+        }
+    }
+}

@@ -1,0 +1,84 @@
+//! Updates the claims of a job that must wait for one of its buckets.
+
+use std::sync::Arc;
+
+use tanda_model::Millis;
+
+use super::wanted::{Scratch, Wanted};
+use crate::throttle::availability::Availability;
+use crate::throttle::claims::{ClaimState, Claimant};
+use crate::throttle::history::NextAvailable;
+use crate::throttle::registry::Throttles;
+
+pub(super) struct JobClaims<'a> {
+    pub(super) throttles: &'a mut Throttles,
+    pub(super) job: Claimant,
+    /// The job's buckets and cost.
+    pub(super) scratch: &'a Scratch,
+    pub(super) header: Option<Arc<str>>,
+    pub(super) now: Millis,
+}
+
+impl JobClaims<'_> {
+    /// Keeps or gives up the other buckets at which the job has the turn. Returns whether there
+    /// were any.
+    pub(super) fn keep_or_end(&mut self, awaited: u32) -> bool {
+        let mut had_turn = false;
+        for wanted in &self.scratch.wanted {
+            let Some(bucket) = wanted.bucket.filter(|it| *it != awaited) else {
+                continue;
+            };
+            let availability = Availability::new(self.throttles, bucket, self.now);
+            // This ignores tokens, because the group may be renewing them.
+            let fits = availability.next_turn(wanted.amount) == NextAvailable::Now;
+            let is_kept = fits && availability.is_kept_for(awaited);
+            match self.throttles.claims.get(bucket) {
+                Some(it) if it.job == self.job => {}
+                None if fits && self.throttles.claims.is_candidate(bucket, self.job) => {
+                    self.insert(bucket)
+                }
+                Some(_) | None => continue,
+            }
+            had_turn = true;
+            let window_ms = self
+                .throttles
+                .limits_of(wanted.key(&self.scratch.bytes))
+                .longest_ms();
+            let claims = &mut self.throttles.claims;
+            claims.offer(bucket, self.now, window_ms);
+            match claims.get_mut(bucket).filter(|_| is_kept) {
+                Some(claim) => claim.state = ClaimState::Kept,
+                None => claims.remove(bucket),
+            }
+            self.throttles.buckets.arm(bucket, Some(self.now));
+        }
+        had_turn
+    }
+
+    /// Claims a full bucket, unless another job or queue goes first.
+    pub(super) fn claim(&mut self, wanted: &Wanted, had_turn: bool) {
+        let Some(bucket) = wanted.bucket else { return };
+        // A bucket that counts deliveries could be full again whenever the job's cost fits.
+        let may_claim = match wanted.counts_cost {
+            true => !self.throttles.buckets.at(bucket).awaits_queue_turns,
+            false => had_turn,
+        };
+        match self.throttles.claims.get_mut(bucket) {
+            Some(other) if other.job != self.job => other.rival_amount = wanted.amount,
+            None if !may_claim => {}
+            Some(_) | None => return self.insert(bucket),
+        }
+        let all = &self.scratch.wanted;
+        let needs_only_token = !wanted.counts_cost
+            && Availability::new(self.throttles, bucket, self.now).awaits_grantor();
+        if all.len() > 1 && all.iter().any(|it| it.counts_cost) && !needs_only_token {
+            self.throttles.claims.add_candidate(bucket, self.job);
+        }
+    }
+
+    fn insert(&mut self, bucket: u32) {
+        self.throttles
+            .claims
+            .insert(bucket, self.job, self.scratch.cost(), self.header.clone());
+    }
+}

@@ -1,0 +1,175 @@
+//! The leader's index of overrides, which are stored as parameters.
+//!
+//! All buckets of a throttle keep the history that any of its overrides needs. The records of
+//! charges name that history like a declared limit's, so replay needs no override.
+
+use std::collections::BTreeMap;
+
+use tanda_model::throttle::overrides::ThrottleOverride;
+use tanda_model::{ThrottleLimit, VhostId};
+
+use super::buckets::BucketKey;
+use super::entry::Throttle;
+use super::history::EXACT_MAX;
+use super::values;
+
+/// The most windows in the overrides of one throttle; each adds cost to every bucket.
+pub(crate) const WINDOWS_MAX: usize = 8;
+
+/// The limits that apply to one bucket. A limit can occur twice.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct BucketLimits<'a> {
+    of_override: &'a [ThrottleLimit],
+    declared: &'a [ThrottleLimit],
+}
+
+impl<'a> BucketLimits<'a> {
+    pub(crate) fn iter(self) -> impl Iterator<Item = &'a ThrottleLimit> + Clone {
+        self.of_override.iter().chain(self.declared)
+    }
+
+    pub(crate) fn lowest(self) -> u64 {
+        self.iter()
+            .map(|it| it.max_deliveries)
+            .min()
+            .unwrap_or(u64::MAX)
+    }
+
+    pub(crate) fn longest_ms(self) -> u64 {
+        self.iter().map(|it| it.window_ms).max().unwrap_or(0)
+    }
+
+    /// The limit, if there is exactly one.
+    pub(super) fn sole(self) -> Option<ThrottleLimit> {
+        let mut all = self.iter().copied();
+        all.next().filter(|first| all.all(|it| it == *first))
+    }
+
+    pub(crate) const fn is_overridden(self) -> bool {
+        !self.of_override.is_empty()
+    }
+}
+
+/// A virtual host, and the name that its overrides give a throttle.
+type TableKey = (VhostId, String);
+
+#[derive(Debug, Default)]
+pub(crate) struct Overrides {
+    tables: BTreeMap<TableKey, Table>,
+    /// By the qualified name of a throttle.
+    targets: BTreeMap<String, TableKey>,
+}
+
+/// The overrides of one name.
+#[derive(Debug, Default)]
+struct Table {
+    /// By the encoded values of a bucket.
+    buckets: BTreeMap<Vec<u8>, Vec<ThrottleLimit>>,
+    /// The number of limits for each result of [`history_limit`].
+    histories: BTreeMap<ThrottleLimit, usize>,
+}
+
+impl Overrides {
+    /// Sets or deletes an override. Returns the qualified names of the throttles that it affects.
+    pub(crate) fn set(
+        &mut self,
+        vhost: VhostId,
+        vhost_name: &str,
+        entry: ThrottleOverride,
+    ) -> Vec<String> {
+        let targets = ThrottleOverride::targets(&entry.throttle, vhost, vhost_name);
+        let key = (vhost, entry.throttle);
+        let table = self.tables.entry(key.clone()).or_default();
+        table.set(values::encode(&entry.bucket), entry.limits);
+        if table.buckets.is_empty() {
+            self.tables.remove(&key);
+            for name in &targets {
+                if self.targets.get(name) == Some(&key) {
+                    self.targets.remove(name);
+                }
+            }
+        } else {
+            self.targets
+                .extend(targets.iter().map(|it| (it.clone(), key.clone())));
+        }
+        targets
+    }
+
+    pub(crate) fn on_vhost_deleted(&mut self, vhost: VhostId) {
+        self.tables.retain(|key, _| key.0 != vhost);
+        self.targets.retain(|_, key| key.0 != vhost);
+    }
+
+    /// The windows of a throttle's overrides if `entry` were set.
+    pub(crate) fn windows_with(&self, vhost: VhostId, entry: &ThrottleOverride) -> Vec<u64> {
+        let mut windows: Vec<_> = entry.limits.iter().map(|it| it.window_ms).collect();
+        if let Some(table) = self.tables.get(&(vhost, entry.throttle.clone())) {
+            let old = table.buckets.get(&values::encode(&entry.bucket));
+            for (limit, count) in &table.histories {
+                let replaced = old.into_iter().flatten().map(history_limit);
+                if *count > replaced.filter(|it| it == limit).count() {
+                    windows.push(limit.window_ms);
+                }
+            }
+        }
+        windows.sort_unstable();
+        windows.dedup();
+        windows
+    }
+
+    pub(super) fn limits_of<'a>(
+        &'a self,
+        throttle: &'a Throttle,
+        key: BucketKey<'_>,
+    ) -> BucketLimits<'a> {
+        if throttle.rules.has_overrides()
+            && !key.shared
+            && let Some(table) = self.table(&throttle.name)
+            && let Some(limits) = table.buckets.get(key.values)
+        {
+            return BucketLimits {
+                of_override: limits,
+                declared: throttle.rules.of_consumers(),
+            };
+        }
+        BucketLimits {
+            of_override: &[],
+            declared: throttle.rules.limits(),
+        }
+    }
+
+    /// The limits whose history serves all overrides of a throttle.
+    pub(super) fn history_limits(&self, throttle: &str) -> Vec<ThrottleLimit> {
+        let table = self.table(throttle).into_iter();
+        table.flat_map(|it| it.histories.keys().copied()).collect()
+    }
+
+    fn table(&self, throttle: &str) -> Option<&Table> {
+        self.tables.get(self.targets.get(throttle)?)
+    }
+}
+
+impl Table {
+    fn set(&mut self, bucket: Vec<u8>, limits: Vec<ThrottleLimit>) {
+        for old in self.buckets.remove(&bucket).iter().flatten() {
+            self.histories
+                .entry(history_limit(old))
+                .and_modify(|count| *count -= 1);
+        }
+        for new in &limits {
+            *self.histories.entry(history_limit(new)).or_default() += 1;
+        }
+        self.histories.retain(|_, count| *count > 0);
+        if !limits.is_empty() {
+            self.buckets.insert(bucket, limits);
+        }
+    }
+}
+
+/// The slots of a window serve any limit, and their memory does not grow with a job's cost.
+const fn history_limit(limit: &ThrottleLimit) -> ThrottleLimit {
+    ThrottleLimit {
+        window_ms: limit.window_ms,
+        max_deliveries: EXACT_MAX + 1,
+    }
+}

@@ -1,0 +1,61 @@
+//! Describes a data group's throttles and buckets in its requests for tokens.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use tanda_model::ThrottleSpec;
+use tanda_model::cluster::call::Ask;
+use tanda_model::cluster::throttle::{HistoryCursor, ThrottleId};
+
+use super::claims::ClaimState;
+use super::entry::Ownership;
+use super::registry::Throttles;
+
+pub(super) struct RequestParts<'a>(pub(super) &'a Throttles);
+
+impl RequestParts<'_> {
+    pub(super) fn cursors(&self, buckets: &[u32]) -> Vec<(ThrottleId, HistoryCursor)> {
+        let throttles: BTreeSet<_> = buckets
+            .iter()
+            .map(|at| self.0.buckets.at(*at).throttle)
+            .collect();
+        let cursors = throttles.into_iter().filter_map(|at| {
+            let it = self.0.at(at)?;
+            let Ownership::Receiving(cursor) = it.ownership else {
+                return None;
+            };
+            Some((it.id(), cursor))
+        });
+        cursors.collect()
+    }
+
+    pub(super) fn declarations(&self) -> Vec<ThrottleSpec> {
+        let declared = self.0.iter().filter(|(_, it)| it.subscribers > 0);
+        let specs = declared.map(|(_, it)| ThrottleSpec {
+            name: it.name.to_string(),
+            limits: it.rules.limits().to_vec(),
+            key: it.key.to_vec(),
+            missing: it.rules.missing(),
+            counts: it.counts,
+        });
+        specs.collect()
+    }
+
+    pub(super) fn ask(&self, bucket: u32, tokens: u32) -> Ask {
+        let (it, throttle) = (self.0.buckets.at(bucket), self.0.of_bucket(bucket));
+        // Tokens beyond the claim serve the jobs behind it.
+        let claim = self
+            .0
+            .claims
+            .get(bucket)
+            .filter(|claim| claim.state != ClaimState::Waiting && !it.waiters.is_empty());
+        let tokens = tokens.saturating_add(claim.map_or(0, |it| it.rival_amount));
+        Ask {
+            name: throttle.map(|it| it.name.to_string()).unwrap_or_default(),
+            key: throttle.map(|it| it.key.to_vec()).unwrap_or_default(),
+            shared: it.shared,
+            values: Bytes::copy_from_slice(&it.values),
+            tokens,
+        }
+    }
+}

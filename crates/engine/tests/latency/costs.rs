@@ -1,0 +1,119 @@
+//! Throttles that count cost, in the group that owns them and between groups.
+
+use tanda_model::manage::settings::ChangeSettings;
+use tanda_model::settings::Changes;
+use tanda_model::{AdminCall, LeaseMode, QueueRequest, Request, SubRequest, VhostId};
+
+use super::network::Network;
+use super::throttles::{SUB, measure, network};
+use crate::harness::{CONN, Msg, batch, build};
+use crate::scenarios::settings::table;
+
+const QUEUES: [&str; 4] = ["", "a", "b", "c"];
+
+/// Gives each group these throttles, a backlog of jobs with this cost, and a consumer.
+fn start(groups: &[(&str, u64)]) -> Network {
+    let mut net = network(4);
+    for (group, (throttles, cost)) in (1..).zip(groups) {
+        let settings = table("", &format!("cost-header=cost throttles={throttles}"));
+        let changes = Changes::parse(&settings).unwrap();
+        net.begin(
+            group,
+            ChangeSettings {
+                vhost: VhostId::DEFAULT,
+                name: QUEUES[group].to_owned(),
+                changes,
+            }
+            .into_request(),
+        );
+        let jobs = vec![Msg::to(QUEUES[group]).header("cost", &cost.to_string()); 300];
+        let request = QueueRequest::Publish(batch(&jobs));
+        net.handle(group, Request::Queue(build::reply_to(CONN, 0), request));
+    }
+    net.advance(500);
+    (1..=groups.len()).for_each(|it| subscribe(&mut net, it));
+    net
+}
+
+fn subscribe(net: &mut Network, group: usize) {
+    let spec = build::subscribe_spec(QUEUES[group], None, LeaseMode::Connection, Vec::new());
+    net.handle(group, Request::Sub(SUB, SubRequest::Subscribe(spec)));
+}
+
+/// Checks every window, and returns the cost that each group has delivered.
+fn check(net: &Network, costs: &[u64], max: u64, window_ms: u64) -> Vec<u64> {
+    let mut sums = vec![0; costs.len()];
+    for first in &net.deliveries {
+        let window = first.sent_at..first.sent_at.after_ms(window_ms);
+        let inside = net
+            .deliveries
+            .iter()
+            .filter(|it| window.contains(&it.sent_at));
+        let sum: u64 = inside.map(|it| costs[it.group - 1].min(max)).sum();
+        assert!(sum <= max, "{sum} from {first:?}");
+        sums[first.group - 1] += costs[first.group - 1].min(max);
+    }
+    sums
+}
+
+#[test]
+fn groups_share_the_cost_and_use_nine_tenths_of_the_limit() {
+    for costs in [&[7_000][..], &[3_000, 9_000], &[2_000, 5_000, 11_000]] {
+        let mut net = start(&Vec::from_iter(
+            costs.iter().map(|it| ("api:100000/5000", *it)),
+        ));
+        net.advance(50_000);
+        let sums = check(&net, costs, 100_000, 5_000);
+        let all: u64 = sums.iter().sum();
+        let is_fair = sums
+            .iter()
+            .all(|it| it * costs.len() as u64 * 10 >= all * 7);
+        assert!(all >= 900_000 && is_fair, "{sums:?}");
+    }
+}
+
+#[test]
+fn costly_jobs_keep_their_turns_and_the_limit_holds_across_failovers() {
+    // The third group does not know the limit that its jobs exceed.
+    let mut net = start(&[
+        ("api:100/1000", 10),
+        ("api:100/1000", 95),
+        ("api:900/1000", 300),
+    ]);
+    for group in [0, 1, 2, 3, 0] {
+        let sent = measure(&mut net, 12_345);
+        assert!(
+            (1..=3).all(|group| sent.iter().any(|it| it.group == group)),
+            "{sent:?}"
+        );
+        net.restart(group);
+        if group > 0 {
+            subscribe(&mut net, group);
+        }
+    }
+    check(&net, &[10, 95, 300], 100, 1_000);
+}
+
+#[test]
+fn a_group_without_consumers_gives_up_its_turn() {
+    let mut net = start(&[("api:100/60000", 1), ("api:100/60000", 100)]);
+    net.advance(5_000);
+    assert_eq!(check(&net, &[1, 100], 100, 60_000), [1, 0]);
+    let leave = SubRequest::Unsubscribe(tanda_model::Held::Requeue);
+    net.handle(2, Request::Sub(SUB, leave));
+    net.advance(4_000);
+    assert_eq!(check(&net, &[1, 100], 100, 60_000), [100, 0]);
+}
+
+#[test]
+fn two_buckets_that_other_groups_keep_busy_do_not_starve_a_job() {
+    let mut net = start(&[
+        ("x:100/2000", 20),
+        ("y:100/1300", 20),
+        ("x:100/2000+y:100/1300", 90),
+    ]);
+    net.advance(40_000);
+    let sums = check(&net, &[20, 0, 90], 100, 2_000);
+    check(&net, &[0, 20, 90], 100, 1_300);
+    assert!(sums[0] >= 270 && sums[2] >= 270, "{sums:?}");
+}

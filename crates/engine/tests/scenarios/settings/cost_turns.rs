@@ -1,0 +1,138 @@
+//! A costly job keeps its turn in a bucket, unless something else holds it back.
+
+use tanda_model::admin::admin_call;
+use tanda_model::manage::controls::ControlChange::{Limit, Pause};
+use tanda_model::{DeclareQueue, SubId};
+
+use super::costs::{KEYS, after, costing, throttled};
+use super::table;
+use crate::harness::Msg;
+use crate::scenarios::broker::Broker;
+use crate::scenarios::declared::durable;
+
+fn add_queue(b: &mut Broker, name: &str, throttles: &str) {
+    let args = table("x-", &format!("cost-header=cost throttles={throttles}"));
+    let spec = DeclareQueue {
+        args,
+        ..durable(name)
+    };
+    b.call(admin_call::DeclareQueue { spec }).unwrap();
+    b.worker(name, name, None);
+}
+
+fn cheap(queue: &str, name: &str) -> Msg {
+    Msg {
+        queue: queue.to_owned(),
+        ..costing(name, 1)
+    }
+}
+
+#[test]
+fn no_priority_earlier_message_or_other_queue_overtakes_a_costly_job() {
+    for key in KEYS {
+        let throttle = format!("api:10/1000{key}");
+        let mut b = throttled(&format!("{throttle} max-priority=2"));
+        add_queue(&mut b, "other", &throttle);
+        b.worker("w", "jobs", None);
+        b.send(&[
+            costing("a", 1),
+            costing("earlier", 1).delay(50),
+            costing("big", 10),
+        ]);
+        b.send(&[Msg {
+            priority: 2,
+            ..costing("urgent", 1)
+        }]);
+        b.send(&[cheap("other", "rival")]);
+        assert_eq!(
+            [999, 1_000].map(|ms| after(&mut b, ms)),
+            ["a", "big"],
+            "{key}"
+        );
+        b.advance(1);
+        assert_eq!(b.order().len(), 3, "{key}");
+    }
+}
+
+#[test]
+fn a_job_that_something_else_holds_back_gives_up_its_turn() {
+    let causes: [fn(&mut Broker, SubId); 8] = [
+        |b, _| b.control("jobs", None, Pause(None)).unwrap(),
+        |b, _| b.control("jobs", Some("k"), Pause(None)).unwrap(),
+        |b, _| b.control("jobs", Some("k"), Limit(Some(1))).unwrap(),
+        |b, _| b.change("jobs", "max-in-flight=1").unwrap(),
+        |b, _| b.change("jobs", "throttles=null").unwrap(),
+        |b, _| b.change("jobs", "cost-header=other").unwrap(),
+        |b, _| b.advance(100),
+        Broker::unsubscribe,
+    ];
+    for key in KEYS {
+        for (number, cause) in causes.iter().enumerate() {
+            let throttle = format!("api:10/1000{key}");
+            let mut b = throttled(&throttle);
+            add_queue(&mut b, "other", &throttle);
+            let worker = b.worker("w", "jobs", None);
+            b.send(&[costing("a", 1), costing("big", 10).ttl(100)]);
+            b.send(&[cheap("other", "rival")]);
+            assert_eq!(b.order(), ["a"]);
+            cause(&mut b, worker);
+            assert!(
+                after(&mut b, 0).contains("rival"),
+                "cause {number} with {key:?}"
+            );
+        }
+    }
+}
+
+#[test]
+fn a_job_at_its_tenants_limit_does_not_hold_the_shared_bucket() {
+    for own in ["calls:1/500", "own:10/500", "own:10/9000"] {
+        let mut b = throttled(&format!("api:10/1000+{own}:fairness-key"));
+        b.worker("w", "jobs", None);
+        b.send(&[costing("a", 1), costing("big", 10)]);
+        b.send(&[costing("rival", 1).key("other")]);
+        assert_eq!(b.order(), ["a", "rival"], "{own}");
+    }
+}
+
+#[test]
+fn two_busy_buckets_do_not_starve_a_job() {
+    for (x, y) in KEYS.into_iter().flat_map(|x| KEYS.map(|y| (x, y))) {
+        for second in ["y:3/70", "y:3/130", "calls:1/130", "calls:1/70"] {
+            let [x, y] = [format!("x:3/100{x}"), format!("{second}{y}")];
+            let mut b = throttled(&format!("{x}+{y}"));
+            for (queue, throttle) in [("x", &x), ("y", &y)] {
+                add_queue(&mut b, queue, throttle);
+                b.send(&Vec::from_iter(
+                    (0..60).map(|n| cheap(queue, &format!("{queue}{n}"))),
+                ));
+                b.advance(17);
+            }
+            b.worker("w", "jobs", None);
+            b.send(&[costing("big", 3)]);
+            assert!(after(&mut b, 1_300).contains("big"), "{x} and {y}");
+        }
+    }
+}
+
+#[test]
+fn queues_share_a_bucket_by_cost() {
+    for key in KEYS {
+        let throttle = format!("api:10/100{key}");
+        let mut b = throttled(&throttle);
+        add_queue(&mut b, "other", &throttle);
+        b.worker("w", "jobs", None);
+        b.send(&Vec::from_iter(
+            (0..30).map(|n| costing(&format!("big{n}"), 5)),
+        ));
+        b.send(&Vec::from_iter(
+            (0..150).map(|n| cheap("other", &format!("small{n}"))),
+        ));
+        let order = after(&mut b, 1_499);
+        let costs = [
+            5 * order.matches("big").count(),
+            order.matches("small").count(),
+        ];
+        assert!(costs.iter().all(|it| *it >= 55), "{key}: {costs:?}");
+    }
+}
