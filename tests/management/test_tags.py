@@ -21,6 +21,8 @@ RULES = [
     (ALL, ".*/(import|restore)", ADMINISTRATOR),
     ("get", "cluster-name|vhost-limits|quotas", MANAGEMENT),
     ("get", "nodes?|history|throttles|cluster|/metrics|feature-flags|auth", MONITORING),
+    ("get", "throttle-limits", MONITORING | POLICYMAKER),
+    ("put", "throttles", POLICYMAKER),
     ("get", "(user|key)-limits", MONITORING),
     ("get", "vhosts|(operator-)?policies|parameters", MANAGEMENT),
     (ALL, "policies|global-parameters", POLICYMAKER),

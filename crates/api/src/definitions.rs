@@ -14,6 +14,7 @@ use crate::{
     policy::{GlobalParameter, Loss, Parameter, Policy},
     queue::{DeliveryDurability, KeyPart, MaxLength, Ordering, Retry, ScriptFailure},
     schedule::ScheduleDefinition,
+    throttle::ThrottleOverride,
     topology::{Binding, Exchange},
     user::{Permission, TopicPermission},
     vhost::Metadata,
@@ -60,6 +61,9 @@ pub struct Export {
     /// RabbitMQ ignores this list.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub tanda_schedules: Vec<ScheduleDefinition>,
+    /// The overrides of throttles. RabbitMQ ignores this list.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub tanda_throttle_limits: Vec<ThrottleOverride>,
 }
 
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
@@ -174,6 +178,7 @@ pub fn entry_label<'a>(
     let parts = [
         ("name", ""),
         ("queue", " of queue"),
+        ("throttle", " of throttle"),
         ("user", " of user"),
         ("exchange", " for exchange"),
         ("source", " from"),

@@ -187,7 +187,7 @@ pub struct Throttled {
     pub shared: bool,
     /// The bucket's value for each part of the key.
     pub values: Vec<String>,
-    /// Deliveries in the current window of each limit.
+    /// The deliveries, or their cost, in the current window of each declared limit.
     pub counted: Vec<u64>,
     /// Messages that wait for the bucket.
     pub waiting: u64,

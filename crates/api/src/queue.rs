@@ -58,7 +58,7 @@ pub struct Demand {
     /// The messages that would be in flight now if the queue had unlimited consumers.
     pub demand: u64,
     pub in_flight: u64,
-    /// If false, `demand` may be too high.
+    /// If false, `demand` may be too high, or is estimated from the costs of recent jobs.
     pub exact: bool,
 }
 
@@ -168,7 +168,7 @@ pub struct MaxLength {
     pub overflow: Overflow,
 }
 
-string_enum! { Fairness { Deliveries, Time } }
+string_enum! { Fairness { Deliveries, Time, Cost } }
 string_enum! { OrderBy { None, Queue, Key } }
 string_enum! { MissingOrderingKey { Reject, Unordered } }
 string_enum! { KeyKind { Header, FairnessKey, Attribute, IdempotencyKey, Payload, AllHeaders } }
@@ -177,6 +177,7 @@ string_enum! { Backoff { None, Fixed, Exponential } }
 string_enum! { DeliveryDurability { Committed, Fast } }
 string_enum! { Overflow { DropHead, Reject } }
 string_enum! { MissingThrottleKey { SharedBucket, Unthrottled } }
+string_enum! { ThrottleCounts { Deliveries, Cost } }
 
 /// `GET /api/tanda/vhosts/{vhost}/queues/{name}/stats`.
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
@@ -262,12 +263,15 @@ pub struct Throttle {
     /// What selects a bucket; empty when all messages share one.
     pub key: Vec<KeyPart>,
     pub missing: MissingThrottleKey,
+    /// What the limits count.
+    pub counts: ThrottleCounts,
     pub declaring_subscribers: u32,
 }
 
-#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct ThrottleLimit {
+    /// The total cost, if the throttle counts cost.
     pub max_deliveries: u64,
     pub window_ms: u64,
 }

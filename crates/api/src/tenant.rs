@@ -8,6 +8,7 @@ use crate::{
     explain::Finding,
     job_batch::JobBatch,
     message::MessageDetails,
+    throttle::ThrottleOverride,
 };
 
 /// `GET /api/tanda/tenants/{key}`.
@@ -20,6 +21,8 @@ pub struct Tenant {
     pub at_ms: u64,
     /// By name.
     pub queues: Vec<TenantQueue>,
+    /// The overrides of the tenant's buckets, for a caller who may list them.
+    pub throttle_limits: Vec<ThrottleOverride>,
     /// The queues that have not answered. The answer is partial unless this is empty.
     pub unavailable_queues: Vec<String>,
 }

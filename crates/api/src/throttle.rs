@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::queue::Throttle;
+use crate::queue::{Throttle, ThrottleLimit};
 
 /// `GET /api/tanda/throttles`, ordered by name.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
@@ -35,6 +35,11 @@ pub struct ThrottleState {
     pub waiting: u64,
     /// The buckets with the most waiting messages.
     pub buckets: Vec<Bucket>,
+    /// The first 100 overrides, by bucket.
+    #[serde(default)]
+    pub overrides: Vec<ThrottleOverride>,
+    #[serde(default)]
+    pub override_count: usize,
 }
 
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
@@ -43,9 +48,61 @@ pub struct Bucket {
     pub shared: bool,
     /// The bucket's value for each part of the key.
     pub values: Vec<String>,
-    /// Deliveries in the current window of each limit.
+    /// The deliveries, or their cost, in the current window of each declared limit.
     pub counted: Vec<u64>,
+    /// If the bucket has an override: the limits that apply instead of the declared ones.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub effective_limits: Vec<LimitUsage>,
     pub waiting: u64,
     /// `null` when the bucket allows a delivery now.
     pub next_capacity_at_ms: Option<u64>,
+}
+
+#[derive(Clone, Copy, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct LimitUsage {
+    #[serde(flatten)]
+    pub limit: ThrottleLimit,
+    /// The deliveries, or their cost, in the current window.
+    pub counted: u64,
+}
+
+/// The limits that one bucket has instead of those of queues and policies.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct ThrottleOverride {
+    /// Absent in the definitions of one virtual host.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub vhost: Option<String>,
+    pub throttle: String,
+    /// The bucket's value for each part of the key.
+    pub bucket: Vec<String>,
+    pub limits: Vec<ThrottleLimit>,
+}
+
+/// `GET /api/tanda/throttle-limits`, ordered by throttle and bucket.
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct ThrottleOverrideList {
+    pub overrides: Vec<ThrottleOverride>,
+}
+
+/// The request of `PUT /api/tanda/throttles/{name}/limits`.
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct SetThrottleLimits {
+    /// The bucket's value for each part of the key.
+    #[serde(default)]
+    pub bucket: Vec<String>,
+    /// An empty list restores the declared limits.
+    pub limits: Vec<ThrottleLimit>,
+}
+
+/// The response of `PUT /api/tanda/throttles/{name}/limits`.
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct ThrottleLimitsChanged {
+    #[serde(flatten)]
+    pub current: ThrottleOverride,
+    /// Empty if the bucket had no override.
+    pub previous_limits: Vec<ThrottleLimit>,
+    /// The further limits that apply to the bucket because consumers declare them.
+    pub consumer_limits: Vec<ThrottleLimit>,
 }

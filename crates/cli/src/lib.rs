@@ -98,7 +98,7 @@ enum Command {
     /// Manage the runtime configuration: keys and values that scripts read.
     #[command(subcommand)]
     Config(config::ConfigCommand),
-    /// List and show throttles: limits, buckets and throttled messages.
+    /// Show throttles and their buckets, and give a bucket its own limits.
     #[command(subcommand)]
     Throttle(throttle::ThrottleCommand),
     /// Manage API keys.

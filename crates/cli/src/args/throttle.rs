@@ -8,13 +8,33 @@ use tanda_client::{Throttle, WhenThrottleKeyMissing};
 use crate::text::key_parts::{self, Purpose};
 
 const FORM: &str = "expected a value like api=100/1s, or with all parts \
-     'api=100/1s,1000/1m;key=header:x-tenant;missing=unthrottled'";
+     'api=100/1s,1000/1m;key=header:x-tenant;missing=unthrottled;counts=cost'";
 
-/// Parses a throttle.
+/// A throttle of a queue or policy. Fila's declarations cannot say what they count.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct QueueThrottle {
+    pub(crate) throttle: Throttle,
+    pub(crate) counts_cost: bool,
+}
+
+/// Parses a consumer's throttle.
+pub(crate) fn parse_throttle(text: &str) -> Result<Throttle, String> {
+    let parsed = parse_queue_throttle(text)?;
+    if parsed.counts_cost {
+        return Err(
+            "a consumer's throttle cannot have counts=cost; set it with `tanda queue \
+                    update --throttle`"
+                .to_owned(),
+        );
+    }
+    Ok(parsed.throttle)
+}
+
+/// Parses the throttle of a queue or policy.
 ///
 /// # Errors
 /// If the syntax is invalid or the broker would reject the throttle.
-pub(crate) fn parse_throttle(text: &str) -> Result<Throttle, String> {
+pub(crate) fn parse_queue_throttle(text: &str) -> Result<QueueThrottle, String> {
     let mut parts = text.split(';');
     let first = parts.next().unwrap_or_default();
     let (name, limits) = first
@@ -22,9 +42,10 @@ pub(crate) fn parse_throttle(text: &str) -> Result<Throttle, String> {
         .ok_or_else(|| format!("no limit in {first:?}; {FORM}"))?;
     let mut throttle = Throttle::new(name);
     for limit in limits.split(',') {
-        let (deliveries, window) = parse_limit(limit)?;
+        let (deliveries, window) = parse_limit(limit).map_err(|it| format!("{it}; {FORM}"))?;
         throttle = throttle.at_most(deliveries).per(window);
     }
+    let mut counts_cost = false;
     let mut seen = Vec::new();
     for part in parts {
         let (option, value) = part.split_once('=').unwrap_or((part, ""));
@@ -35,16 +56,23 @@ pub(crate) fn parse_throttle(text: &str) -> Result<Throttle, String> {
         throttle = match option {
             "key" => throttle.keyed_by(key_parts::parse(value, Purpose::Grouping)?.parts),
             "missing" => throttle.when_missing(parse_missing(value)?),
+            "counts" => {
+                counts_cost = parse_counts(value)?;
+                throttle
+            }
             _ => return Err(format!("{part:?} is not a throttle option; {FORM}")),
         };
     }
     throttle.check().map_err(|error| error.to_string())?;
-    Ok(throttle)
+    Ok(QueueThrottle {
+        throttle,
+        counts_cost,
+    })
 }
 
 /// Parses `100/1s` or the equivalent `100/s`.
-fn parse_limit(text: &str) -> Result<(u64, Duration), String> {
-    let wrong = |what: &str| format!("{what} in the limit {text:?}; {FORM}");
+pub(crate) fn parse_limit(text: &str) -> Result<(u64, Duration), String> {
+    let wrong = |what: &str| format!("{what} in the limit {text:?}");
     let (deliveries, window) = text.split_once('/').ok_or_else(|| wrong("no /"))?;
     let deliveries = deliveries
         .trim()
@@ -57,6 +85,17 @@ fn parse_limit(text: &str) -> Result<(u64, Duration), String> {
     let window = tanda_text::parse_duration(&format!("{one}{window}"))
         .map_err(|error| wrong(&format!("invalid window ({error})")))?;
     Ok((deliveries, window))
+}
+
+/// Returns whether the throttle counts cost.
+fn parse_counts(text: &str) -> Result<bool, String> {
+    match text.trim().to_ascii_lowercase().as_str() {
+        "deliveries" => Ok(false),
+        "cost" => Ok(true),
+        _ => Err(format!(
+            "{text:?} is not a valid value for counts; use deliveries or cost"
+        )),
+    }
 }
 
 fn parse_missing(text: &str) -> Result<WhenThrottleKeyMissing, String> {
@@ -127,6 +166,8 @@ mod tests {
                 "\"key\" is given twice",
             ),
             ("api=1/1s;missing=no", "\"no\" is not a valid value"),
+            ("api=1/1s;counts=tokens", "use deliveries or cost"),
+            ("api=1/1s;counts=cost", "cannot have counts=cost"),
             ("=1/1s", "it needs a name"),
             ("api=0/1s", "at least one delivery"),
             ("api=1/0s", "at least a millisecond"),

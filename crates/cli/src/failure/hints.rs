@@ -47,8 +47,8 @@ const HINTS: &[(ErrorCode, &str)] = &[
     ),
     (
         ErrorCode::ThrottleConflict,
-        "other consumers declare a throttle of this name with another key; use the same key or \
-         a different name. `tanda throttle show NAME` shows their declaration",
+        "others declare a throttle of this name with another key, or count cost in it; use the \
+         same key or a different name. `tanda throttle show NAME` shows their declaration",
     ),
     (
         ErrorCode::InvalidThrottle,

@@ -13,6 +13,7 @@ pub(crate) const IMPORT_TIMEOUT: Duration = Duration::from_secs(30 * 60);
 pub(crate) fn counted_entries(list: &str, count: u64) -> String {
     let mut name = list
         .replace("tanda_schedules", "schedules")
+        .replace("tanda_throttle_limits", "overrides")
         .replace('_', " ");
     if count == 1 {
         name = name.trim_end_matches('s').replace("policie", "policy");

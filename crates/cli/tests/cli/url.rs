@@ -79,6 +79,9 @@ const IN_VHOST: &str = "\
     throttle list => api
     throttle stats api => busy
     throttle bucket api
+    throttle limit api 5/1s => 5 in 1s
+    throttle overrides => api
+    throttle limit api none
     consumer list => busy
     connection list => Fila
     policy create cap ^plain$ --max-length 3

@@ -7,7 +7,7 @@ use tanda_model::{
     BindingInfo, ExchangeInfo, Feature, Outcome, Quota, Subject, VhostId, VhostInfo,
     manage::{
         catalog::{NamedQueue, SliceDefinitions},
-        policy::PolicyEntry,
+        policy::{PolicyEntry, ThrottleOverride},
         quotas::ListQuotas,
         schedules::{ListSchedules, PAGE_SCHEDULES_MAX, ScheduleError, ScheduleReport},
         work::{SampleWork, Selection},
@@ -22,6 +22,7 @@ use crate::{collections::CollectTree, settings};
 
 pub(super) struct Contents {
     pub(super) policies: ByVhost<PolicyEntry>,
+    pub(super) overrides: ByVhost<ThrottleOverride>,
     /// Those of all subjects.
     pub(super) quotas: BTreeMap<Subject, Quota>,
     pub(super) exchanges: ByVhost<ExchangeInfo>,
@@ -40,6 +41,7 @@ impl Contents {
         let queues = queues(client, vhosts).await?;
         Ok(Self {
             policies: listing::policies_by_vhost(client, vhosts).await?,
+            overrides: super::overrides::list(client, listing::only(vhosts), None).await?,
             quotas: quotas.map(|it| (it.subject, it.quota)).collect_tree(),
             exchanges: listing::exchanges(client, vhosts).await?,
             bindings: listing::bindings(client, vhosts).await?,

@@ -18,7 +18,8 @@ use tanda_runtime::{
 use tokio::task::coop::consume_budget;
 
 use super::{
-    contents::Contents, global, limits, metadata, policy, queue::export::QueueExport, schedule,
+    contents::Contents, global, limits, metadata, overrides, policy, queue::export::QueueExport,
+    schedule,
 };
 use crate::{collections::CollectTree, listing};
 
@@ -139,6 +140,8 @@ impl<'a> Exporter<'a> {
         if let Some(quota) = contents.quotas.get(&subject).filter(|it| !it.0.is_empty()) {
             document.parameters.push(limits::to_parameter(name, quota));
         }
+        let own = contents.overrides.get(id).into_iter().flatten();
+        (document.tanda_throttle_limits).extend(own.map(|it| overrides::to_json(name, it)));
         for (queue, report) in contents.schedules.remove(id).unwrap_or_default() {
             consume_budget().await;
             document.tanda_schedules.push(ScheduleDefinition {

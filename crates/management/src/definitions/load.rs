@@ -7,10 +7,13 @@ use tanda_model::{
     NewVhostPermissions, PermissionError, Resource, Subject, TopologyError, VhostId,
     admin::admin_call,
     manage::{
-        policy::{ListVhostMetadata, PolicyEntry, SetVhostMetadata},
+        policy::{
+            ListVhostMetadata, PolicyEntry, SetThrottleOverride, SetVhostMetadata, ThrottleOverride,
+        },
         quotas::ChangeQuota,
         schedules::{ScheduleError, SetSchedule},
     },
+    settings::NEEDS_FINALIZE,
 };
 use tanda_runtime::client::ClientError;
 
@@ -71,6 +74,8 @@ pub(super) async fn load_into(
         let outcome = import.change(value).await?;
         import.record("global_parameters", &label, outcome);
     }
+    // A tenant's lower limit must apply before a queue or policy raises the declared one.
+    import.overrides(definitions.overrides).await?;
     let exchange = |vhost, it| admin_call::DeclareExchange {
         spec: ExchangeSpec { vhost, ..it },
     };
@@ -347,6 +352,24 @@ impl<T: Target> Import<'_, T> {
             import.withhold_unrouted(&vhost, &self.routes);
             let changed = import.store(self.target, id).await?;
             self.report.policies.insert(vhost, changed);
+        }
+        Ok(())
+    }
+
+    async fn overrides(
+        &mut self,
+        items: Vec<Item<InVhost<ThrottleOverride>>>,
+    ) -> Result<(), ClientError> {
+        for Item { label, value } in items {
+            let (vhost, entry) = value;
+            let outcome = match self.vhosts.get(&vhost) {
+                None => Err(PermissionError::VhostNotFound.into()),
+                Some(_) if !self.target.supports(Feature::ThrottleOverrides) => {
+                    Err(Refusal::Invalid(format!("an override {NEEDS_FINALIZE}")))
+                }
+                Some(&vhost) => self.change(SetThrottleOverride { vhost, entry }).await?,
+            };
+            self.record(super::overrides::LIST, &label, outcome);
         }
         Ok(())
     }

@@ -21,6 +21,7 @@ mod keys;
 pub(crate) mod limits;
 mod load;
 pub(crate) mod metadata;
+pub(crate) mod overrides;
 pub(crate) mod policy;
 mod queue;
 mod read;
@@ -38,7 +39,7 @@ use std::collections::BTreeSet;
 use tanda_model::{
     BindingSpec, Destination, ExchangeSpec, NewTopicPermissions, NewUser, NewVhostPermissions,
     manage::{
-        policy::{PolicyEntry, SetParameter},
+        policy::{PolicyEntry, SetParameter, ThrottleOverride},
         quotas::ChangeQuota,
         schedules::SetSchedule,
     },
@@ -79,6 +80,7 @@ pub(crate) struct Definitions {
     policies: Vec<Item<InVhost<PolicyEntry>>>,
     /// Their virtual host's ID is not known yet.
     schedules: Vec<Item<InVhost<SetSchedule>>>,
+    overrides: Vec<Item<InVhost<ThrottleOverride>>>,
     global_parameters: Vec<Item<SetParameter>>,
     limits: Vec<Item<ChangeQuota>>,
     /// The names of the lists that the document has, even if they are empty.

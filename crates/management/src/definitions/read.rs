@@ -85,6 +85,7 @@ pub(crate) fn read_with(
         bindings: reader.list("bindings", objects::binding),
         policies: reader.list("policies", |it| objects::policy(it, PolicyKind::Regular)),
         schedules: reader.list("tanda_schedules", super::schedule::read),
+        overrides: reader.list(super::overrides::LIST, super::overrides::read),
         ..Definitions::default()
     };
     definitions.origin.rabbit = RabbitVersion::of(&reader.document);
@@ -344,8 +345,8 @@ impl Reader<'_> {
         let rest = rest.filter(|(key, _)| !DESCRIPTIVE_KEYS.contains(&key.as_str()));
         let unknown: Object = rest.collect();
         let known = "the lists are vhosts, users, permissions, topic_permissions, \
-                     global_parameters, parameters, policies, exchanges, queues, bindings \
-                     and tanda_schedules";
+                     global_parameters, parameters, policies, exchanges, queues, bindings, \
+                     tanda_schedules and tanda_throttle_limits";
         if !self.has_list && !unknown.is_empty() {
             let keys: Vec<_> = unknown.keys().map(|key| quote(key)).collect();
             let keys = keys.join(", ");

@@ -27,6 +27,8 @@ use tanda_api::explain::{Finding, Object, ObjectKind, Severity};
 use tanda_api::redrive::Job;
 use tanda_model::{
     ConnId, ExplanationDetails, MessageId, Millis, QueueExplanation,
+    cost::CostTurn,
+    manage::policy::ThrottleOverride,
     manage::{
         controls::ControlReport, job_batches::JobBatchSummary, messages::MessageReport,
         outcomes::JobReport, schedules::ScheduleReport, settings::SettingsReport, work::WorkReport,
@@ -58,6 +60,9 @@ pub(crate) struct Facts<'a> {
     pub(crate) controls: &'a ControlReport,
     pub(crate) work: &'a WorkReport,
     pub(crate) jobs: &'a JobReport,
+    /// The buckets that have an override, each with all its limits.
+    pub(crate) overridden: &'a [ThrottleOverride],
+    pub(crate) turns: &'a [CostTurn],
     /// A schedule that has a miss.
     pub(crate) missed: Option<&'a ScheduleReport>,
     pub(crate) batches: Option<&'a JobBatchSummary>,

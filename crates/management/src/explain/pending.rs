@@ -23,7 +23,7 @@ pub(super) fn findings(facts: &Facts<'_>) -> Vec<Finding> {
             "debounce" => (&[Setting::Debounce], "the new ordering is in effect"),
             _ => (
                 &[Setting::Throttles],
-                "no consumer declares that throttle with another key",
+                "nothing else declares that throttle with another key or another value of counts",
             ),
         };
         let (place, kind, name) = match settings.iter().find_map(|it| facts.policy_of(*it)) {

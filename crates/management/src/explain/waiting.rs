@@ -1,7 +1,10 @@
 //! Findings about messages that are not ready, or that no consumer can receive.
 
 use tanda_api::explain::{Finding, ObjectKind, Severity};
-use tanda_model::{BucketStats, HeldGroup, KeyKind, KeyPart, MessageId, ThrottleLimit};
+use tanda_model::{
+    BucketStats, HeldGroup, KeyKind, KeyPart, MessageId, ThrottleLimit, ThrottleSummary,
+    ThrottleUnit,
+};
 use tanda_text::{counted, durations::exact, grouped};
 
 use super::{Draft, Facts, delays, message, text::quoted};
@@ -75,13 +78,21 @@ pub(super) fn throttled(
     name: &str,
     bucket: &BucketStats,
 ) -> Finding {
-    let limit = |it: &ThrottleLimit| format!("{} in {}", it.max_deliveries, exact(it.window_ms));
     let summary = facts.queue.throttles.iter().find(|it| it.name == name);
-    let limits = summary.map_or(&[][..], |it| &it.limits);
-    let limits = limits.iter().map(limit).collect::<Vec<_>>().join(" and ");
     let limits = summary
-        .map(|_| format!(" (at most {limits})"))
+        .map(|it| limits(facts, it, bucket))
         .unwrap_or_default();
+    let turn = facts
+        .turns
+        .iter()
+        .find(|it| it.throttle == name && it.values == bucket.values);
+    let turn = turn.map_or_else(String::new, |it| match it.message {
+        Some(id) => format!(" Message {id} goes next, and costs {}.", it.cost),
+        None => format!(
+            " A message of another queue goes next, and costs {}.",
+            it.cost
+        ),
+    });
     let parts = summary.map_or(&[][..], |it| &it.key).iter();
     let values = bucket.values.iter().map(|it| Some(it.as_str()));
     let place = match key(parts.zip(values)) {
@@ -90,7 +101,7 @@ pub(super) fn throttled(
         key => format!(" in the bucket for {key}"),
     };
     let cause = format!(
-        "Throttle {}{limits} holds back {held}{place}.",
+        "Throttle {}{limits} holds back {held}{place}.{turn}",
         quoted(name)
     );
     let at = bucket.next_room_at;
@@ -98,6 +109,22 @@ pub(super) fn throttled(
         .object(ObjectKind::Throttle, name)
         .ends_at(Some(at))
         .ends(format!("The bucket has capacity {}.", facts.when(at)))
+}
+
+fn limits(facts: &Facts<'_>, throttle: &ThrottleSummary, bucket: &BucketStats) -> String {
+    let mut overridden = facts.overridden.iter();
+    let (limits, source) =
+        match overridden.find(|it| it.throttle == throttle.name && it.bucket == bucket.values) {
+            Some(it) => (&it.limits, ", with an override"),
+            None => (&throttle.limits, ""),
+        };
+    let unit = match throttle.counts {
+        ThrottleUnit::Deliveries => "",
+        ThrottleUnit::Cost => "a cost of ",
+    };
+    let limit = |it: &ThrottleLimit| format!("{} in {}", it.max_deliveries, exact(it.window_ms));
+    let limits = limits.iter().map(limit).collect::<Vec<_>>().join(" and ");
+    format!(" ({unit}at most {limits}{source})")
 }
 
 fn groups(facts: &Facts<'_>) -> Vec<Finding> {

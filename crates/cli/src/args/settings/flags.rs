@@ -8,11 +8,14 @@ use clap::{
     value_parser,
 };
 use serde_json::Value;
-use tanda_client::Throttle;
 use tanda_model::settings::{DefaultValue, QueueType};
 
 use super::{Given, Setting, ValueType, throttle_keys, value};
-use crate::{args::throttle::parse_throttle, connect::Target, failure::Failure};
+use crate::{
+    args::throttle::{QueueThrottle, parse_queue_throttle},
+    connect::Target,
+    failure::Failure,
+};
 
 /// Other flags for the same settings.
 const ALIASES: [(Setting, &str); 5] = [
@@ -48,7 +51,7 @@ impl Scope for PolicyKeys {
 pub(crate) struct SettingFlags<S> {
     values: Given,
     scripts: Vec<(Setting, PathBuf)>,
-    throttles: Vec<Throttle>,
+    throttles: Vec<QueueThrottle>,
     scope: PhantomData<S>,
 }
 
@@ -56,8 +59,8 @@ impl<S: Scope> SettingFlags<S> {
     /// Like [`Self::load`], with the keys that the throttles already have in the broker.
     pub(crate) async fn load_for(mut self, target: &mut Target) -> Result<Given, Failure> {
         if let Some(Value::String(header)) = self.values.get(&Setting::FairnessKey) {
-            for throttle in &mut self.throttles {
-                throttle_keys::keep_header(throttle, header, target).await?;
+            for it in &mut self.throttles {
+                throttle_keys::keep_header(&mut it.throttle, header, target).await?;
             }
         }
         self.load()
@@ -127,7 +130,7 @@ impl<S: Scope> SettingFlags<S> {
             ValueType::Throttles => arg
                 .value_name("THROTTLE")
                 .action(ArgAction::Append)
-                .value_parser(parse_throttle),
+                .value_parser(parse_queue_throttle),
             ValueType::Script => arg.value_name("FILE").value_parser(value_parser!(PathBuf)),
         }
     }
@@ -141,7 +144,7 @@ impl<S: Scope> SettingFlags<S> {
             help += "; any other single word names a header";
         } else if spec.value_type == ValueType::Throttles {
             help += ", like api=100/1s, or 'api=10/1s;key=fairness-key' for each value of a \
-                     key; may be repeated";
+                     key, or 'tpm=9000/1m;counts=cost' for the sum of costs; may be repeated";
         }
         let default = match setting.default_in(QueueType::Fila) {
             _ if !S::IS_NEW_QUEUE => return help,
@@ -179,7 +182,7 @@ impl<S: Scope> FromArgMatches for SettingFlags<S> {
             } else if setting == Setting::Throttles {
                 throttles.extend(
                     matches
-                        .get_many::<Throttle>(id)
+                        .get_many::<QueueThrottle>(id)
                         .into_iter()
                         .flatten()
                         .cloned(),

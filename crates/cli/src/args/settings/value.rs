@@ -1,12 +1,13 @@
 //! Converts the values of settings between the command line and JSON. The broker checks the ranges.
 
 use serde_json::{Value, json};
-use tanda_client::{Throttle, WhenThrottleKeyMissing};
+use tanda_client::WhenThrottleKeyMissing;
 use tanda_model::keys::syntax::KeySyntax;
 use tanda_model::settings::{DefaultValue, QueueType};
 use tanda_text::{counted, durations, grouped, parse_bool, parse_size};
 
 use super::{Setting, ValueType};
+use crate::args::throttle::QueueThrottle;
 use crate::text::{
     key_parts::{self, Purpose},
     parse_ms, plain,
@@ -75,7 +76,8 @@ fn header(text: &str) -> Result<Value, String> {
 }
 
 /// A broker that would take a part for the name of a header refuses its explicit form.
-pub(super) fn of_throttle(throttle: &Throttle) -> Value {
+pub(super) fn of_throttle(given: &QueueThrottle) -> Value {
+    let throttle = &given.throttle;
     let key = key_parts::texts(throttle.key()).into_iter();
     let key = key.map(|text| match text.strip_prefix("header:") {
         Some(name) if KeySyntax::Grouping.is_plain_name(name) => json!(name),
@@ -86,12 +88,19 @@ pub(super) fn of_throttle(throttle: &Throttle) -> Value {
     let limits =
         limits.map(|it| json!({"max_deliveries": it.max_deliveries, "window_ms": it.window_ms}));
     let is_unthrottled = throttle.when_key_missing() == WhenThrottleKeyMissing::Unthrottled;
-    json!({
+    let mut value = json!({
         "name": throttle.name(),
         "limits": limits.collect::<Value>(),
         "key": key.collect::<Value>(),
         "when_key_missing": if is_unthrottled { "unthrottled" } else { "shared" },
-    })
+    });
+    // Earlier releases refuse the field, so the default is left out.
+    if given.counts_cost
+        && let Some(fields) = value.as_object_mut()
+    {
+        fields.insert("counts".to_owned(), "cost".into());
+    }
+    value
 }
 
 /// Formats a value for people. Throttles and scripts are only summarized.

@@ -38,7 +38,7 @@ pub(super) fn rows(status: &PolicyStatus, kind: &str) -> Vec<(String, String)> {
         let until = match key {
             "ordering-key" => ", until the queue is empty",
             "debounce" => ", until the new ordering applies",
-            "throttles" => ", while a consumer declares the same throttle with another key",
+            "throttles" => ", while another declaration of the throttle differs in key or counts",
             _ => "",
         };
         row("pending", format!("{key} on {names}{until}"));

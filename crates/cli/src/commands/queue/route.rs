@@ -2,7 +2,10 @@
 
 use hyper::{Method, StatusCode};
 use serde_json::{Value, json};
-use tanda_api::{queue::ThrottleLimit, throttle::ThrottleState};
+use tanda_api::{
+    queue::{ThrottleCounts, ThrottleLimit},
+    throttle::ThrottleState,
+};
 use tanda_text::{durations, grouped};
 
 use crate::{
@@ -145,6 +148,15 @@ impl<T> HttpRoute<T> {
             else {
                 continue;
             };
+            let counts_cost = own.get("counts").and_then(Value::as_str) == Some("cost");
+            if counts_cost != (state.throttle.throttle.counts == ThrottleCounts::Cost) {
+                note(format_args!(
+                    "warning: the queue delivers nothing while others declare the throttle \
+                     {name:?} with counts={}; use that value, or another name",
+                    state.throttle.throttle.counts
+                ));
+                continue;
+            }
             let listed = own
                 .get("limits")
                 .and_then(Value::as_array)

@@ -3,7 +3,9 @@
 use clap::Args;
 use serde_json::{Value, json};
 use tanda_api::controls::{Controls, Cooldown, Pause};
-use tanda_api::queue::{Config, Demand, Details, Fairness, FairnessKey, Script, Stats};
+use tanda_api::queue::{
+    Config, Demand, Details, Fairness, FairnessKey, Script, Stats, ThrottleCounts,
+};
 use tanda_client::admin::ThrottleSummary;
 use tanda_text::durations;
 
@@ -55,7 +57,10 @@ pub(super) async fn run(args: ShowArgs, mut target: Target) -> Result<(), Failur
             fields.insert("controls".to_owned(), controls);
             let keys = keys.iter().map(key_json).collect();
             fields.insert("fairness_keys".to_owned(), keys);
-            let throttles = throttles.iter().map(summary_json).collect();
+            let throttles = throttles
+                .iter()
+                .map(|it| summary_json(&it.0, &it.1))
+                .collect();
             fields.insert("throttles".to_owned(), throttles);
         }
         out.document(&response)?;
@@ -186,12 +191,12 @@ fn script(script: &Script) -> String {
 
 const HASH_SHOWN: usize = 12;
 
-fn throttles_table(throttles: &[ThrottleSummary]) -> Table {
+fn throttles_table(throttles: &[(ThrottleSummary, ThrottleCounts)]) -> Table {
     let mut table = Table::new(&["THROTTLE", "AT MOST", "FOR EACH"], &["DECLARED BY"]);
-    for throttle in throttles {
+    for (throttle, counts) in throttles {
         table.row([
             printable(throttle.name.as_bytes()),
-            limits(throttle),
+            limits(throttle, counts),
             key_parts::shown(&throttle.key),
             grouped(u64::from(throttle.declaring_subscribers)),
         ]);
@@ -211,9 +216,10 @@ fn key_json(key: &FairnessKey) -> Value {
 }
 
 fn keys_table(keys: &[FairnessKey], unit: Option<&Fairness>) -> Table {
-    let received = match unit == Some(&Fairness::Time) {
-        true => "WORKER TIME",
-        false => "DELIVERIES",
+    let received = match unit {
+        Some(Fairness::Time) => "WORKER TIME",
+        Some(Fairness::Cost) => "COST",
+        Some(Fairness::Deliveries | Fairness::Other(_)) | None => "DELIVERIES",
     };
     let mut table = Table::new(&["FAIRNESS KEY"], &["WAITING", "WEIGHT", received, "DUE"]);
     let percent =

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use hyper::Method;
 use serde::Serialize;
 use serde_json::Value;
-use tanda_api::tenant::Tenant;
+use tanda_api::{tenant::Tenant, throttle::ThrottleOverrideList};
 
 use super::KeyArg;
 use crate::{
@@ -44,6 +44,24 @@ impl TenantClient {
     /// Includes the queues in which the tenant has nothing.
     pub(super) async fn in_all_queues(&self) -> Result<Tenant, Failure> {
         decode(&self.read("?all=true").await?)
+    }
+
+    /// Names the overrides that may be the tenant's, to a client that may list them.
+    pub(super) async fn warn_of_overrides(&self, vhost: &str) {
+        let path = format!("/api/tanda/throttle-limits?vhost={}", segment(vhost));
+        let list = self
+            .api
+            .read(&path)
+            .await
+            .and_then(|it| decode::<ThrottleOverrideList>(&it));
+        let all = list.into_iter().flat_map(|it| it.overrides);
+        for it in all.filter(|it| it.bucket.contains(&self.key)) {
+            note(format_args!(
+                "the override of bucket {:?} stays, because throttle {:?} is not declared with the \
+                 fairness key there; `tanda throttle limit` deletes it",
+                it.bucket, it.throttle
+            ));
+        }
     }
 
     /// Calls the route `pause`, `resume` or `limit` of a queue.

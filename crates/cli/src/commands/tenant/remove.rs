@@ -11,6 +11,7 @@ use tanda_api::{
     removal::{Removal, StartRemoval},
     schedule::SchedulePage,
     tenant::{ForgottenHistory, Tenant, TenantQueue},
+    throttle::ThrottleOverride,
 };
 use tanda_text::grouped;
 
@@ -23,7 +24,11 @@ use crate::{
     failure::Failure,
     input::ConfirmArgs,
     output::{Output, json_or_text},
-    resources::{job_batches::JobBatches, jobs::Jobs},
+    resources::{
+        job_batches::JobBatches,
+        jobs::Jobs,
+        throttles::{limits_path, overrides_table},
+    },
     text::{Table, counted, note},
 };
 
@@ -103,6 +108,9 @@ struct Remover<'a> {
 impl Remover<'_> {
     async fn count(&mut self, tenant: &Tenant) {
         self.check_access(tenant);
+        self.report
+            .throttle_limits
+            .clone_from(&tenant.throttle_limits);
         for queue in &tenant.queues {
             if !self.report.errors.contains(&queue.name) {
                 let removed = self.report.of(queue);
@@ -147,6 +155,26 @@ impl Remover<'_> {
                 self.report.errors.record(&queue.name, result);
             }
         }
+        self.clear_overrides(&last).await
+    }
+
+    /// A lowered limit must last as long as a message may remain.
+    async fn clear_overrides(&mut self, tenant: &Tenant) -> Result<(), Failure> {
+        if !tenant.unavailable_queues.is_empty()
+            || tenant
+                .queues
+                .iter()
+                .any(|it| it.messages() + it.schedules > 0)
+        {
+            return Ok(());
+        }
+        for it in &tenant.throttle_limits {
+            let path = limits_path(&it.throttle, Some(&tenant.vhost));
+            let body = json!({"bucket": it.bucket, "limits": []});
+            self.client.api.put(&path, &body).await?;
+            self.report.throttle_limits.push(it.clone());
+        }
+        self.client.warn_of_overrides(&tenant.vhost).await;
         Ok(())
     }
 
@@ -338,6 +366,7 @@ struct Report {
     key: String,
     dry_run: bool,
     queues: BTreeMap<String, Removed>,
+    throttle_limits: Vec<ThrottleOverride>,
     unattributed_keys: u64,
     errors: QueueErrors,
 }
@@ -366,7 +395,7 @@ impl Report {
             "removed"
         };
         let key = &self.key;
-        match self.queues.is_empty() {
+        match self.queues.is_empty() && self.throttle_limits.is_empty() {
             true => out.line(format_args!("{verb} nothing of tenant {key:?}"))?,
             false => out.line(format_args!("{verb} from tenant {key:?}:"))?,
         }
@@ -391,6 +420,7 @@ impl Report {
             table.row([name.clone()].into_iter().chain(numbers.map(grouped)));
         }
         out.section(&table)?;
+        out.section(&overrides_table(&self.throttle_limits))?;
         if !self.dry_run {
             out.line("")?;
             out.line("To erase removed data from the broker's files now, run `tanda compact`.")?;

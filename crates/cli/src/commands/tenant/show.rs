@@ -9,7 +9,7 @@ use crate::{
     connect::{Target, decode, segment},
     failure::Failure,
     output::{Output, json_or_text},
-    resources::message_details,
+    resources::{message_details, throttles::overrides_table},
     text::{Table, counted, note},
 };
 
@@ -116,6 +116,7 @@ fn print(out: &mut Output, tenant: &Tenant) -> Result<(), Failure> {
             "The tenant is paused, and has no messages, in {names}."
         ))?;
     }
+    out.section(&overrides_table(&tenant.throttle_limits))?;
     for queue in used {
         let lines = details(queue);
         if !lines.is_empty() {

@@ -3,7 +3,7 @@
 use clap::Args;
 use tanda_client::admin::BucketId;
 
-use super::{bucket_json, bucket_name, counts, next_capacity};
+use super::{Details, bucket_json, bucket_name, counts, next_capacity};
 use crate::{
     connect::Target, failure::Failure, output::json_or_text, resources::throttles::limit,
     text::grouped,
@@ -25,7 +25,7 @@ pub(crate) struct BucketArgs {
     shared: bool,
 }
 
-pub(super) async fn run(args: BucketArgs, target: Target) -> Result<(), Failure> {
+pub(super) async fn run(args: BucketArgs, mut target: Target) -> Result<(), Failure> {
     let throttle = args.name;
     let admin = target.admin().await?;
     let failed = |error| Failure::request(format!("read throttle {throttle:?}"), &error);
@@ -55,10 +55,15 @@ pub(super) async fn run(args: BucketArgs, target: Target) -> Result<(), Failure>
         .throttle_bucket(&throttle, &id)
         .await
         .map_err(failed)?;
-    json_or_text(target.json, &bucket_json(&bucket), |out| {
+    let details = Details::read(&throttle, &mut target).await;
+    json_or_text(target.json, &bucket_json(&bucket, &details), |out| {
         out.field("bucket", bucket_name(&bucket.id))?;
-        for (limit_of, count) in summary.limits.iter().zip(counts(&bucket, &summary)) {
-            out.field(&format!("at most {}", limit(limit_of)), count)?;
+        if let Some(usage) = details.override_usage(&bucket.id) {
+            out.field("override", usage)?;
+        } else {
+            for (limit_of, count) in summary.limits.iter().zip(counts(&bucket, &summary)) {
+                out.field(&format!("at most {}", limit(limit_of)), count)?;
+            }
         }
         out.field("throttled", grouped(bucket.waiting))?;
         out.field("capacity", next_capacity(&bucket))

@@ -31,15 +31,17 @@ pub(super) async fn run(selection: Selection, mut target: Target) -> Result<(), 
                 json!(throttle),
                 throttle.vhost.unwrap_or_else(|| "(all)".to_owned()),
             );
-            let rows = summaries(&[throttle.throttle]).into_iter().map(|throttle| {
-                let texts = [
-                    throttle.name.clone(),
-                    scope.clone(),
-                    limits(&throttle),
-                    key_parts::shown(&throttle.key),
-                ];
-                cells(texts, [u64::from(throttle.declaring_subscribers)])
-            });
+            let rows = summaries(&[throttle.throttle])
+                .into_iter()
+                .map(|(throttle, counts)| {
+                    let texts = [
+                        throttle.name.clone(),
+                        scope.clone(),
+                        limits(&throttle, &counts),
+                        key_parts::shown(&throttle.key),
+                    ];
+                    cells(texts, [u64::from(throttle.declaring_subscribers)])
+                });
             listing.add_rows(object, rows);
         }
         next = page

@@ -1,6 +1,8 @@
-//! `tanda throttle`: shows throttles and their buckets.
+//! `tanda throttle`: shows throttles and their buckets, and overrides their limits.
 
 mod bucket;
+mod details;
+mod limit;
 mod list;
 mod show;
 
@@ -9,11 +11,13 @@ use serde_json::{Value, json};
 use tanda_client::admin::{BucketId, BucketStats, ThrottleSummary};
 use tanda_text::durations;
 
+use self::details::Details;
 use crate::{
     connect::Target,
     failure::Failure,
     output::Selection,
-    text::{grouped, printable, timestamps},
+    resources::throttles::bucket_values,
+    text::{grouped, timestamps},
 };
 
 #[derive(Debug, Subcommand)]
@@ -25,12 +29,18 @@ pub(crate) enum ThrottleCommand {
     Show(show::ShowArgs),
     /// Show one bucket of a throttle.
     Bucket(bucket::BucketArgs),
+    /// Give one bucket, such as a tenant's, its own limits.
+    Limit(limit::LimitArgs),
+    /// List the buckets that have their own limits.
+    Overrides(Selection),
 }
 
 pub(crate) async fn run(command: ThrottleCommand, target: Target) -> Result<(), Failure> {
     match command {
         ThrottleCommand::List(selection) => list::run(selection, target).await,
         ThrottleCommand::Show(args) => show::run(args, target).await,
+        ThrottleCommand::Limit(args) => limit::set(args, target).await,
+        ThrottleCommand::Overrides(args) => limit::list(args, target).await,
         ThrottleCommand::Bucket(args) => bucket::run(args, target).await,
     }
 }
@@ -38,23 +48,11 @@ pub(crate) async fn run(command: ThrottleCommand, target: Target) -> Result<(), 
 /// The values of a bucket, one per part of the key.
 pub(crate) fn bucket_name(bucket: &BucketId) -> String {
     match bucket {
-        BucketId::Values(values) if values.is_empty() => "(all messages)".to_owned(),
-        BucketId::Values(values) => joined(values),
+        BucketId::Values(values) => bucket_values(values),
         BucketId::Shared => "(messages without the key)".to_owned(),
-        BucketId::Unknown { kind, values } => format!("(kind {kind}) {}", joined(values)),
+        BucketId::Unknown { kind, values } => format!("(kind {kind}) {}", bucket_values(values)),
         _ => "(unknown)".to_owned(),
     }
-}
-
-fn joined(values: &[String]) -> String {
-    let shown: Vec<String> = values
-        .iter()
-        .map(|value| match value.as_str() {
-            "" => "\"\"".to_owned(),
-            value => printable(value.as_bytes()),
-        })
-        .collect();
-    shown.join(" ")
 }
 
 /// The usage of each limit's window, like "100/100".
@@ -72,7 +70,7 @@ fn room(bucket: &BucketStats, now_ms: u64) -> String {
     }
 }
 
-fn bucket_json(bucket: &BucketStats) -> Value {
+fn bucket_json(bucket: &BucketStats, details: &Details) -> Value {
     let (kind, values) = match &bucket.id {
         BucketId::Values(values) => (json!("keyed"), values.clone()),
         BucketId::Shared => (json!("shared"), Vec::new()),
@@ -83,6 +81,7 @@ fn bucket_json(bucket: &BucketStats) -> Value {
         "kind": kind,
         "values": values,
         "counted": bucket.counted,
+        "effective_limits": details.is_known.then(|| details.effective_limits(&bucket.id)),
         "waiting": bucket.waiting,
         "next_room_at_ms": bucket.next_room_at_ms,
     })

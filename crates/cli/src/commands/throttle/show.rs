@@ -2,10 +2,10 @@
 
 use clap::Args;
 use serde_json::{Value, json};
-use tanda_client::admin::{BucketStats, ThrottleStats};
+use tanda_client::admin::ThrottleStats;
 use tanda_text::durations;
 
-use super::{bucket_json, bucket_name, counts, room};
+use super::{Details, bucket_json, bucket_name, counts, room};
 use crate::{
     connect::Target,
     failure::Failure,
@@ -23,29 +23,31 @@ pub(crate) struct ShowArgs {
     top: u32,
 }
 
-pub(super) async fn run(args: ShowArgs, target: Target) -> Result<(), Failure> {
+pub(super) async fn run(args: ShowArgs, mut target: Target) -> Result<(), Failure> {
     let name = args.name;
     let admin = target.admin().await?;
     let stats = admin
         .throttle_stats(&name, args.top)
         .await
         .map_err(|error| Failure::request(format!("read throttle {name:?}"), &error))?;
-    json_or_text(target.json, &as_json(&stats), |out| {
-        for (label, value) in facts(&stats) {
+    let details = Details::read(&name, &mut target).await;
+    json_or_text(target.json, &as_json(&stats, &details), |out| {
+        for (label, value) in facts(&stats, &details) {
             out.field(label, value)?;
         }
-        out.section(&buckets(&stats, timestamps::now_ms()))
+        out.section(&buckets(&stats, &details, timestamps::now_ms()))
     })
 }
 
-fn as_json(stats: &ThrottleStats) -> Value {
-    let mut answer = summary_json(&stats.summary);
+fn as_json(stats: &ThrottleStats, details: &Details) -> Value {
+    let mut answer = summary_json(&stats.summary, &details.counts);
     let more = json!({
         "queues": stats.queues,
         "active_buckets": stats.active_buckets,
         "buckets_at_limit": stats.buckets_at_limit,
         "waiting": stats.waiting,
-        "buckets": stats.buckets.iter().map(bucket_json).collect::<Value>(),
+        "buckets": stats.buckets.iter().map(|it| bucket_json(it, details)).collect::<Value>(),
+        "overrides": details.is_known.then_some(&details.overrides),
     });
     if let (Some(answer), Value::Object(more)) = (answer.as_object_mut(), more) {
         answer.extend(more);
@@ -53,11 +55,11 @@ fn as_json(stats: &ThrottleStats) -> Value {
     answer
 }
 
-fn facts(stats: &ThrottleStats) -> Vec<(&'static str, String)> {
+fn facts(stats: &ThrottleStats, details: &Details) -> Vec<(&'static str, String)> {
     let summary = &stats.summary;
     let mut facts = vec![
         ("throttle", printable(summary.name.as_bytes())),
-        ("at most", limits(summary)),
+        ("at most", limits(summary, &details.counts)),
     ];
     if summary.key.parts.is_empty() {
         facts.push(("key", "(none: one bucket for all messages)".to_owned()));
@@ -82,10 +84,13 @@ fn facts(stats: &ThrottleStats) -> Vec<(&'static str, String)> {
         ("buckets at the limit", grouped(stats.buckets_at_limit)),
         ("throttled", grouped(stats.waiting)),
     ]);
+    if let count @ 1.. = details.overrides.len() as u64 {
+        facts.push(("overrides", grouped(count)));
+    }
     facts
 }
 
-fn buckets(stats: &ThrottleStats, now_ms: u64) -> Table {
+fn buckets(stats: &ThrottleStats, details: &Details, now_ms: u64) -> Table {
     let windows = stats.summary.limits.iter().map(|limit| {
         let window = durations::exact(limit.window_ms);
         format!("IN {window}")
@@ -93,28 +98,31 @@ fn buckets(stats: &ThrottleStats, now_ms: u64) -> Table {
     let windows: Vec<String> = windows.collect();
     let mut numbers = vec!["THROTTLED"];
     numbers.extend(windows.iter().map(String::as_str));
+    let has_overrides = !details.overrides.is_empty();
+    numbers.extend(has_overrides.then_some("OVERRIDE"));
     let mut table = Table::new(&["BUCKET", "CAPACITY"], &numbers);
     for bucket in &stats.buckets {
-        table.row(row(bucket, stats, now_ms));
+        let mut row = vec![
+            bucket_name(&bucket.id),
+            room(bucket, now_ms),
+            grouped(bucket.waiting),
+        ];
+        if let Some(usage) = details.override_usage(&bucket.id) {
+            row.extend(windows.iter().map(|_| "-".to_owned()).chain([usage]));
+        } else {
+            row.extend(counts(bucket, &stats.summary));
+            row.extend(has_overrides.then(|| "-".to_owned()));
+        }
+        table.row(row);
     }
     table
-}
-
-fn row(bucket: &BucketStats, stats: &ThrottleStats, now_ms: u64) -> Vec<String> {
-    let mut row = vec![
-        bucket_name(&bucket.id),
-        room(bucket, now_ms),
-        grouped(bucket.waiting),
-    ];
-    row.extend(counts(bucket, &stats.summary));
-    row
 }
 
 #[cfg(test)]
 mod tests {
     use tanda_client::{
         KeyPart, PropertyKey,
-        admin::{BucketId, ThrottleLimit, ThrottleSummary},
+        admin::{BucketId, BucketStats, ThrottleLimit, ThrottleSummary},
     };
 
     use super::*;
@@ -156,12 +164,14 @@ mod tests {
     #[test]
     fn a_throttle_is_shown_with_its_fullest_buckets() {
         let stats = stats();
-        let facts = facts(&stats);
+        let facts = facts(&stats, &Details::default());
         assert!(facts.contains(&("at most", "100 in 1s, 1,000 in 1m".to_owned())));
         assert!(facts.contains(&("key", "header:x-tenant,fairness-key".to_owned())));
         assert!(facts.contains(&("messages without it", "share one bucket".to_owned())));
         assert_eq!(
-            buckets(&stats, 1_000).lines().join("\n"),
+            buckets(&stats, &Details::default(), 1_000)
+                .lines()
+                .join("\n"),
             "BUCKET                      CAPACITY   THROTTLED    IN 1s     IN 1m\n\
              acme \"\"                     in 350 ms      1,230  100/100  400/1,000\n\
              (messages without the key)  now                4  100/100  400/1,000"
@@ -171,7 +181,7 @@ mod tests {
 
     #[test]
     fn json_output_has_all_throttle_fields() {
-        let answer = as_json(&stats());
+        let answer = as_json(&stats(), &Details::default());
         assert_eq!(answer["limits"][1]["window_ms"], 60_000);
         assert_eq!(
             answer["key"],

@@ -1,4 +1,4 @@
-//! Compares exchanges, bindings, policies, schedules and global parameters.
+//! Compares exchanges, bindings, policies, schedules, overrides and global parameters.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use tanda_model::{
     CLUSTER_VERSION, ExchangeSpec,
     manage::{
-        policy::{PolicyEntry, SetParameter},
+        policy::{PolicyEntry, SetParameter, ThrottleOverride},
         schedules::ScheduleReport,
     },
     schedule::Progress,
@@ -21,7 +21,7 @@ use super::{
 use crate::{
     arguments,
     definitions::{
-        Definitions, InVhost, Item,
+        Definitions, InVhost, Item, overrides,
         policy::{self, import::Origin},
         schedule,
     },
@@ -44,6 +44,8 @@ impl CatalogComparison<'_> {
         file.policies
             .retain(|it| self.policy(&it.value, file.origin));
         self.schedules(file);
+        file.overrides
+            .retain(|it| self.throttle_override(&it.value));
     }
 
     fn parameter(&mut self, new: &SetParameter) -> bool {
@@ -135,6 +137,18 @@ impl CatalogComparison<'_> {
             self.outlooks.of(self.snapshot, vhost).set_policy(wanted);
         }
         differs
+    }
+
+    fn throttle_override(&mut self, (vhost, new): &InVhost<ThrottleOverride>) -> bool {
+        let all = self.snapshot.list(vhost, |it| &it.overrides);
+        let at = all.binary_search_by_key(&(&new.throttle, &new.bucket), |it| {
+            (&it.throttle, &it.bucket)
+        });
+        let fields = |it| json!({"limits": overrides::to_json(None, it).limits});
+        let before = at.ok().and_then(|at| all.get(at)).map(fields);
+        let label = Label::throttle_override(new);
+        self.difference
+            .compare(Some(vhost), label, before.as_ref(), &fields(new))
     }
 
     fn schedules(&mut self, file: &mut Definitions) {

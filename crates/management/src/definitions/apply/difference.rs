@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, fmt};
 
 use serde_json::Value;
 use tanda_api::definitions::apply::{ApplyReport, ChangeAction, FieldChange, ObjectChange};
-use tanda_model::{Destination, PolicyKind, settings::Setting};
+use tanda_model::{Destination, PolicyKind, manage::policy::ThrottleOverride, settings::Setting};
 
 use crate::{
     arguments,
@@ -51,6 +51,14 @@ impl Label {
             "schedule {} of queue {}",
             quote(name),
             quote(queue)
+        ))
+    }
+
+    pub(super) fn throttle_override(entry: &ThrottleOverride) -> Self {
+        let bucket = Value::from(entry.bucket.as_slice());
+        Self(format!(
+            "override of throttle {} for bucket {bucket}",
+            quote(&entry.throttle)
         ))
     }
 

@@ -28,6 +28,7 @@ mod schedules;
 mod scripts;
 mod store;
 mod tenant;
+mod throttle_limits;
 mod throttles;
 pub(crate) mod ui;
 pub(crate) mod upgrade;
@@ -70,6 +71,7 @@ const MODULES: &[fn(&mut Routes)] = &[
     schedules::routes,
     store::routes,
     tenant::routes,
+    throttle_limits::routes,
     throttles::routes,
     routing::routes,
     upgrade::routes,

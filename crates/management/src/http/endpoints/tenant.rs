@@ -23,6 +23,7 @@ use crate::http::queries::controls::describe_pause;
 use crate::http::route_table::Routes;
 use crate::http::state::{Api, ApiState};
 use crate::http::views::job_batches;
+use crate::http::views::overrides::VhostOverrides;
 use crate::http::views::tenant_scan::{PATHS, TenantPath, TenantScan};
 
 /// Further queues report only the number of their batches.
@@ -55,6 +56,15 @@ async fn show(
         count_remaining_schedules(&state, scan.vhost, &path.key, sample).await?;
     }
     let batches = first_batches(&state, &scan, &path.key).await;
+    let overrides = VhostOverrides {
+        client: &state.client,
+        id: scan.vhost,
+        name: &scan.vhost_name,
+    };
+    let throttle_limits = match VhostOverrides::may_list(&auth.principal, &scan.vhost_name) {
+        true => overrides.of_tenant(&path.key).await?,
+        false => Vec::new(),
+    };
     let tenant = blocking::run(move || {
         let describer = Describer {
             principal: &auth.principal,
@@ -72,6 +82,7 @@ async fn show(
             queues: listed.map(|it| describer.describe(it)).collect(),
             vhost: scan.vhost_name,
             key: path.key,
+            throttle_limits,
             unavailable_queues: scan.unavailable,
         }
     });

@@ -2,18 +2,21 @@
 //! access. A bound key with `admin:*` reads those that belong to its virtual host.
 
 use axum::extract::{Path, RawQuery};
-use tanda_api::throttle::{Bucket, ScopedThrottle, ThrottleList, ThrottleState};
+use tanda_api::throttle::{Bucket, LimitUsage, ScopedThrottle, ThrottleList, ThrottleState};
 use tanda_model::{
     BucketStats, Feature, ThrottleName, ThrottleNotFound, ThrottleSummary, VhostInfo,
-    admin::admin_call, manage::throttles::ListThrottles,
+    admin::admin_call,
+    manage::throttles::{ListThrottles, ReadOverriddenBuckets},
 };
 
+use crate::definitions::overrides::limit_json;
 use crate::http::auth::AuthContext;
 use crate::http::cluster;
 use crate::http::peers::Missing;
 use crate::http::protocol::{Json, Problem, Query, no_vhost};
 use crate::http::route_table::Routes;
-use crate::http::state::Api;
+use crate::http::state::{Api, ApiState};
+use crate::http::views::overrides::VhostOverrides;
 use crate::http::views::throttles;
 use crate::listing;
 
@@ -102,7 +105,7 @@ async fn show(
         .map_err(|ThrottleNotFound| {
             Problem::not_found(format!("there is no throttle named {name:?}"))
         })?;
-    let throttle = ThrottleState {
+    let mut throttle = ThrottleState {
         throttle: scoped(&stats.summary, &vhosts),
         queue_count: stats.queues.len(),
         queues: stats.queues.into_iter().take(PAGE_SIZE).collect(),
@@ -110,9 +113,56 @@ async fn show(
         buckets_at_limit: stats.buckets_at_limit,
         waiting: stats.waiting,
         buckets: stats.buckets.into_iter().map(bucket).collect(),
+        overrides: Vec::new(),
+        override_count: 0,
     };
+    add_overrides(&state, stats.summary.name, &vhosts, &mut throttle).await?;
     missing.extend(Missing::leaderless_groups(&state));
     Ok((missing, Json(throttle)))
+}
+
+async fn add_overrides(
+    state: &ApiState,
+    qualified: String,
+    vhosts: &[VhostInfo],
+    throttle: &mut ThrottleState,
+) -> Result<(), Problem> {
+    let name = ThrottleName::parse(&qualified).name;
+    let mut all = vhosts.iter().map(|it| VhostOverrides {
+        client: &state.client,
+        id: it.id,
+        name: &it.name,
+    });
+    if let Some(vhost) = all.find(|it| it.targets(name).contains(&qualified)) {
+        throttle.overrides = vhost.list(Some(name)).await?;
+    }
+    throttle.override_count = throttle.overrides.len();
+    throttle.overrides.truncate(PAGE_SIZE);
+    if throttle.overrides.is_empty() {
+        return Ok(());
+    }
+    let request = ReadOverriddenBuckets {
+        throttle: qualified,
+        buckets: throttle
+            .buckets
+            .iter()
+            .map(|it| it.values.clone())
+            .collect(),
+    };
+    let usages = state.client.ask(request).await?;
+    for (bucket, usage) in throttle
+        .buckets
+        .iter_mut()
+        .zip(usages)
+        .filter(|it| !it.0.shared)
+    {
+        let limits = usage.iter().map(|(limit, &counted)| LimitUsage {
+            limit: limit_json(limit),
+            counted,
+        });
+        bucket.effective_limits = limits.collect();
+    }
+    Ok(())
 }
 
 fn scoped(summary: &ThrottleSummary, vhosts: &[VhostInfo]) -> ScopedThrottle {
@@ -131,6 +181,7 @@ fn bucket(stats: BucketStats) -> Bucket {
         shared: stats.shared,
         values: stats.values,
         counted: stats.counted,
+        effective_limits: Vec::new(),
         waiting: stats.waiting,
         next_capacity_at_ms: Some(stats.next_room_at.0).filter(|at| *at > 0),
     }

@@ -2,7 +2,8 @@
 
 use tanda_api::queue;
 use tanda_model::{
-    Feature, QueueNotFound, VhostId,
+    Feature, QueueExplanation, QueueNotFound, ThrottleUnit, VhostId,
+    cost::CostTurn,
     manage::{
         job_batches::{JobBatchSummary, SummarizeJobBatches},
         outcomes::JobReport,
@@ -74,6 +75,28 @@ pub(crate) async fn shares(
         all.lanes.extend(part.lanes);
     }
     Ok(Some(all))
+}
+
+/// The jobs that go next in the queue's buckets that count cost.
+pub(crate) async fn cost_turns(
+    deps: &ApiDeps,
+    vhost: VhostId,
+    queue: &QueueExplanation,
+) -> Result<Vec<CostTurn>, Problem> {
+    if queue
+        .throttles
+        .iter()
+        .all(|it| it.counts != ThrottleUnit::Cost)
+    {
+        return Ok(Vec::new());
+    }
+    let request = ShowShares {
+        vhost,
+        name: queue.name.clone(),
+        from: 0,
+    };
+    let report = deps.client.ask(request).await?.unwrap_or_default();
+    Ok(report.costs.unwrap_or_default().turns)
 }
 
 /// The first schedule that has a miss. Call this only if a report has counted one.

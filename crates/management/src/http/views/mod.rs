@@ -7,6 +7,7 @@ pub(crate) mod connection_selection;
 pub(crate) mod consumers;
 pub(crate) mod job_batches;
 pub(crate) mod nodes;
+pub(crate) mod overrides;
 pub(crate) mod queue_json;
 pub(crate) mod queue_rows;
 pub(crate) mod tenant_scan;

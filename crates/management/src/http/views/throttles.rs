@@ -1,24 +1,24 @@
 //! Describes a throttle.
 
 use tanda_api::queue;
-use tanda_model::{MissingThrottleKey, ThrottleLimit, ThrottleSummary};
+use tanda_model::{MissingThrottleKey, ThrottleSummary, ThrottleUnit};
 
-use crate::queue_config;
+use crate::{definitions::overrides::limit_json, queue_config};
 
 pub(crate) fn describe(summary: &ThrottleSummary) -> queue::Throttle {
-    let limit = |limit: &ThrottleLimit| queue::ThrottleLimit {
-        max_deliveries: limit.max_deliveries,
-        window_ms: limit.window_ms,
-    };
     let missing = match summary.missing {
         MissingThrottleKey::SharedBucket => queue::MissingThrottleKey::SharedBucket,
         MissingThrottleKey::Unthrottled => queue::MissingThrottleKey::Unthrottled,
     };
     queue::Throttle {
         name: summary.name.clone(),
-        limits: summary.limits.iter().map(limit).collect(),
+        limits: summary.limits.iter().map(limit_json).collect(),
         key: queue_config::key(&summary.key),
         missing,
+        counts: match summary.counts {
+            ThrottleUnit::Deliveries => queue::ThrottleCounts::Deliveries,
+            ThrottleUnit::Cost => queue::ThrottleCounts::Cost,
+        },
         declaring_subscribers: summary.subscribers,
     }
 }

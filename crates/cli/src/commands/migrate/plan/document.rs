@@ -22,7 +22,7 @@ use crate::{
 pub(super) const COMPONENTS: [&str; 2] = ["operator_policy", "vhost-limits"];
 
 /// The lists whose entries an import would replace, and what they hold.
-const REPLACED: [(&str, &str); 8] = [
+const REPLACED: [(&str, &str); 9] = [
     ("users", "user"),
     ("permissions", "permissions of"),
     ("topic_permissions", "topic permissions of"),
@@ -31,6 +31,7 @@ const REPLACED: [(&str, &str); 8] = [
     ("tanda_policies", "policy"),
     ("parameters", "parameter"),
     ("tanda_operator_policies", "parameter"),
+    ("tanda_throttle_limits", "override of"),
 ];
 /// The fields in which RabbitMQ and Tanda export equal entries alike.
 pub(super) const COMPARED: [&str; 10] = [
@@ -132,7 +133,8 @@ impl Document {
             let kind = REPLACED.iter().find(|(list, _)| *list == name);
             let found = kind.and_then(|(_, kind)| existing.get_key_value(&label(kind, entry)));
             if let Some((label, own)) = found
-                && COMPARED.iter().any(|key| own.get(key) != entry.get(key))
+                && (COMPARED.iter().any(|key| own.get(key) != entry.get(key))
+                    || name == "tanda_throttle_limits" && *own != entry)
             {
                 different.push(label);
             }
@@ -253,6 +255,8 @@ fn label(kind: &str, entry: &Value) -> String {
         ("", "name"),
         ("", "user"),
         ("on ", "exchange"),
+        ("", "throttle"),
+        ("for ", "bucket"),
         ("in ", "vhost"),
     ];
     let is_limits = text(entry, "component") == "vhost-limits";

@@ -10,7 +10,7 @@ use tanda_model::{
     BindingSpec, PolicyKind, QueueCounts, VhostInfo,
     admin::admin_call,
     manage::{
-        policy::ClearPolicy,
+        policy::{ClearPolicy, SetThrottleOverride, ThrottleOverride},
         schedules::{OnSchedule, ScheduleAction, ScheduleError},
     },
 };
@@ -38,6 +38,7 @@ struct Candidate {
 enum Object {
     Schedule { queue: String, name: String },
     Binding(BindingSpec),
+    Override(ThrottleOverride),
     Policy(PolicyKind, String),
     Queue { name: String, is_paired: bool },
     Exchange(String),
@@ -141,6 +142,11 @@ impl Pruning {
                 .await?
                 .err()
                 .map(Refusal::from),
+            Object::Override(mut entry) => {
+                entry.limits.clear();
+                let request = SetThrottleOverride { vhost, entry };
+                client.ask(request).await?.err().map(Refusal::from)
+            }
             Object::Policy(kind, name) => {
                 client.ask(ClearPolicy { vhost, kind, name }).await?;
                 None

@@ -20,6 +20,7 @@ use crate::{
         Definitions,
         apply::{difference::Label, outlook::Outlooks, snapshot::Snapshot},
         dry_run::{self, DryRun},
+        overrides,
         target::unanswered,
     },
 };
@@ -77,6 +78,7 @@ impl<'a> Selection<'a> {
         selection.read_entries(file);
         selection.schedules(file);
         selection.policies(file);
+        selection.overrides(file);
         selection.bindings(file);
         selection.queues(file);
         selection.exchanges(file);
@@ -176,6 +178,19 @@ impl<'a> Selection<'a> {
                     &[&it.name, &format!("{queue}/{}", it.name)],
                 );
             }
+        }
+    }
+
+    fn overrides(&mut self, file: &Definitions) {
+        if !file.lists.contains(overrides::LIST) {
+            return;
+        }
+        let listed = file.overrides.iter().map(|it| &it.value.1);
+        self.listed.extend(listed.map(Label::throttle_override));
+        for it in self.snapshot.list(self.vhost(), |it| &it.overrides) {
+            let path = format!("{}/{}", it.throttle, it.bucket.join("/"));
+            let object = Object::Override(it.clone());
+            self.select(Label::throttle_override(it), object, &[&it.throttle, &path]);
         }
     }
 

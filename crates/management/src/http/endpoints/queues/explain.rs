@@ -2,9 +2,10 @@
 
 use tanda_api::explain::Explanation;
 use tanda_model::{
-    ConnId, Feature, MessageId, Millis, Permission, QueueExplanation, QuotaExceeded, Resource,
-    Subject, VhostId,
+    ConnId, Feature, MessageId, MessageStatus, Millis, Permission, QueueExplanation, QuotaExceeded,
+    Resource, Subject, VhostId,
     manage::messages::{Action, MessageReport, OnMessage, Selector},
+    manage::policy::ThrottleOverride,
 };
 
 use super::json;
@@ -14,6 +15,7 @@ use crate::http::protocol::Problem;
 use crate::http::queries::{controls, work};
 use crate::http::state::{ApiState, job_kind::JobKind};
 use crate::http::views::clients::Clients;
+use crate::http::views::overrides::VhostOverrides;
 use crate::{
     explain::{self, Facts, Visibility},
     settings,
@@ -54,6 +56,8 @@ impl Viewer<'_> {
             _ => work::first_missed(self.state, self.vhost_id, &queue.name).await,
         };
         let batches = work::batches(self.state, self.vhost_id, &queue.name).await?;
+        let turns = work::cost_turns(self.state, self.vhost_id, queue).await?;
+        let overridden = self.overridden(queue).await;
         let now = self.state.clock.wall_now();
         let facts = Facts {
             queue,
@@ -61,6 +65,8 @@ impl Viewer<'_> {
             controls: &controls,
             work: &work,
             jobs: &jobs.unwrap_or_default(),
+            turns: &turns,
+            overridden: &overridden,
             missed: missed.as_ref(),
             batches: batches.as_deref(),
             message: report.as_ref(),
@@ -82,6 +88,34 @@ impl Viewer<'_> {
             ..json::explanation(queue)
         };
         Ok((missing, explanation))
+    }
+
+    /// An explanation must also work while the meta group cannot list the overrides.
+    async fn overridden(&self, queue: &QueueExplanation) -> Vec<ThrottleOverride> {
+        let mut buckets: Vec<_> = queue
+            .details
+            .buckets
+            .iter()
+            .map(|it| (it.0.as_str(), &it.1))
+            .collect();
+        let heads = queue.details.groups.iter().map(|it| &it.head_status);
+        for mut status in heads.chain(&queue.message) {
+            if let MessageStatus::Behind { head_place, .. } = status {
+                status = head_place;
+            }
+            if let MessageStatus::Throttled {
+                throttle, bucket, ..
+            } = status
+            {
+                buckets.push((throttle, bucket));
+            }
+        }
+        let vhost = VhostOverrides {
+            client: &self.state.client,
+            id: self.vhost_id,
+            name: self.vhost,
+        };
+        vhost.in_effect(buckets).await.unwrap_or_default()
     }
 
     /// `None` at cluster version 1, and if the queue cannot be searched.

@@ -1,10 +1,11 @@
 //! Computes the weighted max-min share of each fairness key, and the share that it has received.
 //!
-//! An amount is a rate of deliveries per second, or with `fairness: time` a number of busy workers.
+//! An amount is the deliveries or the cost per second, or a number of busy workers.
 
 use std::collections::BTreeMap;
 
 use tanda_api::queue::{Fairness, Stats};
+use tanda_model::cost::CostReport;
 use tanda_model::manage::shares::ShareReport;
 use tanda_model::stats::meter::WINDOW_MS;
 
@@ -17,7 +18,7 @@ const ROUNDING: f64 = 0.01;
 
 /// The shares of all keys, whichever of them a response lists.
 pub(super) struct Shares {
-    shares_time: bool,
+    unit: Fairness,
     capacity: f64,
     tenants: BTreeMap<String, Tenant>,
 }
@@ -32,6 +33,11 @@ struct Tenant {
     limit: Option<u32>,
     is_at_limit: bool,
     delivery_rate: f64,
+    /// The mean cost of recent jobs.
+    job_cost: Option<f64>,
+    /// What throttles allow in 1,000 seconds.
+    rate_milli_max: Option<u64>,
+    cost_milli_max: Option<u64>,
     received: Option<f64>,
     /// The most that the key could have used.
     cap: f64,
@@ -40,8 +46,13 @@ struct Tenant {
 
 impl Shares {
     pub(super) fn new(report: ShareReport, activity: &KeyActivity) -> Self {
+        let costs = report.costs.unwrap_or_default();
         let mut shares = Self {
-            shares_time: report.worker_time.is_some(),
+            unit: match report.worker_time {
+                Some(_) => Fairness::Time,
+                None if costs.shares_cost => Fairness::Cost,
+                None => Fairness::Deliveries,
+            },
             capacity: activity.served.all.rate(),
             tenants: BTreeMap::new(),
         };
@@ -55,12 +66,15 @@ impl Shares {
             it.ready += lane.ready;
             it.limit = lane.limit;
             it.is_at_limit = lane.is_at_limit;
+            it.rate_milli_max = lane.rate_milli_max;
+            it.cost_milli_max = lane.cost_milli_max;
         }
         for (key, reading) in &activity.served.keys {
             let it = shares.tenants.entry(key.clone()).or_default();
             it.delivery_rate = reading.rate();
-            it.received = report.worker_time.is_none().then_some(it.delivery_rate);
+            it.received = (shares.unit == Fairness::Deliveries).then_some(it.delivery_rate);
         }
+        shares.add_costs(costs);
         if let Some(time) = report.worker_time {
             shares.capacity = time.all as f64 / 1e6;
             for (key, workers) in time.keys {
@@ -68,7 +82,7 @@ impl Shares {
             }
         }
         shares.capacity = shares.capacity.max(CAPACITY_MIN);
-        let unclaimed = shares.set_caps(activity, report.key_rate_milli_max);
+        let unclaimed = shares.set_caps(activity);
         divide(
             shares.capacity - unclaimed,
             shares.tenants.values_mut().collect(),
@@ -78,11 +92,7 @@ impl Shares {
 
     /// A key has an entry for each priority; its shares go to the first.
     pub(super) fn add_to(mut self, stats: &mut Stats) {
-        stats.fairness = Some(if self.shares_time {
-            Fairness::Time
-        } else {
-            Fairness::Deliveries
-        });
+        stats.fairness = Some(self.unit);
         let share = |amount: f64| (amount / self.capacity).clamp(0.0, 1.0);
         for key in &mut stats.fairness_keys {
             if let Some(it) = self.tenants.remove(&key.key) {
@@ -92,8 +102,28 @@ impl Shares {
         }
     }
 
+    /// Call while the capacity is still the rate of deliveries.
+    fn add_costs(&mut self, costs: CostReport) {
+        let mean = |cost: f64, deliveries: f64| Some(cost / deliveries).filter(|it| it.is_normal());
+        let total = costs.rate_milli as f64 / 1e3;
+        for it in self.tenants.values_mut() {
+            it.job_cost = mean(total, self.capacity);
+        }
+        for (key, rate_milli) in costs.keys {
+            let it = self.tenants.entry(key).or_default();
+            let rate = rate_milli as f64 / 1e3;
+            it.job_cost = mean(rate, it.delivery_rate).or(it.job_cost);
+            if costs.shares_cost {
+                it.received = Some(rate);
+            }
+        }
+        if costs.shares_cost {
+            self.capacity = total;
+        }
+    }
+
     /// Returns the amount that went to keys which are neither counted nor in the queue.
-    fn set_caps(&mut self, activity: &KeyActivity, rate_milli_max: Option<u64>) -> f64 {
+    fn set_caps(&mut self, activity: &KeyActivity) -> f64 {
         let counted: f64 = self.tenants.values().filter_map(|it| it.received).sum();
         let rest = Some(self.capacity - counted)
             .filter(|it| *it > CAPACITY_MIN.max(ROUNDING * self.capacity))
@@ -108,9 +138,7 @@ impl Shares {
             let leases = activity.jobs.key(key).map(|it| it.jobs.run);
             let lease_s = (leases.filter(|it| it.count > 0))
                 .map(|it| it.total_ms as f64 / it.count as f64 / 1e3);
-            let rate_max = rate_milli_max.filter(|_| !key.is_empty());
-            let rate_max = rate_max.map_or(f64::INFINITY, |it| it as f64 / 1e3);
-            it.cap = it.demand(self.shares_time, used, lease_s, rate_max);
+            it.cap = it.demand(&self.unit, used, lease_s);
         }
         if weights > 0.0 { 0.0 } else { rest }
     }
@@ -118,22 +146,31 @@ impl Shares {
 
 impl Tenant {
     /// What the key has used and its ready messages would add, within its limit and its throttles.
-    fn demand(&self, shares_time: bool, used: f64, lease_s: Option<f64>, rate_max: f64) -> f64 {
+    fn demand(&self, unit: &Fairness, used: f64, lease_s: Option<f64>) -> f64 {
         if self.limit == Some(0) {
             return 0.0;
         }
         let limit = self.limit.map_or(f64::INFINITY, f64::from);
-        let (cost, within_limit) = match (shares_time, lease_s) {
+        let job_cost = self.job_cost.unwrap_or(1.0);
+        let per_second = |milli: Option<u64>| milli.map_or(f64::INFINITY, |it| it as f64 / 1e3);
+        let rate_max =
+            per_second(self.rate_milli_max).min(per_second(self.cost_milli_max) / job_cost);
+        let charge = if *unit == Fairness::Cost {
+            job_cost
+        } else {
+            1.0
+        };
+        let (per_job, within_limit) = match (*unit == Fairness::Time, lease_s) {
             _ if self.ready == 0 => return used,
             (true, _) if used > 0.0 => (used / self.delivery_rate, limit),
             (true, _) => return limit,
             // Little's law
-            (false, Some(lease_s)) => (1.0, limit / lease_s),
+            (false, Some(lease_s)) => (charge, charge * limit / lease_s),
             (false, None) if self.is_at_limit => return used,
-            (false, None) => (1.0, f64::INFINITY),
+            (false, None) => (charge, f64::INFINITY),
         };
-        let wanted = used + cost * self.ready as f64 * 1e3 / WINDOW_MS as f64;
-        wanted.min(cost * rate_max).min(within_limit).max(used)
+        let wanted = used + per_job * self.ready as f64 * 1e3 / WINDOW_MS as f64;
+        wanted.min(per_job * rate_max).min(within_limit).max(used)
     }
 }
 
@@ -218,8 +255,29 @@ mod tests {
         assert_eq!(due(|it| it.lanes[0].ready = 0), "10 30 60");
         assert_eq!(due(|it| it.lanes[0].ready = 5), "11 30 59");
         assert_eq!(due(|it| _ = it.lanes.remove(0)), "10 30 60");
-        assert_eq!(due(|it| it.key_rate_milli_max = Some(16_000)), "16 28 56");
+        let throttle = |it: &mut LaneDemand| it.rate_milli_max = Some(16_000);
+        assert_eq!(due(|it| it.lanes.iter_mut().for_each(throttle)), "16 28 56");
         assert_eq!(due(|it| it.lanes[2].priority = 1), "0 0 100");
+    }
+
+    #[test]
+    fn a_throttle_of_either_unit_caps_a_share_of_either_unit() {
+        // A job of the first key costs 10.
+        for shares_cost in [false, true] {
+            for caps in [(Some(16_000), None), (None, Some(160_000))] {
+                let shares = due(|it| {
+                    let keys = [("a", 100_000), ("b", 1_800_000), ("c", 100_000)];
+                    it.costs = Some(CostReport {
+                        shares_cost,
+                        rate_milli: 2_000_000,
+                        keys: keys.map(|it| (it.0.to_owned(), it.1)).into(),
+                        ..CostReport::default()
+                    });
+                    (it.lanes[0].rate_milli_max, it.lanes[0].cost_milli_max) = caps;
+                });
+                assert_eq!(shares, if shares_cost { "8 31 61" } else { "16 28 56" });
+            }
+        }
     }
 
     #[test]

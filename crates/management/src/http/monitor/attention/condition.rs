@@ -64,6 +64,7 @@ pub(crate) enum Cause {
     Postponed {
         count: u64,
     },
+    Cost(CostCause),
     WaitExceeded,
     CoolingDown {
         keys: u64,
@@ -83,6 +84,16 @@ pub(crate) enum Cause {
     Growing {
         from: u64,
     },
+}
+
+/// Why a queue does not count costs as intended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum CostCause {
+    NoHeader,
+    Conflict,
+    Missing { deliveries: u64 },
+    Invalid { deliveries: u64 },
+    Oversized { deliveries: u64, cost: u32 },
 }
 
 /// The worst is the greatest.
@@ -136,6 +147,11 @@ impl Cause {
             Self::UnmatchedKey => (State::Failing, "unmatched_key"),
             Self::InvalidDueTimes { .. } => (State::Failing, "due_header_invalid"),
             Self::Postponed { .. } => (State::Failing, "endless_postponement"),
+            Self::Cost(CostCause::NoHeader) => (State::Failing, "cost_header_unset"),
+            Self::Cost(CostCause::Conflict) => (State::Stuck, "cost_conflict"),
+            Self::Cost(CostCause::Missing { .. }) => (State::Failing, "cost_missing"),
+            Self::Cost(CostCause::Invalid { .. }) => (State::Failing, "cost_invalid"),
+            Self::Cost(CostCause::Oversized { .. }) => (State::Failing, "cost_oversized"),
             Self::WaitExceeded => (State::Slow, "wait_exceeded"),
             Self::DeadLetters => (State::Failing, "dead_letters"),
             Self::Retrying => (State::Failing, "retrying"),

@@ -9,6 +9,7 @@
 //! A request only filters the last snapshot, so it asks no queue.
 
 pub(crate) mod condition;
+mod cost_faults;
 mod inspection;
 mod job_batches;
 mod job_findings;

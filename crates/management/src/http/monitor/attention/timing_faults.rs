@@ -5,6 +5,7 @@ use tanda_model::{Millis, manage::work::TimingFaults};
 
 use super::{
     condition::{Cause, Condition},
+    cost_faults,
     outcome_trend::{RARE_THRESHOLDS, RECENT_THRESHOLDS},
 };
 
@@ -40,5 +41,9 @@ pub(super) fn conditions(
             .since(ago(it.age_ms))
             .about(names, 1)
     });
-    invalid.into_iter().chain(postponed)
+    let costs = (faults.costs.as_ref()).map(|it| cost_faults::conditions(it, now, threshold_ms));
+    invalid
+        .into_iter()
+        .chain(postponed)
+        .chain(costs.unwrap_or_default())
 }

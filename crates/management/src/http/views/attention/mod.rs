@@ -1,5 +1,6 @@
 //! The part of the attention list that a caller may see.
 
+mod costs;
 pub(crate) mod quotas;
 mod sentences;
 

@@ -3,6 +3,7 @@
 use tanda_api::attention::AttentionSubject;
 use tanda_text::{counted, grouped};
 
+use super::costs::CostText;
 use crate::explain::{
     cooldowns::CooldownText,
     job_batches::BatchText,
@@ -66,6 +67,12 @@ impl Sentences<'_> {
             Cause::StarvedTenant => keys.outranked(self.key(), self.held()),
             Cause::InvalidDueTimes { messages } => self.invalid_due_times(messages),
             Cause::Postponed { count } => self.postponed(count),
+            Cause::Cost(cause) => CostText {
+                queue,
+                commands,
+                subject: self.subject,
+            }
+            .of(cause),
             Cause::Backoff { messages } => self.backoff(messages),
             Cause::WaitExceeded => self.wait_exceeded(),
             Cause::NoConsumer => (

@@ -1,0 +1,171 @@
+//! Sets and lists the overrides of throttles.
+
+use axum::{
+    body::Bytes,
+    extract::{Path, RawQuery},
+    http::StatusCode,
+};
+use tanda_api::throttle::{SetThrottleLimits, ThrottleLimitsChanged, ThrottleOverrideList};
+use tanda_model::{
+    Feature,
+    manage::policy::{SetThrottleOverride, ThrottleOverride},
+};
+use tanda_session::{Permits, login::Permission};
+use tanda_text::counted;
+
+use crate::definitions::overrides::{self, limit_json};
+use crate::http::auth::{
+    AuthContext,
+    scope::{HttpIdentity, audit_name},
+};
+use crate::http::protocol::{
+    Answer, Json, Parameter, Problem, Query, bad, bad_query, no_vhost, object, refused,
+};
+use crate::http::queries::vhosts;
+use crate::http::route_table::Routes;
+use crate::http::state::Api;
+use crate::http::views::overrides::{Usage, VhostOverrides};
+
+const VHOST: Parameter = ("vhost", "The virtual host; by default, that of the caller");
+const THROTTLE: Parameter = ("throttle", "Only the overrides of this throttle");
+const ACTION: &str = "SetThrottleLimits";
+
+pub(super) fn routes(routes: &mut Routes) {
+    routes
+        .get(
+            "/api/tanda/throttle-limits",
+            "List the overrides of throttles",
+            list,
+        )
+        .query(&[VHOST, THROTTLE]);
+    routes
+        .put(
+            "/api/tanda/throttles/{name}/limits",
+            "Override or restore the limits of a bucket",
+            set,
+        )
+        .query(&[VHOST])
+        .body::<SetThrottleLimits>();
+}
+
+async fn list(state: Api, auth: AuthContext, query: RawQuery) -> Answer<ThrottleOverrideList> {
+    let query = read_query(&query, &[VHOST.0, THROTTLE.0])?;
+    let name = query.text("vhost").unwrap_or_else(|| auth.default_vhost());
+    auth.check(
+        VhostOverrides::may_list(&auth.principal, name),
+        "ListThrottleLimits",
+        name,
+    )?;
+    let vhost = VhostOverrides {
+        client: &state.client,
+        id: vhosts::id_of(&state, name).await?,
+        name,
+    };
+    let overrides = vhost.list(query.text("throttle")).await?;
+    Ok(Json(ThrottleOverrideList { overrides }))
+}
+
+async fn set(
+    state: Api,
+    auth: AuthContext,
+    Path(throttle): Path<String>,
+    query: RawQuery,
+    body: Bytes,
+) -> Answer<ThrottleLimitsChanged> {
+    let query = read_query(&query, &[VHOST.0])?;
+    let name = query.text("vhost").unwrap_or_else(|| auth.default_vhost());
+    let may_set = auth.principal.can_set_policies(Some(name))
+        && (!state.config.throttles_require_permission || may_name(&auth, name, &throttle));
+    auth.check(may_set, ACTION, &audit_name(name, &throttle))?;
+    let entry = overrides::parse(name, &throttle, object(&body)?).map_err(bad)?;
+    let feature = Feature::ThrottleOverrides;
+    if !state.client.supports(feature) {
+        return Err(Problem::needs_version(
+            "an override of a throttle",
+            feature.version(),
+        ));
+    }
+    let vhost = VhostOverrides {
+        client: &state.client,
+        id: vhosts::id_of(&state, name).await?,
+        name,
+    };
+    let target = match entry.limits.is_empty() {
+        true => None,
+        false => Some(find_target(vhost, &entry).await?),
+    };
+    let request = SetThrottleOverride {
+        vhost: vhost.id,
+        entry: entry.clone(),
+    };
+    let previous =
+        (state.client.ask(request).await?).map_err(|it| refused(it, || no_vhost(name)))?;
+    auth.audit_success(
+        ACTION,
+        &audit_name(name, &format!("{throttle} {:?}", entry.bucket)),
+    );
+    let mut others = Usage::new();
+    if let Some(target) = target {
+        // The change is stored, so a failed read must not report it as failed.
+        others = vhost.usage(target, &entry.bucket).await.unwrap_or_default();
+        others.retain(|it, _| !entry.limits.contains(it));
+    }
+    Ok(Json(ThrottleLimitsChanged {
+        current: overrides::to_json(Some(name), &entry),
+        previous_limits: previous.iter().map(limit_json).collect(),
+        consumer_limits: others.keys().map(limit_json).collect(),
+    }))
+}
+
+fn may_name(auth: &AuthContext, vhost: &str, throttle: &str) -> bool {
+    let identity = &HttpIdentity::new(auth);
+    let name = ThrottleOverride::plain_name(throttle, vhost);
+    let permitted = Permits { identity, vhost }.authorize(Permission::Configure, "throttle", name);
+    auth.principal.is_superadmin() || permitted.is_ok()
+}
+
+/// The qualified name of a throttle that can have the bucket. Without one, the override would have
+/// no effect.
+async fn find_target(
+    vhost: VhostOverrides<'_>,
+    entry: &ThrottleOverride,
+) -> Result<String, Problem> {
+    let ThrottleOverride {
+        throttle, bucket, ..
+    } = entry;
+    let declared = vhost.declared(throttle).await?;
+    if let Some(it) = declared.iter().find(|it| it.key.len() == bucket.len()) {
+        return Ok(it.name.clone());
+    }
+    Err(match declared.first() {
+        Some(it) => bad(format!(
+            "the key of throttle {throttle:?} has {}, but the bucket {bucket:?} has {}; give one \
+             value for each part",
+            counted(it.key.len() as u64, "part"),
+            counted(bucket.len() as u64, "value"),
+        )),
+        None => Problem::new(
+            StatusCode::NOT_FOUND,
+            "throttle_not_found",
+            format!(
+                "virtual host {:?} has no throttle named {throttle:?}",
+                vhost.name
+            ),
+            "declare it on a queue or in a policy first; a broker-wide throttle belongs to \"/\"",
+        ),
+    })
+}
+
+fn read_query<'a>(raw: &'a RawQuery, known: &[&str]) -> Result<Query<'a>, Problem> {
+    let query = Query::read(raw.0.as_deref())?;
+    if let Some(name) = query.names().find(|it| !known.contains(it)) {
+        let known = known.join(" or ");
+        return Err(bad_query(format!(
+            "{name:?} is not a parameter; use {known}"
+        )));
+    }
+    if let Some(name) = known.iter().find(|it| query.all(it).count() > 1) {
+        return Err(bad_query(format!("{name:?} is given twice; remove one")));
+    }
+    Ok(query)
+}
