@@ -110,6 +110,7 @@ sim: ## run the simulator in each of its modes on 100 fresh seeds, or on given o
 	$(CARGO) run --release -p tanda-sim -- --differential --seeds $(SEEDS)
 	$(CARGO) run --release -p tanda-sim -- --pairs --seeds $(SEEDS)
 	$(CARGO) run --release -p tanda-sim -- --shares --seeds $(SEEDS)
+	$(CARGO) run --release -p tanda-sim -- --costs --seeds $(SEEDS)
 	$(CARGO) run --release -p tanda-sim -- --ageing --seeds $(SEEDS)
 	$(CARGO) run --release -p tanda-sim -- --restores --seeds $(SEEDS)
 	$(CARGO) run --release -p tanda-sim -- --batches --seeds $(SEEDS)

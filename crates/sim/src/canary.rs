@@ -161,6 +161,18 @@ canaries! {
     LoweredCredit,
     /// A tenant that needs a trial gets its oldest job, as if it had no cooldown.
     SkippedTrials,
+    /// Every job costs 1.
+    IgnoredCosts,
+    /// A throttle allows half of its rate.
+    HalvedLimits,
+    /// Cheap jobs overtake costly ones.
+    CheapJobsFirst,
+    /// The jobs of a paused tenant hold back those of the others.
+    BlockingPauses,
+    /// A bucket's own limit is confirmed but dropped.
+    ForgottenBucketLimits,
+    /// A bucket's own limit stays after its removal.
+    KeptBucketLimits,
     /// A queue keeps deduplication keys for longer than its policy says.
     KeptKeys,
     /// A compaction reports its end while it is still copying.
@@ -213,6 +225,15 @@ impl Canary {
                 | Self::RepeatedOccurrences
                 | Self::EarlySchedules
         )
+    }
+
+    /// The `cost-header` of a queue whose jobs have their costs in `header`.
+    pub(crate) fn cost_header(self, header: &str) -> &str {
+        if self == Self::IgnoredCosts {
+            "absent"
+        } else {
+            header
+        }
     }
 
     /// The name on the command line, such as `sync-lies`.

@@ -20,6 +20,7 @@ pub mod ageing;
 mod canary;
 mod clients;
 mod cluster;
+pub mod costs;
 mod coverage;
 pub mod differential;
 mod disk;
@@ -71,6 +72,8 @@ pub struct Options {
     pub draws_settings: bool,
     /// Every cluster with data groups and without a memory limit has a liveness phase.
     pub checks_liveness: bool,
+    /// A single node has AMQP clients and slow syncs, and loses its power right after confirms.
+    pub crashes_after_confirms: bool,
 }
 
 impl Default for Options {
@@ -83,11 +86,17 @@ impl Default for Options {
             shards: None,
             draws_settings: true,
             checks_liveness: false,
+            crashes_after_confirms: false,
         }
     }
 }
 
 impl Options {
+    /// Random faults almost never hit the time between an early confirm and its sync.
+    pub(crate) fn interrupts_confirms(&self) -> bool {
+        !self.is_cluster && (self.crashes_after_confirms || self.canary == Canary::EarlyConfirms)
+    }
+
     /// The defaults for a cluster. It has fewer steps, because each does more.
     #[must_use]
     pub fn for_cluster() -> Self {

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use tanda_sim::pairs::{self, PairCounts};
 use tanda_sim::shares::{self, ShareCounts};
 use tanda_sim::{
-    Canary, Coverage, Failure, Options, ageing, differential, job_batches, restores, run,
+    Canary, Coverage, Failure, Options, ageing, costs, differential, job_batches, restores, run,
 };
 
 const USAGE: &str = "\
@@ -19,7 +19,8 @@ usage: tanda-sim [OPTIONS]
   --liveness     runs clusters in which a minority keeps its faults, and the others must serve
   --differential compares a single node with groups, without faults
   --pairs        combines all settings, consumer modes and operator actions, with slow disks
-  --shares       checks that every tenant gets its share of the deliveries or the workers' time
+  --shares       checks that every tenant gets its share of the deliveries, time or costs
+  --costs        checks throttles that count costs, with pauses, bucket limits and crashes
   --ageing       compares a broker after months of use with a new one that holds the same
   --restores     restores one queue from a backup, beside failing jobs and with crashes
   --batches      closes and cancels job batches during crashes, leader changes and moves
@@ -29,6 +30,7 @@ usage: tanda-sim [OPTIONS]
   --seconds N    starts no further seed after this time
   --steps N      steps of the phase with faults (default 6000; clusters 4000; liveness 1000)
   --plain        leaves out the settings workload, and has each protocol create its own queues
+  --confirms     cuts a single node's power right after AMQP and FireMQ confirms
   --log          prints every event of a seed that fails; with --differential, shortens its script
   --canary NAME  builds one of these bugs in, to see it found:";
 
@@ -49,6 +51,7 @@ enum Test {
     Differential,
     Pairs,
     Shares,
+    Costs,
     Ageing,
     Restores,
     Batches,
@@ -91,6 +94,7 @@ impl Summary {
         let outcome = match arguments.test {
             Test::Pairs => pairs::run(seed, &arguments.options).map(|it| self.pairs.add(&it)),
             Test::Shares => shares::run(seed, &arguments.options).map(|it| self.shares.add(&it)),
+            Test::Costs => costs::run(seed, &arguments.options),
             Test::Ageing => ageing::run(seed, &arguments.options),
             Test::Restores => restores::run(seed, &arguments.options),
             Test::Batches => job_batches::run(seed, &arguments.options),
@@ -165,9 +169,12 @@ impl Summary {
             Test::Faults if is_usual => self.coverage.shortfalls(),
             Test::Pairs => self.pairs.shortfalls(),
             Test::Shares => self.shares.shortfalls(),
-            Test::Faults | Test::Differential | Test::Ageing | Test::Restores | Test::Batches => {
-                Vec::new()
-            }
+            Test::Faults
+            | Test::Differential
+            | Test::Costs
+            | Test::Ageing
+            | Test::Restores
+            | Test::Batches => Vec::new(),
         };
         for line in &shortfalls {
             println!("{line}");
@@ -216,11 +223,13 @@ fn parse(mut arguments: impl Iterator<Item = String>) -> Option<Arguments> {
             "--differential" => parsed.test = Test::Differential,
             "--pairs" => parsed.test = Test::Pairs,
             "--shares" => parsed.test = Test::Shares,
+            "--costs" => parsed.test = Test::Costs,
             "--ageing" => parsed.test = Test::Ageing,
             "--restores" => parsed.test = Test::Restores,
             "--batches" => parsed.test = Test::Batches,
             "--shards" => parsed.options.shards = Some(arguments.next()?.parse().ok()?),
             "--plain" => parsed.options.draws_settings = false,
+            "--confirms" => parsed.options.crashes_after_confirms = true,
             "--log" => parsed.options.keeps_log = true,
             "--canary" => {
                 let name = arguments.next()?;

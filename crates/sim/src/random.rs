@@ -60,6 +60,11 @@ impl Random {
         items.get(self.index(items.len()))
     }
 
+    /// A copy of one of `values`; the default when there are none.
+    pub(crate) fn one_of<T: Copy + Default>(&mut self, values: &[T]) -> T {
+        self.pick(values).copied().unwrap_or_default()
+    }
+
     /// A length that is mostly small, sometimes up to `max`, and often 1.
     pub(crate) fn length(&mut self, max: usize) -> usize {
         let bits = u64::from(u64::BITS - (max as u64).leading_zeros());

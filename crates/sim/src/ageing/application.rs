@@ -19,6 +19,7 @@ use crate::settings::Operation;
 use crate::world::EPOCH;
 
 const BURST_JOBS: usize = 40_000;
+const BURST_LIMITS: usize = 5_000;
 const BATCH_JOBS: usize = 200;
 const DRAIN_MS_MAX: u64 = 120_000;
 
@@ -84,6 +85,7 @@ impl<'a> Application<'a> {
         self.add_jobs(&Queue::WORKING, 300, 200)?;
         self.add_jobs(&[Queue::Failing], 3, 0)?;
         self.add_objects(Object::Value, 5, 200)?;
+        self.add_objects(Object::BucketLimit, 2, 200)?;
         self.add_objects(Object::Schedule, 2, 200)?;
         // The new broker might put a surviving queue into another group.
         let number = self.next_number();
@@ -92,11 +94,18 @@ impl<'a> Application<'a> {
     }
 
     pub(super) fn add_burst(&mut self) -> Check {
+        if self.canary == Canary::KeptBucketLimits {
+            // The jobs would only cost CPU time.
+            return self.add_objects(Object::BucketLimit, BURST_LIMITS, 10);
+        }
         let queues = Queue::WORKING.into_iter().cycle().skip(self.bursts);
         self.bursts += 2;
         self.add_jobs(&Vec::from_iter(queues.take(2)), BURST_JOBS, 10)?;
         match self.bursts / 2 % 3 {
-            0 => self.add_objects(Object::Value, 5_000, 10),
+            0 => {
+                self.add_objects(Object::BucketLimit, BURST_LIMITS, 10)?;
+                self.add_objects(Object::Value, 5_000, 10)
+            }
             1 => self.add_objects(Object::Schedule, 2_000, 10),
             _ => self.add_objects(Object::Queue, 300, 0),
         }

@@ -10,7 +10,8 @@ use tanda_model::{
 };
 
 use super::DAY_MS;
-use super::queue::Queue;
+use super::queue::{Queue, TOKENS};
+use crate::Canary;
 use crate::failure::{Check, ensure};
 use crate::faultless::Client;
 use crate::invariants::protocol;
@@ -33,6 +34,7 @@ pub(super) struct Job {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Object {
     Value,
+    BucketLimit,
     Schedule,
     /// A queue with a binding.
     Queue,
@@ -50,6 +52,7 @@ impl Object {
                 };
                 write(client, name, set)
             }
+            Self::BucketLimit => TOKENS.set_limit(client, &bucket(number), Some(TOKENS.limit)),
             Self::Schedule => {
                 let reply = client.call(schedule(name))?;
                 ensure(reply.is_ok(), protocol::NAME, || format!("{reply:?}"))
@@ -66,6 +69,8 @@ impl Object {
         let name = name(number);
         let request = match self {
             Self::Value => return write(client, name, KvWrite::Delete),
+            Self::BucketLimit if client.broker.canary == Canary::KeptBucketLimits => return Ok(()),
+            Self::BucketLimit => return TOKENS.set_limit(client, &bucket(number), None),
             Self::Schedule => OnSchedule {
                 vhost,
                 queue: Queue::Plain.name(),
@@ -81,6 +86,11 @@ impl Object {
 
 fn name(number: u64) -> String {
     format!("object-{number}")
+}
+
+/// A long value, so that few buckets exceed the allowance for memory.
+fn bucket(number: u64) -> String {
+    format!("{number:0250}")
 }
 
 fn write(client: &mut Client<'_>, key: String, write: KvWrite) -> Check {

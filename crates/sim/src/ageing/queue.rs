@@ -3,12 +3,25 @@
 use tanda_model::settings::{Setting, Values};
 use tanda_model::{
     Form, KeyKind, KeyPart, LeaseMode, MissingThrottleKey, PublishItem, PublishTarget,
-    SubscribeSpec, ThrottleLimit, ThrottleSpec,
+    SubscribeSpec, ThrottleLimit, ThrottleSpec, ThrottleUnit,
 };
 
 use super::DAY_MS;
 use crate::clients::settings::requests::{append, encode_fila, span};
+use crate::costs::COST_HEADER;
+use crate::costs::throttle::{Throttle, ThrottleKey};
 use crate::history::GROUP_HEADER;
+
+/// It allows a tenant one job at a time, so the next one waits with its turn.
+pub(super) const TOKENS: Throttle = Throttle {
+    name: "tokens",
+    key: ThrottleKey::FairnessKey,
+    limit: ThrottleLimit {
+        max_deliveries: 100_000,
+        window_ms: 100,
+    },
+    counts_cost: true,
+};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Queue {
@@ -18,6 +31,7 @@ pub(super) enum Queue {
     Debounced,
     /// Each job has its own fairness key, with a limit, job times and cooldowns.
     Tenants,
+    /// Half of the jobs also have costs, and share their fairness key with a few others.
     Throttled,
     /// Every job becomes a dead letter.
     Failing,
@@ -43,7 +57,11 @@ impl Queue {
 
     pub(super) fn settings(self) -> Values {
         let own = match self {
-            Self::Plain | Self::Throttled | Self::Failing => Vec::new(),
+            Self::Plain | Self::Failing => Vec::new(),
+            Self::Throttled => vec![
+                (Setting::CostHeader, COST_HEADER.into()),
+                (Setting::Fairness, "cost".into()),
+            ],
             // A policy shortens this window.
             Self::Deduplicated => vec![(Setting::DedupWindow, (30 * DAY_MS).into())],
             Self::Ordered => vec![(Setting::OrderingKey, GROUP_HEADER.into())],
@@ -60,6 +78,9 @@ impl Queue {
         };
         let mut values = Values::default();
         values.set(Setting::QueueType, Some("fila".into()));
+        if self == Self::Throttled {
+            values.set(Setting::Throttles, Throttle::setting(&[TOKENS]));
+        }
         for (setting, value) in own {
             values.set(setting, Some(value));
         }
@@ -70,12 +91,18 @@ impl Queue {
         let key = format!("key-{number}");
         let start = data.len();
         let payload = format!("{number:<400}");
-        encode_fila(data, &[(GROUP_HEADER, key.clone())], payload.as_bytes());
+        let mut headers = vec![(GROUP_HEADER, key.clone())];
+        let mut tenant = (self == Self::Tenants).then(|| key.clone());
+        if self == Self::Throttled && number % 8 < 4 {
+            headers.push((COST_HEADER, "60000".to_owned()));
+            tenant = Some(format!("key-{}", number / 8));
+        }
+        encode_fila(data, &headers, payload.as_bytes());
         PublishItem {
             form: Form::Fila,
             content: span(start..data.len()),
             target: PublishTarget::Name(append(data, &self.name())),
-            fairness_key: append(data, if self == Self::Tenants { &key } else { "" }),
+            fairness_key: append(data, &tenant.unwrap_or_default()),
             idempotency_key: (self == Self::Deduplicated).then(|| append(data, &key)),
             delay_ms,
             ..PublishItem::default()
@@ -94,6 +121,7 @@ impl Queue {
                 name: GROUP_HEADER.to_owned(),
             }],
             missing: MissingThrottleKey::Unthrottled,
+            counts: ThrottleUnit::Deliveries,
         };
         SubscribeSpec {
             queue: self.name(),

@@ -7,7 +7,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use tanda_cluster::{Member, MemberConfig, Packet, ReplicaCommand};
 use tanda_engine::Status;
-use tanda_model::{CLUSTER_VERSION, ConnId, Event, GroupId, Millis, NodeId, OwnState, Request};
+use tanda_model::{
+    CLUSTER_VERSION, ClusterView, ConnId, Event, GroupId, Millis, NodeId, OwnState, Request,
+};
 use tanda_node::{Node, NodeConfig};
 use tanda_wal::mem_disk::MemDisk;
 
@@ -74,7 +76,7 @@ pub(crate) struct Broker {
     /// Each member's disk, and the ID of its log.
     disks: BTreeMap<(usize, GroupId), (MemDisk, u128)>,
     random: Random,
-    canary: Canary,
+    pub(crate) canary: Canary,
 }
 
 struct Shard {
@@ -124,18 +126,24 @@ impl Broker {
         members.collect()
     }
 
-    /// Starts the nodes that are down, and waits until every group has its planned leader.
-    pub(crate) fn restart(&mut self) -> Check {
-        // Clients disable rebalancing, so a node does not regain the groups that it has lost.
-        let needs_balance = self.disks.is_empty();
+    /// Starts the nodes that are down.
+    pub(crate) fn start_nodes(&mut self) -> Check {
         for node in 0..self.layout.nodes {
             if !self.shards.contains_key(&(node, GroupId::META)) {
                 let config = self.member_config(node);
                 self.open(node, config)?;
             }
         }
+        Ok(())
+    }
+
+    /// Starts the nodes that are down, and waits until every group has its planned leader.
+    pub(crate) fn restart(&mut self) -> Check {
+        // Clients disable rebalancing, so a node does not regain the groups that it has lost.
+        let needs_balance = self.disks.is_empty();
+        self.start_nodes()?;
         let deadline = self.now.after_ms(FORMING_MS_MAX);
-        while !self.is_ready(needs_balance) {
+        while !self.is_settled() || needs_balance && !self.is_balanced() {
             self.now = self.now.after_ms(TICK_MS);
             self.run()?;
             if self.now > deadline {
@@ -201,18 +209,22 @@ impl Broker {
         Ok(())
     }
 
-    fn is_ready(&self, needs_balance: bool) -> bool {
-        let mut members = self.shards.iter().filter(|it| it.0.1.is_meta());
-        members.all(|(_, shard)| {
-            shard.process.member().map(Member::view).is_none_or(|view| {
-                let led = view
-                    .groups
-                    .iter()
-                    .filter(|it| Some(it.planned_leader) == view.own_id);
-                view.own_state == OwnState::Current
-                    && view.groups.iter().all(|it| it.is_settled())
-                    && (!needs_balance || led.count() == usize::from(self.layout.shards))
-            })
+    /// Whether every node is current, and every group has its planned replicas and leader.
+    pub(crate) fn is_settled(&self) -> bool {
+        self.views().all(|view| {
+            view.own_state == OwnState::Current && view.groups.iter().all(|it| it.is_settled())
+        })
+    }
+
+    fn views(&self) -> impl Iterator<Item = &Arc<ClusterView>> {
+        let members = self.shards.iter().filter(|it| it.0.1.is_meta());
+        members.filter_map(|(_, it)| it.process.member().map(Member::view))
+    }
+
+    fn is_balanced(&self) -> bool {
+        self.views().all(|view| {
+            let leaders = view.groups.iter().map(|it| Some(it.planned_leader));
+            leaders.filter(|it| *it == view.own_id).count() == usize::from(self.layout.shards)
         })
     }
 

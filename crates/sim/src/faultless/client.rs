@@ -25,6 +25,8 @@ pub(crate) struct Client<'a> {
     pub(crate) broker: Broker,
     /// The unread deliveries, each with the token of its subscription or get.
     pub(crate) deliveries: Vec<(u32, DeliveryBatch)>,
+    /// If set, it gets the time at which each of the deliveries has arrived.
+    pub(crate) arrivals: Option<Vec<Millis>>,
     /// The tokens of the subscriptions and gets without acknowledgements.
     pub(crate) auto_acks: BTreeSet<u32>,
     /// The token of the newest request.
@@ -39,6 +41,7 @@ impl<'a> Client<'a> {
         let mut client = Self {
             broker,
             deliveries: Vec::new(),
+            arrivals: None,
             auto_acks: BTreeSet::new(),
             token: 0,
             conn: ConnId(1),
@@ -54,9 +57,14 @@ impl<'a> Client<'a> {
     pub(crate) fn reconnect(&mut self) -> Check {
         self.submit(Request::Conn(self.conn, ConnRequest::Disconnect));
         self.pass(1_000)?;
+        self.open_connection();
+        Ok(())
+    }
+
+    /// Replaces a connection that has ended.
+    pub(crate) fn open_connection(&mut self) {
         self.conn.0 += 1;
         self.submit(Request::Conn(self.conn, ConnRequest::Connect(LIMITS)));
-        Ok(())
     }
 
     pub(crate) fn apply(&mut self, queue: &str, operation: &Operation) -> Check {
@@ -215,6 +223,9 @@ impl<'a> Client<'a> {
             self.submit(Request::Queue(reply, QueueRequest::Settle(acks)));
         }
         self.deliveries.push((token, batch));
+        if let Some(times) = &mut self.arrivals {
+            times.push(self.broker.now);
+        }
     }
 
     fn submit(&mut self, request: Request) {

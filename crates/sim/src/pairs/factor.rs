@@ -24,6 +24,8 @@ pub(super) enum Factor {
     Mode(Mode),
     Action(Action),
     Batch(BatchAction),
+    /// The action `throttle limit`, which has its own random stream.
+    BucketLimit,
 }
 
 macro_rules! listed {
@@ -139,7 +141,13 @@ fn all_pairs() -> impl Iterator<Item = [Factor; 2]> {
     let modes = Mode::ALL.iter().copied().map(Factor::Mode);
     let actions = Action::ALL.iter().copied().map(Factor::Action);
     let of_batches = BatchAction::ALL.iter().copied().map(Factor::Batch);
-    pairs_of(settings.chain(modes).chain(actions).chain(of_batches))
+    pairs_of(
+        settings
+            .chain(modes)
+            .chain(actions)
+            .chain(of_batches)
+            .chain([Factor::BucketLimit]),
+    )
 }
 
 fn pairs_of(all: impl Iterator<Item = Factor> + Clone) -> impl Iterator<Item = [Factor; 2]> {

@@ -4,6 +4,7 @@
 mod batches;
 mod config;
 mod consumer;
+mod costs;
 mod factor;
 mod keys;
 mod losses;

@@ -9,6 +9,7 @@ use tanda_model::{PublishResult, Settlement};
 use super::batches::Batches;
 use super::config::{self, SOURCE};
 use super::consumer::{Consumer, draw_modes, draw_subscription};
+use super::costs::Costs;
 use super::factor::{Action, Factor, Reached};
 use super::keys::{Keys, Publish};
 use super::losses::Losses;
@@ -35,6 +36,7 @@ pub(super) struct Workload<'a> {
     random: Random,
     history: FamilyHistory,
     consumer: Consumer,
+    costs: Costs,
     /// The source queue after the last step.
     source: Listing,
     losses: Losses,
@@ -52,7 +54,9 @@ impl<'a> Workload<'a> {
     ) -> Result<Self, Violation> {
         let mut history = config::create(&mut client, &mut random)?;
         let of_batches = Random::stream(random.clone().draw(), "batches");
+        let of_costs = Random::stream(random.clone().draw(), "costs");
         Ok(Self {
+            costs: Costs::create(&mut client, &mut history, of_costs)?,
             batches: Batches::create(&mut client, &mut history, of_batches, canary)?,
             history,
             source: client.list(SOURCE)?,
@@ -69,6 +73,10 @@ impl<'a> Workload<'a> {
     pub(super) fn run(mut self) -> Result<Reached, Violation> {
         self.consumer.stop(&mut self.client)?;
         for _ in 0..STEPS {
+            if self.costs.operate(&mut self.client, &self.source)? {
+                self.reached
+                    .add(Factor::BucketLimit, &config::in_effect(&self.source));
+            }
             match self.random.below(10) {
                 draw if draw < 2 || self.source.messages.is_empty() && draw < 8 => {
                     self.publish()?
@@ -294,6 +302,7 @@ impl<'a> Workload<'a> {
 
     /// Returns whether a message has arrived.
     fn receive(&mut self) -> bool {
+        self.costs.receive(&mut self.client);
         let modes = self.consumer.receive(&mut self.client, &mut self.losses);
         for mode in &modes {
             self.reached
@@ -324,6 +333,7 @@ impl<'a> Workload<'a> {
                     Vec::from_iter(own)
                 )
             });
+            self.costs.check(&source)?;
             let of_batches = self.batches.as_mut().map_or(Ok(()), |it| {
                 it.check(
                     &mut self.client,

@@ -18,8 +18,12 @@ pub(crate) const PRIORITY_HEADER: &str = "priority";
 /// The fairness keys that get controls; `None` is the whole queue.
 pub(crate) const CONTROLLED: [Option<&str>; 5] =
     [None, Some(""), Some("0"), Some("1"), Some("script-0")];
-/// The settings that only their own workloads draw.
-pub(crate) const DRAWN_SEPARATELY: &[Setting] = &[Setting::BatchHeader, Setting::BatchRetention];
+/// The pair test draws these from own streams, so that they change no seed of the other tests.
+pub(crate) const DRAWN_SEPARATELY: &[Setting] = &[
+    Setting::BatchHeader,
+    Setting::BatchRetention,
+    Setting::CostHeader,
+];
 
 /// A source queue with its dead-letter targets.
 #[derive(Clone, Debug)]
@@ -192,7 +196,8 @@ impl Family {
             S::RetryJitter => random.between(0, 100).into(),
             S::DueHeader => DUE_HEADER.into(),
             S::TtlHeader => TTL_HEADER.into(),
-            S::PriorityHeader => PRIORITY_HEADER.into(),
+            S::PriorityHeader | S::CostHeader => PRIORITY_HEADER.into(),
+            S::Fairness => random.one_of(&["deliveries", "time"]).into(),
             S::FairnessKey => GROUP_HEADER.into(),
             S::DedupKey if random.one_in(4) => key(random, TAG_HEADER, KeyKind::IdempotencyKey),
             S::DedupKey => key(random, TAG_HEADER, KeyKind::Payload),
@@ -210,7 +215,6 @@ impl Family {
             | S::OverflowCheck
             | S::PriorityScope
             | S::DedupDeadLetters
-            | S::Fairness
             | S::History
             | S::Durability
             | S::RetryBackoff

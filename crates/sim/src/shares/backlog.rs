@@ -8,21 +8,26 @@ pub(super) struct Job {
     pub(super) priority: u8,
     /// Every delivery fails.
     pub(super) is_bad: bool,
+    /// The job's length, if the queue has costs.
+    pub(super) cost: Option<u64>,
 }
 
 impl Job {
-    pub(super) fn encode(self) -> [u8; 5] {
+    pub(super) fn encode(self) -> Vec<u8> {
         let [high, low] = self.tenant.to_be_bytes();
-        [high, low, self.group, self.priority, u8::from(self.is_bad)]
+        let mut payload = vec![high, low, self.group, self.priority, u8::from(self.is_bad)];
+        payload.extend(self.cost.into_iter().flat_map(u64::to_be_bytes));
+        payload
     }
 
     pub(super) fn decode(payload: &[u8]) -> Option<Self> {
-        let [high, low, group, priority, is_bad] = payload.try_into().ok()?;
+        let (&[high, low, group, priority, is_bad], cost) = payload.split_first_chunk()?;
         Some(Self {
             tenant: u16::from_be_bytes([high, low]),
             group,
             priority,
             is_bad: is_bad != 0,
+            cost: cost.try_into().ok().map(u64::from_be_bytes),
         })
     }
 }

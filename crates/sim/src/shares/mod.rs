@@ -4,6 +4,7 @@
 mod backlog;
 mod batches;
 mod cooldown;
+mod costs;
 mod counts;
 mod levels;
 mod queue;
@@ -14,6 +15,7 @@ mod window;
 mod worker;
 mod workload;
 
+use self::costs::CostSpec;
 use self::queue::Queue;
 use self::scenario::Scenario;
 use self::workload::Workload;
@@ -30,7 +32,10 @@ const WINDOWS: u64 = 2;
 /// # Errors
 /// A violated invariant or a panic. The failure's step is the number of its window.
 pub fn run(seed: u64, options: &Options) -> Result<ShareCounts, Box<Failure>> {
-    let scenario = Scenario::draw(&mut Random::stream(seed, "scenario"));
+    let mut scenario = Scenario::draw(&mut Random::stream(seed, "scenario"));
+    if matches!(seed % 8, 1 | 6) {
+        CostSpec::add_to(&mut scenario, &mut Random::stream(seed, "costs"));
+    }
     let outcome = run_steps(seed, options, |step, trace| {
         let queue = Queue::create(seed, &scenario, options.canary)?;
         let random = Random::stream(seed, "jobs");

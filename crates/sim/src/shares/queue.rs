@@ -6,15 +6,17 @@ use tanda_model::{
     ConnId, ConnLimits, ConnRequest, Content, DeliveryBatch, Event, Form, KeyKind, KeyPart,
     LeaseMode, MissingThrottleKey, PublishBatch, PublishItem, PublishResult, PublishTarget,
     QueueEvent, QueueRequest, ReplyTo, Request, SettleBatch, SettleItem, Settlement, SubId,
-    SubRequest, SubscribeSpec, ThrottleLimit, ThrottleSpec, VhostId,
+    SubRequest, SubscribeSpec, ThrottleLimit, ThrottleSpec, ThrottleUnit, VhostId,
 };
 
 use super::backlog::Job;
 use super::batches::Upload;
-use super::scenario::{QueueSpec, Scenario, TenantSpec, ThrottleKey};
+use super::scenario::{QueueSpec, Scenario, TenantSpec};
 use super::worker::Delivery;
 use crate::Canary;
 use crate::clients::settings::requests::{append, encode_fila, span};
+use crate::costs::COST_HEADER;
+use crate::costs::throttle::{ACCOUNT_HEADER, ThrottleKey};
 use crate::failure::{Check, Violation};
 use crate::faultless::{Broker, Client, held_in};
 use crate::history::GROUP_HEADER;
@@ -24,7 +26,6 @@ use crate::settings::{Operation, PRIORITY_HEADER};
 use crate::trace::Trace;
 
 pub(super) const NAME: &str = "jobs";
-const THROTTLE_HEADER: &str = "account";
 /// The connection of the first worker, which also publishes.
 const FIRST_CONN: u64 = 2;
 
@@ -34,6 +35,7 @@ pub(super) struct Queue {
     node: usize,
     token: u32,
     has_batches: bool,
+    cost_unit: u64,
     canary: Canary,
 }
 
@@ -55,11 +57,15 @@ impl Queue {
         if let Some(update) = &batches {
             client.apply(NAME, update)?;
         }
+        let costs = scenario.queue.costs;
+        costs.map_or(Ok(()), |it| it.apply(&mut client, NAME, scenario))?;
+        let of_workers = scenario.queue.throttle.filter(|_| costs.is_none());
         let mut queue = Self {
             has_batches: batches.is_some(),
             broker: client.broker,
             node: random.index(scenario.layout.nodes),
             token: 0,
+            cost_unit: costs.map_or(1, |it| it.unit),
             canary,
         };
         let lease = if random.one_in(2) {
@@ -78,7 +84,7 @@ impl Queue {
                 queue: NAME.to_owned(),
                 credit: u32::try_from(credit).ok(),
                 lease,
-                throttles: Vec::from_iter(scenario.queue.throttle.map(throttle)),
+                throttles: Vec::from_iter(of_workers.map(throttle)),
                 ..SubscribeSpec::default()
             };
             queue.submit(Request::Conn(id.conn, ConnRequest::Connect(limits)));
@@ -123,6 +129,10 @@ impl Queue {
             let key = job.tenant.to_string();
             let mut headers = headers(tenant, *job);
             headers.extend(upload.map(Upload::header));
+            headers.extend(
+                job.cost
+                    .map(|it| (COST_HEADER, (it * self.cost_unit).to_string())),
+            );
             let start = data.len();
             encode_fila(&mut data, &headers, &job.encode());
             PublishItem {
@@ -239,7 +249,7 @@ fn headers(tenant: &TenantSpec, job: Job) -> Vec<(&'static str, String)> {
             .ordering_groups
             .map(|_| (GROUP_HEADER, format!("{key}-{}", job.group))),
     );
-    headers.extend(tenant.is_throttled.then(|| (THROTTLE_HEADER, key.clone())));
+    headers.extend(tenant.is_throttled.then(|| (ACCOUNT_HEADER, key.clone())));
     headers.extend((job.priority > 0).then(|| (PRIORITY_HEADER, job.priority.to_string())));
     headers
 }
@@ -313,12 +323,13 @@ fn throttle((key, limit): (ThrottleKey, ThrottleLimit)) -> ThrottleSpec {
     let part = match key {
         ThrottleKey::None => None,
         ThrottleKey::FairnessKey => Some((KeyKind::FairnessKey, String::new())),
-        ThrottleKey::Header => Some((KeyKind::Header, THROTTLE_HEADER.to_owned())),
+        ThrottleKey::Header => Some((KeyKind::Header, ACCOUNT_HEADER.to_owned())),
     };
     ThrottleSpec {
         name: "api".to_owned(),
         limits: vec![limit],
         key: Vec::from_iter(part.map(|(kind, name)| KeyPart { kind, name })),
         missing: MissingThrottleKey::Unthrottled,
+        counts: ThrottleUnit::Deliveries,
     }
 }

@@ -3,6 +3,8 @@
 use tanda_model::ThrottleLimit;
 use tanda_node::NodeConfig;
 
+use super::costs::CostSpec;
+use crate::costs::throttle::ThrottleKey;
 use crate::faultless::Layout;
 use crate::random::Random;
 
@@ -16,6 +18,7 @@ pub(super) struct Scenario {
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct QueueSpec {
     pub(super) shares_time: bool,
+    pub(super) costs: Option<CostSpec>,
     pub(super) limit: Option<u64>,
     pub(super) key_limit: Option<u64>,
     pub(super) throttle: Option<(ThrottleKey, ThrottleLimit)>,
@@ -23,15 +26,6 @@ pub(super) struct QueueSpec {
     pub(super) has_priorities: bool,
     pub(super) attempts_max: u64,
     pub(super) cooldown: Option<CooldownSpec>,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum ThrottleKey {
-    /// The queue has one bucket.
-    None,
-    FairnessKey,
-    /// Only some tenants send the header.
-    Header,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -52,6 +46,7 @@ pub(super) struct TenantSpec {
     pub(super) own_limit: Option<u64>,
     pub(super) ordering_groups: Option<u64>,
     pub(super) is_throttled: bool,
+    pub(super) bucket_limit: Option<ThrottleLimit>,
     pub(super) priority_max: u64,
     pub(super) failures: Failures,
     /// The tenant publishes a few jobs at a time, and pauses after they have finished.
@@ -96,7 +91,9 @@ pub(super) const FEATURES: &[Feature] = &[
     ("shards", |it| it.layout.shards > 0 && it.layout.nodes == 1),
     ("three nodes", |it| it.layout.nodes > 1),
     ("fairness by deliveries", |it| !it.queue.shares_time),
-    ("fairness by time", |it| it.queue.shares_time),
+    ("fairness by time", |it| it.queue.shares_time && it.queue.costs.is_none()),
+    ("fairness by cost", |it| it.queue.costs.is_some()),
+    ("cost throttle", |it| it.queue.costs.is_some_and(|it| it.is_throttled)),
     ("over 100 tenants", |it| it.tenants.len() > 100),
     ("intermittent tenants", |it| it.tenants.iter().any(|it| it.is_intermittent)),
     ("queue limit", |it| it.queue.limit.is_some()),
@@ -127,7 +124,7 @@ impl Scenario {
             _ => random.between(2, 4),
         };
         let workers = WorkerSpec::draw_all(random);
-        let job_ms = one_of(random, &[10, 20, 50]);
+        let job_ms = random.one_of(&[10, 20, 50]);
         let slots = workers.iter().map(|it| it.concurrency).sum();
         let queue = match random.one_in(5) {
             true => QueueSpec::PRODUCTION,
@@ -156,7 +153,7 @@ impl Scenario {
             it.ack_batch
                 .is_some_and(|jobs| jobs > 1 || it.concurrency > 1)
         };
-        self.queue.shares_time && self.workers.iter().any(delays)
+        self.queue.shares_time && self.queue.costs.is_none() && self.workers.iter().any(delays)
     }
 
     /// The most deliveries that all workers can hold.
@@ -170,6 +167,7 @@ impl QueueSpec {
     /// The settings of `docs/guides/production.md`, with shorter cooldowns for the short jobs.
     const PRODUCTION: Self = Self {
         shares_time: true,
+        costs: None,
         limit: None,
         key_limit: Some(4),
         throttle: None,
@@ -191,7 +189,7 @@ impl QueueSpec {
                 _ => (ThrottleKey::Header, tenants),
             };
             // A limit near the average rate holds back some tenants, but not all.
-            let window_ms = one_of(random, &[100, 250, 1_000]);
+            let window_ms = random.one_of(&[100, 250, 1_000]);
             let deliveries = random.between(20, 200) * slots * window_ms / (100 * job_ms * buckets);
             let max_deliveries = deliveries.clamp(1, 1_000);
             (
@@ -204,12 +202,13 @@ impl QueueSpec {
         });
         Self {
             shares_time: random.one_in(2),
+            costs: None,
             limit: random.one_in(6).then(|| random.between(1, 2 * slots)),
             key_limit: random.one_in(3).then(|| random.between(1, 8)),
             throttle,
             is_ordered: random.one_in(4),
             has_priorities: random.one_in(4),
-            attempts_max: one_of(random, &[3, 25]),
+            attempts_max: random.one_of(&[3, 25]),
             cooldown: random.one_in(4).then(|| CooldownSpec {
                 failures: random.between(1, 5),
                 initial_ms: random.between(20, 200),
@@ -239,16 +238,16 @@ impl TenantSpec {
         let has_overrides = random.one_in(2);
         // A window grows with the sum of the weights and with the longest job, so most of a large
         // number of tenants have weight 1 and the longest jobs.
-        let longest_ms = job_ms * one_of(random, &[1, 2, 8]);
+        let longest_ms = job_ms * random.one_of(&[1, 2, 8]);
         let draw = |number| {
             let is_varied = random.below(count) < 12;
             let weight = if is_varied {
-                one_of(random, &[1, 1, 1, 2, 3, 4, 10])
+                random.one_of(&[1, 1, 1, 2, 3, 4, 10])
             } else {
                 1
             };
             let divisor = if is_varied {
-                one_of(random, &[1, 1, 1, 2, 3, 8, 40])
+                random.one_of(&[1, 1, 1, 2, 3, 8, 40])
             } else {
                 1
             };
@@ -259,11 +258,12 @@ impl TenantSpec {
                 weight,
                 has_weight_override: has_overrides && is_varied && random.one_in(2),
                 job_ms: (longest_ms / divisor).max(2),
-                lengths: one_of(random, &[Lengths::Equal, Lengths::Uniform, Lengths::Skewed]),
+                lengths: random.one_of(&[Lengths::Equal, Lengths::Uniform, Lengths::Skewed]),
                 own_limit: (has_own_limits && random.one_in(3)).then(|| random.between(1, 12)),
                 ordering_groups: (queue.is_ordered && random.percent(70))
                     .then(|| random.length(16) as u64),
                 is_throttled: queue.throttle_limit(is_throttled).is_some(),
+                bucket_limit: None,
                 priority_max: random.below(4) * u64::from(queue.has_priorities),
                 failures: match random.below(8) {
                     0 if has_failures => Failures::Random(random.between(1, 20)),
@@ -281,13 +281,20 @@ impl TenantSpec {
         self.own_limit.or(queue.key_limit)
     }
 
-    pub(super) fn draw_job_ms(&self, random: &mut Random) -> u64 {
-        let short_ms = self.job_ms / 2;
+    pub(super) const fn job_ms_max(&self) -> u64 {
         match self.lengths {
             Lengths::Equal => self.job_ms,
-            Lengths::Uniform => random.between(1, 2 * self.job_ms - 1),
-            Lengths::Skewed if random.one_in(10) => 10 * self.job_ms - 9 * short_ms,
-            Lengths::Skewed => short_ms,
+            Lengths::Uniform => 2 * self.job_ms - 1,
+            Lengths::Skewed => 10 * self.job_ms - 9 * (self.job_ms / 2),
+        }
+    }
+
+    pub(super) fn draw_job_ms(&self, random: &mut Random) -> u64 {
+        match self.lengths {
+            Lengths::Equal => self.job_ms,
+            Lengths::Uniform => random.between(1, self.job_ms_max()),
+            Lengths::Skewed if random.one_in(10) => self.job_ms_max(),
+            Lengths::Skewed => self.job_ms / 2,
         }
     }
 }
@@ -295,8 +302,8 @@ impl TenantSpec {
 impl WorkerSpec {
     fn draw_all(random: &mut Random) -> Vec<Self> {
         let mut all = Vec::new();
-        for _ in 0..one_of(random, &[1, 1, 2]) {
-            let concurrency = one_of(random, &[1, 1, 1, 2, 4, 8, 16]);
+        for _ in 0..random.one_of(&[1, 1, 2]) {
+            let concurrency = random.one_of(&[1, 1, 1, 2, 4, 8, 16]);
             let prefetch = match random.below(12) {
                 0 => 250,
                 1 | 2 => 10 * concurrency,
@@ -321,8 +328,4 @@ impl WorkerSpec {
 const fn configure(config: &mut NodeConfig) {
     config.log.segment_bytes = 1 << 20;
     config.log.cache_bytes = 16 << 20;
-}
-
-fn one_of<T: Copy + Default>(random: &mut Random, values: &[T]) -> T {
-    random.pick(values).copied().unwrap_or_default()
 }

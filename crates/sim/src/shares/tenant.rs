@@ -43,7 +43,11 @@ impl<'a> Tenant<'a> {
             inactive: Vec::new(),
             recorded_until: Millis(0),
             queue,
-            bucket: Bucket::new(queue.throttle_limit(|_| spec.is_throttled)),
+            bucket: Bucket::new(
+                spec.bucket_limit
+                    .or_else(|| queue.throttle_limit(|_| spec.is_throttled)),
+                queue,
+            ),
             cooldown: Cooldown::default(),
             in_flight: 0,
             published: 0,
@@ -70,13 +74,9 @@ impl<'a> Tenant<'a> {
             .limit(self.queue)
             .into_iter()
             .chain(self.spec.ordering_groups);
-        let throttle = self
-            .bucket
-            .limit
-            .map(|it| it.max_deliveries as f64 / it.window_ms as f64);
         limits
             .map(|it| it as f64 / job_ms)
-            .chain(throttle)
+            .chain(self.bucket.rate_max(job_ms))
             .fold(f64::INFINITY, f64::min)
     }
 
@@ -98,6 +98,7 @@ impl<'a> Tenant<'a> {
                 tenant: self.number,
                 group,
                 priority: u8::try_from(random.between(0, self.spec.priority_max)).unwrap_or(0),
+                cost: self.queue.costs.map(|_| self.spec.draw_job_ms(random)),
                 is_bad: matches!(self.spec.failures, Failures::BadJobs(it) if self.published <= it),
             }
         });
@@ -107,7 +108,10 @@ impl<'a> Tenant<'a> {
     /// Draws the length and the outcome of a delivery.
     pub(super) fn draw_outcome(&mut self, delivery: &mut Delivery, random: &mut Random) {
         self.deliveries += 1;
-        delivery.job_ms = self.spec.draw_job_ms(random);
+        delivery.job_ms = delivery
+            .job
+            .cost
+            .unwrap_or_else(|| self.spec.draw_job_ms(random));
         delivery.retry_ms = random.length(200) as u64;
         delivery.fails = match self.spec.failures {
             Failures::None | Failures::BadJobs(_) => delivery.job.is_bad,
@@ -119,7 +123,8 @@ impl<'a> Tenant<'a> {
     /// Returns whether the delivery is a trial.
     pub(super) fn on_delivery(&mut self, delivery: &Delivery) -> Result<bool, Violation> {
         let is_trial = self.cooldown.on_delivery(delivery.received_at);
-        self.bucket.on_delivery(delivery.received_at);
+        self.bucket
+            .on_delivery(delivery.received_at, delivery.job_ms);
         self.in_flight += 1;
         if delivery.attempt == 1 {
             self.backlog.on_first_delivery(delivery.job);

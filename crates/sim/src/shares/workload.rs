@@ -8,11 +8,12 @@ use tanda_model::Millis;
 use super::backlog::Job;
 use super::counts::ShareCounts;
 use super::queue::Queue;
-use super::scenario::{Scenario, ThrottleKey};
+use super::scenario::Scenario;
 use super::tenant::Tenant;
 use super::throttle::Bucket;
 use super::window::Window;
 use super::worker::{Delivery, Worker};
+use crate::costs::throttle::ThrottleKey;
 use crate::failure::{Check, Violation, ensure};
 use crate::invariants::recovers::stuck;
 use crate::random::Random;
@@ -70,7 +71,10 @@ impl<'a> Workload<'a> {
                 .map(|(tenant, _)| Reverse((now, Timer::Burst { tenant })))
                 .collect(),
             window: Window::new(now),
-            bucket: Bucket::new(scenario.queue.throttle_limit(|it| it == ThrottleKey::None)),
+            bucket: Bucket::new(
+                scenario.queue.throttle_limit(|it| it == ThrottleKey::None),
+                &scenario.queue,
+            ),
             credit: scenario.prefetch(),
             unused_since: Millis::NEVER,
             random,
@@ -191,7 +195,7 @@ impl<'a> Workload<'a> {
         self.counts.deliveries += 1;
         self.credit -= 1;
         self.unused_since = Millis::NEVER;
-        self.bucket.on_delivery(now);
+        self.bucket.on_delivery(now, delivery.job_ms);
         self.window.on_delivery(&delivery);
         let end = self
             .workers

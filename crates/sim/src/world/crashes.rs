@@ -70,6 +70,26 @@ impl World {
         }
     }
 
+    /// Cuts the power once a client has the confirm of a persistent message. Syncs are slow, so
+    /// that a confirm which does not wait for its sync arrives first.
+    pub(super) fn interrupt_confirm(&mut self) -> Check {
+        let amqp = &self.history.amqp;
+        if !self.interrupts_confirms || amqp.sent.is_empty() {
+            return Ok(());
+        }
+        let host = &mut self.hosts[0];
+        host.pace.flush_ms = 200;
+        let must_survive = |tag| {
+            amqp.queues
+                .keys()
+                .any(|it| amqp.must_exist(tag, it) == Ok(true))
+        };
+        if host.process.is_some() && amqp.proven.is_some_and(must_survive) {
+            self.die(0, Death::PowerLoss)?;
+        }
+        Ok(())
+    }
+
     /// Ends the process if the disk is down, and restarts it as an operator would.
     pub(super) fn keep_process(&mut self, index: usize) -> Check {
         let host = &self.hosts[index];

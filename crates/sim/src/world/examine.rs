@@ -32,11 +32,10 @@ pub(crate) type Locations = BTreeMap<u128, [MessageStatus; 2]>;
 impl World {
     /// Runs between a crash and the restart.
     pub(super) fn examine(&mut self) -> Check {
-        if !self
-            .history
-            .checks
-            .skips(Skippable::REPLAY_SAME, !self.looks.one_in(3))
-        {
+        if !self.history.checks.skips(
+            Skippable::REPLAY_SAME,
+            !self.looks.one_in(3) && !self.interrupts_confirms,
+        ) {
             self.open_twice()?;
         }
         if self.looks.one_in(2) {

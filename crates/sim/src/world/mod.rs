@@ -101,6 +101,7 @@ struct World {
     /// Unused until `history.leaders.exist`.
     cluster: Cluster,
     canary: Canary,
+    interrupts_confirms: bool,
     /// No disk has a fault any more.
     is_healed: bool,
     clients: Vec<Client>,
@@ -182,6 +183,7 @@ impl World {
             hosts,
             cluster,
             canary: options.canary,
+            interrupts_confirms: options.interrupts_confirms(),
             is_healed: false,
             clients,
             timing: timing::TimingWorkload::draw(seed, options, &history),
@@ -268,7 +270,8 @@ impl World {
         let is_long = self.history.leaders.has_groups && self.placement.one_in(2);
         for _ in 0..steps {
             self.interrupt_commit()?;
-            if let Some(strike) = self.plan.next() {
+            self.interrupt_confirm()?;
+            if let Some(strike) = self.plan.next().filter(|_| !self.interrupts_confirms) {
                 self.strike(strike)?;
             }
             if self.history.leaders.exist {

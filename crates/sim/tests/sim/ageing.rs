@@ -22,6 +22,16 @@ fn batches_that_outlast_their_retention_are_found() {
 }
 
 #[test]
+fn bucket_limits_that_outlast_their_removal_are_found() {
+    let options = Options {
+        canary: Canary::KeptBucketLimits,
+        ..Options::default()
+    };
+    let failure = ageing::run(0, &options).unwrap_err();
+    assert!(failure.detail.contains("allocated bytes"), "{failure}");
+}
+
+#[test]
 fn keys_that_outlast_their_window_are_found() {
     let options = Options {
         canary: Canary::KeptKeys,

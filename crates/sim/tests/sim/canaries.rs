@@ -2,7 +2,7 @@
 
 use tanda_sim::{Canary, Options, run};
 
-use crate::search::find_seed;
+use crate::search::{find_seed, passes};
 
 const SEEDS_MAX: u64 = 300;
 
@@ -29,6 +29,20 @@ fn a_disk_that_loses_data_is_found_often() {
         let failures = (0..20).filter(|seed| violates(*seed, &options, ANY));
         assert_eq!(failures.take(3).count(), 3, "{canary:?}");
     }
+}
+
+#[test]
+fn crashes_after_confirms_lose_only_early_ones() {
+    let mut options = Options {
+        crashes_after_confirms: true,
+        ..Options::default()
+    };
+    for seed in 100..102 {
+        passes(seed, &options);
+    }
+    options.canary = Canary::EarlyConfirms;
+    let failures = (100..110).filter(|seed| violates(*seed, &options, LOST_AMQP));
+    assert_eq!(failures.take(4).count(), 4);
 }
 
 #[test]
@@ -153,7 +167,7 @@ const IN_CLUSTER: &[(Canary, u64, u64, &[&str])] = &[
 /// A cluster commits transient messages and unconfirmed publishes like all others.
 const HARMLESS: &[Canary] = &[Canary::EarlyConfirms, Canary::TransientFire];
 
-/// These apply only to the pair, share, ageing, restore or batch test.
+/// These apply only to the pair, share, cost, ageing, restore or batch test.
 const OF_OTHER_TESTS: &[Canary] = &[
     Canary::EarlyFinalJobs,
     Canary::EqualWeights,
@@ -170,6 +184,12 @@ const OF_OTHER_TESTS: &[Canary] = &[
     Canary::RepeatedFinalJobs,
     Canary::ResetWeights,
     Canary::SkippedTrials,
+    Canary::IgnoredCosts,
+    Canary::HalvedLimits,
+    Canary::CheapJobsFirst,
+    Canary::BlockingPauses,
+    Canary::ForgottenBucketLimits,
+    Canary::KeptBucketLimits,
     Canary::StalledThrottles,
     Canary::UncountedJobs,
     Canary::WithheldDeliveries,
@@ -184,7 +204,7 @@ const ON_SINGLE_NODE: &[(Canary, u64, &[&str])] = &[
     (Canary::DoubleItems, 3, &[AMAQUET]),
     (Canary::DoubleRequeues, 1, &["one AMQP message, one place"]),
     (Canary::DrainedEarly, 0, &["a slow reader costs bounded memory"]),
-    (Canary::EarlyConfirms, 320, LOST_AMQP),
+    (Canary::EarlyConfirms, 100, LOST_AMQP),
     (Canary::EarlySchedules, 1, &[SCHEDULES]),
     (Canary::ForgottenAcks, 10, &["acked stays gone"]),
     (Canary::ForgottenAdditions, 3, &[AMAQUET]),

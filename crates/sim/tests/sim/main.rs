@@ -3,6 +3,7 @@
 mod ageing;
 mod canaries;
 mod cluster;
+mod costs;
 mod differential;
 mod job_batches;
 mod pairs;

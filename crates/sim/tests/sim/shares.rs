@@ -6,7 +6,7 @@ use tanda_sim::{Canary, Options};
 use crate::search::find_seed;
 
 /// Short runs that reach the minimums together.
-const HINTS: [u64; 10] = [5, 12, 13, 20, 24, 26, 28, 43, 47, 35];
+const HINTS: [u64; 11] = [25, 5, 12, 13, 20, 24, 26, 28, 43, 47, 35];
 
 #[test]
 fn every_tenant_gets_its_share_in_the_first_seeds() {
@@ -22,6 +22,7 @@ fn every_tenant_gets_its_share_in_the_first_seeds() {
 fn the_canaries_are_found() {
     for (canary, hint, invariant) in [
         (Canary::EqualWeights, 37, "gets its share"),
+        (Canary::IgnoredCosts, 1, "gets its share"),
         (Canary::IgnoredJobTimes, 37, "goes first"),
         (Canary::IgnoredJobTimes, 16, "gets its share"),
         (Canary::LoweredCredit, 34, "free credit is used"),

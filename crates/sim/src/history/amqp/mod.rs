@@ -158,7 +158,7 @@ pub struct AmqpCounts {
 impl Amqp {
     pub(crate) fn draw(seed: u64, options: &Options) -> Self {
         let mut random = Random::stream(seed, "amqp");
-        let is_for_amqp = random.one_in(4);
+        let is_for_amqp = random.one_in(4) || options.interrupts_confirms();
         let is_mixed = !is_for_amqp && Random::stream(seed, "fire").one_in(3);
         if !is_for_amqp && !is_mixed {
             return Self::default();

@@ -1,0 +1,74 @@
+//! Checks that the charges of a bucket stay within its limit in every window.
+
+use tanda_model::{Millis, ThrottleLimit};
+
+use crate::failure::{Check, ensure};
+
+const NAME: &str = "no window exceeds its bucket's limit";
+
+pub(crate) struct Meter {
+    pub(crate) limit: ThrottleLimit,
+    /// The earlier limits, each with the last time at which it may apply.
+    replaced: Vec<(ThrottleLimit, Millis)>,
+    /// In the order of their times.
+    charges: Vec<Charge>,
+}
+
+#[derive(Debug)]
+struct Charge {
+    at: Millis,
+    amount: u64,
+    /// The broker may forget the charge after this time, even if the window then grows.
+    window_ms: u64,
+}
+
+impl Meter {
+    pub(crate) const fn new(limit: ThrottleLimit) -> Self {
+        Self {
+            limit,
+            replaced: Vec::new(),
+            charges: Vec::new(),
+        }
+    }
+
+    /// The deliveries up to `old_until` may still follow the old limit.
+    pub(crate) fn set_limit(&mut self, limit: ThrottleLimit, old_until: Millis) {
+        self.replaced.push((self.limit, old_until));
+        self.limit = limit;
+    }
+
+    /// A job that costs more than the limit is charged the limit, so it needs an empty window.
+    pub(crate) fn on_delivery(&mut self, at: Millis, cost: u64) -> Check {
+        self.replaced.retain(|it| at <= it.1);
+        let limits = || self.replaced.iter().map(|it| it.0).chain([self.limit]);
+        let fits = |it: ThrottleLimit| {
+            self.used(at, it.window_ms) <= it.max_deliveries.saturating_sub(cost)
+        };
+        ensure(cost == 0 || limits().any(fits), NAME, || {
+            let used = self.used(at, self.limit.window_ms);
+            format!(
+                "{cost} is delivered at {at:?}, when {used} of {:?} is used",
+                self.limit
+            )
+        })?;
+        let charge = Charge {
+            at,
+            amount: limits().map(|it| it.max_deliveries).fold(cost, u64::min),
+            window_ms: limits().map(|it| it.window_ms).min().unwrap_or(0),
+        };
+        self.charges.push(charge);
+        Ok(())
+    }
+
+    pub(super) fn charged_since(&self, start: Millis) -> u64 {
+        let recent = self.charges.iter().rev().take_while(|it| it.at >= start);
+        recent.map(|it| it.amount).sum()
+    }
+
+    fn used(&self, now: Millis, window_ms: u64) -> u64 {
+        let newest_first = self.charges.iter().rev();
+        let recent = newest_first.take_while(|it| it.at.until(now) < window_ms);
+        let known = recent.filter(|it| it.at.until(now) < it.window_ms);
+        known.map(|it| it.amount).sum()
+    }
+}

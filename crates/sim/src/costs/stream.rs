@@ -1,0 +1,158 @@
+//! A stream keeps a backlog of jobs that have the same queue and keys.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use tanda_model::{
+    Event, Form, PublishBatch, PublishItem, PublishResult, PublishTarget, QueueEvent, QueueRequest,
+};
+
+use super::COST_HEADER;
+use super::throttle::{ACCOUNT_HEADER, Throttle, ThrottleKey};
+use crate::clients::settings::requests::{append, encode_amqp, encode_fila, span};
+use crate::failure::{Check, ensure};
+use crate::faultless::Client;
+use crate::history::TAG_HEADER;
+use crate::invariants::protocol;
+use crate::random::Random;
+use crate::settings::PRIORITY_HEADER;
+
+/// The name of a throttle, and the value of its key.
+pub(super) type Bucket = (&'static str, &'static str);
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct StreamSpec {
+    pub(super) queue: &'static str,
+    pub(super) tenant: &'static str,
+    pub(super) account: &'static str,
+    pub(super) costs: Costs,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Costs {
+    /// Up to a tenth of the limit.
+    Cheap,
+    /// From half of the limit to all of it.
+    Costly,
+    /// Any cost, which may also be zero, missing, invalid or above the limit.
+    Mixed,
+}
+
+pub(super) struct Stream {
+    pub(super) spec: StreamSpec,
+    /// The tags of the jobs that have not been delivered.
+    pub(super) waiting: BTreeSet<u64>,
+    /// The cost of every job, by tag.
+    pub(super) costs: BTreeMap<u64, u64>,
+    next_tag: u64,
+}
+
+impl StreamSpec {
+    pub(super) const fn bucket(&self, throttle: &Throttle) -> Bucket {
+        match throttle.key {
+            ThrottleKey::None => (throttle.name, ""),
+            ThrottleKey::FairnessKey => (throttle.name, self.tenant),
+            ThrottleKey::Header => (throttle.name, self.account),
+        }
+    }
+}
+
+impl Costs {
+    pub(super) const fn max(self, limit: u64) -> u64 {
+        match self {
+            Self::Cheap => limit / 10,
+            Self::Costly => limit,
+            Self::Mixed => u64::MAX,
+        }
+    }
+
+    /// A value of the header, and the cost that it means.
+    fn draw(self, random: &mut Random, limit: u64) -> (Option<String>, u64) {
+        let cost = match (self, random.below(10)) {
+            (Self::Cheap | Self::Costly, _) => random.between(self.max(limit) / 2, self.max(limit)),
+            (Self::Mixed, 0) => return (None, 1),
+            (Self::Mixed, 1) => return (Some(random.one_of(&["", "-3", "many"]).to_owned()), 1),
+            (Self::Mixed, 2) => 0,
+            (Self::Mixed, 3) => limit + random.one_of(&[0, 1, limit]),
+            (Self::Mixed, 4) => return (Some("9".repeat(30)), u64::MAX),
+            (Self::Mixed, _) => random.below(limit),
+        };
+        (Some(cost.to_string()), cost)
+    }
+}
+
+impl Stream {
+    pub(super) const fn new(number: u64, spec: StreamSpec) -> Self {
+        Self {
+            spec,
+            waiting: BTreeSet::new(),
+            costs: BTreeMap::new(),
+            next_tag: number * 1_000_000,
+        }
+    }
+
+    /// Keeps more jobs in the backlog than twice `limit` lets through at once.
+    pub(super) fn refill(
+        &mut self,
+        client: &mut Client<'_>,
+        random: &mut Random,
+        limit: u64,
+    ) -> Check {
+        let depth_min = if self.spec.costs == Costs::Cheap {
+            40
+        } else {
+            15
+        };
+        if self.waiting.len() > depth_min {
+            return Ok(());
+        }
+        let mut data = Vec::new();
+        let items =
+            (self.waiting.len()..depth_min + 10).map(|_| self.item(random, limit, &mut data));
+        let reply = client.send(QueueRequest::Publish(PublishBatch {
+            items: items.collect(),
+            data: data.into(),
+            ..PublishBatch::default()
+        }))?;
+        let is_stored = matches!(&reply, Event::Queue(_, QueueEvent::Published(all))
+            if all.iter().all(|it| matches!(it, PublishResult::Stored(_))));
+        ensure(is_stored, protocol::NAME, || {
+            format!("a publish fails with {reply:?}")
+        })
+    }
+
+    fn item(&mut self, random: &mut Random, limit: u64, data: &mut Vec<u8>) -> PublishItem {
+        let StreamSpec {
+            queue,
+            tenant,
+            account,
+            costs,
+        } = self.spec;
+        let (text, cost) = costs.draw(random, limit);
+        self.next_tag += 1;
+        self.waiting.insert(self.next_tag);
+        self.costs.insert(self.next_tag, cost);
+        let mut headers = vec![
+            (TAG_HEADER, self.next_tag.to_string()),
+            (ACCOUNT_HEADER, account.to_owned()),
+            // Only the canary `CheapJobsFirst` reads this header.
+            (PRIORITY_HEADER, u8::from(costs == Costs::Cheap).to_string()),
+        ];
+        headers.extend(text.map(|it| (COST_HEADER, it)));
+        let name = append(data, queue);
+        let start = data.len();
+        let (form, target) = if costs == Costs::Mixed {
+            encode_amqp(data, ["", queue], &headers, &[]);
+            (Form::Amqp, PublishTarget::Route)
+        } else {
+            encode_fila(data, &headers, &[]);
+            (Form::Fila, PublishTarget::Name(name))
+        };
+        PublishItem {
+            target,
+            form,
+            content: span(start..data.len()),
+            fairness_key: append(data, tenant),
+            ..PublishItem::default()
+        }
+    }
+}

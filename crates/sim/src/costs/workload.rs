@@ -1,0 +1,202 @@
+//! Runs the phases, and passes each delivery to the meters of its buckets.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use tanda_model::{Content, Millis, ThrottleLimit};
+
+use super::meter::Meter;
+use super::operator::{Hold, Operator};
+use super::phase::Phase;
+use super::scenario::Scenario;
+use super::stream::{Bucket, Stream, StreamSpec};
+use super::workers::Workers;
+use crate::Canary;
+use crate::failure::{Check, Violation};
+use crate::faultless::Client;
+use crate::history::settings::{tag_in, tag_of};
+use crate::invariants::recovers::stuck;
+use crate::random::Random;
+use crate::settings::{Listing, Operation};
+
+pub(super) struct Workload<'a> {
+    scenario: &'a Scenario,
+    client: Client<'a>,
+    workers: Workers,
+    streams: Vec<Stream>,
+    meters: BTreeMap<Bucket, Meter>,
+    random: Random,
+    canary: Canary,
+}
+
+impl<'a> Workload<'a> {
+    pub(super) fn create(
+        scenario: &'a Scenario,
+        mut client: Client<'a>,
+        random: Random,
+        canary: Canary,
+    ) -> Result<Self, Violation> {
+        client.arrivals = Some(Vec::new());
+        client.broker.latency.sync_ms = scenario.sync_ms;
+        let meters = scenario.throttles.iter().flat_map(|throttle| {
+            let streams = scenario.streams.iter();
+            streams.map(|it| (it.bucket(throttle), Meter::new(throttle.limit)))
+        });
+        let specs = (0..).zip(&scenario.streams);
+        let mut it = Self {
+            scenario,
+            client,
+            workers: Workers::default(),
+            streams: specs.map(|(number, it)| Stream::new(number, *it)).collect(),
+            meters: meters.collect(),
+            random,
+            canary,
+        };
+        for queue in &scenario.queues {
+            it.client
+                .apply(queue, &Operation::Define(scenario.settings(canary)))?;
+            it.operator().serve(queue)?;
+        }
+        it.step(&|_| true)?;
+        Ok(it)
+    }
+
+    pub(super) fn run_phase(&mut self) -> Check {
+        let scenario = self.scenario;
+        let target = self.random.pick(&scenario.streams);
+        let target = target.ok_or_else(|| stuck("the scenario has no stream"))?;
+        match self.random.below(6) {
+            0 | 1 => self.set_limit(target)?,
+            2 => {
+                self.operator().restart_node(&scenario.queues)?;
+                self.forget_removed()?;
+            }
+            3 => self.operator().move_queue(target.queue)?,
+            _ => {}
+        }
+        let hold = self.random.pick(&Hold::ALL);
+        let Some(&hold) = hold.filter(|_| self.random.one_in(2)) else {
+            return self.finish_phase(&|_| true);
+        };
+        self.operator().hold(hold, target)?;
+        self.finish_phase(&|it| !hold.affects(target, it))?;
+        self.operator().release(hold, target)?;
+        if hold == Hold::Purge {
+            self.forget_removed()?;
+        }
+        self.step(&|_| true)
+    }
+
+    fn finish_phase(&mut self, is_active: &dyn Fn(&StreamSpec) -> bool) -> Check {
+        self.step(is_active)?;
+        let oldest = |it: &Stream| it.waiting.first().copied().filter(|_| is_active(&it.spec));
+        let oldest = self.streams.iter().map(oldest).collect();
+        let phase = Phase::new(self.scenario, self.client.broker.now, oldest);
+        self.client.note(|| "a phase begins".to_owned());
+        loop {
+            self.step(is_active)?;
+            let now = self.client.broker.now;
+            let outcome = phase.check(now, &self.streams, &self.meters);
+            if outcome.is_ok() && phase.may_pass(now) || phase.may_fail(now) {
+                self.client.broker.assert_invariants();
+                return outcome;
+            }
+        }
+    }
+
+    fn step(&mut self, is_active: &dyn Fn(&StreamSpec) -> bool) -> Check {
+        let scale = self.scenario.scale;
+        self.client
+            .pass(self.random.between(1, scale.window_ms / 2))?;
+        self.receive()?;
+        self.workers.settle(&mut self.client)?;
+        let mut active = self.streams.iter_mut().filter(|it| is_active(&it.spec));
+        active
+            .try_for_each(|it| it.refill(&mut self.client, &mut self.random, scale.max_deliveries))
+    }
+
+    fn receive(&mut self) -> Check {
+        let times = self.client.arrivals.replace(Vec::new()).unwrap_or_default();
+        let batches = core::mem::take(&mut self.client.deliveries);
+        for (at, (token, batch)) in times.into_iter().zip(batches) {
+            for item in &batch.items {
+                let tag = tag_in(Content::new(item.form, batch.content(item)));
+                self.on_delivery(at, tag.unwrap_or(0))?;
+            }
+            if !self.client.auto_acks.contains(&token) {
+                self.workers.on_delivery(&batch, &mut self.random);
+            }
+        }
+        Ok(())
+    }
+
+    fn on_delivery(&mut self, at: Millis, tag: u64) -> Check {
+        let mut streams = self.streams.iter_mut();
+        let found = streams.find_map(|it| Some((*it.costs.get(&tag)?, it)));
+        let (cost, stream) = found.ok_or_else(|| stuck(&format!("job {tag} is unknown")))?;
+        stream.waiting.remove(&tag);
+        let StreamSpec {
+            queue,
+            tenant,
+            account,
+            ..
+        } = stream.spec;
+        self.client.note(|| {
+            format!(
+                "  {}: job {tag} of {queue} {tenant} {account} costs {cost}",
+                at.0
+            )
+        });
+        for throttle in &self.scenario.throttles {
+            if let Some(meter) = self.meters.get_mut(&stream.spec.bucket(throttle)) {
+                meter.on_delivery(at, if throttle.counts_cost { cost } else { 1 })?;
+            }
+        }
+        Ok(())
+    }
+
+    fn set_limit(&mut self, target: &StreamSpec) -> Check {
+        let throttle = self.random.pick(&self.scenario.throttles);
+        let throttle = throttle.ok_or_else(|| stuck("the scenario has no throttle"))?;
+        let declared = throttle.limit;
+        let own = self.random.percent(80).then(|| ThrottleLimit {
+            max_deliveries: declared.max_deliveries * self.random.one_of(&[1, 4]) / 2,
+            window_ms: declared.window_ms * self.random.one_of(&[1, 2, 2, 2, 3]) / 2,
+        });
+        let bucket = target.bucket(throttle);
+        self.receive()?;
+        if self.canary != Canary::ForgottenBucketLimits {
+            throttle.set_limit(&mut self.client, bucket.1, own)?;
+        }
+        let old_until = self
+            .client
+            .broker
+            .now
+            .after_ms(self.scenario.limit_delay_ms());
+        if let Some(meter) = self.meters.get_mut(&bucket) {
+            meter.set_limit(own.unwrap_or(declared), old_until);
+        }
+        Ok(())
+    }
+
+    /// Forgets the purged jobs, and those that a crash has kept from an auto-ack consumer.
+    fn forget_removed(&mut self) -> Check {
+        let mut stored = BTreeSet::new();
+        for queue in &self.scenario.queues {
+            let listed = Listing::peek(queue, &mut |it| self.client.ask(it))?;
+            stored.extend(listed.iter().filter_map(tag_of));
+        }
+        for stream in &mut self.streams {
+            stream.waiting.retain(|it| stored.contains(it));
+        }
+        Ok(())
+    }
+
+    const fn operator(&mut self) -> Operator<'_, 'a> {
+        Operator {
+            client: &mut self.client,
+            workers: &mut self.workers,
+            random: &mut self.random,
+            canary: self.canary,
+        }
+    }
+}

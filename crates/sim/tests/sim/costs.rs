@@ -1,0 +1,37 @@
+//! Runs the first seeds and the canaries of the cost test.
+
+use tanda_sim::costs::run;
+use tanda_sim::{Canary, Options};
+
+use crate::search::find_seed;
+
+#[test]
+fn the_first_seeds_hold_every_invariant() {
+    // A single node takes a fraction of the time of the other layouts.
+    for seed in (0..5).chain((5..30).step_by(5)) {
+        run(seed, &Options::default()).unwrap_or_else(|it| panic!("{it}"));
+    }
+}
+
+#[test]
+fn the_canaries_are_found() {
+    for (canary, hint, invariant) in [
+        (Canary::BlockingPauses, 1, "no job starves"),
+        (Canary::CheapJobsFirst, 1, "no job starves"),
+        (Canary::ForgottenBucketLimits, 16, "no window exceeds"),
+        (Canary::ForgottenBucketLimits, 10, "limit is used"),
+        (Canary::HalvedLimits, 1, "limit is used"),
+        (Canary::IgnoredCosts, 1, "no window exceeds"),
+    ] {
+        let options = Options {
+            canary,
+            ..Options::default()
+        };
+        find_seed(
+            &format!("{canary:?} for {invariant:?}"),
+            hint,
+            100,
+            |seed| run(seed, &options).is_err_and(|it| it.invariant.contains(invariant)),
+        );
+    }
+}
