@@ -190,11 +190,7 @@ impl QueueSettings {
             retry: from.retry(),
             retry_jitter_percent: byte(S::RetryJitter).unwrap_or(0),
             requeue_backoff: flag(S::RequeueBackoff),
-            delayed_retry: DelayedRetry::new(
-                text(S::DelayedRetryType).as_deref(),
-                number(S::DelayedRetryMin),
-                number(S::DelayedRetryMax),
-            ),
+            delayed_retry: delayed_retry(from),
             cooldown: cooldown(from).map(Box::new),
             dead_letter_target: dead_letter_target(from),
             dead_letters_at_least_once: from.is(S::DeadLetterStrategy, "at-least-once"),
@@ -360,6 +356,14 @@ fn script_version(from: &Resolver<'_>) -> u64 {
     hash.map_or(from.queue.script_version, |it| {
         u64::from_be_bytes(it) | 1 << 63
     })
+}
+
+fn delayed_retry(from: &Resolver<'_>) -> DelayedRetry {
+    DelayedRetry::new(
+        text(from, Setting::DelayedRetryType).as_deref(),
+        number(from, Setting::DelayedRetryMin),
+        number(from, Setting::DelayedRetryMax),
+    )
 }
 
 fn history_mode(from: &Resolver<'_>) -> HistoryMode {

@@ -8,7 +8,7 @@ use tanda_model::manage::controls::{
 };
 use tanda_model::policy::arguments::refused;
 use tanda_model::settings::NEEDS_FINALIZE;
-use tanda_model::{Feature, Millis, QueueNotFound, TopologyCode, TopologyError};
+use tanda_model::{Feature, Millis, QueueNotFound, ReplyTo, TopologyCode, TopologyError};
 
 use super::validate::DURATION_MS_MAX;
 use crate::leader::context::Cx;
@@ -27,8 +27,8 @@ const COUNTED_LEASES_MAX: usize = 8192;
 pub(crate) struct ControlAdmin<'a>(pub(crate) &'a mut QueueStore);
 
 impl ControlAdmin<'_> {
-    pub(crate) fn on_request(&mut self, cx: &mut Cx<'_>, request: Request) -> Reply {
-        match request {
+    pub(crate) fn on_request(&mut self, cx: &mut Cx<'_>, to: ReplyTo, request: Request) {
+        let reply = match request {
             Request::SetControl(it) => Reply::SetControl(self.set(cx, &it)),
             Request::ShowControls(it) => {
                 let index = self.0.find_in(it.vhost, &it.name).ok_or(QueueNotFound);
@@ -36,7 +36,8 @@ impl ControlAdmin<'_> {
                     index.map(|index| report(self.0.queue(index), it.key.as_deref(), cx.now)),
                 )
             }
-        }
+        };
+        cx.answer(to, reply.into());
     }
 
     /// A full broker accepts controls too, since a resume may end the shortage.

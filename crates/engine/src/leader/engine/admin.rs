@@ -280,15 +280,9 @@ impl Engine {
                 let reply = catalog!(self).on_quota_request(cx, it);
                 self.answer(cx, to, reply.into());
             }
-            Request::Controls(it) => {
-                let reply = ControlAdmin(&mut self.core.change()).on_request(cx, it);
-                cx.answer(to, reply.into());
-            }
+            Request::Controls(it) => ControlAdmin(&mut self.core.change()).on_request(cx, to, it),
             Request::JobBatches(it) => job_batch_admin!(self).on_request(cx, to, it),
-            Request::Schedules(it) => {
-                let reply = schedule_admin!(self).on_request(cx, it);
-                cx.answer(to, reply.into());
-            }
+            Request::Schedules(it) => schedule_admin!(self).on_request(cx, to, it),
             Request::Import(CheckImport(it)) => message_importer!(self).on_check(cx, to, &it),
             Request::Import(ImportMessages(it)) => message_importer!(self).on_import(cx, to, &it),
             Request::Import(RestoreMessages(it)) => job_starter!(self).restore(cx, to, it),

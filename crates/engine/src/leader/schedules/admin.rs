@@ -8,7 +8,7 @@ use tanda_model::manage::schedules::{
     ScheduleError, SchedulePage, ScheduleReport, SetOutcome, SetSchedule,
 };
 use tanda_model::schedule::{Miss, MissCause, Progress, SCHEDULES_MAX, ScheduleSpec};
-use tanda_model::{Feature, Millis, PublishBatch, PublishError, PublishResult, Reasons};
+use tanda_model::{Feature, Millis, PublishBatch, PublishError, PublishResult, Reasons, ReplyTo};
 
 use super::ScheduleScratch;
 use super::message::{Occurrence, OccurrenceWriter, fairness_key_of};
@@ -34,7 +34,7 @@ pub(crate) struct ScheduleAdmin<'a> {
 }
 
 impl ScheduleAdmin<'_> {
-    pub(crate) fn on_request(&mut self, cx: &mut Cx<'_>, request: Request) -> Reply {
+    pub(crate) fn on_request(&mut self, cx: &mut Cx<'_>, to: ReplyTo, request: Request) {
         let (vhost, queue) = request.queue();
         let index = match self.core.find_in(vhost, queue) {
             _ if !self.core.config().supports(Feature::Schedules) => {
@@ -42,14 +42,15 @@ impl ScheduleAdmin<'_> {
             }
             found => found.ok_or(ScheduleError::QueueNotFound),
         };
-        match request {
+        let reply = match request {
             Request::SetSchedule(it) => Reply::SetSchedule(index.and_then(|i| self.set(cx, i, it))),
             Request::OnSchedule(it) => Reply::OnSchedule(index.and_then(|i| self.act(cx, i, &it))),
             Request::RunSchedule(it) => {
                 Reply::RunSchedule(index.and_then(|index| self.run(cx, index, &it.name)))
             }
             Request::ListSchedules(it) => Reply::ListSchedules(index.map(|i| self.list(i, &it))),
-        }
+        };
+        cx.answer(to, reply.into());
     }
 
     fn set(
