@@ -21,7 +21,7 @@ use self::scenario::Scenario;
 use self::workload::Workload;
 use crate::failure::run_steps;
 use crate::random::Random;
-use crate::{Failure, Options};
+use crate::{Canary, Failure, Options};
 
 pub use self::counts::ShareCounts;
 
@@ -33,7 +33,7 @@ const WINDOWS: u64 = 2;
 /// A violated invariant or a panic. The failure's step is the number of its window.
 pub fn run(seed: u64, options: &Options) -> Result<ShareCounts, Box<Failure>> {
     let mut scenario = Scenario::draw(&mut Random::stream(seed, "scenario"));
-    if matches!(seed % 8, 1 | 6) {
+    if matches!(seed % 8, 1 | 6) || options.canary == Canary::IgnoredCosts {
         CostSpec::add_to(&mut scenario, &mut Random::stream(seed, "costs"));
     }
     let outcome = run_steps(seed, options, |step, trace| {

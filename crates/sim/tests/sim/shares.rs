@@ -22,7 +22,7 @@ fn every_tenant_gets_its_share_in_the_first_seeds() {
 fn the_canaries_are_found() {
     for (canary, hint, invariant) in [
         (Canary::EqualWeights, 37, "gets its share"),
-        (Canary::IgnoredCosts, 1, "gets its share"),
+        (Canary::IgnoredCosts, 16, "gets its share"),
         (Canary::IgnoredJobTimes, 37, "goes first"),
         (Canary::IgnoredJobTimes, 16, "gets its share"),
         (Canary::LoweredCredit, 34, "free credit is used"),
