@@ -58,7 +58,7 @@ pub fn describe_snapshot(records: &[Vec<u8>], now: Millis) -> Result<Vec<String>
                 for _ in 0..reader.u32()? {
                     let image = Image::decode(reader)?;
                     weights.insert((queue, image.key, image.priority), image.key_weight);
-                    lines.push(format!("{queue} {:?}", logged_part(image, config, now)));
+                    lines.push(format!("{queue} {:?}", logged_part(&image, config, now)));
                 }
             }
             (Kind::Weights, _) => {
@@ -110,7 +110,7 @@ fn shortest_dedup_window_ms(parameters: &Parameters) -> u64 {
 /// The first byte of the `Vhost` record that holds the next ids.
 const VHOST_COUNTERS: u8 = 3;
 
-fn logged_part<'a>(image: Image<'a>, config: &QueueSettings, now: Millis) -> Image<'a> {
+fn logged_part<'a>(image: &Image<'a>, config: &QueueSettings, now: Millis) -> Image<'a> {
     let logs_deliveries =
         config.durability == DeliveryDurability::Committed || config.reclaim_grace_ms == 0;
     Image {
@@ -125,6 +125,6 @@ fn logged_part<'a>(image: Image<'a>, config: &QueueSettings, now: Millis) -> Ima
             .due
             .filter(|due| *due > now || *due <= DEAD_LETTER_MARKER_MAX),
         lease: image.lease.filter(|end| *end != Millis::NEVER),
-        ..image
+        ..*image
     }
 }

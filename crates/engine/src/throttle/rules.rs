@@ -7,7 +7,7 @@ use super::history::EXACT_MAX;
 /// Maximum withdrawn limits whose history is kept; each adds cost to every bucket.
 const WITHDRAWN_MAX: usize = 64;
 
-/// Who declares a throttle.
+/// The source of a declaration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Declarer {
     Consumer,

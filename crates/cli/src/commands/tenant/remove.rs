@@ -164,7 +164,7 @@ impl Remover<'_> {
             || tenant
                 .queues
                 .iter()
-                .any(|it| it.messages() + it.schedules > 0)
+                .any(|it| it.messages() + it.schedules + it.batches > 0)
         {
             return Ok(());
         }

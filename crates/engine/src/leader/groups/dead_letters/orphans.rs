@@ -108,8 +108,7 @@ impl OrphanKeeper<'_> {
             let totals = &mut self.store.metrics_mut().totals;
             totals.add_departures(DepartureReason::DeadLetterDropped, left);
         }
-        let left =
-            left + (waiting_final_jobs(self.store.queue(index)).count() - adopted_final) as u64;
+        let left = left + (unsent_final_jobs(self.store.queue(index)) - adopted_final) as u64;
         if left > 0 {
             let problem = DeadLetterProblem::QueueDeleted;
             Messages::new(self.store).report(index, problem, DeadLetterFate::Dropped, left);
@@ -228,6 +227,16 @@ fn waiting_final_jobs(queue: &Queue) -> impl Iterator<Item = BatchNumber> {
     waiting
         .map(|it| it.1)
         .take_while(|_| queue.placement().is_here())
+}
+
+/// Includes those of the batches that the deletion had no budget to finish.
+fn unsent_final_jobs(queue: &Queue) -> usize {
+    let table = queue.batches();
+    let due = table
+        .with_task(Task::Finish)
+        .take_while(|_| queue.placement().is_here());
+    let planned = due.filter_map(|(_, number)| table.get(number)?.then.as_ref());
+    waiting_final_jobs(queue).count() + planned.count()
 }
 
 fn options_of(orphans: &[Orphan]) -> Vec<LetterOptions> {

@@ -181,7 +181,6 @@ impl Outgoing<'_> {
                 .expires
                 .filter(|_| has_own_ttl)
                 .map(|at| ready_at.until(at)),
-            ..Message::default()
         }
     }
 

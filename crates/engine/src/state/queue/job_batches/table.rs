@@ -12,7 +12,7 @@ use crate::record::job_batch::{BatchNumber, JobBatch};
 /// Approximate memory without texts, with tree nodes that are half full.
 const BATCH_BYTES: usize = size_of::<Row>() + 184;
 const KEY_BYTES: usize = 128;
-const ENDED_BYTES: usize = 48;
+const ENDED_BYTES: usize = 64;
 
 /// What the leader must do next with a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -25,6 +25,8 @@ pub(crate) enum Task {
     ForgetOpen,
     ForgetEnded,
 }
+
+type TaskEntry = (Task, Millis, BatchNumber);
 
 /// The last attempt at a task. It is not logged, so a new leader tries at once.
 #[derive(Clone, Copy, Debug, Default)]
@@ -48,9 +50,9 @@ pub(crate) struct BatchTable {
     rows: BTreeMap<BatchNumber, Box<Row>>,
     /// By fairness key and name.
     names: BTreeSet<(Arc<str>, Arc<str>, BatchNumber)>,
-    tasks: BTreeSet<(Task, Millis, BatchNumber)>,
-    /// The ended batches without a waiting final job, by fairness key.
-    ended: BTreeSet<(Arc<str>, BatchNumber)>,
+    tasks: BTreeSet<TaskEntry>,
+    /// The entries of [`Task::ForgetEnded`], by fairness key.
+    ended: BTreeSet<(Arc<str>, Millis, BatchNumber)>,
     keys: BTreeMap<Arc<str>, JobBatchCounts>,
     counts: JobBatchCounts,
     bytes: usize,
@@ -153,7 +155,7 @@ impl BatchTable {
     }
 
     /// A settled batch to forget early, if the key has too many ended batches or the queue has more
-    /// than `most`. A key with over 1 % of them gives up its own oldest.
+    /// than `most`. A key with over 1 % of them gives up its own. The first to end goes first.
     pub(crate) fn surplus(&self, key: &Arc<str>, most: usize) -> Option<BatchNumber> {
         let it = self.counts_of(key);
         let of_key = it.finished + it.cancelled - it.waiting_final_jobs;
@@ -165,11 +167,8 @@ impl BatchTable {
                 return Some(self.with_task(Task::ForgetEnded).next()?.1);
             }
         }
-        let own = self
-            .ended
-            .range((Arc::clone(key), 0)..=(Arc::clone(key), u64::MAX));
-        own.map(|it| it.1)
-            .find(|it| self.get(*it).is_some_and(JobBatch::is_settled))
+        let own = (Arc::clone(key), Millis(0), 0)..=(Arc::clone(key), Millis::NEVER, u64::MAX);
+        Some(self.ended.range(own).next()?.2)
     }
 
     pub(crate) fn memory_bytes(&self) -> usize {
@@ -187,12 +186,23 @@ impl BatchTable {
         let result = change(row);
         let new = row.task(number);
         if old != new {
-            if let Some(old) = old {
-                self.tasks.remove(&old);
-            }
-            self.tasks.extend(new);
+            let key = Arc::clone(&row.batch.key);
+            self.replace_task(&key, old, new);
         }
         Some(result)
+    }
+
+    fn replace_task(&mut self, key: &Arc<str>, old: Option<TaskEntry>, new: Option<TaskEntry>) {
+        if let Some(old) = old {
+            self.tasks.remove(&old);
+        }
+        self.tasks.extend(new);
+        if let Some((Task::ForgetEnded, at, number)) = old {
+            self.ended.remove(&(Arc::clone(key), at, number));
+        }
+        if let Some((Task::ForgetEnded, at, number)) = new {
+            self.ended.insert((Arc::clone(key), at, number));
+        }
     }
 
     pub(super) fn insert(&mut self, number: BatchNumber, mut batch: JobBatch, is_odd: bool) {
@@ -206,16 +216,13 @@ impl BatchTable {
             counters(counts, &batch).for_each(|it| *it += 1);
         }
         self.names.insert((key(), Arc::clone(&batch.name), number));
-        if batch.state.has_ended() && batch.waiting_job().is_none() {
-            self.ended.insert((key(), number));
-        }
         let row = Row {
             batch,
             retry: Retry::default(),
             is_odd,
         };
         self.bytes += row.memory_bytes();
-        self.tasks.extend(row.task(number));
+        self.replace_task(&row.batch.key, None, row.task(number));
         self.rows.insert(number, Box::new(row));
     }
 
@@ -224,9 +231,7 @@ impl BatchTable {
             return;
         };
         self.bytes -= row.memory_bytes();
-        if let Some(task) = row.task(number) {
-            self.tasks.remove(&task);
-        }
+        self.replace_task(&row.batch.key, row.task(number), None);
         let batch = row.batch;
         for counts in self
             .keys
@@ -240,7 +245,6 @@ impl BatchTable {
             self.keys.remove(&batch.key);
             self.bytes -= KEY_BYTES + batch.key.len();
         }
-        self.ended.remove(&(Arc::clone(&batch.key), number));
         self.names.remove(&(batch.key, batch.name, number));
     }
 
@@ -272,7 +276,7 @@ impl Task {
 }
 
 impl Row {
-    fn task(&self, number: BatchNumber) -> Option<(Task, Millis, BatchNumber)> {
+    fn task(&self, number: BatchNumber) -> Option<TaskEntry> {
         use JobBatchState::{Cancelled, Closed, Finished, Open};
         let batch = &self.batch;
         let (task, at) = match (batch.state, batch.jobs.pending) {

@@ -20,7 +20,7 @@ const TARGETS: [(&str, &str); 3] = [
 #[track_caller]
 fn assert_ends_as(settings: &str, step: Step, count: &str, final_job: &str) {
     for restarts in [false, true] {
-        println!("{settings}, restarts: {restarts}");
+        eprintln!("{settings}, restarts: {restarts}");
         let mut b = batched(settings);
         b.offer(member("a"));
         b.close_batch();

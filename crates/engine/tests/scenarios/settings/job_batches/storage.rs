@@ -69,6 +69,31 @@ fn ended_batches_take_a_bounded_part_of_the_memory_at_the_cost_of_the_busiest_te
 }
 
 #[test]
+fn the_batch_that_ended_first_is_forgotten_first_whenever_it_began() {
+    let ends: [fn(&mut Broker); 2] = [|b| _ = b.take_all("jobs"), |b| _ = b.cancel_batch()];
+    for end in ends {
+        let config = EngineConfig {
+            memory_limit_bytes: 8 << 20,
+            ..EngineConfig::default()
+        };
+        let mut b = with_queues(Broker::over(Harness::with_config(config)), "");
+        let short = |number: u32| CloseJobBatch {
+            then: None,
+            ..closing_empty(&number.to_string(), "")
+        };
+        b.send(&[member("a")]);
+        b.close_batch();
+        b.h.checking_once(|h| (0..1_030).for_each(|it| drop(h.admin(short(it).into_request()))));
+        b.advance(10);
+        end(&mut b);
+        b.run();
+        b.call(short(2_000)).unwrap();
+        assert_eq!(b.progress_of(named("0")), "NotFound");
+        assert_ne!(b.progress(), "NotFound");
+    }
+}
+
+#[test]
 fn the_jobs_of_a_large_batch_stay_paged() {
     // The entry of a message in memory has 64 bytes.
     let bytes = bytes_per_message("", |_| member("a"));
