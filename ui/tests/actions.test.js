@@ -119,6 +119,48 @@ test("a schedule is created, edited, run, paused and deleted", async () => {
   await list.getByText("No schedules").waitFor();
 });
 
+test("a batch shows its progress, and is cancelled for one tenant only", async () => {
+  await create("pages", { "batch-header": "upload" });
+  const name = `a/${MARKUP}`;
+  for (const key of ["acme", "other"]) {
+    await cli("send", "pages", `--fairness-key=${key}`, `--header=upload=${name}`, key, key);
+  }
+  await cli("batch", "close", "pages", name, "--fairness-key=acme", "--then", "pages", "last");
+  await cli("consume", "pages", "--count=1", "--ack");
+  await ui.go("tenants", "/", "acme");
+  await page.getByText("1 of 2 · 1 completed").waitFor();
+  await checkPage();
+  await ui.link("1 active batch").click();
+  const list = ui.region("Batches");
+  assert.equal(await list.getByRole("progressbar").getAttribute("aria-valuenow"), "1");
+  await checkPage();
+  await ui.act("Cancel batch");
+  await list.getByText("2 of 2 · 1 completed · 1 removed").waitFor();
+  assert.deepEqual(await payloads("pages"), ["other", "other"]);
+  await list.getByLabel("State").selectOption("open");
+  await list.getByText("No batch matches").waitFor();
+  await list.getByRole("searchbox", { name: "Name" }).fill(name);
+  await list.getByText("2 of 2").waitFor();
+});
+
+test("a bucket of a throttle that counts cost gets an override, and loses it", async () => {
+  const throttle = "--throttle=tokens=100/1h;counts=cost;key=fairness-key";
+  await cli("queue", "create", "llm", "--cost-header=tokens", "--fairness=cost", throttle);
+  await cli("send", "llm", `--fairness-key=${MARKUP}`, "--header=tokens=70", "x");
+  await cli("consume", "llm", "--count=1", "--ack");
+  await ui.go("throttles", "/", "tokens");
+  await page.getByText("70 of 100 per hour").waitFor();
+  const fields = { "Value of fairness key": MARKUP, "Total cost": "500", Window: "1h" };
+  await ui.act("Set override", fields, "Save");
+  await page.getByText("70 of 500 per hour").waitFor();
+  await checkPage();
+  await ui.go("tenants", "/", MARKUP);
+  await ui.region("Throttle overrides").getByText("500 per hour").waitFor();
+  await ui.act("Remove");
+  await ui.go("throttles", "/", "tokens");
+  await page.getByText("70 of 100 per hour").waitFor();
+});
+
 test("a schedule with a misleading pattern is saved with a warning", async () => {
   await create("polls");
   await ui.go("queues", "/", "polls", "schedules");

@@ -932,6 +932,15 @@ export interface paths {
                             time_zone?: string | null;
                             vhost?: string | null;
                         }[];
+                        tanda_throttle_limits?: {
+                            bucket?: string[];
+                            limits?: {
+                                max_deliveries?: number;
+                                window_ms?: number;
+                            }[];
+                            throttle?: string;
+                            vhost?: string | null;
+                        }[];
                         topic_permissions?: {
                             exchange?: string;
                             read?: string;
@@ -1353,6 +1362,15 @@ export interface paths {
                             queue?: string;
                             spread_ms?: number;
                             time_zone?: string | null;
+                            vhost?: string | null;
+                        }[];
+                        tanda_throttle_limits?: {
+                            bucket?: string[];
+                            limits?: {
+                                max_deliveries?: number;
+                                window_ms?: number;
+                            }[];
+                            throttle?: string;
                             vhost?: string | null;
                         }[];
                         topic_permissions?: {
@@ -3561,6 +3579,15 @@ export interface paths {
                             time_zone?: string | null;
                             vhost?: string | null;
                         }[];
+                        tanda_throttle_limits?: {
+                            bucket?: string[];
+                            limits?: {
+                                max_deliveries?: number;
+                                window_ms?: number;
+                            }[];
+                            throttle?: string;
+                            vhost?: string | null;
+                        }[];
                         topic_permissions?: {
                             exchange?: string;
                             read?: string;
@@ -3954,6 +3981,15 @@ export interface paths {
                             queue?: string;
                             spread_ms?: number;
                             time_zone?: string | null;
+                            vhost?: string | null;
+                        }[];
+                        tanda_throttle_limits?: {
+                            bucket?: string[];
+                            limits?: {
+                                max_deliveries?: number;
+                                window_ms?: number;
+                            }[];
+                            throttle?: string;
                             vhost?: string | null;
                         }[];
                         topic_permissions?: {
@@ -4592,6 +4628,62 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/tanda/throttles/{name}/limits": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put: {
+            parameters: {
+                query?: {
+                    vhost?: string;
+                };
+                header?: never;
+                path: {
+                    name: string;
+                };
+                cookie?: never;
+            };
+            requestBody?: {
+                content: {
+                    "application/json": {
+                        bucket?: string[];
+                        limits: {
+                            max_deliveries?: number;
+                            window_ms?: number;
+                        }[];
+                    };
+                };
+            };
+            responses: {
+                "2XX": {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["ThrottleLimitsChanged"];
+                    };
+                };
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["ErrorResponse"];
+                    };
+                };
+            };
+        };
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/api/tanda/vhosts/{vhost}/access/{name}": {
         parameters: {
             query?: never;
@@ -5031,6 +5123,152 @@ export interface paths {
         };
         put?: never;
         post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/tanda/vhosts/{vhost}/queues/{name}/batches": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get: {
+            parameters: {
+                query?: {
+                    cursor?: string;
+                    fairness_key?: string;
+                    limit?: string;
+                    state?: string;
+                };
+                header?: never;
+                path: {
+                    name: string;
+                    vhost: string;
+                };
+                cookie?: never;
+            };
+            requestBody?: never;
+            responses: {
+                "2XX": {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["JobBatchPage"];
+                    };
+                };
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["ErrorResponse"];
+                    };
+                };
+            };
+        };
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/tanda/vhosts/{vhost}/queues/{name}/batches/{batch}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get: {
+            parameters: {
+                query?: {
+                    fairness_key?: string;
+                };
+                header?: never;
+                path: {
+                    batch: string;
+                    name: string;
+                    vhost: string;
+                };
+                cookie?: never;
+            };
+            requestBody?: never;
+            responses: {
+                "2XX": {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["JobBatch"];
+                    };
+                };
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["ErrorResponse"];
+                    };
+                };
+            };
+        };
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/tanda/vhosts/{vhost}/queues/{name}/batches/{batch}/cancel": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        post: {
+            parameters: {
+                query?: {
+                    fairness_key?: string;
+                };
+                header?: never;
+                path: {
+                    batch: string;
+                    name: string;
+                    vhost: string;
+                };
+                cookie?: never;
+            };
+            requestBody?: never;
+            responses: {
+                "2XX": {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["JobBatchChange"];
+                    };
+                };
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["ErrorResponse"];
+                    };
+                };
+            };
+        };
         delete?: never;
         options?: never;
         head?: never;
@@ -7083,6 +7321,7 @@ export interface components {
         AttentionState: ("unavailable" | "stuck" | "failing" | "slow" | "growing") | string;
         AttentionStatus: ("ok" | "attention" | "unknown") | string;
         AttentionSubject: {
+            batch?: string | null;
             client_name?: string | null;
             connection?: string | null;
             consumer?: string | null;
@@ -7112,6 +7351,7 @@ export interface components {
         };
         Bucket: {
             counted: number[];
+            effective_limits?: components["schemas"]["LimitUsage"][];
             next_capacity_at_ms: number | null;
             shared: boolean;
             values: string[];
@@ -7481,11 +7721,12 @@ export interface components {
             tanda_operator_policies?: components["schemas"]["Policy"][];
             tanda_policies?: components["schemas"]["Policy"][];
             tanda_schedules?: components["schemas"]["ScheduleDefinition"][];
+            tanda_throttle_limits?: components["schemas"]["ThrottleOverride"][];
             topic_permissions?: components["schemas"]["TopicPermission"][] | null;
             users?: components["schemas"]["User"][] | null;
             vhosts?: components["schemas"]["Vhost"][] | null;
         };
-        Fairness: ("deliveries" | "time") | string;
+        Fairness: ("deliveries" | "time" | "cost") | string;
         FairnessKey: {
             deficit: number;
             delivered: number;
@@ -7519,6 +7760,12 @@ export interface components {
             script_failure: components["schemas"]["ScriptFailure"] | null;
             visibility_timeout_ms: number;
         };
+        FinalJob: {
+            error: string | null;
+            queue: string;
+            state: components["schemas"]["FinalJobState"];
+        };
+        FinalJobState: ("planned" | "waiting" | "stored" | "dropped") | string;
         Finding: {
             advice: string | null;
             cause: string;
@@ -7593,6 +7840,37 @@ export interface components {
             state: components["schemas"]["State2"];
             total: number;
         };
+        JobBatch: {
+            completed: number;
+            created_at_ms: number;
+            failed: number;
+            fairness_key: string;
+            final_job: components["schemas"]["FinalJob"] | null;
+            name: string;
+            pending: number;
+            removed: number;
+            state: components["schemas"]["JobBatchState"];
+            total: number;
+        };
+        JobBatchChange: {
+            changed: boolean;
+            completed: number;
+            created_at_ms: number;
+            failed: number;
+            fairness_key: string;
+            final_job: components["schemas"]["FinalJob"] | null;
+            name: string;
+            pending: number;
+            removed: number;
+            state: components["schemas"]["JobBatchState"];
+            total: number;
+        };
+        JobBatchPage: {
+            batches: components["schemas"]["JobBatch"][];
+            next_cursor: string | null;
+            total: number;
+        };
+        JobBatchState: ("open" | "closed" | "finished" | "cancelled") | string;
         KeyControls: {
             cooldown: components["schemas"]["Cooldown"] | null;
             in_flight: number;
@@ -7637,6 +7915,11 @@ export interface components {
             vhosts_max: number;
             waiting_bytes: number;
             waiting_max: number;
+        };
+        LimitUsage: {
+            counted: number;
+            max_deliveries: number;
+            window_ms: number;
         };
         LimitUse: {
             limit: number | null;
@@ -8437,6 +8720,7 @@ export interface components {
             id: string;
         };
         ScopedThrottle: {
+            counts: components["schemas"]["ThrottleCounts"];
             declaring_subscribers: number;
             key: components["schemas"]["KeyPart"][];
             limits: components["schemas"]["ThrottleLimit"][];
@@ -8552,6 +8836,7 @@ export interface components {
             at_ms: number;
             key: string;
             queues: components["schemas"]["TenantQueue"][];
+            throttle_limits: components["schemas"]["ThrottleOverride"][];
             unavailable_queues: string[];
             vhost: string;
         };
@@ -8582,9 +8867,11 @@ export interface components {
         };
         TenantQueue: {
             automatic_dead_letter_queue: boolean;
+            batches: number;
             controls: components["schemas"]["TenantControls"] | null;
             dead_letters: number;
             findings: components["schemas"]["Finding"][];
+            first_batches: components["schemas"]["JobBatch"][];
             first_message_id: string | null;
             in_flight: number;
             may_configure: boolean;
@@ -8596,12 +8883,14 @@ export interface components {
             waiting: number;
         };
         Throttle: {
+            counts: components["schemas"]["ThrottleCounts"];
             declaring_subscribers: number;
             key: components["schemas"]["KeyPart"][];
             limits: components["schemas"]["ThrottleLimit"][];
             missing: components["schemas"]["MissingThrottleKey"];
             name: string;
         };
+        ThrottleCounts: ("deliveries" | "cost") | string;
         Throttled: {
             attempts: number;
             counted: number[];
@@ -8615,14 +8904,30 @@ export interface components {
             max_deliveries: number;
             window_ms: number;
         };
+        ThrottleLimitsChanged: {
+            bucket: string[];
+            consumer_limits: components["schemas"]["ThrottleLimit"][];
+            limits: components["schemas"]["ThrottleLimit"][];
+            previous_limits: components["schemas"]["ThrottleLimit"][];
+            throttle: string;
+            vhost?: string | null;
+        };
         ThrottleList: {
             next_cursor: string | null;
             throttles: components["schemas"]["ScopedThrottle"][];
+        };
+        ThrottleOverride: {
+            bucket: string[];
+            limits: components["schemas"]["ThrottleLimit"][];
+            throttle: string;
+            vhost?: string | null;
         };
         ThrottleState: {
             active_buckets: number;
             buckets: components["schemas"]["Bucket"][];
             buckets_at_limit: number;
+            override_count: number;
+            overrides: components["schemas"]["ThrottleOverride"][];
             queue_count: number;
             queues: string[];
             throttle: components["schemas"]["ScopedThrottle"];

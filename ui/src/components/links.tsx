@@ -14,6 +14,14 @@ export const queueHref = (queue: Named, ...rest: string[]) =>
 export const missedSchedulesHref = (queue: Named) =>
   hrefWith(["queues", queue.vhost, queue.name, "schedules"], { missed: "true" });
 
+const BATCH_STATES: Record<string, string> = { final_job_waiting: "finished", batch_idle: "open" };
+
+/** The address of the batches that a finding with this code is about. */
+export const batchesHref = (queue: Named, code: string, filters: Record<string, string> = {}) => {
+  const state = BATCH_STATES[code];
+  return state && hrefWith(["queues", queue.vhost, queue.name, "batches"], { state, ...filters });
+};
+
 function Name({ to, children }: Labelled & { to: string | false | undefined }) {
   return to ? (
     <a class="name" href={to}>

@@ -4,7 +4,13 @@ import type { Schemas } from "../api/client";
 import { type Resource, useApi } from "../api/polling";
 import { Icon } from "../components/Icon";
 import { Card } from "../components/layout";
-import { consumerHref, missedSchedulesHref, QueueLink, queueHref } from "../components/links";
+import {
+  batchesHref,
+  consumerHref,
+  missedSchedulesHref,
+  QueueLink,
+  queueHref,
+} from "../components/links";
 import { Loaded } from "../components/status";
 import { Badge, Prose, type Tone } from "../components/values";
 import * as format from "../format";
@@ -149,6 +155,13 @@ const OTHER_PROBLEMS: Record<string, string> = {
   due_header_invalid: "Some due times are also invalid.",
   endless_postponement: "A job is also postponed without end.",
   cooling_down: "A tenant is also cooling down.",
+  final_job_waiting: "The final job of a batch also waits.",
+  cost_missing: "Some jobs also have no cost.",
+  cost_invalid: "Some costs are also invalid.",
+  cost_oversized: "A job also costs more than a limit.",
+  cost_header_unset: "The queue also lacks a cost header.",
+  cost_conflict: "A throttle also conflicts with another declaration.",
+  batch_idle: "A batch has also been left open.",
   schedule_missed: "A schedule has also missed an occurrence.",
 };
 
@@ -172,6 +185,10 @@ export function remedyOf(item: Item, access: QueueAccess): [string, string] | un
   if (item.code === "schedule_missed" && access.read) {
     return ["Open the schedules", missedSchedulesHref(queue)];
   }
+  const { batch } = item.subject;
+  const toBatch =
+    batch && batchesHref(queue, item.code, { batch, fairness_key: fairness_key ?? "" });
+  if (toBatch) return ["Open the batch", toBatch];
   if (["unmatched_key", "due_header_invalid"].includes(item.code) && !throttle) {
     return ["Open the settings", queueHref(queue, "settings")];
   }

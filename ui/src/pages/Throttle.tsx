@@ -7,13 +7,16 @@ import { type Column, Table } from "../components/Table";
 import { Badge, Bar, Count, Stat } from "../components/values";
 import * as format from "../format";
 import { hrefWith } from "../state/route";
+import { account, hasVersion4 } from "../state/session";
+import { OverrideTable, SetOverride } from "./ThrottleOverrides";
 import { keyText, limitText } from "./Throttles";
 
 export function Throttle({ vhost, name }: { vhost?: string; name: string }) {
   const state = useApi("/api/tanda/throttles/{name}", { name }, { query: { vhost } });
   const throttle = state.data?.throttle;
   const each = throttle?.key.length ? ` for each value of ${keyText(throttle.key)}` : "";
-  const subtitle = throttle && `At most ${throttle.limits.map(limitText).join(" and ")}${each}.`;
+  const most = throttle?.counts === "cost" ? "A total cost of at most" : "At most";
+  const subtitle = throttle && `${most} ${throttle.limits.map(limitText).join(" and ")}${each}.`;
   return (
     <Page title={name} parent={["Throttles", "throttles"]} subtitle={subtitle}>
       <Loaded from={state}>
@@ -26,6 +29,7 @@ export function Throttle({ vhost, name }: { vhost?: string; name: string }) {
               <Stat label="Queues" value={format.count(data.queue_count)} />
             </div>
             <Buckets state={data} />
+            {hasVersion4() && <Overrides state={data} />}
             <Card title="Applies to">
               <div class="badges">
                 {data.queues.map((queue, index) => (
@@ -51,21 +55,39 @@ function AffectedQueue({ vhost, name }: { vhost: string | null; name: string }) 
   );
 }
 
+function Overrides({ state }: { state: Schemas["ThrottleState"] }) {
+  const { throttle, overrides = [], override_count: count = 0 } = state;
+  const aside = (
+    <>
+      {count > overrides.length && `the first ${overrides.length} of ${format.count(count)}`}
+      {account().can_set_policies && throttle.vhost && <SetOverride throttle={throttle} />}
+    </>
+  );
+  return (
+    <Card title="Overrides" aside={aside} flush>
+      <OverrideTable rows={overrides} />
+    </Card>
+  );
+}
+
 function Buckets({ state }: { state: Schemas["ThrottleState"] }) {
-  const usage = state.throttle.limits.map(
-    (limit, index): Column<Schemas["Bucket"]> => ({
-      label: `Usage (${limitText(limit)})`,
-      cell: ({ counted }) => {
-        const used = counted[index] ?? 0;
-        const fraction = used / limit.max_deliveries;
+  const usage: Column<Schemas["Bucket"]> = {
+    label: "Usage",
+    cell: ({ counted, effective_limits: effective }) => {
+      const declared = state.throttle.limits.map((it, at) => ({
+        ...it,
+        counted: counted[at] ?? 0,
+      }));
+      return (effective ?? declared).map((limit, index) => {
+        const fraction = limit.counted / limit.max_deliveries;
         return (
-          <Bar fraction={fraction} color={fraction < 1 ? "green" : "amber"}>
-            {format.count(used)}
+          <Bar key={index} fraction={fraction} color={fraction < 1 ? "green" : "amber"}>
+            {format.count(limit.counted)} of {limitText(limit)}
           </Bar>
         );
-      },
-    }),
-  );
+      });
+    },
+  };
   return (
     <Card title="Buckets" aside="most waiting messages first" flush>
       <Table
@@ -80,7 +102,7 @@ function Buckets({ state }: { state: Schemas["ThrottleState"] }) {
               </span>
             ),
           },
-          ...usage,
+          usage,
           { label: "Waiting", numeric: true, cell: (it) => <Count value={it.waiting} /> },
           {
             label: "Next delivery",

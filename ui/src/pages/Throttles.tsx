@@ -22,7 +22,10 @@ export function Throttles() {
   const { cursor, pager } = useCursor();
   const list = useApi("/api/tanda/throttles", {}, { query: { cursor }, everyMs: 5000 });
   return (
-    <Page title="Throttles" subtitle="Rate limits on deliveries, shared by all consumers.">
+    <Page
+      title="Throttles"
+      subtitle="Rate limits on deliveries or their cost, shared by all consumers."
+    >
       <Card flush>
         <Loaded from={list}>
           {({ throttles }) => (
@@ -36,6 +39,7 @@ export function Throttles() {
                 },
                 { label: "Virtual host", cell: (it) => it.vhost ?? "all" },
                 { label: "Limits", cell: (it) => it.limits.map(limitText).join(", ") },
+                { label: "Counts", minor: true, cell: (it) => it.counts },
                 { label: "Key", minor: true, cell: (it) => keyText(it.key) || "–" },
                 {
                   label: "Declarations",

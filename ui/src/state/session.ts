@@ -37,5 +37,5 @@ export const isFinalized = () => !account().needs_finalize;
 /** Schedules and forgetting keys need cluster version 3. */
 export const hasVersion3 = () => (account().cluster_version ?? 0) >= 3;
 
-/** The report of a tenant in all queues needs cluster version 4. */
+/** Batches, overrides and the report of a tenant in all queues need cluster version 4. */
 export const hasVersion4 = () => (account().cluster_version ?? 0) >= 4;

@@ -3,7 +3,7 @@
 import { useState } from "preact/hooks";
 import type { Schemas } from "../../api/client";
 import { useApi } from "../../api/polling";
-import { consumerHref, missedSchedulesHref, queueHref } from "../../components/links";
+import { batchesHref, consumerHref, missedSchedulesHref, queueHref } from "../../components/links";
 import { Loaded, Notice } from "../../components/status";
 import { Prose, type Tone } from "../../components/values";
 import { href } from "../../state/route";
@@ -77,6 +77,8 @@ function linkOf(finding: Finding, queue: QueueId, mayRead: boolean): [string, st
   if (finding.code === "schedule_missed") {
     return mayRead ? ["Open the schedules", missedSchedulesHref(queue)] : undefined;
   }
+  const batches = batchesHref(queue, finding.code);
+  if (batches) return ["Open the batches", batches];
   const { message_id: head } = finding;
   const { kind = "", name = "" } = head ? { kind: "message", name: head } : (finding.object ?? {});
   const { can_monitor, can_set_policies } = account();

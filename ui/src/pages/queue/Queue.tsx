@@ -8,8 +8,9 @@ import { PolicyLink, QueueLink } from "../../components/links";
 import { Empty, Loaded } from "../../components/status";
 import { Table } from "../../components/Table";
 import { Badge, Prose } from "../../components/values";
-import { hasVersion3, isFinalized } from "../../state/session";
+import { hasVersion3, hasVersion4, isFinalized } from "../../state/session";
 import { Bind, bindingColumns, bindingKey } from "../Bindings";
+import { Batches } from "../batch/Batches";
 import { Publish } from "../Publish";
 import { Schedules } from "../schedule/Schedules";
 import { Activity } from "./Activity";
@@ -41,11 +42,13 @@ export function Queue({ vhost, name, tab }: QueueId & { tab: string }) {
   const mayRead = access?.read && isShared;
   const hasSchedules =
     queue?.durable && !queue.auto_delete && !access?.automatic_dead_letter_queue && hasVersion3();
+  const hasBatches = isShared && !access?.automatic_dead_letter_queue && hasVersion4();
   const tabs = [
     "Activity",
     mayRead && "Messages",
     mayRead && "Redrive",
     mayRead && hasSchedules && "Schedules",
+    (mayRead || mayInspect) && hasBatches && "Batches",
     "Bindings",
     "Settings",
   ];
@@ -95,6 +98,9 @@ export function Queue({ vhost, name, tab }: QueueId & { tab: string }) {
                     ? "Your account needs the read permission on this queue."
                     : "The queue is exclusive to its connection."}
                 </Empty>
+              )}
+              {tab === "batches" && (
+                <Batches key={JSON.stringify(id)} queue={id} mayCancel={Boolean(mayRead)} />
               )}
               {tab === "bindings" && (
                 <QueueBindings queue={id} mayBind={Boolean(access?.write) && isShared} />

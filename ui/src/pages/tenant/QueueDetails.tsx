@@ -5,6 +5,7 @@ import { Card } from "../../components/layout";
 import { MessageLink } from "../../components/links";
 import * as format from "../../format";
 import { hrefWith } from "../../state/route";
+import { BatchTable } from "../batch/BatchTable";
 import { FindingNotice } from "../queue/Findings";
 import { PauseOrResume } from "../queue/Pause";
 import { RedriveTenant } from "./DeadLetters";
@@ -54,7 +55,19 @@ export function QueueDetails({ vhost, tenant, row }: Props) {
             The tenant has {row.may_read ? <a href={tab("schedules")}>{schedules}</a> : schedules}.
           </p>
         )}
+        {row.batches > 0 && (
+          <p>
+            The tenant has{" "}
+            <a href={tab("batches")}>
+              {format.count(row.batches)} active {row.batches === 1 ? "batch" : "batches"}
+            </a>
+            .
+          </p>
+        )}
       </div>
+      {row.first_batches.length > 0 && (
+        <BatchTable queue={queue} batches={row.first_batches} mayCancel={row.may_read} />
+      )}
     </Card>
   );
 }

@@ -155,6 +155,7 @@ function Totals(props: {
         label="Share of worker time"
         value={shareText(tenant.sharesTime ? tenant.receivedShare : props.workerShare)}
       />
+      {tenant.sharesCost && <Stat label="Share of cost" value={shareText(tenant.receivedShare)} />}
       <Stat label="Share of deliveries" value={format.percent(tenant.deliveryShare)} />
       <Stat label="Delivered" value={format.rate(tenant.deliveryRate)} />
       <Stat label="Failures" value={<MeanValue of={means.failureShare} unit={format.percent} />} />

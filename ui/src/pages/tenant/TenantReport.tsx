@@ -8,6 +8,7 @@ import { Empty, Loaded } from "../../components/status";
 import { type Column, Table } from "../../components/Table";
 import { Badge, Count, Stat } from "../../components/values";
 import * as format from "../../format";
+import { OverrideTable } from "../ThrottleOverrides";
 import { sum } from "./controls";
 import { JobSearch } from "./JobSearch";
 import { MissingQueues } from "./MissingQueues";
@@ -21,6 +22,7 @@ const COUNTS = [
   ["In flight", "in_flight"],
   ["Dead letters", "dead_letters"],
   ["Schedules", "schedules"],
+  ["Batches", "batches"],
 ] as const;
 const DETAILS_MAX = 50;
 
@@ -51,6 +53,11 @@ function Contents({ report }: { report: Report }) {
       {used.slice(0, DETAILS_MAX).map((it) => (
         <QueueDetails key={it.name} vhost={vhost} tenant={key} row={it} />
       ))}
+      {report.throttle_limits.length > 0 && (
+        <Card title="Throttle overrides" flush>
+          <OverrideTable rows={report.throttle_limits} hasThrottle />
+        </Card>
+      )}
       <Card title="Queues" flush>
         <Table
           rows={[...queues.filter(isUsed), ...queues.filter((it) => !isUsed(it))]}
@@ -58,7 +65,8 @@ function Contents({ report }: { report: Report }) {
           columns={columnsOf(report)}
           empty={
             <Empty icon="queue" title="Nothing found">
-              The queues that you may see have no message, schedule or limit with exactly this key.
+              The queues that you may see have no message, batch, schedule or limit with exactly
+              this key.
             </Empty>
           }
         />
@@ -81,7 +89,7 @@ function columnsOf({ vhost, key }: Report): Column<Row>[] {
     ...COUNTS.map(([label, field]) => ({
       label,
       numeric: true,
-      minor: field === "in_flight" || field === "schedules",
+      minor: field !== "waiting" && field !== "dead_letters",
       cell: (it: Row) => <Count value={it[field]} />,
     })),
   ];

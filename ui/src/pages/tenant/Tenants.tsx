@@ -155,7 +155,7 @@ function shareColumns(
   const due = column("Due", "dueShare");
   return stats.fairness === "time"
     ? [time, due]
-    : [time, column("Deliveries", "receivedShare"), due];
+    : [time, column(stats.fairness === "cost" ? "Cost" : "Deliveries", "receivedShare"), due];
 }
 
 export function shareText(share?: number | null): string {

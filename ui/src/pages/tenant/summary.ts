@@ -24,6 +24,7 @@ export function summaryOf(key: string, stats: Schemas["Stats"], controls?: Schem
     receivedShare: entries[0]?.received_share,
     dueShare: entries[0]?.due_share ?? (control?.pause || control?.cooldown ? 0 : undefined),
     sharesTime: stats.fairness === "time",
+    sharesCost: stats.fairness === "cost",
     deliveryRate: entries[0]?.delivery_rate ?? 0,
     control,
   };

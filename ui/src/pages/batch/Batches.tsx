@@ -1,0 +1,81 @@
+// The job batches of one queue.
+
+import { useApi } from "../../api/polling";
+import { Card } from "../../components/layout";
+import { Search, useCursor } from "../../components/paging";
+import { Empty, Loaded } from "../../components/status";
+import { type Filters, setFilters, useFilters } from "../../state/route";
+import type { QueueId } from "../queue/Queue";
+import { BatchTable } from "./BatchTable";
+
+const PAGE = 25;
+const STATES = ["open", "closed", "finished", "cancelled"];
+
+export function Batches({ queue, mayCancel }: { queue: QueueId; mayCancel: boolean }) {
+  const { fairness_key = "", state = "", batch = "" } = useFilters();
+  const { cursor, reset, pager } = useCursor();
+  const page = useApi("/api/tanda/vhosts/{vhost}/queues/{name}/batches", batch ? null : queue, {
+    query: { cursor, fairness_key, state, limit: PAGE },
+  });
+  const named = useApi(
+    "/api/tanda/vhosts/{vhost}/queues/{name}/batches/{batch}",
+    batch ? { ...queue, batch } : null,
+    { query: { fairness_key } },
+  );
+  const filter = (changes: Filters) => {
+    reset();
+    setFilters(changes);
+  };
+  const empty =
+    fairness_key || state ? (
+      <Empty icon="queue" title="No batch matches">
+        {page.data?.next_cursor && "The next page continues the search."}
+      </Empty>
+    ) : (
+      <Empty icon="queue" title="No batches">
+        A message joins a batch if it has the header that the setting <code>batch-header</code>{" "}
+        names.
+      </Empty>
+    );
+  return (
+    <Card title="Batches" flush>
+      <div class="toolbar">
+        <Search
+          label="Fairness key"
+          value={fairness_key}
+          onSearch={(text) => filter({ fairness_key: text })}
+        />
+        <Search
+          label="Name, with its key"
+          value={batch}
+          onSearch={(text) => filter({ batch: text })}
+        />
+        <select
+          disabled={Boolean(batch)}
+          aria-label="State"
+          value={state}
+          onChange={(event) => filter({ state: event.currentTarget.value })}
+        >
+          <option value="">All states</option>
+          {STATES.map((it) => (
+            <option key={it}>{it}</option>
+          ))}
+        </select>
+      </div>
+      {batch ? (
+        <Loaded from={named}>
+          {(it) => <BatchTable queue={queue} batches={[it]} mayCancel={mayCancel} />}
+        </Loaded>
+      ) : (
+        <Loaded from={page}>
+          {({ batches, next_cursor: next }) => (
+            <>
+              <BatchTable queue={queue} batches={batches} mayCancel={mayCancel} empty={empty} />
+              {pager(next)}
+            </>
+          )}
+        </Loaded>
+      )}
+    </Card>
+  );
+}
