@@ -12,6 +12,7 @@ from pages import BLOCKS, RUN, Block, find
 CELERY = "tests/queues/test_celery_recipe.py"
 BEAT = "tests/queues/test_celery_beat_recipe.py"
 BATCHES = "tests/queues/test_batches.py"
+DOCUMENTS = "tests/queues/test_documents_recipe.py"
 CONTAINERS = "tests/manual/test_containers.py"
 BACKUP = "crates/cli/tests/cli/backup.rs"
 # The page, an excerpt of the block, and the test that reads it from the page.
@@ -27,6 +28,9 @@ RUN_ELSEWHERE = [
     ("guides/recipes/celery-beat.md", "from celery import", BEAT),
     ("guides/recipes/celery-beat.md", "celery -A", BEAT),
     ("guides/recipes/celery-beat.md", "tanda schedule set", BEAT),
+    ("guides/recipes/documents.md", "tanda queue create", DOCUMENTS),
+    ("guides/recipes/documents.md", "def progress", DOCUMENTS),
+    ("guides/recipes/documents.md", "def assemble", DOCUMENTS),
     ("guides/migrating.md", "set_parameter shovel", "tests/migration/test_rabbitmq.py"),
 ]
 # The same by reason, with the nearest check.
