@@ -16,6 +16,7 @@ mod groups;
 mod half_frames;
 mod idle;
 pub(crate) mod isolation;
+mod job_batches;
 mod keys;
 mod latency;
 mod lookup;
@@ -59,6 +60,7 @@ pub(crate) const ALL: &[Workload] = &[
     time_fairness::WORKLOAD,
     lookup::WORKLOAD,
     schedules::WORKLOAD,
+    job_batches::WORKLOAD,
     demand::WORKLOAD,
     tenant_report::WORKLOAD,
     memory::WORKLOAD,
