@@ -67,6 +67,33 @@ def test_keys_keep_their_outcomes(
         assert shown["outcome"]["kind"] == key.split("-")[0]
 
 
+@pytest.mark.parametrize("source", ["data", "backup"])
+def test_batches_costs_and_overrides_continue(start_broker, tmp_path, source):
+    unpack("format-7-batches", source, tmp_path)
+    broker = start_broker("--clock-trust-after-reboot=false")
+    fields = ["state", "pending", "completed", "failed"]
+    with Clients(broker) as clients:
+        for suffix in ["early", "late"]:
+            queue, final = f"pages-{suffix}", f"final-{suffix}"
+            batches = broker.api("GET", f"queues/{queue}/batches")["batches"]
+            assert {it["name"]: [it[field] for field in fields] for it in batches} == {
+                "cancelled": ["cancelled", 0, 0, 0],
+                "closed": ["closed", 1, 0, 1],
+                "open": ["open", 0, 1, 0],
+                "waiting": ["finished", 0, 1, 0],
+            }
+            (bucket,) = broker.api("GET", f"throttles/{queue}")["buckets"]
+            (limit,) = bucket["effective_limits"]
+            assert (limit["counted"], limit["max_deliveries"]) == (2100, 9000)
+            clients.update(final, {"max-length": None})
+            clients.expect(final, "waiting")
+            broker.tanda("redrive", queue)
+            clients.expect(queue, "closed", "closed")
+            clients.expect(final, "closed")
+            shown = broker.api("GET", f"queues/{queue}/batches/closed?fairness_key=acme")
+            assert [shown[it] for it in fields] == ["finished", 0, 2, 0]
+
+
 def check_keys(clients, queue, is_new):
     for tenant in "ab":
         clients.publish(queue, tenant, headers={"tenant": tenant, "x-idempotency-key": "k"})

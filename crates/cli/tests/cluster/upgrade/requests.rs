@@ -5,7 +5,15 @@ use tanda_test_support::{http, wait_for};
 use crate::{cli::broker::Broker, cluster::harness::Cluster};
 
 /// Requests that both releases accept.
-const OLD: [(&str, &str); 14] = [
+const OLD: [(&str, &str); 19] = [
+    (
+        "PATCH /api/tanda/queues/old-created/settings",
+        r#"{"throttles":[{"name":"calls","max_deliveries":10,"window_ms":1000}]}"#,
+    ),
+    ("GET /api/tanda/throttles", ""),
+    ("GET /api/tanda/throttles/calls", ""),
+    ("GET /api/tanda/queues/old-created/explain", ""),
+    ("GET /api/definitions", ""),
     // A leader of the previous release cannot decode the new meaning of this pattern.
     (
         "PUT /api/tanda/queues/old-created/schedules/mondays",
@@ -57,7 +65,26 @@ const OLD: [(&str, &str); 14] = [
 ];
 
 /// Requests that need the new cluster version.
-const NEW: [(&str, &str); 5] = [
+const NEW: [(&str, &str); 11] = [
+    ("PUT /api/tanda/throttles/calls/limits", r#"{"limits":[]}"#),
+    ("GET /api/tanda/queues/old-created/batches", ""),
+    (
+        "PATCH /api/tanda/queues/old-created/settings",
+        r#"{"batch-header":"upload"}"#,
+    ),
+    (
+        "PATCH /api/tanda/queues/old-created/settings",
+        r#"{"cost-header":"tokens"}"#,
+    ),
+    (
+        "PUT /api/policies/%2F/shared-cost",
+        r#"{"pattern":"^new-","definition":{"fairness":"cost"}}"#,
+    ),
+    (
+        "PUT /api/policies/%2F/limited-cost",
+        r#"{"pattern":"^new-","definition":{"throttles":[
+            {"name":"tokens","max_deliveries":10,"window_ms":1000,"counts":"cost"}]}}"#,
+    ),
     ("POST /api/tanda/definitions/apply", "{}"),
     ("GET /api/tanda/tenants/acme", ""),
     (
