@@ -14,6 +14,11 @@ fn the_first_seeds_hold_every_invariant() {
 }
 
 #[test]
+fn a_job_that_claims_two_buckets_lets_the_broker_become_idle() {
+    run(900_003, &Options::default()).unwrap_or_else(|it| panic!("{it}"));
+}
+
+#[test]
 fn the_canaries_are_found() {
     for (canary, hint, invariant) in [
         (Canary::BlockingPauses, 1, "no job starves"),

@@ -119,7 +119,9 @@ impl ClaimReview<'_> {
             .front(|limit| queue.lanes.fits_any(entry.lane, &[limit]));
         let mut is_stalled = consumer.is_none() || !TenantLimits(queue).is_open();
         let blockers = blockers(&BucketFinder { queue, throttles }, entry.lane);
-        for (_, scope) in blockers.iter().filter(|it| !is_kept_for(it.0)) {
+        // A bucket that the job has claimed blocks only its rivals.
+        let holds_back = |it| !is_kept_for(it) && !throttles.claims.is_held_by(it, claim.job);
+        for (_, scope) in blockers.iter().filter(|it| holds_back(it.0)) {
             if *scope == Scope::Lane {
                 return None;
             }
