@@ -13,7 +13,6 @@ use super::config::SOURCE;
 use crate::clients::settings::requests::{self, append, encode_amqp, encode_fila, span};
 use crate::failure::Violation;
 use crate::faultless::Client;
-use crate::history::GROUP_HEADER;
 use crate::invariants::recovers::stuck;
 use crate::invariants::scripted;
 use crate::random::Random;
@@ -47,9 +46,13 @@ impl Message {
         };
         it.tenant = if it.has_attributes {
             scripted::classified(usize::try_from(tag).unwrap_or(0)).0
-        } else if it.own_fairness_key.is_empty() && queue.effective(Setting::FairnessKey).is_some()
-        {
-            it.header(GROUP_HEADER).unwrap_or_default()
+        } else if it.own_fairness_key.is_empty() {
+            let header = queue
+                .effective(Setting::FairnessKey)
+                .and_then(|it| it.to_key()?.pop());
+            header
+                .and_then(|part| it.header(&part.name))
+                .unwrap_or_default()
         } else {
             it.own_fairness_key.to_owned()
         };
