@@ -147,9 +147,11 @@ impl Broker {
             self.now = self.now.after_ms(TICK_MS);
             self.run()?;
             if self.now > deadline {
-                let member = self.shards.values().find_map(|it| it.process.member());
-                let groups = member.map(|it| &it.view().groups);
-                return Err(stuck(&format!("the cluster does not form: {groups:?}")));
+                let states = Vec::from_iter(self.shards.iter().filter_map(|(key, shard)| {
+                    let member = shard.process.member()?;
+                    Some((key, &member.view().own_state, member.failed()))
+                }));
+                return Err(stuck(&format!("the cluster does not form: {states:?}")));
             }
         }
         Ok(())

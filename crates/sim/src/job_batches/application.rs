@@ -57,6 +57,8 @@ impl<'a> Application<'a> {
             (Setting::DeadLetterOn, Some("all".into())),
             (Setting::DedupWindow, Some(DAY_MS.into())),
             (Setting::VisibilityTimeout, Some(1_000_u64.into())),
+            // The next crash would come before the end of the default grace.
+            (Setting::ReclaimGrace, Some(3_000_u64.into())),
             (Setting::MaxAttempts, Some(SettingValue::Integer(-1))),
             (Setting::PersistAll, Some(SettingValue::Flag(false))),
             (Setting::Durability, random.one_in(2).then(|| "fast".into())),

@@ -52,7 +52,8 @@ pub fn run(seed: u64, options: &Options) -> Result<(), Box<Failure>> {
 /// Pages most jobs, takes a snapshot every few steps, and cancels in small slices.
 const fn configure(config: &mut NodeConfig) {
     config.log.segment_bytes = 32 << 10;
-    config.snapshot_bytes = 4 << 10;
+    // More than a block, or the log record of each snapshot would start the next one.
+    config.snapshot_bytes = 16 << 10;
     config.engine.slice_messages = 4;
     config.engine.page_messages = 4;
     config.engine.lane_hot = 4;
