@@ -13,11 +13,11 @@ from contextlib import contextmanager
 from http.server import BaseHTTPRequestHandler, HTTPServer
 
 import pytest
+from tanda import fila
 from tanda.management import Management
 
 from broker import ROOT
 from checks import until
-from clients import Clients
 
 PAGE = (ROOT / "docs/guides/recipes/documents.md").read_text()
 LIMIT = 200_000
@@ -60,9 +60,9 @@ class Call(BaseHTTPRequestHandler):
 
 
 class Service:
-    def __init__(self, clients):
-        self.broker = clients.broker
-        self.client = clients.fila
+    def __init__(self, broker, client):
+        self.broker = broker
+        self.client = client
         self.manage = Management(f"http://127.0.0.1:{self.broker.ports['http']}")
         for line in re.findall("^tanda (.*)", PAGE.replace("\\\n", ""), re.MULTILINE):
             self.broker.tanda(*shlex.split(line))
@@ -96,8 +96,9 @@ class Service:
 
 @pytest.fixture(params=[1, 2], ids=["one shard", "two shards"])
 def service(request, start_broker):
-    with Clients(start_broker(f"--shards={request.param}")) as clients:
-        yield Service(clients)
+    broker = start_broker(f"--shards={request.param}")
+    with fila.Client(f"127.0.0.1:{broker.ports['fila']}") as client:
+        yield Service(broker, client)
 
 
 def test_tenants_share_the_tokens_by_weight_within_the_limit(service):
