@@ -41,6 +41,11 @@ impl Hold {
         Self::Purge,
     ];
 
+    /// Whether a consumer holds a job until the phase ends.
+    pub(super) const fn keeps_job(self) -> bool {
+        matches!(self, Self::TenantLimit | Self::SingleGet | Self::NoCredit)
+    }
+
     /// Whether holding back `target` also holds back `other`.
     pub(super) fn affects(self, target: &StreamSpec, other: &StreamSpec) -> bool {
         let is_of_tenant = matches!(self, Self::TenantPause | Self::TenantLimit);

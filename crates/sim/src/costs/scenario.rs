@@ -24,7 +24,7 @@ pub(super) struct Scenario {
     /// The limit of the first throttle, to which the costs and times of the run are scaled.
     pub(super) scale: ThrottleLimit,
     pub(super) streams: Vec<StreamSpec>,
-    fairness: &'static str,
+    pub(super) fairness: &'static str,
 }
 
 impl Scenario {

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use tanda_model::manage::browse::MessageState;
 use tanda_model::{Content, Millis, ThrottleLimit};
 
 use super::meter::Meter;
@@ -73,8 +74,10 @@ impl<'a> Workload<'a> {
             3 => self.operator().move_queue(target.queue)?,
             _ => {}
         }
+        // With time fairness, a tenant whose job has run for a whole phase must wait for as long.
+        let is_fair = |it: &&Hold| scenario.fairness != "time" || !it.keeps_job();
         let hold = self.random.pick(&Hold::ALL);
-        let Some(&hold) = hold.filter(|_| self.random.one_in(2)) else {
+        let Some(&hold) = hold.filter(|it| self.random.one_in(2) && is_fair(it)) else {
             return self.finish_phase(&|_| true);
         };
         self.operator().hold(hold, target)?;
@@ -178,12 +181,13 @@ impl<'a> Workload<'a> {
         Ok(())
     }
 
-    /// Forgets the purged jobs, and those that a crash has kept from an auto-ack consumer.
+    /// Forgets the purged jobs, and those that went to a consumer whose node had crashed.
     fn forget_removed(&mut self) -> Check {
         let mut stored = BTreeSet::new();
         for queue in &self.scenario.queues {
             let listed = Listing::peek(queue, &mut |it| self.client.ask(it))?;
-            stored.extend(listed.iter().filter_map(tag_of));
+            let waiting = listed.iter().filter(|it| it.state != MessageState::Leased);
+            stored.extend(waiting.filter_map(tag_of));
         }
         for stream in &mut self.streams {
             stream.waiting.retain(|it| stored.contains(it));
