@@ -8,8 +8,9 @@ use tanda_routing::TopologyRecord;
 use crate::record::catalog::CatalogRecord;
 use crate::state::runtime_config::ConfigKey;
 
-/// A group that lacks more changes gets the whole catalog.
+/// A group that lacks more changes, or more bytes of their names, gets the whole catalog.
 const CHANGES_MAX: usize = 4096;
+const NAME_BYTES_MAX: usize = 256 << 10;
 
 /// The recent changes of the settings that the meta group copies to the data groups.
 #[derive(Debug, Default)]
@@ -18,6 +19,7 @@ pub(crate) struct SharedChanges {
     version: u64,
     /// One key for each of the last versions.
     keys: VecDeque<SharedKey>,
+    name_bytes: usize,
 }
 
 /// What a change has affected.
@@ -29,6 +31,16 @@ pub(crate) enum SharedKey {
     Throttles,
 }
 
+impl SharedKey {
+    fn name_bytes(&self) -> usize {
+        match self {
+            Self::Parameter(it) => it.name.len(),
+            Self::Config((_, name)) => name.len(),
+            Self::NewVhost(_) | Self::Throttles => 0,
+        }
+    }
+}
+
 impl SharedChanges {
     pub(crate) const fn version(&self) -> u64 {
         self.version
@@ -36,8 +48,11 @@ impl SharedChanges {
 
     pub(crate) fn add(&mut self, key: SharedKey) {
         self.version += 1;
-        if self.keys.len() == CHANGES_MAX {
-            self.keys.pop_front();
+        self.name_bytes += key.name_bytes();
+        while (self.keys.len() == CHANGES_MAX || self.name_bytes > NAME_BYTES_MAX)
+            && let Some(oldest) = self.keys.pop_front()
+        {
+            self.name_bytes -= oldest.name_bytes();
         }
         self.keys.push_back(key);
     }
@@ -53,6 +68,7 @@ impl SharedChanges {
             // No record lists what the virtual host had, so every group gets the whole catalog.
             self.version += 1;
             self.keys.clear();
+            self.name_bytes = 0;
         }
     }
 
