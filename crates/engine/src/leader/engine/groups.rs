@@ -170,13 +170,9 @@ impl Engine {
             CallPurpose::Lease(_) => self.core.change().policy_lease_mut().on_refused(cx.now),
             CallPurpose::Settings => self.sharing.reports.on_result(cx.now, result),
             CallPurpose::Survey => sharer!(self).on_surveyed(cx, group, result),
-            CallPurpose::Arrive(relay, recipients) => {
-                self.relays.on_arrived(cx, relay, &recipients, result)
-            }
+            CallPurpose::Arrive(relay, to) => self.relays.on_arrived(cx, relay, &to, result),
             CallPurpose::Receipts(check) => receipt_checker!(self).on_answer(cx, check, result),
-            CallPurpose::Depart(departure) => {
-                departure_sender!(self).on_departed(cx, &departure, result)
-            }
+            CallPurpose::Depart(it) => departure_sender!(self).on_departed(cx, &it, result),
             CallPurpose::Orphans(id, batch) => {
                 orphan_keeper!(self).on_orphans_sent(cx, id, batch, result);
             }

@@ -2,6 +2,7 @@
 
 pub(crate) mod changes;
 pub(crate) mod controls;
+pub(crate) mod copies;
 pub(crate) mod dedup;
 pub(crate) mod entries;
 pub(super) mod invariants;
@@ -31,6 +32,7 @@ use tanda_model::settings::{QueueDefinition, QueueSettings};
 use tanda_model::{DeliveryDurability, EngineConfig, Ledger, Millis, PageSlot, ReplayError};
 
 use self::controls::Controls;
+use self::copies::Copies;
 use self::dedup::Dedup;
 use self::entries::{Column, Entries, Flags, Slot};
 use self::job_batches::JobBatches;
@@ -40,9 +42,8 @@ use self::ledger::{LedgerChange, LedgerState};
 use self::mixed::MixedPages;
 use self::own_settings::OwnSettings;
 use self::schedules::{ScheduleChange, Schedules};
-use self::snapshot::{Generation, Images};
+use self::snapshot::Generation;
 use self::spilled::Spilled;
-use self::tracker::CopyTracker;
 use self::transient::TransientBodies;
 use self::transit::Transit;
 use self::unclassified::Unclassified;
@@ -62,7 +63,6 @@ part!(Dedup, Seed, |seed| Dedup::new(&seed.hasher()));
 // No client chooses a slot, so this table needs no secret seed.
 part!(IncrementalMap<Slot, Unclassified>, (), |()| IncrementalMap::new(Seed::default().hasher()));
 part!(TransientBodies);
-part!(Copies);
 part!(Transit);
 part!(MixedPages);
 part!(Spilled, (), |()| Spilled::new());
@@ -106,22 +106,6 @@ pub(crate) struct QueueState {
     ledger: LedgerState,
     pub(in crate::state) generation: Generation,
     pub(crate) copies: Lazy<Copies>,
-}
-
-/// What the running copies of a queue need. They share one allocation, since most queues have none.
-#[derive(Debug, Default)]
-pub(crate) struct Copies {
-    /// For a snapshot.
-    images: Images,
-    /// For a move.
-    pub(crate) tracker: Option<Box<CopyTracker>>,
-}
-
-impl Lazy<Copies> {
-    #[inline]
-    pub(super) fn tracker_mut(&mut self) -> Option<&mut CopyTracker> {
-        self.allocated_mut()?.tracker.as_deref_mut()
-    }
 }
 
 /// The last time that the log recorded for a message. It stays after it has passed.
@@ -279,16 +263,6 @@ impl QueueState {
             .flat_map(|it| it.records(self.identity.id))
     }
 
-    /// Begins a copy, of which the target has nothing yet.
-    pub(crate) fn start_tracking(&mut self, changes_max: usize) {
-        let mut tracker = CopyTracker::new(changes_max);
-        tracker.controls = self.control_records().map(|it| it.key).collect();
-        let schedules = self.schedules.iter().flat_map(|it| it.after(None));
-        tracker.schedules = schedules.map(|(name, _)| Arc::clone(name)).collect();
-        tracker.batches = self.batches().from(0).map(|(number, _)| number).collect();
-        self.copies.tracker = Some(Box::new(tracker));
-    }
-
     pub(super) fn set_clients(&mut self, clients: Option<Box<QueueClients>>) {
         self.clients = clients;
     }
@@ -432,17 +406,10 @@ impl QueueState {
         self.own.memory_bytes(self.shares_settings)
             + CATALOG_BYTES
             + self.ledger.memory_bytes()
-            + self
-                .job_batches
-                .as_deref()
-                .map_or(0, JobBatches::memory_bytes)
+            + self.job_batches.as_ref().map_or(0, |it| it.memory_bytes())
             + self.schedules.as_deref().map_or(0, Schedules::memory_bytes)
             + self.controls.as_deref().map_or(0, Controls::memory_bytes)
-            + self
-                .copies
-                .tracker
-                .as_deref()
-                .map_or(0, CopyTracker::memory_bytes)
+            + self.copies.tracker_bytes()
             + self.identity.name.len()
             + self.entries.bytes()
             + (self.entries.unready.as_ref()).map_or(0, |it| it.memory_bytes())
@@ -484,8 +451,7 @@ impl QueueState {
         self.expiries.free_if(Column::is_empty);
         self.body_lens.free_if(Column::is_empty);
         self.unclassified.free_if(IncrementalMap::is_empty);
-        self.copies
-            .free_if(|it| it.images.is_empty() && it.tracker.is_none());
+        self.copies.free_if(Copies::is_unused);
     }
 
     pub(super) fn describe(&mut self, identity: Identity, own: Arc<OwnSettings>, next: u64) {

@@ -15,6 +15,7 @@ use crate::leader::store::QueueStore;
 use crate::leader::store::access::QueueParts;
 use crate::record::catalog::CatalogRecord;
 use crate::record::ledger;
+use crate::state::queue::copies::Copies;
 
 /// A copy ends if the meta group requests no chunk for this long.
 const IDLE_MS: u64 = 60_000;
@@ -238,7 +239,7 @@ impl CopySource<'_> {
         let most = self.store.config().page_messages.max(1) as usize * CHANGES_PER_PAGE_MESSAGE;
         let walks = self.store.lookup().with_dead_letters(index).map(|index| {
             let queue = self.store.queue_mut(index);
-            queue.state.start_tracking(most);
+            Copies::start_tracking(&mut queue.state, most);
             (index, Walk::new(queue))
         });
         Outgoing {
