@@ -261,6 +261,7 @@ impl Queue {
                     (S::DedupDeadLetters, SettingValue::Flag(false)),
                     (S::BatchHeader, GROUP_HEADER.into()),
                     (S::BatchRetention, 1000.into()),
+                    (S::CostHeader, GROUP_HEADER.into()),
                 ],
             ),
             (
