@@ -106,7 +106,8 @@ def test_tenants_share_the_tokens_by_weight_within_the_limit(service):
         pages = [tenant.ljust(4 * tokens)] * (WINDOWS * LIMIT // tokens)
         service.start(tenant, f"upload-{tenant}", pages)
     with service.worker() as api:
-        time.sleep((WINDOWS - 1) * WINDOW_S)
+        if WINDOWS > 1:
+            time.sleep(WINDOWS * WINDOW_S)
         until(lambda: api.tokens() >= 0.9 * WINDOWS * LIMIT, "90% of the limit is used")
         until(lambda: is_at_rest(service.broker), "the throttle holds back the other jobs")
     share = api.tokens("acme") / api.tokens()
