@@ -56,6 +56,7 @@ const ARGUMENTS: &[(&str, &[&str])] = &[
     ("quota update", &["user u --max-connections 1"]),
     ("quota show", &["user u"]),
     ("schedule set", &["q s --every 1s"]),
+    ("throttle limit", &["t 1/1s"]),
     ("user update", &["u --tag t"]),
     ("vhost update", &["v --description d"]),
 ];
