@@ -1,5 +1,7 @@
 """A queue can have every setting, whichever protocol created it."""
 
+import pytest
+
 from clients import PROTOCOLS, Clients
 
 HOUR_MS = 3_600_000
@@ -29,6 +31,7 @@ EVERY_SETTING = {
     "max-in-flight": 8,
     "max-in-flight-per-key": 3,
     "throttles": [{"name": "api", "max_deliveries": 100, "window_ms": 1000}],
+    "cost-header": "tokens",
     "durability": "committed",
     "reclaim-grace": 7,
     "persist-all": True,
@@ -62,6 +65,8 @@ EVERY_SETTING = {
     "dedup-key": ["payload"],
     "dedup-window": 15_000,
     "dedup-dead-letters": False,
+    "batch-header": "upload",
+    "batch-retention": HOUR_MS,
     "on-enqueue": BY_TENANT,
     "on-failure": "function on_failure(msg) return { action = 'dlq' } end",
     "script-failure": "park",
@@ -88,21 +93,26 @@ def create_all(clients, prefix, settings):
     return [f"{prefix}-{it}" for it in [*PROTOCOLS, "put"]]
 
 
-def test_every_queue_takes_every_setting_and_keeps_it_through_a_crash(broker):
-    declarations = {"updated": {"max-length": 1}, "complete": EVERY_SETTING}
+# A queue with batches cannot park.
+@pytest.mark.parametrize(
+    "omitted", [{"batch-header"}, {"script-failure", "park-dead-letter-after"}]
+)
+def test_every_queue_takes_every_setting_and_keeps_it_through_a_crash(broker, name, omitted):
+    settings = {key: it for key, it in EVERY_SETTING.items() if key not in omitted}
+    declarations = {f"{name}-updated": {"max-length": 1}, f"{name}-complete": settings}
     with Clients(broker) as clients:
         updated, complete = (create_all(clients, *it) for it in declarations.items())
         for queue in updated:
             assert clients.settings(queue).keys() - FIXED == EVERY_SETTING.keys()
-            clients.update(queue, EVERY_SETTING)
+            clients.update(queue, settings)
         for queue in updated + complete:
-            assert changeable(clients, queue) == EVERY_SETTING, queue
+            assert changeable(clients, queue) == settings, queue
             clients.fila.admin.update_queue(queue, max_attempts=6, visibility_timeout=50)
     broker.restart()
     with Clients(broker) as clients:
         for declaration in declarations.items():
             declare(clients, *declaration)
-        expected = EVERY_SETTING | {"max-attempts": 6, "visibility-timeout": 50_000}
+        expected = settings | {"max-attempts": 6, "visibility-timeout": 50_000}
         for queue in updated + complete:
             assert changeable(clients, queue) == expected, queue
             clients.send(queue, "body", {"tenant": "a", "order": "1"})
