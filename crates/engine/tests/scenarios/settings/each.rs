@@ -114,6 +114,12 @@ pub(super) const CASES: &[Case] = &[
     ),
     (S::Throttles, "", [("1", "a"), ("2", "a b")], two_workers),
     (
+        S::CostHeader,
+        "fairness=cost",
+        [("t", "b"), ("other", "e")],
+        last_of_two_tenants,
+    ),
+    (
         S::Durability,
         "reclaim-grace=0",
         [("committed", "b c"), ("fast", "a b c")],
@@ -593,6 +599,13 @@ fn repeated(b: &mut Broker) -> String {
     b.take_all("jobs");
     b.advance(200);
     b.offer(job("b").idempotency("k"))
+}
+
+fn last_of_two_tenants(b: &mut Broker) -> String {
+    for (name, cost) in [("a", "9"), ("b", "9"), ("c", "1"), ("d", "1"), ("e", "1")] {
+        b.offer(job(name).key(cost).header("t", cost));
+    }
+    b.take_all("jobs").rsplit(' ').take(1).collect()
 }
 
 fn open_batches(b: &mut Broker) -> String {
