@@ -136,7 +136,7 @@ const IN_CLUSTER: &[(Canary, u64, u64, &[&str])] = &[
     (Canary::IgnoredScripts, 35, LONG, &["scripts are followed"]),
     (Canary::ImmortalQueues, 26, LONG, &["AMQP queues live as long as declared"]),
     (Canary::KeptFiles, 17, LONG, &["a dead log shrinks"]),
-    (Canary::LateSettlements, 33, LONG, &["an ended lease settles no other"]),
+    (Canary::LateSettlements, 37, LONG, &["an ended lease settles no other"]),
     (Canary::LostDeadLetters, 8, LONG, LOST_AMQP),
     (Canary::LostRelay, 8, LONG, LOST_AMQP),
     (Canary::LostWrites, 2, LONG, &["the broker recovers"]),
