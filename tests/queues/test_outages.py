@@ -117,6 +117,8 @@ def test_the_error_of_a_cooldown_needs_the_permission_to_consume(start_broker: S
     broker = start_broker(AUTHENTICATION, THRESHOLD)
     url = f"--url=http://127.0.0.1:{broker.ports['http']}"
     broker.tanda("queue", "create", "jobs", "--cooldown-after=1", "--cooldown-initial=1h", url)
+    # On a slow machine, the queue would otherwise become stuck without a consumer.
+    broker.api("PATCH", "queues/jobs/settings", {"needs-consumer": False})
     broker.tanda("send", "jobs", "x", url)
     broker.tanda("consume", "jobs", "--count=1", "--exec=exit 42", url)
     listed(broker, "cooling_down")

@@ -241,8 +241,9 @@ def test_the_requests_of_a_report_do_not_grow_with_its_queues(own: Clients) -> N
             for _ in range(2):
                 own.send(f"q{number}", "job", key="acme")
         costs.append(cost(numbers.stop))
-    # One for each of the three groups, one for the virtual host, and two that detect moves.
-    assert costs == [6, 6]
+    # One for each of the three groups, one for the virtual host, one for the overrides, and two
+    # that detect moves.
+    assert costs == [7, 7]
 
 
 def test_a_restricted_user_learns_nothing_of_other_queues(start_broker: Start) -> None:
