@@ -15,7 +15,7 @@ use crate::leader::inspect::job_batches::BatchReports;
 use crate::leader::jobs::cancel_batch::Cancelling;
 use crate::leader::jobs::{Job, Work};
 use crate::leader::store::QueueStore;
-use crate::leader::store::job_batches::BatchLog;
+use crate::leader::store::job_batches::{BatchLog, ended_max};
 use crate::record::job_batch::{BatchNumber, JobBatch};
 
 /// The cancellations of one queue that may wait for the outcome of its final jobs.
@@ -71,7 +71,7 @@ impl BatchAdmin<'_> {
         let (number, mut batch) = match self.find(index, &request.batch) {
             Ok((number, batch)) => (number, batch.clone()),
             Err(JobBatchError::NotFound) if request.allow_empty => {
-                self.empty_batch(cx, index, &request.batch)?
+                self.empty_batch(cx, index, &request)?
             }
             Err(error) => return Err(error),
         };
@@ -99,11 +99,20 @@ impl BatchAdmin<'_> {
         &self,
         cx: &Cx<'_>,
         index: QueueIndex,
-        it: &JobBatchRef,
+        request: &CloseJobBatch,
     ) -> Result<(BatchNumber, JobBatch), JobBatchError> {
+        let it = &request.batch;
         let queue = self.store.queue(index);
         if queue.batches().is_full(&it.fairness_key) {
             return Err(JobBatchError::TooMany);
+        }
+        let most = ended_max(self.store);
+        if request.then.is_some() && !queue.batches().has_room_for_empty(&it.fairness_key, most) {
+            return Err(JobBatchError::NoRoom(format!(
+                "the queue remembers {} batches without jobs, and has no room for another of this \
+                 fairness key; try again later, or lower batch-retention",
+                queue.batches().empty_total()
+            )));
         }
         self.check_room(cx, index, it.fairness_key.len() + it.name.len())?;
         Ok((

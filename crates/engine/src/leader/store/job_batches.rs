@@ -39,18 +39,9 @@ impl BatchLog<'_> {
                 .store
                 .queue(self.index)
                 .batches()
-                .surplus(&key, self.ended_max());
+                .surplus(&key, ended_max(self.store));
             self.forget(cx, Vec::from_iter(surplus.filter(|it| *it != number)));
         }
-    }
-
-    /// No consumer frees ended batches, so they must not cause a restriction of their queue.
-    fn ended_max(&self) -> usize {
-        let Ok(limit @ 1..) = usize::try_from(self.store.config.memory_limit_bytes) else {
-            return usize::MAX;
-        };
-        let free_bytes = (limit / 2).saturating_sub(self.store.queue_bytes);
-        ENDED_MIN.max(free_bytes / BYTES_PER_ENDED)
     }
 
     pub(crate) fn update(
@@ -119,4 +110,13 @@ impl BatchLog<'_> {
         self.store
             .apply(self.index, MessageChange::JobBatch(change));
     }
+}
+
+/// No consumer frees ended batches, so they must not cause a restriction of their queue.
+pub(crate) fn ended_max(store: &QueueStore) -> usize {
+    let Ok(limit @ 1..) = usize::try_from(store.config.memory_limit_bytes) else {
+        return usize::MAX;
+    };
+    let free_bytes = (limit / 2).saturating_sub(store.queue_bytes);
+    ENDED_MIN.max(free_bytes / BYTES_PER_ENDED)
 }

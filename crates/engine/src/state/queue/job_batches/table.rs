@@ -21,9 +21,12 @@ pub(crate) enum Task {
     RemoveJobs,
     SendFinalJob,
     ForgetObsolete,
-    /// The times of these two are the start of the retention.
+    /// The times of these three are the start of the retention.
     ForgetOpen,
     ForgetEnded,
+    /// The batch had only a final job, which a repeated close would store again if the batch were
+    /// forgotten early.
+    ForgetEmpty,
 }
 
 type TaskEntry = (Task, Millis, BatchNumber);
@@ -53,6 +56,9 @@ pub(crate) struct BatchTable {
     tasks: BTreeSet<TaskEntry>,
     /// The entries of [`Task::ForgetEnded`], by fairness key.
     ended: BTreeSet<(Arc<str>, Millis, BatchNumber)>,
+    /// The batches with only a final job, by fairness key and in total.
+    empty: BTreeMap<Arc<str>, u64>,
+    empty_total: u64,
     keys: BTreeMap<Arc<str>, JobBatchCounts>,
     counts: JobBatchCounts,
     bytes: usize,
@@ -64,6 +70,8 @@ impl BatchTable {
         names: BTreeSet::new(),
         tasks: BTreeSet::new(),
         ended: BTreeSet::new(),
+        empty: BTreeMap::new(),
+        empty_total: 0,
         keys: BTreeMap::new(),
         counts: JobBatchCounts {
             open: 0,
@@ -154,11 +162,32 @@ impl BatchTable {
         it.open + it.closed + it.waiting_final_jobs >= KEY_BATCHES_MAX
     }
 
+    /// Whether a key may close a further batch with only a final job. Beyond `most` of those, the
+    /// queue keeps as many again for the keys that have at most 1 % of them.
+    pub(crate) fn has_room_for_empty(&self, key: &str, most: usize) -> bool {
+        let of_key = self.empty_of(key);
+        let factor = if of_key * 100 <= self.empty_total {
+            2
+        } else {
+            1
+        };
+        of_key < KEY_BATCHES_MAX && self.empty_total / factor < most as u64
+    }
+
+    pub(crate) const fn empty_total(&self) -> u64 {
+        self.empty_total
+    }
+
+    fn empty_of(&self, key: &str) -> u64 {
+        self.empty.get(key).copied().unwrap_or(0)
+    }
+
     /// A settled batch to forget early, if the key has too many ended batches or the queue has more
     /// than `most`. A key with over 1 % of them gives up its own. The first to end goes first.
     pub(crate) fn surplus(&self, key: &Arc<str>, most: usize) -> Option<BatchNumber> {
         let it = self.counts_of(key);
         let of_key = it.finished + it.cancelled - it.waiting_final_jobs;
+        let of_key = of_key.saturating_sub(self.empty_of(key));
         if of_key <= KEY_BATCHES_MAX {
             if self.ended.len() <= most {
                 return None;
@@ -172,7 +201,7 @@ impl BatchTable {
     }
 
     pub(crate) fn memory_bytes(&self) -> usize {
-        self.bytes + self.ended.len() * ENDED_BYTES
+        self.bytes + (self.ended.len() + self.empty.len()) * ENDED_BYTES
     }
 
     /// `change` must keep the batch's names, state and final job.
@@ -215,6 +244,10 @@ impl BatchTable {
         for counts in [&mut self.counts, self.keys.entry(key()).or_default()] {
             counters(counts, &batch).for_each(|it| *it += 1);
         }
+        if has_only_final_job(&batch) {
+            *self.empty.entry(key()).or_default() += 1;
+            self.empty_total += 1;
+        }
         self.names.insert((key(), Arc::clone(&batch.name), number));
         let row = Row {
             batch,
@@ -241,6 +274,15 @@ impl BatchTable {
         {
             counters(counts, &batch).for_each(|it| *it -= 1);
         }
+        if has_only_final_job(&batch)
+            && let Some(count) = self.empty.get_mut(&batch.key)
+        {
+            self.empty_total -= 1;
+            *count -= 1;
+            if *count == 0 {
+                self.empty.remove(&batch.key);
+            }
+        }
         if self.counts_of(&batch.key).total() == 0 {
             self.keys.remove(&batch.key);
             self.bytes -= KEY_BYTES + batch.key.len();
@@ -257,20 +299,26 @@ impl BatchTable {
         assert_eq!(self.names, rebuilt.names);
         assert_eq!(self.tasks, rebuilt.tasks);
         assert_eq!(self.ended, rebuilt.ended);
+        assert_eq!(self.empty, rebuilt.empty);
+        assert_eq!(self.empty_total, rebuilt.empty_total);
         assert_eq!(self.keys, rebuilt.keys);
         assert_eq!((self.counts, self.bytes), (rebuilt.counts, rebuilt.bytes));
     }
 }
 
 impl Task {
-    pub(crate) const FORGET: [Self; 3] =
-        [Self::ForgetObsolete, Self::ForgetOpen, Self::ForgetEnded];
+    pub(crate) const FORGET: [Self; 4] = [
+        Self::ForgetObsolete,
+        Self::ForgetOpen,
+        Self::ForgetEnded,
+        Self::ForgetEmpty,
+    ];
 
     /// The time from a batch's entry in [`BatchTable::with_task`] until the task is due.
     pub(crate) const fn delay_ms(self, retention_ms: u64) -> u64 {
         match self {
             Self::Finish | Self::RemoveJobs | Self::SendFinalJob | Self::ForgetObsolete => 0,
-            Self::ForgetOpen | Self::ForgetEnded => retention_ms,
+            Self::ForgetOpen | Self::ForgetEnded | Self::ForgetEmpty => retention_ms,
         }
     }
 }
@@ -286,6 +334,9 @@ impl Row {
             (Open, 0) => (Task::ForgetOpen, batch.active_at),
             (Closed, 0) => (Task::Finish, self.retry.at),
             (Finished | Cancelled, 0) if batch.is_obsolete => (Task::ForgetObsolete, Millis(0)),
+            (Finished | Cancelled, 0) if has_only_final_job(batch) => {
+                (Task::ForgetEmpty, batch.active_at)
+            }
             (Finished | Cancelled, 0) => (Task::ForgetEnded, batch.active_at),
         };
         Some((task, at, number))
@@ -302,6 +353,10 @@ impl Row {
         };
         BATCH_BYTES + self.batch.name.len() + self.batch.then.as_deref().map_or(0, job_bytes)
     }
+}
+
+fn has_only_final_job(batch: &JobBatch) -> bool {
+    batch.state.has_ended() && batch.jobs.total() == 0 && batch.then.is_some()
 }
 
 /// The counters that include a batch.

@@ -44,14 +44,47 @@ fn an_open_batch_takes_under_500_bytes_even_with_a_tenant_of_its_own() {
     );
 }
 
-#[test]
-fn ended_batches_take_a_bounded_part_of_the_memory_at_the_cost_of_the_busiest_tenant() {
+/// The queue remembers 1,024 ended batches.
+fn with_little_memory() -> Broker {
     let config = EngineConfig {
         memory_limit_bytes: 8 << 20,
         ..EngineConfig::default()
     };
-    let mut b = with_queues(Broker::over(Harness::with_config(config)), "");
-    b.call(closing_empty("doc", "done")).unwrap();
+    with_queues(Broker::over(Harness::with_config(config)), "")
+}
+
+#[test]
+fn a_repeated_close_of_an_empty_batch_has_no_effect_however_many_batches_have_ended() {
+    for has_final_jobs in [false, true] {
+        let mut b = with_little_memory();
+        b.call(closing_empty("doc", "done")).unwrap();
+        let later = |number: u32| {
+            let mut request = closing_empty(&number.to_string(), "dead");
+            request.then.take_if(|_| !has_final_jobs);
+            request
+        };
+        b.h.checking_once(|h| (0..1_100).for_each(|it| drop(h.admin(later(it).into_request()))));
+        b.snapshot();
+        b.restart(0);
+        assert!(!b.call(closing_empty("doc", "done")).unwrap().is_changed);
+        assert_eq!(b.final_jobs(), "doc 0 0 0");
+
+        assert_eq!(b.call(later(2_000)).is_err(), has_final_jobs);
+        let mut of_other = later(2_000);
+        of_other.batch.fairness_key = "other".to_owned();
+        b.call(of_other).unwrap();
+        b.change("jobs", "batch-retention=1000").unwrap();
+        b.advance(2_000);
+        b.call(later(2_001)).unwrap();
+    }
+}
+
+#[test]
+fn ended_batches_take_a_bounded_part_of_the_memory_at_the_cost_of_the_busiest_tenant() {
+    let mut b = with_little_memory();
+    b.offer(member("a"));
+    b.take_all("jobs");
+    b.close_batch();
     let busy = |number: u32| {
         let mut request = CloseJobBatch {
             then: None,
@@ -64,7 +97,7 @@ fn ended_batches_take_a_bounded_part_of_the_memory_at_the_cost_of_the_busiest_te
     let batches = [named("doc"), busy(0).batch, busy(100).batch];
     assert_eq!(
         batches.map(|it| b.progress_of(it)),
-        ["finished", "NotFound", "finished"]
+        ["finished completed=1", "NotFound", "finished"]
     );
 }
 
@@ -72,11 +105,7 @@ fn ended_batches_take_a_bounded_part_of_the_memory_at_the_cost_of_the_busiest_te
 fn the_batch_that_ended_first_is_forgotten_first_whenever_it_began() {
     let ends: [fn(&mut Broker); 2] = [|b| _ = b.take_all("jobs"), |b| _ = b.cancel_batch()];
     for end in ends {
-        let config = EngineConfig {
-            memory_limit_bytes: 8 << 20,
-            ..EngineConfig::default()
-        };
-        let mut b = with_queues(Broker::over(Harness::with_config(config)), "");
+        let mut b = with_little_memory();
         let short = |number: u32| CloseJobBatch {
             then: None,
             ..closing_empty(&number.to_string(), "")
