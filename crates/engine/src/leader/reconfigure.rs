@@ -6,7 +6,7 @@ use std::sync::Arc;
 use tanda_model::ids::{ExchangeId, QueueIndex};
 use tanda_model::manage::policy::Reply;
 use tanda_model::settings::{HistoryMode, QueueSettings};
-use tanda_model::{Millis, ReplyTo};
+use tanda_model::{Millis, ReplyTo, ThrottleSpec};
 
 use crate::leader::context::Cx;
 use crate::leader::core::LeaderCore;
@@ -181,16 +181,17 @@ impl Reconfigurer<'_> {
         // The old declarations stay until the new ones exist, so that the buckets keep their
         // history. They go first only if they are in the way.
         if namespace::check(&self.core.store, &self.core.throttles, index, specs).is_err() {
-            self.withdraw_policy_throttles(now, index);
+            let known = queue.policy.as_declared(specs);
+            self.keep_compatible_throttles(now, index, &known);
             let old = old.as_deref().map_or(&[][..], Vec::as_slice);
             let resolved =
-                queue_keys::resolve(&self.core.store, &self.core.throttles, index, specs, old);
+                queue_keys::resolve(&self.core.store, &self.core.throttles, index, &known, old);
             declared = Some(Arc::new(resolved));
         }
         let specs = declared.as_deref().map_or(&[][..], Vec::as_slice);
         if namespace::check(&self.core.store, &self.core.throttles, index, specs).is_err() {
             self.policies.conflicts.insert(vhost);
-            return;
+            return self.keep_compatible_throttles(now, index, specs);
         }
         self.core.gate().declare(now, index, Declarer::Queue, specs);
         self.withdraw_policy_throttles(now, index);
@@ -198,6 +199,26 @@ impl Reconfigurer<'_> {
             let queue = self.core.queue_mut(index);
             queue.policy.set_throttles(declared, new);
         }
+    }
+
+    /// Declares only the throttles without a conflict, so that one conflict lifts no other limit.
+    /// `all` has an entry for each throttle of the queue's settings.
+    fn keep_compatible_throttles(&mut self, now: Millis, index: QueueIndex, all: &[ThrottleSpec]) {
+        let store = &self.core.store;
+        let queue = store.queue(index);
+        let wanted = queue.settings().throttles.iter().flat_map(|it| it.iter());
+        let (declared, configured): (Vec<_>, Vec<_>) = (all.iter().cloned().zip(wanted.cloned()))
+            .filter(|it| namespace::allows(store, &self.core.throttles, index, &it.0))
+            .unzip();
+        if queue.policy.throttles() == declared {
+            return;
+        }
+        self.core
+            .gate()
+            .declare(now, index, Declarer::Queue, &declared);
+        self.withdraw_policy_throttles(now, index);
+        let policy = &mut self.core.queue_mut(index).policy;
+        policy.set_throttles(declared.into(), configured.into());
     }
 
     /// Stops a queue while declarations disagree on a unit. Queues change a shared throttle one

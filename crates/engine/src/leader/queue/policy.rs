@@ -101,6 +101,18 @@ impl QueuePolicy {
     pub(crate) fn configured_throttles(&self) -> Option<&Arc<Vec<ThrottleSpec>>> {
         self.throttled_by.as_ref().map(|it| &it.configured)
     }
+
+    /// Gives each unchanged throttle the key with which it is declared.
+    pub(crate) fn as_declared(&self, specs: &[ThrottleSpec]) -> Vec<ThrottleSpec> {
+        let declared = |spec: &ThrottleSpec| {
+            let position = self
+                .configured_throttles()?
+                .iter()
+                .position(|it| it == spec);
+            self.throttles().get(position?)
+        };
+        Vec::from_iter(specs.iter().map(|it| declared(it).unwrap_or(it).clone()))
+    }
 }
 
 impl Queue {

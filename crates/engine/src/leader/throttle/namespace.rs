@@ -40,6 +40,15 @@ pub(crate) fn check(
     DeclarationCheck(throttles).check(vhost, specs, 4 * config.limits.throttle_limits_max)
 }
 
+pub(crate) fn allows(
+    store: &QueueStore,
+    throttles: &Throttles,
+    index: QueueIndex,
+    spec: &ThrottleSpec,
+) -> bool {
+    check(store, throttles, index, core::slice::from_ref(spec)).is_ok()
+}
+
 /// A throttle of the queue to which its policy, another queue or a consumer gives another unit.
 pub(crate) fn unit_conflict(
     config: &EngineConfig,

@@ -25,9 +25,7 @@ pub(crate) fn resolve(
     let by_headers: Vec<ThrottleSpec> = (effective.iter().chain(own))
         .flat_map(|it| KeyValue(Setting::Throttles, it).written().to_throttles())
         .collect();
-    let fits = |it: &ThrottleSpec| {
-        namespace::check(store, throttles, index, core::slice::from_ref(it)).is_ok()
-    };
+    let fits = |it: &ThrottleSpec| namespace::allows(store, throttles, index, it);
     let mut resolved = new.to_vec();
     for spec in &mut resolved {
         if !fits(spec)
