@@ -16,6 +16,8 @@ use crate::leader::throttle::wanted::{BucketFinder, Subject};
 use crate::throttle::values;
 
 const TURNS_MAX: usize = 256;
+/// The lanes whose next cost a demand reads.
+const HEADS_MAX: usize = 8;
 
 #[derive(derive_more::Constructor)]
 pub(super) struct QueueCosts<'a> {
@@ -56,30 +58,25 @@ impl QueueCosts<'_> {
         (faults != CostFaults::default()).then(|| Box::new(faults))
     }
 
-    /// The mean of the recent costs. Before the first delivery, the next message stands in for it.
-    pub(super) fn usual_cost(&self, cx: &mut Cx<'_>) -> Option<u64> {
+    /// The costs of the next messages of some lanes, if a throttle may count them. Reading a whole
+    /// backlog would stop the shard.
+    pub(super) fn next_costs(&self, cx: &mut Cx<'_>) -> Vec<u32> {
         let queue = self.queue;
-        queue
-            .settings()
-            .costs
-            .as_ref()
-            .filter(|_| queue.throttled.is_any())?;
-        CostWatch::mean(queue).or_else(|| {
-            let lane = queue.lanes.ring_fronts().next()?;
-            let Taken::Message(slot) = queue.lanes.head_of(&queue.entries, lane) else {
-                return None;
-            };
-            let finder = BucketFinder {
-                queue,
-                throttles: &self.core.throttles,
-            };
-            Some(
-                finder
-                    .all(cx, Subject::in_memory(queue, slot))
-                    .cost()
-                    .into(),
-            )
-        })
+        if queue.settings().costs.is_none() || !queue.throttled.is_any() {
+            return Vec::new();
+        }
+        let throttles = &self.core.throttles;
+        let finder = BucketFinder { queue, throttles };
+        let lanes = queue
+            .lanes
+            .on_rings()
+            .chain(queue.throttled.blocked_lanes())
+            .take(HEADS_MAX);
+        let costs = lanes.filter_map(|lane| match queue.lanes.head_of(&queue.entries, lane) {
+            Taken::Message(slot) => Some(finder.all(cx, Subject::in_memory(queue, slot)).cost()),
+            Taken::InPage(_) | Taken::Nothing => None,
+        });
+        costs.collect()
     }
 
     fn turn(&self, bucket: u32) -> Option<CostTurn> {

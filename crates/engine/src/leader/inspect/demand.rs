@@ -18,7 +18,7 @@ pub(super) struct DemandCount<'a> {
     core: &'a LeaderCore,
     queue: &'a Queue,
     now: Millis,
-    /// What each message is taken to cost.
+    /// What each message is taken to cost: the lowest cost that the queue knows.
     cost: u64,
     is_exact: bool,
     /// A throttle holds back a message that could otherwise start.

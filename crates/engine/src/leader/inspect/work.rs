@@ -18,6 +18,7 @@ use crate::leader::context::Cx;
 use crate::leader::core::LeaderCore;
 use crate::leader::queue::Queue;
 use crate::leader::queue::activity::Activity;
+use crate::leader::queue::activity::costs::CostWatch;
 use crate::leader::queue::activity::timing::TimingWatch;
 
 /// The cost of a lane in a demand, in the units of [`SLICE_BUDGET`].
@@ -159,8 +160,10 @@ impl<'a> WorkQueries<'a> {
 
     /// A frozen queue has no lanes or leases, so it would seem to have no demand.
     fn demand(&mut self, cx: &mut Cx<'_>, queue: &Queue) -> Option<Demand> {
-        let cost = QueueCosts::new(self.core, queue, self.now).usual_cost(cx);
-        let mut count = DemandCount::new(self.core, queue, self.now, cost.unwrap_or(1));
+        let next = QueueCosts::new(self.core, queue, self.now).next_costs(cx);
+        self.spent += next.len() * QUEUE_COST;
+        let cost = next.into_iter().chain(CostWatch::lowest(queue)).min();
+        let mut count = DemandCount::new(self.core, queue, self.now, cost.unwrap_or(1).into());
         let demand = queue.placement().is_here().then(|| count.count());
         self.spent += count.visited * LANE_COST;
         demand

@@ -9,7 +9,7 @@ use tanda_wire::amqp::{Array, Table, Value};
 use super::{VHOST, table};
 use crate::harness::Msg;
 use crate::scenarios::broker::{Broker, job};
-use crate::scenarios::declared::args;
+use crate::scenarios::declared::{ACK, args};
 
 /// A throttle with each of these keys holds back a queue, a lane or single messages.
 pub(super) const KEYS: [&str; 3] = ["", ":fairness-key", ":to"];
@@ -185,6 +185,56 @@ fn a_queue_delivers_nothing_until_all_declarations_have_its_new_unit() {
     assert_eq!([after(&mut b, 2_000), b.take_all("jobs")], ["", ""]);
     b.change("other", by_cost).unwrap();
     assert_eq!(after(&mut b, 1), "a b");
+}
+
+#[test]
+fn a_conflict_of_keys_lifts_no_other_throttle() {
+    for before in [
+        "calls:2/1000",
+        "api:50/1000+calls:2/1000",
+        "calls:2/1000:to",
+    ] {
+        let mut b = throttled(before);
+        b.define_queue("other", "cost-header=cost throttles=api:50/1000")
+            .unwrap();
+        b.change("jobs", "throttles=api:5/1000:to+calls:2/1000")
+            .unwrap();
+        b.worker("w", "jobs", None);
+        b.send(&["a", "b", "c", "d"].map(|it| costing(it, 5)));
+        assert_eq!(after(&mut b, 1), "a b", "{before}");
+        b.change("other", "throttles=null").unwrap();
+        assert_eq!(
+            [1, 1_000].map(|ms| after(&mut b, ms)),
+            ["", "c"],
+            "{before}"
+        );
+    }
+}
+
+#[test]
+fn costly_jobs_do_not_lower_the_demand_of_cheap_ones() {
+    // The costs of the finished jobs, and of the first waiting job.
+    for (earlier, first) in [(&[500, 500][..], 10), (&[500, 10, 400], 100)] {
+        for key in KEYS {
+            let mut b = throttled(&format!("api:1000/1000{key}"));
+            for cost in earlier {
+                b.offer(costing("earlier", *cost));
+                b.take("jobs", ACK);
+            }
+            b.advance(1_000);
+            b.offer(costing("first", first));
+            b.send(&Vec::from_iter(
+                (0..120).map(|n| costing(&n.to_string(), 10)),
+            ));
+            let before = b.work().stats.demand.unwrap().demand;
+            b.worker("w", "jobs", None);
+            let served = b.work().stats.demand.unwrap().in_flight;
+            assert!(
+                (91..=before).contains(&served),
+                "{key}: {served} of {before}"
+            );
+        }
+    }
 }
 
 #[test]

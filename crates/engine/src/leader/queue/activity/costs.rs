@@ -8,8 +8,8 @@ use super::jobs::Jobs;
 use crate::leader::queue::Queue;
 use crate::state::queue::entries::Slot;
 
-/// The mean is an average of about this many jobs.
-const AVERAGED_JOBS: u64 = 16;
+/// A cost is recent for one to two periods of this many deliveries.
+const PERIOD_JOBS: u32 = 16;
 
 pub(crate) struct DeliveredCost {
     pub(crate) header: Option<Cost>,
@@ -22,9 +22,9 @@ pub(crate) struct DeliveredCost {
 /// Allocated at the first delivery of a queue that counts costs.
 #[derive(Debug, Default)]
 pub(crate) struct CostWatch {
-    /// The sum of the recent costs, and their number.
-    sum: u64,
-    jobs: u64,
+    /// The lowest costs of the previous and the present period.
+    lowest: [Option<u32>; 2],
+    period_jobs: u32,
     missing: FaultCount,
     invalid: FaultCount,
     oversized: FaultCount,
@@ -47,16 +47,7 @@ impl CostWatch {
         let Some(this) = Jobs::on_cost(queue, now, slot, delivered.charged) else {
             return;
         };
-        if this.jobs == AVERAGED_JOBS {
-            this.sum -= this.sum / AVERAGED_JOBS;
-        } else {
-            this.jobs += 1;
-        }
-        this.sum += u64::from(if delivered.exceeded.is_some() {
-            delivered.charged
-        } else {
-            cost
-        });
+        this.on_cost(cost);
         let fault = CostFault {
             deliveries: 1,
             ago_ms: 0,
@@ -89,10 +80,10 @@ impl CostWatch {
         }
     }
 
-    /// The mean cost of the recent deliveries.
-    pub(crate) fn mean(queue: &Queue) -> Option<u64> {
+    /// The lowest cost of the recent deliveries.
+    pub(crate) fn lowest(queue: &Queue) -> Option<u32> {
         let this = Jobs::of(queue)?.costs.as_ref()?;
-        this.sum.checked_div(this.jobs)
+        this.lowest.into_iter().flatten().min()
     }
 
     pub(crate) fn faults(queue: &Queue, now: Millis) -> Option<CostFaults> {
@@ -106,6 +97,15 @@ impl CostWatch {
                 .map(|it| (it, this.exceeded.clone())),
             ..CostFaults::default()
         })
+    }
+
+    fn on_cost(&mut self, cost: u32) {
+        let [previous, present] = &mut self.lowest;
+        *present = Some(present.map_or(cost, |it| it.min(cost)));
+        self.period_jobs = (self.period_jobs + 1) % PERIOD_JOBS;
+        if self.period_jobs == 0 {
+            *previous = present.take();
+        }
     }
 }
 
