@@ -19,7 +19,7 @@ use crate::http::auth::{
     scope::{HttpIdentity, audit_name},
 };
 use crate::http::protocol::{
-    Answer, Json, Parameter, Problem, Query, bad, bad_query, no_vhost, object, refused,
+    Answer, Json, Parameter, Problem, Query, bad, no_vhost, object, refused,
 };
 use crate::http::queries::vhosts;
 use crate::http::route_table::Routes;
@@ -49,7 +49,7 @@ pub(super) fn routes(routes: &mut Routes) {
 }
 
 async fn list(state: Api, auth: AuthContext, query: RawQuery) -> Answer<ThrottleOverrideList> {
-    let query = read_query(&query, &[VHOST.0, THROTTLE.0])?;
+    let query = Query::read_strictly(query.0.as_deref(), &[VHOST, THROTTLE])?;
     let name = query.text("vhost").unwrap_or_else(|| auth.default_vhost());
     auth.check(
         VhostOverrides::may_list(&auth.principal, name),
@@ -72,7 +72,7 @@ async fn set(
     query: RawQuery,
     body: Bytes,
 ) -> Answer<ThrottleLimitsChanged> {
-    let query = read_query(&query, &[VHOST.0])?;
+    let query = Query::read_strictly(query.0.as_deref(), &[VHOST])?;
     let name = query.text("vhost").unwrap_or_else(|| auth.default_vhost());
     let may_set = auth.principal.can_set_policies(Some(name))
         && (!state.config.throttles_require_permission || may_name(&auth, name, &throttle));
@@ -154,18 +154,4 @@ async fn find_target(
             "declare it on a queue or in a policy first; a broker-wide throttle belongs to \"/\"",
         ),
     })
-}
-
-fn read_query<'a>(raw: &'a RawQuery, known: &[&str]) -> Result<Query<'a>, Problem> {
-    let query = Query::read(raw.0.as_deref())?;
-    if let Some(name) = query.names().find(|it| !known.contains(it)) {
-        let known = known.join(" or ");
-        return Err(bad_query(format!(
-            "{name:?} is not a parameter; use {known}"
-        )));
-    }
-    if let Some(name) = known.iter().find(|it| query.all(it).count() > 1) {
-        return Err(bad_query(format!("{name:?} is given twice; remove one")));
-    }
-    Ok(query)
 }

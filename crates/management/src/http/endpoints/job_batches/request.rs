@@ -23,11 +23,12 @@ pub(super) const LIST: &[Parameter] = &[
 ];
 
 pub(super) fn fairness_key(query: &RawQuery) -> Result<String, Problem> {
-    Ok(read(query, SINGLE)?.text(KEY).unwrap_or("").to_owned())
+    let query = Query::read_strictly(query.0.as_deref(), SINGLE)?;
+    Ok(query.text(KEY).unwrap_or("").to_owned())
 }
 
 pub(super) fn list(of: &JobBatchRef, query: &RawQuery) -> Result<ListJobBatches, Problem> {
-    let query = read(query, LIST)?;
+    let query = Query::read_strictly(query.0.as_deref(), LIST)?;
     let limit = query.number("limit")?;
     let limit = limit.map(|it| u32::try_from(it).unwrap_or(u32::MAX));
     Ok(ListJobBatches {
@@ -57,22 +58,4 @@ fn parse_state(text: &str) -> Result<JobBatchState, Problem> {
             "state is {text:?}, not open, closed, finished or cancelled"
         ))
     })
-}
-
-/// A misspelt or repeated `fairness_key` must not select another batch.
-fn read<'a>(query: &'a RawQuery, known: &[Parameter]) -> Result<Query<'a>, Problem> {
-    let query = Query::read(query.0.as_deref())?;
-    let known: Vec<_> = known.iter().map(|it| it.0).collect();
-    for name in query.names() {
-        if !known.contains(&name) {
-            let known = known.join(", ");
-            return Err(bad_query(format!(
-                "{name:?} is not a parameter; use {known}"
-            )));
-        }
-        if query.all(name).count() > 1 {
-            return Err(bad_query(format!("{name} is given more than once")));
-        }
-    }
-    Ok(query)
 }

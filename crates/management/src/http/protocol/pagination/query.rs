@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use axum::http::StatusCode;
 use percent_encoding::percent_decode_str;
 
-use crate::http::protocol::Problem;
+use crate::http::protocol::{Parameter, Problem};
 
 #[derive(Debug, Default)]
 pub(crate) struct Query<'a> {
@@ -23,6 +23,25 @@ impl<'a> Query<'a> {
             }
         }
         Ok(Self { fields })
+    }
+
+    /// Refuses an unknown or repeated parameter, which could select another object.
+    pub(crate) fn read_strictly(
+        query: Option<&'a str>,
+        known: &[Parameter],
+    ) -> Result<Self, Problem> {
+        let query = Self::read(query)?;
+        let known: Vec<_> = known.iter().map(|it| it.0).collect();
+        if let Some(name) = query.names().find(|it| !known.contains(it)) {
+            let known = known.join(" or ");
+            return Err(bad_query(format!(
+                "{name:?} is not a parameter; use {known}"
+            )));
+        }
+        if let Some(name) = known.iter().find(|it| query.all(it).count() > 1) {
+            return Err(bad_query(format!("{name:?} is given twice; remove one")));
+        }
+        Ok(query)
     }
 
     /// A parameter's value, if present.
