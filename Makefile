@@ -20,7 +20,7 @@ export PROPTEST_RNG_SEED ?= 1
 
 .PHONY: run broker cluster example help
 .PHONY: test check test-build test-crates test-processes test-clients test-example conformance sim fuzz
-.PHONY: clients sdks ui lint lint-broker lint-docs lint-sdks lint-peers lint-containers lint-dependencies verify fix
+.PHONY: test-sdks test-processes-and-sdks clients sdks ui lint lint-broker lint-docs lint-sdks lint-peers lint-containers lint-dependencies verify fix
 
 ##@ Running
 
@@ -63,7 +63,7 @@ NAME :=
 test: ## all tests, or some of the Rust tests: make test CRATE=engine NAME=debounce
 ifeq ($(CRATE)$(NAME),)
 	$(MAKE) --no-print-directory -j test-build clients sdks
-	$(MAKE) --no-print-directory -j $(SYNC_OUTPUT) timed-test-crates timed-test-processes timed-test-clients
+	$(MAKE) --no-print-directory -j $(SYNC_OUTPUT) timed-test-crates timed-test-clients test-processes-and-sdks
 else
 	$(TEST_CARGO) test $(if $(CRATE),$(call only,$(CRATE)),$(WORKSPACE)) --tests -- $(NAME) $(OPTIONS)
 endif
@@ -87,7 +87,12 @@ PYTHON_SUITES := $(addprefix tests/,amaquet queues tokens migration manual)
 
 test-clients:
 	for suite in $(PYTHON_SUITES); do PYTHONDONTWRITEBYTECODE=1 $(CLIENTS)/bin/pytest $$suite || exit; done
-	$(MAKE) --no-print-directory test-example
+
+# Together, these take about as long as each of the other parallel suites.
+test-processes-and-sdks:
+	$(MAKE) --no-print-directory -j1 --keep-going timed-test-processes timed-test-sdks
+
+test-sdks: test-example
 	$(call in_each,$(SDKS) conformance,test)
 
 # Runs a target and prints its time, which .ci/run collects.

@@ -27,7 +27,7 @@ ifeq ($(SOAK),network)
 		--broker "$(or $(BROKER),$(TARGET_DIR)/debug/tanda)" --logs $(TARGET_DIR)/tmp/soak-network $(OPTIONS)
 else
 	$(if $(filter steady cloud,$(SOAK)),,$(error SOAK is "$(SOAK)"; use steady, cloud or network))
-	TANDA_SOAK_DURATION="$(DURATION)" $(call long_test,cluster::soak::$(SOAK)::,$(OPTIMIZED_IO))
+	TANDA_SOAK_DURATION="$(DURATION)" $(call long_test,cluster::soak::$(SOAK)::,$(if $(BROKER),,$(OPTIMIZED_IO)))
 endif
 
 # The commit of release 0.1.3.
