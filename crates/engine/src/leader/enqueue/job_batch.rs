@@ -14,14 +14,16 @@ use crate::record::job_batch::Joining;
 pub(super) enum NamedBatch<'a> {
     /// The value of the queue's `batch-header`.
     Header(Cow<'a, [u8]>),
-    Redriven(FailedIn),
+    /// A redriven job, or a dead letter that an exchange has routed to an automatic queue.
+    Failed(FailedIn),
 }
 
 impl<'a> NamedBatch<'a> {
     #[inline(always)]
     pub(super) fn of(queue: &Queue, new: &Incoming<'a>, config: &EngineConfig) -> Option<Self> {
-        if new.origin == Origin::Redriven {
-            return FailedIn::among(new.attributes).map(Self::Redriven);
+        if new.origin == Origin::Redriven || new.origin == Origin::Letter && queue.is_dead_letter()
+        {
+            return FailedIn::among(new.attributes).map(Self::Failed);
         }
         let name = queue.settings().batch_header.as_ref()?;
         let value = Content::new(new.form, new.content).header(name.as_bytes())?;
@@ -51,10 +53,8 @@ impl<'a> NamedBatch<'a> {
     pub(super) fn joining(&self, queue: &Queue, new: &Incoming<'_>) -> Option<Joining<'_>> {
         let name = match self {
             Self::Header(value) => parse_name(value)?,
-            Self::Redriven(it) => {
-                // An exchange can create several copies of one failed job.
-                let has_failure = queue.batches().get(it.batch)?.jobs.failed > 0;
-                let returns = has_failure && it.queue == queue.identity().id;
+            Self::Failed(it) => {
+                let returns = it.queue == FailedIn::new(queue, it.batch).queue;
                 return returns.then_some(Joining::Redriven(it.batch));
             }
         };

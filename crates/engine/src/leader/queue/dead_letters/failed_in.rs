@@ -18,7 +18,7 @@ pub(crate) struct FailedIn {
 
 impl FailedIn {
     /// For a job in its queue, or in that queue's automatic dead-letter queue.
-    pub(super) const fn new(holder: &QueueState, batch: BatchNumber) -> Self {
+    pub(crate) const fn new(holder: &QueueState, batch: BatchNumber) -> Self {
         let queue = match holder.identity().role {
             Role::DeadLetter { source } => source,
             Role::Source { .. } | Role::Plain => holder.identity().id,

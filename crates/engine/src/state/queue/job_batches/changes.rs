@@ -8,6 +8,7 @@ use tanda_model::{DepartureReason, Millis};
 
 use super::table::{BatchTable, Retry};
 use crate::record::job_batch::{BatchNumber, JobBatch, JobBatchRecord, Joining};
+use crate::record::queue::Role;
 use crate::state::queue::QueueState;
 use crate::state::queue::entries::Slot;
 
@@ -47,6 +48,12 @@ impl BatchChanges<'_> {
     pub(in crate::state) fn join(&mut self, slot: Slot, joining: Joining<'_>) {
         let entry = *self.0.entries.at(slot);
         let number = match joining {
+            // The job stays failed until a redrive moves it.
+            Joining::Redriven(number)
+                if matches!(self.0.identity.role, Role::DeadLetter { .. }) =>
+            {
+                return self.set_member(slot, number);
+            }
             Joining::Existing(number) | Joining::Redriven(number) => number,
             Joining::New(name) => {
                 let batch = JobBatch::new(self.0.key_of(slot), name, entry.id.enqueued_at());
@@ -57,21 +64,17 @@ impl BatchChanges<'_> {
                 entry.position
             }
         };
-        if self
-            .0
-            .batches()
-            .get(number)
-            .is_none_or(|it| it.state.has_ended())
-        {
+        let replaced = u64::from(matches!(joining, Joining::Redriven(_)));
+        // An exchange can create several copies of one failed job.
+        let refuses = |it: &JobBatch| it.state.has_ended() || it.jobs.failed < replaced;
+        if self.0.batches().get(number).is_none_or(refuses) {
             return;
         }
         self.set_member(slot, number);
         self.edit(number, |it| {
             it.jobs.pending += 1;
             it.last_position = entry.position;
-            if let Joining::Redriven(_) = joining {
-                it.jobs.failed = it.jobs.failed.saturating_sub(1);
-            }
+            it.jobs.failed -= replaced;
         });
     }
 

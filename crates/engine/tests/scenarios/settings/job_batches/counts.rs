@@ -174,10 +174,16 @@ fn the_end_of_a_dead_letter_changes_nothing() {
 
 #[test]
 fn a_redriven_job_is_pending_again() {
-    for (setting, target) in TARGETS {
+    let routed = "dead-letter-queue=null dead-letter-exchange= dead-letter-routing-key=jobs.dlq";
+    let cases = TARGETS
+        .map(|it| (it, ""))
+        .into_iter()
+        .chain([(TARGETS[0], routed)]);
+    for ((setting, target), change) in cases {
         for script in ["", "on-enqueue=v1"] {
-            println!("{setting} {script}");
+            println!("{setting} {script} {change}");
             let mut b = batched(&format!("{setting} {script}"));
+            b.change("jobs", change).unwrap();
             b.offer(member("a"));
             b.offer(member("b").delay(1_000));
             b.close_batch();
