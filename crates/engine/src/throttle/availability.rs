@@ -135,6 +135,12 @@ impl<'a> Availability<'a> {
             && self.next_turn(1) == NextAvailable::Now
     }
 
+    /// Whether another group competes for the bucket.
+    pub(crate) fn has_rival_group(self) -> bool {
+        let is_refused = |it: &Tokens| it.is_refused(self.bucket, self.now);
+        self.single_use_tokens().is_some_and(is_refused) || self.throttles.lines.has(self.bucket)
+    }
+
     /// `None` if the two amounts never fit together.
     fn with_claim(self, amount: u32) -> Option<u32> {
         let Some((_, claimed)) = self.claim() else {

@@ -43,6 +43,8 @@ pub(crate) struct Claim {
     pub(crate) state: ClaimState,
     /// The job's whole queue cannot deliver, so the claim does not hold against other queues.
     pub(crate) is_stalled: bool,
+    /// An earlier bucket at which another job has blocked the lane or the queue.
+    pub(crate) blocker: Option<u32>,
     /// The amount of the last job that had to wait for this one.
     pub(crate) rival_amount: u32,
     ends_at: Millis,
@@ -82,13 +84,16 @@ impl Claims {
         header: Option<Arc<str>>,
     ) {
         self.remove(bucket);
-        self.candidates.remove(&(bucket, job.queue));
+        if self.is_candidate(bucket, job) {
+            self.candidates.remove(&(bucket, job.queue));
+        }
         let claim = Claim {
             job,
             cost,
             header,
             state: ClaimState::Waiting,
             is_stalled: false,
+            blocker: None,
             rival_amount: 1,
             ends_at: Millis::NEVER,
         };
@@ -99,6 +104,15 @@ impl Claims {
         if let Some(it) = self.by_bucket.remove(&bucket) {
             self.ends.remove(&(it.ends_at, bucket));
         }
+    }
+
+    /// Ends a claim, and gives its job a place at the bucket that holds it back. Otherwise, one of
+    /// the two buckets could be full at each of the job's turns.
+    pub(crate) fn give_up(&mut self, bucket: u32) {
+        if let Some((blocker, job)) = self.get(bucket).and_then(|it| Some((it.blocker?, it.job))) {
+            self.add_candidate(blocker, job);
+        }
+        self.remove(bucket);
     }
 
     /// Lets a job that fits use its claim. A repeated offer keeps the first end.

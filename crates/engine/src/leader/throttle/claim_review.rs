@@ -25,8 +25,10 @@ pub(crate) struct ClaimReview<'a> {
     now: Millis,
 }
 
-/// What a review has found about a claim that stays.
+/// What a review has found about a claim whose job still waits.
 struct ClaimantStatus {
+    must_yield: bool,
+    blocker: Option<u32>,
     is_stalled: bool,
     /// The claimed bucket blocks the job, which a rival in its lane or queue can cause too.
     needs_wake: bool,
@@ -35,18 +37,13 @@ struct ClaimantStatus {
 impl ClaimReview<'_> {
     pub(crate) fn run(&mut self) {
         for bucket in self.throttles.claims.take_due(self.now) {
-            match self
-                .review(bucket)
-                .zip(self.throttles.claims.get_mut(bucket))
+            if let Some(status) = self.update(bucket)
+                && let Some(claim) = self.throttles.claims.get_mut(bucket)
             {
-                Some((status, claim)) => {
-                    claim.is_stalled = status.is_stalled;
-                    if !status.needs_wake || claim.state == ClaimState::Waiting {
-                        continue;
-                    }
-                    claim.state = ClaimState::Waiting;
+                if !status.needs_wake || claim.state == ClaimState::Waiting {
+                    continue;
                 }
-                None => self.throttles.claims.remove(bucket),
+                claim.state = ClaimState::Waiting;
             }
             self.throttles.follow(bucket, self.now);
         }
@@ -60,10 +57,7 @@ impl ClaimReview<'_> {
             return None;
         }
         let job = claim.job;
-        if self.review(bucket).is_none() {
-            self.throttles.claims.remove(bucket);
-            return None;
-        }
+        self.update(bucket)?;
         let key = self.throttles.buckets.at(bucket).key();
         let hold = BucketRef {
             throttle: key.throttle,
@@ -95,7 +89,21 @@ impl ClaimReview<'_> {
         Some(job.queue)
     }
 
-    /// `None` if the claim must end.
+    /// Reviews a claim. `None` if it has ended.
+    fn update(&mut self, bucket: u32) -> Option<ClaimantStatus> {
+        let status = self.review(bucket);
+        let claims = &mut self.throttles.claims;
+        let claim = claims.get_mut(bucket)?;
+        claim.blocker = status.as_ref().and_then(|it| it.blocker);
+        let status = status.filter(|it| !it.must_yield);
+        match &status {
+            Some(it) => claim.is_stalled = it.is_stalled,
+            None => claims.give_up(bucket),
+        }
+        status
+    }
+
+    /// `None` if the job can no longer use the claim.
     fn review(&self, bucket: u32) -> Option<ClaimantStatus> {
         let throttles = &*self.throttles;
         let claim = throttles.claims.get(bucket)?;
@@ -117,24 +125,23 @@ impl ClaimReview<'_> {
             .consumers
             .turns
             .front(|limit| queue.lanes.fits_any(entry.lane, &[limit]));
-        let mut is_stalled = consumer.is_none() || !TenantLimits(queue).is_open();
         let blockers = blockers(&BucketFinder { queue, throttles }, entry.lane);
         // A bucket that the job has claimed blocks only its rivals.
         let holds_back = |it| !is_kept_for(it) && !throttles.claims.is_held_by(it, claim.job);
-        for (_, scope) in blockers.iter().filter(|it| holds_back(it.0)) {
-            if *scope == Scope::Lane {
-                return None;
-            }
-            is_stalled = true;
-        }
+        let blocker = blockers.iter().rfind(|it| holds_back(it.0));
+        let is_stalled = blocker.is_some() || consumer.is_none() || !TenantLimits(queue).is_open();
         // Another consumer of the queue could take smaller messages.
         let has_rivals = own.has_waiters_besides(claim.job.queue)
+            || blocker.is_some()
+                && Availability::new(throttles, bucket, self.now).has_rival_group()
             || consumer.is_none() && queue.next_turn().is_some();
         let is_lane_free = !queue.lanes.at(entry.lane).is_blocked();
         let needs_wake = entry.location == Location::Ready
             && (blockers.contains(&(bucket, Scope::Lane))
                 || is_lane_free && blockers.contains(&(bucket, Scope::Queue)));
-        (!is_stalled || !has_rivals).then_some(ClaimantStatus {
+        Some(ClaimantStatus {
+            must_yield: is_stalled && has_rivals || blocker.is_some_and(|it| it.1 == Scope::Lane),
+            blocker: blocker.map(|it| it.0),
             is_stalled,
             needs_wake,
         })

@@ -229,7 +229,7 @@ impl CostGate<'_> {
             }
         };
         if is_unusable {
-            throttles.claims.remove(bucket);
+            throttles.claims.give_up(bucket);
             throttles.buckets.arm(bucket, Some(self.now));
         }
     }

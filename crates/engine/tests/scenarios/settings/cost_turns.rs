@@ -7,7 +7,7 @@ use tanda_model::{DeclareQueue, SubId};
 use super::costs::{KEYS, after, costing, throttled};
 use super::table;
 use crate::harness::Msg;
-use crate::scenarios::broker::Broker;
+use crate::scenarios::broker::{Broker, job};
 use crate::scenarios::declared::durable;
 
 fn add_queue(b: &mut Broker, name: &str, throttles: &str) {
@@ -113,6 +113,35 @@ fn two_busy_buckets_do_not_starve_a_job() {
             assert!(after(&mut b, 1_300).contains("big"), "{x} and {y}");
         }
     }
+}
+
+#[test]
+fn a_job_is_not_starved_while_its_neighbours_wait_for_a_shared_bucket() {
+    let mut starved = Vec::new();
+    for (own, shared) in [(":fairness-key", ""), (":to", ""), (":to", ":fairness-key")] {
+        for second in ["calls:9/150", "calls:9/70", "all:12/150", "all:12/70"] {
+            let throttles = format!("own:3/100{own}+{second}{shared}");
+            let mut b = throttled(&throttles);
+            add_queue(&mut b, "other", &throttles);
+            b.worker("w", "jobs", None);
+            b.send(&Vec::from_iter(
+                (0..60).map(|n| cheap("other", &format!("rival{n}"))),
+            ));
+            b.advance(17);
+            let neighbour = |n: u32| {
+                let account = (n % 8).to_string();
+                let key = if shared.is_empty() { &account } else { "k" };
+                let job = job(&format!("neighbour{n}")).key(key);
+                job.header("to", &account).header("cost", "1")
+            };
+            b.send(&[costing("big", 3)]);
+            b.send(&Vec::from_iter((0..250).map(neighbour)));
+            if !after(&mut b, 1_300).contains("big") {
+                starved.push(throttles);
+            }
+        }
+    }
+    assert!(starved.is_empty(), "{starved:?}");
 }
 
 #[test]
