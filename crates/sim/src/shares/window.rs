@@ -18,6 +18,9 @@ const PART_MIN: f64 = 0.9;
 /// If job times are hidden: the part that a tenant must get of what equal job times would give it.
 /// This detects starvation. If concurrent jobs are settled in order, a tenant may get only a third.
 const HIDDEN_PART_MIN: f64 = 0.2;
+/// The turns that a capped tenant may have saved before the window (ADR 36).
+const CREDIT_TURNS: f64 = 32.0;
+const BEHIND_GOES_FIRST: &str = "a capped tenant that is behind goes first";
 
 pub(super) struct Window {
     start: Millis,
@@ -151,11 +154,15 @@ impl Shares<'_> {
     }
 
     /// Whether the window is so long that no round, job, buffer or throttle explains a wrong share.
-    pub(super) fn may_fail(&self) -> bool {
+    pub(super) fn may_fail(&self, violation: &Violation) -> bool {
         let Scenario { queue, tenants, .. } = self.scenario;
         let job_ms = tenants.iter().map(|it| it.job_ms).max().unwrap_or(0);
         let buffered = self.scenario.prefetch() * queue.cost(job_ms);
-        self.jobs_due_min() >= 150.0
+        let jobs_min = match violation.invariant == BEHIND_GOES_FIRST {
+            true => CREDIT_TURNS / (1.0 - PART_MIN),
+            false => 150.0,
+        };
+        self.jobs_due_min() >= jobs_min
             && self.total >= 40.0 * buffered as f64
             && self.length_ms >= 150 * job_ms
             && queue
@@ -210,7 +217,7 @@ impl Shares<'_> {
             let passed = spans.iter().map(|it| it.end - it.start).sum::<u64>() as f64 / self.total;
             ensure(
                 passed <= 1.0 - PART_MIN || self.passed_while_behind(account) <= 1.0 - PART_MIN,
-                "a capped tenant that is behind goes first",
+                BEHIND_GOES_FIRST,
                 || {
                     format!(
                         "{shortfall}, and is passed over for {:.0}% of the work",

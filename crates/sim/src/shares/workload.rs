@@ -117,7 +117,7 @@ impl<'a> Workload<'a> {
             let shares = self.window.shares(now, self.scenario, &self.tenants);
             match shares.check() {
                 Ok(counts) if shares.may_pass() => self.counts.add(&counts),
-                Err(violation) if shares.may_fail() => {
+                Err(violation) if shares.may_fail(&violation) => {
                     self.trace.note(now, || shares.to_string());
                     return Err(violation);
                 }
