@@ -2,7 +2,7 @@
 
 use tanda_model::admin::admin_call::PurgeQueue;
 use tanda_model::manage::controls::{ControlChange, SetControl};
-use tanda_model::{GetSpec, GroupRequest, LeaseMode, QueueRequest, VhostId};
+use tanda_model::{GetSpec, LeaseMode, QueueRequest, VhostId};
 use tanda_wal::mem_disk::MemDisk;
 
 use super::stream::StreamSpec;
@@ -58,12 +58,14 @@ pub(super) struct Operator<'a, 'b> {
     pub(super) workers: &'a mut Workers,
     pub(super) random: &'a mut Random,
     pub(super) canary: Canary,
+    pub(super) shares_time: bool,
 }
 
 impl Operator<'_, '_> {
     pub(super) fn serve(&mut self, queue: &'static str) -> Check {
         let lease = match self.random.below(3) {
-            0 => LeaseMode::NoAck,
+            // Such jobs take almost no time, so hundreds are due for one of an earlier consumer.
+            0 if !self.shares_time => LeaseMode::NoAck,
             1 => LeaseMode::Timed,
             _ => LeaseMode::Connection,
         };
@@ -120,17 +122,7 @@ impl Operator<'_, '_> {
     pub(super) fn move_queue(&mut self, queue: &str) -> Check {
         let broker = &self.client.broker;
         if let Some(to) = broker.node_id(self.random.index(broker.nodes())) {
-            let name = queue.to_owned();
-            let reply = self.client.ask(
-                GroupRequest::Move {
-                    vhost: VHOST,
-                    name,
-                    to,
-                }
-                .into(),
-            )?;
-            self.client
-                .note(|| format!("{queue} moves to {to:?}: {reply:?}"));
+            self.client.move_queue(queue, to)?;
         }
         Ok(())
     }

@@ -67,7 +67,8 @@ impl<'a> Workload<'a> {
         let target = target.ok_or_else(|| stuck("the scenario has no stream"))?;
         match self.random.below(6) {
             0 | 1 => self.set_limit(target)?,
-            2 => {
+            // In a cluster, the lease of a lost delivery counts as its tenant's time until it ends.
+            2 if scenario.fairness != "time" || scenario.layout.nodes == 1 => {
                 self.operator().restart_node(&scenario.queues)?;
                 self.forget_removed()?;
             }
@@ -195,12 +196,13 @@ impl<'a> Workload<'a> {
         Ok(())
     }
 
-    const fn operator(&mut self) -> Operator<'_, 'a> {
+    fn operator(&mut self) -> Operator<'_, 'a> {
         Operator {
             client: &mut self.client,
             workers: &mut self.workers,
             random: &mut self.random,
             canary: self.canary,
+            shares_time: self.scenario.fairness == "time",
         }
     }
 }

@@ -4,8 +4,9 @@ use std::collections::BTreeSet;
 
 use tanda_model::{
     AdminCall, AdminReply, AdminRequest, ConnId, ConnLimits, ConnRequest, DeliveryBatch, Event,
-    Held, Millis, QueueEvent, QueueRequest, Rebalancing, ReplyTo, Request, SettleBatch, SettleItem,
-    SettleQueue, Settlement, SubId, SubRequest, SubscribeSpec, WatchEvent, WatchRequest, WatchSpec,
+    GroupRequest, Held, Millis, NodeId, QueueEvent, QueueRequest, Rebalancing, ReplyTo, Request,
+    SettleBatch, SettleItem, SettleQueue, Settlement, SubId, SubRequest, SubscribeSpec, VhostId,
+    WatchEvent, WatchRequest, WatchSpec,
 };
 
 use super::Broker;
@@ -31,6 +32,9 @@ pub(crate) struct Client<'a> {
     pub(crate) auto_acks: BTreeSet<u32>,
     /// The token of the newest request.
     pub(crate) token: u32,
+    /// A leader that is elected in the millisecond of the last record starts with the next one, so
+    /// each move can advance the engine's clock. The times of arrivals include that.
+    skipped_ms: u64,
     conn: ConnId,
     reply: Option<Event>,
     trace: &'a mut Trace,
@@ -44,6 +48,7 @@ impl<'a> Client<'a> {
             arrivals: None,
             auto_acks: BTreeSet::new(),
             token: 0,
+            skipped_ms: 0,
             conn: ConnId(1),
             reply: None,
             trace,
@@ -96,6 +101,18 @@ impl<'a> Client<'a> {
             return Err(stuck(&format!("a request fails with {event:?}")));
         };
         Ok(*reply)
+    }
+
+    pub(crate) fn move_queue(&mut self, name: &str, to: NodeId) -> Result<AdminReply, Violation> {
+        self.skipped_ms += u64::from(self.broker.nodes() > 1);
+        let request = GroupRequest::Move {
+            vhost: VhostId::DEFAULT,
+            name: name.to_owned(),
+            to,
+        };
+        let reply = self.ask(request.into())?;
+        self.note(|| format!("{name} moves to {to:?}: {reply:?}"));
+        Ok(reply)
     }
 
     pub(crate) fn ask_without_waiting(&mut self, request: AdminRequest) {
@@ -224,7 +241,7 @@ impl<'a> Client<'a> {
         }
         self.deliveries.push((token, batch));
         if let Some(times) = &mut self.arrivals {
-            times.push(self.broker.now);
+            times.push(self.broker.now.after_ms(self.skipped_ms));
         }
     }
 

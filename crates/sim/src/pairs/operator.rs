@@ -5,7 +5,7 @@ use tanda_model::manage::browse::{Filter, MessageState, OpenRedrive, RedriveSour
 use tanda_model::manage::controls::{ControlChange, SetControl};
 use tanda_model::manage::messages::{Action, ForgettingPurge, OnMessage, RemovalStep, Selector};
 use tanda_model::settings::{Changes, Setting};
-use tanda_model::{AdminCall, AdminReply, GroupRequest, VhostId};
+use tanda_model::{AdminCall, AdminReply, VhostId};
 
 use super::config::{self, SOURCE};
 use super::losses::Losses;
@@ -142,14 +142,7 @@ impl Operator<'_, '_> {
             let Some(to) = self.client.broker.node_id(node) else {
                 return Ok(false);
             };
-            let name = SOURCE.to_owned();
-            let request = GroupRequest::Move {
-                vhost: VHOST,
-                name,
-                to,
-            };
-            let reply = self.client.ask(request.into())?;
-            self.client.note(|| format!("moves to {to:?}: {reply:?}"));
+            let reply = self.client.move_queue(SOURCE, to)?;
             if reply != AdminReply::ClusterChanged(Ok(())) {
                 return Ok(false);
             }
