@@ -105,10 +105,14 @@ impl Network {
     }
 
     fn announce(&mut self) {
+        self.set_hints(true);
+    }
+
+    fn set_hints(&mut self, is_open: bool) {
         let hints = (1..GROUPS).map(|it| GroupHint {
             group: GroupId(it),
             leader: Some(NodeId(it.into())),
-            is_open: true,
+            is_open,
         });
         let meta = &mut self.groups[0];
         meta.engine.set_groups(meta.now, hints.collect(), false);
@@ -123,6 +127,12 @@ impl Network {
         self.admin(0, AdminRequest::CreateQueue(Box::new(spec)));
         self.advance(500);
         self.home(name)
+    }
+
+    /// Afterwards, the data groups get no further queue.
+    pub(super) fn create_in_meta_group(&mut self, name: &str) {
+        self.set_hints(false);
+        assert_eq!(self.create(name), 0);
     }
 
     pub(super) fn home(&self, queue: &str) -> usize {

@@ -344,3 +344,29 @@ fn queues_in_different_groups_take_turns() {
         }
     }
 }
+
+#[test]
+fn an_allotment_gets_its_part_beside_a_busy_queue_of_the_meta_group() {
+    for (max, window_ms) in [(4, 2_000), (40, 1_000), (10, 300)] {
+        let mut net = network(4);
+        net.create_in_meta_group("meta");
+        let throttle = per("api", max, window_ms);
+        let messages = vec![Msg::to("meta"); 30 * usize::try_from(max).unwrap()];
+        let request = QueueRequest::Publish(batch(&messages));
+        net.handle(0, Request::Queue(build::reply_to(CONN, 0), request));
+        let spec = build::subscribe_spec("meta", None, LeaseMode::Timed, vec![throttle.clone()]);
+        net.handle(0, Request::Sub(SUB, SubRequest::Subscribe(spec)));
+        publish(&mut net, 1, 30 * max);
+        subscribe(&mut net, 1, &throttle);
+        net.advance(8 * window_ms);
+        let sent = measure(&mut net, 20 * window_ms);
+        for group in 0..2 {
+            let own = sent.iter().filter(|it| it.group == group).count() as u64;
+            assert!(
+                own >= 8 * max,
+                "{own} in group {group}, at {max} in {window_ms} ms"
+            );
+        }
+        assert_within_limits(&net.deliveries, &throttle);
+    }
+}

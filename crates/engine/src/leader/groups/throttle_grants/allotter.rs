@@ -124,6 +124,9 @@ impl Allotter<'_> {
         let free = ask.limit.max_deliveries.saturating_sub(taken);
         let count = kept.max(fair.unwrap_or(0).min(free).min(*left));
         *left = left.saturating_sub(count);
+        if let Some(fair) = fair.filter(|it| *it > kept) {
+            self.line_up(cx.now, bucket, request, free < fair);
+        }
 
         // The new charge precedes the refund, so that no prefix of the log lacks the kept tokens.
         let tokens = |count| u32::try_from(count).unwrap_or(u32::MAX);
@@ -142,6 +145,18 @@ impl Allotter<'_> {
                 core::cmp::Ordering::Greater => RETRY_MS,
             },
         })
+    }
+
+    /// Holds this group's own queues back while an allotment lacks tokens. They would otherwise
+    /// take each token as soon as it is free, between two polls.
+    fn line_up(&mut self, now: Millis, bucket: u32, request: &AllotmentRequest, is_short: bool) {
+        let throttles = &mut *self.0.throttles;
+        if throttles.buckets.at(bucket).waiting_queues() > 0 {
+            let next_poll =
+                now.after_ms(POLL_MS + super::TURN_MS + request.call_ms.min(TERM_MS_MIN));
+            let until = if is_short { next_poll } else { now };
+            throttles.lines.wait(bucket, request.group, until);
+        }
     }
 
     /// A group's part of the limit; `None` if the queues must take turns with single-use tokens.
