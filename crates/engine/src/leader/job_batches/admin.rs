@@ -15,7 +15,7 @@ use crate::leader::inspect::job_batches::BatchReports;
 use crate::leader::jobs::cancel_batch::Cancelling;
 use crate::leader::jobs::{Job, Work};
 use crate::leader::store::QueueStore;
-use crate::leader::store::job_batches::{BatchLog, ended_max};
+use crate::leader::store::job_batches::{BatchLog, ended_max, ended_max_for_small_keys};
 use crate::record::job_batch::{BatchNumber, JobBatch};
 
 /// The cancellations of one queue that may wait for the outcome of its final jobs.
@@ -106,8 +106,12 @@ impl BatchAdmin<'_> {
         if queue.batches().is_full(&it.fairness_key) {
             return Err(JobBatchError::TooMany);
         }
-        let most = ended_max(self.store);
-        if request.then.is_some() && !queue.batches().has_room_for_empty(&it.fairness_key, most) {
+        let has_room = queue.batches().has_room_for_empty(
+            &it.fairness_key,
+            ended_max(self.store),
+            ended_max_for_small_keys(self.store),
+        );
+        if request.then.is_some() && !has_room {
             return Err(JobBatchError::NoRoom(format!(
                 "the queue remembers {} batches without jobs, and has no room for another of this \
                  fairness key; try again later, or lower batch-retention",

@@ -114,9 +114,18 @@ impl BatchLog<'_> {
 
 /// No consumer frees ended batches, so they must not cause a restriction of their queue.
 pub(crate) fn ended_max(store: &QueueStore) -> usize {
+    ended_max_beside(store, store.queue_bytes)
+}
+
+/// Twice the highest [`ended_max`], so that no single key can have reached it earlier.
+pub(crate) fn ended_max_for_small_keys(store: &QueueStore) -> usize {
+    ended_max_beside(store, 0).saturating_mul(2)
+}
+
+fn ended_max_beside(store: &QueueStore, used_bytes: usize) -> usize {
     let Ok(limit @ 1..) = usize::try_from(store.config.memory_limit_bytes) else {
         return usize::MAX;
     };
-    let free_bytes = (limit / 2).saturating_sub(store.queue_bytes);
+    let free_bytes = (limit / 2).saturating_sub(used_bytes);
     ENDED_MIN.max(free_bytes / BYTES_PER_ENDED)
 }

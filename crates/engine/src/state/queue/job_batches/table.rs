@@ -162,16 +162,13 @@ impl BatchTable {
         it.open + it.closed + it.waiting_final_jobs >= KEY_BATCHES_MAX
     }
 
-    /// Whether a key may close a further batch with only a final job. Beyond `most` of those, the
-    /// queue keeps as many again for the keys that have at most 1 % of them.
-    pub(crate) fn has_room_for_empty(&self, key: &str, most: usize) -> bool {
+    /// Whether a key may close a further batch with only a final job. The queue's limit is `most`,
+    /// or `most_for_small` for a key that has at most 1 % of those batches.
+    pub(crate) fn has_room_for_empty(&self, key: &str, most: usize, most_for_small: usize) -> bool {
         let of_key = self.empty_of(key);
-        let factor = if of_key * 100 <= self.empty_total {
-            2
-        } else {
-            1
-        };
-        of_key < KEY_BATCHES_MAX && self.empty_total / factor < most as u64
+        let is_small = of_key * 100 <= self.empty_total;
+        let most = if is_small { most_for_small } else { most };
+        of_key < KEY_BATCHES_MAX && self.empty_total < most as u64
     }
 
     pub(crate) const fn empty_total(&self) -> u64 {

@@ -80,6 +80,29 @@ fn a_repeated_close_of_an_empty_batch_has_no_effect_however_many_batches_have_en
 }
 
 #[test]
+fn one_tenants_empty_batches_leave_room_for_others_after_the_free_memory_has_shrunk() {
+    let config = EngineConfig {
+        memory_limit_bytes: 32 << 20,
+        ..EngineConfig::default()
+    };
+    let mut b = with_queues(Broker::over(Harness::with_config(config)), "");
+    let close = |number: u32| closing_empty(&number.to_string(), "dead");
+    b.h.checking_once(|h| {
+        (0..4_096).for_each(|it| drop(h.admin(close(it).into_request())));
+        for number in 0.. {
+            h.publish_ids(&[transient("ballast").key(&format!("{number:030000}"))]);
+            if h.engine.memory_bytes() > 14 << 20 {
+                break;
+            }
+        }
+    });
+    assert!(b.call(close(5_000)).is_err());
+    let mut of_other = close(5_000);
+    of_other.batch.fairness_key = "other".to_owned();
+    b.call(of_other).unwrap();
+}
+
+#[test]
 fn ended_batches_take_a_bounded_part_of_the_memory_at_the_cost_of_the_busiest_tenant() {
     let mut b = with_little_memory();
     b.offer(member("a"));
