@@ -145,6 +145,40 @@ fn a_job_is_not_starved_while_its_neighbours_wait_for_a_shared_bucket() {
 }
 
 #[test]
+fn tenants_that_wait_for_one_shared_bucket_do_not_take_each_others_place() {
+    let mut starved = Vec::new();
+    for (own, shared) in [(":fairness-key", ""), (":to", ""), (":to", ":fairness-key")] {
+        for second in ["calls:9/150", "calls:9/70", "all:12/150", "all:12/70"] {
+            let throttles = format!("own:3/100{own}+{second}{shared}");
+            let mut b = throttled(&throttles);
+            add_queue(&mut b, "other", &throttles);
+            b.worker("w", "jobs", None);
+            let of = |name: &str, account: u32, n: u32, cost| {
+                let account = account.to_string();
+                let key = if shared.is_empty() { &account } else { "k" };
+                let job = job(&format!("{name}{account}.{n}")).key(key);
+                job.header("to", &account).header("cost", cost)
+            };
+            b.send(&Vec::from_iter((0..270).map(|n| Msg {
+                queue: "other".to_owned(),
+                ..of("rival", n % 3, n, "1")
+            })));
+            b.advance(17);
+            b.send(&Vec::from_iter((0..330).map(|n| match n % 11 {
+                account @ 0..3 => of("big", account, n, "3"),
+                account => of("neighbour", account, n, "1"),
+            })));
+            let order = after(&mut b, 3_000);
+            let counts = ["big0.", "big1.", "big2."].map(|it| order.matches(it).count());
+            if counts.iter().any(|it| *it < 2) {
+                starved.push((throttles, counts));
+            }
+        }
+    }
+    assert!(starved.is_empty(), "{starved:?}");
+}
+
+#[test]
 fn queues_share_a_bucket_by_cost() {
     for key in KEYS {
         let throttle = format!("api:10/100{key}");
