@@ -67,8 +67,7 @@ impl<'a> Workload<'a> {
         let target = target.ok_or_else(|| stuck("the scenario has no stream"))?;
         match self.random.below(6) {
             0 | 1 => self.set_limit(target)?,
-            // In a cluster, the lease of a lost delivery counts as its tenant's time until it ends.
-            2 if scenario.fairness != "time" || scenario.layout.nodes == 1 => {
+            2 => {
                 self.operator().restart_node(&scenario.queues)?;
                 self.forget_removed()?;
             }

@@ -50,6 +50,11 @@ impl Holders {
         }
     }
 
+    pub(crate) fn has_closed(&self, lease: Lease) -> bool {
+        lease.is_reclaim()
+            || lease.holder >= Holder::FIRST && !self.open.contains_key(&lease.holder)
+    }
+
     /// Call when a lease ends and its message may be delivered again.
     pub(crate) fn on_ended(&mut self, queue: &Queue, id: MessageId, lease: Lease) {
         if lease.is_timed() && self.open.contains_key(&lease.holder) {

@@ -229,6 +229,11 @@ impl Settlements<'_> {
             let outcome = (!lease.is_reclaim()).then_some(Outcome::Failed { error });
             LeaseOutcomes::new(self.core).count_for_cooldown(cx.now, index, lease, outcome);
             let queue = self.core.store.queue_mut(index);
+            if let Some(tenants) = &mut queue.tenants
+                && self.core.consumers.holders.has_closed(lease)
+            {
+                tenants.on_abandon(slot);
+            }
             if !lease.is_reclaim() {
                 Jobs::on_end(queue, cx.now, lease, JobEnd::Failed);
             }

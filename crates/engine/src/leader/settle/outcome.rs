@@ -163,6 +163,9 @@ impl LeaseOutcomes<'_> {
             }
             Settlement::Extend { by_ms } => {
                 let expires_at = now.after_ms(by_ms.min(LEASE_MS_MAX));
+                if let Some(tenants) = &mut queue.tenants {
+                    tenants.on_extend(slot, now);
+                }
                 self.extend(index, lease, expires_at, scratch);
                 return Ok(expires_at);
             }

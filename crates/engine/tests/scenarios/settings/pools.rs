@@ -51,6 +51,10 @@ pub(super) struct Pools {
     pub(super) separates_queues: bool,
     /// Jobs that one request acknowledges.
     pub(super) ack_batch: usize,
+    /// A request acknowledges all jobs before the oldest running one, as `multiple` does.
+    pub(super) acks_in_order: bool,
+    /// One job in ten takes ten times as long.
+    pub(super) has_outliers: bool,
     /// The first pool never runs its first delivery.
     pub(super) holds_one: bool,
     /// One request in 200 returns its jobs without a result.
@@ -62,6 +66,8 @@ pub(super) struct Pools {
 
 #[derive(Clone, Copy)]
 struct Job {
+    /// Counts the deliveries.
+    number: u64,
     id: MessageId,
     tenant: usize,
     sub: SubId,
@@ -84,6 +90,8 @@ impl Pools {
             prefetch,
             separates_queues: false,
             ack_batch: 1,
+            acks_in_order: false,
+            has_outliers: false,
             holds_one: false,
             releases_some: false,
             spread_percent: 20,
@@ -137,7 +145,7 @@ impl Pools {
         };
         let mut holds = self.holds_one;
         let mut random = Random(SplitMix64::seed_from_u64(1));
-        let (start, mut now) = (h.now, 0);
+        let (start, mut now, mut number) = (h.now, 0, 0);
         while now < self.duration_ms {
             h.now = start.after_ms(now);
             for (n, it) in (0..).zip(tenants).filter(|it| it.1.arrives_ms == now) {
@@ -146,8 +154,7 @@ impl Pools {
             for pool in &mut pools {
                 pool.finished
                     .extend(pool.running.extract_if(.., |it| it.0 <= now).map(|it| it.1));
-                while pool.finished.len() >= self.ack_batch {
-                    let jobs: Vec<_> = pool.finished.drain(..self.ack_batch).collect();
+                while let Some(jobs) = self.next_batch(pool) {
                     self.settle(h, tenants[jobs[0].tenant].queue, &jobs, &mut random);
                     for job in jobs {
                         if !tenants[job.tenant].leaves {
@@ -161,7 +168,9 @@ impl Pools {
                 let (pool, sub) = subs[&token];
                 for item in batch.items.iter().skip(core::mem::take(&mut holds).into()) {
                     let tenant = batch.fairness_key(item).parse().unwrap();
+                    number += 1;
                     pools[pool].buffered.push_back(Job {
+                        number,
                         id: item.id,
                         tenant,
                         sub,
@@ -172,8 +181,11 @@ impl Pools {
                 while pool.running.len() < self.concurrency
                     && let Some(job) = pool.buffered.pop_front()
                 {
-                    let percent =
+                    let mut percent =
                         100 - self.spread_percent + random.below(2 * self.spread_percent + 1);
+                    if self.has_outliers && random.below(10) == 0 {
+                        percent *= 10;
+                    }
                     let end = now + (tenants[job.tenant].job_ms * percent).div_ceil(100);
                     used[job.tenant] += end
                         .min(self.duration_ms)
@@ -192,6 +204,16 @@ impl Pools {
                 .unwrap();
         }
         used
+    }
+
+    fn next_batch(&self, pool: &mut Pool) -> Option<Vec<Job>> {
+        let mut count = pool.finished.len().min(self.ack_batch);
+        if self.acks_in_order {
+            let oldest = pool.running.first().map_or(u64::MAX, |it| it.1.number);
+            pool.finished.sort_by_key(|it| it.number);
+            count = pool.finished.partition_point(|it| it.number < oldest);
+        }
+        (count >= self.ack_batch).then(|| pool.finished.drain(..count).collect())
     }
 
     fn settle(&self, h: &mut Harness, queue: &str, jobs: &[Job], random: &mut Random) {

@@ -1,7 +1,9 @@
 //! Each tenant gets its weighted share, whatever the settings and the workers are.
 
+use tanda_model::{Settlement, SubId};
+
 use super::pools::{Pools, Tenant, tenant};
-use crate::scenarios::broker::job;
+use crate::scenarios::broker::{Broker, job};
 use crate::scenarios::throttles::{by_header, by_key, per};
 
 const SLOW_AND_FAST: [Tenant; 2] = [tenant(1, 400), tenant(1, 20)];
@@ -158,6 +160,21 @@ fn time_is_shared_with_cumulative_acknowledgements() {
 }
 
 #[test]
+fn equal_tenants_do_not_drift_apart_if_acknowledgements_hide_their_job_times() {
+    let shares = [(16, 5), (8, 2), (32, 10)].map(|(concurrency, ack_batch)| {
+        let pools = Pools {
+            ack_batch,
+            acks_in_order: true,
+            has_outliers: true,
+            duration_ms: 2_000_000 / concurrency as u64,
+            ..Pools::new(1, concurrency, 160)
+        };
+        least_share(&pools, &[tenant(1, 40); 50])
+    });
+    assert!(shares.iter().all(|it| *it >= 60), "{shares:?}");
+}
+
+#[test]
 fn a_held_job_costs_its_tenant_one_worker_at_most() {
     for pools in [Pools::new(8, 1, 10), Pools::new(1, 8, 32)] {
         // The tenant has 4.5 of 9 workers, so 3.5 of the 8 real ones.
@@ -171,6 +188,58 @@ fn a_held_job_costs_its_tenant_one_worker_at_most() {
         );
         assert_fair(&[share * 8 / 7]);
     }
+}
+
+/// The percentage of the jobs that tenant `a` gets well after the leases of the keys `lost` have
+/// expired. Tenant `b` sends its backlog at `arrives_ms`.
+fn share_after_expiry(lost: [&str; 2], arrives_ms: u64, leave: fn(&mut Broker, SubId)) -> usize {
+    let mut b = Broker::with_lease(1_000);
+    b.change("jobs", "fairness=time").unwrap();
+    let backlog = |key| Vec::from_iter((0..250).map(|n| job(&format!("{key}{n}")).key(key)));
+    let first = b.worker("first", "jobs", Some(2));
+    b.send(&[job("lost0").key(lost[0]), job("lost1").key(lost[1])]);
+    assert_eq!(b.order().len(), 2);
+    b.unsubscribe(first);
+    let worker = b.worker("w", "jobs", Some(0));
+    b.send(&backlog("a"));
+    let mut order = Vec::new();
+    // The worker is mostly idle, as it is behind a throttle.
+    for ms in (0..4_000).step_by(20) {
+        if ms == arrives_ms {
+            b.send(&backlog("b"));
+        }
+        if ms == 800 {
+            leave(&mut b, first);
+        }
+        b.grant(worker, 1);
+        let name = b.order().remove(0);
+        b.advance(2);
+        b.ack("jobs", [&name]);
+        b.advance(18);
+        order.push(name);
+    }
+    order[100..].iter().filter(|it| it.starts_with('a')).count()
+}
+
+#[test]
+fn the_expired_leases_of_a_dead_worker_starve_no_tenant() {
+    for (lost, arrives_ms) in [(["a", "a"], 0), (["a", "b"], 0), (["a", "a"], 900)] {
+        let share = share_after_expiry(lost, arrives_ms, Broker::disconnect);
+        assert!(
+            (45..=55).contains(&share),
+            "{lost:?}, {arrives_ms}: {share}"
+        );
+    }
+}
+
+#[test]
+fn a_tenant_pays_for_an_expired_lease_as_long_as_its_worker_was_alive() {
+    let extend_and_die = |b: &mut Broker, sub| {
+        assert!(b.settle("jobs", &[("lost0", Settlement::Extend { by_ms: 200 })])[0].is_ok());
+        b.disconnect(sub);
+    };
+    assert_eq!(share_after_expiry(["a", "a"], 0, |_, _| ()), 0);
+    assert_eq!(share_after_expiry(["a", "a"], 0, extend_and_die), 0);
 }
 
 /// The least share in the queue `jobs`, if its workers' connections also consume `queue`.
@@ -293,7 +362,7 @@ fn a_delayed_job_earns_its_tenant_no_credit() {
     b.send(&[job("later").key("a").delay(60_000), job("a").key("a")]);
     b.send(&vec![job("b").key("b"); 30]);
     for _ in 0..21 {
-        b.take("jobs", tanda_model::Settlement::Ack);
+        b.take("jobs", Settlement::Ack);
     }
     b.send(&vec![job("a").key("a"); 10]);
     b.worker("w", "jobs", Some(10));

@@ -87,6 +87,16 @@ impl JobTimes {
         }
     }
 
+    pub(super) fn on_extend(&mut self, slot: Slot, now: Millis) {
+        if let Some(worker) = self
+            .open
+            .get(&slot)
+            .and_then(|it| self.workers.get_mut(&it.0))
+        {
+            worker.extended_at = now;
+        }
+    }
+
     pub(super) const fn has_ended(&self) -> bool {
         !self.ended.is_empty()
     }
@@ -185,9 +195,15 @@ fn end_jobs(
         if let Some(at) = removed.assumed_start {
             accounts.at_mut(job.account).on_stop(at);
         }
-        let us = removed
-            .start
-            .map_or(0, |it| it.until(now).saturating_mul(MS));
+        let us_until = |at| {
+            removed
+                .start
+                .map_or(0, |it| it.until(at).saturating_mul(MS))
+        };
+        let mut us = us_until(now);
+        if end == End::Abandoned {
+            us = us.min(us_until(worker.extended_at).max(accounts.at(job.account).estimate.us));
+        }
         is_cumulative |= us == 0 && end == End::Finished;
         times.push(JobTime { job, us, end });
     }
@@ -207,8 +223,16 @@ fn divide_by_estimates(times: &mut [JobTime], accounts: &Accounts) {
     let estimate = |it: &JobTime| u128::from(accounts.at(it.job.account).estimate.us);
     let total: u128 = times.iter().map(|it| u128::from(it.us)).sum();
     let estimated: u128 = times.iter().map(estimate).sum();
+    // The parts become the next estimates, so wrong ones would confirm themselves. Streaks correct
+    // them only if an acknowledgement covers at most two keys.
+    let is_unexplained = 2 * total.max(estimated) > 3 * total.min(estimated)
+        && BTreeSet::from_iter(times.iter().map(|it| it.job.account)).len() > 2;
+    let jobs = times.len() as u128;
     for it in times {
-        let us = total.saturating_mul(estimate(it)) / estimated.max(1);
+        let us = match is_unexplained {
+            true => total / jobs,
+            false => total.saturating_mul(estimate(it)) / estimated.max(1),
+        };
         it.us = u64::try_from(us).unwrap_or(u64::MAX);
     }
 }

@@ -98,6 +98,19 @@ impl Tenants {
         self.finished = Some(slot);
     }
 
+    pub(crate) fn on_extend(&mut self, slot: Slot, now: Millis) {
+        if let Some(it) = &mut self.ranking {
+            it.times.on_extend(slot, now);
+        }
+    }
+
+    /// Call before a lease expires whose connection has closed.
+    pub(crate) fn on_abandon(&mut self, slot: Slot) {
+        if let Some(it) = &mut self.ranking {
+            it.on_lease_end(slot, End::Abandoned);
+        }
+    }
+
     pub(super) fn on_lease_end(&mut self, lanes: &mut Lanes, queue: &QueueState, lease: Lease) {
         if !self.cooldowns.is_empty() {
             (self.cooldowns).on_lease_end(queue.key_of(lease.slot), lease.slot);

@@ -367,6 +367,10 @@ impl Ranking {
             account.estimate.add(us);
             tier.estimate.add(us);
         }
+        if end == End::Abandoned {
+            // The level may have risen with the time that is now refunded.
+            tier.limit_credit(now, account);
+        }
         if let Some(level) = job.arrival_level {
             let rounds = account.rounds_of(us) / (u64::from(self.order.len()) + 1);
             tier.on_first_job_end(level, rounds);

@@ -13,6 +13,8 @@ pub(super) struct Worker {
     /// The start times of the first jobs, which count as running.
     starts: VecDeque<Millis>,
     deliveries: usize,
+    /// The last extension of a lease, which shows that the worker was still running.
+    pub(super) extended_at: Millis,
     pub(super) concurrency: Concurrency,
 }
 
@@ -23,6 +25,8 @@ pub(super) enum End {
     Finished,
     /// The job may never have started.
     Returned,
+    /// The lease has expired after its connection had closed, so the job may have ended long ago.
+    Abandoned,
 }
 
 pub(super) struct RemovedJob {
