@@ -11,6 +11,7 @@ use super::levels::{Demand, Levels};
 use super::scenario::Scenario;
 use super::tenant::Tenant;
 use super::worker::Delivery;
+use crate::costs::throttle::ThrottleKey;
 use crate::failure::{Violation, ensure};
 
 /// The part of its share that a tenant must get.
@@ -243,6 +244,12 @@ impl Shares<'_> {
     fn passed_while_behind(&self, account: &Account<'_>) -> f64 {
         let mut so_far = vec![0.0; self.accounts.len()];
         let periods = &account.tenant.eligible;
+        // A token can become free just before the acknowledgement that frees the tenant's slot.
+        let throttle = self
+            .scenario
+            .queue
+            .throttle_limit(|it| it == ThrottleKey::None);
+        let unordered_ms = u64::from(throttle.is_some());
         let mut passed = 0.0;
         for sample in self.samples {
             let own = so_far.get(usize::from(account.tenant.number)).copied();
@@ -255,7 +262,7 @@ impl Shares<'_> {
             let cost = self.scenario.queue.cost(sample.job_ms) as f64;
             let period = periods.get(periods.partition_point(|it| it.end <= sample.at));
             let is_behind = own < Some(*other - it.longest_turn - account.longest_turn);
-            if is_behind && period.is_some_and(|it| it.contains(&sample.at)) {
+            if is_behind && period.is_some_and(|it| it.start.after_ms(unordered_ms) <= sample.at) {
                 passed += cost;
             }
             *other += cost / it.weight;
