@@ -229,9 +229,8 @@ impl Settlements<'_> {
             let outcome = (!lease.is_reclaim()).then_some(Outcome::Failed { error });
             LeaseOutcomes::new(self.core).count_for_cooldown(cx.now, index, lease, outcome);
             let queue = self.core.store.queue_mut(index);
-            if let Some(tenants) = &mut queue.tenants
-                && self.core.consumers.holders.has_closed(lease)
-            {
+            let holders = &self.core.consumers.holders;
+            if let Some(tenants) = queue.tenants.as_mut().filter(|_| holders.has_closed(lease)) {
                 tenants.on_abandon(slot);
             }
             if !lease.is_reclaim() {
