@@ -23,6 +23,7 @@ const [broker, browser] = await Promise.all([
 const demo = broker.spawn("demo", "--keep");
 try {
   await addObjects();
+  await addBatches();
   const ui = await Ui.open(browser, broker.url);
   await shoot(ui, "login");
   await ui.logIn("admin", "secret");
@@ -83,8 +84,37 @@ async function addObjects() {
     "map.set customer:acme seats 250",
     "list.push recent-orders A-1 A-2 A-3",
   ]) {
-    await once(broker.spawn("amaquet", ...command.split(" ")), "exit");
+    await run(`amaquet ${command}`);
   }
+}
+
+/** Adds a batch in each state, whose jobs have costs. */
+async function addBatches() {
+  /** @param {string} tenant @param {string} upload */
+  const send = (tenant, upload) =>
+    `send pages --fairness-key=${tenant} --header=upload=${upload} --header=tokens=900 1 2 3 4`;
+  for (const command of [
+    "queue create documents --needs-consumer=false",
+    "queue create pages --batch-header=upload --cost-header=tokens --fairness=cost " +
+      "--needs-consumer=false --throttle=tokens=20000/1h;counts=cost;key=fairness-key",
+    "throttle limit tokens --bucket=acme 50000/1h",
+    send("acme", "invoice-7"),
+    "batch close pages invoice-7 --fairness-key=acme --then documents invoice-7",
+    send("acme", "annual-report"),
+    "batch close pages annual-report --fairness-key=acme --then documents annual-report",
+    "consume pages --count=7 --ack",
+    send("initech", "contract-12"),
+    send("initech", "draft"),
+    "batch cancel pages draft --fairness-key=initech --yes",
+  ]) {
+    await run(command);
+  }
+}
+
+/** @param {string} command Arguments of the CLI, separated by spaces. */
+async function run(command) {
+  const [status] = await once(broker.spawn(...command.split(" ")), "exit");
+  if (status !== 0) throw new Error(`tanda ${command} exited with status ${status}`);
 }
 
 /** How to open each page. @param {Ui} ui */
@@ -99,6 +129,8 @@ function pages(ui) {
     "tenant-limit": () => ui.button("Limit and weight").click(),
     "tenant-report": () => ui.go("tenants", "/", "initech"),
     "queue-throttled": () => queue("webhooks"),
+    "queue-costs": () => ui.go("queues", "/", "pages"),
+    "queue-batches": () => ui.go("queues", "/", "pages", "batches"),
     "queue-settings": () => queue("orders", "settings"),
     "queue-bindings": () => queue("audit", "bindings"),
     "queue-publish": () => ui.button("Publish").click(),
@@ -119,6 +151,7 @@ function pages(ui) {
     connection: () => ui.page.locator("tbody a").last().click(),
     throttles: () => ui.go("throttles"),
     throttle: () => ui.link("tanda-demo.partner-api").click(),
+    "throttle-costs": () => ui.go("throttles", "/", "tokens"),
     store: () => ui.go("store"),
     "stored-key": () => ui.link("customer:acme").click(),
     cluster: () => ui.go("cluster"),
