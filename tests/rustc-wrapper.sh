@@ -5,5 +5,9 @@ case " $* " in
 # The property tests of these crates run for minutes without optimization.
 *" crates/base/"* | *" crates/kv/"*) exec "$@" ;;
 *"/src/lib.rs "*" --test "*) exec "$@" -C opt-level=0 ;;
+# These integration tests also take longer to optimize than they run.
+*" crates/wire/tests/"* | *" crates/routing/tests/"* | *" crates/script/tests/"*)
+    exec "$@" -C opt-level=0
+    ;;
 *) exec "$@" ;;
 esac
