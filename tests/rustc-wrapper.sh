@@ -1,13 +1,13 @@
 #!/bin/sh
-# Compiles unit tests without optimization. They are a second copy of their whole crate, which takes
-# longer to optimize than they run. Cargo's profiles cannot tell them from the library.
+# Compiles most tests without optimization, which would take longer than it saves: unit tests are a
+# second copy of their whole crate, and integration tests spend their time in the libraries.
+# Cargo's profiles cannot tell tests from their library.
 case " $* " in
 # The property tests of these crates run for minutes without optimization.
 *" crates/base/"* | *" crates/kv/"*) exec "$@" ;;
 *"/src/lib.rs "*" --test "*) exec "$@" -C opt-level=0 ;;
-# These integration tests also take longer to optimize than they run.
-*" crates/wire/tests/"* | *" crates/routing/tests/"* | *" crates/script/tests/"*)
-    exec "$@" -C opt-level=0
-    ;;
+# The log is generic over its disk, so its tests contain the code that they run.
+*" crates/wal/"*) exec "$@" ;;
+*" --crate-name integration "*) exec "$@" -C opt-level=0 ;;
 *) exec "$@" ;;
 esac
