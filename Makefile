@@ -124,9 +124,9 @@ TARGET ?= session_input
 SECONDS ?= 600
 
 fuzz: ## one fuzz target for some time: make fuzz TARGET=frame_decode SECONDS=3600; needs nightly Rust and cargo-fuzz
-	$(CARGO) run -q -p tanda-fuzz -- fuzz/seeds
-	mkdir -p fuzz/found/$(TARGET) fuzz/corpus/$(TARGET)
-	$(CARGO) +nightly fuzz run -O $(TARGET) fuzz/found/$(TARGET) fuzz/corpus/$(TARGET) fuzz/seeds/$(TARGET) -- \
+	$(CARGO) run -q -p tanda-fuzz -- tools/fuzz/seeds
+	cd tools/fuzz && mkdir -p found/$(TARGET) corpus/$(TARGET) && \
+		$(CARGO) +nightly fuzz run --fuzz-dir programs -O $(TARGET) found/$(TARGET) corpus/$(TARGET) seeds/$(TARGET) -- \
 		-max_total_time=$(SECONDS) -max_len=8192 -rss_limit_mb=1024 -timeout=20
 
 ##@ Tools
@@ -157,11 +157,11 @@ $(CLIENTS)/installed: tests/clients/requirements.txt tests/clients/amqplib/packa
 
 ##@ Lint
 
-BENCH_JOBS := $(MAKE) --no-print-directory -C crates/bench/jobs
-TYPED_PYTHON := crates/bench/jobs crates/bench/workers crates/bench/attention tests/soak
+BENCH_JOBS := $(MAKE) --no-print-directory -C tools/bench/jobs
+TYPED_PYTHON := tools/bench/jobs tools/bench/workers tools/bench/attention tests/soak
 PYTHON := tests/management $(PYTHON_SUITES) $(TYPED_PYTHON)
 SCRIPTS := .ci/run .ci/report-time sdk/go/tools/install-check.sh tests/install-tools.sh packaging/dist.sh packaging/local-cluster.sh \
-	packaging/helm/check.sh packaging/licenses.sh crates/bench/peers/install.sh $(addprefix packaging/debian/,postinst prerm postrm) \
+	packaging/helm/check.sh packaging/licenses.sh tools/bench/peers/install.sh $(addprefix packaging/debian/,postinst prerm postrm) \
 	tests/build-release.sh tests/released-programs.sh tests/rustc-wrapper.sh crates/cli/tests/cluster/upgrade/workload.sh
 
 lint: lint-broker lint-docs lint-sdks lint-peers ## format, linters and documentation, warnings are errors

@@ -21,8 +21,8 @@ bench-peers: $(PEERS)/installed ## RabbitMQ, NATS and Redis too; rewrites docs/r
 	env -u CARGO PATH="$(abspath $(PEERS))/bin:$(abspath $(PEERS))/conda/bin:$$PATH" \
 		$(BUILT)/tanda-bench peers $(ARGS)
 
-$(PEERS)/installed: crates/bench/peers/install.sh crates/bench/peers/pom.xml
-	crates/bench/peers/install.sh $(PEERS)
+$(PEERS)/installed: tools/bench/peers/install.sh tools/bench/peers/pom.xml
+	tools/bench/peers/install.sh $(PEERS)
 	touch $@
 
 JOBS := target/jobs
@@ -34,7 +34,7 @@ bench-jobs: ## each SDK beside its language's job libraries; rewrites docs/refer
 	$(BENCH_JOBS) programs
 	TANDA=$(abspath $(or $(TANDA),$(BUILT)/tanda)) RUST_CLIENT=$(abspath $(RUST_CLIENT)) \
 		PYTHONDONTWRITEBYTECODE=1 PYTHONPATH="$(CURDIR)/sdk/python/src" \
-		$(JOBS)/venv/bin/python crates/bench/jobs/measure.py --profile $(PROFILE) $(ARGS) $(OPTIONS)
+		$(JOBS)/venv/bin/python tools/bench/jobs/measure.py --profile $(PROFILE) $(ARGS) $(OPTIONS)
 
 bench-migrate: $(CLIENTS)/installed | $(lastword $(RABBITMQ)) ## a migration's rate beside RabbitMQ's deliveries, and its memory; needs Linux
 	$(call with_rabbitmq,$(lastword $(RABBITMQ)),tests/migration/benchmark.py)
@@ -42,9 +42,9 @@ bench-migrate: $(CLIENTS)/installed | $(lastword $(RABBITMQ)) ## a migration's r
 bench-workers: $(CLIENTS)/installed ## two tenants' shares of worker time, with pika, Celery and the Python SDK; TANDA=FILE skips the build
 	$(if $(TANDA),,$(CARGO) build --profile $(PROFILE))
 	TANDA=$(or $(TANDA),$(BUILT)/tanda) PYTHONDONTWRITEBYTECODE=1 PYTHONPATH="$(CURDIR)/tests/amaquet:$(CURDIR)/sdk/python/src" \
-		$(CLIENTS)/bin/python crates/bench/workers/measure.py $(OPTIONS)
+		$(CLIENTS)/bin/python tools/bench/workers/measure.py $(OPTIONS)
 
 bench-attention: $(CLIENTS)/installed ## the attention list and deliveries with 100,000 stuck queues; TANDA=FILE skips the build
 	$(if $(TANDA),,$(CARGO) build --profile $(PROFILE))
 	TANDA=$(or $(TANDA),$(BUILT)/tanda) PYTHONDONTWRITEBYTECODE=1 PYTHONPATH="$(CURDIR)/tests/amaquet" \
-		$(CLIENTS)/bin/python crates/bench/attention/measure.py $(OPTIONS)
+		$(CLIENTS)/bin/python tools/bench/attention/measure.py $(OPTIONS)

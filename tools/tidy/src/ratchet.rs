@@ -4,7 +4,7 @@ use crate::Finding;
 use std::fmt;
 
 /// Relative to the repository root.
-pub const RATCHET_PATH: &str = "crates/tidy/ratchet.txt";
+pub const RATCHET_PATH: &str = "tools/tidy/ratchet.txt";
 
 /// An entry must be lowered once its file is this many lines below it. Less slack would make every
 /// small edit touch the list.

@@ -1,12 +1,12 @@
 //! The fuzz targets and their seed inputs. A target takes bytes and panics if an invariant is
 //! violated.
 //!
-//! `fuzz/` runs the targets under libFuzzer. This crate's tests replay the stored inputs and small
-//! mutations of them without it (`docs/internals/fuzzing.md`).
+//! `programs/` runs the targets under libFuzzer. This crate's tests replay the stored inputs and
+//! small mutations of them without it (`docs/internals/fuzzing.md`).
 //!
 //! ```text
-//!  fuzz/corpus, fuzz/regressions, seeds::all ──► tests/replay.rs ──► targets
-//!  libFuzzer (cargo fuzz) ─────────────────────────────────────────► targets
+//!  corpus/, regressions/, seeds::all ──► tests/replay.rs ──► targets
+//!  libFuzzer (cargo fuzz) ────────────────────────────────► targets
 //! ```
 //!
 //! Targets with steps read their input as a [`script::Script`], in which every byte value is valid,
@@ -41,7 +41,7 @@ pub mod snapshot_open;
 /// A fuzz target.
 #[derive(Clone, Copy, Debug)]
 pub struct Target {
-    /// The name of the target and of its folders in `fuzz/`.
+    /// The name of the target and of its folders of inputs.
     pub name: &'static str,
     /// Runs one input. Panics if an invariant is violated.
     pub run: fn(&[u8]),

@@ -168,7 +168,7 @@ fn tests(files: &[SourceFile]) -> BTreeSet<String> {
             continue;
         };
         let parts: Vec<&str> = file.path.split('/').collect();
-        let ["crates", owner, folders @ .., folder, name] = parts.as_slice() else {
+        let ["crates" | "tools", owner, folders @ .., folder, name] = parts.as_slice() else {
             continue;
         };
         let stem = match name.trim_end_matches(".rs") {

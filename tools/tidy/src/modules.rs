@@ -14,7 +14,7 @@ const GENERIC_NAMES: &[&str] = &[
 ];
 
 /// Folders with a workspace of their own.
-const OTHER_WORKSPACES: [&str; 2] = ["fuzz/", "tests/clients/lapin/"];
+const OTHER_WORKSPACES: [&str; 2] = ["tools/fuzz/programs/", "tests/clients/lapin/"];
 
 /// Every Rust file outside of the other workspaces is compiled by some target.
 #[must_use]
@@ -138,7 +138,7 @@ mod tests {
             SourceFile::new("crates/x/src/deep.rs", ""),
             SourceFile::new("crates/x/src/dead.rs", "mod also_dead;\n"),
             SourceFile::new("crates/x/tests/it.rs", ""),
-            SourceFile::new("fuzz/fuzz_targets/f.rs", ""),
+            SourceFile::new("tools/fuzz/programs/fuzz_targets/f.rs", ""),
         ];
         let dead: Vec<String> = dead_files(&packages, &files)
             .into_iter()

@@ -1,6 +1,6 @@
 //! Seed inputs, built from the published test vectors and from scripts.
 //!
-//! They are generated rather than stored, so they cannot go stale. `fuzz/corpus` stores what
+//! They are generated rather than stored, so they cannot go stale. `corpus/` stores what
 //! fuzzers found beyond them.
 
 mod amaquet;

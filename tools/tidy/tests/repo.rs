@@ -78,7 +78,7 @@ fn the_tests_of_one_crate_share_the_build_of_all_tests() {
     assert!(all.iter().any(|it| it.starts_with("tokio ")), "{all:?}");
     assert!(
         missing.is_empty(),
-        "enable these in crates/test-features/Cargo.toml: {missing:#?}"
+        "enable these in tools/test-features/Cargo.toml: {missing:#?}"
     );
 }
 

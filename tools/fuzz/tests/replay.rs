@@ -20,9 +20,7 @@ const CHANGED: u64 = 4_000;
 const CHANGED_SLOW: u64 = 400;
 
 fn folder(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join("../../fuzz")
-        .join(name)
+    Path::new(env!("CARGO_MANIFEST_DIR")).join(name)
 }
 
 /// The stored inputs of a target, keyed by path for failure messages.
