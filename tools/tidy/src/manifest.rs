@@ -3,11 +3,12 @@
 
 use crate::Finding;
 use crate::layers::is_deterministic;
-use crate::tree::SourceFile;
+use crate::tree::{SourceFile, resolve};
 use crate::workspace::Package;
 
 /// The crates that users may depend on or install, as `docs/guides/sdks.md` lists them.
 const PUBLIC: &[&str] = &["tanda-cli", "tanda-client", "tanda-server", "tanda-wire"];
+const DETERMINISTIC_CLIPPY: &str = "crates/clippy-deterministic.toml";
 const INTERNAL_NOTICE: &str = "Internal: no stable API.";
 
 /// A crate's description says that it is internal, unless the crate is public.
@@ -51,41 +52,29 @@ pub fn inherits_lints(packages: &[Package], files: &[SourceFile]) -> Vec<Finding
     findings
 }
 
-/// Each deterministic crate has the same `clippy.toml`, which repeats the root's settings.
+/// The `clippy.toml` of each deterministic crate is a link to one file, which repeats the root's
+/// settings. `link_at` returns the target of a symbolic link.
 #[must_use]
-pub fn clippy_settings(packages: &[Package], files: &[SourceFile]) -> Vec<Finding> {
+pub fn clippy_settings(
+    packages: &[Package],
+    files: &[SourceFile],
+    link_at: impl Fn(&str) -> Option<String>,
+) -> Vec<Finding> {
     let mut findings = Vec::new();
     let root = text_at(files, "clippy.toml").unwrap_or_default();
-    let mut first: Option<(String, &str)> = None;
-    for package in packages
-        .iter()
-        .filter(|package| is_deterministic(&package.name))
-    {
-        let path = format!("{}/clippy.toml", package.folder);
-        let Some(text) = text_at(files, &path) else {
-            findings.push(Finding::whole(
-                &path,
-                "missing; copy it from another crate below server",
-            ));
-            continue;
-        };
-        for setting in root
-            .lines()
-            .filter(|line| line.contains('=') && !line.starts_with('#'))
-        {
-            if !text.lines().any(|line| line == setting) {
-                findings.push(Finding::whole(
-                    &path,
-                    format!("does not repeat `{setting}`"),
-                ));
-            }
+    let shared = text_at(files, DETERMINISTIC_CLIPPY).unwrap_or_default();
+    for setting in root.lines().filter(|line| !line.starts_with('#')) {
+        if setting.contains('=') && !shared.lines().any(|line| line == setting) {
+            let what = format!("does not repeat `{setting}`");
+            findings.push(Finding::whole(DETERMINISTIC_CLIPPY, what));
         }
-        match &first {
-            None => first = Some((path, text)),
-            Some((other, same)) if *same != text => {
-                findings.push(Finding::whole(&path, format!("differs from {other}")));
-            }
-            Some(_) => {}
+    }
+    for package in packages.iter().filter(|it| is_deterministic(&it.name)) {
+        let path = format!("{}/clippy.toml", package.folder);
+        let target = link_at(&path).and_then(|link| resolve(&path, &link));
+        if target.as_deref() != Some(DETERMINISTIC_CLIPPY) {
+            let what = format!("must be a symbolic link to {DETERMINISTIC_CLIPPY}");
+            findings.push(Finding::whole(&path, what));
         }
     }
     findings
@@ -137,24 +126,20 @@ mod tests {
 
     #[test]
     fn clippy_settings_that_are_missing_or_differ_are_found() {
-        let good = "lines = 70\nmethods = []\n";
-        let files = |wal: &str| {
-            vec![
+        let check = |shared: &str, link: Option<&str>| {
+            let files = [
                 SourceFile::new("clippy.toml", "# root\nlines = 70\n"),
-                SourceFile::new("crates/wire/clippy.toml", good),
-                SourceFile::new("crates/wal/clippy.toml", wal),
-            ]
+                SourceFile::new(DETERMINISTIC_CLIPPY, shared),
+            ];
+            clippy_settings(&packages(), &files, |_| link.map(str::to_owned))
         };
-        assert_eq!(clippy_settings(&packages(), &files(good)), []);
-        let differs = clippy_settings(&packages(), &files("lines = 70\n"));
-        assert!(
-            differs[0]
-                .what
-                .contains("differs from crates/wire/clippy.toml")
-        );
-        let weaker = clippy_settings(&packages(), &files("lines = 90\nmethods = []\n"));
+        let good = "lines = 70\nmethods = []\n";
+        let link = Some("../clippy-deterministic.toml");
+        assert_eq!(check(good, link), []);
+        let weaker = check("lines = 90\nmethods = []\n", link);
         assert!(weaker[0].what.contains("does not repeat `lines = 70`"));
-        let missing = clippy_settings(&packages(), &files(good)[..2]);
-        assert!(missing[0].what.contains("missing"));
+        for wrong in [None, Some("../../clippy.toml")] {
+            assert!(check(good, wrong)[0].what.contains("symbolic link"));
+        }
     }
 }

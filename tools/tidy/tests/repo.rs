@@ -122,7 +122,8 @@ fn internal_crates_say_that_they_are_internal() {
 
 #[test]
 fn crates_below_server_share_one_clippy_toml() {
-    assert_none(&manifest::clippy_settings(&packages(), &files()));
+    let link_at = |path: &str| Some(root().join(path).read_link().ok()?.to_str()?.to_owned());
+    assert_none(&manifest::clippy_settings(&packages(), &files(), link_at));
 }
 
 #[test]
