@@ -30,8 +30,8 @@ else
 	TANDA_SOAK_DURATION="$(DURATION)" $(call long_test,cluster::soak::$(SOAK)::,$(if $(BROKER),,$(OPTIMIZED_IO)))
 endif
 
-# The commit of release 0.1.3.
-PREVIOUS_COMMIT := 099beb51
+# The commit of release 0.1.4.
+PREVIOUS_COMMIT := 9c41a37a
 PREVIOUS ?= target/releases/$(PREVIOUS_COMMIT)/tanda
 
 test-upgrade: test-released $(PREVIOUS) ## upgrade three nodes under load from the previous release; PREVIOUS names a ready binary

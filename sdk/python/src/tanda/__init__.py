@@ -22,7 +22,7 @@ from ._errors import (
 from ._future import Future
 from ._options import Options, State
 
-__version__ = "0.1.4"
+__version__ = "0.1.5"
 
 __all__ = [
     "ClosedError",

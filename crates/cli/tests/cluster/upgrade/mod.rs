@@ -11,6 +11,7 @@ mod tls;
 use std::{collections::BTreeSet, env, path::PathBuf, time::Duration};
 
 use serde_json::Value;
+use tanda_model::CLUSTER_VERSION;
 use tanda_test_support::{PATIENCE, amqp::AmqpPeer, wait_for};
 
 use super::{chaos::Load, harness::Cluster, status::get, traffic::Traffic};
@@ -39,6 +40,12 @@ struct Upgrade {
 fn a_cluster_upgrades_returns_and_finalizes_under_load() {
     let mut upgrade = Upgrade::start();
     let version = upgrade.version(0);
+    let has_new_version = upgrade.can_finalize();
+    assert_eq!(
+        requests::NEW.is_empty(),
+        !has_new_version,
+        "list the requests that a new cluster version adds"
+    );
     upgrade.check_work();
     for release in [Release::Current, Release::Previous, Release::Current] {
         for index in 0..3 {
@@ -47,25 +54,22 @@ fn a_cluster_upgrades_returns_and_finalizes_under_load() {
             assert_eq!(upgrade.version(index), version);
         }
     }
-    upgrade.stop(2);
-    for index in 0..2 {
-        wait_for("the stopped node to count as unreachable", || {
-            (upgrade.cluster.status(index)?.reachable.len() == 2).then_some(())
-        });
+    if has_new_version {
+        upgrade.check_finalize_needs_all_nodes();
     }
-    upgrade.assert_finalize_is_refused("is unreachable");
-    upgrade.resume(2, Release::Current);
     print!("{}", upgrade.cluster.retry(1, FINALIZE));
     for index in 0..3 {
-        wait_for("the new version", || {
-            (upgrade.version(index) == version + 1).then_some(())
+        wait_for("the newest version", || {
+            (upgrade.version(index) == u64::from(CLUSTER_VERSION)).then_some(())
         });
     }
     upgrade.is_finalized = true;
     upgrade.check_work();
     for index in 0..3 {
         upgrade.stop(index);
-        upgrade.assert_previous_release_refuses(index);
+        if has_new_version {
+            upgrade.assert_previous_release_refuses(index);
+        }
         upgrade.resume(index, Release::Current);
     }
     upgrade.check_work();
@@ -147,7 +151,9 @@ impl Upgrade {
             });
             println!("  {leading:?} leads");
             self.check_work();
-            self.assert_finalize_is_refused("upgrade it first");
+            if self.can_finalize() {
+                self.assert_finalize_is_refused("upgrade it first");
+            }
             for id in &drained {
                 self.cluster
                     .retry(0, &format!("cluster drain {id} --cancel"));
@@ -195,6 +201,22 @@ impl Upgrade {
         self.traffic.update_addresses(&self.cluster);
         self.load.wait_for_confirms();
         self.traffic.wait_for_progress();
+    }
+
+    /// Whether this build has a newer cluster version than the cluster.
+    fn can_finalize(&self) -> bool {
+        self.version(0) < u64::from(CLUSTER_VERSION)
+    }
+
+    fn check_finalize_needs_all_nodes(&mut self) {
+        self.stop(2);
+        for index in 0..2 {
+            wait_for("the stopped node to count as unreachable", || {
+                (self.cluster.status(index)?.reachable.len() == 2).then_some(())
+            });
+        }
+        self.assert_finalize_is_refused("is unreachable");
+        self.resume(2, Release::Current);
     }
 
     fn assert_finalize_is_refused(&self, reason: &str) {
