@@ -3,6 +3,7 @@
 //! It serves HTTP/1.1 and reaches the broker through the in-process client. Each module imports
 //! only from those before it in the table of `ARCHITECTURE.md`.
 
+mod access;
 mod auth;
 mod cluster;
 mod deps;
@@ -16,7 +17,6 @@ mod queries;
 mod route_table;
 mod server;
 mod state;
-mod tenants;
 mod views;
 
 pub use self::{

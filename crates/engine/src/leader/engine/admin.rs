@@ -27,7 +27,7 @@ use crate::leader::inspect::listing::QueueWalk;
 use crate::leader::inspect::routes::RouteQueries;
 use crate::leader::inspect::throttles::BucketWalk;
 use crate::leader::inspect::work::WorkQueries;
-use crate::leader::jobs::{Job, SliceResult, Work};
+use crate::leader::operations::{Job, SliceResult, Work};
 use crate::leader::script::AfterCheck;
 use crate::leader::throttle::namespace;
 

@@ -25,7 +25,7 @@ handlers! {
     activator = crate::leader::activate::Activator(core; policies, scripts, grace);
     admitter = crate::leader::enqueue::admission::Admitter(core; inbound);
     arrivals = crate::leader::groups::dead_letters::arrivals::Arrivals(core; inbound, policies);
-    batch_router = crate::leader::groups::dead_letters::batch_router::BatchRouter(
+    batch_router = crate::leader::groups::dead_letters::letter_batch_router::BatchRouter(
         core; inbound, routes, watches, policies
     );
     catalog = crate::leader::catalog::Catalog(core; routes, watches, policies);
@@ -42,15 +42,15 @@ handlers! {
     departure_sender = crate::leader::groups::dead_letters::departures::DepartureSender(
         core; calls, departures
     );
-    explainer = crate::leader::jobs::explain::Explainer(core; inbound, routes, deleted_queues);
+    explainer = crate::leader::operations::explain::Explainer(core; inbound, routes, deleted_queues);
     graces = crate::leader::attach::graces::Graces(core; grace);
     granting = crate::leader::groups::throttle_grants::Granting(
         core.store, core.throttles; calls, grantor
     );
     job_batch_admin = crate::leader::job_batches::admin::BatchAdmin(core; jobs);
     job_batch_runner = crate::leader::job_batches::runner::BatchRunner(core; inbound, calls, jobs);
-    job_runner = crate::leader::jobs::JobRunner(core; inbound, routes, deleted_queues);
-    job_starter = crate::leader::jobs::start::JobStarter(core; jobs);
+    job_runner = crate::leader::operations::JobRunner(core; inbound, routes, deleted_queues);
+    job_starter = crate::leader::operations::start::JobStarter(core; jobs);
     kv = crate::leader::kv::Kv(core; routes, watches);
     locator = crate::leader::groups::placement::locate::Locator(core; calls, directory);
     message_importer = crate::leader::enqueue::import::MessageImporter(core; inbound);

@@ -49,7 +49,7 @@ use crate::leader::groups::throttle_grants::Grantor;
 use crate::leader::host::pickup::TakenVersions;
 use crate::leader::inspect::Inspector;
 use crate::leader::inspect::sample_changes::SampleDigests;
-use crate::leader::jobs::Job;
+use crate::leader::operations::Job;
 use crate::leader::paging::WRITES_MAX;
 use crate::leader::policy::Policies;
 use crate::leader::publish::refuse_overloaded;

@@ -11,7 +11,7 @@ use super::dead_letters::departures::SentBatch;
 use super::dead_letters::receipts::ReceiptCheck;
 use super::dead_letters::relay::Recipients;
 use crate::leader::context::Cx;
-use crate::leader::jobs::Job;
+use crate::leader::operations::Job;
 use crate::record::job_batch::BatchNumber;
 use crate::record::orphan::Orphan;
 

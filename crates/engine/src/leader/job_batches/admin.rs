@@ -12,8 +12,8 @@ use tanda_model::{Feature, ReplyTo, VhostId};
 
 use crate::leader::context::Cx;
 use crate::leader::inspect::job_batches::BatchReports;
-use crate::leader::jobs::cancel_batch::Cancelling;
-use crate::leader::jobs::{Job, Work};
+use crate::leader::operations::cancel_job_batch::Cancelling;
+use crate::leader::operations::{Job, Work};
 use crate::leader::store::QueueStore;
 use crate::leader::store::job_batches::{BatchLog, ended_max, ended_max_for_small_keys};
 use crate::record::job_batch::{BatchNumber, JobBatch};

@@ -11,8 +11,8 @@ use crate::leader::context::Cx;
 use crate::leader::core::LeaderCore;
 use crate::leader::deferred::DeferredReplies;
 use crate::leader::enqueue::Inbound;
-use crate::leader::jobs::Job;
-use crate::leader::jobs::redrive::{FinishedJob, Redriver};
+use crate::leader::operations::Job;
+use crate::leader::operations::redrive::{FinishedJob, Redriver};
 
 /// Queues served per step.
 const STEP_QUEUES: usize = 64;

@@ -13,7 +13,7 @@ pub(crate) mod presented;
 pub(crate) mod refresh;
 pub(crate) mod scope;
 pub(crate) mod session;
-mod tenant_requests;
+mod vhost_requests;
 
 use std::sync::Arc;
 
@@ -81,7 +81,7 @@ pub(crate) async fn authenticate(
     };
     match principal {
         Ok(principal) => {
-            let _permit = match tenant_requests::admit(&state, &principal, &activity).await {
+            let _permit = match vhost_requests::admit(&state, &principal, &activity).await {
                 Ok(permit) => permit,
                 Err(problem) => return problem.into_response(),
             };

@@ -5,11 +5,11 @@ use axum::{body::Bytes, extract::Path, http::StatusCode};
 use tanda_api::quota::{PutLimit, SubjectKind, SubjectLimits};
 
 use crate::definitions::limits;
+use crate::http::access::quotas::{change, find_subject, identify};
 use crate::http::auth::AuthContext;
 use crate::http::protocol::{Answer, EmptyAnswer, Json, bad, object};
 use crate::http::route_table::Routes;
 use crate::http::state::Api;
-use crate::http::tenants::quotas::{change, find_subject, identify};
 
 /// The subject's name and the limit's.
 type LimitPath = Path<(String, String)>;

@@ -18,15 +18,15 @@ use tanda_model::{
 };
 use tanda_runtime::credentials::{Pattern, PatternOf};
 
+use crate::http::access::{
+    permissions::change,
+    users::{find, users},
+};
 use crate::http::auth::AuthContext;
 use crate::http::protocol::{Answer, EmptyAnswer, Json, Problem, bad, object, put_status, text};
 use crate::http::queries::vhosts;
 use crate::http::route_table::{Route, Routes, dialect::Dialect};
 use crate::http::state::{Api, ApiState};
-use crate::http::tenants::{
-    permissions::change,
-    users::{find, users},
-};
 use crate::listing::{permissions_json, topics_json};
 
 pub(super) fn routes(routes: &mut Routes) {

@@ -4,11 +4,11 @@ use axum::extract::Path;
 use tanda_api::quota::Quota;
 use tanda_model::manage::quotas::ListQuotas;
 
+use crate::http::access::quotas::{describe, find_subject, visible};
 use crate::http::auth::AuthContext;
 use crate::http::protocol::{Answer, Json, Problem};
 use crate::http::route_table::Routes;
 use crate::http::state::Api;
-use crate::http::tenants::quotas::{describe, find_subject, visible};
 
 pub(super) fn routes(routes: &mut Routes) {
     routes.get("/api/tanda/quotas", "List quotas with their use", list);

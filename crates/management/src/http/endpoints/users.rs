@@ -25,16 +25,16 @@ use tanda_runtime::{
 };
 use tanda_session::login::{Login, LoginError, Password, Proof};
 
+use crate::http::access::{
+    quotas,
+    users::{find, users},
+};
 use crate::http::auth::AuthContext;
 use crate::http::protocol::{
     Answer, EmptyAnswer, Json, LIST_OPTIONS, Pages, Problem, bad, no_user, object, put_status, text,
 };
 use crate::http::route_table::{Routes, dialect::Dialect};
 use crate::http::state::{Api, ApiState};
-use crate::http::tenants::{
-    quotas,
-    users::{find, users},
-};
 use crate::{collections::CollectTree, definitions::limits};
 
 /// Stands for an argon2id hash, which no RabbitMQ tool can use. An empty string would not do: a

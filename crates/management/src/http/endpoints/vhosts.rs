@@ -22,6 +22,7 @@ use tanda_model::{
 };
 
 use crate::definitions::metadata::{self, MetadataChange};
+use crate::http::access::permissions;
 use crate::http::auth::AuthContext;
 use crate::http::cluster;
 use crate::http::protocol::{
@@ -31,7 +32,6 @@ use crate::http::protocol::{
 use crate::http::queries::vhosts::find;
 use crate::http::route_table::{Route, Routes};
 use crate::http::state::{Api, ApiState};
-use crate::http::tenants::permissions;
 use crate::http::views::queue_rows;
 
 pub(super) fn routes(routes: &mut Routes) {

@@ -4,9 +4,9 @@
 //! The node that received the HTTP request checks the permissions and writes the audit record.
 
 pub(crate) mod compatibility;
-pub(crate) mod jobs;
 mod missing;
 pub(crate) mod sessions;
+pub(crate) mod tasks;
 
 use std::{any::Any, pin::Pin, sync::Arc};
 

@@ -13,7 +13,7 @@ use crate::http::endpoints::{
 use crate::http::peers::{
     Call,
     compatibility::{self, ReadCompatibility},
-    jobs, sessions,
+    sessions, tasks,
 };
 use crate::http::protocol::Problem;
 use crate::http::state::ApiState;
@@ -53,8 +53,8 @@ async fn dispatch(state: Arc<ApiState>, request: Request) -> Result<Bytes, Strin
         connections::ListRows,
         connections::ShowChannel,
         history::ReadHistory,
-        jobs::FindJob,
-        jobs::ListJobs,
+        tasks::FindJob,
+        tasks::ListJobs,
         node_metrics::ReadMetrics,
         node_totals::ReadTotals,
         nodes::DescribeNode,

@@ -6,7 +6,7 @@ use tanda_model::VhostId;
 use tanda_runtime::login::keyed_semaphore::KeyedSemaphore;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit};
 
-use super::{job_kind::JobKind, jobs};
+use super::{task_kind::JobKind, tasks};
 use crate::http::principal::Principal;
 
 /// Concurrent lists of each class of callers. A list holds a reply of every node.
@@ -48,8 +48,8 @@ const PEEKS_MAX: usize = 8;
 pub(crate) struct Browsing {
     pub(crate) peeks: Arc<Semaphore>,
     pub(crate) imports: Semaphore,
-    pub(super) redrives: jobs::Jobs,
-    pub(super) removals: jobs::Jobs,
+    pub(super) redrives: tasks::Jobs,
+    pub(super) removals: tasks::Jobs,
     pub(super) removal_steps: StepLimiter,
 }
 
@@ -58,8 +58,8 @@ impl Default for Browsing {
         Self {
             peeks: Arc::new(Semaphore::new(PEEKS_MAX)),
             imports: Semaphore::new(IMPORTS_MAX),
-            redrives: jobs::Jobs::new(JobKind::Redrive),
-            removals: jobs::Jobs::new(JobKind::Removal),
+            redrives: tasks::Jobs::new(JobKind::Redrive),
+            removals: tasks::Jobs::new(JobKind::Removal),
             removal_steps: StepLimiter::default(),
         }
     }
@@ -72,7 +72,7 @@ const STEPS_PER_VHOST_MAX: usize = 4;
 /// Lets tenants take turns, so that a tenant's share does not grow with the number of its jobs.
 #[derive(Debug)]
 pub(super) struct StepLimiter {
-    tenants: KeyedSemaphore<jobs::Tenant>,
+    tenants: KeyedSemaphore<tasks::Tenant>,
     vhosts: KeyedSemaphore<VhostId>,
     node: Arc<Semaphore>,
 }
@@ -91,7 +91,7 @@ impl Default for StepLimiter {
 }
 
 impl StepLimiter {
-    pub(super) async fn acquire(&self, tenant: &jobs::Tenant) -> Option<Turn> {
+    pub(super) async fn acquire(&self, tenant: &tasks::Tenant) -> Option<Turn> {
         Some([
             self.tenants.acquire(tenant.clone()).await?,
             self.vhosts.acquire(tenant.vhost).await?,

@@ -1,10 +1,10 @@
 //! The state that all handlers share.
 
 mod concurrency;
-pub(crate) mod job_kind;
-pub(crate) mod jobs;
 pub(crate) mod refresh;
 pub(crate) mod sessions;
+pub(crate) mod task_kind;
+pub(crate) mod tasks;
 
 use std::{ops::Deref, sync::Arc};
 

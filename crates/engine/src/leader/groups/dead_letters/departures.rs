@@ -13,7 +13,7 @@ use crate::leader::dead_letter::departures::{BATCH_BYTES, BATCH_LETTERS, Departu
 use crate::leader::dead_letter::paired::PairedMove;
 use crate::leader::dead_letter::source::Source;
 use crate::leader::groups::calls::{CallPurpose, Calls};
-use crate::leader::jobs::{Job, Work};
+use crate::leader::operations::{Job, Work};
 use crate::leader::queue::dead_letters::outgoing::Outgoing;
 use crate::leader::queue::dead_letters::waiting::{Attempt, Waiting};
 use crate::leader::store::QueueStore;

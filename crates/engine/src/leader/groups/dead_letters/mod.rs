@@ -7,8 +7,8 @@
 //! ```
 
 pub(crate) mod arrivals;
-pub(crate) mod batch_router;
 pub(crate) mod departures;
+pub(crate) mod letter_batch_router;
 pub(crate) mod orphans;
 pub(crate) mod receipts;
 pub(crate) mod relay;

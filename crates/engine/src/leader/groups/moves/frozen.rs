@@ -19,7 +19,7 @@ use crate::leader::deferred::DeferredReplies;
 use crate::leader::enqueue::Inbound;
 use crate::leader::groups::calls::Calls;
 use crate::leader::groups::placement::directory::{Directory, Placements};
-use crate::leader::jobs::Job;
+use crate::leader::operations::Job;
 use crate::leader::policy::Policies;
 use crate::leader::queue::Queue;
 use crate::leader::queue::scripts::hooks::Hooks;

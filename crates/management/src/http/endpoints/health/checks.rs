@@ -9,12 +9,12 @@ use axum::{
 use tanda_api::health::{Alarm, Check, CheckDetails, ExpiringCertificate, Status};
 
 use super::alerts;
+use crate::http::access;
 use crate::http::auth::AuthContext;
 use crate::http::cluster::{self, outage::peer_alarms, quorum};
 use crate::http::protocol::{Json, Problem, bad_query, timestamp};
 use crate::http::route_table::{Route, Routes};
 use crate::http::state::{Api, ApiState};
-use crate::http::tenants;
 use crate::http::views::nodes::{self, listener};
 use crate::listing;
 
@@ -234,7 +234,7 @@ async fn node(state: Api, auth: AuthContext, name: Option<Path<String>>) -> Chec
 /// Checks that the virtual host exists and that the broker responds, which includes waiting for the
 /// disk.
 async fn aliveness(state: Api, auth: AuthContext, vhost: Path<String>) -> Checked {
-    tenants::visible_vhosts(&state, &auth, Some(vhost), "aliveness-test").await?;
+    access::visible_vhosts(&state, &auth, Some(vhost), "aliveness-test").await?;
     let snapshot = state.status().await?;
     if snapshot.failed.is_some() {
         return Err(Problem::storage_failed());

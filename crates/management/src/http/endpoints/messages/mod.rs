@@ -4,13 +4,13 @@ mod dead_letters;
 mod filter;
 mod get;
 mod import;
-mod jobs;
 mod peek;
 mod redrive;
 mod removal;
 mod restore;
 mod single;
 mod targets;
+mod tasks;
 mod tenant_history;
 
 use std::sync::Arc;

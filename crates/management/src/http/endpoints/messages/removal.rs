@@ -18,7 +18,7 @@ use tanda_model::{
 
 use super::{
     QueuePath, ReadableQueue, filter,
-    jobs::{self, Plan, Started, Steps, Window},
+    tasks::{self, Plan, Started, Steps, Window},
 };
 use crate::http::auth::AuthContext;
 use crate::http::peers::Missing;
@@ -26,7 +26,7 @@ use crate::http::principal::Principal;
 use crate::http::protocol::{Json, Problem, bad, no_query, object};
 use crate::http::queries::require_held_keys;
 use crate::http::route_table::Routes;
-use crate::http::state::{Api, ApiState, job_kind::JobKind};
+use crate::http::state::{Api, ApiState, task_kind::JobKind};
 
 const HELD: &str = "a script or another request holds them; try again later";
 const IN_FLIGHT_OR_HELD: &str = "a consumer, script or another request holds them; try again \
@@ -39,8 +39,8 @@ pub(super) fn routes(routes: &mut Routes, queue: &str) {
         .post(&all, "Start a removal of messages", start)
         .body::<StartRemoval>();
     routes.get(&all, "List removals", list);
-    routes.get(&one, "Show a removal", jobs::show::<RemovalSteps>);
-    routes.delete(&one, "Cancel a removal", jobs::cancel::<RemovalSteps>);
+    routes.get(&one, "Show a removal", tasks::show::<RemovalSteps>);
+    routes.delete(&one, "Cancel a removal", tasks::cancel::<RemovalSteps>);
 }
 
 async fn start(
@@ -55,7 +55,7 @@ async fn start(
         return Err(Problem::needs_finalize("removing messages by a filter"));
     }
     no_query(query)?;
-    let start: StartRemoval = jobs::read(JobKind::Removal, &body)?;
+    let start: StartRemoval = tasks::read(JobKind::Removal, &body)?;
     require_held_keys(&state, (queue.vhost, &queue.name), start.forget_key).await?;
     let only = filter::id(&start.filter)?;
     let filter = filter::read(&state, start.filter)?;
@@ -213,7 +213,7 @@ async fn list(
     auth: AuthContext,
     path: QueuePath,
 ) -> Result<(Missing, Json<RemovalList>), Problem> {
-    let (jobs, missing) = jobs::list(JobKind::Removal, &state, &auth, path).await?;
+    let (jobs, missing) = tasks::list(JobKind::Removal, &state, &auth, path).await?;
     let list = RemovalList {
         removals: jobs.into_iter().map(Removal::from).collect(),
         missing_nodes: missing.nodes(),

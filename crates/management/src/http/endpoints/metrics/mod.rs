@@ -27,6 +27,7 @@ use tanda_runtime::settings;
 use tokio::time::{Instant, timeout};
 
 use self::queues::TopQueues;
+use crate::http::access;
 use crate::http::auth::AuthContext;
 use crate::http::cluster::{own_name, view as cluster_view};
 use crate::http::prometheus::{counter_history::CounterHistory, families::Families};
@@ -34,7 +35,6 @@ use crate::http::protocol::Problem;
 use crate::http::queries;
 use crate::http::route_table::Routes;
 use crate::http::state::{Api, ApiState};
-use crate::http::tenants;
 use crate::http::views::{self, nodes, queue_rows};
 use crate::{blocking, listing};
 
@@ -136,7 +136,7 @@ async fn member(
         .ok()?
         .ok()?;
     if !view.is_leader() {
-        let visible = timeout(LEADER_TIMEOUT, tenants::quotas::visible(state, auth)).await;
+        let visible = timeout(LEADER_TIMEOUT, access::quotas::visible(state, auth)).await;
         let limits_max = settings::count(state.config.metrics_queues_max);
         quotas::add_local(families, history, &visible.ok()?.ok()?, limits_max);
         return None;
@@ -163,7 +163,7 @@ async fn engine(
     auth: &AuthContext,
 ) -> Result<TopQueues, Problem> {
     let limits_max = settings::count(state.config.metrics_queues_max);
-    let visible = tenants::quotas::visible(state, auth).await?;
+    let visible = access::quotas::visible(state, auth).await?;
     quotas::add(families, history, &visible, limits_max);
     let list = views::attention::outline(state, &auth.principal, limits_max).await;
     attention::add(families, list.ok_or_else(Problem::stopped)?);

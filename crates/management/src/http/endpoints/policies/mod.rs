@@ -21,6 +21,7 @@ use tanda_model::{
 };
 
 use self::authority::Authority;
+use crate::http::access;
 use crate::http::auth::AuthContext;
 use crate::http::principal;
 use crate::http::protocol::{
@@ -29,7 +30,6 @@ use crate::http::protocol::{
 use crate::http::queries::vhosts;
 use crate::http::route_table::Routes;
 use crate::http::state::{Api, ApiState};
-use crate::http::tenants;
 use crate::http::views::queue_rows;
 use crate::{
     definitions::policy::{self, preview::Proposal, reach, store},
@@ -105,7 +105,7 @@ impl Policies {
     /// The policies of one virtual host, or of all that the client may see.
     pub(super) async fn list(&self, vhost: Option<Path<String>>) -> Result<Vec<Policy>, Problem> {
         let (state, kind) = (&self.state, self.kind);
-        let mut vhosts = tenants::visible_vhosts(state, &self.auth, vhost, "ListPolicies").await?;
+        let mut vhosts = access::visible_vhosts(state, &self.auth, vhost, "ListPolicies").await?;
         vhosts.retain(|it| self.can_read(&it.name));
         let stored = listing::policies_by_vhost(&state.client, &vhosts).await?;
         let mut all = Vec::new();

@@ -24,12 +24,12 @@ use crate::definitions::{
     limits::{self, Changes},
     policy::{OPERATOR_COMPONENT, to_parameter},
 };
+use crate::http::access::quotas::change as change_limits;
 use crate::http::auth::AuthContext;
 use crate::http::protocol::{Answer, EmptyAnswer, Json, Problem, bad, object, put_status, refused};
 use crate::http::queries::cluster_name;
 use crate::http::route_table::Routes;
 use crate::http::state::{Api, ApiState};
-use crate::http::tenants::quotas::change as change_limits;
 
 /// The component, virtual host and name.
 type ParameterPath = Path<(String, String, String)>;

@@ -9,11 +9,11 @@ use tanda_model::{
 };
 
 use super::json;
-use crate::http::peers::{Missing, Nodes, jobs::ListJobs};
+use crate::http::peers::{Missing, Nodes, tasks::ListJobs};
 use crate::http::principal::Principal;
 use crate::http::protocol::Problem;
 use crate::http::queries::{controls, work};
-use crate::http::state::{ApiState, job_kind::JobKind};
+use crate::http::state::{ApiState, task_kind::JobKind};
 use crate::http::views::clients::Clients;
 use crate::http::views::overrides::VhostOverrides;
 use crate::{

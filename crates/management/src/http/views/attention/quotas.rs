@@ -7,12 +7,12 @@ use tanda_api::attention::{AttentionQuota, AttentionState, AttentionSummary};
 use tanda_model::{Resource, Subject};
 use tanda_text::counted;
 
+use crate::http::access::quotas::identify;
 use crate::http::monitor::attention::rate_refusals::RefusingRate;
 use crate::http::peers::{Call, Nodes};
 use crate::http::principal::Principal;
 use crate::http::protocol::Problem;
 use crate::http::state::ApiState;
-use crate::http::tenants::quotas::identify;
 
 /// The entries that `principal` may see. A user or a key can publish to any `vhost`.
 pub(super) async fn refusing(

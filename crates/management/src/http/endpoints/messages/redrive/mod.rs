@@ -14,14 +14,14 @@ use tanda_model::{
 use self::tally::Tally;
 use super::{
     QueuePath, ReadableQueue, filter,
-    jobs::{self, Plan, Started, Steps, Window},
+    tasks::{self, Plan, Started, Steps, Window},
 };
 use crate::http::auth::AuthContext;
 use crate::http::peers::Missing;
 use crate::http::principal::Principal;
 use crate::http::protocol::{Json, Problem, bad, no_query};
 use crate::http::route_table::Routes;
-use crate::http::state::{Api, job_kind::JobKind};
+use crate::http::state::{Api, task_kind::JobKind};
 
 /// Publishers can name any number of destinations.
 const CHECKED_DESTINATIONS_MAX: usize = 256;
@@ -31,8 +31,8 @@ pub(super) fn routes(routes: &mut Routes, queue: &str) {
     let one = format!("{all}/{{id}}");
     routes.post(&all, "Start a redrive", start).body::<Start>();
     routes.get(&all, "List redrives", list);
-    routes.get(&one, "Show a redrive", jobs::show::<RedriveSteps>);
-    routes.delete(&one, "Cancel a redrive", jobs::cancel::<RedriveSteps>);
+    routes.get(&one, "Show a redrive", tasks::show::<RedriveSteps>);
+    routes.delete(&one, "Cancel a redrive", tasks::cancel::<RedriveSteps>);
 }
 
 async fn start(
@@ -45,7 +45,7 @@ async fn start(
     let queue = ReadableQueue::open(&state, &auth, path, "redrive").await?;
     // Other parameters have always been ignored, but ignoring this one would move the messages.
     no_query(RawQuery(query.0.filter(|it| it.contains("dry_run"))))?;
-    let start: Start = jobs::read(JobKind::Redrive, &body)?;
+    let start: Start = tasks::read(JobKind::Redrive, &body)?;
     if let Some(to) = &start.to {
         auth.require_on_queue(Permission::Produce, &queue.vhost_name, to, "redrive")?;
     }
@@ -86,7 +86,7 @@ async fn list(
     auth: AuthContext,
     path: QueuePath,
 ) -> Result<(Missing, Json<List>), Problem> {
-    let (redrives, missing) = jobs::list(JobKind::Redrive, &state, &auth, path).await?;
+    let (redrives, missing) = tasks::list(JobKind::Redrive, &state, &auth, path).await?;
     let list = List {
         redrives,
         missing_nodes: missing.nodes(),

@@ -8,7 +8,7 @@ use tanda_api::redrive::Job;
 use super::{
     ApiState,
     concurrency::Turn,
-    jobs::{Jobs, Tenant},
+    tasks::{Jobs, Tenant},
 };
 
 /// Each kind has its own list and limits.

@@ -8,7 +8,7 @@ use tanda_api::redrive::{Job, State};
 use tanda_model::{Millis, NodeId, VhostId};
 use tokio::sync::{Notify, watch};
 
-use super::job_kind::JobKind;
+use super::task_kind::JobKind;
 use crate::collections;
 use crate::http::cluster;
 use crate::http::protocol::Problem;

@@ -1,7 +1,7 @@
 //! Long operations that run in slices: peek, redrive, purge, search, statistics and listings.
 
-mod batch_search;
-pub(crate) mod cancel_batch;
+mod bulk_search;
+pub(crate) mod cancel_job_batch;
 pub(crate) mod candidates;
 pub(crate) mod explain;
 mod filter;
@@ -31,7 +31,7 @@ use tanda_model::{
     AdminReply, QueueId, QueueInfo, QueueNotFound, QueueSummary, ReplyTo, ThrottleNotFound,
 };
 
-use self::cancel_batch::Cancelling;
+use self::cancel_job_batch::Cancelling;
 use self::candidates::Candidates;
 use self::explain::{Explainer, Explaining};
 use self::filtered_redrive::Redriving;

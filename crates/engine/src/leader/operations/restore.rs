@@ -7,7 +7,7 @@ use tanda_model::ids::QueueIndex;
 use tanda_model::manage::import::{FindMessages, Reply, RestoreError, RestoreMessages};
 use tanda_model::{AdminReply, MessageId, ReplyTo};
 
-use super::batch_search::BatchSearch;
+use super::bulk_search::BatchSearch;
 use crate::leader::context::Cx;
 use crate::leader::core::LeaderCore;
 use crate::leader::enqueue::Inbound;

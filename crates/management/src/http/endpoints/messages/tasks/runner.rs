@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep_until};
 use crate::http::endpoints::messages::ReadableQueue;
 use crate::http::principal::Principal;
 use crate::http::protocol::Problem;
-use crate::http::state::{ApiState, job_kind::JobKind, jobs::JobEntry};
+use crate::http::state::{ApiState, task_kind::JobKind, tasks::JobEntry};
 
 /// A job with a rate spreads each second's messages over this many steps.
 const STEPS_PER_SECOND: u32 = 10;

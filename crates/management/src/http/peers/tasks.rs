@@ -13,8 +13,8 @@ use crate::collections;
 use crate::http::protocol::Problem;
 use crate::http::state::{
     ApiState,
-    job_kind::JobKind,
-    jobs::{JobEntry, check_conflict},
+    task_kind::JobKind,
+    tasks::{JobEntry, check_conflict},
 };
 
 const ATTEMPTS_MAX: u32 = 4;

@@ -17,10 +17,10 @@ use crate::http::auth::AuthContext;
 use crate::http::cluster;
 use crate::http::peers::{
     Missing, Nodes,
-    jobs::{self, Action, FindJob, ListJobs},
+    tasks::{self, Action, FindJob, ListJobs},
 };
 use crate::http::protocol::{Answer, Json, Problem, bad, object};
-use crate::http::state::{Api, ApiState, job_kind::JobKind, jobs::node_of};
+use crate::http::state::{Api, ApiState, task_kind::JobKind, tasks::node_of};
 
 pub(super) type Started<T> = Result<(StatusCode, (Missing, Json<T>)), Problem>;
 
@@ -82,7 +82,7 @@ impl<S: Steps> Plan<S> {
             started_at_ms: state.clock.wall_now().0,
             ..Job::default()
         };
-        let (entry, missing) = jobs::register(&state, S::KIND, queue.vhost, job).await?;
+        let (entry, missing) = tasks::register(&state, S::KIND, queue.vhost, job).await?;
         if !self.dry_run {
             auth.audit_success(&S::KIND.to_string(), &audit_object);
         }
