@@ -17,7 +17,7 @@ use rand_xoshiro::rand_core::SeedableRng as _;
 use tanda_model::{
     AdminReply, AdminRequest, ConnId, ConnRequest, Event, KeyKind, MessageId, Millis, Ordering,
     Output, PublishResult, QueueChanges, QueueEvent, QueueRequest, QueueSpec, Reclassify, ReplyTo,
-    Request, ScriptFailure, ScriptJob, ScriptOutcome, Settlement, SubId, SubRequest,
+    Request, ScriptFailure, ScriptOutcome, ScriptRun, Settlement, SubId, SubRequest,
 };
 
 /// On script failure the queues, in order: reject; park; park and keep order; park, give up and
@@ -53,8 +53,8 @@ fn spec(name: &str) -> QueueSpec {
 struct World {
     h: Harness,
     random: Random,
-    /// Jobs that the host has not finished.
-    jobs: Vec<ScriptJob>,
+    /// Runs that the host has not finished.
+    runs: Vec<ScriptRun>,
     /// Accepted messages with their queues.
     accepted: BTreeMap<MessageId, String>,
     /// Unanswered publishes: the target queues by token.
@@ -92,7 +92,7 @@ impl World {
         Self {
             h,
             random: Random(SplitMix64::seed_from_u64(seed)),
-            jobs: Vec::new(),
+            runs: Vec::new(),
             accepted: BTreeMap::new(),
             asked: BTreeMap::new(),
             acked: BTreeSet::new(),
@@ -131,18 +131,18 @@ impl World {
     fn handle(&mut self, request: Request) {
         let out = self.h.handle(request);
         self.see(&out);
-        self.h_jobs();
+        self.collect_runs();
     }
 
     fn run(&mut self) {
         let out = self.h.run();
         self.see(&out);
-        self.h_jobs();
+        self.collect_runs();
     }
 
-    fn h_jobs(&mut self) {
-        let jobs = self.h.script_jobs();
-        self.jobs.extend(jobs);
+    fn collect_runs(&mut self) {
+        let runs = self.h.script_runs();
+        self.runs.extend(runs);
     }
 
     fn publish(&mut self) {
@@ -209,23 +209,23 @@ impl World {
             }
         }
         self.see(&out);
-        self.h_jobs();
+        self.collect_runs();
     }
 
-    /// Finishes one job or reports it as timed out.
+    /// Finishes one run or reports it as timed out.
     fn finish_one(&mut self) {
-        if self.jobs.is_empty() {
+        if self.runs.is_empty() {
             return;
         }
-        let at = usize::try_from(self.random.below(self.jobs.len() as u64)).unwrap();
-        let job = self.jobs.swap_remove(at);
+        let at = usize::try_from(self.random.below(self.runs.len() as u64)).unwrap();
+        let run = self.runs.swap_remove(at);
         let out = if self.random.chance(10) {
-            self.h.finish_with(job, ScriptOutcome::Enqueue(Vec::new()))
+            self.h.finish_with(run, ScriptOutcome::Enqueue(Vec::new()))
         } else {
-            self.h.finish(job)
+            self.h.finish(run)
         };
         self.see(&out);
-        self.h_jobs();
+        self.collect_runs();
     }
 
     fn subscribe(&mut self) {
@@ -282,13 +282,13 @@ impl World {
             self.h.take_snapshot();
         }
         self.h.restart(self.random.below(300));
-        // Unanswered publishes may or may not be stored, and old jobs are void.
+        // Unanswered publishes may or may not be stored, and old runs are void.
         self.asked.clear();
-        self.jobs.clear();
+        self.runs.clear();
         self.subs.clear();
         self.held.clear();
         self.restarts += 1;
-        self.h_jobs();
+        self.collect_runs();
     }
 
     fn counts(&mut self, name: &str) -> tanda_model::QueueCounts {
@@ -320,20 +320,20 @@ impl World {
             let out = self.h.run();
             self.see(&out);
             self.parked += self.counts(name).unclassified;
-            self.h_jobs();
+            self.collect_runs();
         }
     }
 
     /// Installs scripts that never fail, then delivers and acks every accepted message.
     fn heal(&mut self) {
-        for job in core::mem::take(&mut self.jobs) {
-            let out = self.h.finish(job);
+        for run in core::mem::take(&mut self.runs) {
+            let out = self.h.finish(run);
             self.see(&out);
         }
         self.restart();
         self.h.has_host = true;
-        for job in core::mem::take(&mut self.jobs) {
-            let out = self.h.finish(job);
+        for run in core::mem::take(&mut self.runs) {
+            let out = self.h.finish(run);
             self.see(&out);
         }
         for name in QUEUES {

@@ -15,7 +15,7 @@ use tanda_model::{
     AdminReply, AdminRequest, Backoff, ConnId, ConnRequest, DeliveryBatch, DeliveryDurability,
     EngineConfig, Event, KeyKind, KeyPart, LeaseMode, Lsn, MessageId, MessageStatus,
     MissingThrottleKey, Ordering, Output, Overflow, PublishResult, QueueChanges, QueueEvent,
-    QueueRequest, QueueSpec, Rebalancing, Reclassify, Request, ScriptJob, Settlement, SubId,
+    QueueRequest, QueueSpec, Rebalancing, Reclassify, Request, ScriptRun, Settlement, SubId,
     SubRequest, SubscribeSpec, ThrottleLimit, ThrottleSpec, VhostId,
 };
 
@@ -118,8 +118,8 @@ struct World {
     /// The original positions of relocated contents.
     origins: BTreeMap<Lsn, Lsn>,
     moved: usize,
-    /// Unfinished script jobs.
-    jobs: Vec<ScriptJob>,
+    /// Unfinished script runs.
+    runs: Vec<ScriptRun>,
     unclassified: u64,
     /// Deliveries that will be reported as undelivered.
     late: Vec<(ConnId, DeliveryBatch)>,
@@ -171,7 +171,7 @@ impl World {
             charged: 0,
             origins: BTreeMap::new(),
             moved: 0,
-            jobs: Vec::new(),
+            runs: Vec::new(),
             unclassified: 0,
             late: Vec::new(),
             next_cold: 1 << 63,
@@ -258,7 +258,7 @@ impl World {
         }
     }
 
-    /// Publishes to the queues with scripts, whose jobs finish later.
+    /// Publishes to the queues with scripts, whose runs finish later.
     fn publish_scripted(&mut self) {
         let mut messages = Vec::new();
         for _ in 0..=self.random.below(5) {
@@ -286,11 +286,11 @@ impl World {
         self.take(&out);
     }
 
-    fn finish_job(&mut self) {
-        let jobs = self.h.script_jobs();
-        self.jobs.extend(jobs);
-        if let Some(job) = self.jobs.pop() {
-            let out = self.h.finish(job);
+    fn finish_run(&mut self) {
+        let runs = self.h.script_runs();
+        self.runs.extend(runs);
+        if let Some(run) = self.runs.pop() {
+            let out = self.h.finish(run);
             self.take(&out);
             for name in SCRIPTED {
                 if let AdminReply::Inspected(Ok(it)) = self.h.admin(build::inspect_queue(name)) {
@@ -442,7 +442,7 @@ impl World {
         match self.random.below(100) {
             0..=19 => self.publish(),
             20..=26 => self.publish_scripted(),
-            27..=33 => self.finish_job(),
+            27..=33 => self.finish_run(),
             34 => self.change_script(),
             35..=64 => self.settle(),
             65..=73 => self.subscribe(),
@@ -591,7 +591,7 @@ impl World {
             // Continue from the snapshot; later comparisons with the full log must still hold.
             self.h.restart_from_snapshot(from, snapshot, down_ms);
             (self.subs, self.held) = (Vec::new(), Vec::new());
-            self.jobs = Vec::new();
+            self.runs = Vec::new();
             self.late = Vec::new();
         }
     }

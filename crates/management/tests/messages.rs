@@ -53,16 +53,16 @@ impl Broker {
     }
 
     /// Polls a redrive of `q.dlq` until `is_reached`.
-    fn await_job(&self, job: &Value, is_reached: impl Fn(&Value) -> bool) -> Value {
-        let request = format!("GET {REDRIVES}/{}", job["id"].as_str().unwrap());
+    fn await_task(&self, task: &Value, is_reached: impl Fn(&Value) -> bool) -> Value {
+        let request = format!("GET {REDRIVES}/{}", task["id"].as_str().unwrap());
         let poll = || Some(self.call(&request, &Value::Null)).filter(&is_reached);
         wait_for("the redrive", poll)
     }
 
     fn redrive_as(&self, key: &str, body: &Value) -> Value {
-        let (status, job) = self.call_as(key, &format!("POST {REDRIVES}"), body);
-        assert_eq!(status, 201, "{job}");
-        self.await_job(&job, |it| it["state"] != "running")
+        let (status, task) = self.call_as(key, &format!("POST {REDRIVES}"), body);
+        assert_eq!(status, 201, "{task}");
+        self.await_task(&task, |it| it["state"] != "running")
     }
 
     fn key(&self, grants: &[(&str, &str)]) -> String {
@@ -219,13 +219,13 @@ fn a_redrive_is_filtered_counted_and_needs_the_permission_to_write() {
     let broker = Broker::with(&[b"a1", b"b", b"a2", b"a3"]);
     broker.get("q", 4, "reject_requeue_false");
     let mut body = json!({"filter": {"contains": "a", "reason": "rejected"}, "dry_run": true});
-    let job = broker.redrive_as(ROOT, &body);
-    assert_eq!(job["destinations"], json!([{"queue": "q", "count": 3}]));
+    let task = broker.redrive_as(ROOT, &body);
+    assert_eq!(task["destinations"], json!([{"queue": "q", "count": 3}]));
     body["dry_run"] = false.into();
     let reader = broker.key(&[("consume", "q.dlq")]);
-    let job = broker.redrive_as(&reader, &body);
+    let task = broker.redrive_as(&reader, &body);
     assert_eq!(
-        column(&job["skipped_reasons"], "reason"),
+        column(&task["skipped_reasons"], "reason"),
         json!(["destination_forbidden"])
     );
     assert_eq!(broker.counts("q.dlq"), (4, 0));
@@ -244,19 +244,19 @@ fn a_slow_redrive_ends_when_it_is_cancelled_or_its_key_is_revoked() {
     let broker = Broker::with(&[b"m".as_slice(); 60]);
     broker.get("q", 60, "reject_requeue_false");
     let (start, slow) = (format!("POST {REDRIVES}"), json!({"rate": 2}));
-    let job = broker.await_job(&broker.call(&start, &slow), |it| it["moved"] != 0);
+    let task = broker.await_task(&broker.call(&start, &slow), |it| it["moved"] != 0);
     assert_eq!(broker.call_as(ROOT, &start, &slow).0, 409);
-    let cancel = format!("DELETE {REDRIVES}/{}", job["id"].as_str().unwrap());
-    let job = broker.call(&cancel, &Value::Null);
-    assert_eq!(job["state"], "cancelled");
-    assert_eq!(job["moved"], broker.counts("q").0);
+    let cancel = format!("DELETE {REDRIVES}/{}", task["id"].as_str().unwrap());
+    let task = broker.call(&cancel, &Value::Null);
+    assert_eq!(task["state"], "cancelled");
+    assert_eq!(task["moved"], broker.counts("q").0);
 
     let mut root = enter(&broker.server, ROOT);
     let key = create_key(&mut root, "admin", 0, true);
-    let (_, job) = broker.call_as(&key.secret, &start, &slow);
+    let (_, task) = broker.call_as(&key.secret, &start, &slow);
     revoke(&mut root, &key.id);
-    let job = broker.await_job(&job, |it| it["state"] != "running");
-    assert_eq!(job["state"], "failed");
+    let task = broker.await_task(&task, |it| it["state"] != "running");
+    assert_eq!(task["state"], "failed");
     let list = broker.call(&format!("GET {REDRIVES}"), &Value::Null);
     assert_eq!(
         column(&list["redrives"], "state"),

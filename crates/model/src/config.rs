@@ -26,7 +26,7 @@ pub struct EngineConfig {
     pub has_broker_wide_throttles: bool,
     /// The virtual host that Fila serves, in which statistics look for a throttle first.
     pub fila_vhost: String,
-    /// Whether a script host runs the jobs from `Pickup::take_script_jobs`. Without one,
+    /// Whether a script host executes the runs from `Pickup::take_script_runs`. Without one,
     /// queues with scripts are rejected.
     pub has_script_host: bool,
     /// Whether followers apply the log. The leader then logs transient state too, and a new leader

@@ -106,7 +106,7 @@ pub use request::{
 };
 pub use script::{
     CallContent, Classification, Decision, EnqueueCall, FailureCall, FailureReason, QueueScripts,
-    ScriptFault, ScriptJob, ScriptOutcome, ScriptTask,
+    ScriptFault, ScriptOutcome, ScriptRun, ScriptTask,
 };
 pub use settings::queue_config::{
     Backoff, DeliveryDurability, KeyKind, KeyPart, MaxLength, MissingOrderingKey, Ordering,

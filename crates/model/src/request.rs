@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     AdminRequest, Attachment, ConnId, DeliveryBatch, GetSpec, Held, KvReply, KvRequest, PoolChange,
-    PublishBatch, ReplyTo, ScriptJob, ScriptOutcome, SettleBatch, SubId, SubscribeSpec, VhostId,
+    PublishBatch, ReplyTo, ScriptOutcome, ScriptRun, SettleBatch, SubId, SubscribeSpec, VhostId,
     WatchSpec,
 };
 
@@ -38,13 +38,13 @@ pub enum Request {
         /// The request.
         request: AdminRequest,
     },
-    /// Completes a job from `Pickup::take_script_jobs`. Must never be rejected for lack of
+    /// Completes a script run from `Pickup::take_script_runs`. Must never be rejected for lack of
     /// capacity, because replies wait for it. No reply. It stays on its node, so encoding it fails.
     #[serde(skip)]
     ScriptDone {
-        /// The job, unchanged.
-        job: Box<ScriptJob>,
-        /// The job's results.
+        /// The run, unchanged.
+        run: Box<ScriptRun>,
+        /// The run's results.
         outcome: ScriptOutcome,
     },
 }

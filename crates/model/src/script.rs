@@ -1,4 +1,4 @@
-//! Jobs sent to the script host, and their results.
+//! The runs that the engine sends to the script host, and their results.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,12 +18,12 @@ pub struct QueueScripts {
     pub on_failure: Option<Arc<str>>,
 }
 
-/// A batch of calls to one queue's scripts. The host returns it unchanged, with one result per
-/// call, in [`crate::Request::ScriptDone`]; jobs may complete in any order. A queue has at most one
-/// job of each kind in flight, so a slow script delays only its own queue.
+/// A list of calls to one queue's scripts. The host returns it unchanged, with one result per
+/// call, in [`crate::Request::ScriptDone`]; runs may complete in any order. A queue has at most one
+/// run of each kind in flight, so a slow script delays only its own queue.
 #[derive(Clone, Debug)]
-pub struct ScriptJob {
-    /// The engine's id for the job.
+pub struct ScriptRun {
+    /// The engine's id for the run.
     pub ticket: u64,
     /// The queue, for the host's fair scheduling; `QueueId(0)` if it is not yet created.
     pub queue_id: QueueId,
@@ -31,16 +31,16 @@ pub struct ScriptJob {
     pub queue: Arc<str>,
     /// The scripts to run.
     pub scripts: Arc<QueueScripts>,
-    /// The runtime configuration when the job was created, for `fila.get`.
+    /// The runtime configuration when the run was created, for `fila.get`.
     pub runtime: Arc<BTreeMap<String, String>>,
     /// The work to do.
     pub task: ScriptTask,
 }
 
-/// The work of a [`ScriptJob`].
+/// The work of a [`ScriptRun`].
 #[derive(Clone, Debug)]
 pub enum ScriptTask {
-    /// Load both scripts and check that each defines its hook. Uses a version that no other job
+    /// Load both scripts and check that each defines its hook. Uses a version that no other run
     /// has.
     Check,
     /// Call `on_enqueue` for each of these, in order.
@@ -55,7 +55,7 @@ pub enum CallContent {
     /// The bytes, possibly sharing the receive buffer. Anything after the payload was added by the
     /// broker.
     Here(Bytes),
-    /// The bytes are in the log. The node resolves this before the job reaches the host.
+    /// The bytes are in the log. The node resolves this before the run reaches the host.
     Log {
         /// The log position.
         at: Lsn,
@@ -118,7 +118,7 @@ pub enum FailureReason {
     LeaseExpired,
 }
 
-/// The results of a job.
+/// The results of a run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ScriptOutcome {
     /// For [`ScriptTask::Check`]. An error names the script, the line and the problem.

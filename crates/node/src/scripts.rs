@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use tanda_model::{CallContent, Lsn, ScriptJob, ScriptTask};
+use tanda_model::{CallContent, Lsn, ScriptRun, ScriptTask};
 use tanda_wal::Disk;
 
 use crate::fetch::{Claim, Claimant};
@@ -15,8 +15,8 @@ const COPIED_BYTES_MAX: usize = 64 << 10;
 /// Script jobs whose contents are being fetched.
 #[derive(Default)]
 pub(crate) struct HeldScripts {
-    waiting: BTreeMap<Claimant, ScriptJob>,
-    woken: Vec<ScriptJob>,
+    waiting: BTreeMap<Claimant, ScriptRun>,
+    woken: Vec<ScriptRun>,
 }
 
 impl HeldScripts {
@@ -37,9 +37,9 @@ impl HeldScripts {
 impl<D: Disk> Node<D> {
     /// Appends the pending script jobs to `out`. Each must be completed with a
     /// [`tanda_model::Request::ScriptDone`]. Call it after [`Self::handle`] and [`Self::run`].
-    pub fn take_script_jobs(&mut self, out: &mut Vec<ScriptJob>) {
+    pub fn take_script_jobs(&mut self, out: &mut Vec<ScriptRun>) {
         let mut jobs = core::mem::take(&mut self.held_scripts.woken);
-        self.engine.pickup().take_script_jobs(&mut jobs);
+        self.engine.pickup().take_script_runs(&mut jobs);
         if self.failed().is_some() {
             // Their results could not be confirmed.
             return;
@@ -79,7 +79,7 @@ impl<D: Disk> Node<D> {
     }
 }
 
-fn logged_contents(job: &mut ScriptJob) -> impl Iterator<Item = (Lsn, u32)> {
+fn logged_contents(job: &mut ScriptRun) -> impl Iterator<Item = (Lsn, u32)> {
     contents_of(&mut job.task)
         .into_iter()
         .filter_map(|content| {

@@ -11,7 +11,7 @@ use tanda_forward::Gateway;
 use tanda_model::manage::{self, quotas};
 use tanda_model::{
     AdminReply, AdminRequest, ConnId, Event, Feature, Millis, NodeId, PublishError, PublishResult,
-    QueueEvent, ReplyTo, Request, ScriptJob,
+    QueueEvent, ReplyTo, Request, ScriptRun,
 };
 use tanda_node::{Node, is_read_reply};
 use tanda_wal::Disk;
@@ -174,7 +174,7 @@ impl<D: Disk> Leadership<D> {
         if !self.is_running() || self.gateway.is_stale(&request) {
             return;
         }
-        if let Request::ScriptDone { job, .. } = &mut request {
+        if let Request::ScriptDone { run: job, .. } = &mut request {
             job.ticket ^= self.ticket_mask();
             if job.ticket >> TICKET_TERM_SHIFT != 0 {
                 return;
@@ -200,7 +200,7 @@ impl<D: Disk> Leadership<D> {
         self.gateway.on_event(reply.conn, event);
     }
 
-    pub(crate) fn take_script_jobs(&mut self, out: &mut Vec<ScriptJob>) {
+    pub(crate) fn take_script_jobs(&mut self, out: &mut Vec<ScriptRun>) {
         let first = out.len();
         self.node.take_script_jobs(out);
         out.iter_mut()

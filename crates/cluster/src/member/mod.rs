@@ -14,7 +14,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use tanda_model::{
     ApiKeyTable, ClusterView, ConnId, Event, GroupId, LinkReport, Millis, ReplyTo, Request,
-    ScriptJob, VhostId, WallOffset,
+    ScriptRun, VhostId, WallOffset,
 };
 use tanda_node::{
     BackgroundJob, BackgroundOutcome, FetchOutcome, Node, NodeStats, RecoveryProgress, Store,
@@ -409,7 +409,7 @@ impl<D: Disk> Member<D> {
     }
 
     /// See [`Node::take_script_jobs`].
-    pub fn take_script_jobs(&mut self, out: &mut Vec<ScriptJob>) {
+    pub fn take_script_jobs(&mut self, out: &mut Vec<ScriptRun>) {
         if let Some(it) = self.role.leadership_mut() {
             it.take_script_jobs(out);
         }

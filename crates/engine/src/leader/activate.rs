@@ -15,7 +15,7 @@ use crate::leader::queue::Queue;
 use crate::leader::queue::leases::{Holder, Lease};
 use crate::leader::queue::pages::residency::Residency;
 use crate::leader::reconfigure::Reconfigurer;
-use crate::leader::script::{ScriptJobs, Scripts};
+use crate::leader::script::{ScriptRuns, Scripts};
 use crate::leader::store::access::QueueParts;
 use crate::leader::store::accounting::Accounting;
 use crate::leader::store::job_batches::BatchLog;
@@ -91,7 +91,7 @@ impl Activator<'_> {
                 .inherit(cx.now);
             Graces::new(self.core, self.grace).await_clients(serves_at, index);
         }
-        ScriptJobs::new(&mut self.core.changing(index), self.scripts).set_scripts(index);
+        ScriptRuns::new(&mut self.core.changing(index), self.scripts).set_scripts(index);
         Ok(())
     }
 
@@ -113,7 +113,7 @@ impl Activator<'_> {
         for index in self.core.lookup().with_dead_letters(index) {
             Reconfigurer::new(&mut self.core.changing(index), self.policies).match_queue(cx, index);
         }
-        ScriptJobs::new(self.core, self.scripts).set_scripts(index);
+        ScriptRuns::new(self.core, self.scripts).set_scripts(index);
         self.core.note_use(index, cx.now);
     }
 }

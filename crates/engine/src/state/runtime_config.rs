@@ -19,7 +19,7 @@ pub(crate) struct RuntimeConfig {
 
 #[derive(Debug, Default)]
 pub(crate) struct ConfigTable {
-    /// Shared with the script jobs that are running.
+    /// Shared with the script runs that are in flight.
     pub(crate) entries: Arc<BTreeMap<String, String>>,
     pub(crate) bytes: usize,
 }

@@ -56,13 +56,13 @@ pub(crate) enum Waiter {
     Measure(QueueIndex),
     /// Loading the mixed page with this id for a merge.
     Merge(QueueIndex, u64),
-    /// The job with this connection and token.
-    Job(ConnId, u32),
+    /// The operation with this connection and token.
+    Operation(ConnId, u32),
 }
 
 impl Waiter {
-    pub(crate) const fn job(owner: ReplyTo) -> Self {
-        Self::Job(owner.conn, owner.token)
+    pub(crate) const fn operation(owner: ReplyTo) -> Self {
+        Self::Operation(owner.conn, owner.token)
     }
 
     pub(crate) const fn queue(self) -> Option<QueueIndex> {
@@ -74,7 +74,7 @@ impl Waiter {
             | Self::WaitLists(index)
             | Self::Measure(index)
             | Self::Merge(index, _) => Some(index),
-            Self::Job(..) => None,
+            Self::Operation(..) => None,
         }
     }
 }
@@ -165,7 +165,7 @@ impl Fetches {
             self.unchecked = self.unchecked.checked_sub(1)?;
             let waiter = self.waiters.pop_front()?;
             if self.reads.get(&waiter)?.fetch(journal) {
-                if let (Waiter::Measure(_) | Waiter::Job(..), Some(Read::Page(slot))) =
+                if let (Waiter::Measure(_) | Waiter::Operation(..), Some(Read::Page(slot))) =
                     (waiter, self.reads.remove(&waiter))
                 {
                     self.recent.push_front((waiter, slot));

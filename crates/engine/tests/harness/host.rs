@@ -11,19 +11,19 @@
 
 use tanda_model::{
     CallContent, Classification, Content, Decision, EnqueueCall, Lsn, Output, Request, ScriptFault,
-    ScriptJob, ScriptOutcome, ScriptTask,
+    ScriptOutcome, ScriptRun, ScriptTask,
 };
 
 use super::late_reads::Data;
 use super::{Harness, MemJournal};
 
 impl Harness {
-    /// Takes the pending jobs, with their contents loaded.
-    pub(crate) fn script_jobs(&mut self) -> Vec<ScriptJob> {
-        let mut jobs = Vec::new();
-        self.engine.pickup().take_script_jobs(&mut jobs);
-        for job in &mut jobs {
-            let contents: Vec<&mut CallContent> = match &mut job.task {
+    /// Takes the pending runs, with their contents loaded.
+    pub(crate) fn script_runs(&mut self) -> Vec<ScriptRun> {
+        let mut runs = Vec::new();
+        self.engine.pickup().take_script_runs(&mut runs);
+        for run in &mut runs {
+            let contents: Vec<&mut CallContent> = match &mut run.task {
                 ScriptTask::Check => Vec::new(),
                 ScriptTask::Enqueue(calls) => calls.iter_mut().map(|it| &mut it.content).collect(),
                 ScriptTask::Failure(calls) => calls.iter_mut().map(|it| &mut it.content).collect(),
@@ -38,41 +38,41 @@ impl Harness {
                 }
             }
         }
-        jobs
+        runs
     }
 
-    /// Takes the only pending job.
-    pub(crate) fn script_job(&mut self) -> ScriptJob {
-        let jobs = self.script_jobs();
-        let [job] = <[ScriptJob; 1]>::try_from(jobs).expect("one job");
-        job
+    /// Takes the only pending run.
+    pub(crate) fn script_run(&mut self) -> ScriptRun {
+        let runs = self.script_runs();
+        let [run] = <[ScriptRun; 1]>::try_from(runs).expect("one run");
+        run
     }
 
-    /// Runs a job, reports its outcome and returns the engine's outputs.
-    pub(crate) fn finish(&mut self, job: ScriptJob) -> Vec<Output> {
-        let outcome = run(&job);
-        self.finish_with(job, outcome)
+    /// Executes a run, reports its outcome and returns the engine's outputs.
+    pub(crate) fn finish(&mut self, run: ScriptRun) -> Vec<Output> {
+        let outcome = execute(&run);
+        self.finish_with(run, outcome)
     }
 
-    pub(crate) fn finish_with(&mut self, job: ScriptJob, outcome: ScriptOutcome) -> Vec<Output> {
-        let job = Box::new(job);
-        self.handle(Request::ScriptDone { job, outcome })
+    pub(crate) fn finish_with(&mut self, run: ScriptRun, outcome: ScriptOutcome) -> Vec<Output> {
+        let run = Box::new(run);
+        self.handle(Request::ScriptDone { run, outcome })
     }
 
-    /// Runs jobs and engine passes until idle.
+    /// Runs scripts and engine passes until idle.
     pub(crate) fn run_scripts(&mut self) -> Vec<Output> {
         let mut out = self.run();
         loop {
-            let jobs = if self.has_host {
-                self.script_jobs()
+            let runs = if self.has_host {
+                self.script_runs()
             } else {
                 Vec::new()
             };
-            if jobs.is_empty() {
+            if runs.is_empty() {
                 return out;
             }
-            for job in jobs {
-                out.extend(self.finish(job));
+            for run in runs {
+                out.extend(self.finish(run));
             }
             out.extend(self.run());
         }
@@ -90,9 +90,9 @@ impl MemJournal {
     }
 }
 
-pub(crate) fn run(job: &ScriptJob) -> ScriptOutcome {
-    let scripts = &job.scripts;
-    match &job.task {
+pub(crate) fn execute(run: &ScriptRun) -> ScriptOutcome {
+    let scripts = &run.scripts;
+    match &run.task {
         ScriptTask::Check => {
             let all = [&scripts.on_enqueue, &scripts.on_failure];
             let bad = all.into_iter().flatten().find(|it| it.contains("syntax"));
@@ -103,7 +103,7 @@ pub(crate) fn run(job: &ScriptJob) -> ScriptOutcome {
         }
         ScriptTask::Enqueue(calls) => {
             let script = scripts.on_enqueue.as_deref().expect("an on_enqueue script");
-            let results = calls.iter().map(|call| on_enqueue(job, script, call));
+            let results = calls.iter().map(|call| on_enqueue(run, script, call));
             ScriptOutcome::Enqueue(results.collect())
         }
         ScriptTask::Failure(calls) => {
@@ -115,7 +115,7 @@ pub(crate) fn run(job: &ScriptJob) -> ScriptOutcome {
 }
 
 fn on_enqueue(
-    job: &ScriptJob,
+    run: &ScriptRun,
     script: &str,
     call: &EnqueueCall,
 ) -> Result<Classification, ScriptFault> {
@@ -138,7 +138,7 @@ fn on_enqueue(
     });
     let mut attributes: Vec<_> = attributes.collect();
     if let Some(key) = script.strip_prefix("config ")
-        && let Some(value) = job.runtime.get(key)
+        && let Some(value) = run.runtime.get(key)
     {
         attributes.push(("config".to_owned(), value.clone()));
     }

@@ -201,10 +201,10 @@ fn a_message_that_waited_for_its_script_meets_the_quota_too() {
     let limit = change(vhost(), Resource::StoredBytes, MESSAGE_BYTES);
     s.h.admin(tanda_model::AdminCall::into_request(limit));
     s.send(&[msg("a"), msg("b")]);
-    let job = s.h.script_job();
+    let run = s.h.script_run();
     let outcome = ScriptOutcome::Enqueue(vec![Ok(Classification::default()); 2]);
-    let job = Box::new(job);
-    let out = format!("{:?}", s.h.handle(Request::ScriptDone { job, outcome }));
+    let run = Box::new(run);
+    let out = format!("{:?}", s.h.handle(Request::ScriptDone { run, outcome }));
     assert!(
         out.contains("(7) would be exceeded, with 7 stored"),
         "{out}"

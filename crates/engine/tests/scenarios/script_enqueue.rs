@@ -16,16 +16,16 @@ fn messages_wait_for_their_script_and_others_do_not() {
     s.h.subscribe(CONN, "other", None);
     let other = Msg::to("other").payload("x");
     assert_eq!(s.send(&[msg("a"), other, msg("b")]), [""; 0]);
-    let job = s.h.script_job();
+    let run = s.h.script_run();
     // The other queue's message is delivered immediately; the reply waits for the whole batch.
     let out = s.h.run();
     assert_eq!(s.lines(&out), ["other: x(*1)"]);
     assert_eq!(s.stats_of("jobs"), [0, 0, 0, 0]);
     assert_eq!(s.send(&[msg("c")]), [""; 0]);
-    assert!(s.h.script_jobs().is_empty(), "one job at a time");
-    assert_eq!(s.finish(job), ["#1 stored stored stored"]);
-    let job = s.h.script_job();
-    assert_eq!(s.finish(job), ["#2 stored"]);
+    assert!(s.h.script_runs().is_empty(), "one run at a time");
+    assert_eq!(s.finish(run), ["#1 stored stored stored"]);
+    let run = s.h.script_run();
+    assert_eq!(s.finish(run), ["#2 stored"]);
     assert_eq!(
         s.consume("jobs"),
         ["jobs: a(*1)", "jobs: b(*1)", "jobs: c(*1)"]
@@ -36,8 +36,8 @@ fn messages_wait_for_their_script_and_others_do_not() {
 fn a_scripted_publish_is_confirmed_only_once_on_disk() {
     let mut s = Scripted::with(classified("jobs", "v1"));
     s.send(&[msg("a"), msg("b").header("fails", "v1")]);
-    let job = s.h.script_job();
-    let out = s.h.finish(job);
+    let run = s.h.script_run();
+    let out = s.h.finish(run);
     assert_eq!(s.lines(&out), ["#1 stored ScriptFailed"]);
     assert_eq!(out[0].after, s.h.journal.end);
 }
@@ -75,25 +75,25 @@ fn calls_carry_the_producers_claims_and_nothing_else() {
         value: "on".to_owned(),
     });
     s.send(&[msg("a").key("claimed").weight(0).header("h", "v")]);
-    let job = s.h.script_job();
-    assert_eq!((&*job.queue, job.runtime.len()), ("jobs", 1));
-    let ScriptTask::Enqueue(calls) = &job.task else {
-        panic!("{job:?}")
+    let run = s.h.script_run();
+    assert_eq!((&*run.queue, run.runtime.len()), ("jobs", 1));
+    let ScriptTask::Enqueue(calls) = &run.task else {
+        panic!("{run:?}")
     };
     let call = &calls[0];
     assert_eq!((&*call.fairness_key, call.weight), ("claimed", 1));
     let content = Content::new(Form::Fila, call.content.bytes());
     assert_eq!(content.header(b"h").as_deref(), Some(&b"v"[..]));
     assert_eq!(content.payload(), Ok(&b"a"[..]));
-    // Only later jobs see a configuration change.
+    // Only later runs see a configuration change.
     s.h.admin(AdminRequest::SetConfig {
         key: "K".to_owned(),
         value: "off".to_owned(),
     });
-    assert_eq!(job.runtime["K"], "on");
-    assert_eq!(s.finish(job), ["#1 stored"]);
+    assert_eq!(run.runtime["K"], "on");
+    assert_eq!(s.finish(run), ["#1 stored"]);
     s.send(&[msg("b")]);
-    assert_eq!(s.h.script_job().runtime["K"], "off");
+    assert_eq!(s.h.script_run().runtime["K"], "off");
 }
 
 #[test]
@@ -116,7 +116,7 @@ fn an_invalid_script_result_is_a_failure() {
     let long = "x".repeat(65_535);
     s.publish(&[msg("most").header("tenant", &long)]);
     s.send(&[msg("a"), msg("b"), msg("c")]);
-    let job = s.h.script_job();
+    let run = s.h.script_run();
     let too_long = tanda_model::Classification {
         fairness_key: Some(long.clone() + "x"),
         ..Default::default()
@@ -127,11 +127,11 @@ fn an_invalid_script_result_is_a_failure() {
     };
     // The host also returns too few results.
     let outcome = ScriptOutcome::Enqueue(vec![Ok(too_long), Ok(too_many)]);
-    let out = s.h.finish_with(job, outcome);
+    let out = s.h.finish_with(run, outcome);
     assert_eq!(s.lines(&out), ["#2 ScriptFailed ScriptFailed ScriptFailed"]);
     s.send(&[msg("d")]);
-    let job = s.h.script_job();
-    let out = s.h.finish_with(job, ScriptOutcome::Checked(Ok(())));
+    let run = s.h.script_run();
+    let out = s.h.finish_with(run, ScriptOutcome::Checked(Ok(())));
     assert_eq!(s.lines(&out), ["#3 ScriptFailed"]);
 }
 
@@ -172,7 +172,7 @@ fn a_duplicate_that_no_script_can_change_does_not_wait() {
     // Two in one batch: the second is the duplicate.
     assert_eq!(s.publish(&[of("a"), of("b")]), ["#1 stored =dup"]);
     assert_eq!(s.send(&[of("c").header("fails", "v1")]), ["#2 =dup"]);
-    assert!(s.h.script_jobs().is_empty());
+    assert!(s.h.script_runs().is_empty());
 }
 
 #[test]
@@ -219,7 +219,7 @@ fn messages_of_a_producer_that_left_are_stored() {
 fn deleting_a_queue_answers_its_pending_publishes() {
     let mut s = Scripted::with(classified("jobs", "v1"));
     s.send(&[msg("a")]);
-    let job = s.h.script_job();
+    let run = s.h.script_run();
     s.send(&[msg("b")]);
     let reply = build::reply_to(CONN, 99);
     let name = "jobs".to_owned();
@@ -231,9 +231,9 @@ fn deleting_a_queue_answers_its_pending_publishes() {
         lines,
         ["#1 QueueNotFound", "#2 QueueNotFound", "Deleted(Ok(()))"]
     );
-    // The job in flight does not affect a new queue of the same name.
+    // The run in flight does not affect a new queue of the same name.
     s.h.create(classified("jobs", "v1"));
-    assert_eq!(s.finish(job), [""; 0]);
+    assert_eq!(s.finish(run), [""; 0]);
     assert_eq!(s.stats_of("jobs"), [0, 0, 0, 0]);
 }
 
@@ -307,9 +307,9 @@ fn creation_fails_if_the_name_is_taken_during_the_script_check() {
     let request = AdminRequest::CreateQueue(Box::new(classified("new", "v1")));
     let out = s.h.handle(Request::Admin { reply, request });
     assert!(out.is_empty());
-    let job = s.h.script_job();
+    let run = s.h.script_run();
     s.h.create_plain("new");
-    let lines = s.finish(job);
+    let lines = s.finish(run);
     assert_eq!(lines, ["Created(Err(AlreadyExists))"]);
 }
 
@@ -344,14 +344,14 @@ fn a_script_too_long_is_refused() {
 fn changing_or_removing_a_script_affects_later_messages() {
     let mut s = Scripted::with(classified("jobs", "v1"));
     s.publish(&[msg("a").header("tenant", "t")]);
-    // A job in flight when the script changes still counts.
+    // A run in flight when the script changes still counts.
     s.send(&[msg("b").header("fails", "v1")]);
-    let job = s.h.script_job();
+    let run = s.h.script_run();
     s.send(&[msg("c").header("fails", "v1")]);
     let reply = build::reply_to(CONN, 99);
     let request = build::update_queue("jobs", build::on_enqueue_change(None));
     s.h.handle(Request::Admin { reply, request });
-    assert_eq!(s.finish(job), ["#2 ScriptFailed", "#3 stored"]);
+    assert_eq!(s.finish(run), ["#2 ScriptFailed", "#3 stored"]);
     assert_eq!(s.send(&[msg("d").header("tenant", "x")]), ["#4 stored"]);
     assert_eq!(
         s.consume("jobs"),
@@ -378,8 +378,8 @@ fn scripts_survive_a_restart_but_pending_publishes_do_not() {
 fn scripts_do_not_run_while_contents_cannot_be_read() {
     let mut s = Scripted::with(classified("jobs", "v1"));
     s.send(&[msg("a")]);
-    let job = s.h.script_job();
+    let run = s.h.script_run();
     let outcome = ScriptOutcome::Enqueue(vec![Err(ScriptFault::Unreadable)]);
-    let out = s.h.finish_with(job, outcome);
+    let out = s.h.finish_with(run, outcome);
     assert_eq!(s.lines(&out), ["#1 ScriptTimedOut"]);
 }

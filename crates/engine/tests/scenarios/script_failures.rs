@@ -2,7 +2,7 @@
 
 use tanda_model::{
     AdminReply, Backoff, Content, DeliveryDurability, FailureReason, Form, MessageId,
-    MessageStatus, QueueChanges, QueueSpec, ScriptJob, ScriptTask, Settlement,
+    MessageStatus, QueueChanges, QueueSpec, ScriptRun, ScriptTask, Settlement,
 };
 
 use crate::harness::build;
@@ -29,8 +29,8 @@ fn one_out(spec: QueueSpec) -> (Scripted, MessageId) {
     (s, ids[0])
 }
 
-fn call(job: &ScriptJob) -> tanda_model::FailureCall {
-    match &job.task {
+fn call(run: &ScriptRun) -> tanda_model::FailureCall {
+    match &run.task {
         ScriptTask::Failure(calls) if calls.len() == 1 => calls[0].clone(),
         other => panic!("{other:?}"),
     }
@@ -41,14 +41,14 @@ fn a_nacks_answer_waits_for_the_decision() {
     let (mut s, id) = one_out(decided("retry 500"));
     assert_eq!(s.nack(id, None), [""; 0]);
     assert_eq!(s.stats_now(), [0, 1]);
-    let job = s.h.script_job();
-    let it = call(&job);
+    let run = s.h.script_run();
+    let it = call(&run);
     assert_eq!((it.id, it.attempts, it.redrives), (id, 1, 0));
     assert_eq!(it.reason, FailureReason::Nack);
     assert_eq!(&it.error[..], b"the words of a consumer");
     let content = Content::new(Form::Fila, it.content.bytes());
     assert_eq!(content.header(b"h").as_deref(), Some(&b"v"[..]));
-    let out = s.h.finish(job);
+    let out = s.h.finish(run);
     assert_eq!(s.lines(&out), ["#2 ok"]);
     assert_eq!(out[0].after, s.h.journal.end);
     // The policy's limit of one attempt does not apply.
@@ -106,8 +106,8 @@ fn lease_expiry_runs_the_script_and_a_late_ack_fails() {
     s.h.now = s.h.now.after_ms(10_000);
     let out = s.h.run();
     assert_eq!(s.lines(&out), [""; 0]);
-    let job = s.h.script_job();
-    let it = call(&job);
+    let run = s.h.script_run();
+    let it = call(&run);
     assert_eq!((it.reason, it.attempts), (FailureReason::LeaseExpired, 1));
     assert!(it.error.is_empty());
     let late = [(id, Settlement::Ack), (id, Settlement::Extend { by_ms: 9 })];
@@ -121,7 +121,7 @@ fn lease_expiry_runs_the_script_and_a_late_ack_fails() {
     out.extend(s.h.run());
     let place = format!("{:?}", MessageStatus::Deciding { attempts: 1 });
     assert!(s.lines(&out).concat().contains(&place), "{out:?}");
-    s.finish(job);
+    s.finish(run);
     assert_eq!(s.after(500), ["jobs: a(k*1)#2"]);
 }
 
@@ -155,12 +155,12 @@ fn a_crash_before_the_decision_leaves_the_lease() {
 }
 
 #[test]
-fn failures_are_batched_while_a_job_is_in_flight() {
+fn failures_are_batched_while_a_run_is_in_flight() {
     let mut s = Scripted::with(decided("retry 500"));
     s.publish(&[msg("a"), msg("b"), msg("c")]);
     let ids = s.take("jobs");
     s.nack(ids[0], None);
-    let first = s.h.script_job();
+    let first = s.h.script_run();
     let error = tanda_model::Span::default();
     let fail = Settlement::Fail {
         error,
@@ -174,9 +174,9 @@ fn failures_are_batched_while_a_job_is_in_flight() {
         (ids[1], fail),
     ];
     assert_eq!(s.settle("jobs", &items), [""; 0]);
-    assert!(s.h.script_jobs().is_empty());
+    assert!(s.h.script_runs().is_empty());
     assert_eq!(s.finish(first), ["#2 ok"]);
-    let second = s.h.script_job();
+    let second = s.h.script_run();
     let twice = "#3 ok ok MessageNotFound MessageNotFound";
     assert_eq!(s.finish(second), [twice]);
     assert_eq!(s.after(500), ["jobs: a(*1)#2", "jobs: b(*1)#2"]);
@@ -188,7 +188,7 @@ fn a_removed_script_leaves_failures_to_the_policy() {
     s.publish(&[msg("a"), msg("b")]);
     let ids = s.take("jobs");
     s.nack(ids[0], None);
-    let job = s.h.script_job();
+    let run = s.h.script_run();
     s.nack(ids[1], None);
     let request = build::update_queue(
         "jobs",
@@ -198,8 +198,8 @@ fn a_removed_script_leaves_failures_to_the_policy() {
         },
     );
     s.ask(request);
-    // The script decides the job in flight; the one-attempt policy decides the other.
-    assert_eq!(s.finish(job), ["#2 ok", "#3 ok"]);
+    // The script decides the run in flight; the one-attempt policy decides the other.
+    assert_eq!(s.finish(run), ["#2 ok", "#3 ok"]);
     assert_eq!(s.stats_of("jobs.dlq"), [1, 0, 0, 0]);
     assert_eq!(s.after(500), ["jobs: a(*1)#2"]);
 }
@@ -210,7 +210,7 @@ fn a_deleted_queue_answers_its_nacks() {
     s.publish(&[msg("a"), msg("b")]);
     let ids = s.take("jobs");
     s.nack(ids[0], None);
-    let job = s.h.script_job();
+    let run = s.h.script_run();
     s.nack(ids[1], None);
     let request = build::delete_queue("jobs");
     let out = s.ask(request);
@@ -227,7 +227,7 @@ fn a_deleted_queue_answers_its_nacks() {
     let mut lines = s.lines(&settled);
     lines.sort();
     assert_eq!(lines, ["#2 MessageNotFound", "#3 MessageNotFound"]);
-    assert_eq!(s.finish(job), [""; 0]);
+    assert_eq!(s.finish(run), [""; 0]);
 }
 
 #[test]
@@ -242,7 +242,7 @@ fn on_failure_is_not_run_for_dead_letters_or_rejections() {
         retry_after_ms: Some(0),
     };
     assert_eq!(s.settle("jobs.dlq", &[(ids[0], fail)]), ["#3 ok"]);
-    assert!(s.h.script_jobs().is_empty());
+    assert!(s.h.script_runs().is_empty());
     assert!(matches!(
         s.h.admin(build::inspect_queue("jobs.dlq")),
         AdminReply::Inspected(Ok(_))

@@ -138,7 +138,7 @@ fn a_restart_forgets_no_try_and_adds_none() {
     let reply = build::reply_to(crate::harness::CONN, 99);
     let request = build::update_queue("jobs", build::on_enqueue_change(Some("v2".to_owned())));
     s.h.handle(tanda_model::Request::Admin { reply, request });
-    let check = s.h.script_job();
+    let check = s.h.script_run();
     s.finish(check);
     s.h.restart(0);
     s.run();
@@ -161,7 +161,7 @@ fn the_result_of_a_replaced_script_is_ignored() {
     let id = one(&mut s, msg("a").header("hangs", "v1").header("fails", "v2"));
     s.h.now = s.h.now.after_ms(1_000);
     s.h.run();
-    let old = s.h.script_job();
+    let old = s.h.script_run();
     s.set_script(Some("v2"));
     assert_eq!(s.finish(old), [""; 0]);
     s.run();
@@ -312,10 +312,10 @@ fn a_purge_takes_parked_messages_and_those_behind_them() {
     ]);
     s.h.now = s.h.now.after_ms(1_000);
     s.h.run();
-    let job = s.h.script_job();
+    let run = s.h.script_run();
     let reply = s.h.admin(build::purge_queue("jobs"));
     assert_eq!(reply, AdminReply::Purged(Ok(4)));
-    assert_eq!(s.finish(job), [""; 0]);
+    assert_eq!(s.finish(run), [""; 0]);
     assert_eq!(s.stats_of("jobs"), [0, 0, 0, 0]);
     assert_eq!(s.publish(&[msg("e")]), ["#2 stored"]);
     s.h.restart(0);
@@ -328,11 +328,11 @@ fn an_unreadable_parked_message_is_retried_without_counting() {
     let id = one(&mut s, msg("a").header("hangs", "v1"));
     s.h.now = s.h.now.after_ms(1_000);
     s.h.run();
-    let mut job = s.h.script_job();
-    if let tanda_model::ScriptTask::Enqueue(calls) = &mut job.task {
+    let mut run = s.h.script_run();
+    if let tanda_model::ScriptTask::Enqueue(calls) = &mut run.task {
         calls[0].content = tanda_model::CallContent::Unreadable;
     }
-    s.finish(job);
+    s.finish(run);
     let parked = MessageStatus::Parked {
         enqueued_at: id.enqueued_at(),
         tries: 1,

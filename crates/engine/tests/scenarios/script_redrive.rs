@@ -135,13 +135,13 @@ fn dead_letters_are_reserved_while_the_script_runs() {
     let mut out = s.ask(request);
     out.extend(s.h.run());
     assert!(out.is_empty(), "{out:?}");
-    let job = s.h.script_job();
-    assert_eq!(&*job.queue, "jobs");
+    let run = s.h.script_run();
+    assert_eq!(&*run.queue, "jobs");
     assert_eq!(s.stats_now_of("jobs.dlq"), [4, 0]);
     assert_eq!(s.take("jobs.dlq"), []);
     // Neither a crash nor a snapshot at this point changes the result.
     s.h.take_snapshot();
-    let mut lines = s.finish(job);
+    let mut lines = s.finish(run);
     lines.extend(s.run());
     let done = Redriven {
         redriven: 4,
@@ -159,7 +159,7 @@ fn a_queue_deleted_under_a_redrive_ends_it() {
     let request = build::redrive("jobs.dlq", 0, Reclassify::All);
     s.ask(request);
     s.h.run();
-    let job = s.h.script_job();
+    let run = s.h.script_run();
     let request = build::delete_queue("jobs");
     let out = s.ask(request);
     let out: Vec<_> = out
@@ -171,7 +171,7 @@ fn a_queue_deleted_under_a_redrive_ends_it() {
         s.lines(&out),
         [format!("{redriven:?}"), "Deleted(Ok(()))".to_owned()]
     );
-    assert_eq!(s.finish(job), [""; 0]);
+    assert_eq!(s.finish(run), [""; 0]);
     s.run();
 }
 

@@ -7,7 +7,7 @@
 use tanda_model::{
     AdminReply, AdminRequest, Content, Event, Form, LeaseMode, MessageId, Millis, Output,
     PublishResult, QueueChanges, QueueCounts, QueueEvent, QueueRequest, QueueSpec, ReplyTo,
-    Request, ScriptFailure, ScriptJob, SettleBatch, SettleItem, SettleQueue, Settlement, Span,
+    Request, ScriptFailure, ScriptRun, SettleBatch, SettleItem, SettleQueue, Settlement, Span,
 };
 
 use crate::harness::{CONN, Harness, Msg, batch, build};
@@ -83,8 +83,8 @@ impl Scripted {
         self.run()
     }
 
-    pub(crate) fn finish(&mut self, job: ScriptJob) -> Vec<String> {
-        let out = self.h.finish(job);
+    pub(crate) fn finish(&mut self, run: ScriptRun) -> Vec<String> {
+        let out = self.h.finish(run);
         self.lines(&out)
     }
 

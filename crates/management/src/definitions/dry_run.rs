@@ -141,12 +141,12 @@ impl DryRun {
         let mut out = Vec::new();
         self.engine
             .handle(NOW, &mut self.journal, request, &mut out);
-        let mut jobs = Vec::new();
-        self.engine.pickup().take_script_jobs(&mut jobs);
-        for job in jobs {
-            let outcome = ScriptOutcome::Checked(check(&Host::new(self.script_limits), &job));
-            let job = Box::new(job);
-            let done = Request::ScriptDone { job, outcome };
+        let mut runs = Vec::new();
+        self.engine.pickup().take_script_runs(&mut runs);
+        for run in runs {
+            let outcome = ScriptOutcome::Checked(check(&Host::new(self.script_limits), &run));
+            let run = Box::new(run);
+            let done = Request::ScriptDone { run, outcome };
             self.engine.handle(NOW, &mut self.journal, done, &mut out);
         }
         while self.engine.run(NOW, &mut self.journal, &mut out) {}

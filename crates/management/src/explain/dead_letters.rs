@@ -112,20 +112,20 @@ pub(super) fn stored(facts: &Facts<'_>, queue: &str, mut cause: String) -> Findi
 fn redrive(facts: &Facts<'_>) -> Option<Finding> {
     let dead_letters = facts.details().dead_letter_queue.as_ref();
     let names = [Some(&facts.queue.name), dead_letters.map(|(name, _)| name)];
-    let job = facts
+    let task = facts
         .redrives
         .iter()
         .find(|it| names.contains(&Some(&it.queue)))?;
     let cause = format!(
         "A redrive of {} is running: it has examined {} of {}, and moved {}.",
-        quoted(&job.queue),
-        grouped(job.examined),
-        counted(job.total, "message"),
-        grouped(job.moved),
+        quoted(&task.queue),
+        grouped(task.examined),
+        counted(task.total, "message"),
+        grouped(task.moved),
     );
-    let cancel = redrive_command(facts, &job.queue, "--cancel");
+    let cancel = redrive_command(facts, &task.queue, "--cancel");
     let finding = Draft::new("redrive", Severity::Info, cause)
-        .object(ObjectKind::Redrive, &job.id)
+        .object(ObjectKind::Redrive, &task.id)
         .advice(format!(
             "{cancel} stops it, and leaves the remaining messages in their queue."
         ))

@@ -24,7 +24,7 @@ pub(crate) mod text;
 mod waiting;
 
 use tanda_api::explain::{Finding, Object, ObjectKind, Severity};
-use tanda_api::redrive::Job;
+use tanda_api::redrive::Job as Task;
 use tanda_model::{
     ConnId, ExplanationDetails, MessageId, Millis, QueueExplanation,
     cost::CostTurn,
@@ -75,7 +75,7 @@ pub(crate) struct Facts<'a> {
     /// The virtual host's publish rate, if it is at its limit.
     pub(crate) reached_rate: Option<tanda_model::QuotaExceeded>,
     /// The running redrives of the virtual host.
-    pub(crate) redrives: &'a [Job],
+    pub(crate) redrives: &'a [Task],
     pub(crate) now: Millis,
     pub(crate) visibility: &'a dyn Visibility,
 }

@@ -5,7 +5,7 @@ use std::io::ErrorKind;
 use crate::support::{CONSUMER, START, World, config, crash_and_reopen_with, named, stored, sub};
 use tanda_model::{
     AdminRequest, CallContent, Classification, Content, Form, QueueChanges, QueueSpec, Request,
-    ScriptFailure, ScriptFault, ScriptJob, ScriptOutcome, ScriptTask, VhostId,
+    ScriptFailure, ScriptFault, ScriptOutcome, ScriptRun, ScriptTask, VhostId,
 };
 use tanda_node::NodeConfig;
 use tanda_wal::DiskCall;
@@ -22,16 +22,16 @@ fn world() -> World {
 }
 
 impl World {
-    fn script_job(&mut self) -> ScriptJob {
+    fn script_job(&mut self) -> ScriptRun {
         let mut jobs = Vec::new();
         self.node.take_script_jobs(&mut jobs);
         assert_eq!(jobs.len(), 1, "one job");
         jobs.remove(0)
     }
 
-    fn done(&mut self, job: ScriptJob, outcome: ScriptOutcome) {
+    fn done(&mut self, job: ScriptRun, outcome: ScriptOutcome) {
         let job = Box::new(job);
-        self.handle(Request::ScriptDone { job, outcome });
+        self.handle(Request::ScriptDone { run: job, outcome });
     }
 
     fn create_parking(&mut self) {
@@ -48,7 +48,7 @@ impl World {
     }
 }
 
-fn payload(job: &ScriptJob) -> Vec<u8> {
+fn payload(job: &ScriptRun) -> Vec<u8> {
     match &job.task {
         ScriptTask::Enqueue(calls) if calls.len() == 1 => {
             let CallContent::Here(bytes) = &calls[0].content else {

@@ -12,7 +12,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use tanda_model::{ConnId, Event, Millis, ScriptJob};
+use tanda_model::{ConnId, Event, Millis, ScriptRun};
 use tanda_node::{BackgroundJob, Node};
 use tanda_wal::{Disk, FlushJob};
 
@@ -50,7 +50,7 @@ pub(super) struct Driver<D: Disk> {
     inbox: Arc<ShardInbox<D>>,
     helpers: Helpers<D>,
     /// Reused buffer for jobs to submit to the script host.
-    script_jobs: Vec<ScriptJob>,
+    script_jobs: Vec<ScriptRun>,
     taken: ShardTaken<D>,
     deferred: Deferred,
     outboxes: Outboxes,

@@ -14,7 +14,7 @@ use std::{
 
 use prometheus_client::metrics::histogram::Histogram;
 use tanda_cluster::{Handoff, Member, Packet};
-use tanda_model::{ConnId, ConnRequest, Event, GroupId, Millis, Request, ScriptJob};
+use tanda_model::{ConnId, ConnRequest, Event, GroupId, Millis, Request, ScriptRun};
 use tanda_node::Node;
 use tokio::sync::watch;
 
@@ -91,7 +91,7 @@ pub(super) struct MemberDriver {
     released: Vec<(ConnId, Event)>,
     packets: Vec<Packet>,
     handoffs: Vec<Handoff>,
-    script_jobs: Vec<ScriptJob>,
+    script_jobs: Vec<ScriptRun>,
     flushing: bool,
     counters: GroupCounters,
     /// The requester of the backup in progress.

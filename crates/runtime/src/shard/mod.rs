@@ -512,7 +512,7 @@ fn script_done<D: Disk + 'static>(inbox: &Arc<ShardInbox<D>>) -> JobCallback {
     let inbox = Arc::clone(inbox);
     Arc::new(move |job, outcome| {
         let job = Box::new(job);
-        let mut requests = vec![Request::ScriptDone { job, outcome }];
+        let mut requests = vec![Request::ScriptDone { run: job, outcome }];
         inbox.try_send(&mut requests);
         debug_assert!(requests.is_empty(), "results of scripts are never refused");
     })

@@ -176,7 +176,7 @@ impl Lab {
         loop {
             while self.pass() {}
             let mut jobs = Vec::new();
-            self.engine.pickup().take_script_jobs(&mut jobs);
+            self.engine.pickup().take_script_runs(&mut jobs);
             if jobs.is_empty() {
                 return;
             }
@@ -197,7 +197,7 @@ impl Lab {
                     }
                 };
                 let job = Box::new(job);
-                self.handle(Request::ScriptDone { job, outcome });
+                self.handle(Request::ScriptDone { run: job, outcome });
             }
         }
     }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use tanda_cluster::{BackupOwner, BackupPhase, Member, PhaseResult};
-use tanda_model::{ApiKeyTable, Millis, QuotaTable, ScriptJob};
+use tanda_model::{ApiKeyTable, Millis, QuotaTable, ScriptRun};
 use tanda_node::{BackgroundJob, BackgroundOutcome, BackupRefused, FetchJob, FetchOutcome, Node};
 use tanda_wal::{FlushJob, FlushOutcome};
 
@@ -100,7 +100,7 @@ impl Process {
         either!(self, it => it.on_fetched(now, outcome));
     }
 
-    pub(super) fn take_script_jobs(&mut self, out: &mut Vec<ScriptJob>) {
+    pub(super) fn take_script_jobs(&mut self, out: &mut Vec<ScriptRun>) {
         either!(self, it => it.take_script_jobs(out));
     }
 

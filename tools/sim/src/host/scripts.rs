@@ -4,7 +4,7 @@
 use tanda_cluster::Member;
 use tanda_model::{
     CallContent, Classification, Content, Decision, FailureCall, Form, Millis, Request,
-    ScriptFault, ScriptJob, ScriptOutcome, ScriptTask,
+    ScriptFault, ScriptOutcome, ScriptRun, ScriptTask,
 };
 
 use super::Host;
@@ -26,7 +26,7 @@ pub(crate) struct Scripts {
     /// Identifies the engine that the jobs belong to.
     engine_epoch: u64,
     /// Pending jobs with their completion times.
-    jobs: Vec<(Millis, ScriptJob)>,
+    jobs: Vec<(Millis, ScriptRun)>,
     /// Decisions about failed messages that were sent to the engine.
     pub(super) decided: Vec<(FailureCall, Decision)>,
 }
@@ -88,7 +88,7 @@ impl Scripts {
         let (_, job) = self.jobs.swap_remove(*self.random.pick(&done)?);
         let outcome = self.run(canary, &job.task);
         let job = Box::new(job);
-        Some(Request::ScriptDone { job, outcome })
+        Some(Request::ScriptDone { run: job, outcome })
     }
 
     /// A host for another engine, with the same rates.

@@ -15,7 +15,7 @@ use crate::leader::core::LeaderCore;
 use crate::leader::groups::placement::directory::{Directory, Placements};
 use crate::leader::policy::Policies;
 use crate::leader::reconfigure::Reconfigurer;
-use crate::leader::script::{AfterCheck, NewQueue, ScriptJobs, Scripts};
+use crate::leader::script::{AfterCheck, NewQueue, ScriptRuns, Scripts};
 use crate::record::clients::QueueClients;
 use crate::record::queue::{DEAD_LETTER_SUFFIX, QueueRecord};
 
@@ -83,7 +83,7 @@ impl Creator<'_> {
             _ if !self.core.config().has_script_host => CheckScriptsError::Unsupported,
             Err(SettingError { problem, .. }) => CheckScriptsError::Refused { problem },
             Ok(_) => {
-                return ScriptJobs::new(self.core, self.scripts).check_scripts(
+                return ScriptRuns::new(self.core, self.scripts).check_scripts(
                     (QueueId(0), ""),
                     &values,
                     to,
@@ -143,7 +143,7 @@ impl Creator<'_> {
         };
         let index = Reconfigurer::new(self.core, self.policies).put_queue(cx, record);
         Placements::new(self.core, self.directory).on_queue_added(index);
-        ScriptJobs::new(self.core, self.scripts).set_scripts(index);
+        ScriptRuns::new(self.core, self.scripts).set_scripts(index);
         for index in self.core.lookup().with_dead_letters(index) {
             self.core.note_use(index, cx.now);
         }
@@ -163,7 +163,7 @@ impl Creator<'_> {
             Ok((None, new)) => self.finish(cx, to, new),
             Ok((Some(_), new)) => {
                 let (name, values) = (new.name.clone(), new.definition.values.clone());
-                ScriptJobs::new(self.core, self.scripts).check_scripts(
+                ScriptRuns::new(self.core, self.scripts).check_scripts(
                     (QueueId(0), &name),
                     &values,
                     to,

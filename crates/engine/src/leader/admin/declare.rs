@@ -20,7 +20,7 @@ use crate::leader::groups::placement::directory::{Directory, Placements};
 use crate::leader::policy::Policies;
 use crate::leader::queue::consumers::awaited::{CLOSED, DETACHED};
 use crate::leader::quota::REPLY_QUEUE;
-use crate::leader::script::{AfterCheck, NewQueue, ScriptJobs, Scripts};
+use crate::leader::script::{AfterCheck, NewQueue, ScriptRuns, Scripts};
 use crate::record::queue::DEAD_LETTER_SUFFIX;
 use crate::state::queues::UNNAMED;
 use data_encoding::BASE64URL_NOPAD;
@@ -75,7 +75,7 @@ impl Declarer<'_> {
             && self.core.find_in(it.vhost, &it.name).is_none()
             && let Ok(new) = self.check_new(&it, it.name.clone())
         {
-            return ScriptJobs::new(self.core, self.scripts).check_scripts(
+            return ScriptRuns::new(self.core, self.scripts).check_scripts(
                 (QueueId(0), &new.name),
                 &new.definition.values,
                 to,

@@ -13,7 +13,7 @@ use crate::leader::groups::catalog_sync::reports::SettingsReports;
 use crate::leader::policy::Policies;
 use crate::leader::reconfigure::Reconfigurer;
 use crate::leader::script::updates::Admission;
-use crate::leader::script::{AfterCheck, ScriptJobs, Scripts};
+use crate::leader::script::{AfterCheck, ScriptRuns, Scripts};
 use crate::leader::store::lease_log::LeaseLog;
 use crate::record::queue::QueueRecord;
 
@@ -76,7 +76,7 @@ impl Updater<'_> {
             && let Ok((_, record)) = self.check(&it)
         {
             self.scripts.updates.begin_check(&it);
-            return ScriptJobs::new(self.core, self.scripts).check_scripts(
+            return ScriptRuns::new(self.core, self.scripts).check_scripts(
                 (record.id, &record.name),
                 &scripts,
                 to,
@@ -239,7 +239,7 @@ impl Updater<'_> {
         self.reports.add(self.core, record.id);
         self.put(cx, record);
         if changes.0.iter().any(|it| it.0.is_script()) {
-            ScriptJobs::new(self.core, self.scripts)
+            ScriptRuns::new(self.core, self.scripts)
                 .replace_scripts(index, changes.has(Setting::OnEnqueue));
         }
     }

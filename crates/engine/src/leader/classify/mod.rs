@@ -85,7 +85,7 @@ pub(super) fn checked(it: Classification) -> Result<Classification, ScriptFault>
     Ok(it)
 }
 
-/// The version of the script that a job ran; 0 if it has since been replaced.
+/// The version of the script that a run used; 0 if it has since been replaced.
 pub(super) fn version_of(queue: &Queue, ran: &QueueScripts) -> u64 {
     match (Hooks::on_enqueue(queue), &ran.on_enqueue) {
         (Some(a), Some(b)) if Arc::ptr_eq(a, b) => queue.settings().script_version,

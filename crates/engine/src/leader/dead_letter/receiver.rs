@@ -297,7 +297,7 @@ impl Receiver<'_> {
         for target in &mut plan.targets {
             takers.extend(stamp.map(|_| target.index));
             if offer.arrival.is_redrive {
-                self.core.note_job_step(target.index, cx.now);
+                self.core.note_operation_step(target.index, cx.now);
             }
             if offer.origin == Origin::Call(None) {
                 target.keys.dedup = Some(receipt_key(message));

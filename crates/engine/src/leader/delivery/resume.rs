@@ -27,7 +27,7 @@ impl Resumer<'_> {
             let Some(waiter) = fetches.take_completed(cx.journal, &mut checks) else {
                 break;
             };
-            // A job has kept its place in the list of jobs.
+            // An operation has kept its place in the list of operations.
             let Some(index) = waiter.queue() else {
                 continue;
             };
@@ -56,7 +56,7 @@ impl Resumer<'_> {
             Waiter::DeadLetters(_) => Messages::new(core).retry_dead_letters(index, cx.now),
             Waiter::Merge(_, page) => core.pager(index).load_for_merge(cx, page),
             Waiter::WaitLists(_) => core.queue_mut(index).throttled.set_fetching(false),
-            Waiter::Measure(_) | Waiter::Job(..) => {}
+            Waiter::Measure(_) | Waiter::Operation(..) => {}
         }
         let QueueParts { queue, agenda, .. } = core.queue_parts(index);
         let backlogs = &mut agenda.policies.backlogs;

@@ -1,4 +1,4 @@
-//! Dispatches administrative requests, jobs and deletions.
+//! Dispatches administrative requests, operations and deletions.
 
 use tanda_model::ids::{ExchangeId, QueueIndex};
 use tanda_model::manage::Request;
@@ -27,7 +27,7 @@ use crate::leader::inspect::listing::QueueWalk;
 use crate::leader::inspect::routes::RouteQueries;
 use crate::leader::inspect::throttles::BucketWalk;
 use crate::leader::inspect::work::WorkQueries;
-use crate::leader::operations::{Job, SliceResult, Work};
+use crate::leader::operations::{Operation, SliceResult, Work};
 use crate::leader::script::AfterCheck;
 use crate::leader::throttle::namespace;
 
@@ -65,7 +65,7 @@ impl Engine {
                 AdminReply::Deleted(found.map(|index| _ = self.delete_queues(cx, [index])))
             }
             AdminRequest::PurgeQueue { vhost, name } => {
-                return job_starter!(self).purge(cx, to, (vhost, &name));
+                return operation_starter!(self).purge(cx, to, (vhost, &name));
             }
             AdminRequest::Redrive {
                 vhost,
@@ -73,7 +73,7 @@ impl Engine {
                 count,
                 reclassify,
             } => {
-                return job_starter!(self).redrive_queue(
+                return operation_starter!(self).redrive_queue(
                     cx,
                     to,
                     (vhost, &name),
@@ -85,13 +85,13 @@ impl Engine {
                 name,
                 message,
             } => {
-                let job = explainer!(self).explain(cx, to, (vhost, &name), message);
-                return self.jobs.extend(job);
+                let operation = explainer!(self).explain(cx, to, (vhost, &name), message);
+                return self.operations.extend(operation);
             }
             AdminRequest::ThrottleStats { name, top_buckets } => {
                 let name = namespace::resolve(&self.core, &self.core.throttles, &name);
                 let work = Work::Buckets(Box::new(BucketWalk::new(name, top_buckets)));
-                return self.run_job(cx, Some(Job::global(to, work)));
+                return self.run_operation(cx, Some(Operation::global(to, work)));
             }
             AdminRequest::ThrottleBucket {
                 name,
@@ -103,14 +103,15 @@ impl Engine {
                 AdminReply::ThrottleBucket(self.inspector().throttle_bucket(now, of))
             }
             AdminRequest::QueueStats { vhost, name } => {
-                let job = job_starter!(self).stats(cx, to, (vhost, &name));
-                return self.run_job(cx, job);
+                let operation = operation_starter!(self).stats(cx, to, (vhost, &name));
+                return self.run_operation(cx, operation);
             }
             AdminRequest::InspectQueue { vhost, name } => {
                 AdminReply::Inspected(self.inspector().inspect((vhost, &name)))
             }
             AdminRequest::ListQueues(vhost) => {
-                return self.run_job(cx, Some(Job::global(to, Work::List(QueueWalk::new(vhost)))));
+                let work = Work::List(QueueWalk::new(vhost));
+                return self.run_operation(cx, Some(Operation::global(to, work)));
             }
             AdminRequest::SetConfig { key, value } => {
                 catalog!(self).on_config_request(cx, None, ConfigRequest::Set { key, value })
@@ -216,8 +217,8 @@ impl Engine {
                 AdminReply::Channels(found)
             }
             AdminRequest::ListQueuesOf { vhost } => {
-                let job = job_starter!(self).list_queues_of(cx, to, vhost);
-                return self.run_job(cx, job);
+                let operation = operation_starter!(self).list_queues_of(cx, to, vhost);
+                return self.run_operation(cx, operation);
             }
             AdminRequest::DeclareQueue(declare) => {
                 return declarer!(self).on_declare_queue(cx, to, declare);
@@ -247,8 +248,8 @@ impl Engine {
                 return self.delete_closed(cx);
             }
             AdminRequest::Purge { vhost, name } => {
-                let job = job_starter!(self).purge_named(cx, to, (vhost, &name));
-                return self.run_job(cx, job);
+                let operation = operation_starter!(self).purge_named(cx, to, (vhost, &name));
+                return self.run_operation(cx, operation);
             }
         };
         self.answer(cx, to, reply);
@@ -256,8 +257,8 @@ impl Engine {
 
     fn on_manage(&mut self, cx: &mut Cx<'_>, to: ReplyTo, request: Request) {
         match request {
-            Request::Browse(it) => job_starter!(self).on_browse_request(cx, to, it),
-            Request::Messages(it) => job_starter!(self).on_message_request(cx, to, it),
+            Request::Browse(it) => operation_starter!(self).on_browse_request(cx, to, it),
+            Request::Messages(it) => operation_starter!(self).on_message_request(cx, to, it),
             Request::Consumers(it) => ConsumerQueries::new(&self.core, &self.core.consumers)
                 .on_consumer_request(cx, to, it),
             Request::Monitor(it) => metric_queries!(self).on_metrics_request(cx, to, it),
@@ -285,8 +286,8 @@ impl Engine {
             Request::Schedules(it) => schedule_admin!(self).on_request(cx, to, it),
             Request::Import(CheckImport(it)) => message_importer!(self).on_check(cx, to, &it),
             Request::Import(ImportMessages(it)) => message_importer!(self).on_import(cx, to, &it),
-            Request::Import(RestoreMessages(it)) => job_starter!(self).restore(cx, to, it),
-            Request::Import(FindMessages(it)) => job_starter!(self).find(cx, to, it),
+            Request::Import(RestoreMessages(it)) => operation_starter!(self).restore(cx, to, it),
+            Request::Import(FindMessages(it)) => operation_starter!(self).find(cx, to, it),
             Request::DefineQueue(it) => creator!(self).on_define_queue(cx, to, it),
             Request::ChangeSettings(it) => updater!(self).on_change_settings(cx, to, it),
             Request::Settings(it) => cx.answer(to, self.inspector().on_settings(&it).into()),
@@ -322,18 +323,18 @@ impl Engine {
         self.sharing.confirmations.hold(cx.now, version, to, reply);
     }
 
-    /// Runs one slice of a job, and passes it to the part that it then waits for.
-    pub(super) fn run_job(&mut self, cx: &mut Cx<'_>, job: Option<Job>) {
-        let Some(mut job) = job else { return };
-        let result = job_runner!(self).job_slice(cx, &mut job);
+    /// Runs one slice of an operation, and passes it to the part that it then waits for.
+    pub(super) fn run_operation(&mut self, cx: &mut Cx<'_>, next: Option<Operation>) {
+        let Some(mut operation) = next else { return };
+        let result = operation_runner!(self).slice(cx, &mut operation);
         match result {
-            SliceResult::Done(_) if job.is_background() => {}
-            SliceResult::Done(reply) => cx.answer(job.reply, *reply),
+            SliceResult::Done(_) if operation.is_background() => {}
+            SliceResult::Done(reply) => cx.answer(operation.reply, *reply),
             SliceResult::Ask(candidates) => {
-                script_jobs!(self).classify_dead_letters(job, candidates)
+                script_runs!(self).classify_dead_letters(operation, candidates)
             }
-            SliceResult::Relay(letters) => self.calls.relay_redrive(cx, job, letters),
-            SliceResult::More => self.jobs.push_back(job),
+            SliceResult::Relay(letters) => self.calls.relay_redrive(cx, operation, letters),
+            SliceResult::More => self.operations.push_back(operation),
         }
     }
 
@@ -408,7 +409,7 @@ impl Engine {
         for index in self.core.lookup().with_dead_letters(index) {
             remover!(self).release(cx, index);
             reconfigurer!(self).withdraw_policy_throttles(cx.now, index);
-            script_jobs!(self).abandon_scripts(cx, index, &mut self.replies);
+            script_runs!(self).abandon_scripts(cx, index, &mut self.replies);
         }
         locator!(self).on_queue_removed(cx, index);
         self.transfers.incoming.on_queue_deleted(id);

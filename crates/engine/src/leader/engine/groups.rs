@@ -179,9 +179,9 @@ impl Engine {
             CallPurpose::FinalJobs(id, numbers) => {
                 job_batch_runner!(self).on_relayed(cx, id, &numbers, result)
             }
-            CallPurpose::Redrive(job) => {
-                let job = departure_sender!(self).on_redrive_relayed(cx, *job, result);
-                self.jobs.push_back(job);
+            CallPurpose::Redrive(operation) => {
+                let operation = departure_sender!(self).on_redrive_relayed(cx, *operation, result);
+                self.operations.push_back(operation);
             }
             CallPurpose::Tokens => Owner(granting!(self)).on_granted(cx, result),
             CallPurpose::Recall(throttle, from) => {
@@ -305,7 +305,7 @@ impl Engine {
         let Some(index) = self.core.index_of(request.queue) else {
             return Some(ReturnKind::Missing);
         };
-        let check = FreezeCheck::new(&self.core, &self.inbound, &self.jobs, &self.calls);
+        let check = FreezeCheck::new(&self.core, &self.inbound, &self.operations, &self.calls);
         let is_busy = check.check_freeze(index, u64::MAX).is_some();
         let freezes = match check.check_request(index, &request, &self.transfers.outgoing) {
             Ok(freezes) => freezes,

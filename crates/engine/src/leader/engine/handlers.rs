@@ -42,15 +42,21 @@ handlers! {
     departure_sender = crate::leader::groups::dead_letters::departures::DepartureSender(
         core; calls, departures
     );
-    explainer = crate::leader::operations::explain::Explainer(core; inbound, routes, deleted_queues);
+    explainer = crate::leader::operations::explain::Explainer(
+        core; inbound, routes, deleted_queues
+    );
     graces = crate::leader::attach::graces::Graces(core; grace);
     granting = crate::leader::groups::throttle_grants::Granting(
         core.store, core.throttles; calls, grantor
     );
-    job_batch_admin = crate::leader::job_batches::admin::BatchAdmin(core; jobs);
-    job_batch_runner = crate::leader::job_batches::runner::BatchRunner(core; inbound, calls, jobs);
-    job_runner = crate::leader::operations::JobRunner(core; inbound, routes, deleted_queues);
-    job_starter = crate::leader::operations::start::JobStarter(core; jobs);
+    job_batch_admin = crate::leader::job_batches::admin::BatchAdmin(core; operations);
+    job_batch_runner = crate::leader::job_batches::runner::BatchRunner(
+        core; inbound, calls, operations
+    );
+    operation_runner = crate::leader::operations::OperationRunner(
+        core; inbound, routes, deleted_queues
+    );
+    operation_starter = crate::leader::operations::start::OperationStarter(core; operations);
     kv = crate::leader::kv::Kv(core; routes, watches);
     locator = crate::leader::groups::placement::locate::Locator(core; calls, directory);
     message_importer = crate::leader::enqueue::import::MessageImporter(core; inbound);
@@ -76,7 +82,7 @@ handlers! {
     remover = crate::leader::admin::remove::Remover(core; inbound, deleted_queues);
     schedule_admin = crate::leader::schedules::admin::ScheduleAdmin(core; inbound, schedules);
     schedule_runner = crate::leader::schedules::runner::ScheduleRunner(core; inbound, schedules);
-    script_jobs = crate::leader::script::ScriptJobs(core; scripts);
+    script_runs = crate::leader::script::ScriptRuns(core; scripts);
     script_runner = crate::leader::script::runner::ScriptRunner(core; inbound, scripts, replies);
     settlements = crate::leader::settle::Settlements(core; replies, settle_scratch);
     sharer = crate::leader::groups::catalog_sync::sharing::Sharer(

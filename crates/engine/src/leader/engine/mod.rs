@@ -49,7 +49,7 @@ use crate::leader::groups::throttle_grants::Grantor;
 use crate::leader::host::pickup::TakenVersions;
 use crate::leader::inspect::Inspector;
 use crate::leader::inspect::sample_changes::SampleDigests;
-use crate::leader::operations::Job;
+use crate::leader::operations::Operation;
 use crate::leader::paging::WRITES_MAX;
 use crate::leader::policy::Policies;
 use crate::leader::publish::refuse_overloaded;
@@ -83,7 +83,7 @@ pub struct Engine {
     settle_scratch: SettleScratch,
     grace: Grace,
     declarations: WaitingDeclarations,
-    jobs: VecDeque<Job>,
+    operations: VecDeque<Operation>,
     sample_digests: SampleDigests,
     closed: ClosedQueues,
     vhost_deletions: VhostDeletions,
@@ -170,9 +170,12 @@ impl Engine {
         remover!(self).clean_up_deleted(cx);
         Requeuer::new(&mut self.core.change()).run_returns(cx);
         self.core.change().flow().run_handovers();
-        let job = self.jobs.iter().position(|job| job.can_run(&self.core));
-        let job = job.and_then(|at| self.jobs.remove(at));
-        self.run_job(cx, job);
+        let operation = self
+            .operations
+            .iter()
+            .position(|operation| operation.can_run(&self.core));
+        let operation = operation.and_then(|at| self.operations.remove(at));
+        self.run_operation(cx, operation);
         updater!(self).continue_committing(cx);
         reconfigurer!(self).retry_conflicts();
         let applied = reconfigurer!(self).walk_slice(cx);
@@ -193,7 +196,10 @@ impl Engine {
             || self.core.state().keyspaces.has_work(now)
             || ScheduleRunner::next_time(&self.core).is_some_and(|at| at <= now)
             || !self.inbound.refused.is_empty()
-            || self.jobs.iter().any(|job| job.can_run(&self.core))
+            || self
+                .operations
+                .iter()
+                .any(|operation| operation.can_run(&self.core))
             || !self.closed.is_empty()
             || !self.vhost_deletions.is_empty()
             || !self.deleted_queues.is_empty()
@@ -301,13 +307,16 @@ impl Engine {
     /// sent if the log has failed.
     pub fn waiting_replies(&self) -> impl Iterator<Item = ReplyTo> {
         let of_scripts = self.scripts.waiting_replies();
-        let requested = self.jobs.iter().filter(|job| !job.is_background());
-        let of_jobs = requested.map(|job| job.reply);
+        let requested = self
+            .operations
+            .iter()
+            .filter(|operation| !operation.is_background());
+        let of_operations = requested.map(|operation| operation.reply);
         let deferred = self.replies.replies().chain(self.declarations.replies());
         let of_deletions = self.closed.replies().chain(self.vhost_deletions.replies());
         deferred
             .chain(of_scripts)
-            .chain(of_jobs)
+            .chain(of_operations)
             .chain(of_deletions)
             .chain(self.core.agenda().job_batches.replies())
             .chain(self.core.agenda().gets.replies())
@@ -372,12 +381,12 @@ impl Engine {
                 WatchRequest::Drained(events) => self.watches.on_drained(sub, events),
             },
             Request::Admin { reply, request } => self.on_admin(cx, reply, request),
-            Request::ScriptDone { job, outcome } => {
-                let next = script_runner!(self).on_script_done(cx, *job, outcome);
+            Request::ScriptDone { run, outcome } => {
+                let next = script_runner!(self).on_script_done(cx, *run, outcome);
                 match next {
                     Some(AfterScript::Checked(to, then)) => self.on_scripts_checked(cx, to, then),
                     Some(AfterScript::UpdateRefused(it)) => updater!(self).continue_after(cx, &it),
-                    Some(AfterScript::Resume(job)) => self.jobs.push_back(*job),
+                    Some(AfterScript::Resume(operation)) => self.operations.push_back(*operation),
                     None => {}
                 }
             }

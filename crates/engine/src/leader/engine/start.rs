@@ -83,7 +83,7 @@ impl Engine {
             settle_scratch: SettleScratch::default(),
             grace: Grace::default(),
             declarations: WaitingDeclarations::default(),
-            jobs: VecDeque::default(),
+            operations: VecDeque::default(),
             sample_digests: SampleDigests::default(),
             deleted_queues: DeletedQueues::default(),
             closed: ClosedQueues::default(),

@@ -11,7 +11,7 @@ use super::dead_letters::departures::SentBatch;
 use super::dead_letters::receipts::ReceiptCheck;
 use super::dead_letters::relay::Recipients;
 use crate::leader::context::Cx;
-use crate::leader::operations::Job;
+use crate::leader::operations::Operation;
 use crate::record::job_batch::BatchNumber;
 use crate::record::orphan::Orphan;
 
@@ -36,7 +36,7 @@ pub(crate) enum CallPurpose {
     Depart(SentBatch),
     Orphans(QueueId, Vec<Orphan>),
     FinalJobs(QueueId, Vec<BatchNumber>),
-    Redrive(Box<Job>),
+    Redrive(Box<Operation>),
     Tokens,
     Allotments,
     /// A chunk of the history of the throttle with this number.
@@ -71,10 +71,10 @@ impl Calls {
     }
 
     /// Whether a redrive of this queue waits for a call.
-    pub(crate) fn has_job_of(&self, id: QueueId) -> bool {
-        self.open.values().any(
-            |(_, purpose)| matches!(purpose, CallPurpose::Redrive(job) if job.queue == Some(id)),
-        )
+    pub(crate) fn has_operation_of(&self, id: QueueId) -> bool {
+        self.open
+            .values()
+            .any(|(_, purpose)| matches!(purpose, CallPurpose::Redrive(it) if it.queue == Some(id)))
     }
 
     /// Ignores the results of a move's open calls, which the queue's next move must not get.
@@ -124,8 +124,13 @@ impl Calls {
     }
 
     /// Suspends a redrive until the targets of its letters have answered.
-    pub(crate) fn relay_redrive(&mut self, cx: &mut Cx<'_>, job: Job, letters: Batch<Letter>) {
-        let purpose = CallPurpose::Redrive(Box::new(job));
+    pub(crate) fn relay_redrive(
+        &mut self,
+        cx: &mut Cx<'_>,
+        operation: Operation,
+        letters: Batch<Letter>,
+    ) {
+        let purpose = CallPurpose::Redrive(Box::new(operation));
         self.call(cx, GroupId::META, CallKind::relay(letters), purpose);
     }
 }

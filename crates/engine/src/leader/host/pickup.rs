@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tanda_model::{ApiKeyTable, DeadLetterReports, QuotaTable, ScriptJob, UserTable};
+use tanda_model::{ApiKeyTable, DeadLetterReports, QuotaTable, ScriptRun, UserTable};
 use tanda_routing::ExchangeKinds;
 
 use crate::leader::cleanup::{DeletedQueues, Garbage};
@@ -57,10 +57,10 @@ impl Pickup<'_> {
         self.core.change().quotas_mut().take_table()
     }
 
-    /// Appends the pending script jobs to `out`. Call after each request and each pass. Every job
+    /// Appends the pending script runs to `out`. Call after each request and each pass. Every run
     /// must be returned in a [`tanda_model::Request::ScriptDone`].
-    pub fn take_script_jobs(&mut self, out: &mut Vec<ScriptJob>) {
-        out.append(&mut self.scripts.jobs);
+    pub fn take_script_runs(&mut self, out: &mut Vec<ScriptRun>) {
+        out.append(&mut self.scripts.runs);
     }
 
     /// The dead letters that were dropped or began to wait since the last call.

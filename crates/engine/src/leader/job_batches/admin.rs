@@ -13,7 +13,7 @@ use tanda_model::{Feature, ReplyTo, VhostId};
 use crate::leader::context::Cx;
 use crate::leader::inspect::job_batches::BatchReports;
 use crate::leader::operations::cancel_job_batch::Cancelling;
-use crate::leader::operations::{Job, Work};
+use crate::leader::operations::{Operation, Work};
 use crate::leader::store::QueueStore;
 use crate::leader::store::job_batches::{BatchLog, ended_max, ended_max_for_small_keys};
 use crate::record::job_batch::{BatchNumber, JobBatch};
@@ -23,12 +23,12 @@ const HELD_MAX: usize = 256;
 /// The final jobs that one cancellation drops.
 const NAMESAKES_MAX: usize = 1024;
 /// With this many long operations, a cancellation leaves its removal to the background.
-const JOBS_MAX: usize = 64;
+const OPERATIONS_MAX: usize = 64;
 
 #[derive(derive_more::Constructor)]
 pub(crate) struct BatchAdmin<'a> {
     store: &'a mut QueueStore,
-    jobs: &'a mut VecDeque<Job>,
+    operations: &'a mut VecDeque<Operation>,
 }
 
 impl BatchAdmin<'_> {
@@ -174,13 +174,13 @@ impl BatchAdmin<'_> {
         }
         let batch = self.report(cx, index, number)?;
         let update = JobBatchUpdate { is_changed, batch };
-        if update.batch.jobs.pending == 0 || self.jobs.len() >= JOBS_MAX {
+        if update.batch.jobs.pending == 0 || self.operations.len() >= OPERATIONS_MAX {
             return Ok(Some(update));
         }
         let queue = self.store.queue(index);
         let work =
             Work::CancelBatch(Cancelling::of_request(queue.batches(), number, update).into());
-        self.jobs.push_back(Job::of(queue, to, work));
+        self.operations.push_back(Operation::of(queue, to, work));
         Ok(None)
     }
 

@@ -14,7 +14,7 @@ use crate::leader::core::LeaderCore;
 use crate::leader::enqueue::Inbound;
 use crate::leader::groups::calls::Calls;
 use crate::leader::operations::cancel_job_batch::Cancelling;
-use crate::leader::operations::{Job, Work};
+use crate::leader::operations::{Operation, Work};
 use crate::leader::store::job_batches::BatchLog;
 use crate::record::job_batch::BatchNumber;
 use crate::state::queue::job_batches::table::{Retry, Task};
@@ -33,7 +33,7 @@ pub(crate) struct BatchRunner<'a> {
     core: &'a mut LeaderCore,
     inbound: &'a mut Inbound,
     calls: &'a mut Calls,
-    jobs: &'a mut VecDeque<Job>,
+    operations: &'a mut VecDeque<Operation>,
 }
 
 impl BatchRunner<'_> {
@@ -103,7 +103,7 @@ impl BatchRunner<'_> {
         };
         self.sender(index).on_relayed(cx, numbers, result);
         for (to, request) in held {
-            BatchAdmin::new(self.core, self.jobs).on_cancel(cx, to, request);
+            BatchAdmin::new(self.core, self.operations).on_cancel(cx, to, request);
         }
         drop(self.core.changing(index));
     }
@@ -149,10 +149,11 @@ impl BatchRunner<'_> {
         let due = self.due(index, Task::RemoveJobs, cx.now);
         let queue = self.core.queue(index);
         let id = Some(queue.identity().id);
-        let is_running = |it: &Job| it.queue == id && matches!(it.work, Work::CancelBatch(_));
-        if !due.is_empty() && !self.jobs.iter().any(is_running) {
+        let is_running = |it: &Operation| it.queue == id && matches!(it.work, Work::CancelBatch(_));
+        if !due.is_empty() && !self.operations.iter().any(is_running) {
             let work = Work::CancelBatch(Cancelling::of_all(queue.batches()).into());
-            self.jobs.push_back(Job::background(queue, work));
+            self.operations
+                .push_back(Operation::background(queue, work));
         }
         for number in due {
             let batch = self.core.queue(index).batches().get(number);

@@ -104,7 +104,7 @@ fn search_pages(
     mut cursor: PageCursor,
 ) -> Result<Stage, BrowseError> {
     let mut visits = SLICE_SLOTS;
-    let mut reads = PageReads::new(Waiter::job(owner));
+    let mut reads = PageReads::new(Waiter::operation(owner));
     while reads.left > 0 {
         let before = cursor;
         let missing = &queue.windows.missing;

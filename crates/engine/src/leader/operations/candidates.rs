@@ -4,7 +4,7 @@ use tanda_model::manage::browse::Load;
 use tanda_model::{Content, MessageId, Reclassify};
 
 use crate::leader::queue::Queue;
-use crate::leader::queue::scripts::hooks::{Hooks, JOB_BYTES, JOB_CALLS};
+use crate::leader::queue::scripts::hooks::{Hooks, RUN_BYTES, RUN_CALLS};
 use crate::state::queue::entries::{Flags, Slot};
 
 /// A dead letter held by a redrive.
@@ -53,9 +53,9 @@ impl Candidates {
         self.list.len() as u64
     }
 
-    /// Whether they fill a script job.
+    /// Whether they fill a script run.
     pub(crate) const fn is_full(&self) -> bool {
-        self.calls >= JOB_CALLS || self.bytes >= JOB_BYTES || self.body_bytes >= JOB_BYTES as u64
+        self.calls >= RUN_CALLS || self.bytes >= RUN_BYTES || self.body_bytes >= RUN_BYTES as u64
     }
 }
 

@@ -4,7 +4,7 @@ use tanda_model::ids::QueueIndex;
 use tanda_model::{AdminReply, MessageId, MessageStatus, QueueNotFound, ReplyTo, VhostId};
 
 use super::search::{Search, Searched};
-use super::{Job, Work};
+use super::{Operation, Work};
 use crate::leader::cleanup::DeletedQueues;
 use crate::leader::context::Cx;
 use crate::leader::core::LeaderCore;
@@ -33,7 +33,7 @@ pub(crate) struct Explainer<'a> {
 }
 
 impl Explainer<'_> {
-    /// Returns a job if the message must be searched for.
+    /// Returns an operation if the message must be searched for.
     #[must_use]
     pub(crate) fn explain(
         &mut self,
@@ -41,7 +41,7 @@ impl Explainer<'_> {
         reply: ReplyTo,
         (vhost, name): (VhostId, &str),
         message: Option<MessageId>,
-    ) -> Option<Job> {
+    ) -> Option<Operation> {
         let Some(index) = self.core.find_in(vhost, name) else {
             cx.answer(reply, AdminReply::Explained(Err(QueueNotFound)));
             return None;
@@ -55,7 +55,7 @@ impl Explainer<'_> {
                 search,
                 searched: index,
             });
-            return Some(Job::of(queue, reply, work));
+            return Some(Operation::of(queue, reply, work));
         }
         let location = leased.map(|lease| self.inspector().status_of(cx, index, lease.slot));
         let mut explanation = self.inspector().explanation(cx, index, location);

@@ -96,7 +96,7 @@ impl Redriving {
 
     pub(crate) fn slice(&mut self, parts: &mut Receiver<'_>, cx: &mut Cx<'_>) -> SliceResult {
         if self.request.dry_run.is_none() {
-            parts.core.note_job_step(self.from, cx.now);
+            parts.core.note_operation_step(self.from, cx.now);
         }
         let queue = parts.core.queue_mut(self.from);
         for slot in self.to_parent.refused.drain(..) {

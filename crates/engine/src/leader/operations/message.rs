@@ -26,7 +26,7 @@ use crate::state::queue::entries::{Flags, Location};
 
 /// An [`OnMessage`] in progress.
 #[derive(Debug)]
-pub(crate) struct MessageJob {
+pub(crate) struct MessageOperation {
     action: Action,
     /// The deduplication key that has selected the message.
     key: Option<u128>,
@@ -34,7 +34,7 @@ pub(crate) struct MessageJob {
     taker: Taker,
 }
 
-impl MessageJob {
+impl MessageOperation {
     pub(super) fn start(
         cx: &Cx<'_>,
         store: &mut QueueStore,
@@ -57,7 +57,7 @@ impl MessageJob {
     }
 }
 
-/// Runs a [`MessageJob`] on its queue.
+/// Runs a [`MessageOperation`] on its queue.
 #[derive(derive_more::Constructor)]
 pub(super) struct MessageActions<'a> {
     core: &'a mut LeaderCore,
@@ -66,14 +66,18 @@ pub(super) struct MessageActions<'a> {
 
 impl MessageActions<'_> {
     /// Runs one slice, and returns the reply after the last.
-    pub(super) fn slice(&mut self, cx: &mut Cx<'_>, job: &mut MessageJob) -> Option<AdminReply> {
+    pub(super) fn slice(
+        &mut self,
+        cx: &mut Cx<'_>,
+        operation: &mut MessageOperation,
+    ) -> Option<AdminReply> {
         let index = self.index;
-        let result = self.advance(cx, job);
+        let result = self.advance(cx, operation);
         if result.is_some() {
-            job.taker.finish(cx, self.core);
-            job.search.close(self.core.queue_mut(index));
+            operation.taker.finish(cx, self.core);
+            operation.search.close(self.core.queue_mut(index));
         }
-        let id = job.search.id;
+        let id = operation.search.id;
         let report = result?.map(|message| MessageReport {
             id,
             message: message.map(Box::new),
@@ -85,32 +89,38 @@ impl MessageActions<'_> {
     fn advance(
         &mut self,
         cx: &mut Cx<'_>,
-        job: &mut MessageJob,
+        operation: &mut MessageOperation,
     ) -> Option<Result<Option<Peeked>, MessageError>> {
         const UNREADABLE: MessageError = MessageError::Queue(BrowseError::Unreadable);
         // The second round follows the loading of a page, before paging can undo that.
         loop {
-            let found = match (job.search.slice(cx, self.core, self.index), job.action) {
+            let found = match (
+                operation.search.slice(cx, self.core, self.index),
+                operation.action,
+            ) {
                 (Searched::Found(found), _) => found,
                 (Searched::More, _) => return None,
                 (Searched::Unreadable, _) => return Some(Err(UNREADABLE)),
                 (Searched::Absent, Action::Show { .. }) => return Some(Ok(None)),
-                (Searched::Absent, Action::CancelAndForget { .. }) if self.forget_key(cx, job) => {
+                (Searched::Absent, Action::CancelAndForget { .. })
+                    if self.forget_key(cx, operation) =>
+                {
                     return Some(Ok(None));
                 }
                 (Searched::Absent, _) => return Some(Err(MessageError::NotFound)),
             };
-            let acted = match job.action {
+            let acted = match operation.action {
                 Action::Show { payload_bytes_max } => Ok(self.copy(cx, &found, payload_bytes_max)),
                 Action::Cancel { force } => {
-                    self.cancel(cx, &mut job.taker, &found, force, KeyFate::Remember)
+                    self.cancel(cx, &mut operation.taker, &found, force, KeyFate::Remember)
                 }
                 Action::CancelAndForget { force } => {
-                    let before = self.cancel(cx, &mut job.taker, &found, force, KeyFate::Forget);
+                    let before =
+                        self.cancel(cx, &mut operation.taker, &found, force, KeyFate::Forget);
                     // The window of a dead letter's key may have started already.
-                    before.inspect(|_| _ = self.forget_key(cx, job))
+                    before.inspect(|_| _ = self.forget_key(cx, operation))
                 }
-                Action::Release => self.release(cx, &mut job.taker, &found),
+                Action::Release => self.release(cx, &mut operation.taker, &found),
             };
             let state = || {
                 let queue = self.core.queue(self.index);
@@ -127,11 +137,14 @@ impl MessageActions<'_> {
     }
 
     /// Forgets the key that has selected a message, if that has left. Returns whether it did.
-    fn forget_key(&mut self, cx: &mut Cx<'_>, job: &MessageJob) -> bool {
-        let (id, owner) = (job.search.id, self.core.queues().dedup_owner(self.index));
+    fn forget_key(&mut self, cx: &mut Cx<'_>, operation: &MessageOperation) -> bool {
+        let (id, owner) = (
+            operation.search.id,
+            self.core.queues().dedup_owner(self.index),
+        );
         let dedup = &self.core.queue(owner).dedup;
         let has_left = |key: &u128| dedup.find(*key) == Some(id) && !dedup.is_held(*key);
-        let key = job.key.filter(has_left).map(|key| (key, id));
+        let key = operation.key.filter(has_left).map(|key| (key, id));
         DedupKeys(self.core).forget(cx, self.index, key.as_slice());
         key.is_some()
     }

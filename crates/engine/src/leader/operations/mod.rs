@@ -36,7 +36,7 @@ use self::candidates::Candidates;
 use self::explain::{Explainer, Explaining};
 use self::filtered_redrive::Redriving;
 use self::forget_tenant::Forgetting;
-use self::message::{MessageActions, MessageJob};
+use self::message::{MessageActions, MessageOperation};
 use self::peek::Peeking;
 use self::purge::{Purge, Purger};
 use self::removal::Removing;
@@ -56,23 +56,23 @@ use crate::leader::routing::RouteScratch;
 use crate::leader::store::QueueStore;
 use crate::storage::fetches::Waiter;
 
-/// A long operation and the destination of its reply.
+/// A request that runs in slices, and the destination of its reply.
 #[derive(Debug)]
-pub(crate) struct Job {
+pub(crate) struct Operation {
     pub(crate) reply: ReplyTo,
-    /// The target queue, if any; deleting it ends the job.
+    /// The target queue, if any; deleting it ends the operation.
     pub(crate) queue: Option<QueueId>,
     pub(crate) work: Work,
 }
 
-/// The operation. It affects only messages present when it was requested.
+/// What an operation does. It affects only messages present when it was requested.
 #[derive(Debug)]
 pub(crate) enum Work {
     RedriveStep(Box<Redriving>),
     Peek(Box<Peeking>),
     Purge(Purge),
     Explain(Explaining),
-    Message(Box<MessageJob>),
+    Message(Box<MessageOperation>),
     Removal(Box<Removing>),
     CancelBatch(Box<Cancelling>),
     ForgetTenant(Box<Forgetting>),
@@ -89,9 +89,9 @@ pub(crate) enum Work {
 pub(crate) enum SliceResult {
     Done(Box<AdminReply>),
     More,
-    /// The job resumes after a script has classified these messages.
+    /// The operation resumes after a script has classified these messages.
     Ask(Candidates),
-    /// The job resumes after other groups have answered for these messages.
+    /// The operation resumes after other groups have answered for these messages.
     Relay(Batch<Letter>),
 }
 
@@ -105,39 +105,44 @@ impl SliceResult {
     }
 }
 
-/// Runs one slice of a job.
+/// Runs one slice of an operation.
 #[derive(derive_more::Constructor)]
-pub(crate) struct JobRunner<'a> {
+pub(crate) struct OperationRunner<'a> {
     core: &'a mut LeaderCore,
     inbound: &'a mut Inbound,
     routes: &'a RouteScratch,
     deleted_queues: &'a DeletedQueues,
 }
 
-impl JobRunner<'_> {
-    pub(crate) fn job_slice(&mut self, cx: &mut Cx<'_>, job: &mut Job) -> SliceResult {
-        let index = job.queue.and_then(|id| self.core.index_of(id));
-        SliceResult::of(match (&mut job.work, index) {
+impl OperationRunner<'_> {
+    pub(crate) fn slice(&mut self, cx: &mut Cx<'_>, operation: &mut Operation) -> SliceResult {
+        let index = operation.queue.and_then(|id| self.core.index_of(id));
+        SliceResult::of(match (&mut operation.work, index) {
             (Work::List(walk), _) => self.inspector().list_slice(walk),
             (Work::ListOf(walk), _) => self.inspector().list_of_slice(walk),
             (Work::Buckets(walk), _) => self.inspector().bucket_slice(cx.now, walk),
-            (_, None) => Some(job.abandoned()),
+            (_, None) => Some(operation.abandoned()),
             (Work::RedriveStep(step), Some(_)) => {
                 return step.slice(&mut Receiver::new(self.core, self.inbound), cx);
             }
             (Work::Peek(peek), Some(index)) => peek.slice(cx, self.core, index),
             (Work::Purge(work), Some(index)) => {
-                let reads = &mut PageReads::new(Waiter::job(job.reply));
+                let reads = &mut PageReads::new(Waiter::operation(operation.reply));
                 Purger::new(self.core).purge_slice(cx, index, work, reads)
             }
-            (Work::Explain(work), Some(index)) => {
-                Explainer::new(self.core, self.inbound, self.routes, self.deleted_queues)
-                    .slice(cx, job.reply, index, work)
-            }
+            (Work::Explain(work), Some(index)) => Explainer::new(
+                self.core,
+                self.inbound,
+                self.routes,
+                self.deleted_queues,
+            )
+            .slice(cx, operation.reply, index, work),
             (Work::Message(work), Some(index)) => {
                 MessageActions::new(self.core, index).slice(cx, work)
             }
-            (Work::CancelBatch(work), Some(index)) => work.slice(cx, self.core, index, job.reply),
+            (Work::CancelBatch(work), Some(index)) => {
+                work.slice(cx, self.core, index, operation.reply)
+            }
             (Work::Removal(step), Some(_)) => step.slice(cx, self.core),
             (Work::ForgetTenant(work), Some(index)) => work.slice(cx, self.core, index),
             (Work::Restore(work), Some(index)) => work.slice(cx, self.core, self.inbound, index),
@@ -151,13 +156,16 @@ impl JobRunner<'_> {
     }
 }
 
-impl Job {
-    /// False while the job waits for a background read.
+impl Operation {
+    /// False while the operation waits for a background read.
     pub(crate) fn can_run(&self, store: &QueueStore) -> bool {
-        !store.storage().fetches.is_waiting(Waiter::job(self.reply))
+        !store
+            .storage()
+            .fetches
+            .is_waiting(Waiter::operation(self.reply))
     }
 
-    /// The reply of a job whose queue was deleted. Completed work is not undone.
+    /// The reply of an operation whose queue was deleted. Completed work is not undone.
     pub(crate) fn abandoned(&self) -> AdminReply {
         match &self.work {
             Work::RedriveStep(step) => step.reply(Some(BrowseError::NotFound)),
@@ -189,9 +197,9 @@ impl Job {
         Self { reply, queue, work }
     }
 
-    /// A job that the leader starts by itself. A queue has at most one.
+    /// An operation that the leader starts by itself. A queue has at most one.
     pub(crate) fn background(queue: &Queue, work: Work) -> Self {
-        // No request of this connection starts a job, so the address is unique.
+        // No request of this connection starts an operation, so the address is unique.
         let reply = ReplyTo {
             conn: CALLS,
             token: queue.identity().id.0,
@@ -203,7 +211,7 @@ impl Job {
         self.reply.conn == CALLS
     }
 
-    /// A job that belongs to no queue.
+    /// An operation that belongs to no queue.
     pub(crate) const fn global(reply: ReplyTo, work: Work) -> Self {
         Self {
             reply,

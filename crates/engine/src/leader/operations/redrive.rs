@@ -5,11 +5,11 @@ use tanda_model::content::claims::reclassified;
 use tanda_model::ids::QueueIndex;
 use tanda_model::{
     Classification, Content, DepartureReason, EnqueueCall, Redriven, ScriptFailure, ScriptFault,
-    ScriptJob, ScriptTask,
+    ScriptRun, ScriptTask,
 };
 
 use super::candidates::{Candidate, Candidates};
-use super::{Job, SliceResult, Work};
+use super::{Operation, SliceResult, Work};
 use crate::leader::classify;
 use crate::leader::classify::{
     ClassifiedRecord, Classifier, Faulted, MessageRef, NewValues, no_result, with_content,
@@ -22,10 +22,10 @@ use crate::record::MoveReason;
 use crate::record::classified::FailedTry;
 use crate::state::queue::entries::{Flags, Slot};
 
-/// A finished job and its results.
+/// A finished script run and its results.
 #[derive(Debug)]
-pub(crate) struct FinishedJob<'a> {
-    pub(crate) job: &'a ScriptJob,
+pub(crate) struct FinishedRun<'a> {
+    pub(crate) run: &'a ScriptRun,
     pub(crate) results: Vec<Result<Classification, ScriptFault>>,
 }
 
@@ -71,24 +71,24 @@ impl Redriver<'_> {
         SliceResult::More
     }
 
-    /// Returns the job, unless its queue is gone.
+    /// Returns the operation, unless its queue is gone.
     #[must_use]
     pub(crate) fn on_redrive_done(
         &mut self,
         cx: &mut Cx<'_>,
-        mut job: Job,
+        mut operation: Operation,
         candidates: Vec<Candidate>,
-        ran: FinishedJob<'_>,
-    ) -> Option<Job> {
-        let from = job.queue.and_then(|id| self.core.index_of(id))?;
-        if let Work::RedriveStep(step) = &mut job.work
+        ran: FinishedRun<'_>,
+    ) -> Option<Operation> {
+        let from = operation.queue.and_then(|id| self.core.index_of(id))?;
+        if let Work::RedriveStep(step) = &mut operation.work
             && let Some(to) = self.core.queues().source_of(from)
         {
             let reason = MoveReason::Redrive;
             let how = Move { from, to, reason };
             self.redrive(cx, how, candidates, Some(ran), &mut step.to_parent);
         }
-        Some(job)
+        Some(operation)
     }
 
     /// Moves candidates according to their script results.
@@ -97,14 +97,14 @@ impl Redriver<'_> {
         cx: &mut Cx<'_>,
         how: Move,
         candidates: Vec<Candidate>,
-        ran: Option<FinishedJob<'_>>,
+        ran: Option<FinishedRun<'_>>,
         work: &mut Returns,
     ) {
         let Move { from, to, .. } = how;
         let (results, version, calls) = match ran {
-            Some(FinishedJob { job, results }) => {
-                let version = classify::version_of(self.core.queue(to), &job.scripts);
-                let calls: &[EnqueueCall] = match &job.task {
+            Some(FinishedRun { run, results }) => {
+                let version = classify::version_of(self.core.queue(to), &run.scripts);
+                let calls: &[EnqueueCall] = match &run.task {
                     ScriptTask::Enqueue(calls) => calls,
                     ScriptTask::Check | ScriptTask::Failure(_) => &[],
                 };

@@ -84,7 +84,7 @@ impl Removing {
         core: &mut LeaderCore,
     ) -> Option<Result<RemovalProgress, BrowseError>> {
         if !self.request.dry_run {
-            core.note_job_step(self.index, cx.now);
+            core.note_operation_step(self.index, cx.now);
         }
         let QueueParts { queue, storage, .. } = core.queue_parts(self.index);
         // The window holds every message, so that `examined` shows the progress.

@@ -1,5 +1,5 @@
-//! The jobs of a queue's restore, which find the messages of a backup's batch and store those that
-//! are missing (ADR 40).
+//! The operations of a queue's restore, which find the messages of a backup's batch and store
+//! those that are missing (ADR 40).
 
 use std::collections::BTreeSet;
 

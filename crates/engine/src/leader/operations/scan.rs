@@ -161,7 +161,7 @@ impl Scan {
         mut cursor: PageCursor,
         filter: &Filter,
     ) -> Result<Stage, BrowseError> {
-        let (mut visits, mut reads) = (SLICE_SLOTS, PageReads::new(Waiter::job(self.owner)));
+        let (mut visits, mut reads) = (SLICE_SLOTS, PageReads::new(Waiter::operation(self.owner)));
         while reads.left > 0 {
             let before = cursor;
             let Some(page) = queue.state.next_page(&mut cursor, &mut visits, |_| true) else {
@@ -228,7 +228,7 @@ impl Scan {
         storage: &mut Storage,
         found: &Found,
     ) -> bool {
-        let (read, waiter) = (found.content_read(queue), Waiter::job(self.owner));
+        let (read, waiter) = (found.content_read(queue), Waiter::operation(self.owner));
         if read.is_none_or(|read| storage.fetches.fetch(cx.journal, read, waiter)) {
             return true;
         }

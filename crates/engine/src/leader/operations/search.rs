@@ -77,7 +77,7 @@ impl Search {
         let window = queue.windows.of(self.owner);
         match (window.and_then(|it| it.first(&queue.state)), self.stage) {
             (Some(found), _) => {
-                let (fetches, waiter) = (&mut storage.fetches, Waiter::job(self.owner));
+                let (fetches, waiter) = (&mut storage.fetches, Waiter::operation(self.owner));
                 match found.content_read(queue) {
                     Some(read) if !fetches.fetch(cx.journal, read, waiter) => Searched::More,
                     _ => Searched::Found(found),
@@ -116,7 +116,7 @@ impl Search {
     ) -> Stage {
         let (mut visits, journal) = (SLICE_SLOTS, &mut *cx.journal);
         let mut reader = PageReader { storage, journal };
-        let mut reads = PageReads::new(Waiter::job(self.owner));
+        let mut reads = PageReads::new(Waiter::operation(self.owner));
         while reads.left > 0 {
             let before = cursor;
             let Some(page) = queue.next_page(&mut cursor, &mut visits, |it| it.may_hold(self.id))

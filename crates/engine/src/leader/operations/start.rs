@@ -1,4 +1,4 @@
-//! Turns requests into jobs.
+//! Turns requests into operations.
 
 use std::collections::VecDeque;
 
@@ -16,12 +16,12 @@ use tanda_model::{
 
 use super::filtered_redrive::Redriving;
 use super::forget_tenant::Forgetting;
-use super::message::MessageJob;
+use super::message::MessageOperation;
 use super::peek::Peeking;
 use super::purge::{Purge, PurgedFor, Round};
 use super::removal::{RemovalMode, Removing};
 use super::restore::{Finding, Restoring};
-use super::{Job, Work};
+use super::{Operation, Work};
 use crate::leader::context::{Cx, reply_after};
 use crate::leader::core::LeaderCore;
 use crate::leader::delivery::Scheduler;
@@ -30,14 +30,14 @@ use crate::leader::inspect::listing::QueueWalk;
 use crate::leader::inspect::stats::FairnessKeyWalk;
 use crate::leader::store::dedup_keys::KeyFate;
 
-/// Checks a request, and creates its job.
+/// Checks a request, and creates its operation.
 #[derive(derive_more::Constructor)]
-pub(crate) struct JobStarter<'a> {
+pub(crate) struct OperationStarter<'a> {
     core: &'a mut LeaderCore,
-    jobs: &'a mut VecDeque<Job>,
+    operations: &'a mut VecDeque<Operation>,
 }
 
-impl JobStarter<'_> {
+impl OperationStarter<'_> {
     pub(crate) fn on_browse_request(&mut self, cx: &mut Cx<'_>, to: ReplyTo, request: Request) {
         let (index, work) = match request {
             Request::Peek(peek) => match self.find_browsed(to, peek.vhost, &peek.name) {
@@ -68,8 +68,8 @@ impl JobStarter<'_> {
             }
         };
         // Queued, so that a pass runs one slice however many requests arrive together.
-        self.jobs
-            .push_back(Job::of(self.core.queue(index), to, work));
+        self.operations
+            .push_back(Operation::of(self.core.queue(index), to, work));
     }
 
     pub(crate) fn on_message_request(
@@ -83,8 +83,8 @@ impl JobStarter<'_> {
                 .find_browsed(to, it.vhost, &it.name)
                 .map_err(MessageError::Queue)
                 .and_then(|index| {
-                    let job = MessageJob::start(cx, self.core, index, to, &it)?;
-                    Ok((index, Work::Message(Box::new(job))))
+                    let operation = MessageOperation::start(cx, self.core, index, to, &it)?;
+                    Ok((index, Work::Message(Box::new(operation))))
                 })
                 .map_err(|error| messages::Reply::OnMessage(Err(error))),
             messages::Request::RemovalStep(it) => {
@@ -102,7 +102,12 @@ impl JobStarter<'_> {
             }
             messages::Request::ForgettingPurge(it) => self
                 .find_purged(to, (it.vhost, &it.name))
-                .map(|index| (index, self.purge_job(to, index, PurgedFor::Forgetting).work))
+                .map(|index| {
+                    (
+                        index,
+                        self.purge_operation(to, index, PurgedFor::Forgetting).work,
+                    )
+                })
                 .map_err(|error| messages::Reply::ForgettingPurge(Err(error))),
             messages::Request::ShowOutcome(it) => {
                 let index = self.find_browsed(to, it.vhost, &it.name).ok();
@@ -119,9 +124,10 @@ impl JobStarter<'_> {
                 .map_err(|error| messages::Reply::ForgetTenant(Err(error))),
         };
         match started {
-            Ok((index, work)) => self
-                .jobs
-                .push_back(Job::of(self.core.queue(index), to, work)),
+            Ok((index, work)) => {
+                self.operations
+                    .push_back(Operation::of(self.core.queue(index), to, work))
+            }
             Err(reply) => cx.answer(to, reply.into()),
         }
     }
@@ -132,17 +138,17 @@ impl JobStarter<'_> {
         };
         let queue = self.core.queue_mut(index);
         let work = Work::Removal(Box::new(Removing::start(queue, index, to, step, mode)));
-        self.jobs.push_back(Job::of(queue, to, work));
+        self.operations.push_back(Operation::of(queue, to, work));
     }
 
     pub(crate) fn restore(&mut self, cx: &mut Cx<'_>, to: ReplyTo, request: RestoreMessages) {
         let found = self.find_browsed(to, request.vhost, &request.name);
-        let job = found.map_err(RestoreError::Queue).and_then(|index| {
+        let operation = found.map_err(RestoreError::Queue).and_then(|index| {
             let work = Work::Restore(Box::new(Restoring::start(self.core, index, to, request)?));
-            Ok(Job::of(self.core.queue(index), to, work))
+            Ok(Operation::of(self.core.queue(index), to, work))
         });
-        match job {
-            Ok(job) => self.jobs.push_back(job),
+        match operation {
+            Ok(operation) => self.operations.push_back(operation),
             Err(error) => cx.answer(to, import::Reply::RestoreMessages(Err(error)).into()),
         }
     }
@@ -151,8 +157,8 @@ impl JobStarter<'_> {
         match self.find_browsed(to, request.vhost, &request.name) {
             Ok(index) => {
                 let work = Work::Find(Box::new(Finding::start(self.core, index, to, request)));
-                self.jobs
-                    .push_back(Job::of(self.core.queue(index), to, work));
+                self.operations
+                    .push_back(Operation::of(self.core.queue(index), to, work));
             }
             Err(error) => cx.answer(to, import::Reply::FindMessages(Err(error)).into()),
         }
@@ -171,30 +177,30 @@ impl JobStarter<'_> {
         Ok(index)
     }
 
-    /// Returns the job, whose first slice runs at once.
+    /// Returns the operation, whose first slice runs at once.
     #[must_use]
     pub(crate) fn stats(
         &mut self,
         cx: &mut Cx<'_>,
         to: ReplyTo,
         (vhost, name): (VhostId, &str),
-    ) -> Option<Job> {
+    ) -> Option<Operation> {
         let Some(index) = self.core.find_in(vhost, name) else {
             cx.answer(to, AdminReply::Stats(Err(QueueNotFound)));
             return None;
         };
         let work = Work::Stats(FairnessKeyWalk::default());
-        Some(Job::of(self.core.queue(index), to, work))
+        Some(Operation::of(self.core.queue(index), to, work))
     }
 
-    /// Returns the job, whose first slice runs at once.
+    /// Returns the operation, whose first slice runs at once.
     #[must_use]
     pub(crate) fn list_queues_of(
         &mut self,
         cx: &mut Cx<'_>,
         reply: ReplyTo,
         vhost: VhostId,
-    ) -> Option<Job> {
+    ) -> Option<Operation> {
         if self.core.topology().vhost_name(vhost).is_none() {
             let text = "the virtual host no longer exists".to_owned();
             let error = TopologyError::new(TopologyCode::NotFound, text);
@@ -203,7 +209,7 @@ impl JobStarter<'_> {
         }
         let work = Work::ListOf(QueueWalk::new(vhost));
 
-        Some(Job::global(reply, work))
+        Some(Operation::global(reply, work))
     }
 
     /// Purges a queue for Fila or an operator.
@@ -211,8 +217,8 @@ impl JobStarter<'_> {
         match self.find_purged(to, name) {
             Err(error) => cx.answer(to, AdminReply::Purged(Err(error))),
             Ok(index) => {
-                let job = self.purge_job(to, index, PurgedFor::Operator);
-                self.jobs.push_back(job);
+                let operation = self.purge_operation(to, index, PurgedFor::Operator);
+                self.operations.push_back(operation);
             }
         }
     }
@@ -231,14 +237,14 @@ impl JobStarter<'_> {
         Ok(index)
     }
 
-    /// Purges a queue for AMQP or FireMQ. Returns the job, whose first slice runs at once.
+    /// Purges a queue for AMQP or FireMQ. Returns the operation, whose first slice runs at once.
     #[must_use]
     pub(crate) fn purge_named(
         &mut self,
         cx: &mut Cx<'_>,
         to: ReplyTo,
         name: (VhostId, &str),
-    ) -> Option<Job> {
+    ) -> Option<Operation> {
         match self.core.lookup().named_queue(to.conn, name) {
             Err(error) => {
                 let after = self.core.catalog_lsn();
@@ -247,13 +253,18 @@ impl JobStarter<'_> {
             }
             Ok(index) => {
                 Scheduler::new(self.core).catch_up(cx, index);
-                Some(self.purge_job(to, index, PurgedFor::Amqp))
+                Some(self.purge_operation(to, index, PurgedFor::Amqp))
             }
         }
     }
 
     /// Messages published later are not purged.
-    fn purge_job(&self, reply: ReplyTo, index: QueueIndex, purged_for: PurgedFor) -> Job {
+    fn purge_operation(
+        &self,
+        reply: ReplyTo,
+        index: QueueIndex,
+        purged_for: PurgedFor,
+    ) -> Operation {
         let queue = self.core.queue(index);
         let work = Work::Purge(Purge {
             limit: queue.next_position(),
@@ -261,7 +272,7 @@ impl JobStarter<'_> {
             purged_for,
             round: Round::default(),
         });
-        Job::of(queue, reply, work)
+        Operation::of(queue, reply, work)
     }
 
     pub(crate) fn redrive_queue(
@@ -291,9 +302,11 @@ impl JobStarter<'_> {
                 };
                 let redriving = Redriving::start(self.core, index, reply, step).into_plain();
                 let work = Work::RedriveStep(Box::new(redriving));
-                return self
-                    .jobs
-                    .push_back(Job::of(self.core.queue(index), reply, work));
+                return self.operations.push_back(Operation::of(
+                    self.core.queue(index),
+                    reply,
+                    work,
+                ));
             }
         };
         cx.answer(reply, AdminReply::Redriven(Err(error)));

@@ -32,7 +32,7 @@ pub(super) enum NotTaken {
     Loaded,
     /// The walk to it continues in the next slice.
     Walking,
-    /// The job continues when a background read has completed.
+    /// The operation continues when a background read has completed.
     Fetching,
     /// The request may load no more pages.
     PageLimit,
@@ -101,7 +101,7 @@ impl Taker {
         }
         let (queues, storage) = store.queues_and_storage();
         let (queue, fetches) = (queues.at(self.index), &mut storage.fetches);
-        let mut reads = PageReads::new(Waiter::job(self.owner));
+        let mut reads = PageReads::new(Waiter::operation(self.owner));
         if let Some(page) = found.page(queue)
             && !reads.take(cx.journal, fetches, queue, found.lane, page)
         {

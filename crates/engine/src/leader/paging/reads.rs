@@ -42,7 +42,9 @@ impl PageReads {
         let is_fetched = fetches.fetch(journal, Read::Page(page.slot), self.waiter);
         // Many lanes or groups take turns, so their later pages would leave the cache unused.
         let is_ready = matches!(page.kind, PageKind::Lane | PageKind::Ready);
-        if matches!(self.waiter, Waiter::Job(..)) || is_ready && queue.lanes.active() <= FEW_LANES {
+        if matches!(self.waiter, Waiter::Operation(..))
+            || is_ready && queue.lanes.active() <= FEW_LANES
+        {
             Prefetcher { journal, queue }.pages_after(lane, page);
         }
         self.left -= u32::from(is_fetched);

@@ -4,11 +4,11 @@ use tanda_model::content::claims::attributes_of;
 use tanda_model::ids::QueueIndex;
 use tanda_model::{
     CallContent, Classification, EnqueueCall, Form, PublishError, PublishResult, QueueId, Reasons,
-    ScriptFailure, ScriptFault, ScriptJob, ScriptTask,
+    ScriptFailure, ScriptFault, ScriptRun, ScriptTask,
 };
 
 use super::reclassify::Reclassifier;
-use super::{ScriptJobs, ScriptPurpose, Scripts};
+use super::{ScriptPurpose, ScriptRuns, Scripts};
 use crate::leader::classify;
 use crate::leader::classify::{Classifier, Faulted, no_result};
 use crate::leader::context::Cx;
@@ -45,7 +45,7 @@ impl EnqueueHook<'_> {
         }
         let calls = items.iter().map(call_of).collect();
         let purpose = ScriptPurpose::Publish(id, items);
-        ScriptJobs::new(self.core, self.scripts).send_job_of(
+        ScriptRuns::new(self.core, self.scripts).send_run_of(
             index,
             ScriptTask::Enqueue(calls),
             purpose,
@@ -57,13 +57,13 @@ impl EnqueueHook<'_> {
         cx: &mut Cx<'_>,
         queue: QueueId,
         items: Vec<UnscriptedPublish>,
-        job: &ScriptJob,
+        run: &ScriptRun,
         results: Vec<Result<Classification, ScriptFault>>,
     ) {
         let Some(index) = self.core.index_of(queue) else {
             return;
         };
-        let version = classify::version_of(self.core.queue(index), &job.scripts);
+        let version = classify::version_of(self.core.queue(index), &run.scripts);
         self.store_decided(cx, index, items, results, version);
     }
 

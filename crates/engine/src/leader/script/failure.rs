@@ -6,7 +6,7 @@ use tanda_model::{
     ScriptTask, SettleError,
 };
 
-use super::{ScriptJobs, ScriptPurpose, Scripts};
+use super::{ScriptPurpose, ScriptRuns, Scripts};
 use crate::leader::classify::{Classifier, Faulted, no_result};
 use crate::leader::context::Cx;
 use crate::leader::core::LeaderCore;
@@ -41,7 +41,7 @@ impl FailureHook<'_> {
             .map(|it| ScriptCalls(queue).failure_call(it))
             .collect();
         let purpose = ScriptPurpose::Failure(queue.identity().id, items);
-        ScriptJobs::new(self.core, self.scripts).send_job_of(
+        ScriptRuns::new(self.core, self.scripts).send_run_of(
             index,
             ScriptTask::Failure(calls),
             purpose,

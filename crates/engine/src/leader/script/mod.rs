@@ -1,16 +1,16 @@
 //! Scheduling of Lua hooks and handling of their results.
 //!
 //! The engine never runs a script or waits for one. An external host (server threads, or a fake in
-//! tests) takes jobs, runs their calls in order and returns the results.
+//! tests) takes script runs, executes their calls in order and returns the results.
 //!
 //! ```text
-//!  Engine ── ScriptJob ──► node (reads contents from the log) ──► host
+//!  Engine ── ScriptRun ──► node (reads contents from the log) ──► host
 //!    ▲                                                              │
-//!    └──────────── Request::ScriptDone { job, outcome } ◄───────────┘
+//!    └──────────── Request::ScriptDone { run, outcome } ◄───────────┘
 //! ```
 //!
 //! New messages of a queue with `on_enqueue` wait in memory, in order, and are stored once decided.
-//! Failed deliveries and unclassified messages wait outside the lanes. A queue has at most one job
+//! Failed deliveries and unclassified messages wait outside the lanes. A queue has at most one run
 //! of each kind in flight, so a slow script delays only its own queue.
 
 mod enqueue;
@@ -28,14 +28,14 @@ use tanda_model::policy::arguments::refused;
 use tanda_model::settings::{QueueDefinition, Setting, Values};
 use tanda_model::{
     AdminReply, CheckScriptsError, Classification, CreateQueueError, DeclareQueue, MessageId,
-    PublishError, PublishResult, QueueId, QueueScripts, ReplyTo, ScriptFault, ScriptJob,
-    ScriptOutcome, ScriptTask, SettleError, Subject, UpdateQueueError, VhostId,
+    PublishError, PublishResult, QueueId, QueueScripts, ReplyTo, ScriptFault, ScriptOutcome,
+    ScriptRun, ScriptTask, SettleError, Subject, UpdateQueueError, VhostId,
 };
 
 use self::updates::WaitingUpdates;
 use crate::leader::context::Cx;
 use crate::leader::deferred::DeferredReplies;
-use crate::leader::operations::Job;
+use crate::leader::operations::Operation;
 use crate::leader::operations::candidates::{Candidate, Candidates};
 use crate::leader::queue::scripts::hooks::{Failing, Hooks, ScriptCalls, UnscriptedPublish};
 use crate::leader::store::QueueStore;
@@ -47,12 +47,12 @@ const STEP_MESSAGES: usize = 1024;
 /// Shard-wide script state.
 #[derive(Debug, Default)]
 pub(crate) struct Scripts {
-    /// Jobs not yet taken by the host.
-    pub(crate) jobs: Vec<ScriptJob>,
+    /// Runs not yet taken by the host.
+    pub(crate) runs: Vec<ScriptRun>,
     pub(crate) updates: WaitingUpdates,
     newest_ticket: u64,
     newest_version: u64,
-    /// Jobs in flight, by ticket.
+    /// Runs in flight, by ticket.
     out: BTreeMap<u64, ScriptPurpose>,
     /// Number of queues with hooks; at 0, script checks are skipped.
     hooked: u32,
@@ -60,7 +60,7 @@ pub(crate) struct Scripts {
     too_many_tries: Vec<Slot>,
 }
 
-/// What to do with a job's result.
+/// What to do with a run's result.
 #[derive(Debug)]
 pub(crate) enum ScriptPurpose {
     /// Continue this request if the scripts are valid.
@@ -69,8 +69,8 @@ pub(crate) enum ScriptPurpose {
     /// Positions and ids of unclassified messages.
     Reclassify(QueueId, Vec<(u64, MessageId)>),
     Failure(QueueId, Vec<Failing>),
-    /// The `Job` targets the dead-letter queue.
-    Redrive(Box<Job>, Vec<Candidate>),
+    /// The `Operation` targets the dead-letter queue.
+    Redrive(Box<Operation>, Vec<Candidate>),
 }
 
 impl Scripts {
@@ -88,7 +88,7 @@ impl Scripts {
     pub(crate) fn waiting_replies(&self) -> impl Iterator<Item = ReplyTo> {
         let running = self.out.values().filter_map(|it| match it {
             ScriptPurpose::Check(reply, _) => Some(*reply),
-            ScriptPurpose::Redrive(job, _) => Some(job.reply),
+            ScriptPurpose::Redrive(operation, _) => Some(operation.reply),
             ScriptPurpose::Publish(..)
             | ScriptPurpose::Reclassify(..)
             | ScriptPurpose::Failure(..) => None,
@@ -97,14 +97,14 @@ impl Scripts {
     }
 }
 
-/// Installs a queue's scripts, and hands out their jobs.
+/// Installs a queue's scripts, and hands out their runs.
 #[derive(derive_more::Constructor)]
-pub(crate) struct ScriptJobs<'a> {
+pub(crate) struct ScriptRuns<'a> {
     store: &'a mut QueueStore,
     scripts: &'a mut Scripts,
 }
 
-impl ScriptJobs<'_> {
+impl ScriptRuns<'_> {
     /// Applies the scripts in a queue's configuration.
     pub(crate) fn set_scripts(&mut self, index: QueueIndex) {
         let id = self.store.queue(index).identity().id;
@@ -151,7 +151,7 @@ impl ScriptJobs<'_> {
         }
     }
 
-    fn send_job(
+    fn send_run(
         &mut self,
         queue_id: QueueId,
         queue: Arc<str>,
@@ -180,7 +180,7 @@ impl ScriptJobs<'_> {
         self.scripts.newest_ticket += 1;
         let ticket = self.scripts.newest_ticket;
         self.scripts.out.insert(ticket, purpose);
-        self.scripts.jobs.push(ScriptJob {
+        self.scripts.runs.push(ScriptRun {
             ticket,
             queue_id,
             queue,
@@ -190,12 +190,12 @@ impl ScriptJobs<'_> {
         });
     }
 
-    /// Sends a job with the queue's current scripts.
-    fn send_job_of(&mut self, index: QueueIndex, task: ScriptTask, purpose: ScriptPurpose) {
+    /// Sends a run with the queue's current scripts.
+    fn send_run_of(&mut self, index: QueueIndex, task: ScriptTask, purpose: ScriptPurpose) {
         let queue = self.store.queue(index);
         if let Some(hooks) = &queue.hooks {
             let (scripts, it) = (Arc::clone(hooks.scripts()), queue.identity());
-            self.send_job(it.id, Arc::clone(&it.name), scripts, task, purpose);
+            self.send_run(it.id, Arc::clone(&it.name), scripts, task, purpose);
         }
     }
 
@@ -218,17 +218,17 @@ impl ScriptJobs<'_> {
             ScriptPurpose::Publish(queue, _)
             | ScriptPurpose::Reclassify(queue, _)
             | ScriptPurpose::Failure(queue, _) => *queue == id,
-            ScriptPurpose::Redrive(job, _) => job.queue == Some(id),
+            ScriptPurpose::Redrive(operation, _) => operation.queue == Some(id),
             ScriptPurpose::Check(..) => false,
         };
         let out = self.scripts.out.extract_if(.., |_, it| of_queue(it));
-        let mut jobs = Vec::new();
+        let mut operations = Vec::new();
         for (ticket, purpose) in out {
-            self.scripts.jobs.retain(|job| job.ticket != ticket);
+            self.scripts.runs.retain(|run| run.ticket != ticket);
             match purpose {
                 ScriptPurpose::Publish(_, items) => waiting.extend(items),
                 ScriptPurpose::Failure(_, items) => failures.extend(items),
-                ScriptPurpose::Redrive(job, _) => jobs.push(job),
+                ScriptPurpose::Redrive(operation, _) => operations.push(operation),
                 ScriptPurpose::Reclassify(..) | ScriptPurpose::Check(..) => {}
             }
         }
@@ -240,8 +240,8 @@ impl ScriptJobs<'_> {
         for pending_item in failures.into_iter().filter_map(|it| it.pending_item) {
             replies.decide_settle(cx, pending_item, Err(SettleError::MessageNotFound), after);
         }
-        for job in jobs {
-            cx.answer(job.reply, job.abandoned());
+        for operation in operations {
+            cx.answer(operation.reply, operation.abandoned());
         }
     }
 
@@ -259,7 +259,7 @@ impl ScriptJobs<'_> {
             on_enqueue: text(Setting::OnEnqueue),
             on_failure: text(Setting::OnFailure),
         };
-        self.send_job(
+        self.send_run(
             id,
             name.into(),
             Arc::new(scripts),
@@ -269,9 +269,9 @@ impl ScriptJobs<'_> {
     }
 
     /// Sends candidates to the source queue's script; the redrive resumes with the result.
-    pub(crate) fn classify_dead_letters(&mut self, job: Job, candidates: Candidates) {
+    pub(crate) fn classify_dead_letters(&mut self, operation: Operation, candidates: Candidates) {
         let candidates = candidates.list;
-        let from = job.queue.and_then(|id| self.store.index_of(id));
+        let from = operation.queue.and_then(|id| self.store.index_of(id));
         let Some((from, to)) =
             from.and_then(|from| Some((from, self.store.queues().source_of(from)?)))
         else {
@@ -282,8 +282,8 @@ impl ScriptJobs<'_> {
         let calls = asked
             .map(|it| ScriptCalls(queue).call_of(it.slot))
             .collect();
-        let purpose = ScriptPurpose::Redrive(Box::new(job), candidates);
-        self.send_job_of(to, ScriptTask::Enqueue(calls), purpose);
+        let purpose = ScriptPurpose::Redrive(Box::new(operation), candidates);
+        self.send_run_of(to, ScriptTask::Enqueue(calls), purpose);
     }
 }
 

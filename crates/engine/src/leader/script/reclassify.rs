@@ -5,17 +5,17 @@ use tanda_model::ids::QueueIndex;
 use tanda_model::manage::messages::EventKind;
 use tanda_model::{
     Classification, Content, DeadLetterReason, DepartureReason, EnqueueCall, MessageId, QueueId,
-    ScriptFault, ScriptJob, ScriptTask,
+    ScriptFault, ScriptRun, ScriptTask,
 };
 
-use super::{STEP_MESSAGES, ScriptJobs, ScriptPurpose, Scripts};
+use super::{STEP_MESSAGES, ScriptPurpose, ScriptRuns, Scripts};
 use crate::leader::classify;
 use crate::leader::classify::causes::Causes;
 use crate::leader::classify::{
     ClassifiedRecord, Classifier, Faulted, MessageRef, NewValues, no_result, with_content,
 };
 use crate::leader::context::Cx;
-use crate::leader::queue::scripts::hooks::{JOB_BYTES, JOB_CALLS, ScriptCalls, next_try};
+use crate::leader::queue::scripts::hooks::{RUN_BYTES, RUN_CALLS, ScriptCalls, next_try};
 use crate::leader::queue::scripts::parking::NextTry;
 use crate::leader::schedules::duplicate::on_late_duplicate;
 use crate::leader::store::QueueStore;
@@ -27,7 +27,7 @@ use crate::record::MoveReason;
 use crate::record::classified::FailedTry;
 use crate::state::queue::entries::Slot;
 
-/// The accumulated results of one job.
+/// The accumulated results of one run.
 #[derive(Debug, Default)]
 struct Tried {
     record: ClassifiedRecord,
@@ -57,8 +57,8 @@ impl Reclassifier<'_> {
             return self.classify_without_script(cx, index);
         }
         let (mut calls, mut tried, mut bytes) = (Vec::new(), Vec::new(), 0);
-        while calls.len() < JOB_CALLS
-            && bytes < JOB_BYTES
+        while calls.len() < RUN_CALLS
+            && bytes < RUN_BYTES
             && let Some((position, slot)) = queue.parking.begin_try()
         {
             let entry = queue.entries.at(slot);
@@ -73,7 +73,7 @@ impl Reclassifier<'_> {
             hooks.set_reclassifying(true);
         }
         let purpose = ScriptPurpose::Reclassify(queue.identity().id, tried);
-        ScriptJobs::new(self.store, self.scripts).send_job_of(
+        ScriptRuns::new(self.store, self.scripts).send_run_of(
             index,
             ScriptTask::Enqueue(calls),
             purpose,
@@ -107,18 +107,18 @@ impl Reclassifier<'_> {
         cx: &mut Cx<'_>,
         queue: QueueId,
         asked: Vec<(u64, MessageId)>,
-        job: &ScriptJob,
+        run: &ScriptRun,
         results: Vec<Result<Classification, ScriptFault>>,
     ) {
         let Some(index) = self.store.index_of(queue) else {
             return;
         };
         let queue = self.store.queue_mut(index);
-        let version = classify::version_of(queue, &job.scripts);
+        let version = classify::version_of(queue, &run.scripts);
         if let Some(hooks) = &mut queue.hooks {
             hooks.set_reclassifying(false);
         }
-        let calls: &[EnqueueCall] = match &job.task {
+        let calls: &[EnqueueCall] = match &run.task {
             ScriptTask::Enqueue(calls) => calls,
             ScriptTask::Check | ScriptTask::Failure(_) => &[],
         };

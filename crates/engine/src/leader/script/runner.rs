@@ -1,7 +1,7 @@
-//! Starts the jobs of hooks, and dispatches their results.
+//! Starts the runs of hooks, and dispatches their results.
 
 use tanda_model::manage::settings::ChangeSettings;
-use tanda_model::{ReplyTo, ScriptJob, ScriptOutcome};
+use tanda_model::{ReplyTo, ScriptOutcome, ScriptRun};
 
 use super::enqueue::EnqueueHook;
 use super::failure::FailureHook;
@@ -11,8 +11,8 @@ use crate::leader::context::Cx;
 use crate::leader::core::LeaderCore;
 use crate::leader::deferred::DeferredReplies;
 use crate::leader::enqueue::Inbound;
-use crate::leader::operations::Job;
-use crate::leader::operations::redrive::{FinishedJob, Redriver};
+use crate::leader::operations::Operation;
+use crate::leader::operations::redrive::{FinishedRun, Redriver};
 
 /// Queues served per step.
 const STEP_QUEUES: usize = 64;
@@ -24,7 +24,7 @@ pub(crate) enum AfterScript {
     /// An update was refused for its scripts.
     UpdateRefused(ChangeSettings),
     /// A redrive can continue.
-    Resume(Box<Job>),
+    Resume(Box<Operation>),
 }
 
 /// Passes waiting work and results to the handler of each hook.
@@ -39,7 +39,7 @@ pub(crate) struct ScriptRunner<'a> {
 impl ScriptRunner<'_> {
     /// Starts the queues' pending script work, and completes work whose script was removed.
     pub(crate) fn run_scripts(&mut self, cx: &mut Cx<'_>) {
-        super::ScriptJobs::new(self.core, self.scripts).follow_policies();
+        super::ScriptRuns::new(self.core, self.scripts).follow_policies();
         for _ in 0..STEP_QUEUES.min(self.core.agenda().scripts.len()) {
             let Some(index) = self.core.agenda_mut().scripts.pop_front() else {
                 break;
@@ -56,15 +56,15 @@ impl ScriptRunner<'_> {
         }
     }
 
-    /// Handles a finished job; ignored if its queue was deleted.
+    /// Handles a finished run; ignored if its queue was deleted.
     #[must_use]
     pub(crate) fn on_script_done(
         &mut self,
         cx: &mut Cx<'_>,
-        job: ScriptJob,
+        run: ScriptRun,
         outcome: ScriptOutcome,
     ) -> Option<AfterScript> {
-        let purpose = self.scripts.out.remove(&job.ticket)?;
+        let purpose = self.scripts.out.remove(&run.ticket)?;
         match purpose {
             ScriptPurpose::Check(reply, wanted) => {
                 let problem = match outcome {
@@ -83,14 +83,14 @@ impl ScriptRunner<'_> {
             }
             ScriptPurpose::Publish(queue, items) => {
                 EnqueueHook::new(self.core, self.inbound, self.scripts, self.replies)
-                    .on_enqueue_done(cx, queue, items, &job, enqueue_results(outcome));
+                    .on_enqueue_done(cx, queue, items, &run, enqueue_results(outcome));
             }
             ScriptPurpose::Reclassify(queue, tried) => {
                 Reclassifier::new(self.core, self.scripts).on_reclassified(
                     cx,
                     queue,
                     tried,
-                    &job,
+                    &run,
                     enqueue_results(outcome),
                 );
             }
@@ -100,9 +100,10 @@ impl ScriptRunner<'_> {
             }
             ScriptPurpose::Redrive(work, candidates) => {
                 let results = enqueue_results(outcome);
-                let ran = FinishedJob { job: &job, results };
-                let job = Redriver::new(self.core).on_redrive_done(cx, *work, candidates, ran)?;
-                return Some(AfterScript::Resume(Box::new(job)));
+                let ran = FinishedRun { run: &run, results };
+                let operation =
+                    Redriver::new(self.core).on_redrive_done(cx, *work, candidates, ran)?;
+                return Some(AfterScript::Resume(Box::new(operation)));
             }
         }
         None

@@ -155,7 +155,7 @@ impl Messages<'_> {
         let Move { from, to, reason } = how;
         self.store.count(to, Counter::Enqueue, slots.len());
         if reason == MoveReason::Redrive {
-            self.store.note_job_step(to, cx.now);
+            self.store.note_operation_step(to, cx.now);
             Recorder::new(self.store, from).record(slots, EventKind::Redriven);
         }
         let expires = self

@@ -60,7 +60,7 @@ use crate::storage::fetches::Waiter;
 pub(crate) const RECORD_BYTES: usize = 1 << 20;
 
 /// A redrive or removal at the lowest rate takes one step in a second.
-const JOB_STEP_MS: u64 = 2_000;
+const OPERATION_STEP_MS: u64 = 2_000;
 
 /// The replicated state, and the counters and schedules that are derived from it. Every handler
 /// changes queues through this type.
@@ -322,8 +322,8 @@ impl QueueStore {
     }
 
     /// Keeps a queue from expiring between the steps of a redrive or a removal.
-    pub(crate) fn note_job_step(&mut self, index: QueueIndex, now: Millis) {
-        self.note_use_until(index, now.after_ms(JOB_STEP_MS));
+    pub(crate) fn note_operation_step(&mut self, index: QueueIndex, now: Millis) {
+        self.note_use_until(index, now.after_ms(OPERATION_STEP_MS));
     }
 
     /// Postpones `x-expires`. The timer fires early and is armed again.

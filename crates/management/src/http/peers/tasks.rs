@@ -1,9 +1,11 @@
-//! Reaches the jobs of all nodes. A job runs on the node that received its request.
+//! Reaches the tasks of all nodes. A task runs on the node that received its request.
+//!
+//! The methods are named `jobs.*`, as nodes of earlier releases expect.
 
 use std::{sync::Arc, time::Duration};
 
 use serde::{Deserialize, Serialize};
-use tanda_api::redrive::Job;
+use tanda_api::redrive::Job as Task;
 use tanda_model::VhostId;
 use tanda_runtime::host::random;
 use tokio::time::sleep;
@@ -13,53 +15,53 @@ use crate::collections;
 use crate::http::protocol::Problem;
 use crate::http::state::{
     ApiState,
-    task_kind::JobKind,
-    tasks::{JobEntry, check_conflict},
+    task_kind::TaskKind,
+    tasks::{TaskEntry, check_conflict},
 };
 
 const ATTEMPTS_MAX: u32 = 4;
 const BACKOFF_MS_MAX: u64 = 200;
 
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) enum ListJobs {
-    OfQueue(JobKind, VhostId, String),
-    /// The running jobs, except dry runs.
-    Active(JobKind, VhostId),
+pub(crate) enum ListTasks {
+    OfQueue(TaskKind, VhostId, String),
+    /// The running tasks, except dry runs.
+    Active(TaskKind, VhostId),
 }
 
-impl ListJobs {
+impl ListTasks {
     /// The oldest first.
     pub(crate) async fn on(
         self,
         state: &ApiState,
         nodes: Nodes,
-    ) -> Result<(Vec<Job>, Missing), Problem> {
-        let (jobs, missing) = nodes.ask(state, self).await?.into_parts();
-        let mut jobs: Vec<_> = jobs.flatten().collect();
-        collections::sort_by_key(&mut jobs, |it| it.started_at_ms);
-        Ok((jobs, missing))
+    ) -> Result<(Vec<Task>, Missing), Problem> {
+        let (tasks, missing) = nodes.ask(state, self).await?.into_parts();
+        let mut tasks: Vec<_> = tasks.flatten().collect();
+        collections::sort_by_key(&mut tasks, |it| it.started_at_ms);
+        Ok((tasks, missing))
     }
 }
 
-impl Call for ListJobs {
+impl Call for ListTasks {
     const METHOD: &str = "jobs.list";
-    type Reply = Vec<Job>;
+    type Reply = Vec<Task>;
 
-    async fn answer(self, state: &ApiState) -> Result<Vec<Job>, Problem> {
+    async fn answer(self, state: &ApiState) -> Result<Vec<Task>, Problem> {
         let now = state.clock.wall_now();
         Ok(match self {
             Self::OfQueue(kind, vhost, queue) => {
-                let entries = kind.jobs(state).of(vhost, &queue, now);
-                entries.iter().map(|it| it.job()).collect()
+                let entries = kind.tasks(state).of(vhost, &queue, now);
+                entries.iter().map(|it| it.task()).collect()
             }
-            Self::Active(kind, vhost) => kind.jobs(state).active(vhost, now),
+            Self::Active(kind, vhost) => kind.tasks(state).active(vhost, now),
         })
     }
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct FindJob {
-    pub(crate) kind: JobKind,
+pub(crate) struct FindTask {
+    pub(crate) kind: TaskKind,
     pub(crate) vhost: VhostId,
     pub(crate) queue: String,
     pub(crate) id: String,
@@ -72,36 +74,36 @@ pub(crate) enum Action {
     Cancel,
 }
 
-impl Call for FindJob {
+impl Call for FindTask {
     const METHOD: &str = "jobs.find";
-    type Reply = Option<Job>;
+    type Reply = Option<Task>;
 
-    async fn answer(self, state: &ApiState) -> Result<Option<Job>, Problem> {
+    async fn answer(self, state: &ApiState) -> Result<Option<Task>, Problem> {
         let now = state.clock.wall_now();
-        let entries = self.kind.jobs(state).of(self.vhost, &self.queue, now);
-        let found = entries.into_iter().find(|it| it.job().id == self.id);
+        let entries = self.kind.tasks(state).of(self.vhost, &self.queue, now);
+        let found = entries.into_iter().find(|it| it.task().id == self.id);
         if let (Some(entry), Action::Cancel) = (&found, self.action) {
             entry.cancel().await;
         }
-        Ok(found.map(|it| it.job()))
+        Ok(found.map(|it| it.task()))
     }
 }
 
-/// Registers a job, unless it is exclusive and a node that answers runs another on the queue.
+/// Registers a task, unless it is exclusive and a node that answers runs another on the queue.
 ///
-/// The node asks the others again after it has registered the job, so at least one of two nodes
-/// that start together sees the other's job. It then withdraws its own, and retries.
+/// The node asks the others again after it has registered the task, so at least one of two nodes
+/// that start together sees the other's task. It then withdraws its own, and retries.
 pub(crate) async fn register(
     state: &ApiState,
-    kind: JobKind,
+    kind: TaskKind,
     vhost: VhostId,
-    job: Job,
-) -> Result<(Arc<JobEntry>, Missing), Problem> {
+    task: Task,
+) -> Result<(Arc<TaskEntry>, Missing), Problem> {
     let mut attempts = 1;
     loop {
-        check_others(state, kind, vhost, &job).await?;
-        let reservation = kind.jobs(state).reserve(vhost, job.clone())?;
-        match check_others(state, kind, vhost, &job).await {
+        check_others(state, kind, vhost, &task).await?;
+        let reservation = kind.tasks(state).reserve(vhost, task.clone())?;
+        match check_others(state, kind, vhost, &task).await {
             Ok(missing) => return Ok((reservation.keep(), missing)),
             Err(conflict) if attempts == ATTEMPTS_MAX => return Err(conflict),
             Err(_) => drop(reservation),
@@ -114,15 +116,15 @@ pub(crate) async fn register(
 
 async fn check_others(
     state: &ApiState,
-    kind: JobKind,
+    kind: TaskKind,
     vhost: VhostId,
-    job: &Job,
+    task: &Task,
 ) -> Result<Missing, Problem> {
-    if !kind.is_exclusive(job) {
+    if !kind.is_exclusive(task) {
         return Ok(Missing::default());
     }
-    let (others, missing) = ListJobs::Active(kind, vhost)
+    let (others, missing) = ListTasks::Active(kind, vhost)
         .on(state, Nodes::Others)
         .await?;
-    check_conflict(kind, &others, job).map(|()| missing)
+    check_conflict(kind, &others, task).map(|()| missing)
 }

@@ -6,7 +6,7 @@ use tanda_model::VhostId;
 use tanda_runtime::login::keyed_semaphore::KeyedSemaphore;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit};
 
-use super::{task_kind::JobKind, tasks};
+use super::{task_kind::TaskKind, tasks};
 use crate::http::principal::Principal;
 
 /// Concurrent lists of each class of callers. A list holds a reply of every node.
@@ -43,13 +43,13 @@ pub(crate) const IMPORTS_MAX: usize = 8;
 /// Peeks that run at once. Others wait, so that peeks do not crowd out other admin requests.
 const PEEKS_MAX: usize = 8;
 
-/// The peeks, imports and jobs in progress.
+/// The peeks, imports and tasks in progress.
 #[derive(Debug)]
 pub(crate) struct Browsing {
     pub(crate) peeks: Arc<Semaphore>,
     pub(crate) imports: Semaphore,
-    pub(super) redrives: tasks::Jobs,
-    pub(super) removals: tasks::Jobs,
+    pub(super) redrives: tasks::Tasks,
+    pub(super) removals: tasks::Tasks,
     pub(super) removal_steps: StepLimiter,
 }
 
@@ -58,8 +58,8 @@ impl Default for Browsing {
         Self {
             peeks: Arc::new(Semaphore::new(PEEKS_MAX)),
             imports: Semaphore::new(IMPORTS_MAX),
-            redrives: tasks::Jobs::new(JobKind::Redrive),
-            removals: tasks::Jobs::new(JobKind::Removal),
+            redrives: tasks::Tasks::new(TaskKind::Redrive),
+            removals: tasks::Tasks::new(TaskKind::Removal),
             removal_steps: StepLimiter::default(),
         }
     }
@@ -69,7 +69,7 @@ impl Default for Browsing {
 const STEPS_MAX: usize = 16;
 const STEPS_PER_VHOST_MAX: usize = 4;
 
-/// Lets tenants take turns, so that a tenant's share does not grow with the number of its jobs.
+/// Lets tenants take turns, so that a tenant's share does not grow with the number of its tasks.
 #[derive(Debug)]
 pub(super) struct StepLimiter {
     tenants: KeyedSemaphore<tasks::Tenant>,

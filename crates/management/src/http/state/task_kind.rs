@@ -1,43 +1,43 @@
-//! The kinds of jobs, with their limits and their words in errors.
+//! The kinds of tasks, with their limits and their words in errors.
 
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
-use tanda_api::redrive::Job;
+use tanda_api::redrive::Job as Task;
 
 use super::{
     ApiState,
     concurrency::Turn,
-    tasks::{Jobs, Tenant},
+    tasks::{Tasks, Tenant},
 };
 
 /// Each kind has its own list and limits.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub(crate) enum JobKind {
+pub(crate) enum TaskKind {
     Redrive,
     Removal,
 }
 
-/// The most jobs that one node runs.
+/// The most tasks that one node runs.
 pub(crate) struct Limits {
     pub(crate) per_tenant: usize,
     pub(crate) per_vhost: usize,
     pub(crate) total: usize,
-    /// The ended jobs of a virtual host that the node keeps.
+    /// The ended tasks of a virtual host that the node keeps.
     pub(crate) ended: usize,
 }
 
 pub(crate) struct Terms {
     noun: &'static str,
-    /// What a job does to a message.
+    /// What a task does to a message.
     pub(crate) verb: &'static str,
     // Error codes.
     pub(crate) too_many: &'static str,
     pub(crate) not_found: &'static str,
 }
 
-impl JobKind {
-    pub(crate) const fn jobs(self, state: &ApiState) -> &Jobs {
+impl TaskKind {
+    pub(crate) const fn tasks(self, state: &ApiState) -> &Tasks {
         match self {
             Self::Redrive => &state.browsing.redrives,
             Self::Removal => &state.browsing.removals,
@@ -61,12 +61,12 @@ impl JobKind {
         }
     }
 
-    /// Whether the job excludes other such jobs from its queue.
-    pub(crate) const fn is_exclusive(self, job: &Job) -> bool {
-        matches!(self, Self::Redrive) && !job.dry_run
+    /// Whether the task excludes other such tasks from its queue.
+    pub(crate) const fn is_exclusive(self, task: &Task) -> bool {
+        matches!(self, Self::Redrive) && !task.dry_run
     }
 
-    /// Waits until a job may run a step. Redrives are few enough to run all at once.
+    /// Waits until a task may run a step. Redrives are few enough to run all at once.
     pub(crate) async fn wait_for_turn(self, state: &ApiState, tenant: &Tenant) -> Option<Turn> {
         match self {
             Self::Redrive => None,
@@ -92,7 +92,7 @@ impl JobKind {
     }
 }
 
-impl fmt::Display for JobKind {
+impl fmt::Display for TaskKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.terms().noun)
     }

@@ -1,7 +1,7 @@
 //! The script host: two threads that run the hooks of all queues.
 //!
 //! ```text
-//!  shard thread ── ScriptJob ──► Scheduler ──► quick thread: bounded turns, queue after queue
+//!  shard thread ── ScriptRun ──► Scheduler ──► quick thread: bounded turns, queue after queue
 //!        ▲                         ├─────────► slow thread: the same for slow scripts and checks;
 //!        └──── ScriptDone ─────────┴────────── rests three times as long as it worked
 //! ```
@@ -22,14 +22,14 @@ mod worker;
 
 use std::{io, sync::Arc, thread::JoinHandle};
 
-use tanda_model::{ScriptJob, ScriptOutcome};
+use tanda_model::{ScriptOutcome, ScriptRun};
 use tanda_script::Limits;
 
 use self::scheduler::{Scheduler, ScriptThread};
 pub use self::work::check;
 
 /// Receives finished jobs. Must not block.
-pub(crate) type JobCallback = Arc<dyn Fn(ScriptJob, ScriptOutcome) + Send + Sync>;
+pub(crate) type JobCallback = Arc<dyn Fn(ScriptRun, ScriptOutcome) + Send + Sync>;
 
 /// A handle to the script threads. Dropping it stops them and abandons unfinished jobs.
 #[derive(Debug)]
@@ -64,7 +64,7 @@ impl ScriptHost {
     }
 
     /// Submits and drains `jobs`.
-    pub(crate) fn submit(&self, jobs: &mut Vec<ScriptJob>) {
+    pub(crate) fn submit(&self, jobs: &mut Vec<ScriptRun>) {
         if !jobs.is_empty() {
             self.scheduler.add(jobs.drain(..));
         }

@@ -12,7 +12,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use tanda_model::ScriptJob;
+use tanda_model::ScriptRun;
 
 use super::{
     pace::{Paces, Spent},
@@ -75,7 +75,7 @@ struct Jobs {
 }
 
 impl Scheduler {
-    pub(super) fn add(&self, jobs: impl Iterator<Item = ScriptJob>) {
+    pub(super) fn add(&self, jobs: impl Iterator<Item = ScriptRun>) {
         let mut state = self.lock();
         for job in jobs {
             let work = Work::new(job);

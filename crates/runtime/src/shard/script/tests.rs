@@ -13,7 +13,7 @@ use std::{
 use bytes::Bytes;
 use tanda_model::{
     CallContent, Decision, EnqueueCall, FailureCall, FailureReason, Form, MessageId, QueueId,
-    QueueScripts, ScriptFault, ScriptJob, ScriptOutcome, ScriptTask,
+    QueueScripts, ScriptFault, ScriptOutcome, ScriptRun, ScriptTask,
 };
 use tanda_script::Limits;
 
@@ -43,7 +43,7 @@ impl Bench {
             ..Limits::default()
         };
         let (sender, finished) = channel();
-        let done: JobCallback = Arc::new(move |job: ScriptJob, outcome| {
+        let done: JobCallback = Arc::new(move |job: ScriptRun, outcome| {
             drop(sender.send((job.ticket, outcome)));
         });
         let (host, threads) = ScriptHost::start(limits, &done).unwrap();
@@ -54,7 +54,7 @@ impl Bench {
         }
     }
 
-    fn submit(&self, job: ScriptJob) {
+    fn submit(&self, job: ScriptRun) {
         self.host.submit(&mut vec![job]);
     }
 
@@ -72,9 +72,9 @@ impl Bench {
     }
 }
 
-fn job(ticket: u64, version: u64, scripts: [Option<&str>; 2], task: ScriptTask) -> ScriptJob {
+fn job(ticket: u64, version: u64, scripts: [Option<&str>; 2], task: ScriptTask) -> ScriptRun {
     let [on_enqueue, on_failure] = scripts.map(|source| source.map(Arc::from));
-    ScriptJob {
+    ScriptRun {
         ticket,
         queue_id: QueueId(1),
         queue: Arc::from("orders"),

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tanda_model::{
     CallContent, Classification, Content, Decision, EnqueueCall, FailureCall, FailureReason, Form,
-    ScriptFault, ScriptJob, ScriptOutcome, ScriptTask,
+    ScriptFault, ScriptOutcome, ScriptRun, ScriptTask,
 };
 use tanda_script::{HookKind, Host, Reason, Script, ScriptError};
 
@@ -15,7 +15,7 @@ type FailureResult = Result<Option<Decision>, ScriptFault>;
 /// A job and its results so far.
 #[derive(Debug)]
 pub(super) struct Work {
-    job: ScriptJob,
+    job: ScriptRun,
     results: Results,
 }
 
@@ -35,7 +35,7 @@ pub(super) struct TurnResult {
 }
 
 impl Work {
-    pub(super) fn new(job: ScriptJob) -> Self {
+    pub(super) fn new(job: ScriptRun) -> Self {
         let results = match &job.task {
             ScriptTask::Check => Results::Check(None),
             ScriptTask::Enqueue(calls) => Results::Enqueue(Vec::with_capacity(calls.len())),
@@ -112,7 +112,7 @@ impl Work {
         }
     }
 
-    pub(super) fn finish(self) -> (ScriptJob, ScriptOutcome) {
+    pub(super) fn finish(self) -> (ScriptRun, ScriptOutcome) {
         let outcome = match self.results {
             Results::Check(result) => ScriptOutcome::Checked(result.unwrap_or(Ok(()))),
             Results::Enqueue(results) => ScriptOutcome::Enqueue(results),
@@ -126,7 +126,7 @@ impl Work {
 ///
 /// # Errors
 /// Names the script and the problem.
-pub fn check(host: &Host, job: &ScriptJob) -> Result<(), String> {
+pub fn check(host: &Host, job: &ScriptRun) -> Result<(), String> {
     let scripts = &job.scripts;
     for (kind, source) in [
         (HookKind::OnEnqueue, &scripts.on_enqueue),

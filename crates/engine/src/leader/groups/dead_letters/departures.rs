@@ -13,7 +13,7 @@ use crate::leader::dead_letter::departures::{BATCH_BYTES, BATCH_LETTERS, Departu
 use crate::leader::dead_letter::paired::PairedMove;
 use crate::leader::dead_letter::source::Source;
 use crate::leader::groups::calls::{CallPurpose, Calls};
-use crate::leader::operations::{Job, Work};
+use crate::leader::operations::{Operation, Work};
 use crate::leader::queue::dead_letters::outgoing::Outgoing;
 use crate::leader::queue::dead_letters::waiting::{Attempt, Waiting};
 use crate::leader::store::QueueStore;
@@ -176,16 +176,19 @@ impl DepartureSender<'_> {
     pub(crate) fn on_redrive_relayed(
         &mut self,
         cx: &mut Cx<'_>,
-        mut job: Job,
+        mut operation: Operation,
         result: Option<ReturnKind>,
-    ) -> Job {
-        let exists = job.queue.and_then(|id| self.store.index_of(id)).is_some();
-        if let Work::RedriveStep(step) = &mut job.work
+    ) -> Operation {
+        let exists = operation
+            .queue
+            .and_then(|id| self.store.index_of(id))
+            .is_some();
+        if let Work::RedriveStep(step) = &mut operation.work
             && exists
         {
             step.on_relayed(self.store, cx, result);
         }
-        job
+        operation
     }
 
     fn waiting(&mut self, index: QueueIndex) -> &mut Waiting {

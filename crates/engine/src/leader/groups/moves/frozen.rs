@@ -19,12 +19,12 @@ use crate::leader::deferred::DeferredReplies;
 use crate::leader::enqueue::Inbound;
 use crate::leader::groups::calls::Calls;
 use crate::leader::groups::placement::directory::{Directory, Placements};
-use crate::leader::operations::Job;
+use crate::leader::operations::Operation;
 use crate::leader::policy::Policies;
 use crate::leader::queue::Queue;
 use crate::leader::queue::scripts::hooks::Hooks;
 use crate::leader::reconfigure::Reconfigurer;
-use crate::leader::script::{ScriptJobs, Scripts};
+use crate::leader::script::{ScriptRuns, Scripts};
 use crate::leader::store::QueueStore;
 use crate::leader::store::accounting::Accounting;
 
@@ -52,7 +52,7 @@ impl Freezer<'_> {
         for index in self.core.store.lookup().with_dead_letters(index) {
             self.core.subscriptions().release_consumers(cx, index);
             Reconfigurer::new(self.core, self.policies).withdraw_policy_throttles(cx.now, index);
-            ScriptJobs::new(&mut self.core.store, self.scripts).abandon_scripts(
+            ScriptRuns::new(&mut self.core.store, self.scripts).abandon_scripts(
                 cx,
                 index,
                 self.replies,
@@ -81,7 +81,7 @@ impl Freezer<'_> {
 pub(crate) struct FreezeCheck<'a> {
     store: &'a QueueStore,
     inbound: &'a Inbound,
-    jobs: &'a VecDeque<Job>,
+    operations: &'a VecDeque<Operation>,
     calls: &'a Calls,
 }
 
@@ -139,8 +139,11 @@ impl FreezeCheck<'_> {
                 || queue.held_for_redrive > 0
                 || queue.pending_dead_letters.is_relaying()
                 || self.inbound.has_refused(id)
-                || self.jobs.iter().any(|job| job.queue == Some(id))
-                || self.calls.has_job_of(id)
+                || self
+                    .operations
+                    .iter()
+                    .any(|operation| operation.queue == Some(id))
+                || self.calls.has_operation_of(id)
         };
         both().any(is_busy).then_some(ReturnKind::Busy)
     }

@@ -11,7 +11,7 @@ use crate::leader::queue::Queue;
 use crate::state::queue::entries::Slot;
 
 /// A sample is enough, because the jobs that finish leave it and the endless ones stay.
-const JOBS_MAX: usize = 64;
+const OPERATIONS_MAX: usize = 64;
 const POSTPONEMENTS_MIN: u64 = 5;
 
 /// Allocated at a queue's first postponement or invalid due time.
@@ -73,7 +73,7 @@ impl TimingWatch {
         job.count += 1;
         job.due = due;
         // Jobs with one long postponement must not fill the sample.
-        if jobs.len() > JOBS_MAX
+        if jobs.len() > OPERATIONS_MAX
             && let Some((&id, _)) = jobs
                 .iter()
                 .max_by_key(|(_, it)| (it.count < POSTPONEMENTS_MIN, it.due))

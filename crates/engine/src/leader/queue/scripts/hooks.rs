@@ -20,15 +20,15 @@ use crate::state::queue::entries::{Entries, Flags, Location, Slot};
 #[derive(Debug, Default)]
 pub(crate) struct Hooks {
     scripts: Arc<QueueScripts>,
-    /// New messages not yet in a job, in arrival order.
+    /// New messages not yet in a run, in arrival order.
     waiting: VecDeque<UnscriptedPublish>,
-    /// Failed deliveries not yet in a job.
+    /// Failed deliveries not yet in a run.
     failures: VecDeque<Failing>,
-    /// All waiting new messages, including those in a job.
+    /// All waiting new messages, including those in a run.
     held: Held,
     /// Bytes of the error texts in `failures`.
     error_bytes: usize,
-    out: JobsInFlight,
+    out: RunsInFlight,
     /// Whether the queue is in the engine's script work list.
     listed: bool,
     /// The script's most recent error.
@@ -42,9 +42,9 @@ struct Held {
     bytes: usize,
 }
 
-/// Which kinds of job are in flight; at most one of each per queue.
+/// Which kinds of run are in flight; at most one of each per queue.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-struct JobsInFlight {
+struct RunsInFlight {
     publish: bool,
     reclassify: bool,
     failure: bool,
@@ -74,11 +74,11 @@ pub(crate) struct Failing {
     pub(crate) pending_item: Option<PendingItem>,
 }
 
-/// Calls per job. If every call times out, the job occupies a host thread for about two seconds.
-pub(crate) const JOB_CALLS: usize = 256;
+/// Calls per run. If every call times out, the run occupies a host thread for about two seconds.
+pub(crate) const RUN_CALLS: usize = 256;
 
-/// Content bytes per job, unless it has a single call.
-pub(crate) const JOB_BYTES: usize = 4 << 20;
+/// Content bytes per run, unless it has a single call.
+pub(crate) const RUN_BYTES: usize = 4 << 20;
 
 /// Total size of a queue's waiting error texts, above which new ones are truncated.
 const ERROR_BYTES: usize = 16 << 20;
@@ -109,7 +109,7 @@ impl Hooks {
         self.scripts = Arc::new(new);
     }
 
-    /// The new messages that wait for `on_enqueue` or are in its job.
+    /// The new messages that wait for `on_enqueue` or are in its run.
     pub(crate) fn backlog(queue: &Queue) -> usize {
         queue.hooks.as_ref().map_or(0, |it| it.held.messages)
     }
@@ -127,16 +127,16 @@ impl Hooks {
         self.waiting.push_back(publish);
     }
 
-    /// Takes the new messages of the next job, unless a job is in flight.
+    /// Takes the new messages of the next run, unless a run is in flight.
     pub(crate) fn begin_publishes(&mut self) -> Option<Vec<UnscriptedPublish>> {
         if self.out.publish || self.waiting.is_empty() {
             return None;
         }
         let (mut items, mut bytes) = (Vec::new(), 0);
-        while items.len() < JOB_CALLS
+        while items.len() < RUN_CALLS
             && let Some(next) = self
                 .waiting
-                .pop_front_if(|it| items.is_empty() || bytes + it.bytes <= JOB_BYTES)
+                .pop_front_if(|it| items.is_empty() || bytes + it.bytes <= RUN_BYTES)
         {
             bytes += next.bytes;
             items.push(next);
@@ -155,14 +155,14 @@ impl Hooks {
         self.failures.push_back(failing);
     }
 
-    /// Takes the failures of the next job, unless a job is in flight.
+    /// Takes the failures of the next run, unless a run is in flight.
     pub(crate) fn begin_failures(&mut self, entries: &Entries) -> Option<Vec<Failing>> {
         if self.out.failure || self.failures.is_empty() {
             return None;
         }
         let (mut items, mut bytes) = (Vec::new(), 0);
-        while items.len() < JOB_CALLS
-            && bytes < JOB_BYTES
+        while items.len() < RUN_CALLS
+            && bytes < RUN_BYTES
             && let Some(next) = self.failures.pop_front()
         {
             self.error_bytes -= next.error.len();
@@ -185,7 +185,7 @@ impl Hooks {
         self.out.reclassify = is_in_flight;
     }
 
-    /// The messages and failures that are in no job yet.
+    /// The messages and failures that are in no run yet.
     pub(crate) fn into_waiting(self) -> (Vec<UnscriptedPublish>, Vec<Failing>) {
         (self.waiting.into(), self.failures.into())
     }

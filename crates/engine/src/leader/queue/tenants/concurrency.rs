@@ -37,7 +37,7 @@ const ENDS_KEPT: usize = 1024;
 
 /// A delivery to one consumer.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Job {
+pub(super) struct Operation {
     /// Counts the consumer's deliveries from 0.
     pub(super) number: usize,
     /// The time of the delivery, or the end of the job's wait behind other queues.
@@ -61,7 +61,7 @@ pub(super) struct Concurrency {
     ends: VecDeque<Millis>,
     forgotten: usize,
     /// Jobs with their ends.
-    sample: Vec<(Job, Millis)>,
+    sample: Vec<(Operation, Millis)>,
     sample_from: Millis,
     /// How much worse than the best each candidate has explained the samples.
     penalties: Vec<f64>,
@@ -75,12 +75,12 @@ impl Concurrency {
     }
 
     /// `None` if the job waits in the consumer's buffer, or started too long ago.
-    pub(super) fn start_of(&self, job: &Job) -> Option<Millis> {
+    pub(super) fn start_of(&self, job: &Operation) -> Option<Millis> {
         self.start_with(self.jobs(), job)
     }
 
     /// Call when a job has finished before `overtaken` earlier ones, of `open` deliveries in all.
-    pub(super) fn on_finish(&mut self, now: Millis, job: Job, overtaken: usize, open: usize) {
+    pub(super) fn on_finish(&mut self, now: Millis, job: Operation, overtaken: usize, open: usize) {
         let before = (self.lower_bound(), self.open_max);
         self.window_jobs += 1;
         if self.window_jobs > WINDOW_JOBS_MIN + 16 * self.lower_bound() {
@@ -123,7 +123,7 @@ impl Concurrency {
         self.overtaken.0.max(self.overtaken.1) + 1
     }
 
-    fn start_with(&self, concurrency: usize, job: &Job) -> Option<Millis> {
+    fn start_with(&self, concurrency: usize, job: &Operation) -> Option<Millis> {
         let Some(end) = job.number.checked_sub(concurrency) else {
             return Some(job.earliest_start);
         };
@@ -204,7 +204,7 @@ impl Concurrency {
 
     /// Like [`Self::variance`] for jobs of different keys. It uses the mean deviation from their
     /// estimates, so that one key with irregular jobs does not hide the others.
-    fn mixed_variance(&self, concurrency: usize, jobs: &[(Job, Millis)]) -> f64 {
+    fn mixed_variance(&self, concurrency: usize, jobs: &[(Operation, Millis)]) -> f64 {
         let errors = jobs
             .iter()
             .map(|(job, end)| self.job_ms(concurrency, job, *end) - f64::from(job.expected_ms));
@@ -217,7 +217,7 @@ impl Concurrency {
         deviation * deviation + 0.25
     }
 
-    fn job_ms(&self, concurrency: usize, job: &Job, end: Millis) -> f64 {
+    fn job_ms(&self, concurrency: usize, job: &Operation, end: Millis) -> f64 {
         float(
             self.start_with(concurrency, job)
                 .map_or(0, |it| it.until(end)),
@@ -225,7 +225,7 @@ impl Concurrency {
     }
 
     /// The variance of the jobs' times, plus that of the clock's resolution.
-    fn variance(&self, concurrency: usize, jobs: &[(Job, Millis)]) -> f64 {
+    fn variance(&self, concurrency: usize, jobs: &[(Operation, Millis)]) -> f64 {
         let mut sum = 0.0;
         let mut squares = 0.0;
         for (job, end) in jobs {

@@ -8,7 +8,7 @@ use tanda_model::Millis;
 
 use super::account::MS;
 use super::accounts::Accounts;
-use super::concurrency::Job;
+use super::concurrency::Operation;
 use super::streak::Streak;
 use super::worker::{End, Worker};
 use crate::state::queue::entries::Slot;
@@ -39,7 +39,7 @@ struct Ended {
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct JobTime {
-    pub(super) job: Job,
+    pub(super) job: Operation,
     pub(super) us: u64,
     pub(super) end: End,
 }
@@ -61,7 +61,7 @@ impl JobTimes {
         &mut self,
         consumer: u64,
         slot: Slot,
-        job: Job,
+        job: Operation,
         accounts: &mut Accounts,
     ) -> bool {
         let worker = self.workers.entry(consumer).or_default();
@@ -134,7 +134,7 @@ impl JobTimes {
         self.workers.get(consumer)?.running_since(*number)
     }
 
-    pub(super) fn job(&self, slot: Slot) -> Option<Job> {
+    pub(super) fn job(&self, slot: Slot) -> Option<Operation> {
         let (consumer, number) = self.open.get(&slot)?;
         let worker = self.workers.get(consumer)?;
         worker.open.get(worker.position_of(*number)).copied()
@@ -155,7 +155,7 @@ impl JobTimes {
 
     pub(super) fn memory_bytes(&self) -> usize {
         self.workers.len() * size_of::<Worker>()
-            + self.open.len() * size_of::<(Job, Millis, Ended)>()
+            + self.open.len() * size_of::<(Operation, Millis, Ended)>()
             + self.history_bytes
     }
 

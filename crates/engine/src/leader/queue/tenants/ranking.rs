@@ -11,7 +11,7 @@ use tanda_model::{FrameLimit, Millis};
 
 use super::account::{Account, MS, Standing};
 use super::accounts::Accounts;
-use super::concurrency::Job;
+use super::concurrency::Operation;
 use super::debts::{Debt, Debts};
 use super::job_times::{JobTime, JobTimes};
 use super::order::{LaneOrder, Rank};
@@ -320,7 +320,7 @@ impl Ranking {
                 }
             }
         }
-        let job = Job {
+        let job = Operation {
             number: 0,
             earliest_start: now,
             account: number,

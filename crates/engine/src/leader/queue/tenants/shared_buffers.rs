@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, VecDeque};
 use tanda_model::ids::QueueIndex;
 use tanda_model::{MessageId, Millis, SettleItem, Settlement};
 
-use super::concurrency::Job;
+use super::concurrency::Operation;
 use super::worker::{End, Worker};
 use crate::leader::queue::Queue;
 use crate::leader::queue::activity::tally::JobEnd;
@@ -100,7 +100,7 @@ impl SharedBuffer {
         let job = ranking
             .and_then(|it| it.times.job(slot))
             .unwrap_or_default();
-        self.worker.push(Job {
+        self.worker.push(Operation {
             earliest_start: now,
             // Here an account only groups similar jobs, so a rare collision does no harm.
             account: job.account ^ index.reverse_bits(),

@@ -5,11 +5,11 @@ use std::collections::VecDeque;
 use tanda_base::collections::ShrinkIfSparse;
 use tanda_model::Millis;
 
-use super::concurrency::{Concurrency, Job};
+use super::concurrency::{Concurrency, Operation};
 
 #[derive(Debug, Default)]
 pub(super) struct Worker {
-    pub(super) open: VecDeque<Job>,
+    pub(super) open: VecDeque<Operation>,
     /// The start times of the first jobs, which count as running.
     starts: VecDeque<Millis>,
     deliveries: usize,
@@ -30,7 +30,7 @@ pub(super) enum End {
 }
 
 pub(super) struct RemovedJob {
-    pub(super) job: Job,
+    pub(super) job: Operation,
     /// The time that [`Worker::start_next`] has returned for the job.
     pub(super) assumed_start: Option<Millis>,
     /// Also uses what the job's end has revealed.
@@ -40,10 +40,10 @@ pub(super) struct RemovedJob {
 impl Worker {
     /// Returns the job's number.
     #[inline]
-    pub(super) fn push(&mut self, job: Job) -> usize {
+    pub(super) fn push(&mut self, job: Operation) -> usize {
         let number = self.deliveries;
         self.deliveries += 1;
-        self.open.push_back(Job { number, ..job });
+        self.open.push_back(Operation { number, ..job });
         number
     }
 

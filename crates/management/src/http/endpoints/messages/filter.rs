@@ -1,4 +1,4 @@
-//! Validates the filter of a peek or a job.
+//! Validates the filter of a peek or a task.
 
 use tanda_api::message::{Filter, State};
 use tanda_model::{

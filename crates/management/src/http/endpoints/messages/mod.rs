@@ -83,7 +83,7 @@ where
     Ok(task.await.map_err(|_cancelled| Problem::stopped())??)
 }
 
-/// The path of a job or a message.
+/// The path of a task or a message.
 #[derive(Deserialize)]
 struct IdPath {
     id: String,

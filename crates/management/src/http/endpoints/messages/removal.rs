@@ -1,9 +1,9 @@
-//! `.../queues/{name}/removals`: jobs that discard the messages that match a filter.
+//! `.../queues/{name}/removals`: tasks that discard the messages that match a filter.
 
 use axum::{body::Bytes, extract::RawQuery};
 use serde_json::Value;
 use tanda_api::{
-    redrive::{Job, Skipped},
+    redrive::{Job as Task, Skipped},
     removal::{Removal, RemovalList, StartRemoval},
 };
 use tanda_model::{
@@ -26,7 +26,7 @@ use crate::http::principal::Principal;
 use crate::http::protocol::{Json, Problem, bad, no_query, object};
 use crate::http::queries::require_held_keys;
 use crate::http::route_table::Routes;
-use crate::http::state::{Api, ApiState, task_kind::JobKind};
+use crate::http::state::{Api, ApiState, task_kind::TaskKind};
 
 const HELD: &str = "a script or another request holds them; try again later";
 const IN_FLIGHT_OR_HELD: &str = "a consumer, script or another request holds them; try again \
@@ -55,7 +55,7 @@ async fn start(
         return Err(Problem::needs_finalize("removing messages by a filter"));
     }
     no_query(query)?;
-    let start: StartRemoval = tasks::read(JobKind::Removal, &body)?;
+    let start: StartRemoval = tasks::read(TaskKind::Removal, &body)?;
     require_held_keys(&state, (queue.vhost, &queue.name), start.forget_key).await?;
     let only = filter::id(&start.filter)?;
     let filter = filter::read(&state, start.filter)?;
@@ -143,7 +143,7 @@ fn check_selective(body: &Bytes, filter: &Filter) -> Result<(), Problem> {
 }
 
 /// Refuses the states of the heads of ordering groups. A queue's ordering changes only while the
-/// queue is empty, so one check covers the whole job.
+/// queue is empty, so one check covers the whole task.
 async fn check_ordering(
     state: &ApiState,
     queue: &ReadableQueue,
@@ -213,9 +213,9 @@ async fn list(
     auth: AuthContext,
     path: QueuePath,
 ) -> Result<(Missing, Json<RemovalList>), Problem> {
-    let (jobs, missing) = tasks::list(JobKind::Removal, &state, &auth, path).await?;
+    let (tasks, missing) = tasks::list(TaskKind::Removal, &state, &auth, path).await?;
     let list = RemovalList {
-        removals: jobs.into_iter().map(Removal::from).collect(),
+        removals: tasks.into_iter().map(Removal::from).collect(),
         missing_nodes: missing.nodes(),
     };
     Ok((missing, Json(list)))
@@ -230,7 +230,7 @@ struct RemovalSteps {
 }
 
 impl Steps for RemovalSteps {
-    const KIND: JobKind = JobKind::Removal;
+    const KIND: TaskKind = TaskKind::Removal;
     type Response = Removal;
     type Request = RemovalStep;
     type Progress = RemovalProgress;
@@ -249,15 +249,15 @@ impl Steps for RemovalSteps {
         &mut self,
         step: RemovalProgress,
         _: &Principal,
-        job: &mut Job,
+        task: &mut Task,
     ) -> Result<u64, BrowseError> {
         const UNREADABLE: &str = "the broker cannot read them from the disk; see `tanda health`";
         self.in_use += step.in_use;
         self.unreadable += step.unreadable;
-        job.examined += step.examined;
-        job.moved += step.removed;
-        job.skipped = self.in_use + self.unreadable;
-        job.matched = job.moved + job.skipped;
+        task.examined += step.examined;
+        task.moved += step.removed;
+        task.skipped = self.in_use + self.unreadable;
+        task.matched = task.moved + task.skipped;
         let reasons = [
             ("in_use", self.in_use, self.in_use_message),
             ("unreadable", self.unreadable, UNREADABLE),
@@ -268,7 +268,7 @@ impl Steps for RemovalSteps {
             count,
             message: message.to_owned(),
         });
-        job.skipped_reasons = reasons.into_iter().filter(|it| it.count > 0).collect();
+        task.skipped_reasons = reasons.into_iter().filter(|it| it.count > 0).collect();
         Ok(step.next)
     }
 }
@@ -284,7 +284,7 @@ where
     F: Fn(RemovalStep) -> R + Send + 'static,
     R: AdminCall<Reply = Result<RemovalProgress, BrowseError>> + Send,
 {
-    const KIND: JobKind = JobKind::Removal;
+    const KIND: TaskKind = TaskKind::Removal;
     type Response = Removal;
     type Request = R;
     type Progress = RemovalProgress;
@@ -297,8 +297,8 @@ where
         &mut self,
         step: RemovalProgress,
         principal: &Principal,
-        job: &mut Job,
+        task: &mut Task,
     ) -> Result<u64, BrowseError> {
-        self.steps.add(step, principal, job)
+        self.steps.add(step, principal, task)
     }
 }

@@ -9,11 +9,11 @@ use tanda_model::{
 };
 
 use super::json;
-use crate::http::peers::{Missing, Nodes, tasks::ListJobs};
+use crate::http::peers::{Missing, Nodes, tasks::ListTasks};
 use crate::http::principal::Principal;
 use crate::http::protocol::Problem;
 use crate::http::queries::{controls, work};
-use crate::http::state::{ApiState, task_kind::JobKind};
+use crate::http::state::{ApiState, task_kind::TaskKind};
 use crate::http::views::clients::Clients;
 use crate::http::views::overrides::VhostOverrides;
 use crate::{
@@ -37,7 +37,7 @@ impl Viewer<'_> {
     ) -> Result<(Missing, Explanation), Problem> {
         let ((clients, mut missing), (redrives, also_missing)) = tokio::try_join!(
             Clients::of(self.state, &queue.details.consumers),
-            ListJobs::Active(JobKind::Redrive, self.vhost_id).on(self.state, Nodes::All),
+            ListTasks::Active(TaskKind::Redrive, self.vhost_id).on(self.state, Nodes::All),
         )?;
         missing.extend(also_missing);
         let (client, defaults) = (&mut self.state.client.clone(), self.state.queue_defaults());

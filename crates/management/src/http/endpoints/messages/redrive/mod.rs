@@ -1,11 +1,11 @@
-//! `.../queues/{name}/redrives`: jobs that move dead letters back to a queue.
+//! `.../queues/{name}/redrives`: tasks that move dead letters back to a queue.
 
 mod tally;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use axum::{body::Bytes, extract::RawQuery};
-use tanda_api::redrive::{self, Job, List, Start};
+use tanda_api::redrive::{self, Job as Task, List, Start};
 use tanda_model::{
     Permission, Reclassify,
     manage::browse::{BrowseError, Filter, Load, RedriveProgress, RedriveStep},
@@ -21,7 +21,7 @@ use crate::http::peers::Missing;
 use crate::http::principal::Principal;
 use crate::http::protocol::{Json, Problem, bad, no_query};
 use crate::http::route_table::Routes;
-use crate::http::state::{Api, task_kind::JobKind};
+use crate::http::state::{Api, task_kind::TaskKind};
 
 /// Publishers can name any number of destinations.
 const CHECKED_DESTINATIONS_MAX: usize = 256;
@@ -41,11 +41,11 @@ async fn start(
     path: QueuePath,
     query: RawQuery,
     body: Bytes,
-) -> Started<Job> {
+) -> Started<Task> {
     let queue = ReadableQueue::open(&state, &auth, path, "redrive").await?;
     // Other parameters have always been ignored, but ignoring this one would move the messages.
     no_query(RawQuery(query.0.filter(|it| it.contains("dry_run"))))?;
-    let start: Start = tasks::read(JobKind::Redrive, &body)?;
+    let start: Start = tasks::read(TaskKind::Redrive, &body)?;
     if let Some(to) = &start.to {
         auth.require_on_queue(Permission::Produce, &queue.vhost_name, to, "redrive")?;
     }
@@ -86,7 +86,7 @@ async fn list(
     auth: AuthContext,
     path: QueuePath,
 ) -> Result<(Missing, Json<List>), Problem> {
-    let (redrives, missing) = tasks::list(JobKind::Redrive, &state, &auth, path).await?;
+    let (redrives, missing) = tasks::list(TaskKind::Redrive, &state, &auth, path).await?;
     let list = List {
         redrives,
         missing_nodes: missing.nodes(),
@@ -108,8 +108,8 @@ struct RedriveSteps {
 }
 
 impl Steps for RedriveSteps {
-    const KIND: JobKind = JobKind::Redrive;
-    type Response = Job;
+    const KIND: TaskKind = TaskKind::Redrive;
+    type Response = Task;
     type Request = RedriveStep;
     type Progress = RedriveProgress;
 
@@ -135,12 +135,12 @@ impl Steps for RedriveSteps {
         &mut self,
         step: RedriveProgress,
         principal: &Principal,
-        job: &mut Job,
+        task: &mut Task,
     ) -> Result<u64, BrowseError> {
         let may_write = |it: &str| principal.has_permission(Permission::Produce, &self.vhost, it);
         self.tally.add(&step, may_write);
-        self.tally.write(job);
-        job.origin.clone_from(&self.origin);
+        self.tally.write(task);
+        task.origin.clone_from(&self.origin);
         if let Some(planned) = &mut self.dry_run {
             for (queue, load) in step.moved {
                 planned.entry(queue).or_default().add(load);

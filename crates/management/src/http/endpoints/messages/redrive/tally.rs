@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use tanda_api::redrive::{Destination, Job, Skipped};
+use tanda_api::redrive::{Destination, Job as Task, Skipped};
 use tanda_model::manage::browse::{RedriveProgress, Skip};
 
 /// Further destinations are counted without their names.
@@ -38,16 +38,16 @@ impl Tally {
         }
     }
 
-    pub(super) fn write(&self, job: &mut Job) {
-        job.examined = self.examined;
-        job.moved = self.moved;
-        job.skipped = self.skipped.values().sum();
-        job.matched = job.moved + job.skipped;
+    pub(super) fn write(&self, task: &mut Task) {
+        task.examined = self.examined;
+        task.moved = self.moved;
+        task.skipped = self.skipped.values().sum();
+        task.matched = task.moved + task.skipped;
         let destinations = self.destinations.iter().map(|(queue, count)| Destination {
             queue: queue.clone(),
             count: *count,
         });
-        job.destinations = destinations.collect();
+        task.destinations = destinations.collect();
         let skipped = self.skipped.iter().map(|((skip, queue), count)| {
             let (reason, message) = describe(*skip, queue.as_deref().unwrap_or("the destination"));
             Skipped {
@@ -57,7 +57,7 @@ impl Tally {
                 message,
             }
         });
-        job.skipped_reasons = skipped.collect();
+        task.skipped_reasons = skipped.collect();
     }
 }
 

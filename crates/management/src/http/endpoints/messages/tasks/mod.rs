@@ -1,4 +1,4 @@
-//! Starts, shows and cancels the jobs that visit a queue's messages: redrives and removals.
+//! Starts, shows and cancels the tasks that visit a queue's messages: redrives and removals.
 
 mod runner;
 
@@ -7,7 +7,7 @@ use std::sync::Arc;
 use axum::{body::Bytes, extract::Path, http::StatusCode};
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
-use tanda_api::redrive::{Job, State};
+use tanda_api::redrive::{Job as Task, State};
 use tanda_model::{MessageId, manage::browse::OpenRedrive};
 
 use self::runner::Runner;
@@ -17,17 +17,17 @@ use crate::http::auth::AuthContext;
 use crate::http::cluster;
 use crate::http::peers::{
     Missing, Nodes,
-    tasks::{self, Action, FindJob, ListJobs},
+    tasks::{self, Action, FindTask, ListTasks},
 };
 use crate::http::protocol::{Answer, Json, Problem, bad, object};
-use crate::http::state::{Api, ApiState, task_kind::JobKind, tasks::node_of};
+use crate::http::state::{Api, ApiState, task_kind::TaskKind, tasks::node_of};
 
 pub(super) type Started<T> = Result<(StatusCode, (Missing, Json<T>)), Problem>;
 
-/// A job that has not started.
+/// A task that has not started.
 pub(super) struct Plan<S> {
     pub(super) steps: S,
-    /// Restricts the job to one message.
+    /// Restricts the task to one message.
     pub(super) only: Option<MessageId>,
     pub(super) fairness_key: Option<String>,
     pub(super) count: Option<u64>,
@@ -72,7 +72,7 @@ impl<S: Steps> Plan<S> {
             (positions, total) = (position..position + 1, 1);
             audit_object.push_str(&format!(", message {id}"));
         }
-        let job = Job {
+        let task = Task {
             queue: queue.name.clone(),
             fairness_key: self.fairness_key,
             node: cluster::own_name(&state),
@@ -80,13 +80,13 @@ impl<S: Steps> Plan<S> {
             dry_run: self.dry_run,
             total,
             started_at_ms: state.clock.wall_now().0,
-            ..Job::default()
+            ..Task::default()
         };
-        let (entry, missing) = tasks::register(&state, S::KIND, queue.vhost, job).await?;
+        let (entry, missing) = tasks::register(&state, S::KIND, queue.vhost, task).await?;
         if !self.dry_run {
             auth.audit_success(&S::KIND.to_string(), &audit_object);
         }
-        let job = entry.job();
+        let task = entry.task();
         let runner = Runner {
             steps: self.steps,
             remaining: Window {
@@ -101,12 +101,12 @@ impl<S: Steps> Plan<S> {
             entry,
         };
         tokio::spawn(runner.run());
-        Ok((StatusCode::CREATED, (missing, Json(job.into()))))
+        Ok((StatusCode::CREATED, (missing, Json(task.into()))))
     }
 }
 
 /// Unknown fields are errors, because a misspelt filter or `dry_run` would affect every message.
-pub(super) fn read<T: DeserializeOwned>(kind: JobKind, body: &Bytes) -> Result<T, Problem> {
+pub(super) fn read<T: DeserializeOwned>(kind: TaskKind, body: &Bytes) -> Result<T, Problem> {
     // `serde` alone would read `[]` as a request with all the defaults.
     let fields: Map<String, Value> = object(body)?;
     if fields.get("filter").is_some_and(|it| !it.is_object()) {
@@ -125,13 +125,13 @@ pub(super) fn read<T: DeserializeOwned>(kind: JobKind, body: &Bytes) -> Result<T
 }
 
 pub(super) async fn list(
-    kind: JobKind,
+    kind: TaskKind,
     state: &ApiState,
     auth: &AuthContext,
     path: QueuePath,
-) -> Result<(Vec<Job>, Missing), Problem> {
+) -> Result<(Vec<Task>, Missing), Problem> {
     let queue = ReadableQueue::open(state, auth, path, &format!("{kind}s")).await?;
-    ListJobs::OfQueue(kind, queue.vhost, queue.name)
+    ListTasks::OfQueue(kind, queue.vhost, queue.name)
         .on(state, Nodes::All)
         .await
 }
@@ -140,37 +140,37 @@ pub(super) async fn show<S: Steps>(
     state: Api,
     auth: AuthContext,
     path: QueuePath,
-    Path(job): Path<IdPath>,
+    Path(task): Path<IdPath>,
 ) -> Answer<S::Response> {
     let queue = ReadableQueue::open(&state, &auth, path, &format!("{}s", S::KIND)).await?;
-    let job = find(S::KIND, &state, &queue, &job.id, Action::Show).await?;
-    Ok(Json(job.into()))
+    let task = find(S::KIND, &state, &queue, &task.id, Action::Show).await?;
+    Ok(Json(task.into()))
 }
 
-/// Responds once the job has stopped, so that its counts are final.
+/// Responds once the task has stopped, so that its counts are final.
 pub(super) async fn cancel<S: Steps>(
     state: Api,
     auth: AuthContext,
     path: QueuePath,
-    Path(job): Path<IdPath>,
+    Path(task): Path<IdPath>,
 ) -> Answer<S::Response> {
     let action = format!("cancel {}", S::KIND);
     let queue = ReadableQueue::open(&state, &auth, path, &action).await?;
-    find(S::KIND, &state, &queue, &job.id, Action::Show).await?;
+    find(S::KIND, &state, &queue, &task.id, Action::Show).await?;
     let audit = auth.audit_attempt(&action, &queue.audit_name());
-    let job = find(S::KIND, &state, &queue, &job.id, Action::Cancel).await?;
+    let task = find(S::KIND, &state, &queue, &task.id, Action::Cancel).await?;
     audit.succeed();
-    Ok(Json(job.into()))
+    Ok(Json(task.into()))
 }
 
 async fn find(
-    kind: JobKind,
+    kind: TaskKind,
     state: &ApiState,
     queue: &ReadableQueue,
     id: &str,
     action: Action,
-) -> Result<Job, Problem> {
-    let call = FindJob {
+) -> Result<Task, Problem> {
+    let call = FindTask {
         kind,
         vhost: queue.vhost,
         queue: queue.name.clone(),

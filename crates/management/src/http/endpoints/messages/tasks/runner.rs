@@ -1,9 +1,9 @@
-//! Runs one job as a sequence of engine steps. A step's reply waits until its changes are durable,
-//! so the job reports only those.
+//! Runs one task as a sequence of engine steps. A step's reply waits until its changes are durable,
+//! so the task reports only those.
 
 use std::{ops::Range, sync::Arc, time::Duration};
 
-use tanda_api::redrive::{Job, State};
+use tanda_api::redrive::{Job as Task, State};
 use tanda_model::{AdminCall, Permission, QueueId, manage::browse::BrowseError};
 use tanda_runtime::client::ClientError;
 use tokio::time::{Instant, sleep_until};
@@ -11,35 +11,35 @@ use tokio::time::{Instant, sleep_until};
 use crate::http::endpoints::messages::ReadableQueue;
 use crate::http::principal::Principal;
 use crate::http::protocol::Problem;
-use crate::http::state::{ApiState, task_kind::JobKind, tasks::JobEntry};
+use crate::http::state::{ApiState, task_kind::TaskKind, tasks::TaskEntry};
 
-/// A job with a rate spreads each second's messages over this many steps.
+/// A task with a rate spreads each second's messages over this many steps.
 const STEPS_PER_SECOND: u32 = 10;
 /// Keeps a step well within the reply timeout on a slow machine, and a cancel prompt.
 const STEP_MESSAGES_MAX: u64 = 2048;
 const BUSY_PAUSE: Duration = Duration::from_millis(100);
 
-/// The steps of one kind of job.
+/// The steps of one kind of task.
 pub(crate) trait Steps: Send + 'static {
-    const KIND: JobKind;
-    /// The job in a response.
-    type Response: From<Job>;
+    const KIND: TaskKind;
+    /// The task in a response.
+    type Response: From<Task>;
     type Request: AdminCall<Reply = Result<Self::Progress, BrowseError>> + Send;
     type Progress: Send;
 
     fn request(&self, window: Window, principal: &Principal) -> Self::Request;
 
-    /// Adds a step to `job`, whose `moved` counts the messages that left the queue. Returns the
+    /// Adds a step to `task`, whose `moved` counts the messages that left the queue. Returns the
     /// position to continue at.
     fn add(
         &mut self,
         step: Self::Progress,
         principal: &Principal,
-        job: &mut Job,
+        task: &mut Task,
     ) -> Result<u64, BrowseError>;
 }
 
-/// The part of a queue that a job or a step may change.
+/// The part of a queue that a task or a step may change.
 #[derive(Clone)]
 pub(crate) struct Window {
     pub(crate) queue: QueueId,
@@ -52,7 +52,7 @@ pub(super) struct Runner<S> {
     pub(super) state: Arc<ApiState>,
     pub(super) principal: Principal,
     pub(super) queue: ReadableQueue,
-    pub(super) entry: Arc<JobEntry>,
+    pub(super) entry: Arc<TaskEntry>,
     pub(super) steps: S,
     pub(super) remaining: Window,
     /// Messages per second.
@@ -62,9 +62,9 @@ pub(super) struct Runner<S> {
 impl<S: Steps> Runner<S> {
     pub(super) async fn run(mut self) {
         let outcome = self.run_steps().await;
-        self.entry.status.send_modify(|job| {
-            job.ended_at_ms = Some(self.state.clock.wall_now().0);
-            (job.state, job.error) = match outcome {
+        self.entry.status.send_modify(|task| {
+            task.ended_at_ms = Some(self.state.clock.wall_now().0);
+            (task.state, task.error) = match outcome {
                 Ok(state) => (state, None),
                 Err(error) => (State::Failed, Some(error)),
             };
@@ -90,7 +90,7 @@ impl<S: Steps> Runner<S> {
         Ok(State::Done)
     }
 
-    /// A job may outlast the permissions that it started with.
+    /// A task may outlast the permissions that it started with.
     fn renew_permissions(&mut self) -> Result<(), String> {
         let ReadableQueue {
             vhost_name, name, ..
@@ -133,11 +133,11 @@ impl<S: Steps> Runner<S> {
 
     /// Publishes a step's progress, and returns the number of messages that left.
     fn apply(&mut self, step: S::Progress) -> Result<u64, BrowseError> {
-        let mut job = self.entry.job();
-        let before = job.moved;
-        let next = self.steps.add(step, &self.principal, &mut job);
-        let moved = job.moved - before;
-        self.entry.status.send_replace(job);
+        let mut task = self.entry.task();
+        let before = task.moved;
+        let next = self.steps.add(step, &self.principal, &mut task);
+        let moved = task.moved - before;
+        self.entry.status.send_replace(task);
         self.remaining.positions.start = next?;
         self.remaining.count = self.remaining.count.saturating_sub(moved);
         Ok(moved)
