@@ -146,7 +146,7 @@ impl Broker {
     }
 
     fn is_below_alarm(&self) -> bool {
-        self.w.h.engine.status().tenant_memory_bytes() < LIMIT_BYTES / 10 * 9
+        self.w.h.engine.status().vhost_memory_bytes() < LIMIT_BYTES / 10 * 9
     }
 }
 
@@ -288,9 +288,9 @@ fn new_queues_are_refused_early_and_count_the_same_after_a_restart() {
         panic!("{error:?}");
     };
     assert!(problem.contains("vhost '/'"), "{problem}");
-    let before = b.w.h.engine.status().tenant_memory_bytes();
+    let before = b.w.h.engine.status().vhost_memory_bytes();
     b.w.h.restart(0);
-    assert_eq!(b.w.h.engine.status().tenant_memory_bytes(), before);
+    assert_eq!(b.w.h.engine.status().vhost_memory_bytes(), before);
     measure(&mut b.w.h, 0);
     assert!(b.create(VhostId::DEFAULT, "more").is_err() && b.create(other, "q").is_ok());
     assert!(b.publish(VhostId::DEFAULT, "q0", 100).refused.is_none());

@@ -57,7 +57,7 @@ impl<D: Disk> Node<D> {
 
     /// Tells the engine how much of the memory in use belongs to no virtual host.
     pub(crate) fn update_restrictions(&mut self, used_bytes: u64) {
-        let known = self.engine.status().tenant_memory_bytes() + self.store.memory_bytes();
+        let known = self.engine.status().vhost_memory_bytes() + self.store.memory_bytes();
         let caches = self.store.log.cache_bytes_max() as u64;
         let shared = self
             .memory

@@ -27,7 +27,7 @@ impl Machine for Engine {
     }
 
     fn state_bytes(&self) -> u64 {
-        self.status().tenant_memory_bytes()
+        self.status().vhost_memory_bytes()
     }
 
     fn segment_use(&self, segment: u64) -> SegmentUse {

@@ -169,12 +169,12 @@ fn a_busy_key_costs_a_snapshot_only_its_original_elements() {
             w.did("list", trim(-3, -1));
             w.did("map", field("a", "new"));
         }
-        w.engine.status().tenant_memory_bytes()
+        w.engine.status().vhost_memory_bytes()
     };
     let first = memory_after_writes(&mut w);
     assert_eq!(memory_after_writes(&mut w), first);
     while !w.engine.snapshot_slice(1, &mut Vec::new()) {}
-    assert!(w.engine.status().tenant_memory_bytes() < first);
+    assert!(w.engine.status().vhost_memory_bytes() < first);
 }
 
 #[test]
@@ -183,5 +183,5 @@ fn a_value_that_is_deleted_before_its_turn_counts_once() {
     w.did("v", set(&"x".repeat(100_000)));
     w.engine.begin_snapshot(Millis(w.now), &w.log);
     w.did("v", KvWrite::Delete);
-    assert!((100_000..110_000).contains(&w.engine.status().tenant_memory_bytes()));
+    assert!((100_000..110_000).contains(&w.engine.status().vhost_memory_bytes()));
 }

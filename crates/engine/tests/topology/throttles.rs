@@ -14,7 +14,7 @@ use crate::topology::world::{Msg, World};
 const WINDOW_MS: u64 = 60_000;
 
 /// The virtual hosts "a" and "b", each with ten messages in a queue "jobs".
-fn tenants(config: EngineConfig) -> (World, [VhostId; 2]) {
+fn two_vhosts(config: EngineConfig) -> (World, [VhostId; 2]) {
     let mut w = World::with(config);
     let vhosts = ["a", "b"].map(|name| create(&mut w, name));
     for vhost in vhosts {
@@ -68,7 +68,7 @@ fn stats(w: &mut World, name: &str) -> Option<ThrottleStats> {
 
 #[test]
 fn each_virtual_host_has_its_own_limits_and_key() {
-    let (mut w, [a, b]) = tenants(EngineConfig {
+    let (mut w, [a, b]) = two_vhosts(EngineConfig {
         fila_vhost: "b".to_owned(),
         ..EngineConfig::default()
     });
@@ -85,7 +85,7 @@ fn each_virtual_host_has_its_own_limits_and_key() {
 
 #[test]
 fn no_name_reaches_the_throttle_of_another_virtual_host() {
-    let (mut w, [a, b]) = tenants(EngineConfig::default());
+    let (mut w, [a, b]) = two_vhosts(EngineConfig::default());
     let qualified = ThrottleName {
         name: "api",
         vhost: Some(b),
@@ -101,7 +101,7 @@ fn no_name_reaches_the_throttle_of_another_virtual_host() {
 #[test]
 fn a_change_of_the_option_resets_no_bucket() {
     for was_broker_wide in [true, false] {
-        let (mut w, [a, b]) = tenants(EngineConfig {
+        let (mut w, [a, b]) = two_vhosts(EngineConfig {
             has_broker_wide_throttles: was_broker_wide,
             ..EngineConfig::default()
         });
@@ -127,7 +127,7 @@ fn a_change_of_the_option_resets_no_bucket() {
 #[test]
 fn finalizing_separates_running_consumers_and_resets_no_bucket() {
     for keyed in [|it| it, |it| by_header(it, "absent")] {
-        let (mut w, [a, b]) = tenants(EngineConfig {
+        let (mut w, [a, b]) = two_vhosts(EngineConfig {
             cluster_version: 1,
             ..EngineConfig::default()
         });
@@ -142,7 +142,7 @@ fn finalizing_separates_running_consumers_and_resets_no_bucket() {
 
 #[test]
 fn a_virtual_host_gets_buckets_although_another_has_filled_the_limit() {
-    let (mut w, [a, b]) = tenants(EngineConfig {
+    let (mut w, [a, b]) = two_vhosts(EngineConfig {
         limits: Limits {
             throttle_buckets_max: 6,
             ..Limits::default()

@@ -46,7 +46,7 @@ fn assert_admits(api: &Api, request: &str, admitted: &[&str]) {
 }
 
 #[test]
-fn only_an_administrator_changes_limits_and_tenants_see_their_own() {
+fn only_an_administrator_changes_limits_and_users_see_their_own() {
     let api = with_users();
     let (anyone, monitors, administrator) = (&TAGS[1..], &TAGS[3..], &TAGS[4..]);
     for (request, admitted) in [

@@ -37,7 +37,7 @@ impl Shop {
             server: TestServer::start(options),
         };
         let login = options.contains(&AUTHENTICATED).then(|| bearer(ROOT_KEY));
-        let key = add_tenant(&api.server, &login.unwrap_or_default(), "shop");
+        let key = add_vhost_with_key(&api.server, &login.unwrap_or_default(), "shop");
         let runtime = Runtime::new().unwrap();
         Self { api, key, runtime }
     }
@@ -113,7 +113,7 @@ impl Shop {
     }
 }
 
-fn add_tenant(server: &TestServer, login: &str, vhost: &str) -> String {
+fn add_vhost_with_key(server: &TestServer, login: &str, vhost: &str) -> String {
     server.http(&format!("PUT /api/vhosts/{vhost}"), login, &json!({}));
     let grants = ["produce", "consume", "admin"].map(|it| json!({"kind": it, "pattern": "*"}));
     let body = json!({"name": vhost, "vhost": vhost, "grants": grants});
@@ -137,7 +137,7 @@ fn code<T>(result: Result<T, RequestError>) -> Option<ErrorCode> {
 #[test]
 fn no_http_route_shows_or_changes_another_virtual_host() {
     let t = Shop::start(&[AUTHENTICATED]);
-    let other = add_tenant(&t.api.server, &bearer(ROOT_KEY), "hidden");
+    let other = add_vhost_with_key(&t.api.server, &bearer(ROOT_KEY), "hidden");
     let _open = [
         t.fill(ROOT_KEY, "hidden"),
         t.fill(&other, "hidden"),
@@ -454,7 +454,7 @@ fn a_new_virtual_host_of_the_same_name_inherits_nothing() {
         assert_eq!(t.api.call("POST tanda/keys", &body).0, 400, "{body}");
     }
     assert_eq!(names(&t.api.get("tanda/keys")), ["bootstrap"]);
-    let new = add_tenant(&t.api.server, &bearer(ROOT_KEY), "shop");
+    let new = add_vhost_with_key(&t.api.server, &bearer(ROOT_KEY), "shop");
     t.api.server = t.api.server.restart(&[AUTHENTICATED]);
     assert_eq!(t.get("/api/queues").status, 401);
     assert_eq!(t.wait(t.client(&new).admin().list_config("")).unwrap(), []);

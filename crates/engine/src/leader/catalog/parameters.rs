@@ -33,7 +33,7 @@ impl ParameterAdmin<'_> {
         self.put_all(entries.iter().map(encode).collect())
     }
 
-    /// Always succeeds, so that a tenant cannot prevent its quota by filling the store.
+    /// Always succeeds, so that a user cannot prevent a quota by filling the store.
     pub(crate) fn set_quota(&self, key: ParameterKey, quota: &Quota) -> Decision<bool> {
         if quota.0.is_empty() {
             return self.clear(key);

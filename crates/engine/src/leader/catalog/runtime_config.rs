@@ -7,7 +7,8 @@ use crate::leader::store::QueueStore;
 use crate::record::catalog::CatalogRecord;
 use crate::state::runtime_config::entry_bytes;
 
-/// Tenants write the tables other than the default one, and every group holds a copy of them.
+/// Users of virtual hosts write the tables other than the default one, and every group holds a copy
+/// of them.
 const VHOST_BYTES_MAX: usize = 2 << 20;
 const TOTAL_BYTES_MAX: usize = 64 << 20;
 

@@ -274,7 +274,7 @@ impl Engine {
         }
     }
 
-    /// Reports the memory to set aside for everything but `Status::tenant_memory_bytes`, and
+    /// Reports the memory to set aside for everything but `Status::vhost_memory_bytes`, and
     /// updates the restrictions. Call it periodically.
     pub fn on_memory_measured(
         &mut self,

@@ -14,7 +14,7 @@ use crate::leader::catalog::cluster::ClusterAdmin;
 use crate::leader::cleanup::DeletedQueues;
 use crate::leader::consumers::Consumers;
 use crate::leader::enqueue::Inbound;
-use crate::leader::pressure::tenant_bytes;
+use crate::leader::pressure::vhost_bytes;
 use crate::leader::routing::RouteScratch;
 use crate::leader::store::QueueStore;
 use crate::{PageErrors, SegmentUse};
@@ -53,8 +53,8 @@ impl<'a> Status<'a> {
 
     /// The part of `Engine::memory_bytes` that belongs to virtual hosts.
     #[must_use]
-    pub fn tenant_memory_bytes(self) -> u64 {
-        tenant_bytes(self.store.state(), self.store.queue_bytes()) as u64
+    pub fn vhost_memory_bytes(self) -> u64 {
+        vhost_bytes(self.store.state(), self.store.queue_bytes()) as u64
     }
 
     /// The users of memory that are restricted now.

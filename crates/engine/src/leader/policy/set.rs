@@ -81,7 +81,7 @@ impl Matched {
             .get(Setting::Throttles)
             .map(|it| it.to_throttles())
             .unwrap_or_default();
-        // Even with broker-wide names, one tenant's policy must not limit another's queues.
+        // Even with broker-wide names, a policy must not limit another virtual host's queues.
         for throttle in merged.throttles.iter_mut().filter(|_| vhost != "/") {
             throttle.name = format!("{}@{vhost}", throttle.name);
         }

@@ -164,10 +164,13 @@ impl Pressure {
 
     /// Returns the restrictions that have ended.
     pub(crate) fn update(&mut self, state: &State<Queue>, queue_bytes: usize) -> Vec<Limit> {
-        let tenants = tenant_bytes(state, queue_bytes);
+        let of_vhosts = vhost_bytes(state, queue_bytes);
         self.queue_bytes = queue_bytes;
-        self.share = Share::new(self.limit_bytes, tenants.saturating_add(self.shared_bytes));
-        if self.limit_bytes == 0 || (tenants <= self.share.bytes() && !self.is_active()) {
+        self.share = Share::new(
+            self.limit_bytes,
+            of_vhosts.saturating_add(self.shared_bytes),
+        );
+        if self.limit_bytes == 0 || (of_vhosts <= self.share.bytes() && !self.is_active()) {
             return Vec::new();
         }
         let users = self.select(state);
@@ -245,6 +248,6 @@ impl Pressure {
     }
 }
 
-pub(crate) fn tenant_bytes(state: &State<Queue>, queue_bytes: usize) -> usize {
+pub(crate) fn vhost_bytes(state: &State<Queue>, queue_bytes: usize) -> usize {
     queue_bytes + state.keyspaces.memory_bytes() + state.topology.memory_bytes()
 }

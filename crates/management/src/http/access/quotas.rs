@@ -12,8 +12,8 @@ use crate::http::protocol::{Problem, no_key, no_user, no_vhost, refused};
 use crate::http::queries::vhosts;
 use crate::http::state::ApiState;
 
-/// Changes a quota and returns it as it was. Only an administrator may, so that no tenant can raise
-/// its own.
+/// Changes a quota and returns it as it was. Only an administrator may, so that users cannot
+/// raise their own.
 pub(crate) async fn change(
     state: &ApiState,
     auth: &AuthContext,

@@ -8,7 +8,7 @@ use crate::http::principal::{Principal, UserSource};
 use crate::http::protocol::{Problem, activity::Activity};
 use crate::http::state::ApiState;
 
-/// Waits until the request may run. Operators need no permit, nor does a broker's only tenant.
+/// Waits until the request may run. Operators and a broker's only virtual host need no permit.
 pub(crate) async fn admit(
     state: &ApiState,
     principal: &Principal,
@@ -28,6 +28,6 @@ pub(crate) async fn admit(
             ..
         } => token.tenant(),
     };
-    let permit = state.tenant_requests.0.acquire(vhost);
+    let permit = state.vhost_requests.0.acquire(vhost);
     activity.evictable(permit).await.ok_or_else(Problem::busy)
 }

@@ -12,18 +12,18 @@ use crate::http::principal::Principal;
 /// Concurrent lists of each class of callers. A list holds a reply of every node.
 const LISTS_MAX: usize = 4;
 
-/// Limits concurrent lists. Monitoring has its own share, so that tenants cannot delay it.
+/// Limits concurrent lists. Monitoring has its own share, so that others cannot delay it.
 #[derive(Debug)]
 pub(crate) struct ListLimit {
     pub(crate) monitoring: Semaphore,
-    pub(crate) tenants: Semaphore,
+    pub(crate) others: Semaphore,
 }
 
 impl Default for ListLimit {
     fn default() -> Self {
         Self {
             monitoring: Semaphore::new(LISTS_MAX),
-            tenants: Semaphore::new(LISTS_MAX),
+            others: Semaphore::new(LISTS_MAX),
         }
     }
 }
@@ -32,7 +32,7 @@ impl ListLimit {
     pub(crate) async fn acquire(&self, principal: &Principal) -> Option<SemaphorePermit<'_>> {
         match principal.can_monitor() {
             true => self.monitoring.acquire().await.ok(),
-            false => self.tenants.acquire().await.ok(),
+            false => self.others.acquire().await.ok(),
         }
     }
 }
@@ -103,18 +103,18 @@ impl StepLimiter {
 /// Concurrent scans of each class of callers. A scan holds a sample of every queue.
 const SCANS_MAX: usize = 2;
 
-/// Limits concurrent scans. Monitoring has its own share, so that tenants cannot delay a scrape.
+/// Limits concurrent scans. Monitoring has its own share, so that others cannot delay a scrape.
 #[derive(Debug)]
 pub(crate) struct ScanLimiter {
     pub(crate) monitoring: Arc<Semaphore>,
-    pub(crate) tenants: Arc<Semaphore>,
+    pub(crate) others: Arc<Semaphore>,
 }
 
 impl Default for ScanLimiter {
     fn default() -> Self {
         Self {
             monitoring: Arc::new(Semaphore::new(SCANS_MAX)),
-            tenants: Arc::new(Semaphore::new(SCANS_MAX)),
+            others: Arc::new(Semaphore::new(SCANS_MAX)),
         }
     }
 }
@@ -123,9 +123,9 @@ impl Default for ScanLimiter {
 const REQUESTS_MAX: usize = 16;
 
 #[derive(Debug)]
-pub(crate) struct TenantRequests(pub(crate) KeyedSemaphore<String>);
+pub(crate) struct VhostRequests(pub(crate) KeyedSemaphore<String>);
 
-impl Default for TenantRequests {
+impl Default for VhostRequests {
     fn default() -> Self {
         Self(KeyedSemaphore::new(REQUESTS_MAX))
     }

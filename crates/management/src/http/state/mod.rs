@@ -15,7 +15,7 @@ use tanda_runtime::{
 use tokio::sync::{Mutex, watch};
 
 use self::{
-    concurrency::{Browsing, ListLimit, ScanLimiter, TenantRequests},
+    concurrency::{Browsing, ListLimit, ScanLimiter, VhostRequests},
     sessions::Sessions,
 };
 use super::{
@@ -31,13 +31,13 @@ pub(crate) struct ApiState {
     pub(crate) compatibility_warning: watch::Sender<Option<String>>,
     pub(crate) compaction: NodeCompaction,
     pub(crate) browsing: Browsing,
-    pub(crate) tenant_requests: TenantRequests,
+    pub(crate) vhost_requests: VhostRequests,
     pub(crate) sessions: Sessions,
     pub(crate) scan_limiter: ScanLimiter,
     /// Scrapes of a cluster hold it in turn, so that they see each counter in order.
     pub(crate) counter_history: Arc<Mutex<CounterHistory>>,
     /// The same for bound keys, whose scrapes must not delay an operator's.
-    pub(crate) tenant_counter_history: Arc<Mutex<CounterHistory>>,
+    pub(crate) bound_key_counter_history: Arc<Mutex<CounterHistory>>,
     pub(crate) connection_lists: ListLimit,
     pub(crate) monitor: Arc<Monitor>,
 }
@@ -52,11 +52,11 @@ impl ApiState {
             compaction: NodeCompaction::new(deps.node.clone()),
             deps,
             browsing: Browsing::default(),
-            tenant_requests: TenantRequests::default(),
+            vhost_requests: VhostRequests::default(),
             sessions: Sessions::default(),
             scan_limiter: ScanLimiter::default(),
             counter_history: Arc::default(),
-            tenant_counter_history: Arc::default(),
+            bound_key_counter_history: Arc::default(),
             connection_lists: ListLimit::default(),
         }
     }

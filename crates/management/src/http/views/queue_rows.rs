@@ -87,7 +87,7 @@ pub(super) async fn scan_permit(
     let scans = if principal.can_monitor() {
         &state.scan_limiter.monitoring
     } else {
-        &state.scan_limiter.tenants
+        &state.scan_limiter.others
     };
     let permit = timeout(WAIT_MAX, Arc::clone(scans).acquire_owned()).await;
     permit.ok().and_then(Result::ok).ok_or_else(Problem::busy)

@@ -17,7 +17,7 @@ use tanda_wire::{
 
 use crate::administration::{Api, ROOT_KEY, everything};
 
-struct Tenant {
+struct Vhost {
     api: Api,
     key: String,
     secret: String,
@@ -25,7 +25,7 @@ struct Tenant {
     runtime: tokio::runtime::Runtime,
 }
 
-impl Tenant {
+impl Vhost {
     fn start() -> Self {
         let api = Api::start();
         let (key, secret) = api.create_key();
@@ -118,7 +118,7 @@ fn push(count: usize) -> serde_json::Value {
 
 #[test]
 fn connections_of_all_protocols_count_until_they_end() {
-    let t = Tenant::start();
+    let t = Vhost::start();
     for limit in [
         format!("key-limits/{}/max-connections", t.key),
         "vhost-limits/%2F/max-connections".to_owned(),
@@ -170,7 +170,7 @@ fn a_channel_limit_applies_to_the_open_connections_of_a_user() {
 
 #[test]
 fn queues_and_their_bytes_count_for_their_creator_after_a_restart() {
-    let t = Tenant::start();
+    let t = Vhost::start();
     t.amqp().fill("jobs", 1, b"x");
     t.fila().0.create_queue("fila");
     t.amaquet()
@@ -180,7 +180,7 @@ fn queues_and_their_bytes_count_for_their_creator_after_a_restart() {
         t.http("PUT queues/%2F/http", &json!({"durable": true})).0,
         201
     );
-    let declare = |t: &Tenant, name| {
+    let declare = |t: &Vhost, name| {
         let (client, queue) = (t.fire().unwrap(), fire::Queue::named(name).durable());
         let declared = t.runtime.block_on(client.declare_queue(queue));
         declared.map(drop).map_err(|error| error.to_string())
@@ -230,7 +230,7 @@ fn queues_and_their_bytes_count_for_their_creator_after_a_restart() {
 
 #[test]
 fn a_rate_pauses_amqp_and_firemq_without_loss_and_refuses_the_others() {
-    let t = Tenant::start();
+    let t = Vhost::start();
     let (mut amqp, fire) = (t.amqp(), t.fire().unwrap());
     let (mut fila, mut amaquet) = (t.fila().0, t.amaquet().0);
     t.limit("max-publish-rate", 1000);

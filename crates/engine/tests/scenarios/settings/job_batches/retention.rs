@@ -10,7 +10,7 @@ use crate::scenarios::declared::ACK;
 const DAY_MS: u64 = 86_400_000;
 
 fn memory_bytes(b: &Broker) -> u64 {
-    b.h.engine.status().tenant_memory_bytes()
+    b.h.engine.status().vhost_memory_bytes()
 }
 
 #[test]

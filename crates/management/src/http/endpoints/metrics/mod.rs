@@ -78,7 +78,7 @@ async fn standard_text(
     // A single node has one engine, whose counters need no history.
     let history = view.as_ref().map(|_| match sees_broker {
         true => Arc::clone(&state.counter_history),
-        false => Arc::clone(&state.tenant_counter_history),
+        false => Arc::clone(&state.bound_key_counter_history),
     });
     let mut history = history.unwrap_or_default().lock_owned().await;
     // A failed log or a lost quorum refuses requests, and its alert needs the scrape to succeed.
