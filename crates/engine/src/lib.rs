@@ -28,7 +28,7 @@ pub use leader::host::routes::RouteState;
 pub use leader::host::status::Status;
 pub use leader::paging::relocate::{Moved, Relocator, Survivor, SurvivorCursor};
 pub use leader::policy::preview::PolicyPreview;
-pub use record::saved::{QueueFinder, SavedBatch, SavedItem, SavedQueue};
+pub use record::saved::{QueueFinder, SavedItem, SavedMessageBatch, SavedQueue};
 pub use record::{may_hold_contents, named_snapshot, snapshot_record};
 pub use replica::describe::describe_snapshot;
 pub use replica::digest::ReplicaDigest;

@@ -18,7 +18,7 @@ use crate::leader::reconfigure::Reconfigurer;
 use crate::leader::script::{ScriptRuns, Scripts};
 use crate::leader::store::access::QueueParts;
 use crate::leader::store::accounting::Accounting;
-use crate::leader::store::job_batches::BatchLog;
+use crate::leader::store::job_batches::JobBatchLog;
 use crate::leader::store::messages::Messages;
 use crate::leader::throttle::kept::KeptThrottles;
 use crate::state::lazy::Lazy;
@@ -69,7 +69,7 @@ impl Activator<'_> {
         let is_hot = |bytes| config.is_hot(bytes, others + bytes);
         let serves_at = cx.now.after_ms(start_ms);
         schedule_all(queue, (cx.now, serves_at), config, is_hot);
-        BatchLog::new(self.core, index).recount(cx);
+        JobBatchLog::new(self.core, index).recount(cx);
         let QueueParts { queue, agenda, .. } = self.core.store.queue_parts(index);
         let target = queue.identity().id;
         if queue.schedules.is_some() {

@@ -25,7 +25,7 @@ use crate::leader::enqueue::writer::Writer;
 use crate::leader::publish::effects::RouteEffects;
 use crate::leader::publish::fanout::watched;
 use crate::leader::publish::last_target::LastTarget;
-use crate::leader::publish::{BatchItem, routes_of};
+use crate::leader::publish::{PublishBatchItem, routes_of};
 use crate::leader::queue::activity::tally::JobEnd;
 use crate::leader::queue::incoming::Incoming;
 use crate::leader::queue::leases::retry::RetryRules;
@@ -265,7 +265,7 @@ impl Transaction<'_> {
                 Err(error) => return PublishResult::Refused(error),
             };
             if let Some(exchange) = exchange {
-                let new = BatchItem { item, batch, at };
+                let new = PublishBatchItem { item, batch, at };
                 RouteEffects::new(self.core, self.routes, self.watches).count_publish(
                     cx,
                     new,

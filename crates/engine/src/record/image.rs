@@ -3,7 +3,7 @@
 use tanda_model::{Form, Lsn, MessageId, Millis, QueueId, ReplayError};
 
 use super::classified::UnclassifiedFields;
-use super::job_batch::BatchNumber;
+use super::job_batch::JobBatchNumber;
 use super::lifetime::Lifetime;
 use super::page::PagedLane;
 use super::reader::{Reader, decode_narrow, form_of};
@@ -37,7 +37,7 @@ mod has {
 }
 
 /// Set in the form byte if the number of a job batch follows it. The flags have no free bit.
-const FORM_HAS_BATCH: u8 = 0x80;
+const FORM_HAS_JOB_BATCH: u8 = 0x80;
 
 /// Where an image's content is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -79,7 +79,7 @@ pub(crate) struct Image<'a> {
     pub(crate) body_len: Option<u32>,
     /// See [`super::stored::StoredMessage::is_spilled`].
     pub(crate) is_spilled: bool,
-    pub(crate) batch: Option<BatchNumber>,
+    pub(crate) job_batch: Option<JobBatchNumber>,
 }
 
 /// Offset of the entry count.
@@ -131,8 +131,8 @@ impl Image<'_> {
         if let Some(lifetime) = self.expires {
             lifetime.encode(out);
         }
-        if let Some(number) = self.batch {
-            out.push(self.form.byte() | FORM_HAS_BATCH);
+        if let Some(number) = self.job_batch {
+            out.push(self.form.byte() | FORM_HAS_JOB_BATCH);
             put_varint(out, number);
         } else if self.form != Form::Fila {
             out.push(self.form.byte());
@@ -171,7 +171,10 @@ impl Image<'_> {
             (self.attributes, has::ATTRIBUTES),
             (self.unclassified.is_some(), has::UNCLASSIFIED),
             (self.expires.is_some(), has::EXPIRES),
-            (self.form != Form::Fila || self.batch.is_some(), has::FORM),
+            (
+                self.form != Form::Fila || self.job_batch.is_some(),
+                has::FORM,
+            ),
             (self.body_len.is_some(), has::BODY),
             (self.is_spilled, has::SPILLED),
         ];
@@ -226,7 +229,7 @@ impl<'a> Image<'a> {
             form: Form::Fila,
             body_len: None,
             is_spilled: has(has::SPILLED),
-            batch: None,
+            job_batch: None,
         };
         if has(has::WEIGHTS) {
             (image.weight, image.key_weight) = (reader.u32()?, reader.u32()?);
@@ -255,7 +258,7 @@ impl<'a> Image<'a> {
             image.expires = Some(Lifetime::decode(reader)?);
         }
         if has(has::FORM) {
-            (image.form, image.batch) = decode_form_and_batch(reader)?;
+            (image.form, image.job_batch) = decode_form_and_job_batch(reader)?;
         }
         image.body_len = has(has::BODY).then(|| reader.u32()).transpose()?;
         let len = reader.u32()?;
@@ -271,13 +274,13 @@ impl<'a> Image<'a> {
     }
 }
 
-fn decode_form_and_batch(
+fn decode_form_and_job_batch(
     reader: &mut Reader<'_>,
-) -> Result<(Form, Option<BatchNumber>), ReplayError> {
+) -> Result<(Form, Option<JobBatchNumber>), ReplayError> {
     let byte = reader.u8()?;
-    let form = form_of(reader, byte & !FORM_HAS_BATCH)?;
-    let batch = (byte & FORM_HAS_BATCH != 0).then(|| reader.varint());
-    Ok((form, batch.transpose()?))
+    let form = form_of(reader, byte & !FORM_HAS_JOB_BATCH)?;
+    let job_batch = (byte & FORM_HAS_JOB_BATCH != 0).then(|| reader.varint());
+    Ok((form, job_batch.transpose()?))
 }
 
 fn decode_flags(reader: &mut Reader<'_>) -> Result<u16, ReplayError> {

@@ -20,22 +20,22 @@ const IS_OBSOLETE: u8 = 8;
 
 /// Identifies a batch in its queue. It is the position of the batch's first job, so it is never
 /// reused, and no job of the batch has a lower position.
-pub(crate) type BatchNumber = u64;
+pub(crate) type JobBatchNumber = u64;
 
 /// How a new message joins a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Joining<'a> {
     /// It creates a batch with this name and its own fairness key.
     New(&'a str),
-    Existing(BatchNumber),
+    Existing(JobBatchNumber),
     /// It takes the place of a failed job.
-    Redriven(BatchNumber),
+    Redriven(JobBatchNumber),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum JobBatchRecord {
-    Set(BatchNumber, JobBatch),
-    Forgotten(Vec<BatchNumber>),
+    Set(JobBatchNumber, JobBatch),
+    Forgotten(Vec<JobBatchNumber>),
 }
 
 /// The replicated state of one batch.

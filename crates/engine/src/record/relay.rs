@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tanda_model::dead_letter::relay::BatchStamp;
+use tanda_model::dead_letter::relay::LetterBatchStamp;
 use tanda_model::{MessageId, Millis, QueueId, ReplayError};
 
 use super::reader::Reader;
@@ -26,7 +26,7 @@ pub(crate) enum RelayRecord {
     /// The queue has answered a batch of `source`, and refuses earlier ones.
     Received {
         source: QueueId,
-        stamp: BatchStamp,
+        stamp: LetterBatchStamp,
         receipts: Vec<Receipt>,
     },
     /// The source has removed these letters.
@@ -85,7 +85,7 @@ impl RelayRecord {
         Ok(match reader.u8()? {
             RECEIVED => Self::Received {
                 source: QueueId(reader.u32()?),
-                stamp: BatchStamp {
+                stamp: LetterBatchStamp {
                     moved: reader.u64()?,
                     log_index: reader.u64()?,
                     sent_at: reader.millis()?,

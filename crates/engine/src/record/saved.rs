@@ -46,9 +46,9 @@ pub enum SavedItem<'a> {
 
 /// The data of a [`tanda_model::manage::import::RestoreMessages`] request.
 #[derive(Debug)]
-pub struct SavedBatch(Vec<u8>);
+pub struct SavedMessageBatch(Vec<u8>);
 
-/// A message of a [`SavedBatch`].
+/// A message of a [`SavedMessageBatch`].
 pub(crate) struct SavedMessage<'a> {
     pub(crate) image: Image<'a>,
     /// With its attributes.
@@ -127,7 +127,7 @@ impl SavedQueue {
     }
 }
 
-impl SavedBatch {
+impl SavedMessageBatch {
     /// The leader stores a batch in one step.
     pub const MESSAGES_MAX: usize = 8192;
     /// A batch ends with the message that reaches this size.

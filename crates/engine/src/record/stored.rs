@@ -31,8 +31,9 @@ mod more {
     pub(super) const FORM: u8 = 8;
     pub(super) const BODY: u8 = 16;
     pub(super) const SPILLED: u8 = 32;
-    pub(super) const BATCH: u8 = 64;
-    pub(super) const ALL: u8 = ATTRIBUTES | UNCLASSIFIED | EXPIRES | FORM | BODY | SPILLED | BATCH;
+    pub(super) const JOB_BATCH: u8 = 64;
+    pub(super) const ALL: u8 =
+        ATTRIBUTES | UNCLASSIFIED | EXPIRES | FORM | BODY | SPILLED | JOB_BATCH;
 }
 
 /// The first fields of the record.
@@ -95,7 +96,7 @@ pub(crate) struct StoredMessage<'a> {
     /// The message is transient, and is logged only to save memory or for the counts of its job
     /// batch. The next leader removes it.
     pub(crate) is_spilled: bool,
-    pub(crate) batch: Option<Joining<'a>>,
+    pub(crate) job_batch: Option<Joining<'a>>,
     /// The length of the content, with attributes.
     pub(crate) len: u32,
 }
@@ -169,7 +170,7 @@ impl<'a> StoredMessage<'a> {
             (self.form != Form::Fila, more::FORM),
             (self.body_len.is_some(), more::BODY),
             (self.is_spilled, more::SPILLED),
-            (self.batch.is_some(), more::BATCH),
+            (self.job_batch.is_some(), more::JOB_BATCH),
         ];
         let set = flags.into_iter().filter(|(is_set, _)| *is_set);
         let more = set.fold(0, |all, (_, flag)| all | flag);
@@ -189,7 +190,7 @@ impl<'a> StoredMessage<'a> {
         if let Some(len) = self.body_len {
             out.extend_from_slice(&len.to_be_bytes());
         }
-        if let Some(joining) = self.batch {
+        if let Some(joining) = self.job_batch {
             joining.encode(out);
         }
         has::MORE
@@ -239,7 +240,7 @@ impl<'a> StoredMessage<'a> {
             Form::Fila
         };
         self.body_len = has(more::BODY).then(|| reader.u32()).transpose()?;
-        self.batch = has(more::BATCH)
+        self.job_batch = has(more::JOB_BATCH)
             .then(|| Joining::decode(reader))
             .transpose()?;
         Ok(())

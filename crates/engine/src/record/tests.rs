@@ -138,7 +138,7 @@ fn truncated_records_are_errors() {
         form: Form::Amqp,
         body_len: Some(7),
         is_spilled: true,
-        batch: Some(Joining::New("doc")),
+        job_batch: Some(Joining::New("doc")),
         len: 17,
     };
     let here = first.encode(&mut out, [b"content", b"attributes"], None);
@@ -242,7 +242,7 @@ fn image(n: u64) -> Image<'static> {
         attributes: !plain,
         body_len: (!plain).then_some(4),
         is_spilled: !plain,
-        batch: (!plain).then_some(300),
+        job_batch: (!plain).then_some(300),
         unclassified: (!plain).then(known),
         expires: (!plain).then_some(Lifetime {
             ends_at: Millis(77),

@@ -76,7 +76,7 @@ fn hash_record(
             let it = Image::decode(reader)?;
             let place = crate::storage::page::PagedMessage::from(&it);
             let content = read(place.at, place.len).ok_or_else(|| reader.problem("unreadable"))?;
-            let lane = (it.key, it.priority, it.weight, it.group, it.batch);
+            let lane = (it.key, it.priority, it.weight, it.group, it.job_batch);
             let attempts = (it.deliveries, it.failures, it.redrives, it.lease);
             let message = (queue, it.position, it.id, lane, attempts, content);
             sum = sum.wrapping_add(hasher.hash_one(message));

@@ -194,7 +194,7 @@ impl<'a> Image<'a> {
             form: Flags::from_bits(message.flags).form(),
             body_len: None,
             is_spilled: false,
-            batch: None,
+            job_batch: None,
         }
     }
 }

@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use tanda_model::cluster::group::QueuePlacement;
-use tanda_model::dead_letter::relay::BatchStamp;
+use tanda_model::dead_letter::relay::LetterBatchStamp;
 use tanda_model::schedule::Progress;
 use tanda_model::{GroupId, Millis, QueueId, Rebalancing, ReplayError, VhostId};
 use tanda_routing::TopologyRecord;
@@ -109,7 +109,7 @@ impl Merge {
             let (mut relay, mut record) = (RelayRecord::decode(reader)?, Vec::new());
             // The source's stamps begin again in the new log.
             if let RelayRecord::Received { stamp, .. } = &mut relay {
-                *stamp = BatchStamp::default();
+                *stamp = LetterBatchStamp::default();
             }
             relay.encode(&mut record, header.queue, header.time);
             return Ok(self.on_messages(group, header.queue, record));
@@ -122,7 +122,7 @@ impl Merge {
             let record = schedule::encode(header.queue, header.time, name, paused);
             return Ok(self.on_messages(group, header.queue, record));
         }
-        // Nor must it repeat final jobs, so its messages run outside any batch.
+        // Nor must it repeat final jobs, so its messages run outside any job batch.
         if header.kind == Kind::JobBatch && !self.is_home(group, header.queue) {
             return Ok(None);
         }

@@ -23,7 +23,7 @@ use crate::state::State;
 use crate::state::messages::{LeaseChange, MessageChange};
 use crate::state::queue::QueueState;
 use crate::state::queue::entries::{Flags, Slot};
-use crate::state::queue::job_batches::changes::BatchChange;
+use crate::state::queue::job_batches::changes::JobBatchChange;
 use crate::state::queue::ledger::LedgerChange;
 use crate::state::queue::schedules::ScheduleChange;
 use crate::state::queues::QueueRole;
@@ -285,7 +285,7 @@ impl MessageReplay<'_> {
         reason: Option<DepartureReason>,
     ) {
         if let Some(reason) = reason {
-            let change = BatchChange::Departing(&[slot], time, reason);
+            let change = JobBatchChange::Departing(&[slot], time, reason);
             self.apply(index, MessageChange::JobBatch(change));
         }
         self.apply(
@@ -385,7 +385,8 @@ impl MessageReplay<'_> {
     ) -> Result<(), ReplayError> {
         let record = JobBatchRecord::decode(reader)?;
         let index = self.state.queues.index_or_placeholder(queue);
-        self.apply(index, MessageChange::JobBatch(BatchChange::Record(&record)));
+        let change = JobBatchChange::Record(&record);
+        self.apply(index, MessageChange::JobBatch(change));
         Ok(())
     }
 

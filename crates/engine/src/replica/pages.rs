@@ -266,7 +266,7 @@ fn place_for(queue: &QueueState, record: &PageWritten, slots: &[Slot]) -> Option
             entry.lane == lane
                 && !entry.flags.has(Flags::EXPIRES)
                 && !queue.is_spilled(slot)
-                && queue.batch_of(slot).is_none()
+                && queue.job_batch_of(slot).is_none()
         }
         // In a restored log, the messages of a dead-letter queue can precede its name.
         PageKind::Ready => !is_grouped(slot) || !queue.is_named(),

@@ -4,7 +4,7 @@ use tanda_model::ids::QueueIndex;
 use tanda_model::{DepartureReason, Ledger, MessageId, Millis};
 
 use super::queue::entries::{Flags, NIL, Slot};
-use super::queue::job_batches::changes::{BatchChange, BatchChanges};
+use super::queue::job_batches::changes::{JobBatchChange, JobBatchChanges};
 use super::queue::ledger::LedgerChange;
 use super::queue::moving::Moving;
 use super::queue::schedules::ScheduleChange;
@@ -79,7 +79,7 @@ pub(crate) enum MessageChange<'a> {
     Ledger(&'a Ledger),
     /// A change of the schedule with this name.
     Schedule(&'a str, ScheduleChange),
-    JobBatch(BatchChange<'a>),
+    JobBatch(JobBatchChange<'a>),
 }
 
 /// The start or end of a delivery attempt.
@@ -171,8 +171,8 @@ impl MessageChange<'_> {
             Self::Counted(change) => queue.count(change),
             Self::Ledger(recorded) => queue.replace_ledger(recorded),
             Self::Schedule(name, change) => queue.change_schedule(name, change),
-            Self::JobBatch(BatchChange::Departing(..)) if queue.job_batches.is_none() => {}
-            Self::JobBatch(change) => BatchChanges(queue).apply(change),
+            Self::JobBatch(JobBatchChange::Departing(..)) if queue.job_batches.is_none() => {}
+            Self::JobBatch(change) => JobBatchChanges(queue).apply(change),
             Self::Relay(record) => queue.change_transit(record),
             Self::Weight(lane) => queue.set_weight(lane),
             Self::Remembered(image) => queue.restore_key(image),

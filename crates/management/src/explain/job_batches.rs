@@ -3,7 +3,7 @@
 use tanda_api::explain::{Finding, ObjectKind, Severity};
 use tanda_model::{
     DeadLetterProblem,
-    manage::job_batches::{FinalJobReport, FinalJobState, JobBatchReport, PAGE_BATCHES_MAX},
+    manage::job_batches::{FinalJobReport, FinalJobState, JobBatchReport, PAGE_JOB_BATCHES_MAX},
 };
 use tanda_text::{durations::rough, grouped};
 
@@ -13,10 +13,10 @@ use super::{
 };
 
 pub(super) fn findings(facts: &Facts<'_>) -> Vec<Finding> {
-    let Some(summary) = facts.batches else {
+    let Some(summary) = facts.job_batches else {
         return Vec::new();
     };
-    let text = |batch| BatchText {
+    let text = |batch| JobBatchText {
         batch,
         queue: &facts.queue.name,
         commands: facts.commands(),
@@ -39,13 +39,13 @@ pub(super) fn findings(facts: &Facts<'_>) -> Vec<Finding> {
 }
 
 /// Writes the cause and the advice for a batch that is one of `count` with the same problem.
-pub(crate) struct BatchText<'a> {
+pub(crate) struct JobBatchText<'a> {
     pub(crate) batch: &'a JobBatchReport,
     pub(crate) queue: &'a str,
     pub(crate) commands: Commands<'a>,
 }
 
-impl BatchText<'_> {
+impl JobBatchText<'_> {
     pub(crate) fn final_job_waiting(&self, count: u64) -> (String, String) {
         let reason = self.batch.then.as_ref().and_then(refusal_text);
         let reason = reason.map_or_else(String::new, |it| format!(", because {it}"));
@@ -63,7 +63,7 @@ impl BatchText<'_> {
         let time = rough(self.batch.idle_ms.unwrap_or(0));
         let mut cause = format!("Batch {name} is open, and has had no pending job for {time}.");
         if count > 1 {
-            let is_exact = count < u64::from(PAGE_BATCHES_MAX);
+            let is_exact = count < u64::from(PAGE_JOB_BATCHES_MAX);
             let start = if is_exact { "In total," } else { "At least" };
             cause.push_str(&format!(" {start} {} batches are idle.", grouped(count)));
         }

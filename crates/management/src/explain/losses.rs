@@ -135,7 +135,7 @@ impl LossText<'_> {
                 "a quota of stored bytes was reached",
                 "Start more consumers, or raise the quota's max-stored-bytes.",
             ),
-            Some(E::Limited(Limit::KeyBatches)) => (
+            Some(E::Limited(Limit::KeyJobBatches)) => (
                 "their fairness key had too many unfinished batches",
                 "Have the application close or cancel its batches.",
             ),

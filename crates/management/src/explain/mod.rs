@@ -65,7 +65,7 @@ pub(crate) struct Facts<'a> {
     pub(crate) turns: &'a [CostTurn],
     /// A schedule that has a miss.
     pub(crate) missed: Option<&'a ScheduleReport>,
-    pub(crate) batches: Option<&'a JobBatchSummary>,
+    pub(crate) job_batches: Option<&'a JobBatchSummary>,
     /// The message to explain, with its history.
     pub(crate) message: Option<&'a MessageReport>,
     pub(crate) vhost: &'a str,

@@ -188,7 +188,7 @@ impl TenantFindings<'_> {
     }
 
     fn waiting_final_jobs(&self) -> Option<Finding> {
-        let waiting = self.sample.batches.waiting_final_jobs;
+        let waiting = self.sample.job_batches.waiting_final_jobs;
         (waiting > 0).then(|| {
             let jobs = counted(waiting, "final job");
             let cause = format!("The tenant has {jobs} waiting to be stored.");

@@ -11,7 +11,9 @@ use crate::cluster::copy::{CopyChunk, CopyRequest};
 use crate::cluster::throttle::{
     AllotmentRequest, GrantRequest, HistoryChunk, HistoryCursor, ThrottleId,
 };
-use crate::dead_letter::relay::{Batch, BatchStamp, LetterOptions, Outcome, RouteVersion};
+use crate::dead_letter::relay::{
+    LetterBatch, LetterBatchStamp, LetterOptions, Outcome, RouteVersion,
+};
 use crate::{
     ConfigChange, DeadLetterProblem, DeadLetterReason, Form, GroupId, KeyPart, MessageId, Millis,
     ParameterKey, QueueId, RemainingGraces, Subject, ThrottleSpec, VhostId,
@@ -46,9 +48,9 @@ pub enum CallKind {
     /// To the meta group: the queue has these settings now. Needs cluster version 2.
     Updated(QueueId, Box<crate::settings::QueueDefinition>),
     /// Replaces `Relay` from cluster version 3 on.
-    RelayBatch(Box<Batch<Letter>>),
+    RelayBatch(Box<LetterBatch<Letter>>),
     /// Replaces `Arrive` from cluster version 3 on.
-    ArriveBatch(Box<Batch<Arrival>>),
+    ArriveBatch(Box<LetterBatch<Arrival>>),
     /// From a target's group: has this source removed its letters at these positions?
     CheckReceipts(QueueId, Vec<u64>),
     /// To the meta group: asks for a policy lease. Needs [`crate::Feature::PolicyLeases`].
@@ -68,7 +70,7 @@ pub enum CallKind {
     Allotments(AllotmentRequest),
     /// Like `RelayBatch`, unless a letter has a route that is newer than this version. Needs
     /// [`crate::Feature::RouteVersions`].
-    RelayIfUnchanged(Box<Batch<Letter>>, RouteVersion),
+    RelayIfUnchanged(Box<LetterBatch<Letter>>, RouteVersion),
 }
 
 /// The current settings of some queues of a data group.
@@ -408,7 +410,7 @@ const ENTRY_BYTES: usize = 128;
 
 impl CallKind {
     /// The call that sends letters to the meta group.
-    pub fn relay(batch: Batch<Letter>) -> Self {
+    pub fn relay(batch: LetterBatch<Letter>) -> Self {
         match batch.stamp {
             Some(_) => Self::RelayBatch(Box::new(batch)),
             None => Self::Relay(batch.items),
@@ -416,7 +418,7 @@ impl CallKind {
     }
 
     /// The call that sends routed letters to a data group.
-    pub fn arrive(batch: Batch<Arrival>) -> Self {
+    pub fn arrive(batch: LetterBatch<Arrival>) -> Self {
         match batch.stamp {
             Some(_) => Self::ArriveBatch(Box::new(batch)),
             None => Self::Arrive(batch.items),
@@ -437,7 +439,7 @@ impl CallKind {
 
 impl ReturnKind {
     /// The answer to a batch with this stamp.
-    pub fn of_outcomes(stamp: Option<BatchStamp>, outcomes: Vec<Outcome>) -> Self {
+    pub fn of_outcomes(stamp: Option<LetterBatchStamp>, outcomes: Vec<Outcome>) -> Self {
         match stamp {
             Some(_) => Self::Outcomes(outcomes),
             None => Self::Relayed(outcomes.iter().map(Outcome::to_fate).collect()),

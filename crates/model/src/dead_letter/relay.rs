@@ -9,9 +9,9 @@ use crate::{DeadLetterProblem, Millis, QueueId};
 
 /// Letters of one source queue, or their arrivals in one group.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Batch<T> {
+pub struct LetterBatch<T> {
     /// `None` before [`crate::Feature::Receipts`], when only `items` is sent.
-    pub stamp: Option<BatchStamp>,
+    pub stamp: Option<LetterBatchStamp>,
     /// What earlier letters of the source wait for. These letters must not overtake them.
     pub blocked: BTreeSet<Obstacle>,
     /// The letters or arrivals.
@@ -20,9 +20,9 @@ pub struct Batch<T> {
     pub options: Vec<LetterOptions>,
 }
 
-impl<T> Batch<T> {
+impl<T> LetterBatch<T> {
     /// An empty batch.
-    pub const fn new(stamp: Option<BatchStamp>, blocked: BTreeSet<Obstacle>) -> Self {
+    pub const fn new(stamp: Option<LetterBatchStamp>, blocked: BTreeSet<Obstacle>) -> Self {
         Self {
             stamp,
             blocked,
@@ -49,7 +49,7 @@ impl<T> Batch<T> {
 
 /// Orders the batches of one source queue, across its leaders and moves.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct BatchStamp {
+pub struct LetterBatchStamp {
     /// The [stamp](crate::Located::as_of) of the queue's last move; `u64::MAX` once it is deleted.
     pub moved: u64,
     /// The index of the next entry in the log of the queue's group.

@@ -20,5 +20,5 @@ pub enum Limit {
     /// The `max-length-per-key` of a queue, for the fairness key of this lane.
     KeyLength(QueueId, u32),
     /// The unfinished job batches of one fairness key in a queue.
-    KeyBatches,
+    KeyJobBatches,
 }

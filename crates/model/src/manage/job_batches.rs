@@ -12,10 +12,10 @@ use crate::{DeadLetterProblem, VhostId};
 /// The longest name of a batch.
 pub const NAME_BYTES_MAX: usize = 255;
 /// The most batches in a [`JobBatchPage`].
-pub const PAGE_BATCHES_MAX: u32 = 1_000;
+pub const PAGE_JOB_BATCHES_MAX: u32 = 1_000;
 /// The most batches of one fairness key in one queue that are unfinished or have a waiting final
 /// job. The queue also remembers at most this many ended batches of the key.
-pub const KEY_BATCHES_MAX: u64 = 100_000;
+pub const KEY_JOB_BATCHES_MAX: u64 = 100_000;
 /// The largest size of a final job's headers and payload.
 pub const FINAL_JOB_BYTES_MAX: usize = 64 << 10;
 /// The most headers that a client can give a final job.
@@ -66,7 +66,7 @@ family! { JobBatches:
         state: Option<JobBatchState>,
         /// `None`, or the `next` of the previous page.
         after: Option<JobBatchName>,
-        /// From 1 to [`PAGE_BATCHES_MAX`].
+        /// From 1 to [`PAGE_JOB_BATCHES_MAX`].
         limit: u32,
     } -> Result<JobBatchPage, JobBatchError>;
     /// Reports the totals of a queue, without a scan.
@@ -223,7 +223,7 @@ pub struct JobBatchSummary {
     /// All its batches.
     pub counts: JobBatchCounts,
     /// The open batches that have had no pending job for [`IDLE_MS`], counted up to
-    /// [`PAGE_BATCHES_MAX`].
+    /// [`PAGE_JOB_BATCHES_MAX`].
     pub idle: u64,
     /// The one that has been idle for the longest time.
     pub longest_idle: Option<Box<JobBatchReport>>,
@@ -239,12 +239,12 @@ pub enum JobBatchError {
     /// The fairness key has no batch of this name.
     NotFound,
     /// The batch is unknown, and the queue has no `batch-header`.
-    NoBatchHeader,
+    NoJobBatchHeader,
     /// The cluster version has no batches.
     NeedsFinalize,
     /// The batch has finished and no final job waits, so there is nothing to cancel.
     Finished,
-    /// The fairness key has [`KEY_BATCHES_MAX`] unfinished batches.
+    /// The fairness key has [`KEY_JOB_BATCHES_MAX`] unfinished batches.
     TooMany,
     /// The name or the final job is wrong; with the text for the client.
     Invalid(String),

@@ -180,7 +180,7 @@ pub struct Forgotten {
     /// [`crate::Feature::KeyOutcomes`].
     pub unattributed_keys: u64,
     /// The tenant's finished and cancelled job batches.
-    pub batches: u64,
+    pub job_batches: u64,
 }
 
 /// What the leader remembers of a message. A queue shares this with its automatic dead-letter

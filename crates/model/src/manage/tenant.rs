@@ -37,7 +37,7 @@ pub struct TenantSample {
     /// The key's schedules.
     pub schedules: TenantSchedules,
     /// The key's job batches.
-    pub batches: JobBatchCounts,
+    pub job_batches: JobBatchCounts,
     /// What the queue knows of the request's idempotency key.
     pub job: KeyMatch,
 }

@@ -71,8 +71,8 @@ family! { Work:
         /// Also finds the queues that remember this key.
         idempotency_key: Option<String>,
     } -> Slice<Vec<TenantSample>>;
-    /// Like [`super::monitor::SampleQueues`], for the queues that have an idle batch or a blocked
-    /// final job. Needs [`crate::Feature::JobBatches`].
+    /// Like [`super::monitor::SampleQueues`], for the queues that have an idle job batch or a
+    /// blocked final job. Needs [`crate::Feature::JobBatches`].
     SampleJobBatches {
         /// 0, or the `next` of the previous slice.
         from: u32,

@@ -9,7 +9,7 @@ use std::{
     os::unix::fs::FileExt,
 };
 
-use tanda_engine::{QueueFinder, SavedBatch, SavedItem, SavedQueue};
+use tanda_engine::{QueueFinder, SavedItem, SavedMessageBatch, SavedQueue};
 use tanda_model::{MessageId, ReplayError, WallOffset};
 use tanda_node::{ClockAnchor, StreamError, StreamReader};
 
@@ -114,9 +114,9 @@ impl QueueBackup {
     /// # Errors
     /// The file cannot be read, or has changed.
     pub fn next_batch(&mut self) -> Result<Vec<u8>, QueueBackupError> {
-        let mut batch = SavedBatch::new(self.clock);
+        let mut batch = SavedMessageBatch::new(self.clock);
         let mut image = Vec::new();
-        for _ in 0..SavedBatch::MESSAGES_MAX {
+        for _ in 0..SavedMessageBatch::MESSAGES_MAX {
             let Some(extent) = self.messages.pop_if(|_| !batch.is_full()) else {
                 break;
             };

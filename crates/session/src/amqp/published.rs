@@ -130,7 +130,7 @@ fn silent_fault(
         _ if is_confirmed => return None,
         PublishError::Storage => &crate::shortage::cause(alarm),
         // Closing the channel would stop the other keys of the same publisher.
-        PublishError::Limited(Limit::KeyLength(..) | Limit::KeyBatches) => return None,
+        PublishError::Limited(Limit::KeyLength(..) | Limit::KeyJobBatches) => return None,
         PublishError::Limited(limit) => reasons.of_limit(limit),
         PublishError::Overloaded => "too many messages are waiting for a script or for routing",
         PublishError::TooLarge => "with its keys it is too large for this many queues",

@@ -150,7 +150,10 @@ const fn configured_limit(result: &PublishResult) -> Option<Limit> {
     if let PublishResult::Refused(PublishError::Limited(limit)) = *result
         && matches!(
             limit,
-            Limit::StoredBytes(_) | Limit::PublishRate | Limit::KeyLength(..) | Limit::KeyBatches
+            Limit::StoredBytes(_)
+                | Limit::PublishRate
+                | Limit::KeyLength(..)
+                | Limit::KeyJobBatches
         )
     {
         return Some(limit);

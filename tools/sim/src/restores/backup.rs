@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use tanda_engine::{QueueFinder, SavedBatch, SavedItem};
+use tanda_engine::{QueueFinder, SavedItem, SavedMessageBatch};
 use tanda_model::{GroupId, WallOffset};
 
 use crate::faultless::{Client, TICK_MS};
@@ -42,7 +42,7 @@ pub(super) fn batches_of(records: &[Vec<u8>], name: &str) -> Option<Vec<Bytes>> 
     }
     let mut batches = Vec::new();
     for images in Vec::from_iter(images.into_values()).chunks(BATCH_JOBS) {
-        let mut batch = SavedBatch::new(WallOffset::ZERO);
+        let mut batch = SavedMessageBatch::new(WallOffset::ZERO);
         for image in images {
             batch.push(image, |_| None).ok()?;
         }

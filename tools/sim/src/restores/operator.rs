@@ -1,7 +1,7 @@
 //! The client of the restore test, which sends the requests of the route `restore`.
 
 use bytes::Bytes;
-use tanda_engine::SavedBatch;
+use tanda_engine::SavedMessageBatch;
 use tanda_model::manage::browse::Peeked;
 use tanda_model::manage::import::{FindMessages, RestoreMessages};
 use tanda_model::settings::{Setting, Values};
@@ -136,7 +136,7 @@ impl<'a> Operator<'a> {
                 let reply = self.client.call(FindMessages {
                     vhost: VHOST,
                     name: name.to_owned(),
-                    ids: SavedBatch::ids(batch).unwrap_or_default(),
+                    ids: SavedMessageBatch::ids(batch).unwrap_or_default(),
                     as_dead_letters: name == NAMED,
                 })?;
                 found.extend(reply.map_err(|it| stuck(&format!("a search fails with {it:?}")))?);

@@ -126,11 +126,11 @@ impl Remover<'_> {
     fn is_idle(&self, index: QueueIndex) -> bool {
         self.core.lookup().with_dead_letters(index).all(|index| {
             let queue = self.core.queue(index);
-            let batches = queue.batches().counts();
+            let job_batches = queue.job_batches().counts();
             queue.messages() == 0
                 && queue.pending_dead_letters.len() == 0
                 && queue.schedules.is_none()
-                && batches.open + batches.closed + batches.waiting_final_jobs == 0
+                && job_batches.open + job_batches.closed + job_batches.waiting_final_jobs == 0
                 && !queue.consumers.has_any()
         })
     }

@@ -10,14 +10,14 @@ use crate::leader::queue::Queue;
 use crate::state::queue::job_batches::table::Task;
 
 #[derive(Debug, Default)]
-pub(crate) struct BatchAgenda {
+pub(crate) struct JobBatchAgenda {
     pub(crate) timers: QueueTimers,
     /// The queues whose final jobs are on their way to other groups, with the cancellations that
     /// wait for the outcome.
     pub(crate) sending: BTreeMap<QueueId, Vec<(ReplyTo, CancelJobBatch)>>,
 }
 
-impl BatchAgenda {
+impl JobBatchAgenda {
     #[inline(never)]
     pub(crate) fn on_change(&mut self, queue: &Queue, now: Millis) {
         let id = queue.identity().id;
@@ -28,7 +28,7 @@ impl BatchAgenda {
             .chain(Task::FORGET)
             .chain(send);
         let times = tasks.filter_map(|task| {
-            let (at, _) = queue.batches().with_task(task).next()?;
+            let (at, _) = queue.job_batches().with_task(task).next()?;
             Some(at.after_ms(task.delay_ms(retention_ms)))
         });
         match times.min() {

@@ -17,7 +17,7 @@ use tanda_model::{EngineConfig, Millis, QueueId};
 
 use self::emptied::Emptied;
 use self::gets::WaitingGets;
-use self::job_batches::BatchAgenda;
+use self::job_batches::JobBatchAgenda;
 use self::ledgers::UnloggedLedgers;
 use self::queue_timers::QueueTimers;
 use self::receipts::ReceiptAgenda;
@@ -61,7 +61,7 @@ pub(crate) struct Agenda {
     pub(crate) policies: PolicyAgenda,
     /// In wall time.
     pub(crate) schedules: QueueTimers,
-    pub(crate) job_batches: BatchAgenda,
+    pub(crate) job_batches: JobBatchAgenda,
     /// Queues that have left the meta group, and still have messages or keys in it.
     pub(crate) discards: BTreeSet<QueueId>,
     /// After an upgrade: when and at which queue the logging of earlier key expiries continues.

@@ -14,7 +14,7 @@ use crate::state::queue::entries::Slot;
 #[derive(Debug, Default)]
 pub(crate) struct PassScratch {
     pub(crate) positions: Vec<u64>,
-    pub(crate) batches: Vec<OpenBatch>,
+    pub(crate) batches: Vec<OpenDeliveryBatch>,
     /// Positions leased without a timeout.
     pub(crate) untimed: Vec<u64>,
     /// Expiry times and positions of leases with a client-chosen duration.
@@ -23,7 +23,7 @@ pub(crate) struct PassScratch {
     pub(crate) served: Vec<u32>,
     /// Messages removed on delivery.
     pub(crate) gone: Vec<Slot>,
-    /// Jobs of cancelled batches whose turn came before their removal.
+    /// Jobs of cancelled job batches whose turn came before their removal.
     pub(crate) cancelled: Vec<Slot>,
     /// Log positions that this turn has found in memory.
     pub(crate) cached: Range<u64>,
@@ -42,7 +42,7 @@ impl PassScratch {
 
 /// Deliveries gathered for one consumer in one turn.
 #[derive(Debug)]
-pub(crate) struct OpenBatch {
+pub(crate) struct OpenDeliveryBatch {
     pub(crate) sub: SubId,
     pub(crate) consumer: u32,
     pub(crate) batch: DeliveryBatch,

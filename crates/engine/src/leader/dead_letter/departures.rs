@@ -4,13 +4,13 @@ use std::collections::{BTreeSet, VecDeque};
 
 use tanda_model::QueueId;
 use tanda_model::cluster::group::QueuePlacement;
-use tanda_model::dead_letter::relay::BatchStamp;
+use tanda_model::dead_letter::relay::LetterBatchStamp;
 
 use crate::leader::context::Cx;
 use crate::leader::queue::Queue;
 
 pub(crate) const BATCH_LETTERS: usize = 512;
-pub(crate) const BATCH_BYTES: usize = 1 << 20;
+pub(crate) const LETTER_BATCH_BYTES: usize = 1 << 20;
 
 #[derive(Debug, Default)]
 pub(crate) struct Departures {
@@ -33,12 +33,12 @@ impl Departures {
 }
 
 /// The stamp of a batch that leaves now. A deleted source has no queue.
-pub(crate) fn stamp(cx: &Cx<'_>, source: Option<&Queue>) -> BatchStamp {
+pub(crate) fn stamp(cx: &Cx<'_>, source: Option<&Queue>) -> LetterBatchStamp {
     let moved = match source.map(|it| it.placement()) {
         Some(QueuePlacement::Here { since }) => since,
         _ => u64::MAX,
     };
-    BatchStamp {
+    LetterBatchStamp {
         moved,
         log_index: cx.journal.order().0,
         sent_at: cx.now,

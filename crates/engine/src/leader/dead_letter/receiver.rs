@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use tanda_model::cluster::call::{Arrival, Message};
-use tanda_model::dead_letter::relay::{BatchStamp, LetterOptions, Obstacle, Outcome, Wait};
+use tanda_model::dead_letter::relay::{LetterBatchStamp, LetterOptions, Obstacle, Outcome, Wait};
 use tanda_model::ids::QueueIndex;
 use tanda_model::manage::browse::Load;
 use tanda_model::{DeadLetterProblem, Feature, Limit, PublishError, idempotency_hash};
@@ -41,7 +41,7 @@ pub(crate) enum Origin {
     /// A rejected publish or a local final job. No queue holds it, and it needs no receipt.
     Unstored,
     /// A batch with this stamp. Without one, a deduplication key stands in for the receipt.
-    Call(Option<BatchStamp>),
+    Call(Option<LetterBatchStamp>),
 }
 
 /// What [`Receiver::commit`] will do. Nothing else may change the targets before that.
@@ -286,7 +286,7 @@ impl Receiver<'_> {
         let (message, new) = (&offer.arrival.message, &offer.incoming());
         let stamp = match offer.origin {
             Origin::Call(stamp) => stamp,
-            Origin::Local(_) => (!plan.outcome.waits.is_empty()).then(BatchStamp::default),
+            Origin::Local(_) => (!plan.outcome.waits.is_empty()).then(LetterBatchStamp::default),
             Origin::Unstored => None,
         };
         let mut takers = plan.repeats;
@@ -315,7 +315,7 @@ impl Receiver<'_> {
         &mut self,
         cx: &mut Cx<'_>,
         offer: &Offer<'_>,
-        stamp: BatchStamp,
+        stamp: LetterBatchStamp,
         takers: &[QueueIndex],
     ) {
         let Message { id, source, .. } = offer.arrival.message;

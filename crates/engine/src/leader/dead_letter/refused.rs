@@ -197,6 +197,6 @@ fn refused_image<'a>(
         form,
         body_len: queue.limits().measure_body(form, bytes),
         is_spilled: false,
-        batch: None,
+        job_batch: None,
     }
 }

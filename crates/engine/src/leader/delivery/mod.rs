@@ -28,7 +28,7 @@ use self::evict::Evictor;
 use self::take::take_for;
 use self::turn_log::TurnLog;
 use crate::leader::consumers::budget::outbound::Body;
-use crate::leader::consumers::turn::{OpenBatch, PassScratch, Recipient};
+use crate::leader::consumers::turn::{OpenDeliveryBatch, PassScratch, Recipient};
 use crate::leader::context::Cx;
 use crate::leader::core::LeaderCore;
 use crate::leader::paging::READS_MAX;
@@ -388,7 +388,7 @@ impl Scheduler<'_> {
         {
             it.batch = u32::try_from(pass.batches.len()).unwrap_or(u32::MAX);
             let batch = new_batch(queue, it.number, now, expires_at);
-            pass.batches.push(OpenBatch {
+            pass.batches.push(OpenDeliveryBatch {
                 sub: it.sub,
                 consumer,
                 batch,

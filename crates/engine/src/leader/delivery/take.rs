@@ -15,7 +15,7 @@ use crate::state::queue::entries::{Entry, Flags};
 /// A no-ack message is leased too if the node or the session may withhold it, so that it can be
 /// requeued. The session ends that lease when it has written the message.
 ///
-/// A job of a cancelled batch goes to `pass.cancelled` instead.
+/// A job of a cancelled job batch goes to `pass.cancelled` instead.
 #[inline]
 pub(super) fn take_for(
     cx: &mut Cx<'_>,

@@ -3,7 +3,7 @@
 use tanda_model::cluster::call::{Call, CallKind, Letter, Order, Return, ReturnKind};
 use tanda_model::cluster::copy::{CopyChunk, CopyRequest};
 use tanda_model::cluster::group::QueuePlacement;
-use tanda_model::dead_letter::relay::{Batch, RouteVersion};
+use tanda_model::dead_letter::relay::{LetterBatch, RouteVersion};
 use tanda_model::{CALLS, GroupHint, GroupId, GroupReply, GroupRequest, Millis, ReplyTo};
 
 use super::Engine;
@@ -96,7 +96,7 @@ impl Engine {
         match call {
             CallKind::Order { epoch, order } => self.on_order(cx, to, epoch, order),
             CallKind::Arrive(arrivals) => {
-                let outcomes = arrivals!(self).arrive(cx, Batch::unstamped(arrivals));
+                let outcomes = arrivals!(self).arrive(cx, LetterBatch::unstamped(arrivals));
                 Some(ReturnKind::of_outcomes(None, outcomes))
             }
             CallKind::ArriveBatch(batch) => {
@@ -117,7 +117,7 @@ impl Engine {
                 Some(ReturnKind::Done)
             }
             CallKind::Relay(letters) => {
-                self.relay(cx, to, Batch::unstamped(letters), None);
+                self.relay(cx, to, LetterBatch::unstamped(letters), None);
                 None
             }
             CallKind::RelayBatch(batch) => {
@@ -332,14 +332,14 @@ impl Engine {
         &mut self,
         cx: &mut Cx<'_>,
         reply: ReplyTo,
-        batch: Batch<Letter>,
+        batch: LetterBatch<Letter>,
         known: Option<RouteVersion>,
     ) {
         let stamp = batch.stamp;
         // A backup's snapshots could miss a message that passes between their groups.
         let routed = match cx.now < self.moves.held_until {
             true => Some(Default::default()),
-            false => batch_router!(self).route(cx, batch, known),
+            false => letter_batch_router!(self).route(cx, batch, known),
         };
         let Some((outcomes, parts)) = routed else {
             let result = ReturnKind::RoutesChanged(self.core.route_changes().version());
@@ -420,7 +420,7 @@ impl Engine {
                 self.calls.call(cx, GroupId::META, call, purpose);
             } else {
                 // This node was restored from the backup of a cluster.
-                let (outcomes, _) = batch_router!(self)
+                let (outcomes, _) = letter_batch_router!(self)
                     .route(cx, letters, None)
                     .unwrap_or_default();
                 let result = Some(ReturnKind::Outcomes(outcomes));

@@ -25,9 +25,10 @@ handlers! {
     activator = crate::leader::activate::Activator(core; policies, scripts, grace);
     admitter = crate::leader::enqueue::admission::Admitter(core; inbound);
     arrivals = crate::leader::groups::dead_letters::arrivals::Arrivals(core; inbound, policies);
-    batch_router = crate::leader::groups::dead_letters::letter_batch_router::BatchRouter(
-        core; inbound, routes, watches, policies
-    );
+    letter_batch_router =
+        crate::leader::groups::dead_letters::letter_batch_router::LetterBatchRouter(
+            core; inbound, routes, watches, policies
+        );
     catalog = crate::leader::catalog::Catalog(core; routes, watches, policies);
     client_log = crate::leader::attach::client_log::ClientLog(core.store, core.consumers;);
     connections = crate::leader::attach::Connections(core; inbound, watches, grace);
@@ -49,8 +50,8 @@ handlers! {
     granting = crate::leader::groups::throttle_grants::Granting(
         core.store, core.throttles; calls, grantor
     );
-    job_batch_admin = crate::leader::job_batches::admin::BatchAdmin(core; operations);
-    job_batch_runner = crate::leader::job_batches::runner::BatchRunner(
+    job_batch_admin = crate::leader::job_batches::admin::JobBatchAdmin(core; operations);
+    job_batch_runner = crate::leader::job_batches::runner::JobBatchRunner(
         core; inbound, calls, operations
     );
     operation_runner = crate::leader::operations::OperationRunner(

@@ -7,7 +7,7 @@ use tanda_model::{
 };
 
 use super::growth::PlannedSuccessors;
-use super::job_batch::{self, NamedBatch};
+use super::job_batch::{self, NamedJobBatch};
 use super::key_limits::{KeyLimits, PlannedKeys};
 use super::{Inbound, RefusedMessage};
 use crate::leader::context::Cx;
@@ -113,7 +113,7 @@ impl Admitter<'_> {
         mut planned: Option<&mut Planned>,
     ) -> Result<bool, PublishError> {
         let queue = self.store.queue(index);
-        if let Some(named) = NamedBatch::of(queue, new, self.store.config()) {
+        if let Some(named) = NamedJobBatch::of(queue, new, self.store.config()) {
             named.check(queue, new)?;
         }
         let successor = Successor::new(queue, new, group, self.store.config());
@@ -148,7 +148,7 @@ impl Admitter<'_> {
                 self.store.pressure().describe(limit)
             }
             Limit::StoredBytes(account) => self.store.quotas().describe_stored_bytes(account),
-            Limit::KeyBatches => job_batch::describe_limit(),
+            Limit::KeyJobBatches => job_batch::describe_limit(),
             Limit::PublishRate => "a publish rate limit is reached".to_owned(),
             Limit::KeyLength(queue, lane) => KeyLimits::describe(self.store.queues(), queue, lane),
         }

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use tanda_model::manage::job_batches::{KEY_BATCHES_MAX, parse_name};
+use tanda_model::manage::job_batches::{KEY_JOB_BATCHES_MAX, parse_name};
 use tanda_model::{Content, EngineConfig, Feature, Limit, PublishError};
 
 use crate::leader::queue::Queue;
@@ -11,14 +11,14 @@ use crate::leader::queue::incoming::{Incoming, Origin};
 use crate::record::job_batch::Joining;
 
 /// What a message says about its batch.
-pub(super) enum NamedBatch<'a> {
+pub(super) enum NamedJobBatch<'a> {
     /// The value of the queue's `batch-header`.
     Header(Cow<'a, [u8]>),
     /// A redriven job, or a dead letter that an exchange has routed to an automatic queue.
     Failed(FailedIn),
 }
 
-impl<'a> NamedBatch<'a> {
+impl<'a> NamedJobBatch<'a> {
     #[inline(always)]
     pub(super) fn of(queue: &Queue, new: &Incoming<'a>, config: &EngineConfig) -> Option<Self> {
         if new.origin == Origin::Redriven || new.origin == Origin::Letter && queue.is_dead_letter()
@@ -39,11 +39,11 @@ impl<'a> NamedBatch<'a> {
             return Ok(());
         };
         parse_name(value).ok_or(PublishError::InvalidHeader)?;
-        if queue.batches().counts().total() >= KEY_BATCHES_MAX
-            && queue.batches().is_full(&new.fairness_key_in(queue))
+        if queue.job_batches().counts().total() >= KEY_JOB_BATCHES_MAX
+            && queue.job_batches().is_full(&new.fairness_key_in(queue))
             && let Some(Joining::New(_)) = self.joining(queue, new)
         {
-            return Err(PublishError::Limited(Limit::KeyBatches));
+            return Err(PublishError::Limited(Limit::KeyJobBatches));
         }
         Ok(())
     }
@@ -54,23 +54,23 @@ impl<'a> NamedBatch<'a> {
         let name = match self {
             Self::Header(value) => parse_name(value)?,
             Self::Failed(it) => {
-                let returns = it.queue == FailedIn::new(queue, it.batch).queue;
-                return returns.then_some(Joining::Redriven(it.batch));
+                let returns = it.queue == FailedIn::new(queue, it.job_batch).queue;
+                return returns.then_some(Joining::Redriven(it.job_batch));
             }
         };
         let key = new.fairness_key_in(queue);
-        match queue.batches().find(&key, name) {
+        match queue.job_batches().find(&key, name) {
             Some((number, it)) if !it.state.has_ended() => Some(Joining::Existing(number)),
-            _ if new.origin.is_letter() && queue.batches().is_full(&key) => None,
+            _ if new.origin.is_letter() && queue.job_batches().is_full(&key) => None,
             _ => Some(Joining::New(name)),
         }
     }
 }
 
-/// The text for [`Limit::KeyBatches`].
+/// The text for [`Limit::KeyJobBatches`].
 pub(super) fn describe_limit() -> String {
     format!(
-        "the fairness key has {KEY_BATCHES_MAX} unfinished job batches in the queue, which is the \
-         limit; close or cancel some"
+        "the fairness key has {KEY_JOB_BATCHES_MAX} unfinished job batches in the queue, which is \
+         the limit; close or cancel some"
     )
 }

@@ -19,7 +19,7 @@ use crate::record::classified::UnclassifiedFields;
 use crate::record::dedup_key::KeyImage;
 use crate::record::image::{Image, begin_counted, finish_counted};
 use crate::record::lifetime::Lifetime;
-use crate::record::saved::{SavedBatch, SavedMessage};
+use crate::record::saved::{SavedMessage, SavedMessageBatch};
 use crate::record::{DEAD_LETTER_MARKER_MAX, Kind};
 use crate::state::messages::MessageChange;
 use crate::state::queue::unclassified::{Unclassified, forget_tries};
@@ -40,7 +40,7 @@ impl MessageRestorer<'_> {
         request: &RestoreMessages,
         mut missing: BTreeSet<MessageId>,
     ) -> Result<RestoreOutcome, RestoreError> {
-        let mut messages = SavedBatch::decode(&request.batch)?;
+        let mut messages = SavedMessageBatch::decode(&request.batch)?;
         let mut outcome = RestoreOutcome::default();
         let present = messages.extract_if(.., |it| !missing.remove(&it.image.id));
         outcome.present = present.count() as u64;
@@ -127,7 +127,7 @@ impl MessageRestorer<'_> {
             expires: self.lifetime_of(saved),
             body_len: queue.limits().measure_body(new.form, new.content),
             is_spilled: false,
-            batch: None,
+            job_batch: None,
             ..saved.image
         };
         let record = self.begin_record(cx, Kind::Image, index);

@@ -8,7 +8,7 @@ use tanda_model::{Lsn, MessageId, Millis, PublishError, PublishResult};
 
 use super::Inbound;
 use super::admission::{Admitter, Target};
-use super::job_batch::NamedBatch;
+use super::job_batch::NamedJobBatch;
 use super::key_weight::{kept_weight, message_weight};
 use super::open_record::SharedBody;
 use crate::leader::context::Cx;
@@ -131,7 +131,7 @@ impl Writer<'_> {
         let successor = Successor::new(queue, new, keys.group, self.core.config());
         let debounced = successor.map(|it| it.plan(id.enqueued_at()));
         let due = debounced.as_ref().map_or(due, |it| due.max(it.due));
-        let named = NamedBatch::of(queue, new, self.core.config());
+        let named = NamedJobBatch::of(queue, new, self.core.config());
         #[expect(clippy::cast_possible_truncation, reason = "the size was checked")]
         let message = &StoredMessage {
             key: &key,
@@ -146,7 +146,7 @@ impl Writer<'_> {
             form: new.form,
             body_len: queue.limits().measure_body(new.form, new.content),
             is_spilled,
-            batch: named.as_ref().and_then(|it| it.joining(queue, new)),
+            job_batch: named.as_ref().and_then(|it| it.joining(queue, new)),
             len: (new.content.len() + new.attributes.len()) as u32,
         };
         let may_record = Recorder::may_record_all(queue);
@@ -223,7 +223,7 @@ impl Writer<'_> {
             .queue_bytes()
             .saturating_add(len.saturating_mul(queues));
         let spills = self.core.config().is_hot(queue.memory_counted + len, total)
-            || NamedBatch::of(queue, new, self.core.config()).is_some();
+            || NamedJobBatch::of(queue, new, self.core.config()).is_some();
         self.inbound.open.spilled += u64::from(spills);
         (!spills, spills)
     }

@@ -4,15 +4,15 @@ use std::collections::BTreeMap;
 
 use tanda_model::cluster::call::{Call, CallKind, Letter, Order, ReturnKind};
 use tanda_model::cluster::throttle::HistoryCursor;
-use tanda_model::dead_letter::relay::Batch;
+use tanda_model::dead_letter::relay::LetterBatch;
 use tanda_model::{CALLS, Event, GroupId, GroupReply, Lsn, Millis, QueueId};
 
-use super::dead_letters::departures::SentBatch;
+use super::dead_letters::departures::SentLetterBatch;
 use super::dead_letters::receipts::ReceiptCheck;
 use super::dead_letters::relay::Recipients;
 use crate::leader::context::Cx;
 use crate::leader::operations::Operation;
-use crate::record::job_batch::BatchNumber;
+use crate::record::job_batch::JobBatchNumber;
 use crate::record::orphan::Orphan;
 
 /// What a call is for.
@@ -33,9 +33,9 @@ pub(crate) enum CallPurpose {
     /// A part of the relay with this number.
     Arrive(u64, Recipients),
     Receipts(ReceiptCheck),
-    Depart(SentBatch),
+    Depart(SentLetterBatch),
     Orphans(QueueId, Vec<Orphan>),
-    FinalJobs(QueueId, Vec<BatchNumber>),
+    FinalJobs(QueueId, Vec<JobBatchNumber>),
     Redrive(Box<Operation>),
     Tokens,
     Allotments,
@@ -128,7 +128,7 @@ impl Calls {
         &mut self,
         cx: &mut Cx<'_>,
         operation: Operation,
-        letters: Batch<Letter>,
+        letters: LetterBatch<Letter>,
     ) {
         let purpose = CallPurpose::Redrive(Box::new(operation));
         self.call(cx, GroupId::META, CallKind::relay(letters), purpose);

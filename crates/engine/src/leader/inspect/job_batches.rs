@@ -3,11 +3,11 @@
 use tanda_model::Millis;
 use tanda_model::manage::job_batches::{
     FinalJobReport, FinalJobState, IDLE_MS, JobBatchName, JobBatchPage, JobBatchReport,
-    JobBatchSummary, ListJobBatches, PAGE_BATCHES_MAX,
+    JobBatchSummary, ListJobBatches, PAGE_JOB_BATCHES_MAX,
 };
 
 use crate::leader::queue::Queue;
-use crate::record::job_batch::{BatchNumber, Fate};
+use crate::record::job_batch::{Fate, JobBatchNumber};
 use crate::state::queue::job_batches::table::Task;
 
 /// The bytes of fairness keys that a page examines, and the least that a batch counts for.
@@ -15,14 +15,14 @@ const PAGE_BYTES: usize = 1 << 20;
 const VISIT_BYTES: usize = 512;
 
 #[derive(derive_more::Constructor)]
-pub(crate) struct BatchReports<'a> {
+pub(crate) struct JobBatchReports<'a> {
     queue: &'a Queue,
     now: Millis,
 }
 
-impl BatchReports<'_> {
-    pub(crate) fn one(&self, number: BatchNumber) -> Option<Box<JobBatchReport>> {
-        let table = self.queue.batches();
+impl JobBatchReports<'_> {
+    pub(crate) fn one(&self, number: JobBatchNumber) -> Option<Box<JobBatchReport>> {
+        let table = self.queue.job_batches();
         let it = table.get(number)?;
         let state = match it.fate {
             Some(Fate::Stored) => FinalJobState::Stored,
@@ -45,13 +45,13 @@ impl BatchReports<'_> {
     }
 
     pub(crate) fn page(&self, request: &ListJobBatches) -> JobBatchPage {
-        let table = self.queue.batches();
+        let table = self.queue.job_batches();
         let key = request.fairness_key.as_deref();
         let mut page = JobBatchPage {
             counts: key.map_or_else(|| table.counts(), |it| table.counts_of(it)),
             ..JobBatchPage::default()
         };
-        let limit = request.limit.clamp(1, PAGE_BATCHES_MAX) as usize;
+        let limit = request.limit.clamp(1, PAGE_JOB_BATCHES_MAX) as usize;
         let after = request
             .after
             .as_ref()
@@ -79,8 +79,8 @@ impl BatchReports<'_> {
     }
 
     pub(crate) fn summary(&self) -> JobBatchSummary {
-        let table = self.queue.batches();
-        let most = PAGE_BATCHES_MAX as usize;
+        let table = self.queue.job_batches();
+        let most = PAGE_JOB_BATCHES_MAX as usize;
         let open = table.with_task(Task::ForgetOpen).take(most);
         let mut idle = open
             .take_while(|(since, _)| since.until(self.now) >= IDLE_MS)

@@ -99,7 +99,7 @@ impl<'a> TenantSearch<'a> {
             weight: control.weight,
             max_in_flight: TenantLimits(queue).key_limit(key),
             schedules: self.schedules(queue),
-            batches: queue.batches().counts_of(key),
+            job_batches: queue.job_batches().counts_of(key),
             job: self.find_job(cx, index),
             ..named
         }

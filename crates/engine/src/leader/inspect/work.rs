@@ -9,7 +9,7 @@ use tanda_model::{Millis, QueueNotFound};
 
 use super::costs::QueueCosts;
 use super::demand::DemandCount;
-use super::job_batches::BatchReports;
+use super::job_batches::JobBatchReports;
 use super::jobs::JobSearch;
 use super::sampler::{QUEUE_COST, SLICE_BUDGET};
 use super::shares;
@@ -53,7 +53,7 @@ impl<'a> WorkQueries<'a> {
             }
             Request::SampleJobBatches(it) => {
                 Reply::SampleJobBatches(self.faults(it.from, |queue, now| {
-                    BatchReports::new(queue, now).problems()
+                    JobBatchReports::new(queue, now).problems()
                 }))
             }
             Request::ShowShares(it) => {

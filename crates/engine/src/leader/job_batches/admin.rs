@@ -11,12 +11,12 @@ use tanda_model::manage::job_batches::{
 use tanda_model::{Feature, ReplyTo, VhostId};
 
 use crate::leader::context::Cx;
-use crate::leader::inspect::job_batches::BatchReports;
+use crate::leader::inspect::job_batches::JobBatchReports;
 use crate::leader::operations::cancel_job_batch::Cancelling;
 use crate::leader::operations::{Operation, Work};
 use crate::leader::store::QueueStore;
-use crate::leader::store::job_batches::{BatchLog, ended_max, ended_max_for_small_keys};
-use crate::record::job_batch::{BatchNumber, JobBatch};
+use crate::leader::store::job_batches::{JobBatchLog, ended_max, ended_max_for_small_keys};
+use crate::record::job_batch::{JobBatch, JobBatchNumber};
 
 /// The cancellations of one queue that may wait for the outcome of its final jobs.
 const HELD_MAX: usize = 256;
@@ -26,12 +26,12 @@ const NAMESAKES_MAX: usize = 1024;
 const OPERATIONS_MAX: usize = 64;
 
 #[derive(derive_more::Constructor)]
-pub(crate) struct BatchAdmin<'a> {
+pub(crate) struct JobBatchAdmin<'a> {
     store: &'a mut QueueStore,
     operations: &'a mut VecDeque<Operation>,
 }
 
-impl BatchAdmin<'_> {
+impl JobBatchAdmin<'_> {
     pub(crate) fn on_request(&mut self, cx: &mut Cx<'_>, to: ReplyTo, request: Request) {
         let (vhost, queue) = request.queue();
         let index = self.find_queue(vhost, queue);
@@ -89,7 +89,7 @@ impl BatchAdmin<'_> {
                 _ => JobBatchState::Closed,
             };
             batch.active_at = batch.active_at.max(cx.now);
-            BatchLog::new(self.store, index).set(cx, number, batch);
+            JobBatchLog::new(self.store, index).set(cx, number, batch);
         }
         let batch = self.report(cx, index, number)?;
         Ok(JobBatchUpdate { is_changed, batch })
@@ -100,13 +100,13 @@ impl BatchAdmin<'_> {
         cx: &Cx<'_>,
         index: QueueIndex,
         request: &CloseJobBatch,
-    ) -> Result<(BatchNumber, JobBatch), JobBatchError> {
+    ) -> Result<(JobBatchNumber, JobBatch), JobBatchError> {
         let it = &request.batch;
         let queue = self.store.queue(index);
-        if queue.batches().is_full(&it.fairness_key) {
+        if queue.job_batches().is_full(&it.fairness_key) {
             return Err(JobBatchError::TooMany);
         }
-        let has_room = queue.batches().has_room_for_empty(
+        let has_room = queue.job_batches().has_room_for_empty(
             &it.fairness_key,
             ended_max(self.store),
             ended_max_for_small_keys(self.store),
@@ -115,7 +115,7 @@ impl BatchAdmin<'_> {
             return Err(JobBatchError::NoRoom(format!(
                 "the queue remembers {} batches without jobs, and has no room for another of this \
                  fairness key; try again later, or lower batch-retention",
-                queue.batches().empty_total()
+                queue.job_batches().empty_total()
             )));
         }
         self.check_room(cx, index, it.fairness_key.len() + it.name.len())?;
@@ -155,14 +155,14 @@ impl BatchAdmin<'_> {
     ) -> Result<Option<JobBatchUpdate>, JobBatchError> {
         let index = self.find_queue(request.batch.vhost, &request.batch.queue)?;
         let (number, batch) = self.find(index, &request.batch)?;
-        let table = self.store.queue(index).batches();
+        let table = self.store.queue(index).job_batches();
         let mut cancelled = vec![number];
         if batch.state.has_ended() {
             cancelled = table.waiting_namesakes(batch).take(NAMESAKES_MAX).collect();
             if cancelled.is_empty() && batch.state == JobBatchState::Finished {
                 return Err(JobBatchError::Finished);
             }
-            let is_in_doubt = |it: &BatchNumber| !table.retry(*it).is_refused;
+            let is_in_doubt = |it: &JobBatchNumber| !table.retry(*it).is_refused;
             if self.store.config().has_groups && cancelled.iter().any(is_in_doubt) {
                 return self.hold(index, to, request).map(|()| None);
             }
@@ -170,7 +170,7 @@ impl BatchAdmin<'_> {
         let is_changed = !cancelled.is_empty();
         let number = cancelled.first().copied().unwrap_or(number);
         for number in cancelled.into_iter().rev() {
-            BatchLog::new(self.store, index).cancel(cx, number);
+            JobBatchLog::new(self.store, index).cancel(cx, number);
         }
         let batch = self.report(cx, index, number)?;
         let update = JobBatchUpdate { is_changed, batch };
@@ -178,8 +178,9 @@ impl BatchAdmin<'_> {
             return Ok(Some(update));
         }
         let queue = self.store.queue(index);
-        let work =
-            Work::CancelBatch(Cancelling::of_request(queue.batches(), number, update).into());
+        let work = Work::CancelJobBatch(
+            Cancelling::of_request(queue.job_batches(), number, update).into(),
+        );
         self.operations.push_back(Operation::of(queue, to, work));
         Ok(None)
     }
@@ -213,15 +214,15 @@ impl BatchAdmin<'_> {
         &self,
         index: QueueIndex,
         it: &JobBatchRef,
-    ) -> Result<(BatchNumber, &JobBatch), JobBatchError> {
+    ) -> Result<(JobBatchNumber, &JobBatch), JobBatchError> {
         check_names(it).map_err(JobBatchError::Invalid)?;
         let queue = self.store.queue(index);
         let error = match queue.settings().batch_header {
             Some(_) => JobBatchError::NotFound,
-            None => JobBatchError::NoBatchHeader,
+            None => JobBatchError::NoJobBatchHeader,
         };
         queue
-            .batches()
+            .job_batches()
             .find(&it.fairness_key, &it.name)
             .ok_or(error)
     }
@@ -230,15 +231,15 @@ impl BatchAdmin<'_> {
         &self,
         cx: &Cx<'_>,
         index: QueueIndex,
-        number: BatchNumber,
+        number: JobBatchNumber,
     ) -> Result<Box<JobBatchReport>, JobBatchError> {
         self.reports(cx, index)
             .one(number)
             .ok_or(JobBatchError::NotFound)
     }
 
-    fn reports(&self, cx: &Cx<'_>, index: QueueIndex) -> BatchReports<'_> {
-        BatchReports::new(self.store.queue(index), cx.now)
+    fn reports(&self, cx: &Cx<'_>, index: QueueIndex) -> JobBatchReports<'_> {
+        JobBatchReports::new(self.store.queue(index), cx.now)
     }
 }
 

@@ -6,21 +6,21 @@
 use std::collections::BTreeSet;
 
 use tanda_model::cluster::call::{CallKind, Letter, ReturnKind};
-use tanda_model::dead_letter::relay::{Batch, LetterOptions, Outcome};
+use tanda_model::dead_letter::relay::{LetterBatch, LetterOptions, Outcome};
 use tanda_model::ids::QueueIndex;
 use tanda_model::{DeadLetterProblem, GroupId};
 
 use crate::leader::context::Cx;
 use crate::leader::core::LeaderCore;
-use crate::leader::dead_letter::departures::{BATCH_BYTES, stamp};
+use crate::leader::dead_letter::departures::{LETTER_BATCH_BYTES, stamp};
 use crate::leader::dead_letter::receiver::{Offer, Origin, Receiver};
 use crate::leader::dead_letter::router::route_to_queue;
 use crate::leader::enqueue::Inbound;
 use crate::leader::groups::calls::{CallPurpose, Calls};
 use crate::leader::queue::dead_letters::final_job::final_job;
 use crate::leader::store::QueueStore;
-use crate::leader::store::job_batches::BatchLog;
-use crate::record::job_batch::{BatchNumber, Fate};
+use crate::leader::store::job_batches::JobBatchLog;
+use crate::record::job_batch::{Fate, JobBatchNumber};
 use crate::state::queue::job_batches::table::Retry;
 
 const RETRY_MS_MIN: u64 = 20;
@@ -37,25 +37,25 @@ pub(super) struct FinalJobSender<'a> {
 }
 
 impl FinalJobSender<'_> {
-    /// Sends the first of these jobs, up to [`BATCH_BYTES`].
-    pub(super) fn send(&mut self, cx: &mut Cx<'_>, numbers: &[BatchNumber]) {
+    /// Sends the first of these jobs, up to [`LETTER_BATCH_BYTES`].
+    pub(super) fn send(&mut self, cx: &mut Cx<'_>, numbers: &[JobBatchNumber]) {
         let queue = self.core.queue(self.index);
         let id = queue.identity().id;
         if numbers.is_empty() || self.core.agenda().job_batches.sending.contains_key(&id) {
             return;
         }
-        let mut letters = Batch::new(Some(stamp(cx, Some(queue))), BTreeSet::new());
+        let mut letters = LetterBatch::new(Some(stamp(cx, Some(queue))), BTreeSet::new());
         let mut bytes = 0;
         for job in numbers.iter().filter_map(|it| final_job(queue, *it)) {
             let options = LetterOptions {
                 position: job.position,
                 waits_for_room: true,
                 was_routed: false,
-                is_in_doubt: !queue.batches().retry(job.position).is_refused,
+                is_in_doubt: !queue.job_batches().retry(job.position).is_refused,
             };
             letters.push(job.letter(), options);
             bytes += job.memory_bytes();
-            if bytes >= BATCH_BYTES {
+            if bytes >= LETTER_BATCH_BYTES {
                 break;
             }
         }
@@ -70,7 +70,7 @@ impl FinalJobSender<'_> {
     pub(super) fn on_relayed(
         &mut self,
         cx: &mut Cx<'_>,
-        numbers: &[BatchNumber],
+        numbers: &[JobBatchNumber],
         result: Option<ReturnKind>,
     ) {
         let options = vec![LetterOptions::default(); numbers.len()];
@@ -83,13 +83,13 @@ impl FinalJobSender<'_> {
         }
     }
 
-    fn relay(&mut self, cx: &mut Cx<'_>, letters: Batch<Letter>) {
+    fn relay(&mut self, cx: &mut Cx<'_>, letters: LetterBatch<Letter>) {
         let id = self.core.queue(self.index).identity().id;
         let numbers: Vec<_> = letters.options.iter().map(|it| it.position).collect();
         for &number in &numbers {
-            let mut retry = self.core.queue(self.index).batches().retry(number);
+            let mut retry = self.core.queue(self.index).job_batches().retry(number);
             retry.is_refused = false;
-            BatchLog::new(self.core, self.index).retry(number, retry);
+            JobBatchLog::new(self.core, self.index).retry(number, retry);
         }
         self.core
             .agenda_mut()
@@ -104,7 +104,7 @@ impl FinalJobSender<'_> {
     fn store(&mut self, cx: &mut Cx<'_>, letter: Letter, options: LetterOptions) {
         let index = self.index;
         let number = options.position;
-        let batch = self.core.queue(index).batches().get(number);
+        let batch = self.core.queue(index).job_batches().get(number);
         let Some(job) = batch.and_then(|it| it.waiting_job()) else {
             return;
         };
@@ -129,15 +129,16 @@ fn on_outcome(
     store: &mut QueueStore,
     cx: &mut Cx<'_>,
     index: QueueIndex,
-    number: BatchNumber,
+    number: JobBatchNumber,
     outcome: &Outcome,
 ) {
-    let table = store.queue(index).batches();
+    let table = store.queue(index).job_batches();
     let Some(batch) = table.get(number).filter(|it| it.waiting_job().is_some()) else {
         return;
     };
     if outcome.is_stored {
-        return BatchLog::new(store, index).update(cx, number, |it| it.end_final_job(Fate::Stored));
+        return JobBatchLog::new(store, index)
+            .update(cx, number, |it| it.end_final_job(Fate::Stored));
     }
     let delay_ms_max = RETRY_MS_MAX.max(table.counts().waiting_final_jobs * RETRY_SPACING_MS);
     let waited_ms = batch.active_at.until(cx.now);
@@ -151,5 +152,5 @@ fn on_outcome(
         problem: problem.or(Some(DeadLetterProblem::Storage)),
         is_refused: !outcome.is_in_doubt,
     };
-    BatchLog::new(store, index).retry(number, retry);
+    JobBatchLog::new(store, index).retry(number, retry);
 }

@@ -7,7 +7,7 @@ use tanda_model::ids::QueueIndex;
 use tanda_model::manage::job_batches::{FinalJob, JobBatchError, JobBatchState, Reply};
 use tanda_model::{Millis, QueueId};
 
-use super::admin::BatchAdmin;
+use super::admin::JobBatchAdmin;
 use super::final_jobs::FinalJobSender;
 use crate::leader::context::Cx;
 use crate::leader::core::LeaderCore;
@@ -15,8 +15,8 @@ use crate::leader::enqueue::Inbound;
 use crate::leader::groups::calls::Calls;
 use crate::leader::operations::cancel_job_batch::Cancelling;
 use crate::leader::operations::{Operation, Work};
-use crate::leader::store::job_batches::BatchLog;
-use crate::record::job_batch::BatchNumber;
+use crate::leader::store::job_batches::JobBatchLog;
+use crate::record::job_batch::JobBatchNumber;
 use crate::state::queue::job_batches::table::{Retry, Task};
 
 /// The queues of one pass, and the batches of each for one task.
@@ -29,14 +29,14 @@ const RETRY_MS_MAX: u64 = 10_000;
 const DELETION_BATCHES: usize = 4096;
 
 #[derive(derive_more::Constructor)]
-pub(crate) struct BatchRunner<'a> {
+pub(crate) struct JobBatchRunner<'a> {
     core: &'a mut LeaderCore,
     inbound: &'a mut Inbound,
     calls: &'a mut Calls,
     operations: &'a mut VecDeque<Operation>,
 }
 
-impl BatchRunner<'_> {
+impl JobBatchRunner<'_> {
     #[inline]
     pub(crate) fn run(&mut self, cx: &mut Cx<'_>) {
         for _ in 0..PASS_QUEUES {
@@ -57,7 +57,7 @@ impl BatchRunner<'_> {
             return;
         }
         for (_, number) in queue
-            .batches()
+            .job_batches()
             .with_task(Task::Finish)
             .take(DELETION_BATCHES)
             .collect::<Vec<_>>()
@@ -69,7 +69,7 @@ impl BatchRunner<'_> {
             let waiting = self
                 .core
                 .queue(index)
-                .batches()
+                .job_batches()
                 .with_task(Task::SendFinalJob);
             for (_, number) in waiting.take(DELETION_BATCHES).collect::<Vec<_>>() {
                 self.sender(index).send(cx, &[number]);
@@ -81,7 +81,7 @@ impl BatchRunner<'_> {
         &mut self,
         cx: &mut Cx<'_>,
         id: QueueId,
-        numbers: &[BatchNumber],
+        numbers: &[JobBatchNumber],
         result: Option<ReturnKind>,
     ) {
         let held = self
@@ -103,7 +103,7 @@ impl BatchRunner<'_> {
         };
         self.sender(index).on_relayed(cx, numbers, result);
         for (to, request) in held {
-            BatchAdmin::new(self.core, self.operations).on_cancel(cx, to, request);
+            JobBatchAdmin::new(self.core, self.operations).on_cancel(cx, to, request);
         }
         drop(self.core.changing(index));
     }
@@ -118,22 +118,22 @@ impl BatchRunner<'_> {
         self.sender(index).send(cx, &waiting);
         for task in Task::FORGET {
             let numbers = self.due(index, task, cx.now);
-            BatchLog::new(self.core, index).forget(cx, numbers);
+            JobBatchLog::new(self.core, index).forget(cx, numbers);
         }
         // The bookkeeping sets the timer again.
         drop(self.core.changing(index));
     }
 
-    fn due(&self, index: QueueIndex, task: Task, now: Millis) -> Vec<BatchNumber> {
+    fn due(&self, index: QueueIndex, task: Task, now: Millis) -> Vec<JobBatchNumber> {
         let queue = self.core.queue(index);
         let delay_ms = task.delay_ms(queue.settings().batch_retention_ms);
-        let all = queue.batches().with_task(task).take(TASK_BATCHES);
+        let all = queue.job_batches().with_task(task).take(TASK_BATCHES);
         all.map_while(|(at, number)| (at.after_ms(delay_ms) <= now).then_some(number))
             .collect()
     }
 
-    fn finish(&mut self, cx: &mut Cx<'_>, index: QueueIndex, number: BatchNumber) {
-        let batch = self.core.queue(index).batches().get(number);
+    fn finish(&mut self, cx: &mut Cx<'_>, index: QueueIndex, number: JobBatchNumber) {
+        let batch = self.core.queue(index).job_batches().get(number);
         let bytes = batch
             .and_then(|it| it.then.as_deref())
             .map(FinalJob::content_bytes);
@@ -141,7 +141,8 @@ impl BatchRunner<'_> {
         if bytes.is_some_and(|it| !cx.journal.has_room_for(it)) {
             return self.postpone(index, number, cx.now.after_ms(RETRY_MS));
         }
-        BatchLog::new(self.core, index).update(cx, number, |it| it.state = JobBatchState::Finished);
+        JobBatchLog::new(self.core, index)
+            .update(cx, number, |it| it.state = JobBatchState::Finished);
     }
 
     /// Removes the jobs that requests or an earlier leader have left, in one pass for all batches.
@@ -149,14 +150,15 @@ impl BatchRunner<'_> {
         let due = self.due(index, Task::RemoveJobs, cx.now);
         let queue = self.core.queue(index);
         let id = Some(queue.identity().id);
-        let is_running = |it: &Operation| it.queue == id && matches!(it.work, Work::CancelBatch(_));
+        let is_running =
+            |it: &Operation| it.queue == id && matches!(it.work, Work::CancelJobBatch(_));
         if !due.is_empty() && !self.operations.iter().any(is_running) {
-            let work = Work::CancelBatch(Cancelling::of_all(queue.batches()).into());
+            let work = Work::CancelJobBatch(Cancelling::of_all(queue.job_batches()).into());
             self.operations
                 .push_back(Operation::background(queue, work));
         }
         for number in due {
-            let batch = self.core.queue(index).batches().get(number);
+            let batch = self.core.queue(index).job_batches().get(number);
             let stuck_ms = batch.map_or(0, |it| it.active_at.until(cx.now));
             self.postpone(
                 index,
@@ -166,8 +168,8 @@ impl BatchRunner<'_> {
         }
     }
 
-    fn postpone(&mut self, index: QueueIndex, number: BatchNumber, at: Millis) {
-        BatchLog::new(self.core, index).retry(
+    fn postpone(&mut self, index: QueueIndex, number: JobBatchNumber, at: Millis) {
+        JobBatchLog::new(self.core, index).retry(
             number,
             Retry {
                 at,

@@ -19,7 +19,7 @@ use crate::storage::Storage;
 use crate::storage::fetches::Waiter;
 
 #[derive(Debug)]
-pub(super) struct BatchSearch {
+pub(super) struct BulkSearch {
     owner: ReplyTo,
     passes: Vec<(QueueId, Stage)>,
 }
@@ -31,7 +31,7 @@ enum Stage {
     Over,
 }
 
-impl BatchSearch {
+impl BulkSearch {
     pub(super) fn start(
         store: &mut QueueStore,
         source: QueueIndex,

@@ -1,4 +1,4 @@
-//! Removes the jobs of cancelled batches, in one pass over their positions.
+//! Removes the jobs of cancelled job batches, in one pass over their positions.
 
 use core::ops::Range;
 
@@ -11,10 +11,10 @@ use tanda_model::{AdminReply, ReplyTo};
 use super::removal::{RemovalMode, Removing};
 use crate::leader::context::Cx;
 use crate::leader::core::LeaderCore;
-use crate::leader::inspect::job_batches::BatchReports;
+use crate::leader::inspect::job_batches::JobBatchReports;
 use crate::leader::queue::Queue;
-use crate::record::job_batch::BatchNumber;
-use crate::state::queue::job_batches::table::{BatchTable, Task};
+use crate::record::job_batch::JobBatchNumber;
+use crate::state::queue::job_batches::table::{JobBatchTable, Task};
 
 /// The batches whose positions one pass is sure to cover.
 const BATCHES_MAX: usize = 16 * 1024;
@@ -24,13 +24,13 @@ pub(crate) struct Cancelling {
     positions: Range<u64>,
     step: Option<Removing>,
     /// The batch of a request. It may be forgotten during the pass, so each slice updates this.
-    requested: Option<(BatchNumber, JobBatchUpdate)>,
+    requested: Option<(JobBatchNumber, JobBatchUpdate)>,
 }
 
 impl Cancelling {
     pub(crate) fn of_request(
-        table: &BatchTable,
-        number: BatchNumber,
+        table: &JobBatchTable,
+        number: JobBatchNumber,
         update: JobBatchUpdate,
     ) -> Self {
         Self {
@@ -40,7 +40,7 @@ impl Cancelling {
         }
     }
 
-    pub(crate) fn of_all(table: &BatchTable) -> Self {
+    pub(crate) fn of_all(table: &JobBatchTable) -> Self {
         let all = table.with_task(Task::RemoveJobs).take(BATCHES_MAX);
         let ranges = all.map(|(_, number)| positions_of(table, number));
         let positions = ranges.reduce(|a, b| a.start.min(b.start)..a.end.max(b.end));
@@ -62,7 +62,7 @@ impl Cancelling {
         if self.step.is_none()
             && let Some(request) = self.next_step(core.queue(index))
         {
-            let mode = RemovalMode::CancelledBatches;
+            let mode = RemovalMode::CancelledJobBatches;
             self.step = Some(Removing::start(
                 core.queue_mut(index),
                 index,
@@ -77,7 +77,7 @@ impl Cancelling {
         }
         let queue = core.queue(index);
         if let Some((number, update)) = &mut self.requested
-            && let Some(report) = BatchReports::new(queue, cx.now).one(*number)
+            && let Some(report) = JobBatchReports::new(queue, cx.now).one(*number)
         {
             update.batch = report;
         }
@@ -90,7 +90,7 @@ impl Cancelling {
     }
 
     fn next_step(&self, queue: &Queue) -> Option<RemovalStep> {
-        queue.batches().with_task(Task::RemoveJobs).next()?;
+        queue.job_batches().with_task(Task::RemoveJobs).next()?;
         (!self.positions.is_empty()).then(|| RemovalStep {
             queue: queue.identity().id,
             positions: self.positions.clone(),
@@ -101,7 +101,7 @@ impl Cancelling {
     }
 }
 
-fn positions_of(table: &BatchTable, number: BatchNumber) -> Range<u64> {
+fn positions_of(table: &JobBatchTable, number: JobBatchNumber) -> Range<u64> {
     number
         ..table
             .get(number)

@@ -44,7 +44,7 @@ pub(crate) struct Redriving {
     /// The results of the dead letters that went to the parent.
     pub(super) to_parent: Returns,
     /// Dead letters that go to the parent at the end of this slice.
-    batch: Candidates,
+    candidates: Candidates,
     /// The other messages that moved.
     moved: u64,
     progress: RedriveProgress,
@@ -79,7 +79,7 @@ impl Redriving {
             scan: Scan::open(store.queue_mut(from), owner, positions, WINDOW_MESSAGES),
             request,
             taker: Taker::new(from, owner),
-            batch: Candidates::default(),
+            candidates: Candidates::default(),
             moved: 0,
             is_over: false,
             relayed: Relayed::default(),
@@ -140,9 +140,9 @@ impl Redriving {
             }
         }
         self.is_over = self.visit_some(parts, cx);
-        let batch = core::mem::take(&mut self.batch);
+        let taken = core::mem::take(&mut self.candidates);
         let result =
-            Redriver::new(parts.core).move_or_classify(cx, self.from, batch, &mut self.to_parent);
+            Redriver::new(parts.core).move_or_classify(cx, self.from, taken, &mut self.to_parent);
         // A step has either a parent or other destinations.
         self.relayed
             .take_batch(parts.core, cx, self.from)
@@ -165,14 +165,14 @@ impl Redriving {
                 }
                 continue;
             };
-            if self.scan.is_slice_over() || self.batch.is_full() || self.relayed.is_full() {
+            if self.scan.is_slice_over() || self.candidates.is_full() || self.relayed.is_full() {
                 return self.scan.is_last_slice();
             }
             match self.visit(parts, cx, &found) {
                 Ok(()) | Err(Stay::Filtered) => {}
                 Err(Stay::Skipped(Skip::Full, _)) if self.is_plain => {
-                    // The script may yet refuse a message of the batch, which leaves room.
-                    self.is_full = self.batch.calls == 0;
+                    // The script may yet refuse a candidate, which leaves room.
+                    self.is_full = self.candidates.calls == 0;
                     return self.is_full;
                 }
                 Err(Stay::Skipped(reason, to)) => {
@@ -193,7 +193,7 @@ impl Redriving {
 
     fn is_at_count(&self) -> bool {
         let moved = self.moved + self.to_parent.done.redriven;
-        moved + self.batch.len() + self.relayed.len() >= self.request.count
+        moved + self.candidates.len() + self.relayed.len() >= self.request.count
     }
 
     fn visit(
@@ -272,8 +272,9 @@ impl Redriving {
         queue.hold_for_redrive(slot, queue.due(slot).filter(|_| is_delayed));
         let queues = parts.core.queues();
         let (from, to) = (queues.at(self.from), queues.at(to.0));
-        self.batch.body_bytes += load.bytes;
-        self.batch.push(from, to, slot, self.request.reclassify);
+        self.candidates.body_bytes += load.bytes;
+        self.candidates
+            .push(from, to, slot, self.request.reclassify);
         Ok(())
     }
 
@@ -431,8 +432,8 @@ impl Redriving {
         if !self.is_permitted(name)? {
             return Err(skipped(Skip::Forbidden));
         }
-        added.messages += self.batch.len();
-        added.bytes += self.batch.body_bytes;
+        added.messages += self.candidates.len();
+        added.bytes += self.candidates.body_bytes;
         if let Some(earlier) = &self.request.dry_run {
             for moved in [earlier, &self.progress.moved] {
                 added.add(moved.get(name).copied().unwrap_or_default());

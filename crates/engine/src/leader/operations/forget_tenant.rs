@@ -10,8 +10,8 @@ use tanda_model::manage::messages::{ForgetTenant, Forgotten, Reply};
 use crate::leader::context::Cx;
 use crate::leader::store::QueueStore;
 use crate::leader::store::dedup_keys::DedupKeys;
-use crate::leader::store::job_batches::BatchLog;
-use crate::record::job_batch::BatchNumber;
+use crate::leader::store::job_batches::JobBatchLog;
+use crate::record::job_batch::JobBatchNumber;
 use crate::state::queue::dedup::window_end;
 
 /// The keys that a slice examines, and the histories that it forgets.
@@ -25,7 +25,7 @@ const HASHED_BYTES_MAX: usize = 256 << 10;
 pub(crate) struct Forgetting {
     request: ForgetTenant,
     key_slots: Range<usize>,
-    batches: Range<BatchNumber>,
+    job_batches: Range<JobBatchNumber>,
     histories_left: usize,
     counts: Forgotten,
 }
@@ -38,7 +38,7 @@ impl Forgetting {
             .messages_of(queue.identity().id, &request.fairness_key);
         Self {
             key_slots: 0..queue.dedup.slots(),
-            batches: 0..queue.next_position(),
+            job_batches: 0..queue.next_position(),
             histories_left: if request.dry_run { 0 } else { histories },
             counts: Forgotten {
                 histories: histories as u64,
@@ -56,7 +56,7 @@ impl Forgetting {
         index: QueueIndex,
     ) -> Option<AdminReply> {
         self.forget_keys(cx, store, index);
-        self.forget_batches(cx, store, index);
+        self.forget_job_batches(cx, store, index);
         let count = self.histories_left.min(SLICE_ITEMS);
         self.histories_left -= count;
         let parts = store.queue_parts(index);
@@ -64,13 +64,13 @@ impl Forgetting {
             .histories
             .forget(parts.queue.identity().id, &self.request.fairness_key, count);
         let is_done =
-            self.key_slots.is_empty() && self.batches.is_empty() && self.histories_left == 0;
+            self.key_slots.is_empty() && self.job_batches.is_empty() && self.histories_left == 0;
         is_done.then(|| Reply::ForgetTenant(Ok(self.counts)).into())
     }
 
-    fn forget_batches(&mut self, cx: &mut Cx<'_>, store: &mut QueueStore, index: QueueIndex) {
-        let table = store.queue(index).batches();
-        let Range { start, end } = self.batches;
+    fn forget_job_batches(&mut self, cx: &mut Cx<'_>, store: &mut QueueStore, index: QueueIndex) {
+        let table = store.queue(index).job_batches();
+        let Range { start, end } = self.job_batches;
         let mut rest = table.from(start).take_while(|(number, _)| *number < end);
         let mut forgotten = Vec::new();
         let mut busy = Vec::new();
@@ -84,11 +84,11 @@ impl Forgetting {
                 busy.push(number);
             }
         }
-        self.batches.start = rest.next().map_or(end, |(number, _)| number);
+        self.job_batches.start = rest.next().map_or(end, |(number, _)| number);
         drop(rest);
-        self.counts.batches += (forgotten.len() + busy.len()) as u64;
+        self.counts.job_batches += (forgotten.len() + busy.len()) as u64;
         if !self.request.dry_run {
-            let mut log = BatchLog::new(store, index);
+            let mut log = JobBatchLog::new(store, index);
             log.forget(cx, forgotten);
             for number in busy {
                 log.update(cx, number, |it| it.is_obsolete = true);

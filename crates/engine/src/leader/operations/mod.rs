@@ -22,7 +22,7 @@ mod taker;
 
 use tanda_model::cluster::call::Letter;
 use tanda_model::cluster::group::CALLS;
-use tanda_model::dead_letter::relay::Batch;
+use tanda_model::dead_letter::relay::LetterBatch;
 use tanda_model::manage::browse::BrowseError;
 use tanda_model::manage::import::RestoreError;
 use tanda_model::manage::messages::MessageError;
@@ -74,7 +74,7 @@ pub(crate) enum Work {
     Explain(Explaining),
     Message(Box<MessageOperation>),
     Removal(Box<Removing>),
-    CancelBatch(Box<Cancelling>),
+    CancelJobBatch(Box<Cancelling>),
     ForgetTenant(Box<Forgetting>),
     Restore(Box<Restoring>),
     Find(Box<Finding>),
@@ -92,7 +92,7 @@ pub(crate) enum SliceResult {
     /// The operation resumes after a script has classified these messages.
     Ask(Candidates),
     /// The operation resumes after other groups have answered for these messages.
-    Relay(Batch<Letter>),
+    Relay(LetterBatch<Letter>),
 }
 
 impl SliceResult {
@@ -140,7 +140,7 @@ impl OperationRunner<'_> {
             (Work::Message(work), Some(index)) => {
                 MessageActions::new(self.core, index).slice(cx, work)
             }
-            (Work::CancelBatch(work), Some(index)) => {
+            (Work::CancelJobBatch(work), Some(index)) => {
                 work.slice(cx, self.core, index, operation.reply)
             }
             (Work::Removal(step), Some(_)) => step.slice(cx, self.core),
@@ -171,7 +171,7 @@ impl Operation {
             Work::RedriveStep(step) => step.reply(Some(BrowseError::NotFound)),
             Work::Peek(_) => browse::Reply::Peek(Err(BrowseError::NotFound)).into(),
             Work::Purge(work) => work.reply(),
-            Work::CancelBatch(work) => work.reply(),
+            Work::CancelJobBatch(work) => work.reply(),
             Work::Message(_) => {
                 messages::Reply::OnMessage(Err(MessageError::Queue(BrowseError::NotFound))).into()
             }

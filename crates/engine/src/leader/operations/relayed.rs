@@ -6,13 +6,13 @@
 use std::collections::BTreeSet;
 
 use tanda_model::cluster::call::{Letter, ReturnKind};
-use tanda_model::dead_letter::relay::{Batch, LetterOptions, Outcome};
+use tanda_model::dead_letter::relay::{LetterBatch, LetterOptions, Outcome};
 use tanda_model::ids::QueueIndex;
 use tanda_model::manage::browse::{Load, Skip};
 use tanda_model::{DeadLetterProblem, Feature};
 
 use crate::leader::context::Cx;
-use crate::leader::dead_letter::departures::{BATCH_BYTES, BATCH_LETTERS, stamp};
+use crate::leader::dead_letter::departures::{BATCH_LETTERS, LETTER_BATCH_BYTES, stamp};
 use crate::leader::dead_letter::source::Source;
 use crate::leader::queue::Queue;
 use crate::leader::queue::dead_letters::outgoing::Outgoing;
@@ -44,7 +44,7 @@ impl Relayed {
     }
 
     pub(super) const fn is_full(&self) -> bool {
-        self.held.len() >= BATCH_LETTERS || self.bytes >= BATCH_BYTES
+        self.held.len() >= BATCH_LETTERS || self.bytes >= LETTER_BATCH_BYTES
     }
 
     pub(super) fn push(
@@ -83,7 +83,7 @@ impl Relayed {
         store: &mut QueueStore,
         cx: &mut Cx<'_>,
         from: QueueIndex,
-    ) -> Option<Batch<Letter>> {
+    ) -> Option<LetterBatch<Letter>> {
         if self.letters.is_empty() {
             return None;
         }
@@ -100,7 +100,7 @@ impl Relayed {
                 store.commit_relay(cx, from, RelayRecord::RedrivesBegun { to, positions });
             }
         }
-        Some(Batch {
+        Some(LetterBatch {
             stamp: self.is_logged.then(|| stamp(cx, Some(store.queue(from)))),
             blocked: BTreeSet::new(),
             items: core::mem::take(&mut self.letters),

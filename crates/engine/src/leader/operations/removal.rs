@@ -35,8 +35,8 @@ pub(super) enum RemovalMode {
     Waiting(KeyFate),
     /// Includes leased messages.
     Forced(KeyFate),
-    /// Like `Forced`, for the jobs of cancelled batches.
-    CancelledBatches,
+    /// Like `Forced`, for the jobs of cancelled job batches.
+    CancelledJobBatches,
 }
 
 impl RemovalMode {
@@ -44,7 +44,7 @@ impl RemovalMode {
         match self {
             Self::Waiting(KeyFate::Remember) => Reply::RemovalStep(result).into(),
             Self::Waiting(KeyFate::Forget) => Reply::ForgettingStep(result).into(),
-            Self::Forced(_) | Self::CancelledBatches => Reply::ForcedStep(result).into(),
+            Self::Forced(_) | Self::CancelledJobBatches => Reply::ForcedStep(result).into(),
         }
     }
 }
@@ -59,7 +59,7 @@ impl Removing {
     ) -> Self {
         let mut scan = Scan::open(queue, owner, request.positions.clone(), WINDOW_MESSAGES);
         // A later pass tries such a page again.
-        scan.skips_unreadable = matches!(mode, RemovalMode::CancelledBatches);
+        scan.skips_unreadable = matches!(mode, RemovalMode::CancelledJobBatches);
         Self {
             scan,
             request,
@@ -95,7 +95,7 @@ impl Removing {
             self.is_over = self.visit_some(cx, core);
             let keys = match self.mode {
                 RemovalMode::Waiting(keys) | RemovalMode::Forced(keys) => keys,
-                RemovalMode::CancelledBatches => KeyFate::Forget,
+                RemovalMode::CancelledJobBatches => KeyFate::Forget,
             };
             cancel(
                 cx,
@@ -152,11 +152,11 @@ impl Removing {
         let (queue, matcher) = (queues.at(self.index), Matcher(&self.request.filter));
         let is_cancelled = || {
             found
-                .batch
-                .is_some_and(|it| queue.batches().is_cancelled(it))
+                .job_batch
+                .is_some_and(|it| queue.job_batches().is_cancelled(it))
         };
         if !matcher.matches_found(queue, found)
-            || matches!(self.mode, RemovalMode::CancelledBatches) && !is_cancelled()
+            || matches!(self.mode, RemovalMode::CancelledJobBatches) && !is_cancelled()
         {
             return Ok(false);
         }

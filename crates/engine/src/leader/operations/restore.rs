@@ -7,7 +7,7 @@ use tanda_model::ids::QueueIndex;
 use tanda_model::manage::import::{FindMessages, Reply, RestoreError, RestoreMessages};
 use tanda_model::{AdminReply, MessageId, ReplyTo};
 
-use super::bulk_search::BatchSearch;
+use super::bulk_search::BulkSearch;
 use crate::leader::context::Cx;
 use crate::leader::core::LeaderCore;
 use crate::leader::enqueue::Inbound;
@@ -15,19 +15,19 @@ use crate::leader::enqueue::message_ids::{TAIL_MASK, letter_tail};
 use crate::leader::enqueue::restore::MessageRestorer;
 use crate::leader::queue::browse::missing::WantedIds;
 use crate::leader::store::QueueStore;
-use crate::record::saved::SavedBatch;
+use crate::record::saved::SavedMessageBatch;
 
 #[derive(Debug)]
 pub(crate) struct Restoring {
     request: RestoreMessages,
-    search: BatchSearch,
+    search: BulkSearch,
 }
 
 #[derive(Debug)]
 pub(crate) struct Finding {
     /// Each requested ID, with the known bits of the ID that its message has in this queue.
     ids: Vec<(MessageId, MessageId)>,
-    search: BatchSearch,
+    search: BulkSearch,
 }
 
 impl Restoring {
@@ -41,12 +41,12 @@ impl Restoring {
         if store.queue(source).is_transient() {
             return Err(RestoreError::NotDurable);
         }
-        let mut ids = BTreeSet::from_iter(SavedBatch::ids(&request.batch)?);
+        let mut ids = BTreeSet::from_iter(SavedMessageBatch::ids(&request.batch)?);
         for id in &request.found {
             ids.remove(id);
         }
         let mask = u128::MAX;
-        let search = BatchSearch::start(store, source, owner, &WantedIds { mask, ids });
+        let search = BulkSearch::start(store, source, owner, &WantedIds { mask, ids });
         Ok(Self { request, search })
     }
 
@@ -88,7 +88,7 @@ impl Finding {
             },
             ids: ids.iter().map(|(_, bits)| *bits).collect(),
         };
-        let search = BatchSearch::start(store, source, owner, &wanted);
+        let search = BulkSearch::start(store, source, owner, &wanted);
         Self { ids, search }
     }
 

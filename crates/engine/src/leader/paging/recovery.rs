@@ -9,7 +9,7 @@ use crate::leader::queue::pages::census::PageCensus;
 use crate::record::{Kind, POSITIONS_MAX, begin, put_positions};
 use crate::state::messages::MessageChange;
 use crate::state::queue::entries::Slot;
-use crate::state::queue::job_batches::changes::BatchChange;
+use crate::state::queue::job_batches::changes::JobBatchChange;
 use crate::state::queue::ledger::LedgerChange;
 use crate::state::queue::mixed;
 use crate::storage::page_ref::PageRef;
@@ -83,7 +83,7 @@ impl PageRecovery<'_> {
             cx.journal.append(record);
             let counted = LedgerChange::Departed(reason, slots.len() as u64);
             pager.apply(MessageChange::Counted(counted));
-            let lost = BatchChange::Departing(slots, cx.now, DepartureReason::NotRecovered);
+            let lost = JobBatchChange::Departing(slots, cx.now, DepartureReason::NotRecovered);
             pager.apply(MessageChange::JobBatch(lost));
             for slot in slots {
                 pager.apply(MessageChange::Removed(*slot, cx.now, None));

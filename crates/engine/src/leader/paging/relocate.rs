@@ -142,8 +142,9 @@ impl Relocator<'_> {
     pub fn has_unserved_copy(&self) -> bool {
         let mut queues = (0..self.queues.end()).filter_map(|it| self.queues.get(it));
         queues.any(|it| {
-            let has_contents =
-                it.messages() > 0 || it.schedules.is_some() || it.batches().counts().total() > 0;
+            let has_contents = it.messages() > 0
+                || it.schedules.is_some()
+                || it.job_batches().counts().total() > 0;
             it.placement().is_frozen() || !it.placement().is_here() && has_contents
         })
     }

@@ -6,7 +6,7 @@ use tanda_model::ids::{ExchangeId, QueueIndex};
 use tanda_model::{Content, Event, PublishBatch, PublishItem, QueueEvent, ReplyTo};
 use tanda_routing::WatchMatch;
 
-use super::BatchItem;
+use super::PublishBatchItem;
 use crate::leader::context::Cx;
 use crate::leader::core::LeaderCore;
 use crate::leader::routing::RouteScratch;
@@ -53,7 +53,7 @@ impl RouteEffects<'_> {
     pub(crate) fn count_publish(
         &mut self,
         cx: &Cx<'_>,
-        BatchItem { item, batch, .. }: BatchItem<'_>,
+        PublishBatchItem { item, batch, .. }: PublishBatchItem<'_>,
         exchange: ExchangeId,
         copies: usize,
     ) {

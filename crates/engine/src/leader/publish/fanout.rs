@@ -3,7 +3,7 @@
 use tanda_model::ids::QueueIndex;
 use tanda_model::{Overflow, PublishError, PublishItem, PublishResult, QueueId, Span};
 
-use super::BatchItem;
+use super::PublishBatchItem;
 use crate::leader::context::Cx;
 use crate::leader::core::LeaderCore;
 use crate::leader::deferred::{DIVERTED, DeferredReplies, ReplyBuilder, UNDECIDED};
@@ -29,10 +29,10 @@ impl Fanout<'_> {
         &mut self,
         cx: &mut Cx<'_>,
         queues: &[QueueIndex],
-        new: BatchItem<'_>,
+        new: PublishBatchItem<'_>,
         answer: &mut ReplyBuilder,
     ) -> Result<PublishResult, PublishError> {
-        let BatchItem { item, batch, .. } = new;
+        let PublishBatchItem { item, batch, .. } = new;
         for index in queues {
             let queue = self.core.queue(*index);
             // Deliver first, since messages that consumers can take do not count against the limit.
@@ -62,7 +62,7 @@ impl Fanout<'_> {
         &mut self,
         cx: &mut Cx<'_>,
         index: QueueIndex,
-        new: BatchItem<'_>,
+        new: PublishBatchItem<'_>,
         answer: &mut ReplyBuilder,
     ) -> Result<PublishResult, PublishError> {
         let result = self.offer(cx, index, new, answer);
@@ -75,10 +75,10 @@ impl Fanout<'_> {
         &mut self,
         cx: &mut Cx<'_>,
         index: QueueIndex,
-        new: BatchItem<'_>,
+        new: PublishBatchItem<'_>,
         answer: &mut ReplyBuilder,
     ) -> Result<PublishResult, PublishError> {
-        let BatchItem { item, batch, .. } = new;
+        let PublishBatchItem { item, batch, .. } = new;
         Admitter::new(self.core, self.inbound).check_pressure(cx, batch, &[index])?;
         let incoming = Incoming::new(item, &batch.data);
         if !self.core.queue(index).holds_publishes() {
@@ -100,10 +100,10 @@ impl Fanout<'_> {
         &mut self,
         cx: &mut Cx<'_>,
         ids: &[QueueId],
-        new: BatchItem<'_>,
+        new: PublishBatchItem<'_>,
         answer: &mut ReplyBuilder,
     ) -> Result<PublishResult, PublishError> {
-        let BatchItem { item, batch, .. } = new;
+        let PublishBatchItem { item, batch, .. } = new;
         let incoming = Incoming::new(item, &batch.data);
         let mut targets = Vec::with_capacity(ids.len());
         for id in ids {
@@ -129,10 +129,10 @@ impl Fanout<'_> {
         &mut self,
         cx: &mut Cx<'_>,
         queues: &[QueueIndex],
-        new: BatchItem<'_>,
+        new: PublishBatchItem<'_>,
         answer: &mut ReplyBuilder,
     ) -> Result<PublishResult, PublishError> {
-        let BatchItem { item, batch, .. } = new;
+        let PublishBatchItem { item, batch, .. } = new;
         Admitter::new(self.core, self.inbound)
             .check_pressure(cx, batch, queues)
             .inspect_err(|it| Ledgers::new(self.core).on_refused(queues, 1, *it))?;
@@ -152,10 +152,10 @@ impl Fanout<'_> {
         &mut self,
         cx: &mut Cx<'_>,
         queues: &[QueueIndex],
-        new: BatchItem<'_>,
+        new: PublishBatchItem<'_>,
         answer: &mut ReplyBuilder,
     ) -> Result<PublishResult, PublishError> {
-        let BatchItem { item, batch, .. } = new;
+        let PublishBatchItem { item, batch, .. } = new;
         let incoming = Incoming::new(item, &batch.data);
         let (mut stored, mut duplicate) = (None, None);
         let mut body = SharedBody::for_queues(queues.len());
@@ -205,7 +205,7 @@ impl Fanout<'_> {
     fn wait_for_script(
         &mut self,
         index: QueueIndex,
-        BatchItem { item, batch, at }: BatchItem<'_>,
+        PublishBatchItem { item, batch, at }: PublishBatchItem<'_>,
         answer: &mut ReplyBuilder,
     ) {
         let pending_item = self.replies.defer(answer, at);

@@ -48,7 +48,7 @@ impl Publisher<'_> {
         let mut after = Lsn::ZERO;
         let (mut target, mut route) = (LastTarget::default(), LastRoute::default());
         for (at, item) in batch.items.iter().enumerate() {
-            let new = BatchItem { item, batch, at };
+            let new = PublishBatchItem { item, batch, at };
             let result = match item.target {
                 PublishTarget::Refused(error) => PublishResult::Refused(error),
                 PublishTarget::Route | PublishTarget::Topic => {
@@ -116,11 +116,11 @@ impl Publisher<'_> {
     fn publish_routed(
         &mut self,
         cx: &mut Cx<'_>,
-        new: BatchItem<'_>,
+        new: PublishBatchItem<'_>,
         route: &mut LastRoute,
         answer: &mut ReplyBuilder,
     ) -> Result<PublishResult, PublishError> {
-        let BatchItem { item, batch, at } = new;
+        let PublishBatchItem { item, batch, at } = new;
         let is_topic = item.target == PublishTarget::Topic;
         if is_topic {
             let content = Content::new(item.form, item.content.of(&batch.data));
@@ -181,7 +181,7 @@ impl Publisher<'_> {
         &mut self,
         cx: &mut Cx<'_>,
         (ids, as_of): (&[QueueId], u64),
-        new: BatchItem<'_>,
+        new: PublishBatchItem<'_>,
         answer: &mut ReplyBuilder,
     ) -> Result<PublishResult, PublishError> {
         if let [id] = ids {
@@ -276,7 +276,7 @@ const fn is_taken(result: &PublishResult) -> bool {
 
 /// One message of a publish request.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct BatchItem<'a> {
+pub(crate) struct PublishBatchItem<'a> {
     pub(crate) item: &'a PublishItem,
     pub(crate) batch: &'a PublishBatch,
     /// Its index in the batch.

@@ -44,7 +44,7 @@ impl Queue {
         let expires_ms = self.settings().expires_ms?;
         let is_busy = self.in_flight() + self.delayed_len() > 0
             || self.pending_dead_letters.len() > 0
-            || self.batches().counts().waiting_final_jobs > 0;
+            || self.job_batches().counts().waiting_final_jobs > 0;
         let is_used = self.consumers.has_any() || self.schedules.is_some();
         (!is_used && !is_busy).then(|| {
             self.used_at

@@ -99,7 +99,7 @@ impl Queue {
         };
         entry.flags.has(Flags::EXPIRES)
             || self.is_spilled(slot)
-            || self.batch_of(slot).is_some()
+            || self.job_batch_of(slot).is_some()
             || (self.saves_memory && needs_mixed_page())
     }
 

@@ -5,10 +5,10 @@ use tanda_model::manage::job_batches::JobBatchState;
 
 use super::QueueStore;
 use crate::leader::context::Cx;
-use crate::record::job_batch::{BatchNumber, Fate, JobBatch, JobBatchRecord};
+use crate::record::job_batch::{Fate, JobBatch, JobBatchNumber, JobBatchRecord};
 use crate::state::messages::MessageChange;
 use crate::state::queue::job_batches::JobBatches;
-use crate::state::queue::job_batches::changes::BatchChange;
+use crate::state::queue::job_batches::changes::JobBatchChange;
 use crate::state::queue::job_batches::table::Retry;
 use crate::state::queue::mixed;
 
@@ -18,19 +18,19 @@ const BYTES_PER_ENDED: usize = 4096;
 
 /// A record holds a batch's counts, so no `Stored` record may be open.
 #[derive(derive_more::Constructor)]
-pub(crate) struct BatchLog<'a> {
+pub(crate) struct JobBatchLog<'a> {
     store: &'a mut QueueStore,
     index: QueueIndex,
 }
 
-impl BatchLog<'_> {
+impl JobBatchLog<'_> {
     pub(crate) fn write(&mut self, cx: &mut Cx<'_>, record: &JobBatchRecord) {
         let id = self.store.queue(self.index).identity().id;
         cx.journal.append(&record.to_bytes(id, cx.now));
-        self.apply(BatchChange::Record(record));
+        self.apply(JobBatchChange::Record(record));
     }
 
-    pub(crate) fn set(&mut self, cx: &mut Cx<'_>, number: BatchNumber, batch: JobBatch) {
+    pub(crate) fn set(&mut self, cx: &mut Cx<'_>, number: JobBatchNumber, batch: JobBatch) {
         let key = batch.key.clone();
         self.write(cx, &JobBatchRecord::Set(number, batch));
         // More than the record can add, so that the batches shrink to a lower limit.
@@ -38,7 +38,7 @@ impl BatchLog<'_> {
             let surplus = self
                 .store
                 .queue(self.index)
-                .batches()
+                .job_batches()
                 .surplus(&key, ended_max(self.store));
             self.forget(cx, Vec::from_iter(surplus.filter(|it| *it != number)));
         }
@@ -47,10 +47,16 @@ impl BatchLog<'_> {
     pub(crate) fn update(
         &mut self,
         cx: &mut Cx<'_>,
-        number: BatchNumber,
+        number: JobBatchNumber,
         change: impl FnOnce(&mut JobBatch),
     ) {
-        if let Some(mut batch) = self.store.queue(self.index).batches().get(number).cloned() {
+        if let Some(mut batch) = self
+            .store
+            .queue(self.index)
+            .job_batches()
+            .get(number)
+            .cloned()
+        {
             change(&mut batch);
             batch.active_at = batch.active_at.max(cx.now);
             self.set(cx, number, batch);
@@ -58,22 +64,22 @@ impl BatchLog<'_> {
     }
 
     /// Ends a batch without its final job. The caller removes the other jobs.
-    pub(crate) fn cancel(&mut self, cx: &mut Cx<'_>, number: BatchNumber) {
+    pub(crate) fn cancel(&mut self, cx: &mut Cx<'_>, number: JobBatchNumber) {
         self.update(cx, number, |it| {
             it.state = JobBatchState::Cancelled;
             it.end_final_job(Fate::Dropped);
         });
     }
 
-    pub(crate) fn forget(&mut self, cx: &mut Cx<'_>, mut numbers: Vec<BatchNumber>) {
+    pub(crate) fn forget(&mut self, cx: &mut Cx<'_>, mut numbers: Vec<JobBatchNumber>) {
         if !numbers.is_empty() {
             numbers.sort_unstable();
             self.write(cx, &JobBatchRecord::Forgotten(numbers));
         }
     }
 
-    pub(crate) fn retry(&mut self, number: BatchNumber, retry: Retry) {
-        self.apply(BatchChange::Retry(number, retry));
+    pub(crate) fn retry(&mut self, number: JobBatchNumber, retry: Retry) {
+        self.apply(JobBatchChange::Retry(number, retry));
     }
 
     /// Counts the jobs that a backup or a salvage has left out as failed. If a page is unreadable,
@@ -89,11 +95,11 @@ impl BatchLog<'_> {
         let mut bytes = Vec::new();
         for page in queue.mixed.after(0) {
             let images = mixed::read(storage, cx.journal, queue.identity().id, page, &mut bytes)?;
-            for number in images.iter().filter_map(|it| it.batch) {
+            for number in images.iter().filter_map(|it| it.job_batch) {
                 *found.entry(number).or_default() += 1;
             }
         }
-        let wrong = queue.batches().from(0).filter_map(|(number, it)| {
+        let wrong = queue.job_batches().from(0).filter_map(|(number, it)| {
             let pending = found.get(&number).copied().unwrap_or(0);
             (pending != it.jobs.pending).then_some((number, pending))
         });
@@ -106,7 +112,7 @@ impl BatchLog<'_> {
         Some(())
     }
 
-    fn apply(&mut self, change: BatchChange<'_>) {
+    fn apply(&mut self, change: JobBatchChange<'_>) {
         self.store
             .apply(self.index, MessageChange::JobBatch(change));
     }

@@ -24,7 +24,7 @@ use crate::record::image::Image;
 use crate::record::{Kind, MOVE_HAS_DEPARTURE, MoveReason, POSITIONS_MAX, begin, put_positions};
 use crate::state::messages::{LeaseChange, MessageChange};
 use crate::state::queue::entries::{Flags, Location, Slot};
-use crate::state::queue::job_batches::changes::BatchChange;
+use crate::state::queue::job_batches::changes::JobBatchChange;
 use crate::storage::fetches::Waiter;
 
 /// Content bytes that one move reads for a byte limit.
@@ -103,7 +103,7 @@ impl Messages<'_> {
     ) {
         TimingWatch::on_departure(self.store.queue_mut(index), slots);
         if self.store.queue(index).job_batches.is_some() {
-            let change = BatchChange::Departing(slots, cx.now, reason);
+            let change = JobBatchChange::Departing(slots, cx.now, reason);
             self.store.apply(index, MessageChange::JobBatch(change));
         }
     }
@@ -405,8 +405,8 @@ impl Messages<'_> {
             let queue = store.state.queues.at_mut(index);
             queue.consumers.forget_awaited();
             let has_keys = queue.dedup.len() > 0 || !queue.transit.is_empty();
-            let has_batches = queue.batches().counts().total() > 0;
-            if queue.messages() > 0 || has_keys || has_batches || queue.schedules.is_some() {
+            let has_job_batches = queue.job_batches().counts().total() > 0;
+            if queue.messages() > 0 || has_keys || has_job_batches || queue.schedules.is_some() {
                 store.agenda.discards.insert(queue.identity().id);
             }
         }

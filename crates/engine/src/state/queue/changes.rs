@@ -4,7 +4,7 @@ use bytes::Bytes;
 use tanda_model::MessageId;
 
 use super::entries::{Entry, Flags, Location, NIL, Slot};
-use super::job_batches::changes::BatchChanges;
+use super::job_batches::changes::JobBatchChanges;
 use super::ledger::LedgerChange;
 use super::transit::Transit;
 use super::unclassified::Unclassified;
@@ -71,8 +71,8 @@ impl QueueState {
         if let Some(fields) = message.unclassified {
             self.unclassified.insert(slot, Unclassified::of(fields));
         }
-        if let Some(joining) = message.batch {
-            BatchChanges(self).join(slot, joining);
+        if let Some(joining) = message.job_batch {
+            JobBatchChanges(self).join(slot, joining);
         }
 
         slot
@@ -93,7 +93,7 @@ impl QueueState {
             form: image.form,
             body_len: image.body_len,
             is_spilled: image.is_spilled,
-            batch: None,
+            job_batch: None,
             len: image.content.len(),
         };
         // A snapshot lists messages in any order.
@@ -107,8 +107,8 @@ impl QueueState {
             entry.flags = entry.flags.with(Flags::DEDUP);
         }
         self.keys.at_mut(entry.lane).weight = image.key_weight.max(1);
-        if let Some(number) = image.batch {
-            BatchChanges(self).set_member(slot, number);
+        if let Some(number) = image.job_batch {
+            JobBatchChanges(self).set_member(slot, number);
         }
         if image.has_consumer_delay {
             self.timings.set(slot, image.due.map(Timing::ConsumerDelay));
@@ -336,7 +336,11 @@ impl QueueState {
                 self.keys.at_mut(lane).mixed = rest;
                 self.keys.release(lane);
             }
-            if let Some(it) = self.job_batches.as_mut().filter(|_| image.batch.is_some()) {
+            if let Some(it) = self
+                .job_batches
+                .as_mut()
+                .filter(|_| image.job_batch.is_some())
+            {
                 it.paged_members = it.paged_members.saturating_sub(1);
             }
             if image.is_spilled {

@@ -32,7 +32,11 @@ impl Copies {
         tracker.controls = queue.control_records().map(|it| it.key).collect();
         let schedules = queue.schedules.iter().flat_map(|it| it.after(None));
         tracker.schedules = schedules.map(|(name, _)| Arc::clone(name)).collect();
-        tracker.batches = queue.batches().from(0).map(|(number, _)| number).collect();
+        tracker.job_batches = queue
+            .job_batches()
+            .from(0)
+            .map(|(number, _)| number)
+            .collect();
         queue.copies.tracker = Some(Box::new(tracker));
     }
 

@@ -36,7 +36,7 @@ use self::copies::Copies;
 use self::dedup::Dedup;
 use self::entries::{Column, Entries, Flags, Slot};
 use self::job_batches::JobBatches;
-use self::job_batches::table::BatchTable;
+use self::job_batches::table::JobBatchTable;
 use self::keys::FairnessKeys;
 use self::ledger::{LedgerChange, LedgerState};
 use self::mixed::MixedPages;
@@ -51,7 +51,7 @@ use super::lazy::{Lazy, Seed, part};
 use super::queues::UNNAMED;
 use crate::record::clients::QueueClients;
 use crate::record::control::{Control, ControlRecord};
-use crate::record::job_batch::BatchNumber;
+use crate::record::job_batch::JobBatchNumber;
 use crate::record::lifetime::Lifetime;
 use crate::record::queue::{Identity, Role};
 
@@ -233,14 +233,14 @@ impl QueueState {
         self.schedules.take_if(|it| it.len() == 0);
     }
 
-    pub(crate) fn batches(&self) -> &BatchTable {
-        static EMPTY: BatchTable = BatchTable::EMPTY;
+    pub(crate) fn job_batches(&self) -> &JobBatchTable {
+        static EMPTY: JobBatchTable = JobBatchTable::EMPTY;
         self.job_batches.as_ref().map_or(&EMPTY, |it| &it.table)
     }
 
     /// The job batch of a message.
     #[inline]
-    pub(crate) fn batch_of(&self, slot: Slot) -> Option<BatchNumber> {
+    pub(crate) fn job_batch_of(&self, slot: Slot) -> Option<JobBatchNumber> {
         self.job_batches.as_ref()?.members.get(slot).copied()
     }
 

@@ -4,11 +4,11 @@ use bytes::Bytes;
 use tanda_model::Millis;
 
 use super::entries::{Entry, Flags, Slot};
-use super::job_batches::changes::BatchChanges;
+use super::job_batches::changes::JobBatchChanges;
 use super::ledger::LedgerChange;
 use super::unclassified::Unclassified;
 use super::{QueueState, Timing};
-use crate::record::job_batch::{BatchNumber, Joining};
+use crate::record::job_batch::{JobBatchNumber, Joining};
 use crate::record::lifetime::Lifetime;
 use crate::record::page::PagedLane;
 use crate::record::{DEAD_LETTER_MARKER_MAX, MoveReason};
@@ -24,7 +24,7 @@ pub(in crate::state) struct Moving {
     /// The content of a transient message.
     body: Option<Bytes>,
     is_spilled: bool,
-    batch: Option<BatchNumber>,
+    job_batch: Option<JobBatchNumber>,
     unclassified: Option<Unclassified>,
 }
 
@@ -39,7 +39,7 @@ impl Moving {
             due: queue.due(slot).filter(|_| !queue.has_consumer_delay(slot)),
             body: queue.transient.of(entry).map(Bytes::copy_from_slice),
             is_spilled: queue.is_spilled(slot),
-            batch: queue.batch_of(slot),
+            job_batch: queue.job_batch_of(slot),
             unclassified: queue.unclassified.get(&slot).cloned(),
             entry: queue.remove(slot),
         }
@@ -95,11 +95,11 @@ impl Moving {
                 .unclassified
                 .insert(slot, self.unclassified.unwrap_or_default());
         }
-        match self.batch {
+        match self.job_batch {
             Some(number) if reason == MoveReason::Redrive => {
-                BatchChanges(queue).join(slot, Joining::Redriven(number))
+                JobBatchChanges(queue).join(slot, Joining::Redriven(number))
             }
-            Some(number) => BatchChanges(queue).set_member(slot, number),
+            Some(number) => JobBatchChanges(queue).set_member(slot, number),
             None => {}
         }
         if self.is_spilled {

@@ -13,13 +13,13 @@ use tanda_model::Millis;
 
 use super::QueueState;
 use super::entries::{Flags, Slot};
-use super::job_batches::changes::BatchChanges;
+use super::job_batches::changes::JobBatchChanges;
 use super::keys::PageCursor;
 use super::unclassified::Unclassified;
 use crate::record::Kind;
 use crate::record::classified::UnclassifiedFields;
 use crate::record::image::{Image, ImageContent, begin_counted, finish_counted};
-use crate::record::job_batch::BatchNumber;
+use crate::record::job_batch::JobBatchNumber;
 use crate::record::page::{encode_mixed_lanes, encode_mixed_pages, encode_pages, encode_weights};
 use crate::storage::page_ref::PageRef;
 
@@ -145,7 +145,7 @@ impl QueueState {
             form: entry.flags.form(),
             body_len: self.body_len(slot),
             is_spilled: self.is_spilled(slot),
-            batch: self.batch_of(slot),
+            job_batch: self.job_batch_of(slot),
         }
     }
 
@@ -276,11 +276,11 @@ impl QueueState {
         false
     }
 
-    fn snapshot_job_batch(&mut self, from: BatchNumber, left: &mut usize) -> QueueStage {
-        let Some((number, _)) = self.batches().from(from).next() else {
+    fn snapshot_job_batch(&mut self, from: JobBatchNumber, left: &mut usize) -> QueueStage {
+        let Some((number, _)) = self.job_batches().from(from).next() else {
             return QueueStage::Schedules(None);
         };
-        *left = left.saturating_sub(BatchChanges(self).preserve(number) / 64);
+        *left = left.saturating_sub(JobBatchChanges(self).preserve(number) / 64);
         number
             .checked_add(1)
             .map_or(QueueStage::Schedules(None), QueueStage::JobBatches)
@@ -362,7 +362,7 @@ impl QueueState {
 #[derive(Debug)]
 pub(in crate::state) enum QueueStage {
     /// The job batches from this number on.
-    JobBatches(BatchNumber),
+    JobBatches(JobBatchNumber),
     /// The schedules after this one.
     Schedules(Option<Arc<str>>),
     Slots(Slot),

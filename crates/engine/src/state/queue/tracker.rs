@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use super::entries::{Entry, Slot};
 use crate::record::dedup_key::KeyImage;
-use crate::record::job_batch::BatchNumber;
+use crate::record::job_batch::JobBatchNumber;
 use crate::state::messages::LeaseChange;
 use crate::storage::page_ref::PageRef;
 
@@ -44,7 +44,7 @@ pub(crate) struct CopyTracker {
     /// The schedules that the target lacks, or that have changed or were deleted.
     pub(crate) schedules: BTreeSet<Arc<str>>,
     /// The same for job batches.
-    pub(crate) batches: BTreeSet<BatchNumber>,
+    pub(crate) job_batches: BTreeSet<JobBatchNumber>,
     /// The most updates and keys that may wait.
     changes_max: usize,
     /// Changes were dropped, so the copy must begin again.
@@ -149,7 +149,7 @@ impl CopyTracker {
     pub(super) fn memory_bytes(&self) -> usize {
         (self.positions.len() + self.pages.len() + self.new_slots.len()) * 2 * size_of::<u64>()
             + self.schedules.len() * 2 * size_of::<Arc<str>>()
-            + self.batches.len() * 2 * size_of::<BatchNumber>()
+            + self.job_batches.len() * 2 * size_of::<JobBatchNumber>()
             + self.updates.capacity() * size_of::<Update>()
             + self.keys.len() * 2 * size_of::<(u128, KeyImage)>()
     }

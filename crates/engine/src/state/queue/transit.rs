@@ -4,7 +4,7 @@ use core::ops::Bound::{Excluded, Unbounded};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use tanda_model::dead_letter::relay::BatchStamp;
+use tanda_model::dead_letter::relay::LetterBatchStamp;
 use tanda_model::{MessageId, Millis, QueueId};
 
 use crate::record::relay::{Receipt, RelayRecord};
@@ -28,7 +28,7 @@ pub(crate) struct Transit {
 /// What this queue has received from one source.
 #[derive(Debug, Default)]
 struct Received {
-    newest: BatchStamp,
+    newest: LetterBatchStamp,
     /// The position of each stored letter that the source may send again.
     receipts: BTreeMap<MessageId, u64>,
 }
@@ -83,7 +83,7 @@ impl Transit {
     }
 
     /// The newest batch of a source that this queue has answered.
-    pub(crate) fn newest_stamp(&self, source: QueueId) -> BatchStamp {
+    pub(crate) fn newest_stamp(&self, source: QueueId) -> LetterBatchStamp {
         self.sources
             .get(&source)
             .map(|it| it.newest)

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use tanda_engine::{QueueFinder, SavedBatch, SavedItem};
+use tanda_engine::{QueueFinder, SavedItem, SavedMessageBatch};
 use tanda_model::manage::browse::BrowseError;
 use tanda_model::manage::import::{FindMessages, RestoreError, RestoreMessages, RestoreOutcome};
 use tanda_model::{AdminCall, DeclareQueue, Reclassify, Request, Settlement, WallOffset};
@@ -37,7 +37,7 @@ pub(super) fn save(b: &mut Broker, name: &str) -> RestoreMessages {
             }
         }
     }
-    let mut batch = SavedBatch::new(b.h.config.wall_offset);
+    let mut batch = SavedMessageBatch::new(b.h.config.wall_offset);
     for image in images.values() {
         batch.push(image, |id| keys.get(&id).copied()).unwrap();
     }
@@ -135,7 +135,7 @@ fn a_named_dead_letter_queue_has_only_the_jobs_that_are_still_there() {
         b.send(&vec![Msg::to(name).payload("same"); 50]);
     }
     let mut saved = save(&mut b, "jobs");
-    let ids = SavedBatch::ids(&saved.batch).unwrap();
+    let ids = SavedMessageBatch::ids(&saved.batch).unwrap();
     for (name, count) in [("jobs", 40), ("other", 50)] {
         b.advance(10);
         (0..count).for_each(|_| _ = b.take(name, fail(None)).unwrap());
@@ -384,7 +384,7 @@ fn an_oversized_batch_is_refused() {
     let mut b = filled("", [job(&"x".repeat(10_000))]);
     let mut saved = save(&mut b, "jobs");
     let (clock, message) = saved.batch.split_at(8);
-    let messages = message.repeat(SavedBatch::FULL_BYTES / message.len() + 2);
+    let messages = message.repeat(SavedMessageBatch::FULL_BYTES / message.len() + 2);
     saved.batch = [clock, &messages].concat().into();
     assert!(b.call(saved).is_err());
 }

@@ -26,8 +26,8 @@ use crate::http::views::job_batches;
 use crate::http::views::overrides::VhostOverrides;
 use crate::http::views::tenant_scan::{PATHS, TenantPath, TenantScan};
 
-/// Further queues report only the number of their batches.
-const QUEUES_WITH_BATCHES_MAX: usize = 20;
+/// Further queues report only the number of their job batches.
+const QUEUES_WITH_JOB_BATCHES_MAX: usize = 20;
 
 pub(super) fn routes(routes: &mut Routes) {
     for path in PATHS {
@@ -55,7 +55,7 @@ async fn show(
     for sample in &mut scan.samples {
         count_remaining_schedules(&state, scan.vhost, &path.key, sample).await?;
     }
-    let batches = first_batches(&state, &scan, &path.key).await;
+    let job_batches = first_job_batches(&state, &scan, &path.key).await;
     let overrides = VhostOverrides {
         client: &state.client,
         id: scan.vhost,
@@ -69,7 +69,7 @@ async fn show(
         let describer = Describer {
             principal: &auth.principal,
             key: &path.key,
-            batches,
+            job_batches,
             commands: Commands {
                 vhost: &scan.vhost_name,
                 is_default_vhost: scan.vhost_name == auth.default_vhost(),
@@ -115,15 +115,16 @@ async fn count_remaining_schedules(
     Ok(())
 }
 
-/// Some unfinished batches of each queue. They are examples, so a failed read only omits them.
-async fn first_batches(
+/// Some unfinished job batches of each queue. They are examples, so a failed read only omits them.
+async fn first_job_batches(
     state: &ApiState,
     scan: &TenantScan,
     key: &str,
 ) -> BTreeMap<Arc<str>, Vec<JobBatch>> {
     let mut all = BTreeMap::new();
-    let samples = (scan.samples.iter()).filter(|it| it.batches.open + it.batches.closed > 0);
-    for sample in samples.take(QUEUES_WITH_BATCHES_MAX) {
+    let samples =
+        (scan.samples.iter()).filter(|it| it.job_batches.open + it.job_batches.closed > 0);
+    for sample in samples.take(QUEUES_WITH_JOB_BATCHES_MAX) {
         let mut found = Vec::new();
         for selected in [JobBatchState::Closed, JobBatchState::Open] {
             let request = ListJobBatches {
@@ -145,15 +146,15 @@ async fn first_batches(
     all
 }
 
-const fn cancellable_batches(sample: &TenantSample) -> u64 {
-    sample.batches.open + sample.batches.closed + sample.batches.waiting_final_jobs
+const fn cancellable_job_batches(sample: &TenantSample) -> u64 {
+    sample.job_batches.open + sample.job_batches.closed + sample.job_batches.waiting_final_jobs
 }
 
 /// Shows of each sample what the routes of its queue would show this caller.
 struct Describer<'a> {
     principal: &'a Principal,
     key: &'a str,
-    batches: BTreeMap<Arc<str>, Vec<JobBatch>>,
+    job_batches: BTreeMap<Arc<str>, Vec<JobBatch>>,
     commands: Commands<'a>,
     now: Millis,
 }
@@ -162,7 +163,7 @@ impl Describer<'_> {
     fn has_any(&self, sample: &TenantSample) -> bool {
         sample.backlog.is_some()
             || sample.schedules.count > 0
-            || cancellable_batches(sample) > 0
+            || cancellable_job_batches(sample) > 0
             || sample.has_controls() && self.may_inspect(sample)
     }
 
@@ -212,8 +213,12 @@ impl Describer<'_> {
             running: running.collect(),
             findings: findings.all(controls.as_ref()),
             controls,
-            batches: cancellable_batches(&sample),
-            first_batches: self.batches.get(&sample.name).cloned().unwrap_or_default(),
+            batches: cancellable_job_batches(&sample),
+            first_batches: self
+                .job_batches
+                .get(&sample.name)
+                .cloned()
+                .unwrap_or_default(),
             schedules: sample.schedules.count,
             schedule_names: sample.schedules.names,
         }

@@ -175,7 +175,7 @@ impl<'a> QueueScan<'a> {
         Ok(slices.into_iter().flatten().collect())
     }
 
-    /// The queues with an idle batch or a blocked final job.
+    /// The queues with an idle job batch or a blocked final job.
     pub(crate) async fn job_batches(&mut self) -> Result<Vec<JobBatchSummary>, ClientError> {
         if !self.client.supports(Feature::JobBatches) {
             return Ok(Vec::new());

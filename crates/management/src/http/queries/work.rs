@@ -1,4 +1,4 @@
-//! Reads a queue's demand, its jobs, its cooldowns, its batches and its missed schedules.
+//! Reads a queue's demand, its jobs, its cooldowns, its job batches and its missed schedules.
 
 use tanda_api::queue;
 use tanda_model::{
@@ -117,7 +117,7 @@ pub(crate) async fn first_missed(
 }
 
 /// `None` until the cluster is finalized, and if the queue has been deleted.
-pub(crate) async fn batches(
+pub(crate) async fn job_batches(
     deps: &ApiDeps,
     vhost: VhostId,
     name: &str,

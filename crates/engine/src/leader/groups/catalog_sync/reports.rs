@@ -44,8 +44,8 @@ impl SettingsReports {
     }
 
     pub(crate) fn send_due(&mut self, cx: &mut Cx<'_>, store: &QueueStore, calls: &mut Calls) {
-        let has_batches = store.config().supports(Feature::SettingsReports);
-        if has_batches && !core::mem::replace(&mut self.has_listed_all, true) {
+        let batches_reports = store.config().supports(Feature::SettingsReports);
+        if batches_reports && !core::mem::replace(&mut self.has_listed_all, true) {
             let sources = store.queues().iter().filter(|(_, it)| !it.is_dead_letter());
             self.unreported
                 .extend(sources.map(|(_, it)| it.identity().id));
@@ -53,7 +53,11 @@ impl SettingsReports {
         if self.next_time().is_none_or(|at| cx.now < at) {
             return;
         }
-        let queues_max = if has_batches { REPORT_QUEUES_MAX } else { 1 };
+        let queues_max = if batches_reports {
+            REPORT_QUEUES_MAX
+        } else {
+            1
+        };
         let (mut queues, mut bytes) = (Vec::new(), 0);
         while queues.len() < queues_max
             && bytes < REPORT_BYTES
@@ -67,7 +71,7 @@ impl SettingsReports {
                 self.in_flight.push(id);
             }
         }
-        let call = match queues.pop_if(|_| !has_batches) {
+        let call = match queues.pop_if(|_| !batches_reports) {
             Some((id, definition)) => CallKind::Updated(id, Box::new(definition)),
             None if queues.is_empty() => return,
             None => CallKind::Settings(SettingsReport {

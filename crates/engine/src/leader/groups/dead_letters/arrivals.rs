@@ -1,7 +1,7 @@
 //! Stores the letters that the meta group has routed to this group's queues.
 
 use tanda_model::cluster::call::Arrival;
-use tanda_model::dead_letter::relay::{Batch, Outcome};
+use tanda_model::dead_letter::relay::{LetterBatch, Outcome};
 
 use crate::leader::context::Cx;
 use crate::leader::core::LeaderCore;
@@ -18,7 +18,11 @@ pub(crate) struct Arrivals<'a> {
 }
 
 impl Arrivals<'_> {
-    pub(crate) fn arrive(&mut self, cx: &mut Cx<'_>, mut batch: Batch<Arrival>) -> Vec<Outcome> {
+    pub(crate) fn arrive(
+        &mut self,
+        cx: &mut Cx<'_>,
+        mut batch: LetterBatch<Arrival>,
+    ) -> Vec<Outcome> {
         let mut outcomes = Vec::with_capacity(batch.items.len());
         for (arrival, options) in batch.items.iter().zip(batch.options) {
             self.match_policies(cx, arrival);

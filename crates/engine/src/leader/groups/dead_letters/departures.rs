@@ -4,12 +4,14 @@
 //! once its targets have it. A queue has one batch in flight.
 
 use tanda_model::cluster::call::{CallKind, Letter, ReturnKind};
-use tanda_model::dead_letter::relay::{Batch, BatchStamp, LetterOptions};
+use tanda_model::dead_letter::relay::{LetterBatch, LetterBatchStamp, LetterOptions};
 use tanda_model::ids::QueueIndex;
 use tanda_model::{Feature, GroupId, QueueId};
 
 use crate::leader::context::Cx;
-use crate::leader::dead_letter::departures::{BATCH_BYTES, BATCH_LETTERS, Departures, stamp};
+use crate::leader::dead_letter::departures::{
+    BATCH_LETTERS, Departures, LETTER_BATCH_BYTES, stamp,
+};
 use crate::leader::dead_letter::paired::PairedMove;
 use crate::leader::dead_letter::source::Source;
 use crate::leader::groups::calls::{CallPurpose, Calls};
@@ -24,9 +26,9 @@ const IN_FLIGHT_BYTES_MAX: usize = 8 << 20;
 
 /// A batch in flight.
 #[derive(Debug)]
-pub(crate) struct SentBatch {
+pub(crate) struct SentLetterBatch {
     queue: QueueId,
-    stamp: BatchStamp,
+    stamp: LetterBatchStamp,
     attempt: Attempt,
     letters: Vec<LetterOptions>,
     bytes: usize,
@@ -70,7 +72,7 @@ impl DepartureSender<'_> {
             return Messages::new(self.store).retry_dead_letters(index, cx.now);
         }
         let queue = self.store.queue(index);
-        let departure = SentBatch {
+        let departure = SentLetterBatch {
             queue: queue.identity().id,
             stamp: stamp(cx, Some(queue)),
             attempt,
@@ -98,15 +100,15 @@ impl DepartureSender<'_> {
         cx: &mut Cx<'_>,
         index: QueueIndex,
         attempt: &mut Attempt,
-    ) -> Batch<Letter> {
+    ) -> LetterBatch<Letter> {
         let blocked = self.waiting(index).obstacles(Some(attempt));
-        let (mut batch, mut bytes) = (Batch::new(None, blocked), 0);
+        let (mut batch, mut bytes) = (LetterBatch::new(None, blocked), 0);
         let mut is_fetched = true;
         attempt.positions.retain(|&position| {
             let Some(&waiter) = self
                 .waiting(index)
                 .at(position)
-                .filter(|_| bytes < BATCH_BYTES)
+                .filter(|_| bytes < LETTER_BATCH_BYTES)
             else {
                 return false;
             };
@@ -137,7 +139,7 @@ impl DepartureSender<'_> {
     pub(crate) fn on_departed(
         &mut self,
         cx: &mut Cx<'_>,
-        sent: &SentBatch,
+        sent: &SentLetterBatch,
         result: Option<ReturnKind>,
     ) {
         self.departures.in_flight_bytes -= sent.bytes;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use tanda_model::GroupId;
 use tanda_model::cluster::call::{Arrival, Letter};
-use tanda_model::dead_letter::relay::{Batch, Outcome, RouteVersion};
+use tanda_model::dead_letter::relay::{LetterBatch, Outcome, RouteVersion};
 
 use super::arrivals::Arrivals;
 use super::relay::Recipients;
@@ -18,7 +18,7 @@ use crate::leader::watch::Watches;
 
 /// Stores letters for local queues, and sorts the others by group.
 #[derive(derive_more::Constructor)]
-pub(crate) struct BatchRouter<'a> {
+pub(crate) struct LetterBatchRouter<'a> {
     core: &'a mut LeaderCore,
     inbound: &'a mut Inbound,
     routes: &'a mut RouteScratch,
@@ -28,17 +28,17 @@ pub(crate) struct BatchRouter<'a> {
 
 /// One group's part of a batch.
 pub(crate) struct Part {
-    pub(crate) arrivals: Batch<Arrival>,
+    pub(crate) arrivals: LetterBatch<Arrival>,
     pub(crate) recipients: Recipients,
 }
 
-impl BatchRouter<'_> {
+impl LetterBatchRouter<'_> {
     /// Returns the outcomes in this engine's queues, and the parts for other groups. Both are empty
     /// if the batch must be sent again. Returns `None` if a letter has a newer route than `known`.
     pub(crate) fn route(
         &mut self,
         cx: &mut Cx<'_>,
-        batch: Batch<Letter>,
+        batch: LetterBatch<Letter>,
         known: Option<RouteVersion>,
     ) -> Option<(Vec<Outcome>, BTreeMap<GroupId, Part>)> {
         let (mut outcomes, mut parts) = (Vec::new(), BTreeMap::new());
@@ -81,7 +81,7 @@ impl BatchRouter<'_> {
             }
             for (group, queues) in by_group {
                 let part = parts.entry(group).or_insert_with(|| Part {
-                    arrivals: Batch::new(batch.stamp, batch.blocked.clone()),
+                    arrivals: LetterBatch::new(batch.stamp, batch.blocked.clone()),
                     recipients: Recipients::default(),
                 });
                 let arrival = Arrival {

@@ -3,7 +3,7 @@
 //!
 //! ```text
 //! source's group           meta group               target's group
-//! departures, orphans ───► batch_router, relay ───► arrivals, receipts
+//! departures, orphans ───► letter_batch_router, relay ───► arrivals, receipts
 //! ```
 
 pub(crate) mod arrivals;

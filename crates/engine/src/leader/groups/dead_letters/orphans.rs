@@ -6,21 +6,21 @@
 use std::collections::{BTreeSet, VecDeque};
 
 use tanda_model::cluster::call::{Letter, ReturnKind};
-use tanda_model::dead_letter::relay::{Batch, LetterOptions, Outcome};
+use tanda_model::dead_letter::relay::{LetterBatch, LetterOptions, Outcome};
 use tanda_model::ids::QueueIndex;
 use tanda_model::{
     DeadLetterFate, DeadLetterProblem, DeadLetterReport, DepartureReason, Feature, Millis, QueueId,
 };
 
 use crate::leader::context::Cx;
-use crate::leader::dead_letter::departures::{BATCH_BYTES, BATCH_LETTERS, stamp};
+use crate::leader::dead_letter::departures::{BATCH_LETTERS, LETTER_BATCH_BYTES, stamp};
 use crate::leader::queue::Queue;
 use crate::leader::queue::dead_letters::final_job::final_job;
 use crate::leader::queue::dead_letters::outgoing::Outgoing;
 use crate::leader::store::QueueStore;
 use crate::leader::store::messages::Messages;
 use crate::record::catalog::CatalogRecord;
-use crate::record::job_batch::BatchNumber;
+use crate::record::job_batch::JobBatchNumber;
 use crate::record::orphan::{Orphan, OrphanRecord};
 use crate::state::orphans::Orphans;
 use crate::state::queue::job_batches::table::Task;
@@ -79,7 +79,7 @@ impl OrphanSchedule {
         while self.in_flight < BATCHES_IN_FLIGHT_MAX {
             let id = self.ready.pop_front()?;
             let all = logged.of_queue(id).chain(self.unlogged.of_queue(id));
-            let batch = take_bytes(all.take(BATCH_LETTERS).cloned(), BATCH_BYTES);
+            let batch = take_bytes(all.take(BATCH_LETTERS).cloned(), LETTER_BATCH_BYTES);
             if !batch.is_empty() {
                 self.in_flight += 1;
                 return Some((id, batch));
@@ -157,9 +157,9 @@ impl OrphanKeeper<'_> {
         limit.saturating_sub(used)
     }
 
-    pub(crate) fn letters(&self, cx: &Cx<'_>, orphans: &[Orphan]) -> Batch<Letter> {
+    pub(crate) fn letters(&self, cx: &Cx<'_>, orphans: &[Orphan]) -> LetterBatch<Letter> {
         let has_stamp = self.store.config().supports(Feature::Receipts);
-        Batch {
+        LetterBatch {
             stamp: has_stamp.then(|| stamp(cx, None)),
             blocked: BTreeSet::new(),
             items: orphans.iter().map(Orphan::letter).collect(),
@@ -222,8 +222,8 @@ impl OrphanKeeper<'_> {
 }
 
 /// The spare copy of a move has none.
-fn waiting_final_jobs(queue: &Queue) -> impl Iterator<Item = BatchNumber> {
-    let waiting = queue.batches().with_task(Task::SendFinalJob);
+fn waiting_final_jobs(queue: &Queue) -> impl Iterator<Item = JobBatchNumber> {
+    let waiting = queue.job_batches().with_task(Task::SendFinalJob);
     waiting
         .map(|it| it.1)
         .take_while(|_| queue.placement().is_here())
@@ -231,7 +231,7 @@ fn waiting_final_jobs(queue: &Queue) -> impl Iterator<Item = BatchNumber> {
 
 /// Includes those of the batches that the deletion had no budget to finish.
 fn unsent_final_jobs(queue: &Queue) -> usize {
-    let table = queue.batches();
+    let table = queue.job_batches();
     let due = table
         .with_task(Task::Finish)
         .take_while(|_| queue.placement().is_here());

@@ -4,7 +4,7 @@
 //! behind. An answer leaves the source only when its log is committed.
 
 use tanda_model::cluster::call::{CallKind, ReturnKind};
-use tanda_model::dead_letter::relay::BatchStamp;
+use tanda_model::dead_letter::relay::LetterBatchStamp;
 use tanda_model::{GroupHint, GroupId, QueueId};
 
 use super::orphans::OrphanSchedule;
@@ -67,7 +67,7 @@ impl ReceiptChecker<'_> {
         let count = receipts.len();
         if count == 0 && progress.after.is_none() {
             let ends_at = progress.received_at.after_ms(STAMP_MS);
-            let has_stamp = transit.newest_stamp(source) != BatchStamp::default();
+            let has_stamp = transit.newest_stamp(source) != LetterBatchStamp::default();
             if self.store.config().has_groups && has_stamp && cx.now < ends_at {
                 self.store.agenda_mut().receipts.schedule(pair, ends_at);
             } else {
@@ -118,7 +118,7 @@ impl ReceiptChecker<'_> {
             queue.pending_dead_letters.waiting.at(*position).is_none()
                 && queue.transit.redrive_destination(*position).is_none()
                 && queue
-                    .batches()
+                    .job_batches()
                     .get(*position)
                     .is_none_or(|it| it.waiting_job().is_none())
         };

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use tanda_model::cluster::call::{Arrival, Return, ReturnKind};
-use tanda_model::dead_letter::relay::{BatchStamp, LetterOptions, Outcome};
+use tanda_model::dead_letter::relay::{LetterBatchStamp, LetterOptions, Outcome};
 use tanda_model::{GroupReply, QueueId, ReplyTo};
 
 use crate::leader::context::Cx;
@@ -18,7 +18,7 @@ pub(crate) struct Relays {
 #[derive(Debug)]
 struct Relay {
     reply: ReplyTo,
-    stamp: Option<BatchStamp>,
+    stamp: Option<LetterBatchStamp>,
     outcomes: Vec<Outcome>,
     groups_left: usize,
 }
@@ -37,7 +37,7 @@ impl Relays {
         &mut self,
         cx: &mut Cx<'_>,
         reply: ReplyTo,
-        stamp: Option<BatchStamp>,
+        stamp: Option<LetterBatchStamp>,
         outcomes: Vec<Outcome>,
         groups_left: usize,
     ) -> u64 {

@@ -6,7 +6,7 @@ use tanda_model::{Millis, QueueId};
 use crate::leader::context::Cx;
 use crate::leader::store::QueueStore;
 use crate::leader::store::dedup_keys::DedupKeys;
-use crate::leader::store::job_batches::BatchLog;
+use crate::leader::store::job_batches::JobBatchLog;
 use crate::leader::store::schedules::ScheduleLog;
 use crate::record::{Kind, begin, put_positions};
 use crate::state::messages::MessageChange;
@@ -17,7 +17,7 @@ use crate::state::queue::ledger::LedgerChange;
 /// The slots, lanes and deduplication keys that one slice visits.
 const SLICE: u32 = 4096;
 const SCHEDULES_PER_SLICE: usize = 256;
-const BATCHES_PER_SLICE: usize = 1024;
+const JOB_BATCHES_PER_SLICE: usize = 1024;
 /// The delay after an unreadable page.
 const RETRY_MS: u64 = 1_000;
 
@@ -72,10 +72,14 @@ impl Discarder {
             }
             return false;
         }
-        let batches = store.queue(index).batches().from(0).take(BATCHES_PER_SLICE);
-        let numbers: Vec<_> = batches.map(|(number, _)| number).collect();
+        let job_batches = store
+            .queue(index)
+            .job_batches()
+            .from(0)
+            .take(JOB_BATCHES_PER_SLICE);
+        let numbers: Vec<_> = job_batches.map(|(number, _)| number).collect();
         if !numbers.is_empty() {
-            BatchLog::new(store, index).forget(cx, numbers);
+            JobBatchLog::new(store, index).forget(cx, numbers);
             return false;
         }
         let (queue, mut lanes) = (store.queue(index), SLICE);

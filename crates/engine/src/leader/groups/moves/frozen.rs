@@ -120,8 +120,8 @@ impl FreezeCheck<'_> {
         };
         let size = |it: &Queue| {
             let schedules = it.schedules.as_ref().map_or(0, |it| it.len() as u64);
-            let batches = it.batches().counts().total();
-            it.messages() + schedules + batches + it.dedup.len() as u64 / KEYS_PER_MESSAGE
+            let job_batches = it.job_batches().counts().total();
+            it.messages() + schedules + job_batches + it.dedup.len() as u64 / KEYS_PER_MESSAGE
         };
         if both().map(size).sum::<u64>() > messages_max
             || both().map(|it| it.bytes()).sum::<u64>()

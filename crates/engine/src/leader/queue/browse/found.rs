@@ -5,7 +5,7 @@ use tanda_model::Millis;
 use crate::leader::context::Cx;
 use crate::leader::queue::Queue;
 use crate::record::image::Image;
-use crate::record::job_batch::BatchNumber;
+use crate::record::job_batch::JobBatchNumber;
 use crate::state::queue::entries::{Location, Slot};
 use crate::state::queue::{QueueState, mixed};
 use crate::storage::Storage;
@@ -32,7 +32,7 @@ pub(crate) struct Found {
     /// The body length that was stored with the message.
     pub(crate) body_len: Option<u32>,
     pub(crate) is_transient: bool,
-    pub(crate) batch: Option<BatchNumber>,
+    pub(crate) job_batch: Option<JobBatchNumber>,
 }
 
 impl Found {
@@ -48,7 +48,7 @@ impl Found {
             group: None,
             body_len: None,
             is_transient: false,
-            batch: None,
+            job_batch: None,
         }
     }
 
@@ -61,7 +61,7 @@ impl Found {
             group: image.group,
             body_len: image.body_len,
             is_transient: image.is_spilled,
-            batch: image.batch,
+            job_batch: image.job_batch,
             ..Self::in_lane_page(lane, image.into())
         }
     }
@@ -111,7 +111,7 @@ impl Found {
             group: queue.group(slot),
             body_len: queue.body_len(slot),
             is_transient: queue.is_transient_message(slot),
-            batch: queue.batch_of(slot),
+            job_batch: queue.job_batch_of(slot),
             ..Self::in_lane_page(entry.lane, entry.into())
         }
     }

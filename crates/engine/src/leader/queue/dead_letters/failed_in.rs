@@ -5,7 +5,7 @@ use tanda_model::content::fila::Pairs;
 use tanda_model::content::put_attributes;
 use tanda_model::{Content, QueueId};
 
-use crate::record::job_batch::BatchNumber;
+use crate::record::job_batch::JobBatchNumber;
 use crate::record::queue::Role;
 use crate::record::reader::Reader;
 use crate::state::queue::QueueState;
@@ -13,17 +13,17 @@ use crate::state::queue::QueueState;
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct FailedIn {
     pub(crate) queue: QueueId,
-    pub(crate) batch: BatchNumber,
+    pub(crate) job_batch: JobBatchNumber,
 }
 
 impl FailedIn {
     /// For a job in its queue, or in that queue's automatic dead-letter queue.
-    pub(crate) const fn new(holder: &QueueState, batch: BatchNumber) -> Self {
+    pub(crate) const fn new(holder: &QueueState, job_batch: JobBatchNumber) -> Self {
         let queue = match holder.identity().role {
             Role::DeadLetter { source } => source,
             Role::Source { .. } | Role::Plain => holder.identity().id,
         };
-        Self { queue, batch }
+        Self { queue, job_batch }
     }
 
     pub(crate) fn of(content: Content<'_>) -> Option<Self> {
@@ -36,7 +36,11 @@ impl FailedIn {
 
     /// A copy of encoded attributes that has this one.
     pub(crate) fn add_to(self, attributes: &[u8]) -> Vec<u8> {
-        let value = [&self.queue.0.to_be_bytes()[..], &self.batch.to_be_bytes()].concat();
+        let value = [
+            &self.queue.0.to_be_bytes()[..],
+            &self.job_batch.to_be_bytes(),
+        ]
+        .concat();
         let others = Pairs::new(attributes).filter(|(name, _)| *name != FAILED_IN);
         let mut out = Vec::new();
         put_attributes(&mut out, others.chain([(FAILED_IN, &*value)]));
@@ -47,7 +51,7 @@ impl FailedIn {
         let mut reader = Reader::new(value);
         Some(Self {
             queue: QueueId(reader.u32().ok()?),
-            batch: reader.u64().ok()?,
+            job_batch: reader.u64().ok()?,
         })
     }
 }

@@ -4,7 +4,7 @@ use tanda_model::manage::job_batches::{FINAL_JOB_HEADERS, FinalJob};
 use tanda_model::{DeadLetterReason, Envelope, Form, MessageId};
 use tanda_wire::amqp::{PropertyValues, ShortStr, Table, TableWriter, Value};
 
-use crate::record::job_batch::{BatchNumber, JobBatch};
+use crate::record::job_batch::{JobBatch, JobBatchNumber};
 use crate::record::orphan::Orphan;
 use crate::record::{put_len, put_long};
 use crate::state::queue::QueueState;
@@ -12,8 +12,8 @@ use crate::state::queue::QueueState;
 const PERSISTENT: u8 = 2;
 
 /// The waiting final job of a batch, in the form that can outlive its queue.
-pub(crate) fn final_job(queue: &QueueState, number: BatchNumber) -> Option<Orphan> {
-    let batch = queue.batches().get(number)?;
+pub(crate) fn final_job(queue: &QueueState, number: JobBatchNumber) -> Option<Orphan> {
+    let batch = queue.job_batches().get(number)?;
     let job = batch.waiting_job()?;
     let identity = queue.identity();
     Some(Orphan {

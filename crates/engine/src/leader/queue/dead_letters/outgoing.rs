@@ -100,9 +100,9 @@ impl Outgoing<'_> {
         if cause.is_some_and(|it| it.is_stale(&queue.identity().name, entry.redrives)) {
             bytes = StoredCause::replace(content, None);
         }
-        if let Some(batch) = queue.batch_of(slot) {
+        if let Some(job_batch) = queue.job_batch_of(slot) {
             let attributes = bytes.split_off(Content::new(form, &bytes).without_attributes().len());
-            bytes.extend(FailedIn::new(queue, batch).add_to(&attributes));
+            bytes.extend(FailedIn::new(queue, job_batch).add_to(&attributes));
         }
         let claimed = self.with_claims(
             Content::new(form, &bytes),
@@ -160,8 +160,10 @@ impl Outgoing<'_> {
             .into_iter()
             .chain(settings.ttl_header.as_deref());
         let has_own_ttl = !queue.is_dead_letter() && ttl_headers.any(|it| header(it).is_some());
-        let failed_in = match found.batch {
-            Some(batch) => queue.is_dead_letter().then(|| FailedIn::new(queue, batch)),
+        let failed_in = match found.job_batch {
+            Some(job_batch) => queue
+                .is_dead_letter()
+                .then(|| FailedIn::new(queue, job_batch)),
             None => FailedIn::of(content),
         };
         let ready_at = now.max(found.due.unwrap_or(now));

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use tanda_base::collections::ShrinkIfSparse;
-use tanda_model::dead_letter::relay::{BatchStamp, Obstacle, Outcome, RouteVersion};
+use tanda_model::dead_letter::relay::{LetterBatchStamp, Obstacle, Outcome, RouteVersion};
 use tanda_model::manage::browse::Load;
 use tanda_model::settings::QueueSettings;
 use tanda_model::{DeadLetterProblem, Millis};
@@ -89,7 +89,7 @@ pub(crate) struct Waiting {
     /// A sender will call [`Self::next_attempt`], so no timer is needed.
     is_sending: bool,
     /// The batch that is on its way to other groups.
-    pub(crate) in_flight: Option<BatchStamp>,
+    pub(crate) in_flight: Option<LetterBatchStamp>,
 }
 
 impl Waiting {

@@ -107,13 +107,13 @@ impl JobTimes {
         let mut times = Vec::with_capacity(ended.len());
         // The order within one request says nothing about the order in which the jobs finished.
         ended.sort_unstable();
-        for batch in ended.chunk_by(|a, b| a.consumer == b.consumer) {
-            let consumer = batch.first().map_or(0, |it| it.consumer);
+        for of_consumer in ended.chunk_by(|a, b| a.consumer == b.consumer) {
+            let consumer = of_consumer.first().map_or(0, |it| it.consumer);
             let Some(worker) = self.workers.get_mut(&consumer) else {
                 continue;
             };
             self.history_bytes -= worker.concurrency.memory_bytes();
-            self.streak = end_jobs(worker, now, batch, accounts, &mut times);
+            self.streak = end_jobs(worker, now, of_consumer, accounts, &mut times);
             self.history_bytes += worker.concurrency.memory_bytes();
             if worker.open.is_empty() {
                 self.on_idle(consumer);
@@ -180,14 +180,14 @@ fn start_jobs(worker: &mut Worker, accounts: &mut Accounts) {
 fn end_jobs(
     worker: &mut Worker,
     now: Millis,
-    batch: &[Ended],
+    of_consumer: &[Ended],
     accounts: &mut Accounts,
     times: &mut Vec<JobTime>,
 ) -> Streak {
     let first = times.len();
     let open = worker.open.len();
     let mut is_cumulative = false;
-    for &Ended { number, end, .. } in batch {
+    for &Ended { number, end, .. } in of_consumer {
         let Some(removed) = worker.remove(now, worker.position_of(number), end, open) else {
             continue;
         };

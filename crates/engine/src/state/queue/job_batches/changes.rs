@@ -6,40 +6,44 @@
 use tanda_model::manage::job_batches::JobCounts;
 use tanda_model::{DepartureReason, Millis};
 
-use super::table::{BatchTable, Retry};
-use crate::record::job_batch::{BatchNumber, JobBatch, JobBatchRecord, Joining};
+use super::table::{JobBatchTable, Retry};
+use crate::record::job_batch::{JobBatch, JobBatchNumber, JobBatchRecord, Joining};
 use crate::record::queue::Role;
 use crate::state::queue::QueueState;
 use crate::state::queue::entries::Slot;
 
 #[derive(Debug)]
-pub(crate) enum BatchChange<'a> {
+pub(crate) enum JobBatchChange<'a> {
     Record(&'a JobBatchRecord),
     /// These messages are about to leave the queue.
     Departing(&'a [Slot], Millis, DepartureReason),
-    Retry(BatchNumber, Retry),
+    Retry(JobBatchNumber, Retry),
 }
 
-pub(in crate::state) struct BatchChanges<'a>(pub(in crate::state) &'a mut QueueState);
+pub(in crate::state) struct JobBatchChanges<'a>(pub(in crate::state) &'a mut QueueState);
 
-impl BatchChanges<'_> {
+impl JobBatchChanges<'_> {
     #[inline(never)]
-    pub(in crate::state) fn apply(&mut self, change: BatchChange<'_>) {
+    pub(in crate::state) fn apply(&mut self, change: JobBatchChange<'_>) {
         match change {
-            BatchChange::Record(JobBatchRecord::Set(number, it)) => self.set(*number, it.clone()),
-            BatchChange::Record(JobBatchRecord::Forgotten(numbers)) => {
+            JobBatchChange::Record(JobBatchRecord::Set(number, it)) => {
+                self.set(*number, it.clone())
+            }
+            JobBatchChange::Record(JobBatchRecord::Forgotten(numbers)) => {
                 for number in numbers {
                     self.before_change(*number);
                     self.table().remove(*number);
                 }
                 self.0.job_batches.take_if(|it| it.is_unused());
             }
-            BatchChange::Departing(slots, now, reason) => {
+            JobBatchChange::Departing(slots, now, reason) => {
                 slots
                     .iter()
                     .for_each(|slot| self.depart(*slot, now, reason));
             }
-            BatchChange::Retry(number, it) => _ = self.table().edit(number, |row| row.retry = it),
+            JobBatchChange::Retry(number, it) => {
+                _ = self.table().edit(number, |row| row.retry = it)
+            }
         }
     }
 
@@ -57,7 +61,7 @@ impl BatchChanges<'_> {
             Joining::Existing(number) | Joining::Redriven(number) => number,
             Joining::New(name) => {
                 let batch = JobBatch::new(self.0.key_of(slot), name, entry.id.enqueued_at());
-                if let Some((older, _)) = self.0.batches().find(&batch.key, name) {
+                if let Some((older, _)) = self.0.job_batches().find(&batch.key, name) {
                     self.edit(older, |it| it.is_obsolete = true);
                 }
                 self.set(entry.position, batch);
@@ -67,7 +71,7 @@ impl BatchChanges<'_> {
         let replaced = u64::from(matches!(joining, Joining::Redriven(_)));
         // An exchange can create several copies of one failed job.
         let refuses = |it: &JobBatch| it.state.has_ended() || it.jobs.failed < replaced;
-        if self.0.batches().get(number).is_none_or(refuses) {
+        if self.0.job_batches().get(number).is_none_or(refuses) {
             return;
         }
         self.set_member(slot, number);
@@ -80,7 +84,7 @@ impl BatchChanges<'_> {
 
     /// Sets the batch of a message that is counted already.
     #[inline(never)]
-    pub(in crate::state) fn set_member(&mut self, slot: Slot, number: BatchNumber) {
+    pub(in crate::state) fn set_member(&mut self, slot: Slot, number: JobBatchNumber) {
         self.0
             .job_batches
             .get_or_insert_default()
@@ -89,7 +93,7 @@ impl BatchChanges<'_> {
     }
 
     /// Adds a batch to the running snapshot if it is not there yet. Returns the record's size.
-    pub(in crate::state) fn preserve(&mut self, number: BatchNumber) -> usize {
+    pub(in crate::state) fn preserve(&mut self, number: JobBatchNumber) -> usize {
         let is_odd = self.0.generation.is_odd();
         let unsaved = self.table().edit(number, |row| {
             (core::mem::replace(&mut row.is_odd, is_odd) != is_odd).then(|| row.batch.clone())
@@ -102,8 +106,8 @@ impl BatchChanges<'_> {
 
     fn depart(&mut self, slot: Slot, now: Millis, reason: DepartureReason) {
         let is_pending = |it: &JobBatch| it.jobs.pending > 0;
-        if let Some(number) = self.0.batch_of(slot)
-            && self.0.batches().get(number).is_some_and(is_pending)
+        if let Some(number) = self.0.job_batch_of(slot)
+            && self.0.job_batches().get(number).is_some_and(is_pending)
         {
             self.edit(number, |it| {
                 it.jobs.pending -= 1;
@@ -113,7 +117,7 @@ impl BatchChanges<'_> {
         }
     }
 
-    fn set(&mut self, number: BatchNumber, batch: JobBatch) {
+    fn set(&mut self, number: JobBatchNumber, batch: JobBatch) {
         self.before_change(number);
         let is_odd = self.0.generation.is_odd();
         self.table().insert(number, batch, is_odd);
@@ -121,19 +125,19 @@ impl BatchChanges<'_> {
         self.0.next_position = self.0.next_position.max(number.saturating_add(1));
     }
 
-    fn edit(&mut self, number: BatchNumber, change: impl FnOnce(&mut JobBatch)) {
+    fn edit(&mut self, number: JobBatchNumber, change: impl FnOnce(&mut JobBatch)) {
         self.before_change(number);
         self.table().edit(number, |row| change(&mut row.batch));
     }
 
-    fn before_change(&mut self, number: BatchNumber) {
+    fn before_change(&mut self, number: JobBatchNumber) {
         self.preserve(number);
         if let Some(tracker) = self.0.copies.tracker_mut() {
-            tracker.batches.insert(number);
+            tracker.job_batches.insert(number);
         }
     }
 
-    fn table(&mut self) -> &mut BatchTable {
+    fn table(&mut self) -> &mut JobBatchTable {
         &mut self.0.job_batches.get_or_insert_default().table
     }
 }

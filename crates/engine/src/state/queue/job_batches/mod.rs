@@ -5,16 +5,16 @@ pub(crate) mod table;
 
 use std::collections::BTreeMap;
 
-use self::table::BatchTable;
+use self::table::JobBatchTable;
 use super::QueueState;
 use super::entries::{Column, Slot};
-use crate::record::job_batch::BatchNumber;
+use crate::record::job_batch::JobBatchNumber;
 
 #[derive(Debug)]
 pub(crate) struct JobBatches {
     /// Empty in an automatic dead-letter queue, whose messages name the batches of its source.
-    pub(crate) table: BatchTable,
-    pub(super) members: Column<BatchNumber>,
+    pub(crate) table: JobBatchTable,
+    pub(super) members: Column<JobBatchNumber>,
     /// The members in pages. It is too low while a page from a snapshot has any.
     pub(super) paged_members: u64,
 }
@@ -22,7 +22,7 @@ pub(crate) struct JobBatches {
 impl Default for JobBatches {
     fn default() -> Self {
         Self {
-            table: BatchTable::default(),
+            table: JobBatchTable::default(),
             members: Column::new(),
             paged_members: 0,
         }
@@ -44,10 +44,10 @@ impl JobBatches {
     }
 
     /// The number of messages in memory of each batch.
-    pub(crate) fn count_in_memory(queue: &QueueState) -> BTreeMap<BatchNumber, u64> {
+    pub(crate) fn count_in_memory(queue: &QueueState) -> BTreeMap<JobBatchNumber, u64> {
         let mut counts = BTreeMap::new();
         let slots = queue.entries.live_slots(0, queue.entries.slots());
-        for number in slots.filter_map(|slot| queue.batch_of(slot)) {
+        for number in slots.filter_map(|slot| queue.job_batch_of(slot)) {
             *counts.entry(number).or_default() += 1;
         }
         counts

@@ -4,10 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Included, Unbounded};
 use std::sync::Arc;
 
-use tanda_model::manage::job_batches::{FinalJob, JobBatchCounts, JobBatchState, KEY_BATCHES_MAX};
+use tanda_model::manage::job_batches::{
+    FinalJob, JobBatchCounts, JobBatchState, KEY_JOB_BATCHES_MAX,
+};
 use tanda_model::{DeadLetterProblem, Millis};
 
-use crate::record::job_batch::{BatchNumber, JobBatch};
+use crate::record::job_batch::{JobBatch, JobBatchNumber};
 
 /// Approximate memory without texts, with tree nodes that are half full.
 const BATCH_BYTES: usize = size_of::<Row>() + 184;
@@ -29,7 +31,7 @@ pub(crate) enum Task {
     ForgetEmpty,
 }
 
-type TaskEntry = (Task, Millis, BatchNumber);
+type TaskEntry = (Task, Millis, JobBatchNumber);
 
 /// The last attempt at a task. It is not logged, so a new leader tries at once.
 #[derive(Clone, Copy, Debug, Default)]
@@ -49,13 +51,13 @@ pub(super) struct Row {
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct BatchTable {
-    rows: BTreeMap<BatchNumber, Box<Row>>,
+pub(crate) struct JobBatchTable {
+    rows: BTreeMap<JobBatchNumber, Box<Row>>,
     /// By fairness key and name.
-    names: BTreeSet<(Arc<str>, Arc<str>, BatchNumber)>,
+    names: BTreeSet<(Arc<str>, Arc<str>, JobBatchNumber)>,
     tasks: BTreeSet<TaskEntry>,
     /// The entries of [`Task::ForgetEnded`], by fairness key.
-    ended: BTreeSet<(Arc<str>, Millis, BatchNumber)>,
+    ended: BTreeSet<(Arc<str>, Millis, JobBatchNumber)>,
     /// The batches with only a final job, by fairness key and in total.
     empty: BTreeMap<Arc<str>, u64>,
     empty_total: u64,
@@ -64,7 +66,7 @@ pub(crate) struct BatchTable {
     bytes: usize,
 }
 
-impl BatchTable {
+impl JobBatchTable {
     pub(in crate::state::queue) const EMPTY: Self = Self {
         rows: BTreeMap::new(),
         names: BTreeSet::new(),
@@ -83,18 +85,18 @@ impl BatchTable {
         bytes: 0,
     };
 
-    pub(crate) fn get(&self, number: BatchNumber) -> Option<&JobBatch> {
+    pub(crate) fn get(&self, number: JobBatchNumber) -> Option<&JobBatch> {
         self.rows.get(&number).map(|it| &it.batch)
     }
 
-    pub(crate) fn retry(&self, number: BatchNumber) -> Retry {
+    pub(crate) fn retry(&self, number: JobBatchNumber) -> Retry {
         self.rows
             .get(&number)
             .map(|it| it.retry)
             .unwrap_or_default()
     }
 
-    pub(crate) fn is_cancelled(&self, number: BatchNumber) -> bool {
+    pub(crate) fn is_cancelled(&self, number: JobBatchNumber) -> bool {
         self.get(number)
             .is_some_and(|it| it.state == JobBatchState::Cancelled)
     }
@@ -102,15 +104,15 @@ impl BatchTable {
     /// The batches from this number on.
     pub(crate) fn from(
         &self,
-        first: BatchNumber,
-    ) -> impl Iterator<Item = (BatchNumber, &JobBatch)> {
+        first: JobBatchNumber,
+    ) -> impl Iterator<Item = (JobBatchNumber, &JobBatch)> {
         self.rows
             .range(first..)
             .map(|(number, it)| (*number, &it.batch))
     }
 
     /// The newest batch of a name.
-    pub(crate) fn find(&self, key: &str, name: &str) -> Option<(BatchNumber, &JobBatch)> {
+    pub(crate) fn find(&self, key: &str, name: &str) -> Option<(JobBatchNumber, &JobBatch)> {
         let end = (
             Arc::clone(self.keys.get_key_value(key)?.0),
             name.into(),
@@ -122,14 +124,14 @@ impl BatchTable {
     }
 
     /// The newest batch of the next name, which may belong to a later key.
-    pub(crate) fn find_after(&self, key: &str, name: &str) -> Option<(BatchNumber, &JobBatch)> {
+    pub(crate) fn find_after(&self, key: &str, name: &str) -> Option<(JobBatchNumber, &JobBatch)> {
         let start = (key.into(), name.into(), u64::MAX);
         let (key, name, _) = self.names.range((Excluded(start), Unbounded)).next()?;
         self.find(key, name)
     }
 
     /// The batches of a name whose final jobs wait, newest first.
-    pub(crate) fn waiting_namesakes(&self, of: &JobBatch) -> impl Iterator<Item = BatchNumber> {
+    pub(crate) fn waiting_namesakes(&self, of: &JobBatch) -> impl Iterator<Item = JobBatchNumber> {
         let bound = |number| (Arc::clone(&of.key), Arc::clone(&of.name), number);
         let all = self
             .names
@@ -143,7 +145,7 @@ impl BatchTable {
     pub(crate) fn with_task(
         &self,
         task: Task,
-    ) -> impl DoubleEndedIterator<Item = (Millis, BatchNumber)> {
+    ) -> impl DoubleEndedIterator<Item = (Millis, JobBatchNumber)> {
         let all = (task, Millis(0), 0)..=(task, Millis::NEVER, u64::MAX);
         self.tasks.range(all).map(|(_, at, number)| (*at, *number))
     }
@@ -159,7 +161,7 @@ impl BatchTable {
     /// Whether a fairness key may have no further batch.
     pub(crate) fn is_full(&self, key: &str) -> bool {
         let it = self.counts_of(key);
-        it.open + it.closed + it.waiting_final_jobs >= KEY_BATCHES_MAX
+        it.open + it.closed + it.waiting_final_jobs >= KEY_JOB_BATCHES_MAX
     }
 
     /// Whether a key may close a further batch with only a final job. The queue's limit is `most`,
@@ -168,7 +170,7 @@ impl BatchTable {
         let of_key = self.empty_of(key);
         let is_small = of_key * 100 <= self.empty_total;
         let most = if is_small { most_for_small } else { most };
-        of_key < KEY_BATCHES_MAX && self.empty_total < most as u64
+        of_key < KEY_JOB_BATCHES_MAX && self.empty_total < most as u64
     }
 
     pub(crate) const fn empty_total(&self) -> u64 {
@@ -181,11 +183,11 @@ impl BatchTable {
 
     /// A settled batch to forget early, if the key has too many ended batches or the queue has more
     /// than `most`. A key with over 1 % of them gives up its own. The first to end goes first.
-    pub(crate) fn surplus(&self, key: &Arc<str>, most: usize) -> Option<BatchNumber> {
+    pub(crate) fn surplus(&self, key: &Arc<str>, most: usize) -> Option<JobBatchNumber> {
         let it = self.counts_of(key);
         let of_key = it.finished + it.cancelled - it.waiting_final_jobs;
         let of_key = of_key.saturating_sub(self.empty_of(key));
-        if of_key <= KEY_BATCHES_MAX {
+        if of_key <= KEY_JOB_BATCHES_MAX {
             if self.ended.len() <= most {
                 return None;
             }
@@ -204,7 +206,7 @@ impl BatchTable {
     /// `change` must keep the batch's names, state and final job.
     pub(super) fn edit<T>(
         &mut self,
-        number: BatchNumber,
+        number: JobBatchNumber,
         change: impl FnOnce(&mut Row) -> T,
     ) -> Option<T> {
         let row = self.rows.get_mut(&number)?;
@@ -231,7 +233,7 @@ impl BatchTable {
         }
     }
 
-    pub(super) fn insert(&mut self, number: BatchNumber, mut batch: JobBatch, is_odd: bool) {
+    pub(super) fn insert(&mut self, number: JobBatchNumber, mut batch: JobBatch, is_odd: bool) {
         self.remove(number);
         match self.keys.get_key_value(&batch.key) {
             Some((shared, _)) => batch.key = Arc::clone(shared),
@@ -256,7 +258,7 @@ impl BatchTable {
         self.rows.insert(number, Box::new(row));
     }
 
-    pub(super) fn remove(&mut self, number: BatchNumber) {
+    pub(super) fn remove(&mut self, number: JobBatchNumber) {
         let Some(row) = self.rows.remove(&number) else {
             return;
         };
@@ -311,7 +313,7 @@ impl Task {
         Self::ForgetEmpty,
     ];
 
-    /// The time from a batch's entry in [`BatchTable::with_task`] until the task is due.
+    /// The time from a batch's entry in [`JobBatchTable::with_task`] until the task is due.
     pub(crate) const fn delay_ms(self, retention_ms: u64) -> u64 {
         match self {
             Self::Finish | Self::RemoveJobs | Self::SendFinalJob | Self::ForgetObsolete => 0,
@@ -321,7 +323,7 @@ impl Task {
 }
 
 impl Row {
-    fn task(&self, number: BatchNumber) -> Option<TaskEntry> {
+    fn task(&self, number: JobBatchNumber) -> Option<TaskEntry> {
         use JobBatchState::{Cancelled, Closed, Finished, Open};
         let batch = &self.batch;
         let (task, at) = match (batch.state, batch.jobs.pending) {

@@ -235,7 +235,10 @@ fn settings_without_a_simple_meaning_are_refused() {
 fn batches_wait_for_the_cluster_version() {
     let mut b = Broker::with_settings("");
     let request = closing_empty("doc", "jobs");
-    assert_eq!(b.call(request.clone()), Err(JobBatchError::NoBatchHeader));
+    assert_eq!(
+        b.call(request.clone()),
+        Err(JobBatchError::NoJobBatchHeader)
+    );
     let version = Feature::JobBatches.version() - 1;
     b.h.engine.conditions().set_cluster_version(version);
     assert!(b.change("jobs", "batch-header=upload").is_err());

@@ -1,6 +1,6 @@
 //! How long the broker remembers a batch, and how many it keeps.
 
-use tanda_model::manage::job_batches::{IDLE_MS, JobBatchError, KEY_BATCHES_MAX};
+use tanda_model::manage::job_batches::{IDLE_MS, JobBatchError, KEY_JOB_BATCHES_MAX};
 use tanda_model::manage::messages::ForgetTenant;
 
 use super::{Step, VHOST, batched, closing_empty, member, member_of, named};
@@ -78,7 +78,7 @@ fn forgetting_a_tenant_forgets_its_ended_batches() {
             fairness_key: key.to_owned(),
             dry_run,
         });
-        assert_eq!(forgotten.unwrap().batches, count);
+        assert_eq!(forgotten.unwrap().job_batches, count);
     }
     b.assert_lasting_progress("NotFound");
     assert_eq!(b.progress_of(named("busy")), "open pending=1");
@@ -103,7 +103,7 @@ fn batches_count_as_memory_until_they_are_forgotten() {
 fn a_tenant_cannot_use_up_the_batches_of_another() {
     let mut b = batched("max-length=0");
     b.offer(member("a"));
-    let all = Vec::from_iter((1..KEY_BATCHES_MAX).map(|it| member_of(&it.to_string(), "a")));
+    let all = Vec::from_iter((1..KEY_JOB_BATCHES_MAX).map(|it| member_of(&it.to_string(), "a")));
     b.h.checking_once(|h| {
         all.chunks(1_000).for_each(|it| drop(h.publish_ids(it)));
     });

@@ -17,7 +17,7 @@ use tanda_model::{
 };
 
 use self::closing::Closing;
-use self::target::{Action, BatchPath, Target};
+use self::target::{Action, JobBatchPath, Target};
 use crate::http::auth::AuthContext;
 use crate::http::protocol::{Answer, Json, Problem, bad, object};
 use crate::http::route_table::Routes;
@@ -49,7 +49,7 @@ pub(super) fn routes(routes: &mut Routes) {
     }
 }
 
-type Params = Path<BatchPath>;
+type Params = Path<JobBatchPath>;
 
 /// A publisher needs this setting, and may not read the others.
 async fn header(state: Api, auth: AuthContext, path: Params) -> Answer<BatchHeader> {

@@ -4,12 +4,12 @@ use axum::extract::RawQuery;
 use data_encoding::BASE64URL_NOPAD;
 use serde_json::json;
 use tanda_model::manage::job_batches::{
-    JobBatchName, JobBatchRef, JobBatchState, ListJobBatches, PAGE_BATCHES_MAX,
+    JobBatchName, JobBatchRef, JobBatchState, ListJobBatches, PAGE_JOB_BATCHES_MAX,
 };
 
 use crate::http::protocol::{Parameter, Problem, Query, bad_query};
 
-const PAGE_BATCHES_DEFAULT: u32 = 100;
+const PAGE_JOB_BATCHES_DEFAULT: u32 = 100;
 const KEY: &str = "fairness_key";
 pub(super) const SINGLE: &[Parameter] = &[(KEY, "The fairness key of the batch's jobs, if any")];
 pub(super) const LIST: &[Parameter] = &[
@@ -37,7 +37,9 @@ pub(super) fn list(of: &JobBatchRef, query: &RawQuery) -> Result<ListJobBatches,
         fairness_key: query.text(KEY).map(str::to_owned),
         state: query.text("state").map(parse_state).transpose()?,
         after: query.text("cursor").map(parse_cursor).transpose()?,
-        limit: limit.unwrap_or(PAGE_BATCHES_DEFAULT).min(PAGE_BATCHES_MAX),
+        limit: limit
+            .unwrap_or(PAGE_JOB_BATCHES_DEFAULT)
+            .min(PAGE_JOB_BATCHES_MAX),
     })
 }
 

@@ -5,7 +5,9 @@ use serde::Deserialize;
 use tanda_model::{
     AdminCall, Feature,
     manage::{
-        job_batches::{JobBatchError, JobBatchRef, KEY_BATCHES_MAX, NAME_BYTES_MAX, parse_name},
+        job_batches::{
+            JobBatchError, JobBatchRef, KEY_JOB_BATCHES_MAX, NAME_BYTES_MAX, parse_name,
+        },
         settings::{SettingsReport, ShowSettings},
     },
 };
@@ -20,7 +22,7 @@ use crate::http::protocol::{Problem, bad};
 use crate::http::state::ApiState;
 
 #[derive(Deserialize)]
-pub(super) struct BatchPath {
+pub(super) struct JobBatchPath {
     vhost: Option<String>,
     #[serde(rename = "name")]
     queue: String,
@@ -69,7 +71,7 @@ impl<'a> Target<'a> {
         state: &'a ApiState,
         auth: &AuthContext,
         action: Action,
-        path: BatchPath,
+        path: JobBatchPath,
     ) -> Result<Self, Problem> {
         let vhost = (path.vhost.as_deref()).unwrap_or_else(|| auth.default_vhost());
         let scope = Scope::new(auth.clone(), action.audit_name(), vhost, &path.queue);
@@ -166,7 +168,7 @@ impl<'a> Target<'a> {
                 "check the name and the fairness key with `tanda batch list`; a batch exists from \
                  its first job until the end of its batch-retention",
             ),
-            JobBatchError::NoBatchHeader => Problem::new(
+            JobBatchError::NoJobBatchHeader => Problem::new(
                 StatusCode::CONFLICT,
                 "no_batch_header",
                 format!("the queue {queue:?} has no batch {name:?}, and no batch-header"),
@@ -181,7 +183,7 @@ impl<'a> Target<'a> {
             JobBatchError::TooMany => Problem::new(
                 StatusCode::TOO_MANY_REQUESTS,
                 "too_many_batches",
-                format!("the queue {queue:?} has {KEY_BATCHES_MAX} unfinished batches {owner}"),
+                format!("the queue {queue:?} has {KEY_JOB_BATCHES_MAX} unfinished batches {owner}"),
                 "that is the limit; close or cancel some of them",
             ),
             JobBatchError::NeedsFinalize => needs_finalize(),

@@ -9,7 +9,7 @@ use axum::{
 };
 use serde::Deserialize;
 use tanda_api::import::RestoredMessages;
-use tanda_engine::SavedBatch;
+use tanda_engine::SavedMessageBatch;
 use tanda_model::{
     Feature, MessageId, QueueNotFound,
     manage::{
@@ -29,7 +29,7 @@ use crate::http::state::{Api, ApiState};
 
 const ACTION: &str = "RestoreMessages";
 /// A full batch, and the keys and attributes of its last message.
-const EXTRA_BYTES: usize = 2 * SavedBatch::FULL_BYTES;
+const EXTRA_BYTES: usize = 2 * SavedMessageBatch::FULL_BYTES;
 
 #[derive(Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
@@ -103,7 +103,7 @@ async fn find_present(
     if targets.is_empty() {
         return Ok(found);
     }
-    let ids = SavedBatch::ids(batch).map_err(|error| problem(queue, error.into()))?;
+    let ids = SavedMessageBatch::ids(batch).map_err(|error| problem(queue, error.into()))?;
     let mut missing = BTreeSet::from_iter(ids);
     let own = [(queue.name.clone(), false)].into_iter();
     for (name, as_dead_letters) in own.chain(targets.into_iter().map(|it| (it, true))) {

@@ -63,6 +63,6 @@ async fn forget(
         histories: forgotten.histories,
         keys: forgotten.keys,
         unattributed_keys: forgotten.unattributed_keys,
-        batches: forgotten.batches,
+        batches: forgotten.job_batches,
     }))
 }

@@ -55,7 +55,7 @@ impl Viewer<'_> {
             0 => None,
             _ => work::first_missed(self.state, self.vhost_id, &queue.name).await,
         };
-        let batches = work::batches(self.state, self.vhost_id, &queue.name).await?;
+        let job_batches = work::job_batches(self.state, self.vhost_id, &queue.name).await?;
         let turns = work::cost_turns(self.state, self.vhost_id, queue).await?;
         let overridden = self.overridden(queue).await;
         let now = self.state.clock.wall_now();
@@ -68,7 +68,7 @@ impl Viewer<'_> {
             turns: &turns,
             overridden: &overridden,
             missed: missed.as_ref(),
-            batches: batches.as_deref(),
+            job_batches: job_batches.as_deref(),
             message: report.as_ref(),
             vhost: self.vhost,
             is_default_vhost: self.vhost == self.state.config.fila_vhost,

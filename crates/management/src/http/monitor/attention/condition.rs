@@ -30,8 +30,8 @@ pub(crate) struct Subject {
     pub(crate) has_future_eta: bool,
     /// The schedule that has a miss.
     pub(crate) schedule: Option<Box<ScheduleReport>>,
-    /// The batch that is idle, or whose final job waits.
-    pub(crate) batch: Option<Box<JobBatchReport>>,
+    /// The job batch that is idle, or whose final job waits.
+    pub(crate) job_batch: Option<Box<JobBatchReport>>,
     pub(crate) unmatched_key: Option<UnmatchedKey>,
 }
 
@@ -75,7 +75,7 @@ pub(crate) enum Cause {
     FinalJobWaiting {
         jobs: u64,
     },
-    BatchIdle {
+    JobBatchIdle {
         batches: u64,
     },
     SlowTenant {
@@ -158,7 +158,7 @@ impl Cause {
             Self::CoolingDown { .. } => (State::Failing, "cooling_down"),
             Self::ScheduleMissed { .. } => (State::Failing, "schedule_missed"),
             Self::FinalJobWaiting { .. } => (State::Stuck, "final_job_waiting"),
-            Self::BatchIdle { .. } => (State::Failing, "batch_idle"),
+            Self::JobBatchIdle { .. } => (State::Failing, "batch_idle"),
             Self::SlowTenant { is_stalled: true } => (State::Stuck, "slow_tenant"),
             Self::SlowTenant { is_stalled: false } => (State::Slow, "slow_tenant"),
             Self::Growing { .. } => (State::Growing, "growing"),

@@ -20,7 +20,7 @@ pub(super) fn conditions(
     let blocked = (summary.blocked)
         .filter(|it| it.idle_ms >= Some(threshold_ms))
         .map(|it| condition(Cause::FinalJobWaiting { jobs }, it, now));
-    let idle = (summary.longest_idle).map(|it| condition(Cause::BatchIdle { batches }, it, now));
+    let idle = (summary.longest_idle).map(|it| condition(Cause::JobBatchIdle { batches }, it, now));
     blocked.into_iter().chain(idle)
 }
 
@@ -32,7 +32,7 @@ fn condition(cause: Cause, batch: Box<JobBatchReport>, now: Millis) -> Condition
             batch: Some(batch.name.clone()),
             ..AttentionSubject::default()
         },
-        batch: Some(batch),
+        job_batch: Some(batch),
         ..Subject::default()
     };
     Condition {

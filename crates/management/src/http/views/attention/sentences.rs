@@ -6,7 +6,7 @@ use tanda_text::{counted, grouped};
 use super::costs::CostText;
 use crate::explain::{
     cooldowns::CooldownText,
-    job_batches::BatchText,
+    job_batches::JobBatchText,
     keys::KeyText,
     losses::LossText,
     schedules,
@@ -41,7 +41,7 @@ impl Sentences<'_> {
             Cause::CoolingDown { keys } => self.cooling_down(keys),
             Cause::ScheduleMissed { schedules } => self.schedule_missed(schedules),
             Cause::FinalJobWaiting { jobs } => self.final_job_waiting(jobs),
-            Cause::BatchIdle { batches } => self.batch_idle(batches),
+            Cause::JobBatchIdle { batches } => self.job_batch_idle(batches),
             Cause::PoisonMessage => self.poison_message(),
             Cause::ConsumerNotAcking => self.consumer_not_acking(),
             Cause::SlowTenant { .. } => self.slow_tenant(),
@@ -209,23 +209,23 @@ impl Sentences<'_> {
     }
 
     fn final_job_waiting(&self, jobs: u64) -> (String, String) {
-        match self.batch() {
+        match self.job_batch() {
             Some(text) => text.final_job_waiting(jobs),
             None => self.with_explain("The final job of a batch waits for its queue.".to_owned()),
         }
     }
 
-    fn batch_idle(&self, batches: u64) -> (String, String) {
-        match self.batch() {
+    fn job_batch_idle(&self, batches: u64) -> (String, String) {
+        match self.job_batch() {
             Some(text) => text.idle(batches),
             None => self.with_explain("A batch has no pending job, and is still open.".to_owned()),
         }
     }
 
-    fn batch(&self) -> Option<BatchText<'_>> {
+    fn job_batch(&self) -> Option<JobBatchText<'_>> {
         let visible = (self.condition.subject.as_ref()).filter(|_| self.subject.batch.is_some());
-        Some(BatchText {
-            batch: visible?.batch.as_deref()?,
+        Some(JobBatchText {
+            batch: visible?.job_batch.as_deref()?,
             queue: &self.entry.queue.name,
             commands: self.commands,
         })

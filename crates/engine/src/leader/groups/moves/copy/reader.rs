@@ -69,10 +69,11 @@ impl Walk {
     pub(super) fn backlog(&self, queue: &Queue, tracker: &CopyTracker) -> u64 {
         let schedule_bytes =
             (queue.schedules.as_ref()).map_or(0, |it| it.memory_bytes() / it.len());
-        let batches = queue.batches();
-        let batch_bytes = batches.memory_bytes() as u64 / batches.counts().total().max(1);
+        let job_batches = queue.job_batches();
+        let job_batch_bytes =
+            job_batches.memory_bytes() as u64 / job_batches.counts().total().max(1);
         (queue.messages() - tracker.messages) * MESSAGE_COST
-            + tracker.batches.len() as u64 * batch_bytes
+            + tracker.job_batches.len() as u64 * job_batch_bytes
             + (tracker.schedules.len() * schedule_bytes) as u64
             + (queue.bytes() - tracker.bytes)
             + (self.keys.len() + tracker.keys.len()) as u64 * KEY_COST
@@ -242,10 +243,10 @@ impl QueueReader<'_> {
 
     fn read_job_batches(&mut self, now: Millis) {
         while self.chunk.has_room()
-            && let Some(number) = self.tracker.batches.pop_first()
+            && let Some(number) = self.tracker.job_batches.pop_first()
         {
-            let record = match self.queue.batches().get(number) {
-                Some(batch) => JobBatchRecord::Set(number, batch.clone()),
+            let record = match self.queue.job_batches().get(number) {
+                Some(job_batch) => JobBatchRecord::Set(number, job_batch.clone()),
                 None => JobBatchRecord::Forgotten(vec![number]),
             };
             let record = record.to_bytes(self.id(), now);

@@ -14,7 +14,7 @@ use crate::leader::context::Cx;
 use crate::leader::groups::moves::import::{Importer, decode_queue, shift_due};
 use crate::leader::store::QueueStore;
 use crate::leader::store::accounting::Accounting;
-use crate::leader::store::job_batches::BatchLog;
+use crate::leader::store::job_batches::JobBatchLog;
 use crate::leader::store::schedules::ScheduleLog;
 use crate::record::job_batch::JobBatchRecord;
 use crate::record::page::{PageWritten, PagedLane};
@@ -168,10 +168,10 @@ impl ChunkWriter<'_> {
             }
             Kind::JobBatch => {
                 let mut record = JobBatchRecord::decode(reader).ok()?;
-                if let JobBatchRecord::Set(_, batch) = &mut record {
-                    batch.active_at = batch.active_at.after_ms(ahead_ms);
+                if let JobBatchRecord::Set(_, job_batch) = &mut record {
+                    job_batch.active_at = job_batch.active_at.after_ms(ahead_ms);
                 }
-                BatchLog::new(self.store, index).write(cx, &record);
+                JobBatchLog::new(self.store, index).write(cx, &record);
             }
             Kind::Ledger => {
                 let counts = ledger::decode(reader).ok()?;
