@@ -30,6 +30,8 @@ pub(crate) struct World {
     /// The snapshot in progress: start position, messages per slice, records so far.
     capture: Option<(Lsn, usize, Vec<Vec<u8>>)>,
     snapshot: Option<(Lsn, Vec<Vec<u8>>)>,
+    /// Set during a series of reads, after which the invariants are checked once.
+    is_reading: bool,
 }
 
 pub(crate) fn conn_of(number: u8) -> ConnId {
@@ -61,6 +63,7 @@ impl World {
             last: Vec::new(),
             capture: None,
             snapshot: None,
+            is_reading: false,
         };
 
         world.connect_all();
@@ -90,7 +93,7 @@ impl World {
         let mut out = Vec::new();
         let now = self.model.now;
         self.engine.handle(now, &mut self.log, request, &mut out);
-        self.engine.assert_invariants();
+        self.check_step();
         out.into_iter().map(|output| output.event).collect()
     }
 
@@ -101,9 +104,9 @@ impl World {
         while self.engine.run(self.model.now, &mut self.log, &mut out) {
             passes += 1;
             assert!(passes < 1_000, "the engine finds no rest");
-            self.engine.assert_invariants();
+            self.check_step();
         }
-        self.engine.assert_invariants();
+        self.check_step();
         let mut seen = SeenBy::new();
         let mut others = Vec::new();
         for output in out {
@@ -150,7 +153,16 @@ impl World {
         self.apply(op, last);
         assert!(self.run().is_empty(), "nothing else after {op:?}");
         self.snapshot_slice();
+        self.is_reading = true;
         self.compare();
+        self.is_reading = false;
+        self.check_step();
+    }
+
+    fn check_step(&self) {
+        if !self.is_reading {
+            self.engine.assert_invariants();
+        }
     }
 
     pub(crate) fn begin_snapshot(&mut self, slice: usize) {

@@ -112,9 +112,11 @@ fn slices_list_each_consumer_once_although_others_leave() {
     b.declared(c, durable("mail"));
     let first = b.consumer(c, "w", consume("jobs", None));
     b.consumer(c, "w", consume("mail", None));
-    for _ in 0..CONSUMERS_MAX {
-        b.h.subscribe_with(c, consume("jobs", None));
-    }
+    b.h.checking_once(|h| {
+        for _ in 0..CONSUMERS_MAX {
+            h.subscribe_with(c, consume("jobs", None));
+        }
+    });
     let slice = |b: &mut Broker, vhost, from| ask(b, ListConsumers { vhost, from });
     let head = slice(&mut b, None, Cursor::default());
     assert_eq!(head.consumers.len(), CONSUMERS_MAX);
