@@ -10,17 +10,27 @@ BUILT := $(TARGET_DIR)/$(PROFILE)
 
 # Includes the optional features of the Rust client. `cargo doc` checks the client without them.
 WORKSPACE := --workspace --all-features
+# The tests of the load generator check no product; `make test CRATE=bench` runs them.
+TESTED := $(WORKSPACE) --exclude tanda-bench
 # Selects one crate, whose dependencies get the same features as with WORKSPACE.
 only = -p tanda-$(1:tanda-%=%) -p tanda-test-features --all-features
-# Every test command starts with this, so that all share one build.
-TEST_CARGO = RUSTC_WORKSPACE_WRAPPER="$(CURDIR)/tests/rustc-wrapper.sh" $(CARGO)
+# Every test command starts with this, so that all share one incremental build.
+TEST_CARGO = RUSTC_WRAPPER="$(CURDIR)/tests/rustc-wrapper.sh" $(CARGO)
+# The build of whole test runs. With one unit for each crate, it is faster from scratch, and so are its tests.
+WHOLE_BUILD = RUSTC_WRAPPER="$(CURDIR)/tests/rustc-wrapper.sh" CARGO="$(CARGO)" \
+	CARGO_INCREMENTAL=0 CARGO_PROFILE_TEST_CODEGEN_UNITS=1
+# The compiler's allocator, jemalloc, is faster with huge pages.
+ifeq ($(shell uname),Linux)
+export MALLOC_CONF ?= thp:always,metadata_thp:always
+endif
 
 # Property tests use a fixed seed, so that an unrelated change cannot fail them.
 export PROPTEST_RNG_SEED ?= 1
 
 .PHONY: run broker cluster example help
-.PHONY: test check test-build test-crates test-processes test-clients test-example conformance sim fuzz
-.PHONY: test-sdks test-processes-and-sdks clients sdks ui lint lint-broker lint-docs lint-sdks lint-peers lint-containers lint-dependencies verify fix
+.PHONY: test check test-build test-example conformance sim fuzz
+.PHONY: clients programs lapin setup-sdks setup-example sdks ui
+.PHONY: lint lint-broker lint-clippy lint-docs lint-sdks lint-peers lint-containers lint-dependencies verify fix
 
 ##@ Running
 
@@ -52,53 +62,24 @@ SDKS := go python typescript
 # Runs a target of each of these folders of sdk/.
 in_each = for sdk in $(1); do $(MAKE) --no-print-directory -C sdk/$$sdk $(2) || exit; done
 
-# Prints the output of each parallel suite in one piece. The make of macOS cannot.
-SYNC_OUTPUT := $(if $(filter output-sync,$(.FEATURES)),--output-sync)
-
 # Only the command line selects tests: some systems set NAME in the environment.
 CRATE :=
 NAME :=
 
-# Downloads and the tests of processes mostly wait, so other work runs beside them.
 test: ## all tests, or some of the Rust tests: make test CRATE=engine NAME=debounce
 ifeq ($(CRATE)$(NAME),)
-	$(MAKE) --no-print-directory -j test-build clients sdks
-	$(MAKE) --no-print-directory -j $(SYNC_OUTPUT) timed-test-crates timed-test-clients test-processes-and-sdks
+	@$(WHOLE_BUILD) tests/run.sh
 else
-	$(TEST_CARGO) test $(if $(CRATE),$(call only,$(CRATE)),$(WORKSPACE)) --tests -- $(NAME) $(OPTIONS)
+	$(TEST_CARGO) test $(if $(CRATE),$(call only,$(CRATE)),$(TESTED)) --tests -- $(NAME) $(OPTIONS)
 endif
 
 # `--lib` would also build the crates that have no unit tests.
 check: lint ## lint, the unit tests and the test targets named `integration`; starts no broker process
-	$(TEST_CARGO) test $(WORKSPACE) $(addprefix --exclude tanda-,api http sim) --lib --test integration
+	$(TEST_CARGO) test $(TESTED) --test integration
+	$(TEST_CARGO) test $(TESTED) $(addprefix --exclude tanda-,api forward fuzz http kv model routing sim wire) --lib
 
 test-build:
-	$(TEST_CARGO) test $(WORKSPACE) --no-run $(BUILD_OPTIONS)
-
-test-crates:
-	$(TEST_CARGO) test $(WORKSPACE) --exclude tanda-cli --no-fail-fast
-
-PROCESS_THREADS ?= $(shell expr $$(getconf _NPROCESSORS_ONLN) + 2)
-
-test-processes:
-	$(TEST_CARGO) test $(call only,cli) --no-fail-fast -- --test-threads $(PROCESS_THREADS)
-
-PYTHON_SUITES := $(addprefix tests/,amaquet queues tokens migration manual)
-
-test-clients:
-	for suite in $(PYTHON_SUITES); do PYTHONDONTWRITEBYTECODE=1 $(CLIENTS)/bin/pytest $$suite || exit; done
-
-# Together, these take about as long as each of the other parallel suites.
-test-processes-and-sdks:
-	$(MAKE) --no-print-directory -j1 --keep-going timed-test-processes timed-test-sdks
-
-test-sdks: test-example
-	$(call in_each,$(SDKS) conformance,test)
-
-# Runs a target and prints its time, which .ci/run collects.
-timed-%:
-	@start=$$(date +%s); $(MAKE) --no-print-directory $*; status=$$?; \
-		echo "phase $* took $$(($$(date +%s) - start)) s"; exit $$status
+	$(WHOLE_BUILD) $(CARGO) test $(TESTED) --no-run
 
 test-example: ## the example application's tests, with the build of the tests or TANDA=FILE
 	$(call example_with,debug) test
@@ -134,37 +115,56 @@ fuzz: ## one fuzz target for some time: make fuzz TARGET=frame_decode SECONDS=36
 sdks: ## the conformance drivers, except Rust's, which Cargo builds with the tests
 	$(call in_each,$(SDKS),driver)
 
-clients: $(CLIENTS)/installed ui/node_modules/installed ## the pinned clients and tools that tests and lint use
+setup-sdks:
+	$(MAKE) --keep-going $(addprefix setup-,$(SDKS) conformance)
+
+setup-example:
+	$(EXAMPLE) setup
+
+setup-%:
+	$(MAKE) -C sdk/$* $(if $(filter go,$*),modules,setup)
+
+clients: programs $(CLIENTS)/installed $(CLIENTS)/node_modules/installed ui/node_modules/installed ## the pinned clients and tools that tests use
+
+programs:
+	tests/install-tools.sh
 
 ui/node_modules/installed: ui/package-lock.json
+	$(REQUIRE_NODE)
 	npm ci --silent --no-audit --no-fund --prefix ui
 	touch $@
 
 ui: ui/node_modules/installed ## rebuild the web UI's committed bundle
 	npm run --silent --prefix ui build
 
-LAPIN := tests/clients/lapin
+REQUIRE_NODE := node -e 'const [a, b] = process.versions.node.split("."); process.exit(a > 20 || (a == 20 && b >= 11) ? 0 : 1)'
 
-$(CLIENTS)/installed: tests/clients/requirements.txt tests/clients/amqplib/package-lock.json \
-		tests/install-tools.sh $(LAPIN)/Cargo.toml $(LAPIN)/Cargo.lock $(LAPIN)/src/main.rs
+$(CLIENTS)/installed: tests/clients/requirements.txt
+	python3 -c 'import sys; sys.exit(sys.version_info < (3, 11) and "the tests need Python 3.11 or later")'
 	python3 -m venv $(CLIENTS)
-	$(CLIENTS)/bin/pip install --quiet --disable-pip-version-check -r tests/clients/requirements.txt
-	tests/install-tools.sh $(CLIENTS)/bin
-	cp tests/clients/amqplib/package.json tests/clients/amqplib/package-lock.json $(CLIENTS)
-	npm ci --silent --no-audit --no-fund --prefix $(CLIENTS)
-	$(CARGO) build --quiet --locked --manifest-path $(LAPIN)/Cargo.toml --target-dir $(CLIENTS)/lapin
+	$(CLIENTS)/bin/pip install --quiet --disable-pip-version-check -r $<
 	touch $@
+
+$(CLIENTS)/node_modules/installed: tests/clients/amqplib/package-lock.json
+	$(REQUIRE_NODE)
+	mkdir -p $(CLIENTS)
+	cp tests/clients/amqplib/package.json $< $(CLIENTS)
+	npm ci --silent --no-audit --no-fund --prefix $(CLIENTS)
+	touch $@
+
+lapin:
+	CARGO_PROFILE_DEV_DEBUG=0 $(CARGO) build --quiet --locked --manifest-path tests/clients/lapin/Cargo.toml --target-dir $(CLIENTS)/lapin
 
 ##@ Lint
 
 BENCH_JOBS := $(MAKE) --no-print-directory -C tools/bench/jobs
 TYPED_PYTHON := tools/bench/jobs tools/bench/workers tools/bench/attention tests/soak
 PYTHON := tests/management $(PYTHON_SUITES) $(TYPED_PYTHON)
-SCRIPTS := .ci/run .ci/report-time sdk/go/tools/install-check.sh tests/install-tools.sh packaging/dist.sh packaging/local-cluster.sh \
+SCRIPTS := .ci/run tests/run.sh sdk/go/tools/install-check.sh tests/install-tools.sh packaging/dist.sh packaging/local-cluster.sh \
 	packaging/helm/check.sh packaging/licenses.sh tools/bench/peers/install.sh $(addprefix packaging/debian/,postinst prerm postrm) \
 	tests/build-release.sh tests/released-programs.sh tests/rustc-wrapper.sh crates/cli/tests/cluster/upgrade/workload.sh
 
-lint: lint-broker lint-docs lint-sdks lint-peers ## format, linters and documentation, warnings are errors
+lint: lint-broker lint-clippy lint-docs lint-sdks lint-peers ## format, linters and documentation, warnings are errors
 
 lint-sdks:
 	$(call in_each,$(SDKS) conformance,lint)
@@ -178,14 +178,17 @@ lint-peers:
 # Lint links nothing, so this replaces the build script that compiles Luau.
 WITHOUT_LUAU = --config 'target.$(shell rustc --print host-tuple).lua.rustc-link-lib=[]'
 
-lint-broker: clients
+lint-broker: $(CLIENTS)/installed ui/node_modules/installed
 	$(CARGO) fmt --all --check
 	shellcheck $(SCRIPTS)
 	$(CLIENTS)/bin/ruff check --no-cache $(PYTHON)
 	$(CLIENTS)/bin/ruff format --no-cache --check $(PYTHON)
 	npm run --silent --prefix ui check
-	$(CARGO) clippy $(WITHOUT_LUAU) $(WORKSPACE) --all-targets -- -D warnings
 	RUSTDOCFLAGS="-D warnings" $(CARGO) doc -p tanda-client -p tanda-wire --no-deps
+
+# CI runs clippy as the compiler of the tests instead.
+lint-clippy:
+	$(CARGO) clippy $(WITHOUT_LUAU) $(WORKSPACE) --all-targets -- -D warnings
 
 # Rustdoc omits a library's private items by default. With tanda-bench, the CLI's dependencies have the
 # workspace's features, and are not compiled again.
@@ -205,7 +208,7 @@ lint-dependencies: ## the licences, bans and sources of deny.toml; needs cargo-d
 
 verify: lint test ## lint and all tests
 
-fix: clients ## format, and apply the fixes that the linters are sure of
+fix: $(CLIENTS)/installed ui/node_modules/installed ## format, and apply the fixes that the linters are sure of
 	$(CLIENTS)/bin/ruff format --no-cache $(PYTHON)
 	npm run --silent --prefix ui fix
 	$(call in_each,$(SDKS) conformance,fix)

@@ -15,7 +15,7 @@ SOAK ?= steady
 DURATION ?= $(if $(filter cloud,$(SOAK)),20m,$(if $(filter network,$(SOAK)),15m,30m))
 # Runs one of the CLI's long tests, with the build of `make test` or the binary that BROKER names.
 long_test = $(if $(BROKER),TANDA_BROKER="$(abspath $(BROKER))") \
-	$(TEST_CARGO) test $(WORKSPACE) --test processes $(2) -- --ignored --nocapture $(1)
+	$(WHOLE_BUILD) $(CARGO) test $(TESTED) --test processes $(2) -- --ignored --nocapture $(1)
 
 # The soak test requires a rate of messages.
 OPTIMIZED_IO := $(foreach crate,runtime server,--config profile.test.package.tanda-$(crate).opt-level=1)
@@ -39,7 +39,7 @@ test-upgrade: test-released $(PREVIOUS) ## upgrade three nodes under load from t
 
 test-released: clients ## the previous release's Rust examples, SDK drivers and scenarios with today's libraries
 	$(call in_each,python typescript conformance,setup)
-	$(if $(BROKER),TANDA="$(abspath $(BROKER))") CARGO="$(CARGO)" tests/released-programs.sh $(PREVIOUS_COMMIT) $(OPTIONS)
+	$(if $(BROKER),TANDA="$(abspath $(BROKER))") $(WHOLE_BUILD) tests/released-programs.sh $(PREVIOUS_COMMIT) $(OPTIONS)
 
 target/releases/%/tanda:
 	CARGO="$(CARGO)" tests/build-release.sh $* $@

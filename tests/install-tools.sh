@@ -1,41 +1,50 @@
 #!/usr/bin/env bash
-# Provides what the tests drive: Prometheus, rabbitmqadmin, HAProxy, nginx, libfaketime and
-# PostgreSQL in a directory, and Chromium on the PATH. A program that is already installed is used.
-# The others come from Debian's packages; those with a server are unpacked, not installed, so no
-# service starts.
-set -euo pipefail
-bin=$(cd "$1" && pwd)
+# Provides the programs that the tests drive, in target/clients/bin or on the PATH. A program that
+# is already installed is used. The others come from Debian's packages; those with a server are
+# unpacked, not installed, so no service starts. With micromamba, some come from conda-forge.
+#
+# The script provides as many as it can. `--missing` installs nothing, and lists what the tests lack.
+set -uo pipefail
+cd "$(dirname "$0")/.." || exit
+bin=$PWD/target/clients/bin
+PATH=$PATH:$bin
 
 as_root() {
     if [ "$(id -u)" -eq 0 ]; then "$@"; else sudo -n "$@"; fi
 }
 
+can_use_apt() {
+    command -v apt-get >/dev/null && as_root true 2>/dev/null
+}
+
 # Runs apt-get, and once more with fresh package lists if that fails.
 retry() {
-    command -v apt-get >/dev/null && { "$@" 2>/dev/null || { as_root apt-get update -q && "$@"; }; }
+    command -v apt-get >/dev/null && { "$@" 2>/dev/null || { can_use_apt && as_root apt-get update -q && "$@"; }; }
 }
 
 install_packages() {
-    retry as_root env DEBIAN_FRONTEND=noninteractive apt-get install -y -q --no-install-recommends "$@"
+    can_use_apt && retry as_root env DEBIAN_FRONTEND=noninteractive apt-get install -y -q --no-install-recommends "$@"
 }
 
-missing() {
-    echo "the tests need $1, and it cannot be installed here; install it on the PATH" >&2
-    exit 1
+# Downloads and extracts a package once, and prints its folder.
+extract() {
+    local folder=$work/$1
+    if [ ! -d "$folder/files" ]; then
+        mkdir -p "$folder" && (cd "$folder" && retry apt-get download -q "$1" >&2) &&
+            dpkg-deb --extract "$folder"/*.deb "$folder/files" || return
+    fi
+    echo "$folder/files"
 }
 
 unpack() {
-    local program=$1 package=$2 directory=${3:-usr/bin} found work
-    if found=$(command -v "$program") && [ "$found" != "$bin/$program" ]; then
-        ln -sf "$found" "$bin/$program"
-        return
-    fi
-    work=$(mktemp -d)
-    (cd "$work" && retry apt-get download -q "$package") || missing "$program"
-    dpkg-deb --extract "$work"/*.deb "$work/files"
+    local program=$1 package=$2 directory=${3:-usr/bin} found
+    [ ! -e "$bin/$program" ] || return 0
     rm -f "$bin/$program"
-    cp -L "$work/files/$directory/$program" "$bin/$program"
-    rm -rf "$work"
+    if found=$(command -v "$program"); then
+        ln -s "$found" "$bin/$program"
+    else
+        found=$(extract "$package") && cp -L "$found/$directory/$program" "$bin/$program"
+    fi
 }
 
 download_postgresql() {
@@ -46,37 +55,100 @@ download_postgresql() {
 
 # PostgreSQL finds its other files relative to its programs, so it needs the whole package.
 unpack_postgresql() {
-    local files=$bin/../postgresql work libraries
+    local files=$bin/../postgresql
     # Root runs the server as another user, who may be unable to enter the checkout.
     if [ "$(id -u)" -eq 0 ]; then files=/opt/tanda-test-postgresql; fi
-    work=$(mktemp -d)
-    (cd "$work" && retry download_postgresql) || missing "PostgreSQL's initdb"
-    (umask 022 && dpkg-deb --extract "$work"/*.deb "$files")
+    (cd "$work" && retry download_postgresql) || return
+    (umask 022 && dpkg-deb --extract "$work"/*.deb "$files") || return
     ln -sf "$files"/usr/lib/postgresql/*/bin/{initdb,postgres} "$bin"
-    if ! { "$bin/initdb" -V && "$bin/postgres" -V; } >/dev/null 2>&1 || [ ! -d /usr/share/zoneinfo ]; then
-        # Only the JIT compiler needs LLVM.
-        mapfile -t libraries < <(dpkg-deb --field "$work"/*.deb Depends | grep -oE '\blib[a-z0-9.+-]+' | grep -v llvm)
-        install_packages tzdata "${libraries[@]}" || missing "PostgreSQL's initdb"
-    fi
-    rm -rf "$work"
+    # Only the JIT compiler needs LLVM.
+    # shellcheck disable=SC2046
+    { has_postgres && [ -d /usr/share/zoneinfo ]; } || install_packages tzdata \
+        $(dpkg-deb --field "$work"/*.deb Depends | grep -oE '\blib[a-z0-9.+-]+' | grep -v llvm)
 }
 
-command -v curl >/dev/null || install_packages curl || missing curl
-unpack prometheus prometheus
-unpack promtool prometheus
-unpack rabbitmqadmin rabbitmq-server
-unpack haproxy haproxy usr/sbin
-if ! "$bin/haproxy" -v >/dev/null 2>&1; then
-    mapfile -t libraries < <(LC_ALL=C apt-cache depends haproxy | awk '/ Depends: lib/ { print $2 }')
-    install_packages "${libraries[@]}" || missing haproxy
-fi
-unpack nginx nginx usr/sbin
-if [[ $("$bin/nginx" -V 2>&1) == *--with-stream=dynamic* ]]; then
-    unpack ngx_stream_module.so libnginx-mod-stream usr/lib/nginx/modules
-fi
-unpack libfaketimeMT.so.1 libfaketime "usr/lib/$(gcc -print-multiarch)/faketime"
-command -v initdb >/dev/null || compgen -G '/usr/lib/postgresql/*/bin/initdb' >/dev/null || unpack_postgresql
+# Debian lacks these, or has them only in old versions.
+from_conda() {
+    local program=$1 package=$2 prefix=$bin/../conda/$1
+    command -v "$program" >/dev/null || ! command -v micromamba >/dev/null ||
+        { micromamba create -q -y -p "$prefix" -c conda-forge "$package" && ln -sf "$prefix/bin/$program" "$bin"; }
+}
 
-if [ -z "${CHROMIUM:-}" ] && ! command -v chromium >/dev/null; then
-    install_packages chromium fonts-liberation || missing "chromium (or its path in CHROMIUM)"
+has_postgres() {
+    { initdb -V && postgres -V; } >/dev/null 2>&1 || compgen -G '/usr/lib/postgresql/*/bin/initdb' >/dev/null
+}
+
+has_dpkg() {
+    command -v dpkg-shlibdeps && grep -q DPKG_ROOT /usr/bin/deb-systemd-helper
+}
+
+has_nginx() {
+    local options
+    options=$("$bin/nginx" -V 2>&1) &&
+        [[ $options != *--with-stream=dynamic* || -e $bin/ngx_stream_module.so ]]
+}
+
+has_files() {
+    local file
+    for file; do [ -e "$file" ] || return; done
+}
+
+# Prints a tool's name and description if a command fails.
+check() {
+    local tool=$1 description=$2
+    shift 2
+    "$@" >/dev/null 2>&1 || echo "$tool: $description"
+}
+
+list_missing() {
+    check python 'Python 3.11 or later, with venv and access to packages' has_files \
+        target/{clients,sdk/python,sdk/conformance/venv}/installed
+    check node 'Node.js 20.11 or later, with npm and access to packages' has_files \
+        {ui,target/clients}/node_modules/installed sdk/typescript/node_modules/.package-lock.json
+    check go 'Go 1.24 or later, with access to modules' go -C sdk/go/tools mod download
+    check chromium 'chromium on the PATH, or its path in CHROMIUM' command -v "${CHROMIUM:-chromium}"
+    check postgres "PostgreSQL's initdb on the PATH" has_postgres
+    check faketime 'libfaketimeMT.so.1 in target/clients/bin' has_files "$bin/libfaketimeMT.so.1"
+    check rabbitmqadmin 'rabbitmqadmin 1 on the PATH' grep -q '^#!.*python' "$bin/rabbitmqadmin"
+    check prometheus 'prometheus on the PATH' "$bin/prometheus" --version
+    check promtool 'promtool on the PATH' "$bin/promtool" --version
+    check haproxy 'haproxy on the PATH' "$bin/haproxy" -v
+    check nginx 'nginx with its stream module on the PATH' has_nginx
+    check curl 'curl on the PATH' command -v curl
+    check helm 'helm or micromamba on the PATH' command -v helm
+    check compose 'docker-compose or micromamba on the PATH' command -v docker-compose
+    check systemd 'systemd-analyze on the PATH' command -v systemd-analyze
+    check dpkg 'Debian 12 or later, with dpkg-dev' has_dpkg
+}
+
+provide() {
+    local packages=''
+    command -v curl >/dev/null || packages+=' curl'
+    command -v "${CHROMIUM:-chromium}" >/dev/null || packages+=' chromium fonts-liberation'
+    command -v dpkg-shlibdeps >/dev/null || packages+=' dpkg-dev'
+    command -v systemd-analyze >/dev/null || packages+=' systemd'
+    # shellcheck disable=SC2086
+    [ -z "$packages" ] || install_packages $packages
+    unpack prometheus prometheus
+    unpack promtool prometheus
+    unpack rabbitmqadmin rabbitmq-server
+    if unpack haproxy haproxy usr/sbin && ! "$bin/haproxy" -v >/dev/null 2>&1; then
+        # shellcheck disable=SC2046
+        install_packages $(LC_ALL=C apt-cache depends haproxy | awk '/ Depends: lib/ { print $2 }')
+    fi
+    unpack nginx nginx usr/sbin && ! has_nginx && unpack ngx_stream_module.so libnginx-mod-stream usr/lib/nginx/modules
+    unpack libfaketimeMT.so.1 libfaketime "usr/lib/$(cc -print-multiarch)/faketime"
+    has_postgres || unpack_postgresql
+    from_conda helm kubernetes-helm
+    from_conda docker-compose docker-compose
+    return 0
+}
+
+if [ "${1:-}" = --missing ]; then
+    list_missing
+else
+    mkdir -p "$bin"
+    work=$(mktemp -d)
+    trap 'rm -rf "$work"' EXIT
+    provide
 fi

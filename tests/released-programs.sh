@@ -34,8 +34,8 @@ done
 
 # Cargo would compile every library again for a package outside the workspace, so rustc links the
 # examples with the libraries of `make test`.
-artifacts=$(RUSTC_WORKSPACE_WRAPPER=$root/tests/rustc-wrapper.sh \
-    ${CARGO:-cargo} test --workspace --all-features --no-run --message-format json-render-diagnostics)
+artifacts=$(${CARGO:-cargo} test --workspace --exclude tanda-bench --all-features --no-run \
+    --message-format json-render-diagnostics)
 built=$(cd "${CARGO_TARGET_DIR:-target}/debug" && pwd)
 flags=(--edition 2024 --cap-lints allow -L "dependency=$built/deps")
 # The crates that the examples import.

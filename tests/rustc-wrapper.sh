@@ -1,13 +1,35 @@
 #!/bin/sh
-# Compiles most tests without optimization, which would take longer than it saves: unit tests are a
-# second copy of their whole crate, and integration tests spend their time in the libraries.
-# Cargo's profiles cannot tell tests from their library.
+# Cargo's RUSTC_WRAPPER for the tests. It sets what a profile cannot.
+#
+# Most tests are compiled without optimization, which would take longer than it saves: unit tests are
+# a second copy of their whole crate, and integration tests spend their time in the libraries.
+# Level 1 keeps only LLVM's inlining and the passes that clean up after it, which give most of the
+# speed. With TANDA_CLIPPY=1, clippy compiles this workspace's crates, and a warning is an error.
+cleanup='function(sroa,early-cse,instcombine<no-verify-fixpoint>,simplifycfg,memcpyopt)'
+passes="function(sroa,simplifycfg),cgscc(inline,$cleanup),globaldce"
+
+level=1
 case " $* " in
-# The property tests of these crates run for minutes without optimization.
-*" crates/base/"* | *" crates/kv/"*) exec "$@" ;;
-*"/src/lib.rs "*" --test "*) exec "$@" -C opt-level=0 ;;
-# The log is generic over its disk, so its tests contain the code that they run.
-*" crates/wal/"*) exec "$@" ;;
-*" --crate-name integration "*) exec "$@" -C opt-level=0 ;;
+# The property tests of the first two run for minutes without optimization. The log is generic over
+# its disk, so its tests contain the code that they run.
+*" crates/base/"* | *" crates/kv/"* | *" crates/wal/tests/"*) ;;
+*"/src/lib.rs "*" --test "* | *" --crate-name integration "*) level=0 ;;
+esac
+case "$level $* " in
+0*) set -- "$@" -C opt-level=0 ;;
+*" opt-level=1 "*) set -- "$@" -C no-prepopulate-passes -C "passes=$passes" -C llvm-args=-fast-isel ;;
+esac
+
+case "${TANDA_CLIPPY:-0} $* " in
+1*" tools/bench/"*)
+    # No test runs the load generator, so it needs no machine code.
+    for argument; do
+        shift
+        [ "$argument" != --emit=dep-info,link ] || argument=--emit=dep-info,metadata
+        set -- "$@" "$argument"
+    done
+    ;;
+1*" crates/"* | 1*" tools/"*) ;;
 *) exec "$@" ;;
 esac
+exec clippy-driver "$@" -D warnings

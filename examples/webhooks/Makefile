@@ -6,10 +6,12 @@ export PYTHONDONTWRITEBYTECODE := 1
 # A cache prefix would hide the bytecode of the standard library and of the installed packages.
 unexport PYTHONPYCACHEPREFIX
 
-.PHONY: run test lint fix
+.PHONY: run setup test lint fix
 
 run: $(OUT)/installed
 	@$(BIN)/python -u -m demo
+
+setup: $(OUT)/installed-dev
 
 test: $(OUT)/installed-dev
 	$(BIN)/pytest $(OPTIONS)

@@ -11,7 +11,7 @@ setup: $(VENV)/installed
 
 $(VENV)/installed: requirements.txt
 	python3 -m venv $(VENV)
-	$(VENV)/bin/pip install --quiet --disable-pip-version-check -r requirements.txt
+	$(VENV)/bin/pip install --no-compile --quiet --disable-pip-version-check -r requirements.txt
 	touch $@
 
 lint: setup

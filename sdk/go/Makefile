@@ -7,9 +7,11 @@ STATICCHECK ?= $(or $(shell command -v staticcheck),$(OUT)/staticcheck-$(STATICC
 export CGO_ENABLED := 0
 export GOFLAGS += -buildvcs=false
 
-.PHONY: setup fix lint test race fuzz driver examples install-check
+.PHONY: setup modules fix lint test race fuzz driver examples install-check
 
-setup: $(STATICCHECK)
+setup: $(STATICCHECK) modules
+
+modules:
 	go mod download
 	go -C tools mod download
 

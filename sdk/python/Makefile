@@ -12,7 +12,7 @@ setup: $(OUT)/installed
 
 $(OUT)/installed: requirements.txt
 	python3 -m venv $(OUT)/venv
-	$(BIN)/pip install --quiet --disable-pip-version-check -r requirements.txt
+	$(BIN)/pip install --no-compile --quiet --disable-pip-version-check -r requirements.txt
 	touch $@
 
 fix: setup

@@ -1,6 +1,6 @@
 //! Third-party clients against the binary, with one test per client check.
 //!
-//! `make clients` installs the clients at the versions pinned in `tests/clients`.
+//! `make clients lapin` installs the clients at the versions pinned in `tests/clients`.
 //! `TANDA_CLIENTS_FOLLOWER=1` runs every check against a follower of three nodes.
 
 use std::{
@@ -85,7 +85,7 @@ fn repository() -> PathBuf {
 }
 
 /// Runs one check against a fresh broker. The check is in a script in `tests/clients`, or in a
-/// program that `make clients` built in `target/clients`.
+/// program that `make lapin` built in `target/clients`.
 fn check(script: &str, over: &str, name: &str) {
     check_with(script, over, name, &[]);
 }
@@ -99,11 +99,6 @@ fn check_with(script: &str, over: &str, name: &str, options: &[&str]) {
 
 fn check_at(place: Place, script: &str, over: &str, name: &str, options: &[&str]) {
     let clients = repository().join("target/clients");
-    assert!(
-        clients.join("installed").exists(),
-        "{} is missing: run `make clients` first (`make test` does)",
-        clients.display()
-    );
     let file = repository().join("tests/clients").join(script);
     let mut command = match file.extension().and_then(OsStr::to_str) {
         Some("py") => Command::new(clients.join("bin/python")),
@@ -132,7 +127,7 @@ fn check_at(place: Place, script: &str, over: &str, name: &str, options: &[&str]
         .env("WS", broker.target("ws"))
         .env("CA", broker.dir.join("server.pem"))
         .output()
-        .unwrap();
+        .expect("the client is missing: run `make clients lapin` first (`make test` does)");
     let said = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success(), "{script} {name}: {said}");
 }

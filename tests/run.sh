@@ -1,0 +1,219 @@
+#!/usr/bin/env bash
+# Runs all tests, for `make test`. A suite whose tools cannot be installed is skipped, which is a
+# failure only with CI=true.
+#
+# The suites that drive the broker mostly wait, so they start as soon as it is built. The other
+# crates are compiled and tested meanwhile, with the lowest priority.
+set -uo pipefail
+cd "$(dirname "$0")/.." || exit
+exec </dev/null
+
+cargo=${CARGO:-cargo}
+make=(make --no-print-directory)
+bin=$PWD/target/clients/bin
+logs=$PWD/target/test-logs
+cores=$(getconf _NPROCESSORS_ONLN)
+export PATH=$PATH:$bin PYTEST_ADDOPTS="--durations=10 ${PYTEST_ADDOPTS:-}"
+
+# Runs a command with its own log, which is printed only after a failure.
+step() {
+    local name=$1 start=$SECONDS result=ok
+    shift
+    "$@" >"$logs/$name.log" 2>&1 || result=FAILED
+    [ $result = ok ] || cat "$logs/$name.log"
+    printf '%-6s %5d s  %s\n' $result $((SECONDS - start)) "$name" | tee -a "$logs/results"
+    [ $result = ok ]
+}
+
+install_tools() {
+    "${make[@]}" --keep-going -j3 clients setup-sdks >"$logs/installation.log" 2>&1
+    tests/install-tools.sh --missing >"$logs/missing"
+}
+
+has() {
+    ! grep -q "^$1:" "$logs/missing"
+}
+
+# Succeeds if a suite has all its tools, and records the missing ones otherwise.
+can_run() {
+    local suite=$1 tool lacks=
+    shift
+    for tool; do has "$tool" || lacks+="${lacks:+; }$(sed -n "s/^$tool: //p" "$logs/missing")"; done
+    [ -z "$lacks" ] || echo "  $suite: needs $lacks" >>"$logs/skipped"
+    [ -z "$lacks" ]
+}
+
+# Skips the Rust tests whose names contain one of the texts, unless they have their tools.
+rust_needs() {
+    local tools=$1 name
+    shift
+    # shellcheck disable=SC2086
+    for name; do can_run "Rust tests $name" $tools || RUST_FILTERS+=" --skip $name"; done
+}
+
+# The same for tests of a Python suite, which are named by the start of their IDs.
+pytest_needs() {
+    local tools=$1 suite=$2 name
+    shift 2
+    # shellcheck disable=SC2086
+    for name; do can_run "tests/$suite/$name" $tools || deselected+=" --deselect $name"; done
+}
+
+# Lists what each suite needs, and sets the filters of the tests.
+select_tests() {
+    RUST_FILTERS='' deselected='' sdks='' drivers='--sdk rust'
+    rust_needs python clients:: management:: python_with_openssl
+    rust_needs node clients::amqplib:: clients::page:: web_ui::the_typescript_types
+    rust_needs 'node chromium' web_ui::the_main_flows web_ui::single_sign_on
+    rust_needs rabbitmqadmin management::rabbitmqadmin
+    rust_needs promtool prometheus::a_scrape prometheus::the_
+    rust_needs 'python curl rabbitmqadmin' pages::every_console_block
+    if can_run 'sdk/go' go; then sdks+=' go' drivers+=' --sdk go'; fi
+    if can_run 'sdk/typescript' node; then
+        sdks+=' typescript' drivers+=' --sdk typescript --sdk typescript-platform'
+        can_run 'sdk/typescript in a browser' chromium && drivers+=' --sdk typescript-chromium'
+    fi
+    can_run examples/webhooks python postgres
+    can_run 'sdk/python, sdk/conformance and the suites in tests/' python || return 0
+    sdks+=' python' drivers+=' --sdk python --sdk python-asyncio'
+    pytest_needs faketime amaquet test_clock.py
+    pytest_needs faketime queues test_batches.py::test_an_idle_batch_is_listed
+    pytest_needs haproxy queues test_proxy_protocol.py::test_the_{connection_list,audit_log}
+    pytest_needs node tokens test_provider.py
+    pytest_needs curl manual test_{access,integrations}.py test_development.py::test_the_example_page
+    pytest_needs prometheus manual test_integrations.py::test_prometheus
+    pytest_needs nginx manual test_integrations.py::test_nginx
+    pytest_needs 'nginx haproxy' manual test_integrations.py::test_a_load_balancer
+    pytest_needs helm manual test_chart.py test_containers.py::test_the_chart
+    pytest_needs compose manual test_containers.py::test_compose
+    pytest_needs systemd manual test_install.py::test_{the_archive,systemd}
+    pytest_needs 'systemd dpkg' manual test_install.py::test_the_package
+}
+
+# Builds tests, and lists the folder and the program of each in a file.
+build() {
+    local list=$1
+    shift
+    "$cargo" test "$@" --all-features --no-run --message-format json-render-diagnostics |
+        sed -nE 's|.*"manifest_path":"(.*)/Cargo.toml".*"test":true\},"features".*"executable":"([^"]+)".*|\1\
+\2|p' >"$list"
+}
+
+# Only the test program gets RUSTC_BOOTSTRAP, which lets it print the time of each test.
+run_program() {
+    local folder=$1 program=$2 name=${2##*/}
+    shift 2
+    cd "$folder" || return
+    name=${name%-*}
+    [[ $name != tanda_* ]] || name=unit
+    # shellcheck disable=SC2086
+    step "${folder##*/}-$name" env RUSTC_BOOTSTRAP=1 "$program" -Z unstable-options --report-time \
+        $RUST_FILTERS "$@"
+}
+
+# Prints the entries of a list of programs whose paths match a pattern, or with -v the others.
+programs() {
+    local list=$1
+    shift
+    paste - - <"$logs/$list" | grep -E "$@" | tr '\t\n' '\0\0'
+}
+
+# Simulated disks allocate and free large buffers, which glibc would return to the kernel each time.
+run_programs() {
+    MALLOC_MMAP_THRESHOLD_=$((32 << 20)) MALLOC_TRIM_THRESHOLD_=$((1 << 30)) \
+        xargs -0 -n 2 -P "$cores" bash -c 'run_program "$@"' -
+}
+
+test_crates() {
+    # These take the longest, and would leave cores idle if they ran last.
+    local slow='/(sim|replay|cluster)-|/engine.*/integration-' crates=(--workspace --exclude tanda-bench)
+    step build-tests build "$logs/all" "${crates[@]}" || return
+    { programs all "$slow" && programs all -v "$slow|/processes-"; } | run_programs &
+    step doctests "$cargo" test "${crates[@]}" --all-features --doc
+    # The wrapper only lints this crate.
+    [ -z "${TANDA_CLIPPY:-}" ] || step lint-bench "$cargo" build --profile test \
+        -p tanda-bench -p tanda-test-features --all-features --all-targets
+    wait
+}
+
+test_processes() {
+    # shellcheck disable=SC2016
+    programs broker /processes- |
+        xargs -0 bash -c 'run_program "$2" "$3" --test-threads "$1"' - $((cores + 2))
+}
+
+test_python() {
+    has python || return 0
+    local suite
+    # shellcheck disable=SC2086
+    for suite; do step "$suite" env PYTHONDONTWRITEBYTECODE=1 "$bin/pytest" "tests/$suite" $deselected; done
+}
+
+test_sdks() {
+    local sdk
+    for sdk in $sdks; do step "sdk-$sdk" "${make[@]}" -C "sdk/$sdk" driver test; done
+}
+
+test_applications() {
+    has python || return 0
+    step conformance "${make[@]}" -C sdk/conformance test ARGS="$drivers"
+    ! has postgres || step example "${make[@]}" test-example
+}
+
+interrupt() {
+    local group
+    for group in $(jobs -p); do kill -- "-$group" 2>/dev/null; done
+    exit 130
+}
+
+report() {
+    echo "slowest tests:"
+    cat "$logs"/*.log | sed -nE -e 's/^test (.*) \.\.\. .*<([0-9.]+)s>$/\2 \1/p' \
+        -e 's/^([0-9.]+)s (call|setup|teardown) +(.*)/\1 \3/p' |
+        sort -rn | awk 'NR <= 10 { printf "%12d s  %s\n", $1, $2 }'
+    echo "$(grep -c ^ok "$logs/results") steps passed in $SECONDS s; their logs are in target/test-logs"
+    local status=0
+    grep ^FAILED "$logs/results" && status=1
+    if [ -s "$logs/skipped" ]; then
+        echo "skipped, because a tool is missing (see target/test-logs/installation.log):"
+        cat "$logs/skipped"
+        if [ "${CI:-}" = true ]; then
+            echo "error: CI=true allows no skipped suite; install these tools" >&2
+            status=1
+        fi
+    fi
+    return $status
+}
+
+for tool in "$cargo" cc c++; do
+    command -v "$tool" >/dev/null && continue
+    echo "error: the tests need $tool; install Rust, and compilers for C and C++" >&2
+    exit 1
+done
+rm -rf "$logs"
+mkdir -p "$logs"
+echo "checking and installing the tools"
+step tools install_tools || exit
+select_tests
+[ ! -s "$logs/skipped" ] || { echo "these suites will be skipped:" && cat "$logs/skipped"; }
+export logs RUST_FILTERS
+export -f step run_program
+# Without job control, background jobs would ignore Ctrl-C, and so would the brokers that they start.
+set -m
+trap interrupt INT TERM HUP
+
+echo "building the broker, which takes some minutes"
+{ step lapin "${make[@]}" lapin; test_sdks; } &
+sdk_tests=$!
+step build-broker build "$logs/broker" -p tanda-cli -p tanda-client -p tanda-test-features &
+if wait $!; then
+    test_crates &
+    renice -n 19 -g $! >/dev/null
+    wait $sdk_tests
+    test_processes &
+    test_python queues &
+    test_python amaquet tokens migration manual &
+    test_applications &
+fi
+wait
+report
