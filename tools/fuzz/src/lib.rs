@@ -5,7 +5,7 @@
 //! small mutations of them without it (`docs/internals/fuzzing.md`).
 //!
 //! ```text
-//!  corpus/, regressions/, seeds::all ──► tests/replay.rs ──► targets
+//!  corpus/, regressions/, seeds::all ──► tests/replay/ ────► targets
 //!  libFuzzer (cargo fuzz) ────────────────────────────────► targets
 //! ```
 //!
