@@ -3,6 +3,8 @@
 
 mod amaquet;
 mod amqp;
+#[cfg(test)]
+mod base64;
 mod fila;
 mod firemq;
 mod mapping;

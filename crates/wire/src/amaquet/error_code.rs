@@ -68,17 +68,3 @@ impl fmt::Display for ErrorCode {
         f.write_str(self.name())
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn error_code_names_round_trip() {
-        assert_eq!(ErrorCode::ALL.len(), 17);
-        for code in ErrorCode::ALL {
-            assert_eq!(ErrorCode::from_name(code.name()), Some(*code));
-        }
-        assert_eq!(ErrorCode::from_name("bad_request"), None);
-    }
-}

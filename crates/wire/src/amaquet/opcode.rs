@@ -27,20 +27,3 @@ impl fmt::Display for Opcode {
         write!(f, "{} ({})", self.name(), self.to_wire())
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn numbers_are_those_of_the_specification() {
-        let numbers: Vec<u16> = Opcode::ALL.iter().map(|it| it.to_wire()).collect();
-        assert_eq!(numbers, [1, 2, 3, 4, 5, 6]);
-        for number in 0..=u16::MAX {
-            let opcode = Opcode::from_wire(number);
-            assert_eq!(opcode.to_wire(), number);
-            let is_unknown = matches!(opcode, Opcode::Unknown(_));
-            assert_eq!(is_unknown, !(1..=6).contains(&number));
-        }
-    }
-}

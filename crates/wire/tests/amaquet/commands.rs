@@ -1,7 +1,7 @@
 //! Compares the command table with the specification.
 
 use serde_json::{Value, json};
-use tanda_wire::amaquet::command::{COMMANDS, Spec, ValueType, write_commands};
+use tanda_wire::amaquet::command::{COMMANDS, ITEMS_MAX, Spec, ValueType, write_commands};
 use tanda_wire::amaquet::json::Writer;
 
 /// Command, arguments (`?` = optional), result fields, and the permission with its targets.
@@ -210,4 +210,26 @@ fn server_commands_returns_the_table() {
     assert_eq!(of("queue.push")["arguments"][1]["type"], "message[]");
     assert_eq!(of("ranking.add")["arguments"][2]["type"], "number");
     assert_eq!(of("set.add")["arguments"][1]["type"], "string[]");
+}
+
+#[test]
+fn the_limits_of_an_array_include_those_of_its_items() {
+    let limits = |(command, argument): (&str, &str)| {
+        let spec = COMMANDS.iter().find(|it| it.name == command).unwrap();
+        let mut arguments = spec.arguments.iter();
+        arguments.find(|it| it.name == argument).unwrap().limits
+    };
+    // An array of each type, and an argument that has the type of its items.
+    for (array, item) in [
+        (("list.push", "values"), ("value.set", "value")),
+        (("queue.ack", "ids"), ("key.scan", "glob")),
+        (("value.get_many", "keys"), ("value.get", "key")),
+        (("set.add", "members"), ("set.contains", "member")),
+    ] {
+        let mut expected = format!("at most {ITEMS_MAX} items");
+        if !limits(item).is_empty() {
+            expected = format!("{expected} of {}", limits(item));
+        }
+        assert_eq!(limits(array), expected, "{array:?}");
+    }
 }

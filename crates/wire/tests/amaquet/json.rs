@@ -2,7 +2,7 @@
 
 use proptest::prelude::*;
 use serde_json::Value;
-use tanda_wire::amaquet::json::{Json, JsonKind, Number, Writer};
+use tanda_wire::amaquet::json::{Json, JsonKind, Number, Writer, escape};
 
 fn problem(text: &str) -> String {
     Json::parse(text.as_bytes()).unwrap_err().to_string()
@@ -198,4 +198,36 @@ fn duplicate_keys_are_all_yielded() {
     let fields: Vec<_> = json.as_object().unwrap().collect();
     let fields: Vec<_> = fields.iter().map(|(key, it)| (&**key, it.text())).collect();
     assert_eq!(fields, [("a", "1"), ("a", "[ 2 , { } ]")]);
+}
+
+/// Reading and escaping share the search for special bytes. If it stops early, a plain byte is
+/// escaped, and if it stops late, a special byte is not.
+#[test]
+fn plain_bytes_stops_at_the_first_special_byte() {
+    let escaped = |bytes: &[u8]| {
+        let mut out = Vec::new();
+        escape(&mut out, bytes);
+        out
+    };
+    let plain: Vec<u8> = (0x20..=0xff)
+        .filter(|byte| !matches!(byte, b'"' | b'\\'))
+        .collect();
+    for byte in (0..0x20).chain(*b"\"\\") {
+        let rest = format!("{}\"x\x01\\yyyyyyyy", char::from(byte));
+        let quoted = serde_json::to_vec(&rest).unwrap();
+        for at in 0..40 {
+            // Plain bytes of every kind precede it, and other special bytes follow.
+            let before: Vec<u8> = plain
+                .iter()
+                .cycle()
+                .skip(at * 7)
+                .take(at)
+                .copied()
+                .collect();
+            let bytes = [&before, rest.as_bytes()].concat();
+            let expected = [&before, &quoted[1..quoted.len() - 1]].concat();
+            assert_eq!(escaped(&bytes), expected, "{byte} in {bytes:?}");
+        }
+    }
+    assert_eq!(escaped(&plain), plain);
 }

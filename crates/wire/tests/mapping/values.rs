@@ -4,7 +4,7 @@ use tanda_wire::amqp::{LongStr, ShortStr, Table, TableWriter, Value as Amqp};
 use tanda_wire::firemq::value::TIMESTAMP_EXT;
 use tanda_wire::firemq::writer::{ArrayWriter, MapWriter};
 use tanda_wire::firemq::{RawMap, Value as Fire};
-use tanda_wire::mapping::{MapError, write_amqp_table, write_fire_map};
+use tanda_wire::mapping::{MapError, amqp_text, fire_text, write_amqp_table, write_fire_map};
 
 use crate::mapping::PLENTY;
 
@@ -257,4 +257,45 @@ fn depth() {
     map.push(0xc0);
     let entries = to_amqp(&map);
     assert_eq!(to_fire(&entries), map);
+}
+
+#[test]
+fn base64_of_the_standard() {
+    let cases = [
+        ("", ""),
+        ("f", "Zg=="),
+        ("fo", "Zm8="),
+        ("foo", "Zm9v"),
+        ("foob", "Zm9vYg=="),
+        ("fooba", "Zm9vYmE="),
+        ("foobar", "Zm9vYmFy"),
+    ];
+    for (tail, text) in cases {
+        // Only bytes that are not UTF-8 become base64.
+        let bytes = [&[0xfb, 0xff, 0xbf], tail.as_bytes()].concat();
+        let found = fire_text(&Fire::Bin(&bytes), PLENTY).unwrap();
+        assert_eq!(found, format!("+/+/{text}"));
+    }
+}
+
+#[test]
+fn decimals() {
+    let cases = [
+        (0, 1234, "1234", 1234.0),
+        (2, 1234, "12.34", 12.34),
+        (2, -5, "-0.05", -0.05),
+        (4, 1234, "0.1234", 0.1234),
+        (1, i32::MIN, "-214748364.8", -214_748_364.8),
+        (3, 0, "0.000", 0.0),
+    ];
+    for (scale, value, text, float) in cases {
+        let decimal = Amqp::Decimal { scale, value };
+        assert_eq!(amqp_text(&decimal, PLENTY).unwrap(), text);
+        assert_eq!(to_fire(&amqp(&decimal)), fire(&Fire::F64(float)), "{text}");
+    }
+    let tiny = Amqp::Decimal {
+        scale: 255,
+        value: i32::MAX,
+    };
+    assert_eq!(to_fire(&amqp(&tiny)), fire(&Fire::F64(2_147_483_647e-255)));
 }

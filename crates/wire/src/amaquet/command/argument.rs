@@ -371,23 +371,3 @@ impl<T: Names> Names for Vec<T> {
         }
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_limits_of_an_array_include_those_of_its_items() {
-        fn check<T: Item<'static>>() {
-            let mut expected = format!("at most {ITEMS_MAX} items");
-            if !T::LIMITS.is_empty() {
-                expected = format!("{expected} of {}", T::LIMITS);
-            }
-            assert_eq!(Vec::<T>::LIMITS, expected);
-        }
-        check::<Payload<'_>>();
-        check::<Cow<'_, str>>();
-        check::<Key<'_>>();
-        check::<Member<'_>>();
-    }
-}

@@ -155,25 +155,3 @@ impl<'a> Json<'a> {
         (self.kind() == JsonKind::String).then(|| unquote(self.0))
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use super::plain_bytes;
-
-    #[test]
-    fn plain_bytes_stops_at_the_first_special_byte() {
-        let plain: Vec<u8> = (0x20..=0xff)
-            .filter(|byte| !matches!(byte, b'"' | b'\\'))
-            .collect();
-        let special = (0..0x20).chain(*b"\"\\");
-        for byte in special {
-            for at in 0..40 {
-                // Plain bytes of every kind precede it, and other special bytes follow.
-                let before = plain.iter().cycle().skip(at * 7).take(at).copied();
-                let bytes: Vec<u8> = before.chain([byte]).chain(*b"\"x\x01\\yyyyyyyy").collect();
-                assert_eq!(plain_bytes(&bytes), at, "{byte} in {bytes:?}");
-            }
-        }
-        assert_eq!(plain_bytes(&plain), plain.len());
-    }
-}
