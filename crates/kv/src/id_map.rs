@@ -1,6 +1,6 @@
 //! An ordered map keyed by sequential ids, with fast lookups.
 //!
-//! Consecutive ids share a page, so the table has one entry per [`PAGE_IDS`] ids and stays in the
+//! Consecutive ids share a page, so the table has one entry per `PAGE_IDS` ids and stays in the
 //! CPU cache. This matters because a command looks up its key about six times. A page is freed with
 //! its last entry.
 
@@ -11,8 +11,9 @@ use tanda_base::collections::{IncrementalTable, ShrinkIfSparse};
 
 const PAGE_IDS: u64 = 64;
 
+/// A map that iterates in the order of its ids.
 #[derive(Debug)]
-pub(crate) struct IdMap<T> {
+pub struct IdMap<T> {
     /// Pages by number.
     pages: IncrementalTable<(u64, Page<T>)>,
     /// Page numbers, for ordered iteration.
@@ -52,7 +53,9 @@ const fn hash(number: u64) -> u64 {
 }
 
 impl<T> IdMap<T> {
-    pub(crate) const fn new() -> Self {
+    /// Creates an empty map.
+    #[expect(clippy::new_without_default, reason = "no caller needs it")]
+    pub const fn new() -> Self {
         Self {
             pages: IncrementalTable::new(),
             numbers: BTreeSet::new(),
@@ -60,7 +63,9 @@ impl<T> IdMap<T> {
         }
     }
 
-    pub(crate) const fn len(&self) -> usize {
+    /// The number of entries.
+    #[expect(clippy::len_without_is_empty, reason = "no caller needs it")]
+    pub const fn len(&self) -> usize {
         self.len
     }
 
@@ -76,8 +81,9 @@ impl<T> IdMap<T> {
         found.map(|(_, page)| page)
     }
 
+    /// The entry with this id.
     #[inline]
-    pub(crate) fn get(&self, id: u64) -> Option<&T> {
+    pub fn get(&self, id: u64) -> Option<&T> {
         let (number, bit) = locate(id);
         let page = self.page(number)?;
         Some(page.entries.get(page.search(bit).ok()?)?)
@@ -92,7 +98,7 @@ impl<T> IdMap<T> {
     }
 
     /// Inserts or replaces an entry.
-    pub(crate) fn insert(&mut self, id: u64, entry: T) {
+    pub fn insert(&mut self, id: u64, entry: T) {
         if let Some(known) = self.get_mut(id) {
             *known = entry;
             return;
@@ -115,7 +121,8 @@ impl<T> IdMap<T> {
         }
     }
 
-    pub(crate) fn remove(&mut self, id: u64) -> Option<T> {
+    /// Removes and returns an entry.
+    pub fn remove(&mut self, id: u64) -> Option<T> {
         let (number, bit) = locate(id);
         let page = self.page_mut(number)?;
         let entry = page.entries.remove(page.search(bit).ok()?);
@@ -131,12 +138,12 @@ impl<T> IdMap<T> {
     }
 
     /// Iterates in id order.
-    pub(crate) fn iter(&self) -> impl Iterator<Item = (u64, &T)> {
+    pub fn iter(&self) -> impl Iterator<Item = (u64, &T)> {
         self.range(..)
     }
 
     /// Iterates over a range of ids, which must not be empty.
-    pub(crate) fn range(&self, ids: impl RangeBounds<u64>) -> impl Iterator<Item = (u64, &T)> {
+    pub fn range(&self, ids: impl RangeBounds<u64>) -> impl Iterator<Item = (u64, &T)> {
         let page_of = |bound: Bound<&u64>| match bound {
             Bound::Included(id) | Bound::Excluded(id) => Bound::Included(id / PAGE_IDS),
             Bound::Unbounded => Bound::Unbounded,
@@ -152,57 +159,27 @@ impl<T> IdMap<T> {
         entries.filter(move |(id, _)| ids.contains(id))
     }
 
-    pub(crate) fn change_all(&mut self, mut change: impl FnMut(&mut T)) {
+    /// Calls `change` with each entry.
+    pub fn change_all(&mut self, mut change: impl FnMut(&mut T)) {
         for number in self.numbers.clone() {
             if let Some(page) = self.page_mut(number) {
                 page.entries.iter_mut().for_each(|it| change(it));
             }
         }
     }
-}
 
-#[cfg(test)]
-mod tests {
-    use std::collections::BTreeMap;
-
-    use proptest::prelude::*;
-
-    use super::*;
-
-    /// Ids near page boundaries and near the maximum.
-    fn id() -> impl Strategy<Value = u64> {
-        prop_oneof![0..300_u64, Just(u64::MAX), u64::MAX - 130..u64::MAX]
-    }
-
-    proptest! {
-        #[test]
-        fn is_a_map(
-            steps in prop::collection::vec((id(), any::<Option<u8>>()), 0..200),
-            from in id(),
-            to in id(),
-        ) {
-            let (mut map, mut model) = (IdMap::new(), BTreeMap::new());
-            for (id, entry) in steps {
-                if let Some(entry) = entry {
-                    map.insert(id, entry);
-                    model.insert(id, entry);
-                } else {
-                    prop_assert_eq!(map.remove(id), model.remove(&id));
-                }
-                prop_assert_eq!(map.get(id), model.get(&id));
-                prop_assert_eq!(map.len(), model.len());
-            }
-            let (from, to) = (from.min(to), from.max(to));
-            let of_model = model.range(from..=to).map(|(id, entry)| (*id, entry));
-            prop_assert!(map.range(from..=to).eq(of_model));
-            prop_assert!(map.range(from..).eq(model.range(from..).map(|(id, entry)| (*id, entry))));
-            map.change_all(|entry| *entry = entry.wrapping_add(1));
-            model.values_mut().for_each(|entry| *entry = entry.wrapping_add(1));
-            prop_assert!(map.iter().eq(model.iter().map(|(id, entry)| (*id, entry))));
-            for id in model.into_keys() {
-                prop_assert!(map.remove(id).is_some());
-            }
-            prop_assert!(map.pages.is_empty() && map.numbers.is_empty());
+    /// Checks that only pages with entries are kept.
+    ///
+    /// # Panics
+    /// If an invariant is violated.
+    pub fn assert_invariants(&self) {
+        assert_eq!(self.pages.len(), self.numbers.len(), "pages");
+        let mut len = 0;
+        for number in &self.numbers {
+            let entries = self.page(*number).map_or(0, |page| page.entries.len());
+            assert!(entries > 0, "page {number} is empty");
+            len += entries;
         }
+        assert_eq!(len, self.len, "entries");
     }
 }

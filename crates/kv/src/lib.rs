@@ -20,16 +20,16 @@
 
 mod blob;
 mod body;
-mod change;
+pub mod change;
 mod commands;
 mod datum;
-mod id_map;
+pub mod id_map;
 mod keyspace;
 mod keyspaces;
-mod list;
+pub mod list;
 mod member;
 mod op;
-mod ranking;
+pub mod ranking;
 mod shared_bytes;
 mod snapshot;
 mod store;

@@ -13,7 +13,7 @@ const PART: usize = 1024;
 
 /// Positions increase from front to back, with gaps where items were removed.
 #[derive(Debug)]
-pub(crate) struct List {
+pub struct List {
     /// No part is empty.
     parts: VecDeque<ListPart>,
     len: usize,
@@ -69,7 +69,9 @@ impl ListPart {
 }
 
 impl List {
-    pub(crate) const fn new() -> Self {
+    /// Creates an empty list.
+    #[expect(clippy::new_without_default, reason = "no caller needs it")]
+    pub const fn new() -> Self {
         Self {
             parts: VecDeque::new(),
             len: 0,
@@ -79,8 +81,15 @@ impl List {
         }
     }
 
-    pub(crate) const fn len(&self) -> usize {
+    /// The number of items.
+    #[expect(clippy::len_without_is_empty, reason = "no caller needs it")]
+    pub const fn len(&self) -> usize {
         self.len
+    }
+
+    /// The number of parts that store the items.
+    pub fn part_count(&self) -> usize {
+        self.parts.len()
     }
 
     pub(crate) const fn memory_bytes(&self) -> usize {
@@ -93,7 +102,7 @@ impl List {
     }
 
     /// Extends the bounds.
-    pub(crate) fn widen(&mut self, low: i64, high: i64) {
+    pub fn widen(&mut self, low: i64, high: i64) {
         self.low = self.low.min(low);
         self.high = self.high.max(high);
     }
@@ -104,7 +113,7 @@ impl List {
     }
 
     /// Inserts or replaces the item at `position`.
-    pub(crate) fn put(&mut self, position: i64, datum: Datum) {
+    pub fn put(&mut self, position: i64, datum: Datum) {
         // Appending is the common case; skip the search and its cache misses.
         let is_last = position >= self.high && position != i64::MAX;
         self.widen(position.saturating_sub(1), position.saturating_add(1));
@@ -165,7 +174,8 @@ impl List {
         self.parts.len() - 1
     }
 
-    pub(crate) fn has(&self, position: i64) -> bool {
+    /// Whether an item is at `position`.
+    pub fn has(&self, position: i64) -> bool {
         self.get(position).is_some()
     }
 
@@ -176,7 +186,7 @@ impl List {
     }
 
     /// Removes the item at `position`.
-    pub(crate) fn take(&mut self, position: i64) -> Option<Datum> {
+    pub fn take(&mut self, position: i64) -> Option<Datum> {
         let number = self.part_at(position);
         let part = self.parts.get_mut(number)?;
         let at = part.find(position).ok()?;
@@ -193,20 +203,23 @@ impl List {
         Some(datum)
     }
 
-    pub(crate) fn front(&self) -> Option<&(i64, Datum)> {
+    /// The first item, with its position.
+    pub fn front(&self) -> Option<&(i64, Datum)> {
         self.parts.front()?.items.front()
     }
 
-    pub(crate) fn back(&self) -> Option<&(i64, Datum)> {
+    /// The last item, with its position.
+    pub fn back(&self) -> Option<&(i64, Datum)> {
         self.parts.back()?.items.back()
     }
 
-    pub(crate) fn at(&self, index: usize) -> Option<&(i64, Datum)> {
+    /// The item that `index` items precede, with its position.
+    pub fn at(&self, index: usize) -> Option<&(i64, Datum)> {
         self.skip_to(index).next()
     }
 
     /// Iterates from `index` on.
-    pub(crate) fn skip_to(&self, index: usize) -> impl Iterator<Item = &(i64, Datum)> {
+    pub fn skip_to(&self, index: usize) -> impl Iterator<Item = &(i64, Datum)> {
         let (mut number, mut skip) = (0, index);
         while let Some(part) = self.parts.get(number)
             && skip >= part.items.len()
@@ -218,7 +231,7 @@ impl List {
     }
 
     /// Iterates from `position` on.
-    pub(crate) fn from(&self, position: i64) -> impl Iterator<Item = &(i64, Datum)> {
+    pub fn from(&self, position: i64) -> impl Iterator<Item = &(i64, Datum)> {
         let number = self.part_at(position);
         let part = self.parts.get(number);
         let skip = part.map_or(0, |part| match part.find(position) {
@@ -237,7 +250,7 @@ impl List {
     }
 
     /// Keeps only positions `low..=high` and returns the removed items.
-    pub(crate) fn keep(&mut self, low: i64, high: i64) -> Self {
+    pub fn keep(&mut self, low: i64, high: i64) -> Self {
         let behind = self.cut(high.saturating_add(1));
         let kept = self.cut(low);
         let mut left = Self::new();
@@ -267,7 +280,7 @@ impl List {
     }
 
     /// Removes one item, for incremental cleanup. Returns false if none remains.
-    pub(crate) fn shrink(&mut self) -> bool {
+    pub fn shrink(&mut self) -> bool {
         if let Some(part) = self.parts.back_mut() {
             part.items.pop_back();
             if part.items.is_empty() {
@@ -277,7 +290,11 @@ impl List {
         !self.parts.is_empty()
     }
 
-    pub(crate) fn assert_invariants(&self) {
+    /// Checks the order of the items, and the size and capacity of each part.
+    ///
+    /// # Panics
+    /// If an invariant is violated.
+    pub fn assert_invariants(&self) {
         let (mut before, mut len, mut all) = (self.low, 0, 0);
         for part in &self.parts {
             assert!(!part.items.is_empty(), "a part is empty");
@@ -302,114 +319,5 @@ impl List {
         );
         assert!(before < self.high, "{before} below {}", self.high);
         assert_eq!((len, all), (self.len, self.bytes), "items and their bytes");
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use std::collections::BTreeMap;
-
-    use proptest::prelude::*;
-
-    use super::*;
-    use crate::datum::DatumForm;
-
-    fn datum(n: i64) -> Datum {
-        Datum::new(DatumForm::Text, n.to_string().as_bytes())
-    }
-
-    /// Compares the list with the model.
-    fn compare(list: &List, model: &BTreeMap<i64, Datum>) {
-        list.assert_invariants();
-        assert_eq!(list.len(), model.len());
-        let entry = |(at, datum): (&i64, &Datum)| (*at, datum.clone());
-        let all: Vec<_> = model.iter().map(entry).collect();
-        assert!(list.from(i64::MIN).eq(&all));
-        assert_eq!((list.front(), list.back()), (all.first(), all.last()));
-        for index in [0, 1, 1023, 1024, 1500, 3000] {
-            assert_eq!(list.at(index), all.get(index));
-            assert!(list.skip_to(index).eq(all.iter().skip(index)));
-        }
-        for position in [-1500, -1, 0, 700, 5000] {
-            assert_eq!(list.has(position), model.contains_key(&position));
-            let behind = all.iter().filter(|(at, _)| *at >= position);
-            assert!(list.from(position).eq(behind));
-        }
-    }
-
-    proptest! {
-        #![proptest_config(ProptestConfig { cases: 64, ..ProptestConfig::default() })]
-
-        #[test]
-        fn it_is_a_sorted_map(
-            ops in prop::collection::vec((0_u8..8, -2000_i64..4000, 1_i64..2500), 1..12),
-        ) {
-            let (mut list, mut model) = (List::new(), BTreeMap::new());
-            for (op, from, count) in ops {
-                match op {
-                    0..=2 => {
-                        for at in from..from + count {
-                            list.put(at, datum(at));
-                            model.insert(at, datum(at));
-                        }
-                    }
-                    3 | 4 => {
-                        // Descending, like pushes to the front.
-                        for at in (from..from + count).rev() {
-                            list.put(at, datum(at * 10));
-                            model.insert(at, datum(at * 10));
-                        }
-                    }
-                    5 | 6 => {
-                        for at in (from..from + count).step_by(usize::from(op) - 3) {
-                            prop_assert_eq!(list.take(at), model.remove(&at));
-                        }
-                    }
-                    _ => {
-                        let mut left = list.keep(from, from + count);
-                        let mut removed = model.split_off(&(from + count + 1));
-                        let kept = model.split_off(&from);
-                        removed.append(&mut core::mem::replace(&mut model, kept));
-                        left.widen(-3000, 8000);
-                        let entry = |(at, datum): (&i64, &Datum)| (*at, datum.clone());
-                        let all: Vec<_> = removed.iter().map(entry).collect();
-                        let mut found: Vec<_> = left.skip_to(0).cloned().collect();
-                        found.sort_by_key(|(at, _)| *at);
-                        prop_assert_eq!(found, all);
-                        prop_assert_eq!(left.len(), removed.len());
-                        while left.shrink() {}
-                    }
-                }
-                compare(&list, &model);
-            }
-        }
-    }
-
-    #[test]
-    fn capacity_shrinks_with_the_list() {
-        let long = || {
-            let mut list = List::new();
-            (0..10_000).for_each(|at| list.put(at, datum(at)));
-            list
-        };
-        let (mut trimmed, mut popped) = (long(), long());
-        trimmed.keep(0, 0);
-        (1..10_000).for_each(|at| drop(popped.take(at)));
-        for list in [trimmed, popped] {
-            let budget = (list.parts.capacity(), list.parts[0].items.capacity());
-            assert!(budget.0 <= 4 && budget.1 <= 4, "{budget:?}");
-        }
-    }
-
-    #[test]
-    fn no_step_of_a_long_list_touches_more_than_a_part() {
-        let mut list = List::new();
-        for at in 0..100_000 {
-            list.put(at, datum(at));
-            list.put(-at, datum(at));
-        }
-        list.assert_invariants();
-        assert!(list.parts.len() < 300, "{} parts", list.parts.len());
-        assert!(list.parts.iter().all(|part| part.items.len() <= PART));
     }
 }

@@ -25,8 +25,9 @@ struct Node {
     member: Box<[u8]>,
 }
 
+/// Members with their scores.
 #[derive(Debug)]
-pub(crate) struct Ranking {
+pub struct Ranking {
     nodes: Slab<Node>,
     /// The next node that the cleanup of a deleted ranking frees.
     next_freed: u32,
@@ -42,7 +43,8 @@ fn order(left: (f64, &[u8]), right: (f64, &[u8])) -> Ordering {
 }
 
 impl Ranking {
-    pub(crate) fn new(hasher: &RandomState) -> Self {
+    /// Creates an empty ranking.
+    pub fn new(hasher: &RandomState) -> Self {
         Self {
             nodes: Slab::new(),
             next_freed: 0,
@@ -53,7 +55,9 @@ impl Ranking {
         }
     }
 
-    pub(crate) const fn len(&self) -> usize {
+    /// The number of members.
+    #[expect(clippy::len_without_is_empty, reason = "no caller needs it")]
+    pub const fn len(&self) -> usize {
         self.by_member.len()
     }
 
@@ -85,11 +89,13 @@ impl Ranking {
         self.by_member.find(hash, found).copied()
     }
 
-    pub(crate) fn score(&self, member: &[u8]) -> Option<f64> {
+    /// A member's score.
+    pub fn score(&self, member: &[u8]) -> Option<f64> {
         self.find(member).map(|node| self.at(node).score)
     }
 
-    pub(crate) fn set(&mut self, member: &[u8], score: f64) {
+    /// Adds a member or changes its score.
+    pub fn set(&mut self, member: &[u8], score: f64) {
         self.remove(member);
         let node = Node {
             left: NIL,
@@ -108,7 +114,7 @@ impl Ranking {
     }
 
     /// Returns whether the member existed.
-    pub(crate) fn remove(&mut self, member: &[u8]) -> bool {
+    pub fn remove(&mut self, member: &[u8]) -> bool {
         let hash = self.hasher.hash_one(member);
         let nodes = &self.nodes;
         let is_it = |node: &u32| &*nodes.at(*node).member == member;
@@ -259,21 +265,21 @@ impl Ranking {
     }
 
     /// A member's zero-based rank, lowest score first.
-    pub(crate) fn rank(&self, member: &[u8]) -> Option<usize> {
+    pub fn rank(&self, member: &[u8]) -> Option<usize> {
         let found = self.find(member)?;
         let key = self.key(found);
         Some(self.count_where(|other| order(other, key).is_lt()))
     }
 
     /// The half-open rank range of scores in `min..=max`.
-    pub(crate) fn rank_range(&self, min: f64, max: f64) -> (usize, usize) {
+    pub fn rank_range(&self, min: f64, max: f64) -> (usize, usize) {
         let first = self.count_where(|(score, _)| score < min);
         let end = self.count_where(|(score, _)| score <= max);
         (first, end.max(first))
     }
 
     /// The member with the given rank.
-    pub(crate) fn select(&self, rank: usize) -> Option<(&[u8], f64)> {
+    pub fn select(&self, rank: usize) -> Option<(&[u8], f64)> {
         let (mut node, mut left) = (self.root, rank);
         while node != NIL {
             let before = self.size(self.at(node).left) as usize;
@@ -294,14 +300,18 @@ impl Ranking {
 
     /// The member of node `number`: `None` past the last node, `Some(None)` for a free one. A
     /// member keeps its number until it is removed or rescored.
-    pub(crate) fn node(&self, number: usize) -> Option<Option<(&[u8], f64)>> {
+    pub fn node(&self, number: usize) -> Option<Option<(&[u8], f64)>> {
         let number = u32::try_from(number)
             .ok()
             .filter(|it| *it < self.nodes.end())?;
         Some(self.nodes.get(number).map(|it| (&*it.member, it.score)))
     }
 
-    pub(crate) fn assert_invariants(&self) {
+    /// Checks the order, the balance and the table of members.
+    ///
+    /// # Panics
+    /// If an invariant is violated.
+    pub fn assert_invariants(&self) {
         assert_eq!(
             self.size(self.root) as usize,
             self.len(),
@@ -329,78 +339,5 @@ impl Ranking {
             before = Some(key);
             node = self.at(next).right;
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use proptest::prelude::*;
-
-    use super::*;
-
-    fn ranking() -> Ranking {
-        Ranking::new(&RandomState::with_seeds(1, 2, 3, 4))
-    }
-
-    proptest! {
-        #[test]
-        fn is_a_sorted_list(
-            ops in proptest::collection::vec((0_u8..4, 0_u8..40, -3_i8..3), 0..300),
-            min in -4_i8..4,
-            max in -4_i8..4,
-        ) {
-            let mut tree = ranking();
-            let mut list: Vec<(f64, Vec<u8>)> = Vec::new();
-            for (op, member, score) in ops {
-                let member = format!("m{member}").into_bytes();
-                let before = list.iter().position(|(_, it)| *it == member);
-                if let Some(before) = before {
-                    list.remove(before);
-                }
-                if op == 0 {
-                    prop_assert_eq!(tree.remove(&member), before.is_some());
-                } else {
-                    tree.set(&member, score.into());
-                    list.push((score.into(), member));
-                }
-                list.sort_by(|a, b| order((a.0, &a.1), (b.0, &b.1)));
-                tree.assert_invariants();
-            }
-            prop_assert_eq!(tree.len(), list.len());
-            for (rank, (score, member)) in list.iter().enumerate() {
-                prop_assert_eq!(tree.rank(member), Some(rank));
-                prop_assert_eq!(tree.score(member), Some(*score));
-                prop_assert_eq!(tree.select(rank), Some((member.as_slice(), *score)));
-            }
-            prop_assert_eq!(tree.select(list.len()), None);
-            prop_assert_eq!(tree.rank(b"x"), None);
-            let (min, max) = (f64::from(min), f64::from(max));
-            let (first, end) = tree.rank_range(min, max);
-            let within: Vec<_> = (first..end).filter_map(|at| tree.select(at)).collect();
-            let expected = list.iter().filter(|(it, _)| (min..=max).contains(it));
-            let expected: Vec<_> = expected.map(|(it, member)| (member.as_slice(), *it)).collect();
-            prop_assert_eq!(within, expected);
-            let mut nodes: Vec<_> = (0..).map_while(|at| tree.node(at)).flatten().collect();
-            nodes.sort_by(|a, b| order((a.1, a.0), (b.1, b.0)));
-            let expected = list.iter().map(|(it, member)| (member.as_slice(), *it));
-            let expected: Vec<_> = expected.collect();
-            prop_assert_eq!(nodes, expected);
-        }
-    }
-
-    #[test]
-    fn members_in_order_and_in_reverse_stay_balanced() {
-        let mut tree = ranking();
-        for number in 0..2_000 {
-            tree.set(format!("{number:05}").as_bytes(), f64::from(number));
-            tree.set(format!("r{number:05}").as_bytes(), f64::from(-number));
-        }
-        tree.assert_invariants();
-        for number in 0..1_000 {
-            assert!(tree.remove(format!("{number:05}").as_bytes()));
-        }
-        tree.assert_invariants();
-        assert_eq!(tree.rank(b"r01999"), Some(0));
-        assert_eq!(tree.rank(b"01999"), Some(2_999));
     }
 }

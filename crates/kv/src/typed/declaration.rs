@@ -9,14 +9,19 @@ use super::{DataType, Precondition, invalid};
 use crate::datum::Datum;
 use crate::op::{KvError, ListSide};
 
+/// The type of a key, and what that type stores beside the body.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Declaration {
-    pub(crate) data_type: DataType,
-    pub(crate) state: State,
+pub struct Declaration {
+    /// The type that clients see.
+    pub data_type: DataType,
+    /// The rest of the declaration.
+    pub state: State,
 }
 
+/// The part of a declaration that depends on its type.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(crate) enum State {
+pub enum State {
+    /// The type needs only the body.
     None,
     /// An array whose items all have this type.
     Typed(DataType),
@@ -26,60 +31,85 @@ pub(crate) enum State {
     Closed,
     /// The last sequence number that an element received.
     Sequence(u64),
+    /// A stream.
     Stream {
+        /// The ID of the last entry.
         last: (u64, u64),
+        /// The number of entries.
         length: u64,
     },
     /// The name of a consumer group.
     Name(Box<str>),
+    /// A lock or a lease.
     Lease(Lease),
+    /// A barrier.
     Barrier {
+        /// The number of participants that it waits for.
         target: usize,
     },
+    /// A semaphore.
     Semaphore {
+        /// The number of permits.
         limit: u64,
+        /// The permits that are taken.
         in_use: u64,
     },
+    /// A rate limiter.
     Bucket(Bucket),
     /// The marker of the object with this ID, or with 0 of one that is being created.
     Marker {
+        /// The ID of the queue or exchange.
         object: u64,
+        /// The last sequence number that a message received.
         sequence: u64,
     },
+    /// An upload that is not committed.
     Upload(Box<Upload>),
     /// The chunks of a committed blob.
     Chunks,
 }
 
+/// The holder of a lock or a lease.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Lease {
-    pub(crate) owner: Box<str>,
-    pub(crate) token: Box<str>,
+pub struct Lease {
+    /// The holder's name.
+    pub owner: Box<str>,
+    /// The token that renews or releases the lease.
+    pub token: Box<str>,
     /// Zero if the lease is new or released.
-    pub(crate) until: Millis,
+    pub until: Millis,
     /// The holder used `lock.acquire`, and has only the fencing token.
-    pub(crate) is_fenced: bool,
+    pub is_fenced: bool,
 }
 
+/// A token bucket.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Bucket {
-    pub(crate) capacity: f64,
-    pub(crate) refill_per_second: f64,
+pub struct Bucket {
+    /// The most tokens that the bucket holds.
+    pub capacity: f64,
+    /// The tokens that the bucket gains each second.
+    pub refill_per_second: f64,
     /// The tokens at `at`.
-    pub(crate) tokens: f64,
-    pub(crate) at: Millis,
+    pub tokens: f64,
+    /// The time of the last refill.
+    pub at: Millis,
 }
 
+/// A value that arrives in chunks.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Upload {
-    pub(crate) key: Box<str>,
-    pub(crate) total_bytes: u64,
-    pub(crate) received_bytes: u64,
+pub struct Upload {
+    /// The key that the commit writes.
+    pub key: Box<str>,
+    /// The announced size.
+    pub total_bytes: u64,
+    /// The size of the chunks so far.
+    pub received_bytes: u64,
     /// When the key will expire.
-    pub(crate) expires_at: Option<Millis>,
-    pub(crate) precondition: Precondition,
+    pub expires_at: Option<Millis>,
+    /// The conditions of the commit.
+    pub precondition: Precondition,
     /// The only connection that may continue the upload.
-    pub(crate) connection: Option<u128>,
+    pub connection: Option<u128>,
 }
 
 /// Keys in different namespaces may have the same name. Clients see only `Keys`.
@@ -92,12 +122,17 @@ pub(crate) enum Namespace {
 }
 
 impl Declaration {
-    pub(crate) fn encode(&self, out: &mut Vec<u8>) {
+    /// Appends the declaration with its length.
+    pub fn encode(&self, out: &mut Vec<u8>) {
         // Writing to a vector cannot fail.
         put_long(out, &postcard::to_stdvec(self).unwrap_or_default());
     }
 
-    pub(crate) fn decode(reader: &mut Reader<'_>) -> Result<Self, ReplayError> {
+    /// Reads what [`Self::encode`] wrote.
+    ///
+    /// # Errors
+    /// The declaration is truncated or malformed.
+    pub fn decode(reader: &mut Reader<'_>) -> Result<Self, ReplayError> {
         let decoded = postcard::from_bytes(reader.long_bytes()?);
         decoded.map_err(|error| reader.problem(&format!("an invalid declaration ({error})")))
     }
@@ -165,7 +200,8 @@ impl State {
 pub(super) const CLOSED: &str = "the queue is closed";
 
 impl Lease {
-    pub(crate) fn fenced(until: Millis) -> Self {
+    /// The lease of a holder that used `lock.acquire`.
+    pub fn fenced(until: Millis) -> Self {
         Self {
             until,
             is_fenced: true,
@@ -175,67 +211,5 @@ impl Lease {
 
     pub(crate) fn is_held(&self, now: Millis) -> bool {
         now < self.until && (self.is_fenced || !self.token.is_empty())
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn declarations_are_these_bytes() {
-        let upload = Upload {
-            key: "k".into(),
-            total_bytes: 2,
-            received_bytes: 1,
-            expires_at: Some(Millis(3)),
-            precondition: Precondition::default(),
-            connection: Some(4),
-        };
-        let bucket = Bucket {
-            capacity: 0.0,
-            refill_per_second: 0.0,
-            tokens: 2.0,
-            at: Millis(5),
-        };
-        let (last, object) = ((1, 2), 6);
-        let bucket_bytes = [&[10][..], &[0; 23], &[0x40, 5]].concat();
-        for (state, bytes) in [
-            (State::None, &[0][..]),
-            (State::Typed(DataType::Integer), &[1, 3]),
-            (State::Capacity(300), &[2, 0xac, 2]),
-            (State::Closed, &[3]),
-            (State::Chunks, &[13]),
-            (State::Sequence(7), &[4, 7]),
-            (State::Stream { last, length: 3 }, &[5, 1, 2, 3]),
-            (State::Name("g".into()), &[6, 1, b'g']),
-            (State::Lease(Lease::fenced(Millis(9))), &[7, 0, 0, 9, 1]),
-            (State::Barrier { target: 2 }, &[8, 2]),
-            (
-                State::Semaphore {
-                    limit: 2,
-                    in_use: 1,
-                },
-                &[9, 2, 1],
-            ),
-            (State::Bucket(bucket), &bucket_bytes),
-            (
-                State::Marker {
-                    object,
-                    sequence: 1,
-                },
-                &[11, 6, 1],
-            ),
-            (
-                State::Upload(Box::new(upload)),
-                &[12, 1, b'k', 2, 1, 1, 3, 0, 0, 0, 1, 4],
-            ),
-        ] {
-            let (data_type, mut out) = (DataType::List, Vec::new());
-            let declaration = Declaration { data_type, state };
-            declaration.encode(&mut out);
-            assert_eq!(out[4..], [&[15], bytes].concat());
-            assert_eq!(Declaration::decode(&mut Reader::new(&out)), Ok(declaration));
-        }
     }
 }

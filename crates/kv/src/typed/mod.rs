@@ -10,7 +10,7 @@
 mod arguments;
 mod command;
 mod data_type;
-mod declaration;
+pub mod declaration;
 mod document;
 mod keys;
 pub(crate) mod operations;

@@ -130,7 +130,7 @@ impl Decimal {
     }
 
     /// The sum, or with `negate` the difference, with the larger scale.
-    pub(super) fn add(&self, other: &Self, negate: bool) -> Self {
+    pub fn add(&self, other: &Self, negate: bool) -> Self {
         let scale = self.scale.max(other.scale);
         let scaled = |it: &Self| {
             let shift = u32::try_from(scale - it.scale).unwrap_or(0);
@@ -173,29 +173,4 @@ fn split_point(text: &str) -> Option<(&str, &str)> {
     let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
     let mut digits = whole.bytes().chain(fraction.bytes()).peekable();
     (digits.peek().is_some() && digits.all(|it| it.is_ascii_digit())).then_some((whole, fraction))
-}
-
-#[cfg(test)]
-mod tests {
-    use proptest::prelude::*;
-
-    use super::*;
-
-    proptest! {
-        #[test]
-        fn durations_round_trip(nanos in any::<i64>(), shift in 0..64) {
-            for nanos in [nanos >> shift, i64::MIN] {
-                prop_assert_eq!(parse_duration(&format_duration(nanos)), Some(nanos));
-            }
-        }
-
-        #[test]
-        fn decimals_add_like_integers(left in any::<i32>(), right in any::<i32>()) {
-            let tenths = |it: i64| Decimal { digits: it.into(), scale: 1 }.to_string();
-            let parsed = [tenths(left.into()), right.to_string()];
-            let [a, b] = parsed.map(|it| Decimal::parse(&it, true).unwrap());
-            let difference = i64::from(left) - 10 * i64::from(right);
-            prop_assert_eq!(a.add(&b, true).to_string(), tenths(difference));
-        }
-    }
 }
