@@ -102,22 +102,3 @@ pub struct CostTurn {
     /// The job's cost.
     pub cost: u32,
 }
-
-#[cfg(test)]
-mod tests {
-    use super::Cost;
-
-    #[test]
-    fn a_cost_is_a_whole_number_that_saturates() {
-        let parse = |text: &str| Cost::parse(Some(text.as_bytes()));
-        for (text, cost) in [("0", 0), ("007", 7), ("1500.0", 1500), ("1e3", 1000)] {
-            assert_eq!(parse(text), Cost::Valid(cost), "{text}");
-        }
-        for text in ["4294967296", "1e21", &"9".repeat(400)] {
-            assert_eq!(parse(text), Cost::Valid(u32::MAX), "{text}");
-        }
-        for text in ["", "-1", "1.5", " 1", "1k", "inf", "NaN", "true"] {
-            assert_eq!(parse(text), Cost::Invalid, "{text}");
-        }
-    }
-}

@@ -82,26 +82,3 @@ fn take_long(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
     let (len, rest) = bytes.split_first_chunk::<4>()?;
     rest.split_at_checked(u32::from_be_bytes(*len) as usize)
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn an_envelope_is_read_whole_or_not_at_all() {
-        let bytes = b"\x02ex\x01k\0\0\0\x02\0\0\0\0\0\x03abc";
-        let longer = [&bytes[..], b"rest"].concat();
-        let envelope = Envelope {
-            names: b"\x02ex\x01k",
-            exchange: b"ex",
-            routing_key: b"k",
-            properties: b"\0\0",
-            body: b"abc",
-            len: bytes.len(),
-        };
-        assert_eq!(Envelope::read(&longer), Some(envelope));
-        for len in 0..bytes.len() {
-            assert_eq!(Envelope::read(&bytes[..len]), None, "{len}");
-        }
-    }
-}

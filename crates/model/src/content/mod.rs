@@ -326,6 +326,3 @@ impl<'a> Iterator for Headers<'a> {
 fn text(bytes: &[u8]) -> &str {
     core::str::from_utf8(bytes).unwrap_or_default()
 }
-
-#[cfg(test)]
-mod tests;

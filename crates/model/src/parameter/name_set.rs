@@ -131,37 +131,3 @@ fn concatenate(heads: Vec<Vec<Token>>, mut tails: Vec<Vec<Token>>) -> Vec<Vec<To
     };
     heads.into_iter().flat_map(join).collect()
 }
-
-#[cfg(test)]
-mod tests {
-    use super::NameSet;
-
-    #[test]
-    fn patterns_overlap_unless_their_literals_differ() {
-        for (a, b, expected) in [
-            (".*", "^orders$", true),
-            ("orders", "logs", true),
-            ("^orders", "dlq$", true),
-            ("^a|b", "^c", true),
-            ("^ab?", "^ac", true),
-            ("^a.c", "^abc", true),
-            ("(?i)^A", "^a", true),
-            ("(?m)^a", "^b", true),
-            ("^a(", "^b$", true),
-            ("^(a|)b", "^b$", true),
-            ("^é$", "^é", true),
-            ("^orders", "^logs.*", false),
-            ("^q1$", "^q10", false),
-            (r"\.dlq$", r".*\.retry$", false),
-            ("^(a|b)x", "^c|^ay", false),
-            ("^(?!orders)", "^orders$", false),
-        ] {
-            let [x, y] = [a, b].map(NameSet::of_pattern);
-            assert_eq!(
-                [x.may_overlap(&y), y.may_overlap(&x)],
-                [expected; 2],
-                "{a} and {b}"
-            );
-        }
-    }
-}

@@ -3,8 +3,6 @@
 
 mod calendar;
 mod pattern;
-#[cfg(test)]
-mod tests;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};

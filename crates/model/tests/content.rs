@@ -1,6 +1,28 @@
-use tanda_wire::amqp::{PropertyValues, ShortStr, Table, TableWriter, Value};
+//! The layouts of a message's headers and body.
 
-use super::*;
+use std::borrow::Cow;
+
+use tanda_model::{Content, ContentError, Envelope, Form};
+use tanda_wire::amqp::{PropertyValues, ShortStr, Table, TableWriter, Value};
+use tanda_wire::mapping::FireMessage;
+
+#[test]
+fn an_envelope_is_read_whole_or_not_at_all() {
+    let bytes = b"\x02ex\x01k\0\0\0\x02\0\0\0\0\0\x03abc";
+    let longer = [&bytes[..], b"rest"].concat();
+    let envelope = Envelope {
+        names: b"\x02ex\x01k",
+        exchange: b"ex",
+        routing_key: b"k",
+        properties: b"\0\0",
+        body: b"abc",
+        len: bytes.len(),
+    };
+    assert_eq!(Envelope::read(&longer), Some(envelope));
+    for len in 0..bytes.len() {
+        assert_eq!(Envelope::read(&bytes[..len]), None, "{len}");
+    }
+}
 
 #[test]
 fn attributes_follow_the_payload_and_are_not_part_of_it() {

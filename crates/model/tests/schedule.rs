@@ -1,8 +1,13 @@
+//! The occurrences of schedules, and the checks of their rules and messages.
+
 use jiff::Timestamp;
 use jiff::civil::DateTime;
 use jiff::tz::TimeZoneDatabase;
-
-use super::*;
+use tanda_model::Millis;
+use tanda_model::schedule::{
+    CATCH_UP_MS_DEFAULT, Calendar, MESSAGE_BYTES_MAX, NAME_HEADER, Rule, ScheduleSpec,
+    ScheduledMessage,
+};
 
 const MINUTE_MS: u64 = 60_000;
 
