@@ -11,18 +11,19 @@ const STEP_BYTES: usize = 16;
 
 /// The steps that a search may still take.
 #[derive(Debug)]
-pub(crate) struct Budget {
+pub struct Budget {
     max: usize,
     left: usize,
 }
 
 /// A search needed more steps than its budget, and its result is incomplete.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Exhausted;
+pub struct Exhausted;
 
 impl Budget {
+    /// Creates a budget of `max` steps.
     #[inline]
-    pub(crate) const fn new(max: usize) -> Self {
+    pub const fn new(max: usize) -> Self {
         Self { max, left: max }
     }
 
@@ -39,8 +40,9 @@ impl Budget {
         self.spend(1 + bytes.len() / STEP_BYTES)
     }
 
+    /// The steps taken so far.
     #[inline]
-    pub(crate) const fn spent(&self) -> usize {
+    pub const fn spent(&self) -> usize {
         self.max - self.left
     }
 }

@@ -8,8 +8,6 @@
 
 pub(crate) mod positions;
 pub(crate) mod search;
-#[cfg(test)]
-mod tests;
 
 use core::ops::Range;
 
@@ -26,7 +24,7 @@ use crate::multiset::Multiset;
 const HASHES_MAX: usize = 8;
 
 /// Maximum words in a matched key. A routing key has at most 256; a `CC` key can have more.
-const WORDS_MAX: usize = 5 * 64 - 1;
+pub const WORDS_MAX: usize = 5 * 64 - 1;
 
 type NodeId = u32;
 
@@ -36,7 +34,7 @@ const NIL: NodeId = u32::MAX;
 
 /// A trie of patterns, each with the values that a match yields.
 #[derive(Debug)]
-pub(crate) struct TopicTree<T> {
+pub struct TopicTree<T> {
     nodes: Slab<Node<T>>,
     /// The nodes of literal words, by their parent and word.
     edges: IncrementalTable<NodeId>,
@@ -61,7 +59,7 @@ struct Node<T> {
 
 /// Buffers that searches reuse.
 #[derive(Debug, Default)]
-pub(crate) struct TopicScratch {
+pub struct TopicScratch {
     words: Vec<Range<usize>>,
 }
 
@@ -80,7 +78,8 @@ pub fn check_pattern(pattern: &str) -> Result<(), TopologyError> {
 }
 
 impl<T: Copy + Ord> TopicTree<T> {
-    pub(crate) fn new(hasher: &RandomState) -> Self {
+    /// Creates a tree without patterns.
+    pub fn new(hasher: &RandomState) -> Self {
         let mut nodes = Slab::new();
         nodes.insert(Node::new(NIL, b""));
         Self {
@@ -90,7 +89,8 @@ impl<T: Copy + Ord> TopicTree<T> {
         }
     }
 
-    pub(crate) fn insert(&mut self, pattern: &[u8], value: T) {
+    /// Adds a pattern that yields `value`.
+    pub fn insert(&mut self, pattern: &[u8], value: T) {
         let mut at = ROOT;
         for word in normal_words(pattern) {
             at = match self.child(at, word) {
@@ -104,7 +104,7 @@ impl<T: Copy + Ord> TopicTree<T> {
     }
 
     /// Removes what [`Self::insert`] added.
-    pub(crate) fn remove(&mut self, pattern: &[u8], value: T) {
+    pub fn remove(&mut self, pattern: &[u8], value: T) {
         let words = normal_words(pattern).into_iter();
         let mut at = words.fold(ROOT, |at, word| self.child(at, word));
         if let Some(node) = self.nodes.get_mut(at) {
@@ -122,7 +122,10 @@ impl<T: Copy + Ord> TopicTree<T> {
 
     /// Appends the values of the patterns that match `key`. A value comes more than once when
     /// several of its patterns match.
-    pub(crate) fn matches(
+    ///
+    /// # Errors
+    /// The budget is used up, or the key has more than [`WORDS_MAX`] words.
+    pub fn matches(
         &self,
         key: &[u8],
         scratch: &mut TopicScratch,
@@ -148,6 +151,21 @@ impl<T: Copy + Ord> TopicTree<T> {
     /// The number of insertions that were not removed.
     pub(crate) fn len(&self) -> usize {
         self.nodes.values().map(|node| node.values.total()).sum()
+    }
+
+    /// The number of nodes, including the root.
+    pub fn node_count(&self) -> usize {
+        self.nodes.len()
+    }
+
+    /// Checks that there is one edge for each literal word.
+    ///
+    /// # Panics
+    /// If an invariant is violated.
+    pub fn assert_invariants(&self) {
+        let is_literal = |it: &&Node<T>| it.parent != NIL && !matches!(&*it.word, b"*" | b"#");
+        let literals = self.nodes.values().filter(is_literal).count();
+        assert_eq!(self.edges.len(), literals, "edges of literal words");
     }
 
     fn child(&self, at: NodeId, word: &[u8]) -> NodeId {

@@ -1,11 +1,16 @@
 //! Tests the tree against a reference matcher, and its search cost.
 
+use ahash::RandomState;
 use proptest::prelude::*;
-
-use super::*;
+use tanda_routing::budget::{Budget, Exhausted};
+use tanda_routing::topic::{TopicScratch, TopicTree, WORDS_MAX};
 
 fn hasher() -> RandomState {
     RandomState::with_seeds(1, 2, 3, 4)
+}
+
+fn words(key: &[u8]) -> impl Iterator<Item = &[u8]> {
+    key.split(|byte| *byte == b'.').filter(|_| !key.is_empty())
 }
 
 /// Reference matcher: each `#` tries every number of words.
@@ -103,13 +108,13 @@ fn the_cost_is_the_size_of_the_tree_and_not_that_times_the_words_of_the_key() {
     let tree = tree_of(&(0..1_024).map(pattern).collect::<Vec<_>>());
     let (found, steps) = search(&tree, ["a"; 128].join(".").as_bytes());
     assert_eq!(found.len(), 1_024);
-    assert!(steps <= 3 * tree.nodes.len(), "{steps}");
+    assert!(steps <= 3 * tree.node_count(), "{steps}");
 }
 
 #[test]
 fn equivalent_runs_of_wildcards_share_their_nodes() {
     let tree = tree_of(&["#.*.#.a", "*.#.a", "#.#.*.a", "#.*.a"]);
-    assert_eq!(tree.nodes.len(), 4, "the root, *, # and a");
+    assert_eq!(tree.node_count(), 4, "the root, *, # and a");
     assert_eq!(search(&tree, b"b.a").0, [0, 1, 2, 3]);
     assert_eq!(search(&tree, b"a").0, [0; 0]);
 }
@@ -165,7 +170,7 @@ proptest! {
         for (n, pattern) in patterns.iter().enumerate().filter(|(n, _)| !is_gone(*n)) {
             tree.remove(pattern.as_bytes(), n);
         }
-        prop_assert!(tree.edges.is_empty());
-        prop_assert_eq!(tree.nodes.len(), 1);
+        tree.assert_invariants();
+        prop_assert_eq!(tree.node_count(), 1);
     }
 }
