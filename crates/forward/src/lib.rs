@@ -22,7 +22,7 @@ mod request_kind;
 mod stream;
 mod undo;
 
-pub use forwarder::{Forwarder, Leader};
+pub use forwarder::{Forwarder, Leader, is_ambiguous};
 pub use gateway::Gateway;
 pub use multiplexer::{CallOrigin, CurrentRoutes, MetaReplica, Multiplexer};
 pub use packet::{Downstream, ForwarderMessage, GatewayMessage, Upstream};

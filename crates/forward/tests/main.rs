@@ -15,5 +15,6 @@ mod malformed;
 mod moves;
 mod random;
 mod requests;
+mod retry;
 mod sessions;
 mod worker;

@@ -13,6 +13,7 @@ use tanda_model::{ConnId, Event, Millis, NodeId, QueueId, Request};
 
 use self::connections::Connections;
 use self::retry::Ending;
+pub use self::retry::is_ambiguous;
 use crate::packet::{
     Downstream, DownstreamBody, ForwarderMessage, GatewayMessage, SessionId, Upstream, UpstreamBody,
 };

@@ -89,7 +89,7 @@ pub(super) fn shorten_wait(now: Millis, unsent: &mut Unsent) {
 /// Whether a resent settlement's failure leaves its outcome unknown: the lease is gone, possibly
 /// because of the first attempt, or the queue has moved. This matters only for settlements by queue
 /// name, since other clients are not told the result.
-pub(super) fn is_ambiguous(items: &[SettleItem], results: &[SettleResult]) -> bool {
+pub fn is_ambiguous(items: &[SettleItem], results: &[SettleResult]) -> bool {
     items.iter().zip(results).any(|(item, result)| {
         item.queue.name().is_some()
             && matches!(
@@ -225,29 +225,5 @@ const fn is_read(request: &manage::Request) -> bool {
         | manage::Request::Routing(_)
         | manage::Request::Throttles(_)
         | manage::Request::Work(_) => true,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use tanda_model::{MessageId, Span};
-
-    use super::*;
-
-    #[test]
-    fn a_resent_ack_that_finds_no_lease_or_no_queue_is_ambiguous() {
-        let ack = SettleItem {
-            queue: SettleQueue::Name(Span::default()),
-            id: MessageId(1),
-            settlement: Settlement::Ack,
-        };
-        for (result, expected) in [
-            (Ok(Millis(0)), false),
-            (Err(SettleError::Forbidden), false),
-            (Err(SettleError::MessageNotFound), true),
-            (Err(SettleError::Elsewhere), true),
-        ] {
-            assert_eq!(is_ambiguous(&[ack], &[result]), expected);
-        }
     }
 }
