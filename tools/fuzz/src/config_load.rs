@@ -178,7 +178,8 @@ fn secret(script: &mut Script<'_>, given: &mut Given) {
     }
 }
 
-fn option(script: &mut Script<'_>) -> &'static OptionSpec {
+/// Selects an option.
+pub fn option(script: &mut Script<'_>) -> &'static OptionSpec {
     let at = script.pick(OPTIONS.len());
     let Some(spec) = OPTIONS.get(at) else {
         unreachable!("there are options");
@@ -224,7 +225,10 @@ impl Given {
 }
 
 /// Checks that an error names its option or the line of the file.
-fn check_mistake(mistake: &ConfigError) {
+///
+/// # Panics
+/// If the error names neither.
+pub fn check_mistake(mistake: &ConfigError) {
     let problem = &mistake.problem;
     let named = OPTIONS.iter().any(|spec| problem.contains(spec.key));
     let in_line = problem.strip_prefix("line ").is_some_and(|rest| {
@@ -350,39 +354,5 @@ fn check_again(loaded: &Loaded) {
             assert_eq!(format!("{first:?}"), format!("{second:?}"));
         }
         Err(mistakes) => unreachable!("accepted before, rejected now: {mistakes}"),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn every_option_is_drawn_by_one_byte() {
-        assert!(OPTIONS.len() < 256, "{}", OPTIONS.len());
-        let drawn = |byte: u8| option(&mut Script::new(&[byte])).key;
-        let all: std::collections::BTreeSet<_> = (0..=u8::MAX).map(drawn).collect();
-        assert_eq!(all.len(), OPTIONS.len());
-    }
-
-    #[test]
-    fn an_error_that_names_no_option_is_detected() {
-        let mistake = |source: Source, problem: &str| ConfigError {
-            source,
-            problem: problem.to_owned(),
-        };
-        let noticed = |mistake: ConfigError| {
-            std::panic::catch_unwind(move || check_mistake(&mistake)).is_err()
-        };
-        let flag = Source::Flag("queue-quantum".to_owned());
-        assert!(!noticed(mistake(
-            flag.clone(),
-            "queue.quantum = \"x\": bad"
-        )));
-        assert!(noticed(mistake(flag, "log.level = \"x\": bad")));
-        assert!(noticed(mistake(Source::Default, "something is wrong")));
-        let file = Source::File("tanda.toml".to_owned());
-        assert!(!noticed(mistake(file.clone(), "line 7: bad")));
-        assert!(noticed(mistake(file, "bad")));
     }
 }

@@ -9,7 +9,7 @@
 //! fully validated without keeping every message ever seen, so they may produce a meaningless
 //! state, but nothing worse.
 
-mod base;
+pub mod base;
 pub(crate) mod journal;
 mod keys;
 mod serve;
@@ -23,7 +23,7 @@ use serve::{Checks, Driver};
 
 /// The source of a record, selected by a byte modulo the number of sources.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Source {
+pub enum Source {
     /// The next records of a valid log: count.
     Next,
     /// Skips the next record.
@@ -218,25 +218,4 @@ fn changed(how: Source, mut record: Vec<u8>, script: &mut Script<'_>) -> Vec<u8>
         }
     }
     record
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// The engine increments IDs, positions and times from records, which must not overflow.
-    #[test]
-    fn every_number_of_every_record_may_be_the_largest() {
-        let next = |count: usize| {
-            let records = vec![(); count];
-            let step = |some: &[()]| [Source::Next as u8, u8::try_from(some.len() - 1).unwrap()];
-            records.chunks(64).flat_map(step).collect::<Vec<_>>()
-        };
-        for (before, record) in base::records().iter().enumerate() {
-            for at in (0..=u8::MAX).take(record.len()) {
-                let change = [Source::Number as u8, at];
-                run(&[&[0], &*next(before), &change, &[0xff; 8]].concat());
-            }
-        }
-    }
 }

@@ -23,17 +23,17 @@ const LIMIT: Duration = Duration::from_millis(1);
 const CALLS: usize = 3;
 /// CPU time limit of one input: many times the calls' limits, to allow for building states under a
 /// sanitizer.
-const CPU_MAX: Duration = Duration::from_secs(2);
+pub const CPU_MAX: Duration = Duration::from_secs(2);
 /// Maximum memory of a state: an empty state, the limit and fragmentation.
 const STATE_BYTES_MAX: usize = 2 << 20;
 /// Maximum tokens in a source.
 const SOURCE_WORDS_MAX: usize = 400;
 
 /// Introduces a literal token: a length and its text follow.
-pub(crate) const OWN_WORD: u8 = 0xFF;
+pub const OWN_WORD: u8 = 0xFF;
 
 /// The tokens of a source.
-pub(crate) const WORDS: [&str; 128] = [
+pub const WORDS: [&str; 128] = [
     " ",
     "\n",
     "local ",
@@ -244,7 +244,8 @@ fn message<'a>(script: &mut Script<'a>) -> Message<'a> {
     }
 }
 
-fn source(script: &mut Script<'_>, words: bool) -> String {
+/// Reads a source: as tokens if `words` is set, and otherwise as text.
+pub fn source(script: &mut Script<'_>, words: bool) -> String {
     if !words {
         return String::from_utf8_lossy(script.rest()).into_owned();
     }
@@ -378,33 +379,5 @@ fn check_benign(host: &mut Host, message: &Message<'_>) {
             assert!(text.contains("UTF-8"), "the benign script failed: {text}");
         }
         other => unreachable!("the benign script failed: {other:?}"),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn words_make_a_script() {
-        let word = |text: &str| WORDS.iter().position(|word| *word == text).unwrap();
-        let mut input = Vec::new();
-        for text in [
-            "function on_enqueue(msg) ",
-            "return { fairness_key = ",
-            "'a'",
-            "}",
-            "end ",
-        ] {
-            input.push(u8::try_from(word(text)).unwrap());
-        }
-        input.extend([OWN_WORD, 2, b'-', b'-']);
-        let source = source(&mut Script::new(&input), true);
-        let host = Host::new(Limits {
-            time: CPU_MAX,
-            ..Limits::default()
-        });
-        assert_eq!(host.check(HookKind::OnEnqueue, "q", &source), Ok(()));
-        assert!(source.ends_with("--"), "{source}");
     }
 }

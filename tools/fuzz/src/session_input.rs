@@ -4,13 +4,14 @@
 //! script of `Step`s. After each step the session's invariants must hold, its requests must be in
 //! order, and its output must be valid server frames.
 
-mod admin_replies;
+pub mod admin_replies;
 mod answers;
-pub(crate) mod keys;
+pub mod keys;
 mod peer;
 mod topology_replies;
 
 use peer::Peer;
+pub use peer::START;
 
 use crate::script::Script;
 

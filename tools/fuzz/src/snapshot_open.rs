@@ -96,7 +96,7 @@ fn config() -> NodeConfig {
 }
 
 /// The undamaged files, identical in every process.
-fn directory() -> &'static [(String, Vec<u8>)] {
+pub fn directory() -> &'static [(String, Vec<u8>)] {
     static FILES: OnceLock<Vec<(String, Vec<u8>)>> = OnceLock::new();
     FILES.get_or_init(build)
 }
@@ -339,18 +339,4 @@ fn number_of(content: &[u8]) -> u64 {
     assert_eq!(written, Ok(()));
     assert!(content == expected, "a content that was never published");
     number
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_directory_has_a_snapshot_pages_and_log() {
-        let names: Vec<&str> = directory().iter().map(|(name, _)| name.as_str()).collect();
-        assert!(names.iter().any(|name| name.ends_with(".seg")), "{names:?}");
-        for needed in ["index.pages", "snapshot-a", "snapshot-b"] {
-            assert!(names.contains(&needed), "{names:?}");
-        }
-    }
 }

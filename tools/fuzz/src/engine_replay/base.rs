@@ -19,7 +19,7 @@ pub(super) const START: Millis = Millis(1_700_000_000_000);
 pub(super) const END: Millis = Millis(START.0 + 600_000);
 
 /// The records, the same in every process.
-pub(super) fn records() -> &'static [Vec<u8>] {
+pub fn records() -> &'static [Vec<u8>] {
     static RECORDS: OnceLock<Vec<Vec<u8>>> = OnceLock::new();
     RECORDS.get_or_init(build)
 }
@@ -173,20 +173,4 @@ fn settle(driver: &mut Driver) {
         }
     }
     driver.request(Request::Conn(ConnId(1), ConnRequest::Drained(1 << 20)));
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_base_log_has_every_record_kind() {
-        let kinds: std::collections::BTreeSet<u8> = records()
-            .iter()
-            .filter_map(|record| record.first().copied())
-            .collect();
-        // Kinds 13, 14 and 16 occur only in snapshots.
-        let expected = (1..=12).chain([15, 28]).collect();
-        assert!(kinds.is_superset(&expected), "{kinds:?}");
-    }
 }

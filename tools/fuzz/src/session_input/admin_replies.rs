@@ -22,7 +22,7 @@ const LIST_MAX: usize = 40;
 pub(super) type Generator = fn(&mut Script<'_>) -> AdminReply;
 
 /// Script bytes from this value on select a reply that matches the request.
-const FITTING: u8 = 64;
+pub const FITTING: u8 = 64;
 
 /// All kinds. Stored inputs select them by index, so add new ones at the end.
 const ALL: [Generator; 38] = [
@@ -217,13 +217,13 @@ fn fitting(request: &AdminRequest) -> &'static [Generator] {
 }
 
 /// Generates any reply, including those that Fila cannot request.
-pub(super) fn any(script: &mut Script<'_>) -> AdminReply {
+pub fn any(script: &mut Script<'_>) -> AdminReply {
     let byte = script.byte();
     drawn(script, &ALL, byte)
 }
 
 /// Generates a reply to this request or, one time in four, any reply.
-pub(super) fn to(script: &mut Script<'_>, request: &AdminRequest) -> AdminReply {
+pub fn to(script: &mut Script<'_>, request: &AdminRequest) -> AdminReply {
     match script.byte() {
         byte @ 0..FITTING => drawn(script, &ALL, byte),
         byte => drawn(script, fitting(request), byte),
@@ -416,75 +416,5 @@ fn acl(script: &mut Script<'_>) -> AclOf {
     AclOf {
         key: key(script),
         grants: Arc::from(vec![grant; script.pick(LIST_MAX)]),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use std::collections::BTreeSet;
-
-    use super::*;
-
-    /// The index of the reply's kind. The exhaustive match forces new kinds to be added.
-    fn place(reply: &AdminReply) -> u8 {
-        match reply {
-            AdminReply::Created(_) => 0,
-            AdminReply::Updated(_) => 1,
-            AdminReply::ScriptsChecked(_) => 2,
-            AdminReply::Deleted(_) => 3,
-            AdminReply::Purged(_) => 4,
-            AdminReply::Throttle(_) => 5,
-            AdminReply::ThrottleBucket(_) => 6,
-            AdminReply::Stats(_) => 7,
-            AdminReply::Inspected(_) => 8,
-            AdminReply::Queues(_) => 9,
-            AdminReply::Redriven(_) => 10,
-            AdminReply::ConfigSet(_) => 11,
-            AdminReply::Config(_) => 12,
-            AdminReply::ConfigList(_) => 13,
-            AdminReply::RebalancingSet => 14,
-            AdminReply::ClusterStatus(_) | AdminReply::ClusterChanged(_) => 15,
-            AdminReply::Explained(_) => 16,
-            AdminReply::ApiKeyCreated(_) => 17,
-            AdminReply::Bootstrapped(_) => 18,
-            AdminReply::ApiKeyRevoked(_) => 19,
-            AdminReply::ApiKeys(_) => 20,
-            AdminReply::AclSet(_) => 21,
-            AdminReply::Acl(_) => 22,
-            AdminReply::Vhost(_)
-            | AdminReply::VhostChanged(_)
-            | AdminReply::VhostDeleted(_)
-            | AdminReply::Vhosts(_)
-            | AdminReply::ExchangeDeclared(_)
-            | AdminReply::ExchangeDeleted(_)
-            | AdminReply::Bound(_)
-            | AdminReply::Unbound(_)
-            | AdminReply::Exchanges(_)
-            | AdminReply::Bindings(_)
-            | AdminReply::Channels(_)
-            | AdminReply::Manage(_)
-            | AdminReply::Group(_)
-            | AdminReply::VhostCounts(_)
-            | AdminReply::QueuesOf(_)
-            | AdminReply::QueueDeclared(_)
-            | AdminReply::QueueRemoved(_)
-            | AdminReply::QueuePurged(_) => 23,
-            AdminReply::User(_) => 24,
-        }
-    }
-
-    #[test]
-    fn every_kind_of_answer_is_drawn() {
-        let kinds = (0..=u8::MAX).map(|byte| place(&any(&mut Script::new(&[byte]))));
-        let drawn: BTreeSet<u8> = kinds.collect();
-        assert_eq!(drawn, (0..25).collect());
-    }
-
-    #[test]
-    fn an_answer_fits_its_request_mostly() {
-        let request = AdminRequest::ListApiKeys;
-        let fits = |byte: &u8| place(&to(&mut Script::new(&[*byte]), &request)) == 20;
-        assert_eq!((FITTING..=u8::MAX).filter(fits).count(), 192);
-        assert!((0..FITTING).filter(fits).count() < 4);
     }
 }

@@ -14,7 +14,7 @@ use crate::engine_replay::journal::MemJournal;
 
 /// Successive tables: no keys, all three, one permission removed, then two revocations. A key's
 /// secret is its name: `root` is a superadmin, `some` is limited and `late` expires.
-pub(crate) fn tables() -> &'static [Arc<ApiKeyTable>] {
+pub fn tables() -> &'static [Arc<ApiKeyTable>] {
     static TABLES: OnceLock<Vec<Arc<ApiKeyTable>>> = OnceLock::new();
     TABLES.get_or_init(build)
 }
@@ -90,25 +90,4 @@ fn key_id(reply: &AdminReply) -> Option<String> {
         return Some(key.id.to_string());
     }
     None
-}
-
-#[cfg(test)]
-mod tests {
-    use tanda_model::Millis;
-
-    use super::*;
-
-    #[test]
-    fn keys_come_and_go() {
-        let knows = |name: &str, at: Millis| -> Vec<bool> {
-            let tables = tables().iter();
-            tables
-                .map(|table| table.authenticate(Some(name.as_bytes()), at).is_ok())
-                .collect()
-        };
-        assert_eq!(knows("root", START), [false, true, true, true, false]);
-        assert_eq!(knows("some", START), [false, true, true, false, false]);
-        assert_eq!(knows("late", START), [false, true, true, true, true]);
-        assert_eq!(knows("late", START.after_ms(60_000)), [false; 5]);
-    }
 }

@@ -17,7 +17,8 @@ use crate::script::Script;
 
 const CONN: ConnId = ConnId(9);
 /// When a session begins.
-pub(super) const START: Millis = Millis(1_000_000);
+/// The time at which every input starts.
+pub const START: Millis = Millis(1_000_000);
 
 /// Maximum subscriptions remembered for deliveries.
 const SUBSCRIPTIONS_MAX: usize = 64;

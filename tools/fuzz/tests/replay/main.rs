@@ -1,4 +1,5 @@
 //! Replays regression inputs, seed inputs and small mutations of both through every target.
+//! The modules test what the targets generate and check.
 
 #![expect(
     clippy::panic,
@@ -6,6 +7,14 @@
     clippy::indexing_slicing,
     reason = "a test stops at what it does not expect"
 )]
+
+mod config_load;
+mod engine_replay;
+mod mutate;
+mod script;
+mod script_run;
+mod session_input;
+mod snapshot_open;
 
 use std::collections::BTreeMap;
 use std::fs;
