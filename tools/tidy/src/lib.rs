@@ -13,6 +13,7 @@
 
 pub mod advice;
 pub mod conformance;
+pub mod disabled_tests;
 pub mod dispatch;
 pub mod docs;
 pub mod folders;

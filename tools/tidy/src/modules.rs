@@ -49,7 +49,7 @@ pub fn dead_files(packages: &[Package], files: &[SourceFile]) -> Vec<Finding> {
 }
 
 /// The files that `text` may declare, with both candidate paths for each module.
-fn declared(path: &str, text: &str, is_root: bool) -> Vec<String> {
+pub(crate) fn declared(path: &str, text: &str, is_root: bool) -> Vec<String> {
     let stem = path.strip_suffix(".rs").unwrap_or(path);
     let own_folder = is_root || path.ends_with("/mod.rs");
     let mut found = Vec::new();

@@ -8,7 +8,8 @@ use tanda_tidy::ratchet::{RATCHET_PATH, Ratchet};
 use tanda_tidy::tree::{self, SourceFile};
 use tanda_tidy::workspace::{self, Package};
 use tanda_tidy::{
-    Finding, advice, dispatch, docs, folders, layers, manifest, modules, sizes, words,
+    Finding, advice, disabled_tests, dispatch, docs, folders, layers, manifest, modules, sizes,
+    words,
 };
 
 fn root() -> PathBuf {
@@ -158,6 +159,11 @@ fn no_path_leads_out_of_the_repository() {
 #[test]
 fn no_file_is_dead() {
     assert_none(&modules::dead_files(&packages(), &files()));
+}
+
+#[test]
+fn no_manifest_disables_a_test() {
+    assert_none(&disabled_tests::in_libraries(&packages(), &files()));
 }
 
 #[test]
