@@ -1,4 +1,5 @@
 //! Replays regression inputs, seed inputs and small mutations of both through every target.
+//! The modules test what the targets generate and check.
 
 #![expect(
     clippy::panic,
@@ -6,6 +7,14 @@
     clippy::indexing_slicing,
     reason = "a test stops at what it does not expect"
 )]
+
+mod config_load;
+mod engine_replay;
+mod mutate;
+mod script;
+mod script_run;
+mod session_input;
+mod snapshot_open;
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -177,15 +186,14 @@ fn member_packets() {
 
 #[test]
 fn every_target_has_a_test_and_a_program() {
-    let tests = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/replay.rs"));
-    let tests = tests.unwrap();
-    let manifest = fs::read_to_string(folder("Cargo.toml")).unwrap();
+    let tests = fs::read_to_string(folder("tests/replay/main.rs")).unwrap();
+    let manifest = fs::read_to_string(folder("programs/Cargo.toml")).unwrap();
     for target in TARGETS {
         let called = ["replay", "replay_with"].map(|call| format!("{call}(\"{}\"", target.name));
         let is_called = called.iter().any(|call| tests.contains(call));
         assert!(is_called, "{} has no test", target.name);
         assert!(manifest.contains(&format!("name = \"{}\"", target.name)));
-        let program = folder("fuzz_targets").join(format!("{}.rs", target.name));
+        let program = folder("programs/fuzz_targets").join(format!("{}.rs", target.name));
         assert!(program.exists(), "{}", program.display());
     }
     for kind in ["corpus", "regressions"] {
