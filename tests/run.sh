@@ -126,10 +126,13 @@ run_programs() {
 
 test_crates() {
     # These take the longest, and would leave cores idle if they ran last.
-    local slow='/(sim|replay|cluster)-|/engine.*/integration-' crates=(--workspace --exclude tanda-bench)
-    step build-tests build "$logs/all" "${crates[@]}" || return
+    local slow='/(sim|replay|cluster)-|/engine.*/integration-'
+    step build-tests build "$logs/all" --workspace --exclude tanda-bench || return
     { programs all "$slow" && programs all -v "$slow|/processes-"; } | run_programs &
-    step doctests "$cargo" test "${crates[@]}" --all-features --doc
+    # `--doc` would also run rustdoc on the crates that have no examples.
+    # shellcheck disable=SC2046
+    step doctests "$cargo" test -p tanda-test-features --all-features --doc \
+        $(grep -L '^doctest = false' crates/*/Cargo.toml | sed -E 's|crates/(.*)/.*|-p tanda-\1|')
     # The wrapper only lints this crate.
     [ -z "${TANDA_CLIPPY:-}" ] || step lint-bench "$cargo" build --profile test \
         -p tanda-bench -p tanda-test-features --all-features --all-targets
