@@ -94,7 +94,7 @@ select_tests() {
 build() {
     local list=$1
     shift
-    "$cargo" test "$@" --all-features --no-run --message-format json-render-diagnostics |
+    "$cargo" test "$@" --all-features --no-run --color never --message-format json-render-diagnostics |
         sed -nE 's|.*"manifest_path":"(.*)/Cargo.toml".*"test":true\},"features".*"executable":"([^"]+)".*|\1\
 \2|p' >"$list"
 }
@@ -133,10 +133,15 @@ test_crates() {
     # shellcheck disable=SC2046
     step doctests "$cargo" test -p tanda-test-features --all-features --doc \
         $(grep -L '^doctest = false' crates/*/Cargo.toml | sed -E 's|crates/(.*)/.*|-p tanda-\1|')
-    # The wrapper only lints this crate.
-    [ -z "${TANDA_CLIPPY:-}" ] || step lint-bench "$cargo" build --profile test \
-        -p tanda-bench -p tanda-test-features --all-features --all-targets
+    [ -z "${TANDA_CLIPPY:-}" ] || step clippy find_warnings
     wait
+}
+
+# A warning must not stop the build, or it would hide all results. Cargo repeats those of earlier builds.
+find_warnings() {
+    "$cargo" build --color never --profile test -p tanda-bench -p tanda-test-features --all-features --all-targets \
+        2>"$logs/build-bench.log" || { cat "$logs/build-bench.log" && return 1; }
+    ! grep -h -A 15 '^warning' "$logs"/build-{tests,bench}.log
 }
 
 test_processes() {

@@ -4,7 +4,7 @@
 # Most tests are compiled without optimization, which would take longer than it saves: unit tests are
 # a second copy of their whole crate, and integration tests spend their time in the libraries.
 # Level 1 keeps only LLVM's inlining and the passes that clean up after it, which give most of the
-# speed. With TANDA_CLIPPY=1, clippy compiles this workspace's crates, and a warning is an error.
+# speed. With TANDA_CLIPPY=1, clippy compiles this workspace's crates.
 cleanup='function(sroa,early-cse,instcombine<no-verify-fixpoint>,simplifycfg,memcpyopt)'
 passes="function(sroa,simplifycfg),cgscc(inline,$cleanup),globaldce"
 
@@ -32,4 +32,4 @@ case "${TANDA_CLIPPY:-0} $* " in
 1*" crates/"* | 1*" tools/"*) ;;
 *) exec "$@" ;;
 esac
-exec clippy-driver "$@" -D warnings
+exec clippy-driver "$@"

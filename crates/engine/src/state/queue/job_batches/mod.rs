@@ -10,23 +10,13 @@ use super::QueueState;
 use super::entries::{Column, Slot};
 use crate::record::job_batch::JobBatchNumber;
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct JobBatches {
     /// Empty in an automatic dead-letter queue, whose messages name the batches of its source.
     pub(crate) table: JobBatchTable,
     pub(super) members: Column<JobBatchNumber>,
     /// The members in pages. It is too low while a page from a snapshot has any.
     pub(super) paged_members: u64,
-}
-
-impl Default for JobBatches {
-    fn default() -> Self {
-        Self {
-            table: JobBatchTable::default(),
-            members: Column::new(),
-            paged_members: 0,
-        }
-    }
 }
 
 impl JobBatches {
