@@ -39,7 +39,7 @@ can_run() {
     local suite=$1 tool lacks=
     shift
     for tool; do has "$tool" || lacks+="${lacks:+; }$(sed -n "s/^$tool: //p" "$logs/missing")"; done
-    [ -z "$lacks" ] || echo "  $suite: needs $lacks" >>"$logs/skipped"
+    [ -z "$lacks" ] || printf '  %-45s needs %s\n' "$suite" "$lacks" >>"$logs/skipped"
     [ -z "$lacks" ]
 }
 
@@ -48,7 +48,7 @@ rust_needs() {
     local tools=$1 name
     shift
     # shellcheck disable=SC2086
-    for name; do can_run "Rust tests $name" $tools || RUST_FILTERS+=" --skip $name"; done
+    for name; do can_run "Rust tests $name*" $tools || RUST_FILTERS+=" --skip $name"; done
 }
 
 # The same for tests of a Python suite, which are named by the start of their IDs.
@@ -56,7 +56,7 @@ pytest_needs() {
     local tools=$1 suite=$2 name
     shift 2
     # shellcheck disable=SC2086
-    for name; do can_run "tests/$suite/$name" $tools || deselected+=" --deselect $name"; done
+    for name; do can_run "tests/$suite/$name*" $tools || deselected+=" --deselect $name"; done
 }
 
 # Lists what each suite needs, and sets the filters of the tests.
@@ -74,7 +74,7 @@ select_tests() {
         can_run 'sdk/typescript in a browser' chromium && drivers+=' --sdk typescript-chromium'
     fi
     can_run examples/webhooks python postgres
-    can_run 'sdk/python, sdk/conformance and the suites in tests/' python || return 0
+    can_run 'sdk/python, sdk/conformance, tests/*' python || return 0
     sdks+=' python' drivers+=' --sdk python --sdk python-asyncio'
     pytest_needs faketime amaquet test_clock.py
     pytest_needs faketime queues test_batches.py::test_an_idle_batch_is_listed
@@ -96,7 +96,7 @@ build() {
     shift
     "$cargo" test "$@" --all-features --no-run --color never --message-format json-render-diagnostics |
         sed -nE 's|.*"manifest_path":"(.*)/Cargo.toml".*"test":true\},"features".*"executable":"([^"]+)".*|\1\
-\2|p' >"$list"
+\2|p' >"$list" && grep -q /deps/processes- "$list"
 }
 
 # Only the test program gets RUSTC_BOOTSTRAP, which lets it print the time of each test.
@@ -108,7 +108,7 @@ run_program() {
     [[ $name != tanda_* ]] || name=unit
     # shellcheck disable=SC2086
     step "${folder##*/}-$name" env RUSTC_BOOTSTRAP=1 "$program" -Z unstable-options --report-time \
-        $RUST_FILTERS "$@"
+        $RUST_FILTERS "$@" || true
 }
 
 # Prints the entries of a list of programs whose paths match a pattern, or with -v the others.
@@ -121,14 +121,14 @@ programs() {
 # Simulated disks allocate and free large buffers, which glibc would return to the kernel each time.
 run_programs() {
     MALLOC_MMAP_THRESHOLD_=$((32 << 20)) MALLOC_TRIM_THRESHOLD_=$((1 << 30)) \
-        xargs -0 -n 2 -P "$cores" bash -c 'run_program "$@"' -
+        xargs -0 -n 2 -P "$cores" bash -c 'run_program "$@"' - || step xargs false
 }
 
 test_crates() {
     # These take the longest, and would leave cores idle if they ran last.
-    local slow='/(sim|replay|cluster)-|/engine.*/integration-'
+    local slow='/deps/(sim|replay|cluster)-|/crates/engine.*/deps/integration-'
     step build-tests build "$logs/all" --workspace --exclude tanda-bench || return
-    { programs all "$slow" && programs all -v "$slow|/processes-"; } | run_programs &
+    { programs all "$slow"; programs all -v "$slow|/deps/processes-"; } | run_programs &
     # `--doc` would also run rustdoc on the crates that have no examples.
     # shellcheck disable=SC2046
     step doctests "$cargo" test -p tanda-test-features --all-features --doc \
@@ -146,8 +146,8 @@ find_warnings() {
 
 test_processes() {
     # shellcheck disable=SC2016
-    programs broker /processes- |
-        xargs -0 bash -c 'run_program "$2" "$3" --test-threads "$1"' - $((cores + 2))
+    programs broker /deps/processes- |
+        xargs -0 bash -c 'run_program "$2" "$3" --test-threads "$1"' - $((cores + 2)) || step xargs false
 }
 
 test_python() {

@@ -1,0 +1,101 @@
+"""`make test` on a machine that has only Rust, with a Cargo that builds nothing."""
+
+import re
+import shutil
+import subprocess
+from pathlib import Path
+
+import pytest
+
+from broker import ROOT
+
+UTILITIES = """awk bash c++ cat cc dirname env getconf grep id make mkdir mktemp paste renice rm sed
+    sh sort tee tr uname xargs"""
+CARGO = """#!/bin/sh
+echo "$*" >>"$HOME/calls"
+case $* in *--no-run*)
+    for name in processes sim tanda_engine; do
+        printf '{"manifest_path":"%s/Cargo.toml","profile":{"test":true},"features":[],' "$HOME"
+        printf '"executable":"%s/deps/%s-0123","fresh":true}\\n' "$HOME" $name
+    done
+esac
+"""
+PROGRAMS = ["processes-0123", "sim-0123", "tanda_engine-0123"]
+PROGRAM = '#!/bin/sh\necho "${0##*/} $*" >>"$HOME/calls"\n! grep -qs "${0##*/}" "$HOME/failing"\n'
+
+
+@pytest.fixture
+def clone(tmp_path: Path) -> Path:
+    patterns = ["Makefile", "make/*", "tests/*.sh", "sdk/*/Makefile", "crates/*/Cargo.toml"]
+    for file in (it for pattern in patterns for it in ROOT.glob(pattern)):
+        copy = tmp_path / file.relative_to(ROOT)
+        copy.parent.mkdir(parents=True, exist_ok=True)
+        shutil.copy(file, copy)
+    (tmp_path / "bin").mkdir()
+    for name in UTILITIES.split():
+        (tmp_path / "bin" / name).symlink_to(shutil.which(name))
+    (tmp_path / "deps").mkdir()
+    for name, text in [("bin/cargo", CARGO), *((f"deps/{it}", PROGRAM) for it in PROGRAMS)]:
+        (tmp_path / name).write_text(text)
+        (tmp_path / name).chmod(0o755)
+    return tmp_path
+
+
+def make_test(clone: Path, **variables: str) -> subprocess.CompletedProcess[str]:
+    environment = {"PATH": str(clone / "bin"), "HOME": str(clone), **variables}
+    return subprocess.run(
+        ["make", "test"], cwd=clone, env=environment, capture_output=True, text=True, check=False
+    )
+
+
+def test_the_other_suites_run_and_the_skipped_ones_are_named(clone: Path) -> None:
+    ran = make_test(clone)
+    assert ran.returncode == 0, ran
+    before, after = ran.stdout.split("building the broker")
+    for output in (before, after.split("steps passed")[1]):
+        assert re.search("sdk/go +needs Go", output)
+        assert re.search(r"web_ui::the_main_flows\* +needs Node.js.*; chromium", output)
+    calls = (clone / "calls").read_text()
+    assert re.search("processes-0123 .*--skip web_ui::the_main_flows", calls)
+    assert [calls.count(it) for it in PROGRAMS] == [1, 1, 1]
+
+
+def test_a_skipped_suite_fails_in_ci(clone: Path) -> None:
+    ran = make_test(clone, CI="true")
+    assert ran.returncode != 0
+    assert "CI=true allows no skipped suite" in ran.stderr
+
+
+@pytest.mark.parametrize("program", PROGRAMS)
+def test_a_failing_program_fails_the_run(clone: Path, program: str) -> None:
+    (clone / "failing").write_text(program)
+    ran = make_test(clone)
+    assert ran.returncode != 0
+    assert ran.stdout.count("FAILED") == 2, ran
+
+
+def test_a_failing_build_fails_the_run(clone: Path) -> None:
+    (clone / "bin/cargo").write_text("#!/bin/sh\nexit 1\n")
+    assert make_test(clone).returncode != 0
+
+
+def test_a_build_that_lists_no_program_fails_the_run(clone: Path) -> None:
+    (clone / "bin/cargo").write_text("#!/bin/sh\n")
+    assert make_test(clone).returncode != 0
+
+
+def test_nothing_is_compiled_without_a_compiler(clone: Path) -> None:
+    (clone / "bin/c++").unlink()
+    assert "the tests need c++" in make_test(clone).stderr
+    assert not (clone / "calls").exists()
+
+
+def test_every_python_test_that_can_be_skipped_exists() -> None:
+    script = (ROOT / "tests/run.sh").read_text()
+    lines = re.findall(r"^ +(pytest_needs .*)", script, re.MULTILINE)
+    listing = 'pytest_needs() { for name in "${@:3}"; do echo "tests/$2/$name"; done; }'
+    names = subprocess.check_output(["bash", "-c", "\n".join([listing, *lines])], text=True).split()
+    assert len(names) > 10
+    for name in names:
+        file, _, function = name.partition("::")
+        assert f"def {function}" in (ROOT / file).read_text(), name
