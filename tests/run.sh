@@ -213,7 +213,8 @@ trap interrupt INT TERM HUP
 echo "building the broker, which takes some minutes"
 { step lapin "${make[@]}" lapin; test_sdks; } &
 sdk_tests=$!
-step build-broker build "$logs/broker" -p tanda-cli -p tanda-client -p tanda-test-features &
+step build-broker build "$logs/broker" -p tanda-cli -p tanda-client -p tanda-test-features \
+    --test processes --examples &
 if wait $!; then
     test_crates &
     renice -n 19 -g $! >/dev/null
