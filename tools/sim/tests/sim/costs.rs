@@ -14,11 +14,6 @@ fn the_first_seeds_hold_every_invariant() {
 }
 
 #[test]
-fn a_job_that_claims_two_buckets_lets_the_broker_become_idle() {
-    run(900_003, &Options::default()).unwrap_or_else(|it| panic!("{it}"));
-}
-
-#[test]
 fn a_job_with_two_buckets_is_not_starved_by_another_queue_or_group() {
     for seed in [910_140, 920_089, 930_002] {
         run(seed, &Options::default()).unwrap_or_else(|it| panic!("{it}"));

@@ -115,6 +115,36 @@ fn two_busy_buckets_do_not_starve_a_job() {
     }
 }
 
+/// The bucket that the job has claimed first blocks its lane, which must not end its other claim.
+#[test]
+fn a_job_that_claims_two_buckets_lets_the_leader_become_idle() {
+    let throttles = "own:3/100:to+shared:5/130:fairness-key";
+    let mut b = throttled(throttles);
+    add_queue(&mut b, "other", throttles);
+    b.worker("w", "jobs", None);
+    let of = |name, to, cost| job(name).key("k").header("to", to).header("cost", cost);
+    b.publish(&[
+        of("a", "x", "3"),
+        of("b", "y", "3"),
+        of("c", "y", "1"),
+        of("d", "x", "3"),
+        Msg {
+            queue: "other".to_owned(),
+            ..of("rival", "y", "3")
+        },
+    ]);
+    // `advance` would not return from a leader that stays busy.
+    for ms in (0..600).step_by(10) {
+        let is_idle =
+            (0..100).any(|_| !b.pass() && b.h.engine.next_deadline().is_none_or(|it| it > b.now()));
+        assert!(is_idle, "the leader stays busy at {ms} ms");
+        b.h.now = b.now().after_ms(10);
+    }
+    let mut delivered = b.order();
+    delivered.sort();
+    assert_eq!(delivered, ["a", "b", "c", "d", "rival"]);
+}
+
 #[test]
 fn a_job_is_not_starved_while_its_neighbours_wait_for_a_shared_bucket() {
     let mut starved = Vec::new();
