@@ -11,10 +11,10 @@ fn the_first_seeds_hold_every_invariant_and_reach_most_pairs() {
     let mut counts = PairCounts::default();
     let all = counts.shortfalls().len();
     assert!(all > Setting::ALL.len().pow(2) / 2, "{all} pairs");
-    for seed in 0..3 {
+    for seed in 0..6 {
         counts.add(&run(seed, &Options::default()).unwrap_or_else(|it| panic!("{it}")));
     }
-    assert!(counts.shortfalls().len() < all / 4, "{counts}");
+    assert!(counts.shortfalls().len() < all / 10, "{counts}");
 }
 
 #[test]
