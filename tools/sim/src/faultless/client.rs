@@ -32,9 +32,6 @@ pub(crate) struct Client<'a> {
     pub(crate) auto_acks: BTreeSet<u32>,
     /// The token of the newest request.
     pub(crate) token: u32,
-    /// A leader that is elected in the millisecond of the last record starts with the next one, so
-    /// each move can advance the engine's clock. The times of arrivals include that.
-    skipped_ms: u64,
     conn: ConnId,
     reply: Option<Event>,
     trace: &'a mut Trace,
@@ -48,7 +45,6 @@ impl<'a> Client<'a> {
             arrivals: None,
             auto_acks: BTreeSet::new(),
             token: 0,
-            skipped_ms: 0,
             conn: ConnId(1),
             reply: None,
             trace,
@@ -104,13 +100,17 @@ impl<'a> Client<'a> {
     }
 
     pub(crate) fn move_queue(&mut self, name: &str, to: NodeId) -> Result<AdminReply, Violation> {
-        self.skipped_ms += u64::from(self.broker.nodes() > 1);
+        // An election that takes no time would put the engine's clock a millisecond ahead, because
+        // a new leader starts after the last record.
+        let link_ms = self.broker.latency.link_ms;
+        self.broker.latency.link_ms = link_ms.max(1);
         let request = GroupRequest::Move {
             vhost: VhostId::DEFAULT,
             name: name.to_owned(),
             to,
         };
         let reply = self.ask(request.into())?;
+        self.broker.latency.link_ms = link_ms;
         self.note(|| format!("{name} moves to {to:?}: {reply:?}"));
         Ok(reply)
     }
@@ -241,7 +241,7 @@ impl<'a> Client<'a> {
         }
         self.deliveries.push((token, batch));
         if let Some(times) = &mut self.arrivals {
-            times.push(self.broker.now.after_ms(self.skipped_ms));
+            times.push(self.broker.now);
         }
     }
 
