@@ -7,6 +7,7 @@ mod phase;
 mod scenario;
 mod stream;
 pub(crate) mod throttle;
+mod worker_time;
 mod workers;
 mod workload;
 

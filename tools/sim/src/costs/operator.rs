@@ -41,11 +41,6 @@ impl Hold {
         Self::Purge,
     ];
 
-    /// Whether a consumer holds a job until the phase ends.
-    pub(super) const fn keeps_job(self) -> bool {
-        matches!(self, Self::TenantLimit | Self::SingleGet | Self::NoCredit)
-    }
-
     /// Whether holding back `target` also holds back `other`.
     pub(super) fn affects(self, target: &StreamSpec, other: &StreamSpec) -> bool {
         let is_of_tenant = matches!(self, Self::TenantPause | Self::TenantLimit);
@@ -58,14 +53,12 @@ pub(super) struct Operator<'a, 'b> {
     pub(super) workers: &'a mut Workers,
     pub(super) random: &'a mut Random,
     pub(super) canary: Canary,
-    pub(super) shares_time: bool,
 }
 
 impl Operator<'_, '_> {
     pub(super) fn serve(&mut self, queue: &'static str) -> Check {
         let lease = match self.random.below(3) {
-            // Such jobs take almost no time, so hundreds are due for one of an earlier consumer.
-            0 if !self.shares_time => LeaseMode::NoAck,
+            0 => LeaseMode::NoAck,
             1 => LeaseMode::Timed,
             _ => LeaseMode::Connection,
         };
@@ -142,6 +135,9 @@ impl Operator<'_, '_> {
             ensure(self.client.broker.now < deadline, recovers::NAME, || {
                 format!("node {node} does not return")
             })?;
+        }
+        if nodes == 1 {
+            self.workers.time.reset();
         }
         // Only the first node has a connection.
         if node == 0 {

@@ -6,7 +6,8 @@ use tanda_model::Millis;
 
 use super::meter::Meter;
 use super::scenario::Scenario;
-use super::stream::{Bucket, Stream};
+use super::stream::{Bucket, Stream, StreamSpec};
+use super::worker_time::WorkerTime;
 use crate::failure::{Check, ensure};
 
 const WINDOWS_MIN: u64 = 5;
@@ -18,18 +19,32 @@ pub(super) struct Phase<'a> {
     start: Millis,
     /// The oldest job of each stream, or `None` if the stream is held back.
     oldest: Vec<Option<u64>>,
+    /// Each stream that time fairness may keep waiting, and the stream that goes first.
+    rivals: Vec<(StreamSpec, StreamSpec)>,
 }
 
 impl<'a> Phase<'a> {
-    pub(super) const fn new(
+    pub(super) fn new(
         scenario: &'a Scenario,
         start: Millis,
         oldest: Vec<Option<u64>>,
+        time: &WorkerTime,
     ) -> Self {
+        let streams = &scenario.streams;
+        let pairs = streams
+            .iter()
+            .flat_map(|own| streams.iter().map(|rival| (*own, *rival)));
+        let rivals = pairs.filter(|(own, rival)| {
+            let mut throttles = scenario.throttles.iter();
+            scenario.fairness == "time"
+                && throttles.any(|it| own.bucket(it) == rival.bucket(it))
+                && time.may_wait_for(own, rival)
+        });
         Self {
             scenario,
             start,
             oldest,
+            rivals: rivals.collect(),
         }
     }
 
@@ -50,7 +65,11 @@ impl<'a> Phase<'a> {
         let all = streams.iter().zip(&self.oldest);
         let active = all.filter_map(|(stream, oldest)| Some((stream, (*oldest)?)));
         for (stream, tag) in active.clone() {
-            ensure(!stream.waiting.contains(&tag), "no job starves", || {
+            let mut served = active.clone().filter(|it| !it.0.waiting.contains(&it.1));
+            let waits_rightly = self.may_fail(now)
+                && served.any(|it| self.rivals.contains(&(stream.spec, it.0.spec)));
+            let is_served = !stream.waiting.contains(&tag);
+            ensure(is_served || waits_rightly, "no job starves", || {
                 let cost = stream.costs.get(&tag).unwrap_or(&0);
                 format!(
                     "job {tag} of {:?} costs {cost}, and is not delivered",

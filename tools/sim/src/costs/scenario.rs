@@ -7,7 +7,7 @@ use tanda_model::settings::{Setting, Values};
 use tanda_node::NodeConfig;
 
 use super::COST_HEADER;
-use super::stream::{Costs, StreamSpec};
+use super::stream::{Costs, StreamSpec, TENANTS};
 use super::throttle::{Throttle, ThrottleKey};
 use crate::Canary;
 use crate::faultless::Layout;
@@ -137,7 +137,7 @@ fn draw_streams(
     for costs in kinds.into_iter().cycle().take(3 + random.index(5)) {
         let new = StreamSpec {
             queue: random.one_of(queues),
-            tenant: random.one_of(&["t0", "t1", "t2"]),
+            tenant: random.one_of(&TENANTS),
             account: random.one_of(&["x", "y"]),
             costs,
         };

@@ -16,10 +16,12 @@ use crate::invariants::protocol;
 use crate::random::Random;
 use crate::settings::PRIORITY_HEADER;
 
+pub(super) const TENANTS: [&str; 3] = ["t0", "t1", "t2"];
+
 /// The name of a throttle, and the value of its key.
 pub(super) type Bucket = (&'static str, &'static str);
 
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct StreamSpec {
     pub(super) queue: &'static str,
     pub(super) tenant: &'static str,
@@ -41,6 +43,8 @@ pub(super) struct Stream {
     pub(super) spec: StreamSpec,
     /// The tags of the jobs that have not been delivered.
     pub(super) waiting: BTreeSet<u64>,
+    /// Those of them that a consumer on a crashed node has leased.
+    pub(super) leased: BTreeSet<u64>,
     /// The cost of every job, by tag.
     pub(super) costs: BTreeMap<u64, u64>,
     next_tag: u64,
@@ -85,9 +89,15 @@ impl Stream {
         Self {
             spec,
             waiting: BTreeSet::new(),
+            leased: BTreeSet::new(),
             costs: BTreeMap::new(),
             next_tag: number * 1_000_000,
         }
+    }
+
+    /// The tags of the jobs that can be delivered, oldest first.
+    pub(super) fn backlog(&self) -> impl Iterator<Item = u64> {
+        self.waiting.difference(&self.leased).copied()
     }
 
     /// Keeps more jobs in the backlog than twice `limit` lets through at once.
@@ -102,12 +112,12 @@ impl Stream {
         } else {
             15
         };
-        if self.waiting.len() > depth_min {
+        let depth = self.backlog().count();
+        if depth > depth_min {
             return Ok(());
         }
         let mut data = Vec::new();
-        let items =
-            (self.waiting.len()..depth_min + 10).map(|_| self.item(random, limit, &mut data));
+        let items = (depth..depth_min + 10).map(|_| self.item(random, limit, &mut data));
         let reply = client.send(QueueRequest::Publish(PublishBatch {
             items: items.collect(),
             data: data.into(),

@@ -1,6 +1,6 @@
 //! Runs the phases, and passes each delivery to the meters of its buckets.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use tanda_model::manage::browse::MessageState;
 use tanda_model::{Content, Millis, ThrottleLimit};
@@ -69,31 +69,37 @@ impl<'a> Workload<'a> {
             0 | 1 => self.set_limit(target)?,
             2 => {
                 self.operator().restart_node(&scenario.queues)?;
-                self.forget_removed()?;
+                self.list_jobs()?;
             }
             3 => self.operator().move_queue(target.queue)?,
             _ => {}
         }
-        // With time fairness, a tenant whose job has run for a whole phase must wait for as long.
-        let is_fair = |it: &&Hold| scenario.fairness != "time" || !it.keeps_job();
         let hold = self.random.pick(&Hold::ALL);
-        let Some(&hold) = hold.filter(|it| self.random.one_in(2) && is_fair(it)) else {
+        let Some(&hold) = hold.filter(|_| self.random.one_in(2)) else {
             return self.finish_phase(&|_| true);
         };
         self.operator().hold(hold, target)?;
         self.finish_phase(&|it| !hold.affects(target, it))?;
         self.operator().release(hold, target)?;
         if hold == Hold::Purge {
-            self.forget_removed()?;
+            self.list_jobs()?;
         }
         self.step(&|_| true)
     }
 
     fn finish_phase(&mut self, is_active: &dyn Fn(&StreamSpec) -> bool) -> Check {
+        if self.streams.iter().any(|it| !it.leased.is_empty()) {
+            self.list_jobs()?;
+        }
         self.step(is_active)?;
-        let oldest = |it: &Stream| it.waiting.first().copied().filter(|_| is_active(&it.spec));
+        let oldest = |it: &Stream| it.backlog().next().filter(|_| is_active(&it.spec));
         let oldest = self.streams.iter().map(oldest).collect();
-        let phase = Phase::new(self.scenario, self.client.broker.now, oldest);
+        let phase = Phase::new(
+            self.scenario,
+            self.client.broker.now,
+            oldest,
+            &self.workers.time,
+        );
         self.client.note(|| "a phase begins".to_owned());
         loop {
             self.step(is_active)?;
@@ -123,20 +129,22 @@ impl<'a> Workload<'a> {
         for (at, (token, batch)) in times.into_iter().zip(batches) {
             for item in &batch.items {
                 let tag = tag_in(Content::new(item.form, batch.content(item)));
-                self.on_delivery(at, tag.unwrap_or(0))?;
-            }
-            if !self.client.auto_acks.contains(&token) {
-                self.workers.on_delivery(&batch, &mut self.random);
+                let stream = self.on_delivery(at, tag.unwrap_or(0))?;
+                if !self.client.auto_acks.contains(&token) {
+                    self.workers
+                        .on_delivery(at, stream, &batch, item, &mut self.random);
+                }
             }
         }
         Ok(())
     }
 
-    fn on_delivery(&mut self, at: Millis, tag: u64) -> Check {
+    fn on_delivery(&mut self, at: Millis, tag: u64) -> Result<StreamSpec, Violation> {
         let mut streams = self.streams.iter_mut();
         let found = streams.find_map(|it| Some((*it.costs.get(&tag)?, it)));
         let (cost, stream) = found.ok_or_else(|| stuck(&format!("job {tag} is unknown")))?;
         stream.waiting.remove(&tag);
+        stream.leased.remove(&tag);
         let StreamSpec {
             queue,
             tenant,
@@ -154,7 +162,7 @@ impl<'a> Workload<'a> {
                 meter.on_delivery(at, if throttle.counts_cost { cost } else { 1 })?;
             }
         }
-        Ok(())
+        Ok(stream.spec)
     }
 
     fn set_limit(&mut self, target: &StreamSpec) -> Check {
@@ -181,27 +189,28 @@ impl<'a> Workload<'a> {
         Ok(())
     }
 
-    /// Forgets the purged jobs, and those that went to a consumer whose node had crashed.
-    fn forget_removed(&mut self) -> Check {
-        let mut stored = BTreeSet::new();
+    /// Forgets the purged jobs, and those that a crash has kept from an auto-ack consumer. A job
+    /// that went to a consumer on a crashed node rejoins the backlog when its lease has ended.
+    fn list_jobs(&mut self) -> Check {
+        let mut states = BTreeMap::new();
         for queue in &self.scenario.queues {
             let listed = Listing::peek(queue, &mut |it| self.client.ask(it))?;
-            let waiting = listed.iter().filter(|it| it.state != MessageState::Leased);
-            stored.extend(waiting.filter_map(tag_of));
+            states.extend(listed.iter().filter_map(|it| Some((tag_of(it)?, it.state))));
         }
         for stream in &mut self.streams {
-            stream.waiting.retain(|it| stored.contains(it));
+            stream.waiting.retain(|it| states.contains_key(it));
+            let is_leased = |it: &u64| states.get(it) == Some(&MessageState::Leased);
+            stream.leased = stream.waiting.iter().copied().filter(is_leased).collect();
         }
         Ok(())
     }
 
-    fn operator(&mut self) -> Operator<'_, 'a> {
+    const fn operator(&mut self) -> Operator<'_, 'a> {
         Operator {
             client: &mut self.client,
             workers: &mut self.workers,
             random: &mut self.random,
             canary: self.canary,
-            shares_time: self.scenario.fairness == "time",
         }
     }
 }
