@@ -183,6 +183,8 @@ canaries! {
     UncountedJobs,
     /// The requests to close a batch are dropped.
     ForgottenCloses,
+    /// The cancellations of batches are confirmed but dropped.
+    UncancelledBatches,
     /// A final job is stored as soon as its batch is closed.
     EarlyFinalJobs,
     /// A batch is closed without its final job.
@@ -224,6 +226,19 @@ impl Canary {
                 | Self::RaisedDemand
                 | Self::RepeatedOccurrences
                 | Self::EarlySchedules
+        )
+    }
+
+    /// Whether this is a bug that the batch workload must find.
+    pub(crate) const fn is_of_batches(self) -> bool {
+        matches!(
+            self,
+            Self::ForgottenCloses
+                | Self::UncancelledBatches
+                | Self::EarlyFinalJobs
+                | Self::LostFinalJobs
+                | Self::RepeatedFinalJobs
+                | Self::IgnoredCosts
         )
     }
 

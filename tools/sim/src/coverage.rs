@@ -41,8 +41,11 @@ macro_rules! skippable {
 skippable! {
     ACKED_STAYS_GONE "acked_stays_gone" (1300, 25) (3000, 45);
     ATTEMPTS "attempts" (1300, 25) (3000, 45);
+    BATCH_CANCELLATIONS "batches: cancellations before a new leader" (14, 0) (40, 0);
+    BATCH_CLOSES "batches: final jobs of an earlier leader's close" (20, 0) (60, 0);
     BINDINGS_APPLY "bindings_apply" (0, 0) (500, 60);
     BINDINGS_APPLY_LOCALLY "bindings_apply: runs with local routes" (0, 0) (10, 60);
+    COST_WINDOWS "costs: windows with a new leader" (20, 0) (90, 0);
     DAMAGE_IS_TOLD "damage_is_told" (60, 45) (0, 0);
     DEDUP "dedup" (700, 30) (1800, 45);
     DEDUP_WINDOW "dedup: end of the window" (0, 0) (1, 30);

@@ -6,6 +6,7 @@
 mod admin;
 mod amaquet;
 mod amqp;
+pub(crate) mod batches;
 pub(crate) mod binder;
 pub(crate) mod chain;
 mod consumer;

@@ -5,7 +5,7 @@ pub(crate) mod meter;
 mod operator;
 mod phase;
 mod scenario;
-mod stream;
+pub(crate) mod stream;
 pub(crate) mod throttle;
 mod worker_time;
 mod workers;

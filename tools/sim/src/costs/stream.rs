@@ -30,7 +30,7 @@ pub(super) struct StreamSpec {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Costs {
+pub(crate) enum Costs {
     /// Up to a tenth of the limit.
     Cheap,
     /// From half of the limit to all of it.
@@ -70,7 +70,7 @@ impl Costs {
     }
 
     /// A value of the header, and the cost that it means.
-    fn draw(self, random: &mut Random, limit: u64) -> (Option<String>, u64) {
+    pub(crate) fn draw(self, random: &mut Random, limit: u64) -> (Option<String>, u64) {
         let cost = match (self, random.below(10)) {
             (Self::Cheap | Self::Costly, _) => random.between(self.max(limit) / 2, self.max(limit)),
             (Self::Mixed, 0) => return (None, 1),

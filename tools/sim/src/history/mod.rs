@@ -5,6 +5,7 @@
 
 pub(crate) mod amaquet;
 pub(crate) mod amqp;
+pub(crate) mod batches;
 pub(crate) mod jobs;
 mod keys;
 pub(crate) mod leaders;

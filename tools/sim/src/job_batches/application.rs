@@ -198,19 +198,11 @@ impl<'a> Application<'a> {
         let Some(batch) = self.model.unfinished().nth(index) else {
             return self.publish();
         };
-        let of_copy = match batch.pending().next() {
-            Some(_) => Canary::EarlyFinalJobs,
-            None => Canary::RepeatedFinalJobs,
-        };
-        let mut request = batch.close();
-        request
-            .then
-            .take_if(|_| self.canary == Canary::LostFinalJobs);
-        if self.canary != Canary::ForgottenCloses {
-            self.call(request.clone())?;
-        }
-        if self.canary == of_copy && !self.model.is_target_full {
-            request.batch.name = "empty".to_owned();
+        let has_jobs = batch.pending().next().is_some();
+        let requests = batch.close_with(self.canary, has_jobs);
+        // A canary's copy of the final job could not enter a full queue.
+        let count = if self.model.is_target_full { 1 } else { 2 };
+        for request in requests.into_iter().take(count) {
             self.call(request)?;
         }
         self.check(None)
@@ -287,7 +279,7 @@ impl<'a> Application<'a> {
             self.client.pass(REST_MS)?;
             let queued = Listing::peek(SOURCE, &mut |it| self.client.ask(it))?;
             let dead = Listing::peek(self.dead_letter_queue, &mut |it| self.client.ask(it))?;
-            let seen = Observation::read(&mut self.client, &queued, &dead)?;
+            let seen = Observation::read(&mut |it| self.client.ask(it), &queued, &dead)?;
             self.client
                 .note(|| format!("  {:?}, dead {:?}", seen.queued, seen.dead));
             let checked = self.model.check(&seen, &departure);

@@ -19,7 +19,7 @@ pub(crate) use self::model::{Fate, Model};
 pub(crate) use self::observation::Observation;
 
 /// The queue with the batches.
-const SOURCE: &str = "jobs";
+pub(crate) const SOURCE: &str = "jobs";
 /// The queue of the final jobs.
 pub(crate) const TARGET: &str = "done";
 /// The `batch-header` of all tests.

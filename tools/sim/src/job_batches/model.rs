@@ -5,14 +5,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use tanda_model::Content;
 use tanda_model::manage::browse::{MessageState, Peeked};
 use tanda_model::manage::job_batches::{
     CancelJobBatch, CloseJobBatch, FINAL_JOB_HEADERS, FinalJob, JobBatchRef, JobBatchReport,
     JobBatchState as State, JobCounts,
 };
+use tanda_model::{Content, Millis};
 
 use super::{Observation, SOURCE, TARGET, requests};
+use crate::Canary;
 use crate::failure::{Check, Violation, ensure};
 use crate::history::TAG_HEADER;
 use crate::history::settings::tag_of;
@@ -44,7 +45,7 @@ pub(crate) struct Model {
 pub(crate) struct Batch {
     /// The tag of the final job.
     number: u64,
-    id: JobBatchRef,
+    pub(crate) id: JobBatchRef,
     pub(crate) state: State,
     /// The possible fates of each job, by tag. A job has several only after a race.
     jobs: BTreeMap<u64, BTreeSet<Fate>>,
@@ -104,6 +105,12 @@ impl Model {
         Some(CancelJobBatch { batch: id })
     }
 
+    /// When the first final job of a batch's name was stored.
+    pub(crate) fn final_job_time(&self, id: &JobBatchRef, seen: &Observation) -> Option<Millis> {
+        let batch = self.batches.iter().find(|it| it.id == *id)?;
+        batch.final_jobs(seen).map(|it| it.id.enqueued_at()).min()
+    }
+
     /// Only the final jobs remain.
     pub(super) fn on_queue_deleted(&mut self) {
         self.batches.iter_mut().for_each(|it| it.is_unlisted = true);
@@ -141,6 +148,21 @@ impl Batch {
             ..FinalJob::default()
         };
         requests::close(self.id.clone(), Some(then))
+    }
+
+    /// Like [`Self::close`], but a canary may change the requests.
+    pub(crate) fn close_with(&mut self, canary: Canary, has_jobs: bool) -> Vec<CloseJobBatch> {
+        let mut request = self.close();
+        request.then.take_if(|_| canary == Canary::LostFinalJobs);
+        let mut copy = request.clone();
+        copy.batch.name = format!("empty {}", self.number);
+        match (canary, has_jobs) {
+            (Canary::ForgottenCloses, _) => Vec::new(),
+            (Canary::EarlyFinalJobs, true) | (Canary::RepeatedFinalJobs, false) => {
+                vec![request, copy]
+            }
+            _ => vec![request],
+        }
     }
 
     /// The caller must send the request.
@@ -228,12 +250,13 @@ impl Batch {
             && self.result.is_none_or(|it| it == counts)
     }
 
+    fn final_jobs<'a>(&self, seen: &'a Observation) -> impl Iterator<Item = &'a Peeked> {
+        let all = seen.final_jobs.iter();
+        all.filter(|it| tag_of(it) == Some(self.number))
+    }
+
     fn check_final_job(&mut self, seen: &Observation, may_wait: bool) -> Check {
-        let own = seen
-            .final_jobs
-            .iter()
-            .filter(|it| tag_of(it) == Some(self.number));
-        let found = Vec::from_iter(own.map(describe));
+        let found = Vec::from_iter(self.final_jobs(seen).map(describe));
         self.has_stored_final_job |= !found.is_empty();
         let detail = || format!("the final jobs {found:?} do not match {self:?}");
         let Some(JobCounts {

@@ -2,16 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use tanda_model::VhostId;
 use tanda_model::manage::browse::{MessageState, Peeked};
 use tanda_model::manage::job_batches::{JobBatchReport, ListJobBatches};
+use tanda_model::{AdminCall, VhostId};
 
 use super::{SOURCE, TARGET};
 use crate::failure::Violation;
-use crate::faultless::Client;
 use crate::history::settings::tag_of;
 use crate::invariants::recovers::stuck;
-use crate::settings::Listing;
+use crate::settings::{Ask, Listing};
 
 pub(crate) struct Observation {
     /// The jobs in the source queue, by tag.
@@ -23,7 +22,7 @@ pub(crate) struct Observation {
 
 impl Observation {
     pub(crate) fn read(
-        client: &mut Client<'_>,
+        ask: Ask<'_>,
         queued: &[Peeked],
         dead: &[Peeked],
     ) -> Result<Self, Violation> {
@@ -33,21 +32,23 @@ impl Observation {
                 .filter_map(|it| Some((tag_of(it)?, it.state)))
                 .collect(),
             dead: dead.iter().filter_map(tag_of).collect(),
-            final_jobs: Listing::peek(TARGET, &mut |it| client.ask(it))?,
+            final_jobs: Listing::peek(TARGET, ask)?,
             reports: Vec::new(),
         };
         let mut after = None;
         loop {
-            let reply = client.call(ListJobBatches {
+            let request = ListJobBatches {
                 vhost: VhostId::DEFAULT,
                 queue: SOURCE.to_owned(),
                 fairness_key: None,
                 state: None,
                 after,
                 limit: 20,
-            })?;
-            let page =
-                reply.map_err(|it| stuck(&format!("the batches cannot be listed: {it:?}")))?;
+            };
+            let reply = ListJobBatches::from_reply(ask(request.into_request())?);
+            let Some(Ok(page)) = reply else {
+                return Err(stuck(&format!("the batches cannot be listed: {reply:?}")));
+            };
             it.reports.extend(page.batches);
             after = page.next;
             if after.is_none() {

@@ -5,6 +5,7 @@ use tanda_model::{Form, PublishBatch, PublishItem, PublishTarget, QueueRequest, 
 
 use super::HEADER;
 use crate::clients::settings::requests::{append, encode_fila, span};
+use crate::costs::COST_HEADER;
 use crate::history::TAG_HEADER;
 
 pub(crate) fn batch_ref(queue: &str, tenant: &str, name: &str) -> JobBatchRef {
@@ -34,13 +35,21 @@ pub(crate) struct Jobs {
 impl Jobs {
     /// The tag is also the job's idempotency key.
     pub(crate) fn add(&mut self, batch: &JobBatchRef, tag: u64, template: PublishItem) {
+        self.add_with_cost(batch, tag, None, template);
+    }
+
+    pub(crate) fn add_with_cost(
+        &mut self,
+        batch: &JobBatchRef,
+        tag: u64,
+        cost: Option<String>,
+        template: PublishItem,
+    ) {
         let data = &mut self.data;
         let start = data.len();
-        encode_fila(
-            data,
-            &[(HEADER, batch.name.clone()), (TAG_HEADER, tag.to_string())],
-            b"job",
-        );
+        let mut headers = vec![(HEADER, batch.name.clone()), (TAG_HEADER, tag.to_string())];
+        headers.extend(cost.map(|it| (COST_HEADER, it)));
+        encode_fila(data, &headers, b"job");
         self.items.push(PublishItem {
             form: Form::Fila,
             content: span(start..data.len()),

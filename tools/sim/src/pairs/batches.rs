@@ -124,9 +124,8 @@ impl Batches {
             _ if was_pending => vec![Fate::Removed],
             _ => Vec::new(),
         };
-        self.model = self
-            .model
-            .check(&Observation::read(client, queued, dead)?, &departure)?;
+        let seen = Observation::read(&mut |it| client.ask(it), queued, dead)?;
+        self.model = self.model.check(&seen, &departure)?;
         self.action = None;
         Ok(())
     }

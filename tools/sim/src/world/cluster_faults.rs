@@ -8,9 +8,10 @@ use crate::Canary;
 use crate::clients::Role;
 use crate::cluster::ClusterFault;
 use crate::failure::{Check, ensure};
-use crate::history::timing;
+use crate::history::{batches, timing};
 use crate::host::{Death, MemberSettings};
 use crate::invariants::recovers;
+use crate::job_batches::TARGET;
 use tanda_model::NodeId;
 
 impl World {
@@ -151,7 +152,11 @@ impl World {
             .chain(self.binder.iter().map(|it| &it.queue));
         // The one queue of the timing workload moves as often as three others.
         let timed = self.timing.as_ref().map(|_| timing::QUEUE.to_owned());
-        let names: Vec<_> = names.chain(timed.iter().cycle().take(3)).collect();
+        let batched = batches::QUEUES.into_iter().chain([TARGET]);
+        let batched = batched.filter(|_| self.batches.is_some());
+        let batched = Vec::from_iter(batched.map(str::to_owned));
+        let names = names.chain(timed.iter().cycle().take(3));
+        let names: Vec<_> = names.chain(&batched).collect();
         self.cluster
             .operator
             .move_queue(&mut self.hosts, &names, to);

@@ -44,6 +44,7 @@ impl World {
         }
         self.end_backup()?;
         self.finish_timing()?;
+        self.finish_batches()?;
         self.renew_scripts()?;
         self.await_dead_peers()?;
         self.finish_amqp()?;

@@ -3,6 +3,7 @@
 mod amaquet;
 mod amqp;
 mod backup;
+mod batches;
 mod browse;
 mod cluster_faults;
 mod compactions;
@@ -38,6 +39,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use tanda_model::Millis;
 
 use crate::clients::Client;
+use crate::clients::batches::BatchClient;
 use crate::clients::binder::Binder;
 use crate::cluster::{Cluster, ClusterCounts};
 use crate::failure::{Check, Failure, Violation};
@@ -128,6 +130,7 @@ struct World {
     tenants: tenants::TenantOperator,
     settings: SettingsWorkload,
     timing: Option<timing::TimingWorkload>,
+    batches: Option<BatchClient>,
     binder: Option<Binder>,
     /// Whether this run takes backups.
     backups: bool,
@@ -187,6 +190,7 @@ impl World {
             is_healed: false,
             clients,
             timing: timing::TimingWorkload::draw(seed, options, &history),
+            batches: batches::draw(seed, options, &history),
             history,
             trace: Trace::new(options.keeps_log),
             plan,
@@ -305,6 +309,7 @@ impl World {
             self.after_step(node_has_changed)?;
             self.step_settings()?;
             self.step_timing()?;
+            self.step_batches()?;
             self.compactions
                 .step(self.now, &mut self.hosts, &self.history)?;
             let host_count = self.host_count();

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use tanda_model::{
-    AdminRequest, ConnId, Held, QueueRequest, ReplyTo, Request, SubId, SubRequest, SubscribeSpec,
+    AdminRequest, ConnId, Event, Held, QueueEvent, QueueRequest, ReplyTo, Request, SubId,
+    SubRequest, SubscribeSpec,
 };
 
 /// `P` is what the client remembers of an unanswered request.
@@ -77,10 +78,34 @@ impl<P> Connection<P> {
         self.outgoing.push(Request::Admin { reply, request });
     }
 
+    /// Forgets the request or the subscription that an event ends, and returns the request.
+    pub(crate) fn on_reply(&mut self, event: &Event) -> Option<P> {
+        let token = token_of(event)?;
+        self.subscriptions.retain(|_, it| *it != token);
+        self.pending.remove(&token)
+    }
+
     fn expect(&mut self, pending: P) -> ReplyTo {
         self.token += 1;
         let (conn, token) = (self.id, self.token);
         self.pending.insert(token, pending);
         ReplyTo { conn, token }
+    }
+}
+
+/// The token of the request or the subscription that an event ends.
+pub(crate) const fn token_of(event: &Event) -> Option<u32> {
+    match event {
+        Event::Queue(
+            token,
+            QueueEvent::Published(_)
+            | QueueEvent::Settled(_)
+            | QueueEvent::SubscribeFailed(_)
+            | QueueEvent::SubscriptionEnded(_),
+        )
+        | Event::Admin { token, .. }
+        | Event::StorageFailed { token }
+        | Event::Unavailable { token, .. } => Some(*token),
+        Event::Queue(..) | Event::Kv { .. } | Event::Watch(..) | Event::Blocked(_) => None,
     }
 }

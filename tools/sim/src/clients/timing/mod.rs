@@ -14,7 +14,7 @@ use tanda_model::{
 
 use self::scheduler::Call;
 use super::Cx;
-use super::settings::connection::Connection;
+use super::settings::connection::{Connection, token_of};
 use super::settings::requests::was_not_executed;
 use crate::Situation;
 use crate::failure::{Check, Violation};
@@ -255,25 +255,14 @@ impl TimingClient {
     }
 
     fn on_event(&mut self, event: Event, cx: &mut Cx<'_>) -> Check {
-        let token = match &event {
-            Event::Queue(_, QueueEvent::Delivery(batch)) => return self.on_delivery(batch, cx),
-            Event::Queue(
-                token,
-                QueueEvent::Published(_)
-                | QueueEvent::Settled(_)
-                | QueueEvent::SubscribeFailed(_)
-                | QueueEvent::SubscriptionEnded(_),
-            )
-            | Event::Admin { token, .. }
-            | Event::StorageFailed { token }
-            | Event::Unavailable { token, .. } => *token,
-            Event::Queue(..) | Event::Kv { .. } | Event::Watch(..) | Event::Blocked(_) => {
-                return Ok(());
-            }
+        if let Event::Queue(_, QueueEvent::Delivery(batch)) = &event {
+            return self.on_delivery(batch, cx);
+        }
+        let Some(token) = token_of(&event) else {
+            return Ok(());
         };
-        self.conn.subscriptions.retain(|_, it| *it != token);
         let (history, tick) = (&mut self.history, cx.history.tick());
-        match (self.conn.pending.remove(&token), event) {
+        match (self.conn.on_reply(&event), event) {
             (Some(Pending::Create), Event::Admin { reply, .. }) => {
                 history.created_at = Operation::is_confirmed_by(&reply).then_some(tick);
             }
