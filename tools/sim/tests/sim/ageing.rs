@@ -3,10 +3,13 @@
 use tanda_sim::{Canary, Options, ageing};
 
 #[test]
-fn a_single_node_and_a_cluster_need_no_more_after_a_year() {
-    for seed in [0, 1] {
-        ageing::run(seed, &Options::default()).unwrap_or_else(|it| panic!("{it}"));
-    }
+fn a_cluster_needs_no_more_after_a_year() {
+    ageing::run(1, &Options::default()).unwrap_or_else(|it| panic!("{it}"));
+}
+
+#[test]
+fn a_single_node_needs_no_more_after_a_year() {
+    ageing::run(0, &Options::default()).unwrap_or_else(|it| panic!("{it}"));
 }
 
 #[test]
@@ -37,6 +40,7 @@ fn keys_that_outlast_their_window_are_found() {
         canary: Canary::KeptKeys,
         ..Options::default()
     };
-    let failure = ageing::run(3, &options).unwrap_err();
+    // The first burst of this seed goes to the deduplicated queue, so the run ends early.
+    let failure = ageing::run(5, &options).unwrap_err();
     assert!(failure.detail.contains("allocated bytes"), "{failure}");
 }

@@ -23,7 +23,7 @@ fn the_canaries_are_found() {
     for (canary, hint, invariant) in [
         (Canary::EqualWeights, 37, "gets its share"),
         (Canary::IgnoredCosts, 16, "gets its share"),
-        (Canary::IgnoredJobTimes, 37, "goes first"),
+        (Canary::IgnoredJobTimes, 5, "goes first"),
         (Canary::IgnoredJobTimes, 16, "gets its share"),
         (Canary::LoweredCredit, 34, "free credit is used"),
         (Canary::ResetWeights, 37, "gets its share"),
