@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use tanda_sim::{Options, Report};
 
-use crate::search::{passes, rare_checks, run_until_covered};
+use crate::search::{passes, passes_again, rare_checks, run_until_covered};
 
 #[test]
 fn the_first_seeds_hold_every_invariant() {
@@ -34,5 +34,5 @@ fn the_first_seeds_hold_every_invariant() {
 #[test]
 fn the_same_seed_gives_the_same_bytes() {
     let options = Options::for_cluster();
-    assert_eq!(passes(7, &options), passes(7, &options));
+    assert_eq!(passes(7, &options), passes_again(7, &options));
 }

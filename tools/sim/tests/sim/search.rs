@@ -4,14 +4,25 @@
 #![expect(
     clippy::panic,
     clippy::print_stdout,
+    clippy::unwrap_used,
     reason = "a test may panic and print"
 )]
 
+use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
+use std::sync::{Arc, Mutex, OnceLock};
 
 use tanda_sim::{Coverage, Options, Report, run};
 
+/// Runs a seed once, however many tests need it.
 pub(crate) fn passes(seed: u64, options: &Options) -> Report {
+    static RUNS: Mutex<BTreeMap<String, Arc<OnceLock<Report>>>> = Mutex::new(BTreeMap::new());
+    let key = format!("{seed} {options:?}");
+    let report = Arc::clone(RUNS.lock().unwrap().entry(key).or_default());
+    report.get_or_init(|| passes_again(seed, options)).clone()
+}
+
+pub(crate) fn passes_again(seed: u64, options: &Options) -> Report {
     run(seed, options).unwrap_or_else(|failure| panic!("{failure}"))
 }
 

@@ -2,13 +2,23 @@
 
 use tanda_sim::{Options, Report};
 
-use crate::search::{passes, rare_checks, run_until_covered};
+use crate::search::{passes, passes_again, rare_checks, run_until_covered};
+
+const SEEDS_MIN: u64 = 105;
 
 #[test]
 fn the_first_seeds_hold_every_invariant() {
-    run_until_covered(105..=400, &Options::default(), |reports| {
+    run_until_covered(SEEDS_MIN..=400, &Options::default(), |reports| {
         [rare_events(reports), rare_checks(reports)].concat()
     });
+}
+
+/// Shares its runs with the previous test, so that two threads divide them.
+#[test]
+fn the_first_seeds_pass_in_reverse_order() {
+    for seed in (0..SEEDS_MIN).rev() {
+        passes(seed, &Options::default());
+    }
 }
 
 /// The events that these runs had too seldom. A set of seeds that does nothing proves nothing.
@@ -71,7 +81,7 @@ fn the_same_seed_gives_the_same_bytes() {
     for seed in [3, 7, 1_000_003] {
         let first = passes(seed, options);
         assert!(first.events > 1_000, "{first:?}");
-        assert_eq!(first, passes(seed, options));
+        assert_eq!(first, passes_again(seed, options));
     }
     assert_ne!(passes(1, options).digest, passes(2, options).digest);
 }
