@@ -219,10 +219,9 @@ if wait $!; then
     test_crates &
     renice -n 19 -g $! >/dev/null
     wait $sdk_tests
-    test_processes &
-    test_python queues &
-    test_python amaquet tokens migration manual &
-    test_applications &
+    # More parallel suites would be slower, because a cluster uses the CPU while its test waits.
+    { test_processes; test_applications; } &
+    test_python amaquet queues tokens migration manual &
 fi
 wait
 report

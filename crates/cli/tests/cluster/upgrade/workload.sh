@@ -76,6 +76,25 @@ for queue in renders missing; do
     curl -sS -o /dev/null -X DELETE "$TANDA_HTTP/$message?by=idempotency_key"
     tanda queue remove "$queue" --contains b --yes
 done
+tanda queue create pages --batch-header upload --cost-header tokens --fairness cost \
+    --throttle 'tpm=9/1h;counts=cost' --throttle 'calls=60/1m;key=fairness-key'
+tanda throttle limit calls --bucket a 600/1m
+tanda throttle overrides
+for queue in pages missing; do
+    for batch in closed cancelled; do
+        tanda send "$queue" a b --fairness-key a --header "upload=$batch" --header tokens=4
+    done
+    tanda send "$queue" c --fairness-key a --idempotency-key c
+    tanda batch close "$queue" closed --fairness-key a --then moved final
+    tanda consume "$queue" --ack --count 2 --wait 3s
+    tanda batch show "$queue" closed --fairness-key a
+    tanda batch list "$queue"
+    tanda queue explain "$queue"
+    tanda batch cancel "$queue" cancelled --fairness-key a --yes
+done
+tanda tenant show a
+tanda tenant show a --idempotency-key c
+tanda tenant remove a --yes
 tanda policy set renders '^renders' --apply-to fila_queues --max-length 1
 tanda key create bound --vhost shop --grant 'produce:*'
 tanda config set limit 1 --vhost shop
@@ -99,6 +118,8 @@ tanda backup "$dir/backup"
 "$TANDA" definitions export >"$dir/definitions"
 tanda definitions import "$dir/definitions" --dry-run
 tanda definitions import "$dir/definitions"
+tanda definitions apply "$dir/definitions"
+tanda queue restore parked --from "$dir/backup" --yes
 key=$("$TANDA" key create app --grant 'produce:*' --expires-in 1h --json |
     "$python" -c 'import json, sys; print(json.load(sys.stdin)["key_id"])')
 for object in queue exchange config key policy vhost quota; do tanda "$object" list; done
