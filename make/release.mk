@@ -15,10 +15,7 @@ SOAK ?= steady
 DURATION ?= $(if $(filter cloud,$(SOAK)),20m,$(if $(filter network,$(SOAK)),15m,30m))
 # Runs one of the CLI's long tests, with the build of `make test` or the binary that BROKER names.
 long_test = $(if $(BROKER),TANDA_BROKER="$(abspath $(BROKER))") \
-	$(WHOLE_BUILD) $(CARGO) test $(TESTED) --test processes $(2) -- --ignored --nocapture $(1)
-
-# The soak test requires a rate of messages.
-OPTIMIZED_IO := $(foreach crate,runtime server,--config profile.test.package.tanda-$(crate).opt-level=1)
+	$(WHOLE_BUILD) $(CARGO) test $(TESTED) --test processes -- --ignored --nocapture $(1)
 
 soak: ## three nodes under load and faults: make soak SOAK=cloud DURATION=20m; needs Linux, and root for SOAK=network
 ifeq ($(SOAK),network)
@@ -27,7 +24,7 @@ ifeq ($(SOAK),network)
 		--broker "$(or $(BROKER),$(TARGET_DIR)/debug/tanda)" --logs $(TARGET_DIR)/tmp/soak-network $(OPTIONS)
 else
 	$(if $(filter steady cloud,$(SOAK)),,$(error SOAK is "$(SOAK)"; use steady, cloud or network))
-	TANDA_SOAK_DURATION="$(DURATION)" $(call long_test,cluster::soak::$(SOAK)::,$(if $(BROKER),,$(OPTIMIZED_IO)))
+	TANDA_SOAK_DURATION="$(DURATION)" $(call long_test,cluster::soak::$(SOAK)::)
 endif
 
 # The commit of release 0.1.4.
