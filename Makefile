@@ -19,10 +19,6 @@ TEST_CARGO = RUSTC_WRAPPER="$(CURDIR)/tests/rustc-wrapper.sh" $(CARGO)
 # The build of whole test runs. With one unit for each crate, it is faster from scratch, and so are its tests.
 WHOLE_BUILD = RUSTC_WRAPPER="$(CURDIR)/tests/rustc-wrapper.sh" CARGO="$(CARGO)" \
 	CARGO_INCREMENTAL=0 CARGO_PROFILE_TEST_CODEGEN_UNITS=1
-# The compiler's allocator, jemalloc, is faster with huge pages.
-ifeq ($(shell uname),Linux)
-export MALLOC_CONF ?= thp:always,metadata_thp:always
-endif
 
 # Property tests use a fixed seed, so that an unrelated change cannot fail them.
 export PROPTEST_RNG_SEED ?= 1
@@ -159,7 +155,7 @@ lapin:
 
 BENCH_JOBS := $(MAKE) --no-print-directory -C tools/bench/jobs
 TYPED_PYTHON := tools/bench/jobs tools/bench/workers tools/bench/attention tests/soak
-PYTHON := tests/management $(PYTHON_SUITES) $(TYPED_PYTHON)
+PYTHON := $(addprefix tests/,amaquet management manual migration queues tokens) $(TYPED_PYTHON)
 SCRIPTS := .ci/run tests/run.sh sdk/go/tools/install-check.sh tests/install-tools.sh packaging/dist.sh packaging/local-cluster.sh \
 	packaging/helm/check.sh packaging/licenses.sh tools/bench/peers/install.sh $(addprefix packaging/debian/,postinst prerm postrm) \
 	tests/build-release.sh tests/released-programs.sh tests/rustc-wrapper.sh crates/cli/tests/cluster/upgrade/workload.sh

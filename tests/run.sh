@@ -48,7 +48,7 @@ rust_needs() {
     local tools=$1 name
     shift
     # shellcheck disable=SC2086
-    for name; do can_run "Rust tests $name*" $tools || RUST_FILTERS+=" --skip $name"; done
+    for name; do can_run "Rust tests $name*" $tools || filters+=" --skip $name"; done
 }
 
 # The same for tests of a Python suite, which are named by the start of their IDs.
@@ -61,8 +61,11 @@ pytest_needs() {
 
 # Lists what each suite needs, and sets the filters of the tests.
 select_tests() {
-    RUST_FILTERS='' deselected='' sdks='' drivers='--sdk rust'
-    rust_needs python clients:: management:: python_with_openssl
+    filters='' deselected='' sdks='' drivers='--sdk rust'
+    rust_needs python python_with_openssl
+    # The other names are those of the CLI's tests, and would match more in other crates.
+    crate_filters=$filters
+    rust_needs python clients:: management::
     rust_needs node clients::amqplib:: clients::page:: web_ui::the_typescript_types
     rust_needs 'node chromium' web_ui::the_main_flows web_ui::single_sign_on
     rust_needs rabbitmqadmin management::rabbitmqadmin
@@ -101,14 +104,12 @@ build() {
 
 # Only the test program gets RUSTC_BOOTSTRAP, which lets it print the time of each test.
 run_program() {
-    local folder=$1 program=$2 name=${2##*/}
-    shift 2
+    local options=$1 folder=$2 program=$3 name=${3##*/}
     cd "$folder" || return
     name=${name%-*}
     [[ $name != tanda_* ]] || name=unit
     # shellcheck disable=SC2086
-    step "${folder##*/}-$name" env RUSTC_BOOTSTRAP=1 "$program" -Z unstable-options --report-time \
-        $RUST_FILTERS "$@" || true
+    step "${folder##*/}-$name" env RUSTC_BOOTSTRAP=1 "$program" -Z unstable-options --report-time $options || true
 }
 
 # Prints the entries of a list of programs whose paths match a pattern, or with -v the others.
@@ -118,17 +119,18 @@ programs() {
     paste - - <"$logs/$list" | grep -E "$@" | tr '\t\n' '\0\0'
 }
 
-# Simulated disks allocate and free large buffers, which glibc would return to the kernel each time.
+# Runs the programs of the standard input with some options.
 run_programs() {
-    MALLOC_MMAP_THRESHOLD_=$((32 << 20)) MALLOC_TRIM_THRESHOLD_=$((1 << 30)) \
-        xargs -0 -n 2 -P "$cores" bash -c 'run_program "$@"' - || step xargs false
+    xargs -0 -n 2 -P "$cores" bash -c 'run_program "$@"' - "$1" || step xargs false
 }
 
 test_crates() {
     # These take the longest, and would leave cores idle if they ran last.
     local slow='/deps/(sim|replay|cluster)-|/crates/engine.*/deps/integration-'
     step build-tests build "$logs/all" --workspace --exclude tanda-bench || return
-    { programs all "$slow"; programs all -v "$slow|/deps/processes-"; } | run_programs &
+    # Simulated disks allocate and free large buffers, which glibc would return to the kernel each time.
+    export MALLOC_MMAP_THRESHOLD_=$((32 << 20)) MALLOC_TRIM_THRESHOLD_=$((1 << 30))
+    { programs all "$slow"; programs all -v "$slow|/deps/processes-"; } | run_programs "$crate_filters" &
     # `--doc` would also run rustdoc on the crates that have no examples.
     # shellcheck disable=SC2046
     step doctests "$cargo" test -p tanda-test-features --all-features --doc \
@@ -145,9 +147,7 @@ find_warnings() {
 }
 
 test_processes() {
-    # shellcheck disable=SC2016
-    programs broker /deps/processes- |
-        xargs -0 bash -c 'run_program "$2" "$3" --test-threads "$1"' - $((cores + 2)) || step xargs false
+    programs broker /deps/processes- | run_programs "$filters --test-threads $((cores + 2))"
 }
 
 test_python() {
@@ -181,7 +181,12 @@ report() {
         sort -rn | awk 'NR <= 10 { printf "%12d s  %s\n", $1, $2 }'
     echo "$(grep -c ^ok "$logs/results") steps passed in $SECONDS s; their logs are in target/test-logs"
     local status=0
-    grep ^FAILED "$logs/results" && status=1
+    if grep ^FAILED "$logs/results"; then
+        status=1
+        awk -v logs="$logs" '/^FAILED/ { print logs "/" $4 ".log" }' "$logs/results" | tr '\n' '\0' |
+            xargs -0 grep -h -E -A2 '^(FAILED|ERROR|error|warning|E  |not ok|--- FAIL)|panicked at' |
+            cut -c -300 | tail -n 40
+    fi
     if [ -s "$logs/skipped" ]; then
         echo "skipped, because a tool is missing (see target/test-logs/installation.log):"
         cat "$logs/skipped"
@@ -204,7 +209,7 @@ echo "checking and installing the tools"
 step tools install_tools || exit
 select_tests
 [ ! -s "$logs/skipped" ] || { echo "these suites will be skipped:" && cat "$logs/skipped"; }
-export logs RUST_FILTERS
+export logs
 export -f step run_program
 # Without job control, background jobs would ignore Ctrl-C, and so would the brokers that they start.
 set -m

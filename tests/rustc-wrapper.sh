@@ -8,6 +8,9 @@
 cleanup='function(sroa,early-cse,instcombine<no-verify-fixpoint>,simplifycfg,memcpyopt)'
 passes="function(sroa,simplifycfg),cgscc(inline,$cleanup),globaldce"
 
+# The compiler's allocator, jemalloc, is faster with huge pages.
+[ ! -d /sys/kernel/mm/transparent_hugepage ] || export MALLOC_CONF=thp:always,metadata_thp:always
+
 level=1
 case " $* " in
 # The property tests of the first two run for minutes without optimization. The log is generic over

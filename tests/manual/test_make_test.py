@@ -9,8 +9,8 @@ import pytest
 
 from broker import ROOT
 
-UTILITIES = """awk bash c++ cat cc dirname env getconf grep id make mkdir mktemp paste renice rm sed
-    sh sort tee tr uname xargs"""
+UTILITIES = """awk bash c++ cat cc cut dirname env getconf grep id make mkdir mktemp paste renice rm sed
+    sh sort tail tee tr uname xargs"""
 CARGO = """#!/bin/sh
 echo "$*" >>"$HOME/calls"
 case $* in *--no-run*)
@@ -57,6 +57,7 @@ def test_the_other_suites_run_and_the_skipped_ones_are_named(clone: Path) -> Non
         assert re.search(r"web_ui::the_main_flows\* +needs Node.js.*; chromium", output)
     calls = (clone / "calls").read_text()
     assert re.search("processes-0123 .*--skip web_ui::the_main_flows", calls)
+    assert not re.search("tanda_engine-0123 .*--skip management", calls)
     assert [calls.count(it) for it in PROGRAMS] == [1, 1, 1]
 
 
