@@ -93,11 +93,11 @@ select_tests() {
     pytest_needs 'systemd dpkg' manual test_install.py::test_the_package
 }
 
-# Builds tests, and lists the folder and the program of each in a file.
+# Runs Cargo, and lists the folder and the program of each test that it builds in a file.
 build() {
     local list=$1
     shift
-    "$cargo" test "$@" --all-features --no-run --color never --message-format json-render-diagnostics |
+    "$cargo" "$@" --all-features --color never --message-format json-render-diagnostics |
         sed -nE 's|.*"manifest_path":"(.*)/Cargo.toml".*"test":true\},"features".*"executable":"([^"]+)".*|\1\
 \2|p' >"$list" && grep -q /deps/processes- "$list"
 }
@@ -127,7 +127,7 @@ run_programs() {
 test_crates() {
     # These take the longest, and would leave cores idle if they ran last.
     local slow='/deps/(sim|replay|cluster)-|/crates/engine.*/deps/integration-'
-    step build-tests build "$logs/all" --workspace --exclude tanda-bench || return
+    step build-tests build "$logs/all" test --no-run --workspace --exclude tanda-bench || return
     # Simulated disks allocate and free large buffers, which glibc would return to the kernel each time.
     export MALLOC_MMAP_THRESHOLD_=$((32 << 20)) MALLOC_TRIM_THRESHOLD_=$((1 << 30))
     { programs all "$slow"; programs all -v "$slow|/deps/processes-"; } | run_programs "$crate_filters" &
@@ -218,8 +218,8 @@ trap interrupt INT TERM HUP
 echo "building the broker, which takes some minutes"
 { step lapin "${make[@]}" lapin; test_sdks; } &
 sdk_tests=$!
-step build-broker build "$logs/broker" -p tanda-cli -p tanda-client -p tanda-test-features \
-    --test processes --examples &
+step build-broker build "$logs/broker" build --profile test --test processes --examples \
+    -p tanda-cli -p tanda-client -p tanda-test-features &
 if wait $!; then
     test_crates &
     renice -n 19 -g $! >/dev/null

@@ -13,7 +13,7 @@ UTILITIES = """awk bash c++ cat cc cut dirname env getconf grep id make mkdir mk
     sh sort tail tee tr uname xargs"""
 CARGO = """#!/bin/sh
 echo "$*" >>"$HOME/calls"
-case $* in *--no-run*)
+case $* in *--message-format*)
     for name in processes sim tanda_engine; do
         printf '{"manifest_path":"%s/Cargo.toml","profile":{"test":true},"features":[],' "$HOME"
         printf '"executable":"%s/deps/%s-0123","fresh":true}\\n' "$HOME" $name
