@@ -15,9 +15,9 @@ TESTED := $(WORKSPACE) --exclude tanda-bench
 # Selects one crate, whose dependencies get the same features as with WORKSPACE.
 only = -p tanda-$(1:tanda-%=%) -p tanda-test-features --all-features
 # Every test command starts with this, so that all share one incremental build.
-TEST_CARGO = RUSTC_WRAPPER="$(CURDIR)/tests/rustc-wrapper.sh" $(CARGO)
+TEST_CARGO = RUSTC_WORKSPACE_WRAPPER="$(CURDIR)/tests/rustc-wrapper.sh" $(CARGO)
 # The build of whole test runs. With one unit for each crate, it is faster from scratch, and so are its tests.
-WHOLE_BUILD = RUSTC_WRAPPER="$(CURDIR)/tests/rustc-wrapper.sh" CARGO="$(CARGO)" \
+WHOLE_BUILD = RUSTC_WORKSPACE_WRAPPER="$(CURDIR)/tests/rustc-wrapper.sh" CARGO="$(CARGO)" \
 	CARGO_INCREMENTAL=0 CARGO_PROFILE_TEST_CODEGEN_UNITS=1
 
 # Property tests use a fixed seed, so that an unrelated change cannot fail them.
@@ -149,7 +149,8 @@ $(CLIENTS)/node_modules/installed: tests/clients/amqplib/package-lock.json
 	touch $@
 
 lapin:
-	CARGO_PROFILE_DEV_DEBUG=0 $(CARGO) build --quiet --locked --manifest-path tests/clients/lapin/Cargo.toml --target-dir $(CLIENTS)/lapin
+	RUSTC_WORKSPACE_WRAPPER= CARGO_PROFILE_DEV_DEBUG=0 \
+		$(CARGO) build --quiet --locked --manifest-path tests/clients/lapin/Cargo.toml --target-dir $(CLIENTS)/lapin
 
 ##@ Lint
 

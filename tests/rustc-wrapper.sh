@@ -1,10 +1,10 @@
 #!/bin/sh
-# Cargo's RUSTC_WRAPPER for the tests. It sets what a profile cannot.
+# Compiles this workspace's crates for the tests, with the settings that a profile cannot express.
 #
 # Most tests are compiled without optimization, which would take longer than it saves: unit tests are
 # a second copy of their whole crate, and integration tests spend their time in the libraries.
 # Level 1 keeps only LLVM's inlining and the passes that clean up after it, which give most of the
-# speed. With TANDA_CLIPPY=1, clippy compiles this workspace's crates.
+# speed. With TANDA_CLIPPY=1, clippy is the compiler.
 cleanup='function(sroa,early-cse,instcombine<no-verify-fixpoint>,simplifycfg,memcpyopt)'
 passes="function(sroa,simplifycfg),cgscc(inline,$cleanup),globaldce"
 
@@ -20,6 +20,8 @@ case " $* " in
 esac
 case "$level $* " in
 0*) set -- "$@" -C opt-level=0 ;;
+# Without the other passes, filling a buffer is six times slower. The later crates reuse this code.
+*" crates/base/"* | *" crates/wal/"*) ;;
 *" opt-level=1 "*) set -- "$@" -C no-prepopulate-passes -C "passes=$passes" -C llvm-args=-fast-isel ;;
 esac
 
