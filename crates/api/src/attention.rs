@@ -14,7 +14,8 @@ pub struct Attention {
     pub counts: AttentionCounts,
     /// One for each queue, worst first.
     pub items: Vec<AttentionItem>,
-    /// The quotas that keep refusing publishes before they reach a queue.
+    /// The quotas that keep refusing publishes before they reach a queue, and the virtual hosts
+    /// that have filled their share of memory.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub quotas: Vec<AttentionQuota>,
     /// Items that `limit` left out.

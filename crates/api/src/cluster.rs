@@ -196,6 +196,8 @@ pub struct PlacedQueue {
     pub moving_to: Option<u8>,
     /// How far that copy is.
     pub move_progress: Option<MoveProgress>,
+    /// The cluster does not move the queue to improve the balance, because of its messages.
+    pub too_large_to_move: bool,
 }
 
 /// The counts include the dead-letter queue, and follow publishes and acknowledgements.

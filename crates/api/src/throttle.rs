@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::queue::{Throttle, ThrottleLimit};
+use crate::queue::{Throttle, ThrottleCounts, ThrottleLimit};
 
 /// `GET /api/tanda/throttles`, ordered by name.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
@@ -77,6 +77,10 @@ pub struct ThrottleOverride {
     /// The bucket's value for each part of the key.
     pub bucket: Vec<String>,
     pub limits: Vec<ThrottleLimit>,
+    /// The override applies only to a throttle that counts this. Absent until the throttle has been
+    /// declared.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub counts: Option<ThrottleCounts>,
 }
 
 /// `GET /api/tanda/throttle-limits`, ordered by throttle and bucket.
@@ -94,6 +98,9 @@ pub struct SetThrottleLimits {
     pub bucket: Vec<String>,
     /// An empty list restores the declared limits.
     pub limits: Vec<ThrottleLimit>,
+    /// What the limits count; by default, what the throttle counts now.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub counts: Option<ThrottleCounts>,
 }
 
 /// The response of `PUT /api/tanda/throttles/{name}/limits`.
@@ -105,4 +112,7 @@ pub struct ThrottleLimitsChanged {
     pub previous_limits: Vec<ThrottleLimit>,
     /// The further limits that apply to the bucket because consumers declare them.
     pub consumer_limits: Vec<ThrottleLimit>,
+    /// The earlier limits of the bucket whose windows it no longer has.
+    #[serde(default)]
+    pub dropped_limits: Vec<ThrottleLimit>,
 }

@@ -13,7 +13,7 @@ pub const FAIRNESS_COST_MAX: u32 = 1_000_000;
 /// The value of a message's cost header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Cost {
-    /// A whole number, which saturates.
+    /// A number from 0, which is rounded up and saturates.
     Valid(u32),
     /// The message lacks the header.
     Missing,
@@ -32,9 +32,13 @@ impl Cost {
             return Self::Valid(cost);
         }
         match text.parse::<f64>() {
-            _ if !text.starts_with(|it: char| it.is_ascii_digit()) => Self::Invalid,
+            _ if !text.starts_with(|it: char| it.is_ascii_digit() || it == '.') => Self::Invalid,
             Ok(it) if it > u32::MAX.into() => Self::Valid(u32::MAX),
-            Ok(it) => it.to_string().parse().map_or(Self::Invalid, Self::Valid),
+            Ok(it) => it
+                .ceil()
+                .to_string()
+                .parse()
+                .map_or(Self::Invalid, Self::Valid),
             Err(_) => Self::Invalid,
         }
     }
@@ -53,12 +57,11 @@ impl Cost {
 pub struct CostFaults {
     /// A policy makes the queue count costs, but the queue has no `cost-header`.
     pub lacks_header: bool,
-    /// A throttle whose declaration by this queue has no effect, because a policy, another queue or
-    /// a consumer gives its name another `counts`.
+    /// Only from a leader of release 0.1.4: a throttle whose declarations disagree on `counts`.
     pub conflict: Option<String>,
     /// Deliveries without the header.
     pub missing: Option<CostFault>,
-    /// Deliveries whose header was no whole number from 0.
+    /// Deliveries whose header was no number from 0.
     pub invalid: Option<CostFault>,
     /// Deliveries that cost more than a limit, and the throttle of the last.
     pub oversized: Option<(CostFault, String)>,

@@ -79,7 +79,7 @@ pub use ids::{ConnId, Lsn, MessageId, Millis, PageSlot, QueueId, ReplyTo, Span, 
 pub use keys::hash::idempotency_hash;
 pub use kv::{KeyScan, KvOp, KvRequest};
 pub use limits::limit::Limit;
-pub use limits::memory::{MemoryUser, QueueMemory, Restriction, Size};
+pub use limits::memory::{MemoryUser, QueueMemory, Restriction, Size, StateKind};
 pub use limits::quota::{Quota, QuotaExceeded, QuotaTable, Resource, Subject, Usage};
 pub use limits::share::{LimitReached, SharedLimit, UsageByVhost};
 pub use messaging::publish::{

@@ -30,6 +30,8 @@ const TRANSACTION_OF_LIMIT: usize = 4;
 
 /// The log's read cache takes at most 1/N of the memory limit.
 const READ_CACHE_OF_LIMIT: u64 = 16;
+/// Throttle buckets can take three times this fraction, with the reserves of virtual hosts.
+const BUCKETS_OF_LIMIT: u64 = 6;
 
 /// The most reader threads of one shard, which is about the queue depth that saturates an SSD.
 const READERS: usize = 32;
@@ -82,6 +84,8 @@ pub fn node(config: &Config, log_id: u128) -> NodeConfig {
         let throttled = limit / HOT_OF_LIMIT / THROTTLED_BYTES;
         let throttled = u32::try_from(throttled).unwrap_or(u32::MAX);
         node.engine.throttled_hot = node.engine.throttled_hot.min(throttled);
+        let buckets = &mut node.engine.limits.throttle_bytes_max;
+        *buckets = usize_of(ByteSize(limit / BUCKETS_OF_LIMIT)).min(*buckets);
         let read_cache = usize_of(ByteSize(limit / READ_CACHE_OF_LIMIT));
         node.log.read_cache_bytes = node.log.read_cache_bytes.min(read_cache);
         node.log.window_cache_bytes = node.log.window_cache_bytes.min(read_cache / 2);

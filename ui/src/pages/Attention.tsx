@@ -64,7 +64,7 @@ export function AttentionCard({ from, vhost }: { from: Resource<Attention>; vhos
               <Row key={href(it.vhost, it.queue)} item={it} />
             ))}
             {quotas.map((it) => (
-              <QuotaRow key={href(it.kind, it.name)} quota={it} />
+              <QuotaRow key={href(it.kind, it.name, it.code)} quota={it} />
             ))}
             {(omitted > 0 || items.length > SHOWN) && <More omitted={omitted} vhost={vhost} />}
           </ul>
@@ -132,7 +132,8 @@ function QuotaRow({ quota }: { quota: Schemas["AttentionQuota"] }) {
         <div class="actions">
           <Badge tone={toneOf(quota.state)}>{quota.state}</Badge>
           <strong>
-            Quota of {QUOTA_OWNERS[quota.kind] ?? quota.kind} {quota.name}
+            {quota.code === "memory_share" ? "Memory" : "Quota"} of{" "}
+            {QUOTA_OWNERS[quota.kind] ?? quota.kind} {quota.name}
           </strong>
           <span class="muted small">
             <Since at={quota.since_ms} />

@@ -121,7 +121,10 @@ fn print(out: &mut Output, list: &Attention, health: &Health) -> Result<(), Fail
         entry(title, &it.summary, [&it.cause, &it.advice])?;
     }
     for it in &list.quotas {
-        let title = format!("quota of {} {}", it.kind, it.name);
+        let title = match it.summary.code.as_str() {
+            "memory_share" => format!("memory of {} {}", it.kind, it.name),
+            _ => format!("quota of {} {}", it.kind, it.name),
+        };
         entry(title, &it.summary, [&it.cause, &it.advice])?;
     }
     if list.omitted > 0 {

@@ -81,9 +81,6 @@ impl Effective {
         for &setting in given.keys() {
             let name = setting.name();
             match self.0.settings.get(name) {
-                Some(it) if it.pending && setting == Setting::Throttles => note(
-                    "the throttles are pending while others of the same name conflict with them",
-                ),
                 Some(it) if it.pending => note(format_args!(
                     "{name} is pending until the queue and its dead-letter queue are empty"
                 )),

@@ -244,7 +244,10 @@ impl Planner<'_> {
 
     /// Moves one replica to a zone with fewer of its group's replicas, or to a less loaded node.
     fn balance_replicas(&mut self) {
-        let is_calm = self.hosts.iter().all(|it| it.health == Health::Up)
+        // A node that is down may be restarting. A lost one is no reason to wait once it has been
+        // replaced.
+        let is_replaced = |it: &Host<'_>| it.health == Health::Lost && self.replicas_on(it.id) == 0;
+        let is_calm = (self.hosts.iter()).all(|it| it.health == Health::Up || is_replaced(it))
             && self.seen.iter().all(GroupView::is_settled);
         let mut moves = self.plans.iter().enumerate().flat_map(|(at, plan)| {
             let followers = plan.replicas.iter().filter(|id| **id != plan.leader);

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use tanda_model::ids::{ExchangeId, QueueIndex};
 use tanda_model::manage::policy::Reply;
 use tanda_model::settings::{HistoryMode, QueueSettings};
-use tanda_model::{Millis, ReplyTo, ThrottleSpec};
+use tanda_model::{Millis, ReplyTo};
 
 use crate::leader::context::Cx;
 use crate::leader::core::LeaderCore;
@@ -20,7 +20,7 @@ use crate::leader::queue::tenants::TenantGate;
 use crate::leader::store::access::QueueParts;
 use crate::leader::store::dedup_keys::DedupKeys;
 use crate::leader::store::lease_log::LeaseLog;
-use crate::leader::throttle::{namespace, queue_keys};
+use crate::leader::throttle::queue_keys;
 use crate::record::queue::QueueRecord;
 use crate::throttle::rules::Declarer;
 
@@ -101,7 +101,6 @@ impl Reconfigurer<'_> {
         }
         if self.core.placement(index).is_here() {
             self.set_throttles(cx.now, index);
-            self.follow_unit_conflict(index);
             let QueueParts { queue, config, .. } = self.core.queue_parts(index);
             if has_changed || queue.tenants.is_none() {
                 TenantGate(queue).follow_changes(None, config.hasher());
@@ -172,66 +171,25 @@ impl Reconfigurer<'_> {
     /// Declares the queue's throttles as a subscriber that never leaves.
     fn set_throttles(&mut self, now: Millis, index: QueueIndex) {
         let queue = self.core.store.queue(index);
-        if !queue.lacks_throttles() {
+        if queue.settings().throttles.as_ref() == queue.policy.configured_throttles() {
             return;
         }
-        let (vhost, new) = (queue.identity().vhost, queue.settings().throttles.clone());
-        let specs = new.as_deref().map_or(&[][..], Vec::as_slice);
-        let (old, mut declared) = (queue.policy.configured_throttles().cloned(), new.clone());
+        let new = queue.settings().throttles.clone();
+        let known = (queue.policy).as_declared(new.as_deref().map_or(&[], Vec::as_slice));
+        let old = queue.policy.configured_throttles();
+        let old = old.map_or(&[][..], |it| it.as_slice());
+        let declared =
+            queue_keys::resolve(&self.core.store, &self.core.throttles, index, &known, old);
         // The old declarations stay until the new ones exist, so that the buckets keep their
-        // history. They go first only if they are in the way.
-        if namespace::check(&self.core.store, &self.core.throttles, index, specs).is_err() {
-            let known = queue.policy.as_declared(specs);
-            self.keep_compatible_throttles(now, index, &known);
-            let old = old.as_deref().map_or(&[][..], Vec::as_slice);
-            let resolved =
-                queue_keys::resolve(&self.core.store, &self.core.throttles, index, &known, old);
-            declared = Some(Arc::new(resolved));
-        }
-        let specs = declared.as_deref().map_or(&[][..], Vec::as_slice);
-        if namespace::check(&self.core.store, &self.core.throttles, index, specs).is_err() {
-            self.policies.conflicts.insert(vhost);
-            return self.keep_compatible_throttles(now, index, specs);
-        }
-        self.core.gate().declare(now, index, Declarer::Queue, specs);
+        // history.
+        (self.core.gate()).declare(now, index, Declarer::Queue, &declared);
         self.withdraw_policy_throttles(now, index);
-        if let Some((declared, new)) = declared.zip(new) {
-            let queue = self.core.queue_mut(index);
-            queue.policy.set_throttles(declared, new);
-        }
-    }
-
-    /// Declares only the throttles without a conflict, so that one conflict lifts no other limit.
-    /// `all` has an entry for each throttle of the queue's settings.
-    fn keep_compatible_throttles(&mut self, now: Millis, index: QueueIndex, all: &[ThrottleSpec]) {
-        let store = &self.core.store;
-        let queue = store.queue(index);
-        let wanted = queue.settings().throttles.iter().flat_map(|it| it.iter());
-        let (declared, configured): (Vec<_>, Vec<_>) = (all.iter().cloned().zip(wanted.cloned()))
-            .filter(|it| namespace::allows(store, &self.core.throttles, index, &it.0))
-            .unzip();
-        if queue.policy.throttles() == declared {
-            return;
-        }
-        self.core
-            .gate()
-            .declare(now, index, Declarer::Queue, &declared);
-        self.withdraw_policy_throttles(now, index);
-        let policy = &mut self.core.queue_mut(index).policy;
-        policy.set_throttles(declared.into(), configured.into());
-    }
-
-    /// Stops a queue while declarations disagree on a unit. Queues change a shared throttle one
-    /// after another, and the first would otherwise deliver its backlog without any limit.
-    fn follow_unit_conflict(&mut self, index: QueueIndex) {
-        let queue = self.core.store.queue(index);
-        let has_conflict =
-            namespace::unit_conflict(self.core.config(), &self.core.throttles, queue).is_some();
-        if has_conflict {
-            self.policies.conflicts.insert(queue.identity().vhost);
-        }
-        if has_conflict != queue.throttled.has_unit_conflict {
-            self.core.queue_mut(index).throttled.has_unit_conflict = has_conflict;
+        if let Some(new) = new {
+            let declared = match declared == *new {
+                true => Arc::clone(&new),
+                false => Arc::new(declared),
+            };
+            (self.core.queue_mut(index).policy).set_throttles(declared, new);
         }
     }
 
@@ -242,7 +200,6 @@ impl Reconfigurer<'_> {
                 self.match_queue(cx, index);
             }
         }
-        self.retry_conflicts();
     }
 
     /// Gives a queue the policies that match it, and returns the work.
@@ -280,17 +237,6 @@ impl Reconfigurer<'_> {
             from = ExchangeId(id.0.saturating_add(1));
             if from == id {
                 break;
-            }
-        }
-    }
-
-    /// Tries conflicting throttles again after a throttle lost its last subscriber.
-    pub(crate) fn retry_conflicts(&mut self) {
-        if self.core.store.agenda().policies.walks.is_empty()
-            && core::mem::take(&mut self.core.throttles.has_freed_name)
-        {
-            for vhost in core::mem::take(&mut self.policies.conflicts) {
-                self.core.agenda_mut().policies.start_walk(vhost, None);
             }
         }
     }

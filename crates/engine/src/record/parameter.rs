@@ -5,7 +5,7 @@ use bytes::Bytes;
 use tanda_model::manage::policy::{PolicyEntry, QueueTypes, ThrottleOverride};
 use tanda_model::{
     ApplyTo, Millis, ParameterKey, Policy, PolicyKind, QueueId, QueueKind, Quota, ReplayError,
-    Resource, ThrottleLimit, VhostId, VhostMetadata,
+    Resource, ThrottleLimit, ThrottleUnit, VhostId, VhostMetadata,
 };
 
 use super::reader::Reader;
@@ -16,6 +16,8 @@ const HAS_VALUE: u8 = 2;
 /// The bits of a policy's queue types.
 const CLASSIC: u8 = 1;
 const QUORUM: u8 = 2;
+/// One limit of an override.
+const LIMIT_BYTES: usize = 16;
 
 /// A parameter was set, or cleared with `None`.
 #[derive(Clone, Debug)]
@@ -156,10 +158,11 @@ pub(crate) fn encode_override(vhost: VhostId, entry: &ThrottleOverride) -> Param
         .limits
         .iter()
         .flat_map(|it| [it.max_deliveries, it.window_ms]);
-    let value: Bytes = numbers.flat_map(u64::to_be_bytes).collect();
+    let unit = entry.counts.map(|it| u8::from(it == ThrottleUnit::Cost));
+    let value: Bytes = numbers.flat_map(u64::to_be_bytes).chain(unit).collect();
     ParameterRecord {
         key: ParameterKey::of_override(vhost, parts.concat()),
-        value: (!value.is_empty()).then_some(value),
+        value: (!entry.limits.is_empty()).then_some(value),
     }
 }
 
@@ -176,12 +179,19 @@ pub(crate) fn decode_override(
         rest = after;
         Some(part.to_owned())
     });
+    let (limits, unit) = value.split_at(value.len() - value.len() % LIMIT_BYTES);
     let mut entry = ThrottleOverride {
         throttle: parts.next()?,
         bucket: parts.collect(),
         limits: Vec::new(),
+        counts: match unit {
+            [] => None,
+            [0] => Some(ThrottleUnit::Deliveries),
+            [1] => Some(ThrottleUnit::Cost),
+            _ => return None,
+        },
     };
-    let mut reader = Reader::new(value);
+    let mut reader = Reader::new(limits);
     while reader.has_more() {
         let mut number = || reader.u64().ok().filter(|it| *it > 0);
         entry.limits.push(ThrottleLimit {

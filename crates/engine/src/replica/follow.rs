@@ -164,6 +164,10 @@ impl Replica {
     pub fn sweep(&mut self) -> bool {
         let had_garbage = self.state.keyspaces.free_garbage(SWEEP_STEPS as usize);
         let (now, it) = (self.newest_time(), &mut self.following);
+        if !it.are_buckets_swept && it.next_bucket == 0 {
+            let vhosts = self.state.topology.vhosts();
+            (self.throttles.throttles).forget_deleted(|it| vhosts.contains_key(&it));
+        }
         if !it.are_buckets_swept
             && self
                 .throttles

@@ -5,12 +5,16 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use tanda_model::manage::policy::PolicyEntry;
-use tanda_model::{ParameterKey, Quota, VhostId, VhostMetadata};
+use tanda_model::{
+    ParameterKey, PolicyKind, Quota, StateKind, UsageByVhost, VhostId, VhostMetadata,
+};
 
 use crate::record::parameter::{ParameterRecord, decode_metadata, decode_policy, decode_quota};
 
 /// The memory of an entry besides its key and value.
 const ENTRY_BYTES: usize = 160;
+/// Approximate memory of a compiled policy.
+pub(crate) const POLICY_BYTES: usize = 16 << 10;
 
 #[derive(Debug, Default)]
 pub(crate) struct Parameters {
@@ -20,6 +24,8 @@ pub(crate) struct Parameters {
     /// The number of overrides, and their part of `bytes`.
     overrides: usize,
     override_bytes: usize,
+    /// The memory of each virtual host's overrides, and of its other parameters, in a leader.
+    owned: UsageByVhost<(VhostId, StateKind)>,
 }
 
 impl Parameters {
@@ -39,6 +45,10 @@ impl Parameters {
     pub(crate) const fn memory_bytes(&self) -> usize {
         // The leader has every override in its index too.
         self.bytes + self.override_bytes
+    }
+
+    pub(crate) const fn owned(&self) -> &UsageByVhost<(VhostId, StateKind)> {
+        &self.owned
     }
 
     pub(crate) fn get(&self, key: &ParameterKey) -> Option<&Bytes> {
@@ -92,6 +102,9 @@ impl Parameters {
                 self.overrides += 1;
                 self.override_bytes += memory_of(&key, &value);
             }
+            if let Some((owner, bytes)) = ownership(&key, &value) {
+                self.owned.add(owner, bytes);
+            }
             self.values.insert(key, value);
         }
     }
@@ -100,6 +113,9 @@ impl Parameters {
         if let Some(old) = self.values.remove(key) {
             self.bytes -= memory_of(key, &old);
             self.quotas -= usize::from(key.is_quota());
+            if let Some((owner, bytes)) = ownership(key, &old) {
+                self.owned.remove(&owner, bytes);
+            }
             if key.is_override() {
                 self.overrides -= 1;
                 self.override_bytes -= memory_of(key, &old);
@@ -132,4 +148,14 @@ impl Parameters {
 
 fn memory_of(key: &ParameterKey, value: &[u8]) -> usize {
     ENTRY_BYTES + key.component.len() + key.name.len() + value.len()
+}
+
+fn ownership(key: &ParameterKey, value: &[u8]) -> Option<((VhostId, StateKind), usize)> {
+    let bytes = memory_of(key, value);
+    let (kind, more) = match PolicyKind::of(key) {
+        _ if key.is_override() => (StateKind::Overrides, bytes),
+        Some(_) => (StateKind::Parameters, POLICY_BYTES),
+        None => (StateKind::Parameters, 0),
+    };
+    Some(((key.vhost?, kind), bytes + more))
 }

@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 
-use tanda_model::cluster::throttle::NextJob;
+use tanda_model::cluster::throttle::{NextJob, TenantCost};
 use tanda_model::{GroupId, Millis};
 
 use super::capacity::Capacity;
@@ -71,10 +71,20 @@ impl<'a> Availability<'a> {
         Some((claim, self.capacity()?.amount_of(claim.cost)))
     }
 
+    /// The bucket's claim, if its job costs more than a limit.
+    pub(crate) fn oversized_claim(self) -> Option<&'a Claim> {
+        let claim = self.throttles.claims.get(self.bucket)?;
+        self.capacity()?.exceeded_by(claim.cost).map(|_| claim)
+    }
+
     pub(crate) fn next_job(self) -> Option<NextJob> {
-        self.claim().map(|(claim, cost)| NextJob {
-            cost,
+        self.claim().map(|(claim, amount)| NextJob {
+            cost: amount,
             keeps_turn: !claim.is_stalled,
+            tenant: Some(TenantCost {
+                tenant: claim.job.tenant,
+                cost: claim.cost,
+            }),
         })
     }
 
@@ -122,10 +132,11 @@ impl<'a> Availability<'a> {
         })
     }
 
-    /// Whether the group must keep tokens for a job that waits for another bucket.
+    /// Whether the group must keep tokens for a job that waits for another bucket, or whose queue
+    /// does.
     pub(super) fn renews_tokens(self) -> bool {
         self.claim()
-            .is_some_and(|(it, _)| it.state == ClaimState::Kept && !it.is_stalled)
+            .is_some_and(|(it, _)| it.state != ClaimState::Waiting && !it.is_stalled)
     }
 
     /// Whether the bucket lacks only the answer to a request for tokens.

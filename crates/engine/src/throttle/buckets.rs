@@ -58,6 +58,8 @@ pub(crate) struct Buckets {
     open: VecDeque<u32>,
     /// Memory of histories and values.
     held_bytes: UsageByVhost<Option<VhostId>>,
+    /// Memory of the throttles that have a bucket, which outlast their declarations.
+    pub(super) throttle_bytes: UsageByVhost<Option<VhostId>>,
     counts: UsageByVhost<Option<VhostId>>,
 }
 
@@ -78,6 +80,7 @@ impl Buckets {
             timers: BTreeSet::new(),
             open: VecDeque::new(),
             held_bytes: UsageByVhost::default(),
+            throttle_bytes: UsageByVhost::default(),
             counts: UsageByVhost::default(),
         }
     }
@@ -95,6 +98,7 @@ impl Buckets {
         self.slots.capacity() * (size_of::<Bucket>() + 2 * size_of::<u32>())
             + self.timers.len() * (size_of::<(Millis, u32)>() + 8)
             + self.held_bytes.total()
+            + self.throttle_bytes.total()
     }
 
     /// The number and the memory of a virtual host's buckets.
@@ -102,7 +106,9 @@ impl Buckets {
         let count = self.counts.of(&vhost);
         (
             count,
-            count * size_of::<Bucket>() + self.held_bytes.of(&vhost),
+            count * size_of::<Bucket>()
+                + self.held_bytes.of(&vhost)
+                + self.throttle_bytes.of(&vhost),
         )
     }
 

@@ -3,13 +3,14 @@
 //! A broker-wide throttle *overlaps* the throttles of virtual hosts that have its name and key.
 //! Both kinds exist after an upgrade or a change of `throttles.broker_wide`. Each counts the
 //! other's deliveries, so no history has to be converted, and groups may switch at different times.
+//! In the same way, a throttle without the mark of a unit overlaps the marked ones.
 
 use tanda_model::{Millis, ThrottleLimit};
 
 use super::buckets::BucketKey;
 use super::entry::Throttle;
 use super::history::{History, NextAvailable};
-use super::overrides::BucketLimits;
+use super::overrides::{BucketLimits, Overrides};
 use super::registry::Throttles;
 
 /// A release wakes only its own bucket, so the overlapping buckets poll for it.
@@ -44,7 +45,7 @@ impl<'a> Capacity<'a> {
     }
 
     pub(crate) fn limits(self) -> BucketLimits<'a> {
-        self.throttles.overrides.limits_of(self.throttle, self.key)
+        Overrides::limits_of(self.throttles, self.throttle, self.key)
     }
 
     /// The buckets with the same values in overlapping throttles.
@@ -81,6 +82,12 @@ impl<'a> Capacity<'a> {
         highest
             .and_then(|it| u32::try_from(it).ok())
             .map_or(cost, |it| it.min(cost))
+    }
+
+    /// If a job costs more than some limits, the one with the longest window.
+    pub(crate) fn exceeded_by(self, cost: u32) -> Option<ThrottleLimit> {
+        let limits = self.throttle.counts_cost().then(|| self.limits())?;
+        limits.exceeded_by(cost)
     }
 
     fn allows(self, amount: u64, now: Millis) -> bool {

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use tanda_model::ids::QueueIndex;
-use tanda_model::{MessageId, Millis};
+use tanda_model::{MessageId, Millis, ThrottleLimit};
 
 /// The claims that one pass reviews, and the rate that bounds the CPU time of all passes.
 const PASS_REVIEWS: usize = 256;
@@ -22,6 +22,8 @@ pub(crate) struct Claimant {
     pub(crate) queue: QueueIndex,
     pub(crate) slot: u32,
     pub(crate) id: MessageId,
+    /// See [`super::users::tenant_hash`].
+    pub(crate) tenant: u32,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,6 +49,8 @@ pub(crate) struct Claim {
     pub(crate) blocker: Option<u32>,
     /// The amount of the last job that had to wait for this one.
     pub(crate) rival_amount: u32,
+    /// The meta group has answered that the job must wait aside, because it exceeds this limit.
+    pub(crate) exceeded: Option<ThrottleLimit>,
     ends_at: Millis,
 }
 
@@ -95,6 +99,7 @@ impl Claims {
             is_stalled: false,
             blocker: None,
             rival_amount: 1,
+            exceeded: None,
             ends_at: Millis::NEVER,
         };
         self.by_bucket.insert(bucket, claim);

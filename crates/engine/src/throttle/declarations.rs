@@ -1,62 +1,96 @@
 //! Compares declarations of throttles, and registers those of other groups.
 
+use tanda_model::ids::QueueIndex;
 use tanda_model::{
-    GroupId, Millis, SubscribeError, ThrottleLimit, ThrottleSpec, ThrottleUnit, VhostId,
+    GroupId, KeyPart, Millis, SubscribeError, ThrottleLimit, ThrottleSpec, ThrottleUnit, VhostId,
 };
 
 use super::entry::Throttle;
 use super::registry::Throttles;
 
-pub(crate) struct DeclarationCheck<'a>(pub(crate) &'a Throttles);
+/// How a queue's declarations identify their throttles.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Namespace {
+    /// `None` for the whole broker.
+    pub(crate) vhost: Option<VhostId>,
+    /// Every node knows that a marked throttle continues the history of an unmarked one.
+    pub(crate) has_marks: bool,
+}
 
-impl DeclarationCheck<'_> {
-    /// Checks declarations against those of other subscribers.
+/// The declarations of one qualified name, which can differ in their key and unit.
+#[derive(Clone, Copy, derive_more::Constructor)]
+pub(crate) struct Variants<'a> {
+    throttles: &'a Throttles,
+    name: &'a str,
+}
+
+impl<'a> Variants<'a> {
+    /// The declared throttles that this group has.
+    pub(crate) fn declared(self) -> impl Iterator<Item = (u32, &'a Throttle)> {
+        let all = self.throttles.of_name(self.name);
+        all.filter_map(move |at| Some((at, self.throttles.at(at)?)))
+            .filter(|it| it.1.is_declared())
+    }
+
+    /// The key and the unit of the declarations in all groups.
+    pub(crate) fn all(self) -> impl Iterator<Item = (&'a [KeyPart], ThrottleUnit)> {
+        let foreign = self.throttles.tokens.iter();
+        let foreign = foreign.flat_map(move |it| it.foreign_signatures(self.name));
+        let foreign = foreign.map(|signature| {
+            let (key, unit) = ThrottleUnit::split(signature);
+            (key, unit.unwrap_or_default())
+        });
+        let own = self.declared().map(|(_, it)| (&*it.key, it.counts));
+        own.chain(foreign)
+    }
+
+    pub(super) fn has_other_unit(self, unit: ThrottleUnit) -> bool {
+        self.all().any(|it| it.1 != unit)
+    }
+
+    /// Checks a consumer's declaration, which must agree with an existing one.
     pub(crate) fn check(
-        &self,
-        vhost: Option<VhostId>,
-        throttles: &[ThrottleSpec],
+        self,
+        spec: &ThrottleSpec,
         limits_max: usize,
     ) -> Result<(), SubscribeError> {
-        for spec in throttles {
-            let name = || spec.name.clone();
-            let qualified = spec.qualified_name(vhost);
-            let foreign = self
-                .0
-                .tokens
-                .as_ref()
-                .and_then(|it| it.foreign_key(&qualified));
-            if foreign.is_some_and(|key| *key != *spec.signature()) {
-                return Err(SubscribeError::ThrottleConflict { name: name() });
-            }
-            let Some(other) = self.0.declared(&qualified).and_then(|at| self.0.at(at)) else {
-                continue;
-            };
-            if *other.key != *spec.key || other.counts != spec.counts {
-                return Err(SubscribeError::ThrottleConflict { name: name() });
-            }
-            let count = other.rules.with(spec);
-            if count > limits_max {
-                return Err(SubscribeError::InvalidThrottle {
-                    name: name(),
-                    problem: format!(
-                        "all subscribers together declare {count} limits: {limits_max} are allowed"
-                    ),
-                });
+        let name = spec.name.clone();
+        if self.all().next().is_some() && !self.all().any(|it| it == (&spec.key, spec.counts)) {
+            return Err(SubscribeError::ThrottleConflict { name });
+        }
+        self.check_count(spec, limits_max)
+            .map_err(|problem| SubscribeError::InvalidThrottle { name, problem })
+    }
+
+    /// Checks the number of different limits, unless a declaration adds none.
+    pub(crate) fn check_count(self, spec: &ThrottleSpec, limits_max: usize) -> Result<(), String> {
+        for (_, it) in self.declared().filter(|it| it.1.agrees_with(spec)) {
+            let count = it.rules.with(spec);
+            if count > limits_max.max(it.rules.limits().len()) {
+                return Err(format!(
+                    "all subscribers together declare {count} limits: {limits_max} are allowed"
+                ));
             }
         }
         Ok(())
     }
 
-    /// Whether anything declares this name with another unit.
-    pub(crate) fn has_other_unit(&self, vhost: Option<VhostId>, spec: &ThrottleSpec) -> bool {
-        let name = spec.qualified_name(vhost);
-        let local = self.0.declared(&name).and_then(|it| self.0.at(it));
-        let foreign = self.0.tokens.as_ref().and_then(|it| it.foreign_key(&name));
-        let count_cost = [
-            local.map(Throttle::counts_cost),
-            foreign.map(|it| it.contains(&ThrottleSpec::COST_MARK)),
-        ];
-        count_cost.contains(&Some(spec.counts != ThrottleUnit::Cost))
+    /// The key in the records of a queue's new declaration. A queue has one throttle for equal
+    /// declarations, so that a withdrawal finds it. Two units need a mark in any cluster version.
+    pub(super) fn key_for(
+        self,
+        spec: &ThrottleSpec,
+        queue: QueueIndex,
+        has_marks: bool,
+    ) -> Vec<KeyPart> {
+        let mut all = self.declared().map(|it| it.1);
+        match all.find(|it| it.agrees_with(spec) && it.queues.contains_key(&queue)) {
+            Some(it) => it.marked_key(),
+            None => {
+                let is_marked = has_marks || self.has_other_unit(spec.counts);
+                ThrottleUnit::join(&spec.key, is_marked.then_some(spec.counts))
+            }
+        }
     }
 }
 
@@ -76,7 +110,7 @@ impl RemoteDeclarations<'_> {
         let kept = self.0.overrides.history_limits(&spec.name);
         if let Some(it) = self.0.at_mut(at) {
             it.remote.push(group);
-            if it.subscribers == 0 {
+            if it.subscribers == 0 && !it.is_marked {
                 it.counts = spec.counts;
             }
             it.rules.keep_for_overrides(kept, now);

@@ -5,7 +5,9 @@ use std::sync::Arc;
 
 use tanda_model::cluster::throttle::{HistoryCursor, ThrottleId};
 use tanda_model::ids::QueueIndex;
-use tanda_model::{GroupId, KeyKind, KeyPart, Millis, ThrottleName, ThrottleUnit, VhostId};
+use tanda_model::{
+    GroupId, KeyKind, KeyPart, Millis, ThrottleName, ThrottleSpec, ThrottleUnit, VhostId,
+};
 
 use super::rules::Rules;
 
@@ -54,8 +56,15 @@ pub(crate) struct Throttle {
     pub(crate) overlapping: Vec<u32>,
     pub(crate) key: Arc<[KeyPart]>,
     pub(crate) scope: Scope,
-    /// The unit of the latest declaration. The queues of this group take precedence.
+    /// Without a mark, the unit of the latest declaration. The queues of this group take
+    /// precedence.
     pub(crate) counts: ThrottleUnit,
+    /// Its records and calls have the mark of its unit, which those of earlier releases lack.
+    pub(crate) is_marked: bool,
+    /// Its virtual host has been deleted, so nothing can declare it again.
+    pub(super) is_obsolete: bool,
+    /// When a job last had to wait for the memory of a bucket.
+    pub(crate) out_of_buckets_at: Option<Millis>,
     pub(crate) rules: Rules,
     /// Declaring subscribers per queue.
     pub(crate) queues: BTreeMap<QueueIndex, u32>,
@@ -67,6 +76,55 @@ pub(crate) struct Throttle {
 }
 
 impl Throttle {
+    /// `key` can have a mark.
+    pub(super) fn new(name: Arc<str>, key: &[KeyPart]) -> Self {
+        let (key, unit) = ThrottleUnit::split(key);
+        Self {
+            vhost: ThrottleName::parse(&name).vhost,
+            name,
+            overlapping: Vec::new(),
+            key: key.into(),
+            scope: Scope::of(key),
+            counts: unit.unwrap_or_default(),
+            is_marked: unit.is_some(),
+            is_obsolete: false,
+            out_of_buckets_at: None,
+            rules: Rules::default(),
+            queues: BTreeMap::new(),
+            subscribers: 0,
+            remote: Vec::new(),
+            ownership: Ownership::Meta,
+            buckets: 0,
+        }
+    }
+
+    pub(super) fn mark(&self) -> Option<ThrottleUnit> {
+        self.is_marked.then_some(self.counts)
+    }
+
+    /// The key as records and calls have it.
+    pub(super) fn marked_key(&self) -> Vec<KeyPart> {
+        ThrottleUnit::join(&self.key, self.mark())
+    }
+
+    /// Whether it has the key and the unit of a declaration.
+    pub(super) fn agrees_with(&self, spec: &ThrottleSpec) -> bool {
+        *self.key == *spec.key && self.counts == spec.counts
+    }
+
+    /// Whether two different throttles of one declared name count each other's deliveries.
+    pub(super) fn overlaps(&self, other: &Self) -> bool {
+        self.key == other.key
+            && self.vhost.zip(other.vhost).is_none_or(|(a, b)| a == b)
+            && self.mark().zip(other.mark()).is_none_or(|(a, b)| a == b)
+    }
+
+    /// Approximate memory, without the buckets.
+    pub(super) fn memory_bytes(&self) -> usize {
+        let key = self.key.iter().map(|it| size_of_val(it) + it.name.len());
+        2 * size_of::<Self>() + self.name.len() + key.sum::<usize>()
+    }
+
     pub(crate) fn declared_name(&self) -> &str {
         ThrottleName::parse(&self.name).name
     }
@@ -79,10 +137,15 @@ impl Throttle {
         self.counts == ThrottleUnit::Cost
     }
 
+    /// Whether one tenant's job could take a whole window from another tenant.
+    pub(crate) fn has_tenants_with_costs(&self) -> bool {
+        self.counts_cost() && self.scope != Scope::Lane
+    }
+
     pub(crate) fn id(&self) -> ThrottleId {
         ThrottleId {
             name: self.name.to_string(),
-            key: self.key.to_vec(),
+            key: self.marked_key(),
         }
     }
 
@@ -109,7 +172,7 @@ impl Throttle {
 }
 
 impl Scope {
-    pub(super) fn of(key: &[KeyPart]) -> Self {
+    fn of(key: &[KeyPart]) -> Self {
         let by_lane = |part: &KeyPart| part.kind == KeyKind::FairnessKey && part.name.is_empty();
         if key.is_empty() {
             Self::Queue

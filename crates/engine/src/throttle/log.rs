@@ -95,7 +95,7 @@ impl Throttles {
             begin(record, Kind::Throttle, QueueId(0), log.now);
             head(record, Some(&it.rules));
             put_short(record, it.name.as_bytes());
-            encode_key(record, &it.key);
+            encode_key(record, &it.marked_key());
             put_len(record, of_throttle.chunk_by(|a, b| a.0 == b.0).count());
             for same in of_throttle.chunk_by(|a, b| a.0 == b.0) {
                 let Some((bucket, _)) = same.first() else {
@@ -217,7 +217,7 @@ pub(crate) fn detach_state(record: &mut [u8]) {
 pub(super) fn put_state_head(record: &mut Vec<u8>, throttle: &Throttle, buckets: usize) {
     put_limits(record, &throttle.rules);
     put_short(record, throttle.name.as_bytes());
-    encode_key(record, &throttle.key);
+    encode_key(record, &throttle.marked_key());
     put_len(record, buckets);
 }
 
@@ -231,7 +231,7 @@ fn put_owner(record: &mut Vec<u8>, now: Millis, throttle: &Throttle, owner: Grou
     begin(record, Kind::Throttle, QueueId(0), now);
     record.extend([Subkind::Owner as u8, owner.0]);
     put_short(record, throttle.name.as_bytes());
-    encode_key(record, &throttle.key);
+    encode_key(record, &throttle.marked_key());
 }
 
 fn put_term(record: &mut Vec<u8>, now: Millis, term_ms: u64) {

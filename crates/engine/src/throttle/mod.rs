@@ -34,4 +34,5 @@ pub(crate) mod tokens;
 pub(crate) mod transfer;
 mod turns;
 pub(crate) mod unsent;
+pub(crate) mod users;
 pub(crate) mod values;

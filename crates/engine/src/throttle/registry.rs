@@ -1,7 +1,7 @@
 //! The registry of throttles, their subscribers and their buckets.
 //!
-//! A throttle is identified by its qualified name and its key. Only one key per name can be
-//! declared at a time, but the histories of earlier keys apply again if they are redeclared.
+//! A throttle is identified by its qualified name, its key and its unit. Declarations of one name
+//! that differ in the other two therefore have separate buckets, and none has to yield.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -15,7 +15,8 @@ use tanda_model::{
 use super::availability::Availability;
 use super::buckets::{BucketKey, Buckets};
 use super::claims::{ClaimState, Claims};
-use super::entry::{Ownership, Scope, Throttle};
+use super::declarations::{Namespace, Variants};
+use super::entry::{Ownership, Throttle};
 use super::history::{History, NextAvailable};
 use super::lines::Lines;
 use super::overrides::{BucketLimits, Overrides};
@@ -23,6 +24,7 @@ use super::permits::Permits;
 use super::rules::{Declarer, Rules};
 use super::term::TERM_MS_MIN;
 use super::tokens::Tokens;
+use super::users::Users;
 
 /// All throttles of the shard.
 #[derive(Debug)]
@@ -33,6 +35,7 @@ pub(crate) struct Throttles {
     by_name: BTreeMap<Arc<str>, Vec<u32>>,
     pub(crate) buckets: Buckets,
     pub(crate) claims: Claims,
+    pub(crate) users: Users,
     pub(crate) permits: Permits,
     /// Only in a leader.
     pub(crate) overrides: Overrides,
@@ -40,8 +43,6 @@ pub(crate) struct Throttles {
     pub(crate) recheck: VecDeque<(u32, u32)>,
     /// Queues with messages still waiting for a withdrawn throttle.
     pub(crate) draining: Vec<QueueIndex>,
-    /// A throttle lost its last subscriber, so its name may take another key.
-    pub(crate) has_freed_name: bool,
     /// The next queue whose declarations may be in the wrong namespace.
     pub(crate) migrate_from: Option<QueueIndex>,
     /// In the meta group: no open grant has a longer term. The log keeps this for the next leader.
@@ -62,11 +63,11 @@ impl Throttles {
             by_name: BTreeMap::new(),
             buckets: Buckets::new(hasher),
             claims: Claims::default(),
+            users: Users::default(),
             permits: Permits::default(),
             overrides: Overrides::default(),
             recheck: VecDeque::new(),
             draining: Vec::new(),
-            has_freed_name: false,
             migrate_from: None,
             term_ms_max: TERM_MS_MIN,
             redeclared: BTreeSet::new(),
@@ -88,7 +89,7 @@ impl Throttles {
         slots.filter_map(|(at, it)| Some((at, it.as_ref()?)))
     }
 
-    fn of_name(&self, name: &str) -> impl Iterator<Item = u32> {
+    pub(super) fn of_name(&self, name: &str) -> impl Iterator<Item = u32> {
         self.by_name.get(name).into_iter().flatten().copied()
     }
 
@@ -104,44 +105,35 @@ impl Throttles {
         all.filter_map(|at| Some((at, self.at(at)?)))
     }
 
-    /// The currently declared throttle with this name.
+    /// The declared throttle with this name. Of several, every group chooses the same.
     pub(crate) fn declared(&self, name: &str) -> Option<u32> {
-        let is_declared = |at: &u32| self.at(*at).is_some_and(Throttle::is_declared);
-        self.of_name(name).find(is_declared)
+        let all = Variants::new(self, name).declared();
+        let first = all.min_by_key(|(_, it)| {
+            let key = Vec::from_iter(it.key.iter().map(|it| (it.kind as u8, &it.name)));
+            (it.counts, key, !it.is_marked)
+        });
+        first.map(|it| it.0)
     }
 
+    /// `key` is as records and calls have it.
     pub(crate) fn find(&self, name: &str, key: &[KeyPart]) -> Option<u32> {
+        let (key, unit) = ThrottleUnit::split(key);
+        let is_same = |it: &Throttle| *it.key == *key && it.mark() == unit;
         self.of_name(name)
-            .find(|at| self.at(*at).is_some_and(|it| *it.key == *key))
+            .find(|at| self.at(*at).is_some_and(is_same))
     }
 
     pub(crate) fn find_or_add(&mut self, name: &str, key: &[KeyPart]) -> u32 {
         if let Some(found) = self.find(name, key) {
             return found;
         }
-        let ThrottleName {
-            name: declared,
-            vhost,
-        } = ThrottleName::parse(name);
-        let overlapping: Vec<_> = (self.namesakes(declared))
-            .filter(|(_, it)| it.vhost.is_some() != vhost.is_some() && *it.key == *key)
+        let name: Arc<str> = name.into();
+        let mut fresh = Throttle::new(Arc::clone(&name), key);
+        let overlapping: Vec<_> = (self.namesakes(fresh.declared_name()))
+            .filter(|(_, it)| it.overlaps(&fresh))
             .map(|(at, _)| at)
             .collect();
-        let name: Arc<str> = name.into();
-        let fresh = Throttle {
-            name: Arc::clone(&name),
-            vhost,
-            overlapping: overlapping.clone(),
-            key: key.into(),
-            scope: Scope::of(key),
-            counts: ThrottleUnit::Deliveries,
-            rules: Rules::default(),
-            queues: BTreeMap::new(),
-            subscribers: 0,
-            remote: Vec::new(),
-            ownership: Ownership::Meta,
-            buckets: 0,
-        };
+        fresh.overlapping.clone_from(&overlapping);
         let at = match self.slots.iter().position(Option::is_none) {
             Some(at) => at,
             None => {
@@ -165,14 +157,15 @@ impl Throttles {
     /// Adds a subscriber's declaration and returns the throttle's index.
     pub(crate) fn declare(
         &mut self,
-        vhost: Option<VhostId>,
+        namespace: Namespace,
         spec: &ThrottleSpec,
         queue: QueueIndex,
         by: Declarer,
         now: Millis,
     ) -> u32 {
-        let name = spec.qualified_name(vhost);
-        let at = self.find_or_add(&name, &spec.key);
+        let name = spec.qualified_name(namespace.vhost);
+        let key = Variants::new(self, &name).key_for(spec, queue, namespace.has_marks);
+        let at = self.find_or_add(&name, &key);
         let kept = self.overrides.history_limits(&name);
         if let Some(it) = self.at_mut(at) {
             it.subscribers += 1;
@@ -193,7 +186,7 @@ impl Throttles {
         by: Declarer,
         now: Millis,
     ) -> Option<u32> {
-        let is_own = |it: &Throttle| *it.key == *spec.key && it.queues.contains_key(&queue);
+        let is_own = |it: &Throttle| it.agrees_with(spec) && it.queues.contains_key(&queue);
         let (at, _) = self.namesakes(&spec.name).find(|it| is_own(it.1))?;
         if let Some(it) = self.at_mut(at) {
             it.subscribers -= 1;
@@ -231,8 +224,36 @@ impl Throttles {
 
     pub(super) fn on_subscribers_changed(&mut self, at: u32) {
         self.redeclare();
-        self.has_freed_name |= self.at(at).is_some_and(|it| !it.is_declared());
         self.on_changed(at);
+        if let Some(name) = self.at(at).map(|it| Arc::clone(&it.name)) {
+            self.on_variants_changed(&name);
+        }
+    }
+
+    /// An override without a unit depends on all declarations of its name.
+    pub(super) fn on_variants_changed(&mut self, name: &str) {
+        if self.overrides.check_units_of(name) {
+            for at in Vec::from_iter(self.of_name(name)) {
+                self.on_changed(at);
+            }
+        }
+    }
+
+    pub(crate) fn on_vhost_deleted(&mut self, vhost: VhostId) {
+        self.overrides.on_vhost_deleted(vhost);
+        self.forget_deleted(|it| it != vhost);
+    }
+
+    /// Drops the buckets of the virtual hosts that no longer exist, as they are followed.
+    pub(crate) fn forget_deleted(&mut self, exists: impl Fn(VhostId) -> bool) {
+        for (at, it) in (0..).zip(&mut self.slots) {
+            if let Some(it) = it.as_mut().filter(|it| !it.is_obsolete)
+                && it.vhost.is_some_and(|it| !exists(it))
+            {
+                it.is_obsolete = true;
+                self.recheck.push_back((at, 0));
+            }
+        }
     }
 
     pub(crate) fn set_ownership(&mut self, at: u32, ownership: Ownership) {
@@ -282,6 +303,12 @@ impl Throttles {
         self.recheck.retain(|(other, _)| *other != at);
     }
 
+    pub(crate) fn on_out_of_buckets(&mut self, throttle: u32, now: Millis) {
+        if let Some(it) = self.at_mut(throttle) {
+            it.out_of_buckets_at = Some(now);
+        }
+    }
+
     pub(crate) fn of_bucket(&self, bucket: u32) -> Option<&Throttle> {
         self.at(self.buckets.at(bucket).throttle)
     }
@@ -289,7 +316,7 @@ impl Throttles {
     /// The limits of a bucket, which need not exist.
     pub(crate) fn limits_of(&self, key: BucketKey<'_>) -> BucketLimits<'_> {
         (self.at(key.throttle)).map_or_else(BucketLimits::default, |it| {
-            self.overrides.limits_of(it, key)
+            Overrides::limits_of(self, it, key)
         })
     }
 
@@ -327,9 +354,12 @@ impl Throttles {
         let vhost = self.at(key.throttle).and_then(|it| it.vhost);
         let bucket = self.buckets.find_or_add(key, vhost);
         if self.buckets.len() > before
-            && let Some(it) = self.at_mut(key.throttle)
+            && let Some(Some(it)) = self.slots.get_mut(key.throttle as usize)
         {
             it.buckets += 1;
+            if it.buckets == 1 {
+                self.buckets.throttle_bytes.add(vhost, it.memory_bytes());
+            }
         }
         bucket
     }
@@ -360,9 +390,18 @@ impl Throttles {
         let Some(Some(it)) = self.slots.get_mut(throttle as usize) else {
             return;
         };
+        if it.is_obsolete && !it.is_declared() && self.buckets.at(bucket).history.reserved() == 0 {
+            self.buckets.change(bucket, |it| *it = History::default());
+        }
         if self.buckets.follow(bucket, &it.rules, next, now) {
             it.buckets -= 1;
+            if it.buckets == 0 {
+                self.buckets
+                    .throttle_bytes
+                    .remove(&it.vhost, it.memory_bytes());
+            }
             self.claims.on_bucket_removed(bucket);
+            self.users.on_bucket_removed(bucket);
             self.drop_idle(throttle);
         }
     }
@@ -441,11 +480,17 @@ impl Throttles {
             || !self.recheck.is_empty()
             || !self.draining.is_empty()
             || self.migrate_from.is_some()
+            || self.overrides.has_unchecked_units()
             || self.next_time().is_some_and(|at| at <= now)
     }
 
+    /// The memory that stays while no job waits.
+    pub(crate) fn bucket_bytes(&self) -> usize {
+        self.buckets.memory_bytes() + self.users.memory_bytes()
+    }
+
     pub(crate) fn memory_bytes(&self) -> usize {
-        self.buckets.memory_bytes()
+        self.bucket_bytes()
             + self.claims.memory_bytes()
             + self.permits.memory_bytes()
             + self.tokens.as_ref().map_or(0, |it| it.memory_bytes())

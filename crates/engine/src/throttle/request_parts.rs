@@ -8,7 +8,7 @@ use tanda_model::cluster::call::Ask;
 use tanda_model::cluster::throttle::{HistoryCursor, ThrottleId};
 
 use super::claims::ClaimState;
-use super::entry::Ownership;
+use super::entry::{Ownership, Throttle};
 use super::registry::Throttles;
 
 pub(super) struct RequestParts<'a>(pub(super) &'a Throttles);
@@ -34,7 +34,7 @@ impl RequestParts<'_> {
         let specs = declared.map(|(_, it)| ThrottleSpec {
             name: it.name.to_string(),
             limits: it.rules.limits().to_vec(),
-            key: it.key.to_vec(),
+            key: it.marked_key(),
             missing: it.rules.missing(),
             counts: it.counts,
         });
@@ -52,7 +52,7 @@ impl RequestParts<'_> {
         let tokens = tokens.saturating_add(claim.map_or(0, |it| it.rival_amount));
         Ask {
             name: throttle.map(|it| it.name.to_string()).unwrap_or_default(),
-            key: throttle.map(|it| it.key.to_vec()).unwrap_or_default(),
+            key: throttle.map(Throttle::marked_key).unwrap_or_default(),
             shared: it.shared,
             values: Bytes::copy_from_slice(&it.values),
             tokens,

@@ -47,8 +47,8 @@ pub(crate) struct Tokens {
     retry_at: Option<Millis>,
     /// The grantor may not know the present declarations.
     must_declare: bool,
-    /// The keys with which other groups declare throttles.
-    foreign: BTreeMap<String, Vec<KeyPart>>,
+    /// By name, the signatures with which other groups declare throttles.
+    foreign: BTreeMap<String, Vec<Vec<KeyPart>>>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -137,8 +137,8 @@ impl Tokens {
         self.recalled.contains(&throttle)
     }
 
-    pub(super) fn foreign_key(&self, name: &str) -> Option<&[KeyPart]> {
-        self.foreign.get(name).map(Vec::as_slice)
+    pub(super) fn foreign_signatures(&self, name: &str) -> &[Vec<KeyPart>] {
+        self.foreign.get(name).map_or(&[], Vec::as_slice)
     }
 
     pub(crate) fn foreign_names(&self) -> impl Iterator<Item = &str> {
@@ -280,11 +280,15 @@ impl Throttles {
     }
 
     pub(crate) fn set_foreign(&mut self, throttles: Vec<(String, Vec<KeyPart>)>) {
-        if let Some(tokens) = &mut self.tokens {
-            let foreign = throttles.into_iter().collect();
-            self.has_freed_name |= tokens.foreign != foreign;
-            tokens.foreign = foreign;
+        let Some(tokens) = &mut self.tokens else {
+            return;
+        };
+        let mut names = BTreeSet::from_iter(core::mem::take(&mut tokens.foreign).into_keys());
+        for (name, signature) in throttles {
+            names.insert(name.clone());
+            tokens.foreign.entry(name).or_default().push(signature);
         }
+        names.iter().for_each(|it| self.on_variants_changed(it));
     }
 
     /// The next request to the grantor, unless one is in flight or there is nothing to say.
@@ -414,6 +418,7 @@ impl Throttles {
             .chain(core::iter::repeat(Grant::Wait { ms: RETRY_MS }));
         // A message with several buckets needs its first token until it has the last.
         let keep_ms = KEEP_MS.max((it.delays.calls_per_message() + 1) * asked_at.until(now));
+        let mut out_of_buckets = Vec::new();
         for (bucket, grant) in buckets.iter().zip(grants) {
             let (state, until) = match grant {
                 Grant::Tokens { id, count } | Grant::Oversized { id, count } => {
@@ -435,6 +440,18 @@ impl Throttles {
                     let until = now.after_ms(left_ms.clamp(ms.min(RETRY_MS), WAIT_MS_MAX));
                     (State::Waiting { until }, until)
                 }
+                Grant::Busy(limit) => {
+                    if let Some(claim) = self.claims.get_mut(*bucket) {
+                        claim.exceeded =
+                            Some(limit).filter(|it| it.max_deliveries < claim.cost.into());
+                    }
+                    (State::Waiting { until: now }, now)
+                }
+                Grant::OutOfBuckets => {
+                    out_of_buckets.push(self.buckets.at(*bucket).throttle);
+                    let until = now.after_ms(WAIT_MS_MAX);
+                    (State::Waiting { until }, until)
+                }
             };
             it.timers.insert((until, *bucket));
             if let Some(supply) = it.supplies.get_mut(bucket) {
@@ -443,6 +460,9 @@ impl Throttles {
                 supply.is_oversized = matches!(grant, Grant::Oversized { .. });
                 supply.state = state;
             }
+        }
+        for throttle in out_of_buckets {
+            self.on_out_of_buckets(throttle, now);
         }
         self.claims.review_all();
         for bucket in buckets {

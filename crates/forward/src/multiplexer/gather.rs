@@ -67,7 +67,7 @@ pub(super) fn join(
                     &**request
             {
                 all.sort_by(|a, b| a.name.cmp(&b.name));
-                all.truncate(it.limit);
+                ThrottleSummary::truncate(all, it.limit);
             }
         }
         _ => {}
@@ -123,7 +123,7 @@ fn add_managed(sum: &mut manage::Reply, group: GroupId, reply: manage::Reply) {
         }
         (Throttles(ListThrottles(all)), Throttles(ListThrottles(more))) => {
             for it in more {
-                match all.iter_mut().find(|known| known.name == it.name) {
+                match all.iter_mut().find(|known| known.is_same(&it)) {
                     Some(known) => add_summary(known, it),
                     None => all.push(it),
                 }
@@ -142,8 +142,8 @@ fn add_summary(sum: &mut ThrottleSummary, more: ThrottleSummary) {
 
 /// Delivery counts are not added, because the meta group's or the owner's cover all groups.
 fn add_throttle(sum: &mut ThrottleStats, more: ThrottleStats) {
-    // A group may have found the name in another virtual host.
-    if more.summary.name != sum.summary.name {
+    // A group may have found the name in another virtual host, or with another key or unit.
+    if !more.summary.is_same(&sum.summary) {
         return;
     }
     add_summary(&mut sum.summary, more.summary);
@@ -186,6 +186,9 @@ fn cursor(request: &mut AdminRequest) -> Option<&mut u32> {
     | Monitor(monitor::Request::SampleQueues(monitor::SampleQueues { from, .. }))
     | Work(work::Request::SampleTimingFaults(work::SampleTimingFaults { from }))
     | Work(work::Request::SampleJobBatches(work::SampleJobBatches { from }))
+    | Work(work::Request::SampleThrottleFaults(work::SampleThrottleFaults { from }))
+    | Work(work::Request::SampleVhostMemory(work::SampleVhostMemory { from }))
+    | Work(work::Request::SampleLargeQueues(work::SampleLargeQueues { from }))
     | Work(work::Request::SampleTenant(work::SampleTenant { from, .. }))
     | Work(work::Request::SampleWork(work::SampleWork { from, .. }))
     | Consumers(consumers::Request::ListConsumers(consumers::ListConsumers {
@@ -223,6 +226,9 @@ pub(super) fn continue_list(reply: &mut AdminReply, group: GroupId, next: Option
     | Monitor(monitor::Reply::SampleLedgers(monitor::Slice { next, .. }))
     | Monitor(monitor::Reply::SampleTemporary(monitor::Slice { next, .. }))
     | Work(work::Reply::SampleTimingFaults(monitor::Slice { next, .. }))
+    | Work(work::Reply::SampleThrottleFaults(monitor::Slice { next, .. }))
+    | Work(work::Reply::SampleVhostMemory(monitor::Slice { next, .. }))
+    | Work(work::Reply::SampleLargeQueues(monitor::Slice { next, .. }))
     | Work(work::Reply::SampleJobBatches(monitor::Slice { next, .. }))
     | Work(work::Reply::SampleTenant(monitor::Slice { next, .. }))
     | Work(work::Reply::SampleWork(monitor::Slice { next, .. }))

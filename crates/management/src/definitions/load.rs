@@ -367,6 +367,11 @@ impl<T: Target> Import<'_, T> {
                 Some(_) if !self.target.supports(Feature::ThrottleOverrides) => {
                     Err(Refusal::Invalid(format!("an override {NEEDS_FINALIZE}")))
                 }
+                Some(_)
+                    if entry.counts.is_some() && !self.target.supports(Feature::ThrottleUnits) =>
+                {
+                    Err(Refusal::Invalid(format!("its counts {NEEDS_FINALIZE}")))
+                }
                 Some(&vhost) => self.change(SetThrottleOverride { vhost, entry }).await?,
             };
             self.record(super::overrides::LIST, &label, outcome);

@@ -4,7 +4,7 @@ use serde::Deserialize;
 use serde_json::Value;
 use tanda_api::{queue, throttle as api};
 use tanda_model::{
-    Feature, ThrottleLimit, VhostId,
+    Feature, ThrottleLimit, ThrottleUnit, VhostId,
     manage::policy::{ListThrottleOverrides, ThrottleOverride},
 };
 use tanda_runtime::client::{ClientError, LocalClient};
@@ -72,7 +72,16 @@ fn read_fields(
     entry: &mut Entry,
 ) -> Result<ThrottleOverride, String> {
     let mut limits = entry.take("limits").unwrap_or_default();
-    entry.deny_unread("bucket and limits")?;
+    let counts = entry
+        .take("counts")
+        .filter(|it| !it.is_null())
+        .map(|given| {
+            let unit = ThrottleUnit::ALL.into_iter().find(|it| given == it.name());
+            unit.ok_or_else(|| {
+                format!("\"counts\" must be \"deliveries\" or \"cost\", not {given}")
+            })
+        });
+    entry.deny_unread("bucket, limits and counts")?;
     let bucket = bucket.map(|it| {
         Vec::deserialize(&it)
             .map_err(|_type| format!("\"bucket\" must be an array of strings, not {it}"))
@@ -89,6 +98,7 @@ fn read_fields(
         throttle: ThrottleOverride::plain_name(throttle, vhost).to_owned(),
         bucket: bucket.transpose()?.unwrap_or_default(),
         limits: limits.collect(),
+        counts: counts.transpose()?,
     };
     found.limits.sort_unstable();
     found.limits.dedup();
@@ -104,6 +114,14 @@ pub(crate) fn to_json(vhost: Option<&str>, entry: &ThrottleOverride) -> api::Thr
         throttle: entry.throttle.clone(),
         bucket: entry.bucket.clone(),
         limits: entry.limits.iter().map(limit_json).collect(),
+        counts: entry.counts.map(unit_json),
+    }
+}
+
+pub(crate) const fn unit_json(unit: ThrottleUnit) -> queue::ThrottleCounts {
+    match unit {
+        ThrottleUnit::Deliveries => queue::ThrottleCounts::Deliveries,
+        ThrottleUnit::Cost => queue::ThrottleCounts::Cost,
     }
 }
 

@@ -2,7 +2,7 @@
 
 use tanda_api::explain::{Finding, ObjectKind, Severity};
 use tanda_model::{MemoryUser, QueueMemory, Restriction, Size};
-use tanda_text::counted;
+use tanda_text::{counted, grouped};
 
 use super::{
     Draft, Facts,
@@ -13,6 +13,10 @@ use super::{
 const NOTABLE_BYTES: u64 = 1 << 20;
 
 const KEYS_ADVICE: &str = "Shorten the queue's deduplication window, or raise memory.limit.";
+const BATCHES_ADVICE: &str = "Close each batch after its last job, lower batch-retention, or \
+                              raise memory.limit.";
+/// The least memory of a batch. The engine counts it as that of messages.
+const BATCH_BYTES: u64 = 300;
 const KEYS_END: &str = "A key expires one deduplication window after its message has left the \
                         queue. A purge does not remove it.";
 
@@ -74,6 +78,12 @@ fn restricted(facts: &Facts<'_>, restriction: &Restriction) -> Finding {
     let mut ends = "Publishing resumes when the memory has fallen below the share.".to_owned();
     if !is_own {
         advice = self::advice(restriction, facts.is_default_vhost);
+    } else if let Some(open) = dominant_batches(facts) {
+        cause.push_str(&format!(
+            " Most of that is for {} open batches.",
+            grouped(open)
+        ));
+        BATCHES_ADVICE.clone_into(&mut advice);
     } else if let Some(keys) = keys_of_empty_queue(facts) {
         cause.push_str(&format!(" {keys}"));
         ends.push_str(&format!(" {KEYS_END}"));
@@ -89,6 +99,15 @@ fn restricted(facts: &Facts<'_>, restriction: &Restriction) -> Finding {
         MemoryUser::Queue(name) => draft.object(ObjectKind::Queue, name).ends(ends),
         MemoryUser::Keyspace | MemoryUser::Vhost => draft.ends(ends),
     }
+}
+
+/// The number of open batches, if they take most of the queue's memory.
+fn dominant_batches(facts: &Facts<'_>) -> Option<u64> {
+    let total: u64 = parts(facts.details().memory)
+        .iter()
+        .map(|it| it.bytes)
+        .sum();
+    Some(facts.job_batches?.counts.open).filter(|it| it * BATCH_BYTES > total / 2)
 }
 
 fn only_keys(facts: &Facts<'_>) -> Option<Finding> {

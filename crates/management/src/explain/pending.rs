@@ -23,8 +23,7 @@ pub(super) fn findings(facts: &Facts<'_>) -> Vec<Finding> {
             "debounce" => (&[Setting::Debounce], "the new ordering is in effect"),
             _ => (
                 &[Setting::Throttles],
-                "nothing else declares that throttle with another key or another value of counts. \
-                 While counts differs, the queue delivers nothing",
+                "the queue's leader has a release later than 0.1.4",
             ),
         };
         let (place, kind, name) = match settings.iter().find_map(|it| facts.policy_of(*it)) {

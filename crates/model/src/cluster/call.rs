@@ -71,6 +71,9 @@ pub enum CallKind {
     /// Like `RelayBatch`, unless a letter has a route that is newer than this version. Needs
     /// [`crate::Feature::RouteVersions`].
     RelayIfUnchanged(Box<LetterBatch<Letter>>, RouteVersion),
+    /// Replaces `Grants` from [`crate::Feature::TenantGrants`] on, and adds
+    /// [`GrantRequest::tenants`].
+    TenantGrants(Box<GrantRequest>, Vec<super::throttle::TenantCost>),
 }
 
 /// The current settings of some queues of a data group.
@@ -403,6 +406,11 @@ pub enum Grant {
         /// The job's cost.
         count: u32,
     },
+    /// The job costs more than this limit, and other tenants use the bucket. Needs
+    /// [`crate::Feature::TenantGrants`].
+    Busy(crate::ThrottleLimit),
+    /// The meta group has no memory for another bucket. Needs [`crate::Feature::TenantGrants`].
+    OutOfBuckets,
 }
 
 /// The memory of one entry of a list, besides its contents.
@@ -492,7 +500,9 @@ impl Call {
             }
             CallKind::CheckReceipts(_, positions) => size_of_val(positions.as_slice()),
             CallKind::Tokens(it) => it.asks.len() * ENTRY_BYTES,
-            CallKind::Grants(it) => it.tokens.asks.len() * ENTRY_BYTES,
+            CallKind::Grants(it) | CallKind::TenantGrants(it, _) => {
+                it.tokens.asks.len() * ENTRY_BYTES
+            }
             CallKind::Allotments(it) => it.asks.len() * ENTRY_BYTES,
             CallKind::Allot(_, asks) => asks.len() * ENTRY_BYTES,
             CallKind::Deleted(_) | CallKind::RenewLease { .. } => 0,

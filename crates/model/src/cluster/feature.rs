@@ -1,7 +1,7 @@
 //! What each cluster version adds (docs/formats/versions.md).
 
 /// The newest cluster version of this release.
-pub const CLUSTER_VERSION: u16 = 4;
+pub const CLUSTER_VERSION: u16 = 5;
 
 macro_rules! features {
     ($($(#[$doc:meta])* $name:ident since $version:literal,)*) => {
@@ -141,6 +141,17 @@ features! {
     JobBatches since 4,
     /// Requests can delete a queue that is idle, and list implicit exchanges.
     Pruning since 4,
+
+    /// The records of a throttle, and its overrides, name their unit.
+    ThrottleUnits since 5,
+    /// A request for tokens names its tenants, and the answer can say why a job must wait.
+    TenantGrants since 5,
+    /// Requests can read [`crate::throttle::faults::ThrottleFaults`].
+    ThrottleFaults since 5,
+    /// Requests can read what fills the memory of a virtual host.
+    VhostMemory since 5,
+    /// Requests can list the queues that are too large to move by themselves.
+    LargeQueues since 5,
 }
 
 impl Feature {

@@ -24,6 +24,23 @@ pub struct GrantRequest {
     pub replaceable: Vec<Vec<ThrottleLimit>>,
 }
 
+impl GrantRequest {
+    /// The [`NextJob::tenant`] of each job.
+    pub fn tenants(&self) -> Vec<TenantCost> {
+        let jobs = self.jobs.iter().flatten();
+        jobs.filter_map(|it| it.tenant).collect()
+    }
+
+    /// The inverse of [`Self::tenants`].
+    #[must_use]
+    pub fn with_tenants(mut self, tenants: &[TenantCost]) -> Self {
+        for (job, tenant) in self.jobs.iter_mut().flatten().zip(tenants) {
+            job.tenant = Some(*tenant);
+        }
+        self
+    }
+}
+
 /// The job for which a group asks. Fewer tokens than its cost are of no use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NextJob {
@@ -31,6 +48,18 @@ pub struct NextJob {
     pub cost: u32,
     /// Nothing else holds the job back, so other groups wait for it.
     pub keeps_turn: bool,
+    /// Only [`super::call::CallKind::TenantGrants`] carries this.
+    #[serde(skip)]
+    pub tenant: Option<TenantCost>,
+}
+
+/// Whose a job is, and what it costs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TenantCost {
+    /// A hash of the job's fairness key.
+    pub tenant: u32,
+    /// Unlike the tokens that the job needs, this can exceed every limit.
+    pub cost: u32,
 }
 
 /// A request for allotments.

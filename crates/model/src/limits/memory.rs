@@ -29,6 +29,52 @@ pub enum MemoryUser {
     Vhost,
 }
 
+/// A kind of state that clients create in a virtual host.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum StateKind {
+    /// The queues that have messages, without their state of other kinds.
+    Messages,
+    /// The other queues, with their statistics and cooldowns.
+    EmptyQueues,
+    /// Exchanges and bindings.
+    Routes,
+    /// Deduplication keys.
+    DedupKeys,
+    /// Job batches and their final jobs.
+    JobBatches,
+    /// Schedules.
+    Schedules,
+    /// The pauses, limits and weights of tenants.
+    TenantLimits,
+    /// The overrides of throttles.
+    Overrides,
+    /// Policies and parameters.
+    Parameters,
+    /// The runtime configuration.
+    RuntimeConfig,
+    /// Key-value data.
+    Keyspace,
+}
+
+impl StateKind {
+    /// The words for users.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Messages => "messages",
+            Self::EmptyQueues => "empty queues",
+            Self::Routes => "exchanges and bindings",
+            Self::DedupKeys => "deduplication keys",
+            Self::JobBatches => "batches",
+            Self::Schedules => "schedules",
+            Self::TenantLimits => "tenants' pauses, limits and weights",
+            Self::Overrides => "overrides of throttles",
+            Self::Parameters => "policies and parameters",
+            Self::RuntimeConfig => "runtime configuration",
+            Self::Keyspace => "key-value data",
+        }
+    }
+}
+
 /// The approximate memory of one queue, in bytes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct QueueMemory {

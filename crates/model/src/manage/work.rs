@@ -11,7 +11,8 @@ use super::outcomes::JobReport;
 use super::shares::ShareReport;
 use super::tenant::TenantSample;
 use crate::cost::CostFaults;
-use crate::{MessageId, QueueNotFound, VhostId};
+use crate::throttle::faults::ThrottleFaults;
+use crate::{MessageId, QueueNotFound, StateKind, VhostId};
 
 /// The most cooldowns in a [`WorkReport`].
 pub const REPORTED_COOLDOWNS_MAX: usize = 1024;
@@ -77,6 +78,24 @@ family! { Work:
         /// 0, or the `next` of the previous slice.
         from: u32,
     } -> Slice<Vec<JobBatchSummary>>;
+    /// Like [`super::monitor::SampleQueues`], for the queues that have [`ThrottleFaults`]. Needs
+    /// [`crate::Feature::ThrottleFaults`].
+    SampleThrottleFaults {
+        /// 0, or the `next` of the previous slice.
+        from: u32,
+    } -> Slice<Vec<ThrottleFaults>>;
+    /// Like [`super::monitor::SampleQueues`], for the bytes of each virtual host that has a
+    /// restriction or can create nothing more. Needs [`crate::Feature::VhostMemory`].
+    SampleVhostMemory {
+        /// 0, or the `next` of the previous slice.
+        from: u32,
+    } -> Slice<Vec<(VhostId, StateKind, u64)>>;
+    /// Like [`super::monitor::SampleQueues`], for the queues that are too large to move by
+    /// themselves. Needs [`crate::Feature::LargeQueues`].
+    SampleLargeQueues {
+        /// 0, or the `next` of the previous slice.
+        from: u32,
+    } -> Slice<Vec<(VhostId, Arc<str>)>>;
 }
 
 /// The queues of a [`SampleWork`].
@@ -197,6 +216,9 @@ impl Reply {
                 lanes.map(|it| size_of_val(it) + it.key.len()).sum()
             }
             Self::SampleJobBatches(slice) => slice.part.len() * KEY_BYTES,
+            Self::SampleThrottleFaults(slice) => slice.part.len() * KEY_BYTES,
+            Self::SampleVhostMemory(slice) => slice.part.len() * KEY_BYTES,
+            Self::SampleLargeQueues(slice) => slice.part.len() * KEY_BYTES,
             Self::SampleTenant(slice) => slice.part.len() * KEY_BYTES,
             Self::SampleTimingFaults(slice) => size_of_val(slice.part.as_slice()),
             Self::SampleWork(slice) => size_of_val(slice.part.as_slice()),

@@ -330,7 +330,7 @@ fn dead_letter_target(from: &Resolver<'_>) -> DeadLetterTarget {
     DeadLetterTarget::Exchange { name, routing_key }
 }
 
-/// The policy's throttles and the queue's. One name has one key, so the policy's key counts.
+/// The policy's throttles and the queue's. Those that differ in their key or unit both apply.
 fn throttles(from: &Resolver<'_>) -> Option<Arc<Vec<ThrottleSpec>>> {
     let mut all = from
         .policy
@@ -338,9 +338,8 @@ fn throttles(from: &Resolver<'_>) -> Option<Arc<Vec<ThrottleSpec>>> {
         .unwrap_or_default();
     let own = from.queue.values.get(Setting::Throttles);
     for own in own.into_iter().flat_map(SettingValue::to_throttles) {
-        match all.iter_mut().find(|it| it.name == own.name) {
-            // Limits in another unit have no meaning there. `status` reports the conflict.
-            Some(namesake) if namesake.counts != own.counts => {}
+        let is_same = |it: &ThrottleSpec| it.name == own.name && it.signature() == own.signature();
+        match all.iter_mut().find(|it| is_same(it)) {
             Some(namesake) => namesake.limits.extend(own.limits),
             None => all.push(own),
         }

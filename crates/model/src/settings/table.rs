@@ -282,7 +282,7 @@ settings! {
         /// Rate limits for all consumers of the queue.
         Throttles = "throttles", Throttles, PLAIN, precedence: Precedence::Both;
         /// The header with a message's cost, for `fairness: cost` and throttles with `counts=cost`.
-        /// A cost is a whole number from 0. A missing or invalid cost is 1.
+        /// A cost is a number from 0, and is rounded up. A missing or invalid cost is 1.
         CostHeader = "cost-header", Header, PLAIN, since: 4;
     }
     "Durability" {

@@ -1,6 +1,7 @@
 //! Throttle declarations and their validation (fila.md, 'Throttle declarations').
 
 pub mod args;
+pub mod faults;
 pub mod limit;
 pub mod name;
 pub mod overrides;
@@ -17,7 +18,7 @@ use crate::{KeyKind, KeyPart, Limits, SubscribeError, ThrottleLimit, ThrottleNam
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "PackedSpec", into = "PackedSpec")]
 pub struct ThrottleSpec {
-    /// Subscribers that declare the same name in one namespace share its buckets.
+    /// Subscribers that declare the same name, key and unit in one namespace share buckets.
     pub name: String,
     /// At least one; all are enforced.
     pub limits: Vec<ThrottleLimit>,
@@ -36,28 +37,60 @@ impl ThrottleSpec {
         ThrottleName { name, vhost }.to_string()
     }
 
-    /// What all declarations of a name must agree on, in the form that the meta group passes on:
-    /// the key, and then [`Self::COST_MARK`] if the throttle counts cost.
+    /// What the declarations that share buckets agree on, in the form that the meta group passes
+    /// on: the key, and then the unit's mark if the throttle counts cost.
     pub fn signature(&self) -> Vec<KeyPart> {
-        let mark = (self.counts == ThrottleUnit::Cost).then_some(Self::COST_MARK);
-        self.key.iter().cloned().chain(mark).collect()
+        let unit = Some(self.counts).filter(|it| *it == ThrottleUnit::Cost);
+        ThrottleUnit::join(ThrottleUnit::split(&self.key).0, unit)
     }
-
-    /// A part that no throttle's key can have.
-    pub const COST_MARK: KeyPart = KeyPart {
-        kind: KeyKind::Payload,
-        name: String::new(),
-    };
 }
 
 /// What a throttle counts.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ThrottleUnit {
     /// Each delivery counts as 1.
     #[default]
     Deliveries,
     /// Each delivery counts as its [`crate::cost::Cost`].
     Cost,
+}
+
+impl ThrottleUnit {
+    /// Both units.
+    pub const ALL: [Self; 2] = [Self::Deliveries, Self::Cost];
+
+    /// The value of `counts`.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Deliveries => "deliveries",
+            Self::Cost => "cost",
+        }
+    }
+
+    /// A key as records and calls have it: its parts, and then the *mark* of its unit.
+    pub fn join(key: &[KeyPart], unit: Option<Self>) -> Vec<KeyPart> {
+        key.iter().cloned().chain(unit.map(Self::mark)).collect()
+    }
+
+    /// The inverse of [`Self::join`].
+    pub fn split(key: &[KeyPart]) -> (&[KeyPart], Option<Self>) {
+        let unit = Self::ALL
+            .into_iter()
+            .find(|it| key.last() == Some(&it.mark()));
+        let len = key.len() - usize::from(unit.is_some());
+        (key.get(..len).unwrap_or(key), unit)
+    }
+
+    /// A part that no throttle's key can have.
+    const fn mark(self) -> KeyPart {
+        KeyPart {
+            kind: match self {
+                Self::Deliveries => KeyKind::AllHeaders,
+                Self::Cost => KeyKind::Payload,
+            },
+            name: String::new(),
+        }
+    }
 }
 
 /// What a throttle does with a message that lacks a part of its key.

@@ -2,9 +2,10 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::packed::PackedOverride;
 use super::{check_limits, check_name};
 use crate::cost::COST_LIMIT_MAX;
-use crate::{Limits, ThrottleLimit, ThrottleName, VhostId};
+use crate::{Limits, ThrottleLimit, ThrottleName, ThrottleUnit, VhostId};
 
 /// The most bytes of one value. A bucket keeps only a hash of a longer one.
 const VALUE_BYTES_MAX: usize = 255;
@@ -13,6 +14,7 @@ const BUCKET_BYTES_MAX: usize = 512;
 
 /// Replaces the limits that queues and policies give one bucket. Consumers' limits still apply.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "PackedOverride", into = "PackedOverride")]
 pub struct ThrottleOverride {
     /// The throttle's name, as a queue or policy declares it.
     pub throttle: String,
@@ -20,6 +22,9 @@ pub struct ThrottleOverride {
     pub bucket: Vec<String>,
     /// Empty in a request that restores the declared limits.
     pub limits: Vec<ThrottleLimit>,
+    /// The unit of the limits. The broker sets a missing one once the throttle is declared with a
+    /// single unit. Needs [`crate::Feature::ThrottleUnits`].
+    pub counts: Option<ThrottleUnit>,
 }
 
 impl ThrottleOverride {

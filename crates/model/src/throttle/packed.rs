@@ -1,11 +1,12 @@
 //! Encodes throttles between nodes. Packets are positional, so `counts` shares the field of
-//! `missing`, whose first two values earlier releases read.
+//! `missing`, whose first two values earlier releases read. In an override, it follows the name.
 
 use serde::{Deserialize, Serialize};
 
+use super::overrides::ThrottleOverride;
 use crate::MissingThrottleKey::{self, SharedBucket, Unthrottled};
 use crate::ThrottleUnit::{self, Cost, Deliveries};
-use crate::{KeyPart, ThrottleLimit, ThrottleSpec, ThrottleSummary};
+use crate::{KeyPart, ThrottleLimit, ThrottleName, ThrottleSpec, ThrottleSummary};
 
 #[derive(Serialize, Deserialize)]
 enum Mode {
@@ -64,3 +65,37 @@ macro_rules! packed {
 
 packed!(PackedSpec for ThrottleSpec {});
 packed!(PackedSummary for ThrottleSummary { subscribers: u32 });
+
+#[derive(Serialize, Deserialize)]
+pub(super) struct PackedOverride {
+    throttle: String,
+    bucket: Vec<String>,
+    limits: Vec<ThrottleLimit>,
+}
+
+impl From<ThrottleOverride> for PackedOverride {
+    fn from(it: ThrottleOverride) -> Self {
+        Self {
+            throttle: it.throttle + &it.counts.map(suffix).unwrap_or_default(),
+            bucket: it.bucket,
+            limits: it.limits,
+        }
+    }
+}
+
+impl From<PackedOverride> for ThrottleOverride {
+    fn from(it: PackedOverride) -> Self {
+        let name_in = |unit| Some((it.throttle.strip_suffix(&suffix(unit))?, unit));
+        let found = ThrottleUnit::ALL.into_iter().find_map(name_in);
+        Self {
+            throttle: found.map_or(&*it.throttle, |it| it.0).to_owned(),
+            counts: found.map(|it| it.1),
+            bucket: it.bucket,
+            limits: it.limits,
+        }
+    }
+}
+
+fn suffix(unit: ThrottleUnit) -> String {
+    format!("{}{}", ThrottleName::SEPARATOR, unit.name())
+}

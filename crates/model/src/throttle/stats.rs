@@ -23,6 +23,20 @@ pub struct ThrottleSummary {
     pub subscribers: u32,
 }
 
+impl ThrottleSummary {
+    /// Whether both describe the same buckets.
+    pub fn is_same(&self, other: &Self) -> bool {
+        (&self.name, &self.key, self.counts) == (&other.name, &other.key, other.counts)
+    }
+
+    /// Shortens a list that is sorted by name. The throttles of one name stay together, because the
+    /// next page begins after that name.
+    pub fn truncate(all: &mut Vec<Self>, len: usize) {
+        let last = all.iter().take(len).next_back().map(|it| it.name.clone());
+        all.retain(|it| Some(&it.name) <= last.as_ref());
+    }
+}
+
 /// The state of a throttle.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ThrottleStats {

@@ -53,6 +53,23 @@ pub(crate) enum PasswordMatch {
     RightButOutdated,
 }
 
+/// The hashes that may run at once. They leave half of the cores for messaging, and take at most a
+/// sixteenth of `memory.limit`, unless a single one is larger.
+pub(crate) fn concurrency(cores: usize, memory_limit_bytes: u64) -> usize {
+    let by_memory = match memory_limit_bytes {
+        0 => u64::MAX,
+        bytes => bytes / 16 / (u64::from(MEMORY_KIB) << 10),
+    };
+    let by_memory = usize::try_from(by_memory).unwrap_or(usize::MAX);
+    (cores / 2).min(by_memory).max(1)
+}
+
+/// The number of usual hashes that take as much memory as the check of an imported one.
+pub(crate) fn weight(stored: &str) -> u32 {
+    let hash = stored.split_once('~').map_or(stored, |it| it.0);
+    read_argon2(hash).map_or(1, |(_, params)| params.m_cost().div_ceil(MEMORY_KIB))
+}
+
 /// Hashes a password. `None` when it is too long.
 pub(crate) fn hash(password: &[u8]) -> Option<String> {
     hash_with_salt(password, random::u128())
@@ -337,5 +354,14 @@ mod tests {
         assert_eq!(import("argon2id", &ours).as_deref(), Ok(ours.as_str()));
         let cheap = "$argon2id$v=19$m=8,t=1,p=1$AAAAAAAAAAAAAAAAAAAAAA$AAAAAAAAAAAAAAAAAAAAAA";
         assert!(import("argon2id", cheap).is_ok());
+    }
+
+    #[test]
+    fn concurrent_hashes_stay_within_a_part_of_the_memory_on_any_number_of_cores() {
+        for (cores, limit_mib, hashes) in [(1, 0, 1), (128, 0, 64), (128, 614, 2), (128, 48, 1)] {
+            assert_eq!(concurrency(cores, limit_mib << 20), hashes);
+        }
+        let costly = DUMMY_HASH.replace("m=19456", "m=262144");
+        assert_eq!([DUMMY_HASH, &costly, "other"].map(weight), [1, 14, 1]);
     }
 }

@@ -203,6 +203,8 @@ fn share_caches(mut node: NodeConfig, info: &NodeInfo) -> NodeConfig {
     node.log.window_cache_bytes /= count;
     // Only leaders keep contents for their consumers.
     node.engine.hot_bytes /= usize::from(info.shards).max(1);
+    // A bucket is in the meta group and in the data groups that use it.
+    node.engine.limits.throttle_bytes_max /= 1 + usize::from(info.shards);
     node
 }
 

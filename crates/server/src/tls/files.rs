@@ -77,7 +77,12 @@ impl TlsFiles {
             None => builder.with_no_client_auth(),
             Some(path) => builder.with_client_cert_verifier(self.verifier(path, provider)?),
         };
-        let config = builder.with_cert_resolver(Arc::new(SingleCertAndKey::from(certified)));
+        let mut config = builder.with_cert_resolver(Arc::new(SingleCertAndKey::from(certified)));
+        if self.client_ca.is_some() {
+            // A resumed session restores the client's certificate without checking its expiry.
+            config.session_storage = Arc::new(rustls::server::NoServerSessionStorage {});
+            config.send_tls13_tickets = 0;
+        }
         let config = TlsConfig {
             server: Arc::new(config),
             expires_at: expires_at.unwrap_or(Millis::NEVER),

@@ -2,7 +2,7 @@
 
 use tanda_model::manage::policy::{SetThrottleOverride, ThrottleOverride};
 use tanda_model::settings::{KeyValue, Setting, SettingValue, Values};
-use tanda_model::{CLUSTER_VERSION, ThrottleLimit, VhostId};
+use tanda_model::{CLUSTER_VERSION, ThrottleLimit, ThrottleUnit, VhostId};
 use tanda_wire::amqp::{ShortStr, Table, TableWriter, Value};
 
 use crate::failure::Check;
@@ -83,6 +83,10 @@ impl Throttle {
                 throttle: self.name.to_owned(),
                 bucket: Vec::from_iter((self.key != ThrottleKey::None).then(|| bucket.to_owned())),
                 limits: Vec::from_iter(limit),
+                counts: Some(match self.counts_cost {
+                    true => ThrottleUnit::Cost,
+                    false => ThrottleUnit::Deliveries,
+                }),
             },
         })?;
         let refused = |it| stuck(&format!("a bucket's limit is refused with {it:?}"));

@@ -41,8 +41,9 @@ pub(super) fn print(
     }
     out.line("")?;
     out.table(&table)?;
-    let is_listed =
-        |it: &&PlacedQueue| all_queues || queues.len() <= QUEUES_MAX || it.moving_to.is_some();
+    let is_listed = |it: &&PlacedQueue| {
+        all_queues || queues.len() <= QUEUES_MAX || it.moving_to.is_some() || it.too_large_to_move
+    };
     let listed: Vec<_> = queues.iter().filter(is_listed).collect();
     if !listed.is_empty() {
         let mut table = Table::new(&["VHOST", "QUEUE", "GROUP", "LEADER", "REPLICAS"], &["LAG"]);
@@ -51,6 +52,9 @@ pub(super) fn print(
             .for_each(|it| table.row(queue_row(cluster, it)));
         out.line("")?;
         out.table(&table)?;
+    }
+    if queues.iter().any(|it| it.too_large_to_move) {
+        out.line("a queue that is too large to move by itself needs `tanda cluster move`")?;
     }
     if listed.len() < queues.len() {
         out.line(format!(
@@ -75,6 +79,7 @@ fn queue_row(cluster: &Cluster, queue: &PlacedQueue) -> [String; 6] {
             grouped(it.messages)
         ),
         (Some(to), None) => format!("{}, moving to {to}", queue.group),
+        (None, _) if queue.too_large_to_move => format!("{}, too large to move", queue.group),
         (None, _) => queue.group.to_string(),
     };
     [

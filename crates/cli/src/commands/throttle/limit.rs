@@ -4,7 +4,7 @@ use clap::{Args, builder::NonEmptyStringValueParser};
 use hyper::Method;
 use serde_json::json;
 use tanda_api::{
-    queue::ThrottleLimit,
+    queue::{ThrottleCounts, ThrottleLimit},
     throttle::{SetThrottleLimits, ThrottleLimitsChanged, ThrottleOverrideList},
 };
 
@@ -33,13 +33,20 @@ pub(crate) struct LimitArgs {
     /// The value of the throttle's key; repeat it for each part of the key
     #[arg(long, value_name = "VALUE")]
     bucket: Vec<String>,
+    /// What the limits count, if the throttle's declarations disagree on that
+    #[arg(long, value_name = "UNIT", value_parser = ["deliveries", "cost"])]
+    counts: Option<String>,
 }
 
 pub(super) async fn set(args: LimitArgs, mut target: Target) -> Result<(), Failure> {
     let path = limits_path(&args.name, target.take_vhost().as_deref());
     let body = json!(SetThrottleLimits {
         bucket: args.bucket,
-        limits: args.limits.into()
+        limits: args.limits.into(),
+        counts: args.counts.map(|it| match it.as_str() {
+            "cost" => ThrottleCounts::Cost,
+            _ => ThrottleCounts::Deliveries,
+        }),
     });
     let response = target
         .http()?
@@ -58,6 +65,12 @@ pub(super) async fn set(args: LimitArgs, mut target: Target) -> Result<(), Failu
             args.name
         ))
     })?;
+    if !change.dropped_limits.is_empty() {
+        let limits = listed_limits(&change.dropped_limits);
+        note(format_args!(
+            "warning: {limits} no longer applies to the bucket; to keep a limit, list it too"
+        ));
+    }
     if !change.consumer_limits.is_empty() {
         let limits = listed_limits(&change.consumer_limits);
         note(format_args!(

@@ -108,6 +108,21 @@ fn a_lost_node_is_replaced_only_while_rebalancing_is_on() {
 }
 
 #[test]
+fn a_zone_gets_its_replicas_back_although_one_of_its_nodes_stays_lost() {
+    let mut hosts: Vec<_> = (1..=6).map(|id| host(id, 3)).collect();
+    let mut plans = settle(&hosts, Vec::new(), true);
+    for health in [Health::Lost, Health::Up] {
+        (hosts[2].health, hosts[5].health) = (health, Health::Lost);
+        plans = settle(&hosts, plans, true);
+    }
+    for plan in plans {
+        let mut zones: Vec<_> = plan.replicas.iter().map(|id| id.0 % 3).collect();
+        zones.sort_unstable();
+        assert_eq!(zones, [0, 1, 2]);
+    }
+}
+
+#[test]
 fn a_drained_node_keeps_its_replicas_and_leads_nothing() {
     let mut hosts: Vec<_> = (1..=3).map(|id| host(id, 1)).collect();
     let plans = settle(&hosts, Vec::new(), true);

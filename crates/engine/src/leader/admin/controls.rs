@@ -117,10 +117,7 @@ impl ControlAdmin<'_> {
             CONTROLLED_KEYS_MAX.. => Err(format!(
                 "{count} keys of the queue have a pause, limit or weight; remove one first"
             )),
-            _ => self
-                .0
-                .pressure()
-                .check_topology(self.0.topology(), queue.identity().vhost),
+            _ => self.0.lasting(queue.identity().vhost).check(),
         }
     }
 }

@@ -16,6 +16,7 @@ use crate::leader::groups::placement::directory::{Directory, Placements};
 use crate::leader::policy::Policies;
 use crate::leader::reconfigure::Reconfigurer;
 use crate::leader::script::{AfterCheck, NewQueue, ScriptRuns, Scripts};
+use crate::leader::throttle::namespace::check_settings;
 use crate::record::clients::QueueClients;
 use crate::record::queue::{DEAD_LETTER_SUFFIX, QueueRecord};
 
@@ -57,6 +58,7 @@ impl Creator<'_> {
             let definition =
                 config.with_presets(QueueDefinition::new(&values, &config.defaults)?)?;
             check_name(&name, definition.is_paired)?;
+            check_settings(self.core, &self.core.throttles, vhost, &definition.values)?;
             let definition = storable(definition, values.iter().map(|it| it.0), config)?;
             Ok(NewQueue {
                 vhost,
@@ -189,10 +191,7 @@ impl Creator<'_> {
         if limit.check(queues.sources(), &new.vhost, 1).is_err() {
             return Err(CreateQueueError::TooManyQueues { max });
         }
-        let allowed = self
-            .core
-            .pressure()
-            .check_topology(self.core.topology(), new.vhost);
+        let allowed = self.core.lasting(new.vhost).check();
         allowed.map_err(|problem| CreateQueueError::LowMemory { problem })?;
         let checked = self
             .core

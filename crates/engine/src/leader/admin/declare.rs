@@ -21,6 +21,7 @@ use crate::leader::policy::Policies;
 use crate::leader::queue::consumers::awaited::{CLOSED, DETACHED};
 use crate::leader::quota::REPLY_QUEUE;
 use crate::leader::script::{AfterCheck, NewQueue, ScriptRuns, Scripts};
+use crate::leader::throttle::namespace::check_settings;
 use crate::record::queue::DEAD_LETTER_SUFFIX;
 use crate::state::queues::UNNAMED;
 use data_encoding::BASE64URL_NOPAD;
@@ -269,8 +270,10 @@ impl Declarer<'_> {
             .iter()
             .copied()
             .filter(|it| definition.has_argument(*it));
+        let throttles = &self.core.throttles;
         let definition = script_bytes(&definition.values, config)
-            .and_then(|_| config.with_presets(definition.clone()))
+            .and_then(|_| check_settings(self.core, throttles, declare.vhost, &definition.values))
+            .and_then(|()| config.with_presets(definition.clone()))
             .and_then(|it| storable(it, given, config))
             .map_err(|it| refused(format!("invalid args for {text}: {}", it.problem)))?;
         let partner = format!("{name}{DEAD_LETTER_SUFFIX}");
@@ -287,10 +290,7 @@ impl Declarer<'_> {
             return Err(TopologyError::new(TopologyCode::NotFound, text));
         }
         self.check_queue_capacity(declare.vhost, &text)?;
-        let allowed = self
-            .core
-            .pressure()
-            .check_topology(self.core.topology(), declare.vhost);
+        let allowed = self.core.lasting(declare.vhost).check();
         allowed.map_err(|problem| TopologyError::new(TopologyCode::Storage, problem))?;
         if !name.starts_with(REPLY_QUEUE) {
             let checked = self

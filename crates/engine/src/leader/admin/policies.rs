@@ -1,6 +1,8 @@
 //! Policies and other parameters.
 
-use tanda_model::manage::policy::{ListPolicies, PolicyEntry, Reply, Request, SetThrottleOverride};
+use tanda_model::manage::policy::{
+    ListPolicies, PolicyEntry, Reply, Request, SetThrottleOverride, ThrottleOverride,
+};
 use tanda_model::parameter::definition::Definition;
 use tanda_model::settings::NEEDS_FINALIZE;
 use tanda_model::{Feature, PolicyKind, ReplyTo, ThrottleLimit, TopologyError, VhostId};
@@ -16,6 +18,8 @@ use crate::leader::reconfigure::Reconfigurer;
 use crate::leader::routing::RouteScratch;
 use crate::leader::throttle::overrides::OverrideAdmin;
 use crate::leader::watch::Watches;
+
+const UNITS_PER_STEP: usize = 64;
 
 /// Stores policies and parameters.
 #[derive(derive_more::Constructor)]
@@ -104,6 +108,20 @@ impl PolicyAdmin<'_> {
             self.overrides().follow(cx.now, &key);
         }
         Ok(previous)
+    }
+
+    /// Gives some overrides the unit of their throttle, so that a later change of the throttle
+    /// cannot change their meaning.
+    pub(crate) fn add_override_units(&mut self, cx: &mut Cx<'_>) {
+        for (vhost, entry) in self.core.throttles.overrides.take_unchecked(UNITS_PER_STEP) {
+            let Some(unit) = self.overrides().declared_unit(vhost, &entry.throttle) else {
+                return;
+            };
+            let counts = Some(unit);
+            let entry = ThrottleOverride { counts, ..entry };
+            // A stored override passes the checks.
+            drop(self.set_override(cx, SetThrottleOverride { vhost, entry }));
+        }
     }
 
     fn overrides(&mut self) -> OverrideAdmin<'_> {

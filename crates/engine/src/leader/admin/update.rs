@@ -15,6 +15,7 @@ use crate::leader::reconfigure::Reconfigurer;
 use crate::leader::script::updates::Admission;
 use crate::leader::script::{AfterCheck, ScriptRuns, Scripts};
 use crate::leader::store::lease_log::LeaseLog;
+use crate::leader::throttle::namespace::check_settings;
 use crate::record::queue::QueueRecord;
 
 /// Maximum script size accepted while disk or memory is full.
@@ -225,6 +226,7 @@ impl Updater<'_> {
         {
             return Err(UpdateQueueError::Storage);
         }
+        check_settings(self.core, &self.core.throttles, it.vhost, &values)?;
         record.definition = storable(next, changes.0.iter().map(|it| it.0), config)?;
         Ok((source, record))
     }

@@ -95,8 +95,7 @@ impl BindingAdmin<'_> {
         if self.0.space().is_full {
             return refused(TopologyCode::Storage, self.0.space().shortage.to_owned());
         }
-        let topology = self.0.topology();
-        if let Err(problem) = self.0.pressure().check_topology(topology, spec.vhost) {
+        if let Err(problem) = self.0.lasting(spec.vhost).check() {
             return refused(TopologyCode::Storage, problem);
         }
         let max = self.0.config().limits.bindings_max;

@@ -90,8 +90,7 @@ impl ExchangeAdmin<'_> {
             let shortage = self.store.space().shortage;
             return refused(TopologyCode::Storage, shortage.to_owned());
         }
-        let topology = self.store.topology();
-        if let Err(problem) = self.store.pressure().check_topology(topology, spec.vhost) {
+        if let Err(problem) = self.store.lasting(spec.vhost).check() {
             return refused(TopologyCode::Storage, problem);
         }
         let max = self.store.config().limits.exchanges_max;

@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use tanda_model::manage::policy::{PolicyEntry, SCOPE_PARAMETERS_MAX};
 use tanda_model::policy::arguments::refused;
-use tanda_model::{ParameterKey, Quota, TopologyCode, TopologyError, VhostId, VhostMetadata};
+use tanda_model::{
+    ParameterKey, PolicyKind, Quota, TopologyCode, TopologyError, VhostId, VhostMetadata,
+};
 
 use super::Decision;
 use crate::leader::store::QueueStore;
@@ -145,6 +147,14 @@ impl ParameterAdmin<'_> {
                 key.name
             );
             return Err(TopologyError::new(TopologyCode::ResourceError, text));
+        }
+        // A user must not be able to prevent an operator policy.
+        let is_of_user = values
+            .keys()
+            .any(|it| PolicyKind::of(it) != Some(PolicyKind::Operator));
+        if let Some(vhost) = key.vhost.filter(|_| is_of_user && growth + added > 0) {
+            let checked = self.0.lasting(vhost).check_settings();
+            checked.map_err(|text| TopologyError::new(TopologyCode::ResourceError, text))?;
         }
         let record = |(key, value)| ParameterRecord {
             key,

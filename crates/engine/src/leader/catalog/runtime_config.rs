@@ -57,14 +57,24 @@ impl ConfigAdmin<'_> {
         if table.entries.len() >= max && old.is_none() {
             return Err(RuntimeConfigError::TooMany { max });
         }
+        let growth =
+            entry_bytes(key, value).saturating_sub(old.map_or(0, |it| entry_bytes(key, it)));
+        let owner = match self.scope {
+            ConfigScope::Default => {
+                (self.store.topology()).find_vhost(&self.store.config().fila_vhost)
+            }
+            ConfigScope::Vhost(vhost) => Some(vhost),
+        };
+        if growth > 0 && owner.is_some_and(|it| self.store.lasting(it).check_settings().is_err()) {
+            let (max, total_max) = (table.bytes, config.memory_bytes().max(TOTAL_BYTES_MAX));
+            return Err(RuntimeConfigError::TooManyBytes { max, total_max });
+        }
         let ConfigScope::Vhost(vhost) = self.scope else {
             return Ok(());
         };
         if self.store.topology().vhost_name(vhost).is_none() {
             return Err(RuntimeConfigError::VhostNotFound);
         }
-        let growth =
-            entry_bytes(key, value).saturating_sub(old.map_or(0, |it| entry_bytes(key, it)));
         let total = config.memory_bytes() - config.table(ConfigScope::Default).bytes;
         let (max, total_max) = (VHOST_BYTES_MAX, TOTAL_BYTES_MAX);
         if growth > 0 && (table.bytes + growth > max || total + growth > total_max) {

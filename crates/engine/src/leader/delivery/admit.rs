@@ -25,9 +25,6 @@ pub(super) fn admit(
     scratch: &mut Scratch,
 ) -> Result<Option<Trial>, Picked> {
     let queue = core.queue_mut(index);
-    if queue.throttled.has_unit_conflict {
-        return Err(Picked::Nothing);
-    }
     let mut trial = None;
     // Before the throttles, so that a message that must wait uses none of their capacity.
     if queue.tenants.is_some() {

@@ -11,7 +11,7 @@ use crate::leader::paging::reads::PageReads;
 use crate::leader::queue::throttled::BucketRef;
 use crate::leader::queue::throttled::waking::Waker;
 use crate::leader::throttle::claim_review::ClaimReview;
-use crate::leader::throttle::namespace::{configured, current};
+use crate::leader::throttle::namespace::is_outdated;
 use crate::leader::throttle::sorter::Sorter;
 use crate::storage::fetches::Waiter;
 use crate::throttle::entry::Throttle;
@@ -246,8 +246,7 @@ impl ThrottleWaker<'_> {
                 self.core.note_clients(index);
             }
             if let Some(queue) = self.core.store.queues().get(index)
-                && current(self.core.config(), &self.core.throttles, queue)
-                    != configured(self.core.config(), queue)
+                && is_outdated(self.core.config(), &self.core.throttles, queue)
             {
                 let consumers = queue
                     .consumers

@@ -369,7 +369,7 @@ impl Engine {
             VhostSlice::Vhost(id, replies) => {
                 self.delete_queues(cx, self.core.lookup().sources_in(id));
                 catalog!(self).delete_empty_vhost(cx, id);
-                self.core.change().throttles.overrides.on_vhost_deleted(id);
+                self.core.change().throttles.on_vhost_deleted(id);
                 for to in replies {
                     self.answer(cx, to, AdminReply::VhostDeleted(Ok(id)));
                 }

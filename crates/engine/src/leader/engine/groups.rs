@@ -135,6 +135,9 @@ impl Engine {
             }
             CallKind::Tokens(request) => Some(granting!(self).grant_tokens(cx, request)),
             CallKind::Grants(request) => Some(Delegator(granting!(self)).on_request(cx, *request)),
+            CallKind::TenantGrants(request, tenants) => {
+                Some(Delegator(granting!(self)).on_request(cx, request.with_tenants(&tenants)))
+            }
             CallKind::Allot(group, asks) => {
                 Some(Allotter(granting!(self)).allot_by_group(cx, group, asks))
             }

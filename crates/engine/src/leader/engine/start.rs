@@ -133,6 +133,8 @@ impl Engine {
     /// which may have no schedule yet.
     fn start_queues(&mut self, cx: &mut Cx<'_>) -> Result<(), ReplayError> {
         let core = &mut *self.core.change();
+        let vhosts = core.store.topology().vhosts();
+        core.throttles.forget_deleted(|it| vhosts.contains_key(&it));
         OverrideAdmin::new(&core.store, &mut core.throttles).start(cx.now);
         for index in 0..core.queues().end() {
             if core.queues().get(index).is_some() {

@@ -11,7 +11,6 @@ use crate::leader::queue::Queue;
 use crate::leader::queue::activity::costs::CostWatch;
 use crate::leader::queue::activity::jobs::Jobs;
 use crate::leader::queue::lanes::picks::Taken;
-use crate::leader::throttle::namespace;
 use crate::leader::throttle::wanted::{BucketFinder, Subject};
 use crate::throttle::values;
 
@@ -48,11 +47,6 @@ impl QueueCosts<'_> {
                 .costs
                 .as_ref()
                 .is_some_and(|it| it.header.is_none()),
-            conflict: namespace::unit_conflict(
-                self.core.config(),
-                &self.core.throttles,
-                self.queue,
-            ),
             ..CostWatch::faults(self.queue, self.now).unwrap_or_default()
         };
         (faults != CostFaults::default()).then(|| Box::new(faults))

@@ -59,10 +59,7 @@ impl<'a> DemandCount<'a> {
     fn could_start(&mut self) -> u64 {
         let (queue, free) = (self.queue, TenantLimits(self.queue).free_slots());
         let in_wait_lists = queue.throttled.in_wait_lists();
-        if free == 0
-            || queue.throttled.has_unit_conflict
-            || queue.lanes.ready() + in_wait_lists == 0
-        {
+        if free == 0 || queue.lanes.ready() + in_wait_lists == 0 {
             return 0;
         }
         let has = |scope| queue.throttled.applying().any(|it| it.1 == scope);

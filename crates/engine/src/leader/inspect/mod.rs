@@ -15,6 +15,7 @@ mod jobs;
 pub(crate) mod key_lookup;
 pub(crate) mod listing;
 pub(crate) mod metrics;
+pub(crate) mod move_size;
 pub(crate) mod routes;
 pub(crate) mod sample_changes;
 mod sampler;
@@ -22,7 +23,9 @@ mod shares;
 pub(crate) mod stats;
 mod tenant;
 mod tenant_backlog;
+mod throttle_faults;
 pub(crate) mod throttles;
+mod vhost_memory;
 pub(crate) mod work;
 
 use tanda_model::EngineConfig;

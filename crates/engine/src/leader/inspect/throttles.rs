@@ -15,6 +15,7 @@ use crate::leader::queue::throttled::BucketRef;
 use crate::throttle::availability::Availability;
 use crate::throttle::buckets::{Bucket, BucketKey};
 use crate::throttle::capacity::Capacity;
+use crate::throttle::declarations::Variants;
 use crate::throttle::entry::Throttle;
 use crate::throttle::history::NextAvailable;
 use crate::throttle::registry::Throttles;
@@ -206,7 +207,7 @@ impl Inspector<'_> {
         waiting.sum()
     }
 
-    /// At most `limit` declared throttles whose names follow `after`, by name.
+    /// The first `limit` declared throttles whose names follow `after`, and the last one's namesakes.
     pub(crate) fn throttles_after(
         &self,
         after: Option<&str>,
@@ -217,11 +218,14 @@ impl Inspector<'_> {
         let wanted = all.filter(|it| it.is_declared() && follows(it));
         let mut page: Vec<_> = wanted.collect();
         if page.len() > limit {
-            page.select_nth_unstable_by(limit, |a, b| a.name.cmp(&b.name));
-            page.truncate(limit);
+            let next = page.select_nth_unstable_by_key(limit, |it| &it.name).1;
+            let next = &next.name;
+            page.retain(|it| it.name <= *next);
         }
-        page.sort_unstable_by(|a, b| a.name.cmp(&b.name));
-        page.iter().map(|it| it.summary(it.subscribers)).collect()
+        page.sort_unstable_by_key(|it| (&it.name, it.counts, it.key.len()));
+        let mut page = Vec::from_iter(page.iter().map(|it| it.summary(it.subscribers)));
+        ThrottleSummary::truncate(&mut page, limit);
+        page
     }
 
     /// Throttles that apply to a queue, by name.
@@ -264,18 +268,23 @@ fn overridden_usage(
     name: &str,
     texts: &[String],
 ) -> Option<BTreeMap<ThrottleLimit, u64>> {
-    let key = BucketKey {
-        throttle: throttles.declared(name)?,
-        shared: false,
-        values: &values::encode(texts),
-    };
-    let capacity = match throttles.buckets.find(key) {
-        Some(bucket) => Capacity::of_bucket(throttles, bucket)?,
-        None => Capacity::of_missing(throttles, key)?,
-    };
-    let limits = capacity.limits();
-    let usage = limits.iter().map(|it| (*it, capacity.counted(*it, now)));
-    limits.is_overridden().then(|| usage.collect())
+    let values = &values::encode(texts);
+    let all = Variants::new(throttles, name).declared();
+    let mut fitting = all.filter(|it| it.1.key.len() == texts.len());
+    fitting.find_map(|(throttle, _)| {
+        let key = BucketKey {
+            throttle,
+            shared: false,
+            values,
+        };
+        let capacity = match throttles.buckets.find(key) {
+            Some(bucket) => Capacity::of_bucket(throttles, bucket)?,
+            None => Capacity::of_missing(throttles, key)?,
+        };
+        let limits = capacity.limits();
+        let usage = limits.iter().map(|it| (*it, capacity.counted(*it, now)));
+        limits.is_overridden().then(|| usage.collect())
+    })
 }
 
 impl Throttle {

@@ -14,6 +14,7 @@ use super::jobs::JobSearch;
 use super::sampler::{QUEUE_COST, SLICE_BUDGET};
 use super::shares;
 use super::tenant::TenantSearch;
+use super::throttle_faults::ThrottleCheck;
 use crate::leader::context::Cx;
 use crate::leader::core::LeaderCore;
 use crate::leader::queue::Queue;
@@ -50,6 +51,21 @@ impl<'a> WorkQueries<'a> {
                 Reply::SampleTimingFaults(self.faults(it.from, |queue, now| {
                     TimingWatch::report(queue, now, QueueCosts::new(core, queue, now).faults())
                 }))
+            }
+            Request::SampleThrottleFaults(it) => {
+                let throttles = &self.core.throttles;
+                Reply::SampleThrottleFaults(self.faults(it.from, |queue, now| {
+                    ThrottleCheck::new(throttles, queue, now).faults()
+                }))
+            }
+            Request::SampleVhostMemory(it) => {
+                Reply::SampleVhostMemory(super::vhost_memory::slice(self.core, it.from))
+            }
+            Request::SampleLargeQueues(it) => {
+                let core = self.core;
+                Reply::SampleLargeQueues(
+                    self.faults(it.from, |it, _| super::move_size::report(core, it)),
+                )
             }
             Request::SampleJobBatches(it) => {
                 Reply::SampleJobBatches(self.faults(it.from, |queue, now| {

@@ -22,6 +22,8 @@ use crate::record::job_batch::{JobBatch, JobBatchNumber};
 const HELD_MAX: usize = 256;
 /// The final jobs that one cancellation drops.
 const NAMESAKES_MAX: usize = 1024;
+/// A restriction may be another tenant's fault, so it spares one with fewer final jobs than this.
+const SPARED_FINAL_JOBS: u64 = 16;
 /// With this many long operations, a cancellation leaves its removal to the background.
 const OPERATIONS_MAX: usize = 64;
 
@@ -78,7 +80,7 @@ impl JobBatchAdmin<'_> {
         let is_changed = batch.state == JobBatchState::Open;
         if is_changed {
             if let Some(mut job) = request.then {
-                self.check_room(cx, index, job.content_bytes())?;
+                self.check_room(cx, index, &batch.key, job.content_bytes())?;
                 // A decoded request may share a much larger buffer.
                 job.payload = job.payload.to_vec().into();
                 job.content_type.take_if(|it| it.is_empty());
@@ -118,7 +120,10 @@ impl JobBatchAdmin<'_> {
                 queue.job_batches().empty_total()
             )));
         }
-        self.check_room(cx, index, it.fairness_key.len() + it.name.len())?;
+        let key = &it.fairness_key;
+        self.check_room(cx, index, key, key.len() + it.name.len())?;
+        let lasting = self.store.lasting(queue.identity().vhost);
+        lasting.check().map_err(JobBatchError::NoRoom)?;
         Ok((
             queue.next_position(),
             JobBatch::new(&it.fairness_key, &it.name, cx.now),
@@ -129,6 +134,7 @@ impl JobBatchAdmin<'_> {
         &self,
         cx: &Cx<'_>,
         index: QueueIndex,
+        key: &str,
         bytes: usize,
     ) -> Result<(), JobBatchError> {
         let store = &*self.store;
@@ -136,14 +142,16 @@ impl JobBatchAdmin<'_> {
             let text = format!("{}; try again later", store.space().shortage);
             return Err(JobBatchError::NoRoom(text));
         }
-        let pressure = store.pressure();
-        if let Some(limit) = pressure.on_queue(store.queues(), index).next() {
-            return Err(JobBatchError::NoRoom(pressure.describe(limit)));
+        let (pressure, own) = (
+            store.pressure(),
+            store.queue(index).job_batches().counts_of(key),
+        );
+        let is_spared = own.closed + own.waiting_final_jobs < SPARED_FINAL_JOBS;
+        let mut limits = pressure.on_queue(store.queues(), index);
+        match limits.find(|it| !is_spared || pressure.is_refusing(*it)) {
+            Some(limit) => Err(JobBatchError::NoRoom(pressure.describe(limit))),
+            None => Ok(()),
         }
-        let vhost = store.queue(index).identity().vhost;
-        pressure
-            .check_topology(store.topology(), vhost)
-            .map_err(JobBatchError::NoRoom)
     }
 
     /// `None` if the reply follows later.

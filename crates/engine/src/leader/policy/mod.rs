@@ -10,7 +10,7 @@ pub(crate) mod overlay;
 pub(crate) mod preview;
 pub(crate) mod set;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use tanda_model::VhostId;
 use tanda_model::ids::ExchangeId;
@@ -19,21 +19,16 @@ use tanda_routing::{ALTERNATE, Topology};
 use tanda_wire::amqp::Table;
 
 use self::set::{Compiled, Object, PolicySet};
-use crate::state::parameters::Parameters;
+use crate::state::parameters::{POLICY_BYTES, Parameters};
 
 /// The cost of an object of the virtual host, besides its patterns.
 pub(crate) const OBJECT_WORK: usize = 16;
-
-/// Approximate memory of a compiled policy.
-const POLICY_BYTES: usize = 16 << 10;
 
 /// The compiled policies, and the work that their changes have left.
 #[derive(Debug, Default)]
 pub(crate) struct Policies {
     pub(crate) by_vhost: BTreeMap<VhostId, PolicySet>,
     count: usize,
-    /// Virtual hosts with a throttle whose name is declared elsewhere with another key.
-    pub(crate) conflicts: BTreeSet<VhostId>,
 }
 
 impl Policies {
@@ -54,7 +49,6 @@ impl Policies {
 
     pub(super) fn on_vhost_deleted(&mut self, vhost: VhostId) {
         self.count -= self.by_vhost.remove(&vhost).map_or(0, |set| set.len());
-        self.conflicts.remove(&vhost);
     }
 
     /// Compiles the policies of a virtual host again, and starts to apply them.

@@ -1,5 +1,6 @@
 //! Restricts the queues and virtual hosts that use the most memory, so that others keep working.
 
+pub(crate) mod lasting;
 mod share;
 mod usage;
 
@@ -7,8 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use tanda_model::ids::QueueIndex;
-use tanda_model::{Limit, MemoryUser, Restriction, Size, VhostId};
-use tanda_routing::Topology;
+use tanda_model::{Limit, MemoryUser, Restriction, VhostId};
 
 use self::share::{Share, User};
 use self::usage::Usage;
@@ -100,14 +100,15 @@ impl Pressure {
     }
 
     /// Whether a message may move between queues now. A queue that refuses messages takes none
-    /// while its consumers have work or its deduplication keys will expire, so the wait ends.
+    /// while its consumers have work, or its deduplication keys or open batches will expire, so the
+    /// wait ends.
     pub(crate) fn allows_move(&self, queues: &Queues<Queue>, to: QueueIndex) -> bool {
         if !self.is_active() || !self.on_queue(queues, to).any(|it| self.is_refusing(it)) {
             return true;
         }
         let queue = queues.at(to);
         match queue.messages() {
-            0 => queue.dedup.len() == 0,
+            0 => queue.dedup.len() == 0 && queue.job_batches().counts().open == 0,
             messages => messages == queue.pending_dead_letters.len() as u64,
         }
     }
@@ -122,44 +123,6 @@ impl Pressure {
             Some(restriction) => format!("low on memory: {restriction}"),
             None => "low on memory".to_owned(),
         }
-    }
-
-    /// Checks that a virtual host may have another queue, exchange or binding.
-    ///
-    /// # Errors
-    /// The text for the client.
-    pub(crate) fn check_topology(&self, topology: &Topology, vhost: VhostId) -> Result<(), String> {
-        self.check_lasting(topology, vhost, 0)
-    }
-
-    /// Like [`Self::check_topology`]. A queue's schedules count also while it has messages, since
-    /// no consumer frees them.
-    pub(crate) fn check_schedules(&self, topology: &Topology, queue: &Queue) -> Result<(), String> {
-        let uncounted = (queue.schedules.as_ref()).filter(|_| queue.is_counted_occupied);
-        let bytes = uncounted.map_or(0, |it| it.memory_bytes());
-        self.check_lasting(topology, queue.identity().vhost, bytes)
-    }
-
-    fn check_lasting(
-        &self,
-        topology: &Topology,
-        vhost: VhostId,
-        more: usize,
-    ) -> Result<(), String> {
-        if self.restricted.contains_key(&Limit::VhostMemory(vhost)) {
-            return Err(self.describe(Limit::VhostMemory(vhost)));
-        }
-        let bytes = self.usage.of(vhost).empty_bytes + topology.memory_bytes_of(vhost) + more;
-        if self.limit_bytes == 0 || bytes <= self.share.topology_bytes() {
-            return Ok(());
-        }
-        let name = topology.vhost_name(vhost).map_or("", |it| it);
-        let (used, limit) = (Size(bytes as u64), Size(self.limit_bytes as u64));
-        Err(format!(
-            "low on memory: the empty queues, exchanges and bindings of vhost '{name}' use {used} \
-             of memory.limit ({limit}); delete some of them or of their schedules, or raise the \
-             limit"
-        ))
     }
 
     /// Returns the restrictions that have ended.
@@ -210,7 +173,9 @@ impl Pressure {
         let mut selected = Vec::new();
         for (&vhost, name) in state.topology.vhosts() {
             let keys = state.keyspaces.memory_bytes_of(vhost);
-            let mut bytes = self.usage.of(vhost).occupied_bytes + keys;
+            let usage = self.usage.of(vhost);
+            let grown = (usage.empty_bytes).saturating_sub(self.share.empty_bytes_max());
+            let mut bytes = usage.occupied_bytes + keys + grown;
             if bytes <= self.share.bytes() / 2 {
                 continue;
             }
@@ -249,5 +214,6 @@ impl Pressure {
 }
 
 pub(crate) fn vhost_bytes(state: &State<Queue>, queue_bytes: usize) -> usize {
-    queue_bytes + state.keyspaces.memory_bytes() + state.topology.memory_bytes()
+    let settings = state.parameters.owned().total() + state.runtime_config.memory_bytes();
+    queue_bytes + state.keyspaces.memory_bytes() + state.topology.memory_bytes() + settings
 }

@@ -51,10 +51,20 @@ impl Share {
         self.at_least_floor(self.free_bytes.saturating_mul(FREE_MULTIPLE))
     }
 
-    /// What a virtual host's empty queues, exchanges and bindings may use. It is less than the
-    /// share, so that the queues still have room for messages.
-    pub(super) fn topology_bytes(self) -> usize {
+    /// What a virtual host's [`super::lasting::Lasting`] state may use. It is less than the share,
+    /// so that the queues still have room for messages.
+    pub(super) fn lasting_bytes(self) -> usize {
         self.at_least_floor(self.bytes() / 4)
+    }
+
+    /// More than [`Self::lasting_bytes`] ever allows. Empty queues exceed it only through traffic,
+    /// which leaves statistics, cooldowns and ended batches, so the excess restricts publishers.
+    pub(super) const fn empty_bytes_max(self) -> usize {
+        self.limit_bytes / 8 * 3
+    }
+
+    pub(super) const fn floor_bytes(self) -> usize {
+        self.limit_bytes / FLOOR_FRACTION
     }
 
     /// How much a restricted user may grow through messages that were already in flight: two thirds
@@ -90,7 +100,7 @@ impl Share {
     }
 
     fn at_least_floor(self, bytes: usize) -> usize {
-        bytes.max(self.limit_bytes / FLOOR_FRACTION)
+        bytes.max(self.floor_bytes())
     }
 }
 

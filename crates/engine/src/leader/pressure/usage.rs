@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use tanda_model::VhostId;
 use tanda_model::ids::QueueIndex;
+use tanda_model::manage::job_batches::JobBatchCounts;
 
 use crate::leader::queue::Queue;
 use crate::leader::queue::scripts::hooks::Hooks;
@@ -22,7 +23,7 @@ pub(crate) struct Usage {
 pub(super) struct VhostUsage {
     /// Queues that hold nothing. Only their deletion frees this memory.
     pub(super) empty_bytes: usize,
-    /// Queues that hold messages or deduplication keys.
+    /// Queues that hold messages, deduplication keys, open batches or waiting final jobs.
     pub(super) occupied_bytes: usize,
 }
 
@@ -94,6 +95,9 @@ impl VhostUsage {
 
 #[inline]
 fn is_occupied(queue: &Queue) -> bool {
-    let awaits_script = Hooks::backlog(queue) > 0;
-    queue.messages() > 0 || queue.dedup.len() > 0 || awaits_script
+    let has_batches = |it: JobBatchCounts| it.open + it.waiting_final_jobs > 0;
+    queue.messages() > 0
+        || queue.dedup.len() > 0
+        || Hooks::backlog(queue) > 0
+        || queue.job_batches.is_some() && has_batches(queue.job_batches().counts())
 }

@@ -77,7 +77,7 @@ impl Queue {
         (self.leases.len() + self.deciding.len()) as u64
     }
 
-    pub(super) fn delayed_len(&self) -> u64 {
+    pub(crate) fn delayed_len(&self) -> u64 {
         self.delayed.len() as u64 + self.paged.delayed()
     }
 

@@ -128,16 +128,11 @@ impl Queue {
         let pending = [
             (self.awaits_empty && !self.is_dead_letter()).then_some("ordering-key"),
             debounce_waits.then_some("debounce"),
-            self.lacks_throttles().then_some("throttles"),
         ];
         AppliedPolicy {
             pending: pending.into_iter().flatten().map(str::to_owned).collect(),
             ..applied.unwrap_or_default()
         }
-    }
-
-    pub(crate) fn lacks_throttles(&self) -> bool {
-        self.settings().throttles.as_ref() != self.policy.configured_throttles()
     }
 
     /// Adapts the schedule to the settings that have replaced `before`.

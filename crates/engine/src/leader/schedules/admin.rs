@@ -240,11 +240,10 @@ impl ScheduleAdmin<'_> {
         if space.is_full {
             return Err(ScheduleError::NoRoom(space.shortage.to_owned()));
         }
-        (self
-            .core
-            .pressure()
-            .check_schedules(self.core.topology(), queue))
-        .map_err(ScheduleError::NoRoom)?;
+        self.core
+            .lasting(queue.identity().vhost)
+            .check_schedules(queue)
+            .map_err(ScheduleError::NoRoom)?;
         let mut admitter = Admitter::new(self.core, self.inbound);
         match admitter.check_pressure(cx, &PublishBatch::default(), &[index]) {
             Err(PublishError::Limited(limit)) => {

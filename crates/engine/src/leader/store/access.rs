@@ -21,6 +21,7 @@ use crate::leader::paging::pager::Pager;
 use crate::leader::policy::Policies;
 use crate::leader::policy::lease::PolicyLease;
 use crate::leader::pressure::Pressure;
+use crate::leader::pressure::lasting::Lasting;
 use crate::leader::queue::Queue;
 use crate::leader::queue::browse::overhead::Overheads;
 use crate::leader::queue::incoming::Intake;
@@ -73,6 +74,10 @@ macro_rules! accessors {
 }
 
 impl QueueStore {
+    pub(crate) const fn lasting(&self, vhost: VhostId) -> Lasting<'_> {
+        Lasting::new(&self.pressure, &self.state, &self.config, vhost)
+    }
+
     accessors! { self: &Self;
         config: &EngineConfig = &self.config,
         state: &State<Queue> = &self.state,

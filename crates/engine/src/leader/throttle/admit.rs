@@ -4,7 +4,7 @@
 //! message is charged to all its buckets or to none.
 
 use tanda_model::ids::QueueIndex;
-use tanda_model::{FrameLimit, Millis, ThrottleSpec};
+use tanda_model::{Feature, FrameLimit, Millis, ThrottleSpec};
 
 use super::limits::ThrottleLimits;
 use super::namespace;
@@ -22,6 +22,7 @@ use crate::leader::store::access::QueueParts;
 use crate::state::queue::entries::Slot;
 use crate::storage::fetches::Waiter;
 use crate::throttle::capacity::Capacity;
+use crate::throttle::declarations::Namespace;
 use crate::throttle::entry::Scope;
 use crate::throttle::registry::Throttles;
 use crate::throttle::rules::Declarer;
@@ -68,10 +69,13 @@ impl ThrottleGate<'_> {
         by: Declarer,
         throttles: &[ThrottleSpec],
     ) {
-        let vhost =
-            namespace::current(self.store.config(), self.throttles, self.store.queue(index));
+        let config = self.store.config();
+        let namespace = Namespace {
+            vhost: namespace::current(config, self.throttles, self.store.queue(index)),
+            has_marks: config.supports(Feature::ThrottleUnits),
+        };
         for spec in throttles {
-            let at = self.throttles.declare(vhost, spec, index, by, now);
+            let at = self.throttles.declare(namespace, spec, index, by, now);
             let Some(scope) = self.throttles.at(at).map(|it| it.scope) else {
                 continue;
             };
@@ -296,7 +300,7 @@ impl ThrottleGate<'_> {
     ) -> bool {
         let first = scratch.wanted.len();
         self.finder(index).want_lane(lane, scratch);
-        if self.limits().lacks_memory(scratch) {
+        if self.lacks_memory(now, scratch) {
             self.hold_lane(now, index, lane, scratch);
             return true;
         }
@@ -341,12 +345,13 @@ impl ThrottleGate<'_> {
         scratch.holds = woken;
     }
 
-    pub(super) fn limits(&self) -> ThrottleLimits<'_> {
-        ThrottleLimits::new(
-            self.store.config(),
-            self.throttles,
-            self.store.topology().vhosts().len(),
-        )
+    /// Whether a message must wait for the memory of one of its buckets.
+    pub(super) fn lacks_memory(&mut self, now: Millis, scratch: &Scratch) -> bool {
+        let limits = ThrottleLimits::new(self.store, self.throttles);
+        let mut wanted = scratch.wanted.iter();
+        let full = wanted.find(|it| limits.lacks_memory(it.throttle, it.bucket.is_none()));
+        full.inspect(|it| self.throttles.on_out_of_buckets(it.throttle, now))
+            .is_some()
     }
 
     /// Blocks a lane until memory may be available.
@@ -381,7 +386,7 @@ impl ThrottleGate<'_> {
             return Some(admission);
         }
         self.finder(index).want_message(message, scratch);
-        if self.limits().lacks_memory(scratch) {
+        if self.lacks_memory(cx.now, scratch) {
             self.hold_lane(cx.now, index, lane, scratch);
             return None;
         }

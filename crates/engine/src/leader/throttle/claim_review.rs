@@ -6,6 +6,8 @@
 use tanda_model::Millis;
 use tanda_model::ids::QueueIndex;
 
+use super::admit::ThrottleGate;
+use super::oversized::Oversized;
 use super::wanted::{BucketFinder, Scratch};
 use crate::leader::queue::Queue;
 use crate::leader::queue::tenants::TenantLimits;
@@ -37,6 +39,7 @@ struct ClaimantStatus {
 impl ClaimReview<'_> {
     pub(crate) fn run(&mut self) {
         for bucket in self.throttles.claims.take_due(self.now) {
+            self.set_refused_aside(bucket);
             if let Some(status) = self.update(bucket)
                 && let Some(claim) = self.throttles.claims.get_mut(bucket)
             {
@@ -87,6 +90,35 @@ impl ClaimReview<'_> {
                 waits
             });
         Some(job.queue)
+    }
+
+    /// Follows the meta group's answer that other tenants use the bucket of an oversized claimant.
+    fn set_refused_aside(&mut self, bucket: u32) {
+        let Some((claim, limit)) =
+            (self.throttles.claims.get(bucket)).and_then(|it| Some((it, it.exceeded?)))
+        else {
+            return;
+        };
+        let oversized = Oversized {
+            job: claim.job,
+            cost: claim.cost,
+            throttle: self.throttles.buckets.at(bucket).throttle,
+            limit,
+        };
+        self.throttles.claims.remove(bucket);
+        let Claimant { queue, slot, .. } = oversized.job;
+        let queue = self.store.queues().get(queue);
+        let can_leave = queue
+            .filter(|it| it.placement().is_here())
+            .is_some_and(|queue| {
+                pending_entry(queue, oversized.job).is_some_and(|it| {
+                    it.location == Location::Throttled || queue.lanes.is_first(&queue.entries, slot)
+                })
+            });
+        if can_leave {
+            let gate = &mut ThrottleGate::new(self.store, self.throttles);
+            oversized.set_aside(gate, self.now, Millis::NEVER);
+        }
     }
 
     /// Reviews a claim. `None` if it has ended.
@@ -171,11 +203,8 @@ fn blockers(finder: &BucketFinder<'_>, lane: u32) -> Vec<(u32, Scope)> {
     let priority = finder.queue.keys.priority(lane);
     let blocking = scratch.wanted.iter().filter_map(|it| {
         let hold = it.hold()?;
-        finder
-            .queue
-            .throttled
-            .blocks(hold, lane, priority)
-            .then_some((hold.bucket, it.scope))
+        let scope = finder.queue.throttled.blocks(hold, lane, priority)?;
+        Some((hold.bucket, scope))
     });
     blocking.collect()
 }

@@ -13,6 +13,7 @@ use tanda_model::{FrameLimit, Millis};
 use super::admit::{Admission, ThrottleGate};
 use super::claim_review::pending_entry;
 use super::job_claims::JobClaims;
+use super::oversized::Oversized;
 use super::wait_list::WaitListEntry;
 use super::wanted::{Scratch, Subject, Wanted};
 use crate::leader::context::Cx;
@@ -26,8 +27,9 @@ use crate::storage::fetches::Waiter;
 use crate::throttle::availability::Availability;
 use crate::throttle::capacity::Capacity;
 use crate::throttle::claims::{ClaimState, Claimant};
-use crate::throttle::entry::Scope;
+use crate::throttle::entry::{Scope, Throttle};
 use crate::throttle::history::NextAvailable;
+use crate::throttle::users::{Use, Users, tenant_hash};
 
 #[derive(derive_more::Constructor)]
 pub(crate) struct CostGate<'a> {
@@ -105,7 +107,16 @@ impl CostGate<'_> {
     /// Call after the admitted message has been charged.
     pub(crate) fn on_delivery(&mut self, slot: Slot, scratch: &Scratch) {
         let job = self.job(slot);
+        for wanted in &scratch.wanted {
+            let queue = self.gate.store.queue(self.index);
+            let lane = queue.entries.at(slot).lane;
+            let has_more = |it| queue.throttled.has_earlier(it, lane, u64::MAX);
+            self.note_use(job, wanted, scratch, wanted.hold().is_some_and(has_more));
+        }
         let queue = self.gate.store.queue_mut(self.index);
+        if (queue.throttled.oversized.as_ref()).is_some_and(|it| it.job.message == job.id) {
+            queue.throttled.oversized = None;
+        }
         let throttles = &mut *self.gate.throttles;
         let lane = queue.entries.at(slot).lane;
         let mut delivered = DeliveredCost {
@@ -188,7 +199,7 @@ impl CostGate<'_> {
             }
             Err(admission) => return Some(admission),
         }
-        if self.gate.limits().lacks_memory(scratch) {
+        if self.gate.lacks_memory(now, scratch) {
             self.gate.hold_lane(now, index, lane, scratch);
             return None;
         }
@@ -196,8 +207,14 @@ impl CostGate<'_> {
             tokens.delays.on_buckets_needed(scratch.wanted.len());
         }
         let job = self.job(slot);
+        if self.set_aside_if_busy(job, scratch) {
+            return Some(Admission::Again);
+        }
         for wanted in &scratch.wanted {
             self.end_unusable_claim(job, wanted);
+            if wanted.amount > 0 && self.has_oversized_claim(wanted) {
+                self.note_use(job, wanted, scratch, true);
+            }
         }
         let Some((wanted, refusal)) = self.awaited(job, scratch) else {
             return Some(Admission::Go);
@@ -205,6 +222,50 @@ impl CostGate<'_> {
         let mut wanted = wanted.clone();
         wanted.bucket = Some(self.gate.throttles.bucket(wanted.key(&scratch.bytes)));
         self.wait(job, lane, &wanted, refusal, scratch)
+    }
+
+    /// A job that costs more than a limit must not take a window from other tenants.
+    fn set_aside_if_busy(&mut self, job: Claimant, scratch: &Scratch) -> bool {
+        let busy = scratch.wanted.iter().find_map(|wanted| {
+            let it = self.oversized(job, wanted, scratch)?;
+            let users = &mut self.gate.throttles.users;
+            users.on_oversized(wanted.bucket?, job.tenant);
+            let until = users.busy_until(wanted.bucket?, job.tenant, it.limit, self.now)?;
+            Some((it, until))
+        });
+        busy.map(|(it, until)| it.set_aside(&mut self.gate, self.now, until))
+            .is_some()
+    }
+
+    fn oversized(&self, job: Claimant, wanted: &Wanted, scratch: &Scratch) -> Option<Oversized> {
+        let capacity = Capacity::of_missing(self.gate.throttles, wanted.key(&scratch.bytes))?;
+        Some(Oversized {
+            job,
+            cost: scratch.cost(),
+            throttle: wanted.throttle,
+            limit: capacity.exceeded_by(scratch.cost())?,
+        })
+    }
+
+    fn has_oversized_claim(&self, wanted: &Wanted) -> bool {
+        let availability = |it| Availability::new(self.gate.throttles, it, self.now);
+        (wanted.bucket).is_some_and(|it| availability(it).oversized_claim().is_some())
+    }
+
+    fn note_use(&mut self, job: Claimant, wanted: &Wanted, scratch: &Scratch, is_waiting: bool) {
+        let throttle = self.gate.throttles.at(wanted.throttle);
+        if let Some(bucket) = wanted.bucket
+            && throttle.is_some_and(Throttle::has_tenants_with_costs)
+            && wanted.amount > 0
+            && self.oversized(job, wanted, scratch).is_none()
+        {
+            let new = Use {
+                tenant: job.tenant,
+                at: self.now,
+                is_waiting,
+            };
+            Users::on_use(self.gate.throttles, bucket, new);
+        }
     }
 
     /// Ends another job's claim if its queue is stalled, or if this queue has passed it over.
@@ -294,6 +355,9 @@ impl CostGate<'_> {
     ) -> Option<Admission> {
         let Self { index, now, .. } = *self;
         let hold = wanted.hold()?;
+        self.note_use(job, wanted, scratch, true);
+        let oversized = self.oversized(job, wanted, scratch);
+        oversized.inspect(|it| it.report(&mut self.gate, now));
         let header = self.gate.finder(index).cost_header().cloned();
         let throttles = &mut *self.gate.throttles;
         let mut claims = JobClaims {
@@ -307,17 +371,20 @@ impl CostGate<'_> {
         if refusal == Refusal::Full {
             claims.claim(wanted, had_turn);
         }
+        // The jobs of other tenants must reach the bucket, where they end such a claim.
+        let stays_open = oversized.is_some() || self.has_oversized_claim(wanted);
         match wanted.scope {
-            Scope::Queue => {
+            Scope::Queue if !stays_open => {
                 self.gate.close(now, index, hold);
                 Some(Admission::Nothing)
             }
-            Scope::Lane => {
+            Scope::Queue | Scope::Lane => {
                 self.gate.block(now, index, lane, hold, scratch);
                 None
             }
             Scope::Message => {
                 // The list that this would suspend may have the job to which the bucket is offered.
+                let throttles = &*self.gate.throttles;
                 let is_full = throttles.available(hold.bucket, now) == 0
                     && throttles
                         .claims
@@ -337,11 +404,12 @@ impl CostGate<'_> {
     }
 
     fn job(&self, slot: Slot) -> Claimant {
-        let id = self.gate.store.queue(self.index).entries.at(slot).id;
+        let queue = self.gate.store.queue(self.index);
         Claimant {
             queue: self.index,
             slot,
-            id,
+            id: queue.entries.at(slot).id,
+            tenant: tenant_hash(queue.key_of(slot)),
         }
     }
 

@@ -7,7 +7,6 @@ use tanda_model::ids::QueueIndex;
 use tanda_model::{Millis, ThrottleSpec};
 
 use super::admit::ThrottleGate;
-use super::namespace;
 use crate::leader::store::QueueStore;
 use crate::throttle::registry::Throttles;
 use crate::throttle::rules::Declarer;
@@ -40,10 +39,6 @@ impl KeptThrottles<'_> {
 
     pub(crate) fn keep(&mut self, now: Millis, spec: &ThrottleSpec, consumers: u32) {
         let specs = slice::from_ref(spec);
-        // A consumer with a conflicting declaration cannot attach either.
-        if namespace::check(self.store, self.throttles, self.index, specs).is_err() {
-            return;
-        }
         let queue = self.store.queue_mut(self.index);
         if queue.consumers.keep_throttle(spec, consumers) {
             ThrottleGate::new(self.store, self.throttles).declare(

@@ -2,8 +2,8 @@
 
 use tanda_model::EngineConfig;
 
-use super::wanted::{Scratch, Wanted};
 use crate::leader::queue::Queue;
+use crate::leader::store::QueueStore;
 use crate::throttle::registry::Throttles;
 
 /// The limit of wait lists and of their unpaged messages, as a multiple of `throttled_hot`.
@@ -14,39 +14,41 @@ const KEPT_MIN: u64 = 4096;
 /// A throttle is small if it has fewer than 1/`SMALL_SHARE` of the bucket limit.
 const SMALL_SHARE: usize = 1024;
 
-#[derive(derive_more::Constructor)]
-pub(super) struct ThrottleLimits<'a> {
+pub(crate) struct ThrottleLimits<'a> {
     config: &'a EngineConfig,
     throttles: &'a Throttles,
     vhosts: usize,
 }
 
-impl ThrottleLimits<'_> {
-    /// Whether the bucket count or memory limit prevents this charge.
-    pub(super) fn lacks_memory(&self, scratch: &Scratch) -> bool {
+impl<'a> ThrottleLimits<'a> {
+    pub(crate) fn new(store: &'a QueueStore, throttles: &'a Throttles) -> Self {
+        Self {
+            config: store.config(),
+            throttles,
+            vhosts: store.topology().vhosts().len(),
+        }
+    }
+
+    /// Whether the limits on the number and memory of buckets prevent a charge of one bucket.
+    pub(crate) fn lacks_memory(&self, throttle: u32, is_new: bool) -> bool {
         let limits = &self.config.limits;
         let buckets = &self.throttles.buckets;
-        let fresh = scratch.wanted.iter().any(|it| it.bucket.is_none());
         let is_over = |times: usize| {
-            buckets.memory_bytes() / times >= limits.throttle_bytes_max
-                || fresh && buckets.len() / times >= limits.throttle_buckets_max
+            self.throttles.bucket_bytes() / times >= limits.throttle_bytes_max
+                || is_new && buckets.len() / times >= limits.throttle_buckets_max
         };
-        // Small throttles get twice the limit, so that one large throttle cannot stop them all.
-        let is_large = |it: &Wanted| {
-            let few = limits.throttle_buckets_max / SMALL_SHARE;
-            let throttle = self.throttles.at(it.throttle);
-            throttle.is_some_and(|it| it.buckets as usize >= few)
+        let Some(it) = self.throttles.at(throttle).filter(|_| is_over(1)) else {
+            return false;
         };
+        // The others get twice the limit, so that one large throttle cannot stop them all.
+        let adds_to_large =
+            is_new && it.buckets as usize >= limits.throttle_buckets_max / SMALL_SHARE;
         // A virtual host can always use an equal part, whatever the others hold.
-        let is_in_reserve = |it: &Wanted| {
-            let vhost = self.throttles.at(it.throttle).and_then(|it| it.vhost);
-            let (count, bytes) = buckets.usage_of(vhost);
-            self.vhosts > 1
-                && count < limits.throttle_buckets_max / self.vhosts
-                && bytes < limits.throttle_bytes_max / self.vhosts
-        };
-        let must_wait = |it| (is_large(it) || is_over(2)) && !is_in_reserve(it);
-        is_over(1) && scratch.wanted.iter().any(must_wait)
+        let (count, bytes) = buckets.usage_of(it.vhost);
+        let is_in_reserve = self.vhosts > 1
+            && count < limits.throttle_buckets_max / self.vhosts
+            && bytes < limits.throttle_bytes_max / self.vhosts;
+        (adds_to_large || is_over(2)) && !is_in_reserve
     }
 
     /// Whether there are too many wait lists, or their pages cannot be written.

@@ -1,13 +1,18 @@
 //! Chooses the namespace of a queue's throttles: its virtual host, or `None` for the whole broker.
 
 use tanda_model::ids::QueueIndex;
-use tanda_model::settings::Setting;
+use tanda_model::settings::{Setting, SettingError, Values};
 use tanda_model::{EngineConfig, Feature, SubscribeError, ThrottleName, ThrottleSpec, VhostId};
 
 use crate::leader::queue::Queue;
 use crate::leader::store::QueueStore;
-use crate::throttle::declarations::DeclarationCheck;
+use crate::throttle::declarations::Variants;
 use crate::throttle::registry::Throttles;
+
+/// A throttle can have the limits of this many full declarations. Queues have room to change theirs
+/// one after another.
+const CONSUMER_DECLARATIONS: usize = 4;
+const QUEUE_DECLARATIONS: usize = 8;
 
 /// The namespace of a queue's next declaration. All its declarations share one.
 pub(crate) fn current(
@@ -23,12 +28,25 @@ pub(crate) fn current(
     )
 }
 
-pub(crate) fn configured(config: &EngineConfig, queue: &Queue) -> Option<VhostId> {
-    let is_per_vhost = !config.has_broker_wide_throttles && config.supports(Feature::VhostScopes);
-    is_per_vhost.then_some(queue.identity().vhost)
+fn configured(config: &EngineConfig, queue: &Queue) -> Option<VhostId> {
+    is_per_vhost(config).then_some(queue.identity().vhost)
 }
 
-/// Checks a queue's new declarations against the others in its namespace.
+fn is_per_vhost(config: &EngineConfig) -> bool {
+    !config.has_broker_wide_throttles && config.supports(Feature::VhostScopes)
+}
+
+/// Whether a queue must declare its throttles again, because the cluster version has changed.
+pub(crate) fn is_outdated(config: &EngineConfig, throttles: &Throttles, queue: &Queue) -> bool {
+    let mut applying = queue
+        .throttled
+        .applying()
+        .filter_map(|it| throttles.at(it.0));
+    current(config, throttles, queue) != configured(config, queue)
+        || config.supports(Feature::ThrottleUnits) && applying.any(|it| !it.is_marked)
+}
+
+/// Checks a consumer's declarations against the others in its queue's namespace.
 pub(crate) fn check(
     store: &QueueStore,
     throttles: &Throttles,
@@ -37,7 +55,31 @@ pub(crate) fn check(
 ) -> Result<(), SubscribeError> {
     let config = store.config();
     let vhost = current(config, throttles, store.queue(index));
-    DeclarationCheck(throttles).check(vhost, specs, 4 * config.limits.throttle_limits_max)
+    specs.iter().try_for_each(|spec| {
+        let limits_max = CONSUMER_DECLARATIONS * config.limits.throttle_limits_max;
+        Variants::new(throttles, &spec.qualified_name(vhost)).check(spec, limits_max)
+    })
+}
+
+/// Checks the settings that a queue is about to get. Once stored, they are always declared.
+pub(crate) fn check_settings(
+    store: &QueueStore,
+    throttles: &Throttles,
+    vhost: VhostId,
+    values: &Values,
+) -> Result<(), SettingError> {
+    let config = store.config();
+    let vhost = is_per_vhost(config).then_some(vhost);
+    let limits_max = QUEUE_DECLARATIONS * config.limits.throttle_limits_max;
+    let specs = values.get(Setting::Throttles).map(|it| it.to_throttles());
+    specs.iter().flatten().try_for_each(|spec| {
+        let name = spec.qualified_name(vhost);
+        let checked = Variants::new(throttles, &name).check_count(spec, limits_max);
+        checked.map_err(|problem| {
+            let rest = format!("has {:?}, of which {problem}; use another name", spec.name);
+            SettingError::new(Setting::Throttles, rest)
+        })
+    })
 }
 
 pub(crate) fn allows(
@@ -47,27 +89,6 @@ pub(crate) fn allows(
     spec: &ThrottleSpec,
 ) -> bool {
     check(store, throttles, index, core::slice::from_ref(spec)).is_ok()
-}
-
-/// A throttle of the queue to which its policy, another queue or a consumer gives another unit.
-pub(crate) fn unit_conflict(
-    config: &EngineConfig,
-    throttles: &Throttles,
-    queue: &Queue,
-) -> Option<String> {
-    let effective = queue.settings().throttles.as_ref()?;
-    let own = queue
-        .policy
-        .values()
-        .and_then(|_| queue.definition().values.get(Setting::Throttles));
-    let own = own.map(|it| it.to_throttles()).unwrap_or_default();
-    let vhost = current(config, throttles, queue);
-    let conflict = effective.iter().find(|spec| {
-        own.iter()
-            .any(|it| it.name == spec.name && it.counts != spec.counts)
-            || DeclarationCheck(throttles).has_other_unit(vhost, spec)
-    });
-    Some(conflict?.name.clone())
 }
 
 /// The qualified name of the throttle that a request for statistics means. The request has an

@@ -4,11 +4,13 @@ use tanda_model::manage::policy::{ListThrottleOverrides, ThrottleOverride};
 use tanda_model::policy::arguments::refused;
 use tanda_model::settings::NEEDS_FINALIZE;
 use tanda_model::{
-    Feature, Millis, ParameterKey, ThrottleLimit, TopologyCode, TopologyError, VhostId,
+    Feature, Millis, ParameterKey, ThrottleLimit, ThrottleUnit, TopologyCode, TopologyError,
+    VhostId,
 };
 
 use crate::leader::store::QueueStore;
 use crate::record::parameter::{ParameterRecord, decode_override, encode_override};
+use crate::throttle::declarations::Variants;
 use crate::throttle::overrides::WINDOWS_MAX;
 use crate::throttle::registry::Throttles;
 use crate::throttle::values;
@@ -72,7 +74,14 @@ impl OverrideAdmin<'_> {
                 entry.throttle
             )));
         }
-        let record = encode_override(vhost, entry);
+        if entry.counts.is_some() && !self.store.config().supports(Feature::ThrottleUnits) {
+            return Err(refused(format!("the unit of an override {NEEDS_FINALIZE}")));
+        }
+        let entry = ThrottleOverride {
+            counts: (entry.counts).or_else(|| self.declared_unit(vhost, &entry.throttle)),
+            ..entry.clone()
+        };
+        let record = encode_override(vhost, &entry);
         let previous = self
             .stored(&record.key)
             .map(|it| it.1.limits)
@@ -81,6 +90,20 @@ impl OverrideAdmin<'_> {
             self.check_count(vhost)?;
         }
         Ok((record, previous))
+    }
+
+    /// The unit of all declarations that an override applies to, if this group may store it.
+    pub(crate) fn declared_unit(&self, vhost: VhostId, throttle: &str) -> Option<ThrottleUnit> {
+        if self.store.is_data_group() || !self.store.config().supports(Feature::ThrottleUnits) {
+            return None;
+        }
+        let vhost_name = self.store.topology().vhost_name(vhost)?;
+        let names = ThrottleOverride::targets(throttle, vhost, vhost_name);
+        let all = names
+            .iter()
+            .flat_map(|it| Variants::new(self.throttles, it).all());
+        let mut units = all.map(|it| it.1);
+        units.next().filter(|first| units.all(|it| it == *first))
     }
 
     pub(crate) fn list(&self, filter: &ListThrottleOverrides) -> Vec<(VhostId, ThrottleOverride)> {
@@ -99,9 +122,12 @@ impl OverrideAdmin<'_> {
 
     fn check_count(&self, vhost: VhostId) -> Result<(), TopologyError> {
         let all = self.store.parameters();
-        let own = all.of(Some(vhost)).filter(|it| it.0.is_override());
         for (count, max, scope) in [
-            (own.count(), VHOST_OVERRIDES_MAX, "a virtual host"),
+            (
+                self.throttles.overrides.count_of(vhost),
+                VHOST_OVERRIDES_MAX,
+                "a virtual host",
+            ),
             (all.override_count(), OVERRIDES_MAX, "the broker"),
         ] {
             if count >= max {
@@ -109,6 +135,7 @@ impl OverrideAdmin<'_> {
                 return Err(TopologyError::new(TopologyCode::ResourceError, text));
             }
         }
-        Ok(())
+        let checked = self.store.lasting(vhost).check_settings();
+        checked.map_err(|text| TopologyError::new(TopologyCode::ResourceError, text))
     }
 }

@@ -4,6 +4,7 @@ use tanda_model::Millis;
 use tanda_model::ids::QueueIndex;
 
 use super::admit::{Admission, ThrottleGate};
+use super::limits::ThrottleLimits;
 use super::wanted::Scratch;
 use crate::leader::queue::throttled::BucketRef;
 use crate::leader::queue::throttled::waking::Waker;
@@ -52,7 +53,8 @@ impl WaitListEntry {
         let priority = queue.keys.priority(lane);
         let woken_from = queue.throttled.woken_from(lane, slot);
         // Only messages that come from pages add to the memory.
-        if woken_from.is_none() && queue.paged() > 0 && gate.limits().wait_lists_are_full(queue) {
+        let limits = ThrottleLimits::new(gate.store, gate.throttles);
+        if woken_from.is_none() && queue.paged() > 0 && limits.wait_lists_are_full(queue) {
             gate.hold_lane(now, index, lane, scratch);
             return None;
         }

@@ -50,7 +50,7 @@ impl Controls {
         })
     }
 
-    pub(super) fn memory_bytes(&self) -> usize {
+    pub(crate) fn memory_bytes(&self) -> usize {
         (self.keys.len() + self.ends.len()) * KEY_BYTES
     }
 }

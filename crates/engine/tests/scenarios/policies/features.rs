@@ -115,7 +115,7 @@ fn throttles_hold_for_gets_and_consumers_and_across_restarts() {
 }
 
 #[test]
-fn a_throttle_whose_name_has_another_key_is_pending() {
+fn a_throttle_applies_at_once_although_its_name_has_another_key() {
     let mut b = broker();
     for name in ["jobs", "jobs-2", "other"] {
         b.declared(CLIENT, durable(name));
@@ -133,13 +133,15 @@ fn a_throttle_whose_name_has_another_key_is_pending() {
     });
     let sub = b.consumer(CLIENT, "w", spec);
     b.define_as(throttled(1, Some("tenant")));
-    assert_eq!(b.applied("jobs").pending, ["throttles"]);
+    let key = |b: &mut crate::scenarios::broker::Broker, name| {
+        b.stats(name).throttles[0].key[0].name.clone()
+    };
+    assert_eq!(key(&mut b, "jobs"), "tenant");
     b.cancel(sub, Held::Requeue);
-    assert!(b.applied("jobs").pending.is_empty());
     // The queues of one policy hold the old key while the first of them changes.
     b.define_as(throttled(1, Some("region")));
     for name in ["jobs", "jobs-2"] {
-        assert!(b.applied(name).pending.is_empty(), "{name}");
+        assert_eq!(key(&mut b, name), "region");
     }
 }
 

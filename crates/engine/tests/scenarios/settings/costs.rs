@@ -159,55 +159,18 @@ fn costs_need_a_header_and_cluster_version_4() {
 }
 
 #[test]
-fn a_disagreement_on_the_unit_is_reported() {
-    let mut b = throttled("api:5/1000");
-    b.define_queue("other", "throttles=5").unwrap();
-    assert_eq!(faults(&mut b).conflict.as_deref(), Some("api"));
-    b.change("other", "throttles=null").unwrap();
-    assert_eq!(faults(&mut b).conflict, None);
-    b.apply_policy(
-        (PolicyKind::Regular, ApplyTo::Queues),
-        "jobs",
-        "throttles=9",
-    )
-    .unwrap();
-    assert_eq!(faults(&mut b).conflict.as_deref(), Some("api"));
-}
-
-#[test]
-fn a_queue_delivers_nothing_until_all_declarations_have_its_new_unit() {
-    let mut b = Broker::with_settings("throttles=1");
-    b.define_queue("other", "throttles=1").unwrap();
-    let by_cost = "cost-header=cost throttles=api:10/1000";
-    b.change("jobs", by_cost).unwrap();
-    b.worker("w", "jobs", None);
-    b.send(&["a", "b", "c"].map(|it| costing(it, 5)));
-    assert_eq!([after(&mut b, 2_000), b.take_all("jobs")], ["", ""]);
-    b.change("other", by_cost).unwrap();
-    assert_eq!(after(&mut b, 1), "a b");
-}
-
-#[test]
-fn a_conflict_of_keys_lifts_no_other_throttle() {
-    for before in [
-        "calls:2/1000",
-        "api:50/1000+calls:2/1000",
-        "calls:2/1000:to",
+fn a_fractional_cost_is_rounded_up() {
+    for (text, delivered) in [
+        ("4.0", "a b"),
+        ("4.01", "a"),
+        (".5", "a b c"),
+        ("0.45e1", "a"),
     ] {
-        let mut b = throttled(before);
-        b.define_queue("other", "cost-header=cost throttles=api:50/1000")
-            .unwrap();
-        b.change("jobs", "throttles=api:5/1000:to+calls:2/1000")
-            .unwrap();
+        let mut b = throttled("api:8/1000");
         b.worker("w", "jobs", None);
-        b.send(&["a", "b", "c", "d"].map(|it| costing(it, 5)));
-        assert_eq!(after(&mut b, 1), "a b", "{before}");
-        b.change("other", "throttles=null").unwrap();
-        assert_eq!(
-            [1, 1_000].map(|ms| after(&mut b, ms)),
-            ["", "c"],
-            "{before}"
-        );
+        b.send(&["a", "b", "c"].map(|it| job(it).header("cost", text)));
+        assert_eq!(after(&mut b, 1), delivered, "{text}");
+        assert_eq!(faults(&mut b).invalid, None);
     }
 }
 

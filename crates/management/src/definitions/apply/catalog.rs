@@ -144,11 +144,21 @@ impl CatalogComparison<'_> {
         let at = all.binary_search_by_key(&(&new.throttle, &new.bucket), |it| {
             (&it.throttle, &it.bucket)
         });
-        let fields = |it| json!({"limits": overrides::to_json(None, it).limits});
+        let fields = |it| {
+            let it = overrides::to_json(None, it);
+            match new.counts {
+                Some(_) => json!({"limits": it.limits, "counts": it.counts}),
+                None => json!({"limits": it.limits}),
+            }
+        };
         let before = at.ok().and_then(|at| all.get(at)).map(fields);
         let label = Label::throttle_override(new);
-        self.difference
-            .compare(Some(vhost), label, before.as_ref(), &fields(new))
+        let differs = (self.difference).compare(Some(vhost), label, before.as_ref(), &fields(new));
+        let outlook = self.outlooks.of(self.snapshot, vhost);
+        if differs {
+            outlook.overrides.set(new);
+        }
+        differs
     }
 
     fn schedules(&mut self, file: &mut Definitions) {

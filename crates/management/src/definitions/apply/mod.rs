@@ -11,6 +11,7 @@ mod prune;
 mod queues;
 mod snapshot;
 mod steps;
+mod throttles;
 
 use std::sync::Arc;
 

@@ -5,18 +5,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use tanda_api::policy::Loss;
 use tanda_engine::PolicyPreview;
 use tanda_model::{
-    PolicyKind, ThrottleLimit, VhostId, VhostInfo,
+    PolicyKind, VhostId, VhostInfo,
     manage::policy::PolicyEntry,
     settings::{QueueDefinition, QueueSettings},
 };
 use tanda_runtime::client::{ClientError, LocalClient};
-use tanda_text::{durations, grouped};
 
-use super::{difference::Label, snapshot::Snapshot};
-use crate::{
-    collections::CollectTree,
-    definitions::{policy::preview::VhostChange, report::quote},
+use super::{
+    snapshot::Snapshot,
+    throttles::{OverrideUnits, ThrottleWarnings},
 };
+use crate::{collections::CollectTree, definitions::policy::preview::VhostChange};
 
 /// By the name of the virtual host.
 #[derive(Default)]
@@ -33,6 +32,7 @@ pub(super) struct Outlook {
     policies_before: Vec<PolicyEntry>,
     policies_until_pruning: Vec<PolicyEntry>,
     pub(super) policies_after: Vec<PolicyEntry>,
+    pub(super) overrides: OverrideUnits,
     /// The final state, and then those that the virtual host passes on its way there.
     stages: Vec<VhostChange>,
 }
@@ -52,6 +52,7 @@ impl Outlooks {
                 policies_before: policies.to_vec(),
                 policies_until_pruning: policies.to_vec(),
                 policies_after: policies.to_vec(),
+                overrides: OverrideUnits::of(snapshot.list(vhost, |it| &it.overrides)),
                 stages: Vec::new(),
             }
         })
@@ -126,7 +127,13 @@ impl Outlook {
                 });
             }
         }
-        self.throttle_warnings()
+        let throttles = ThrottleWarnings {
+            vhost: &self.name,
+            settings: &self.settings()?,
+            listed: &self.listed,
+            overrides: &self.overrides,
+        };
+        Ok(throttles.all())
     }
 
     pub(super) async fn losses(self, client: &LocalClient) -> Result<Vec<Loss>, ClientError> {
@@ -153,42 +160,6 @@ impl Outlook {
             }
         }
         Ok(all)
-    }
-
-    /// All limits of one throttle name apply to every queue that has it.
-    fn throttle_warnings(&self) -> Result<Vec<String>, String> {
-        let settings = self.settings()?;
-        let mut declarations = Vec::new();
-        let mut declarers = BTreeMap::<&str, BTreeMap<ThrottleLimit, &str>>::new();
-        for (queue, settings) in &settings {
-            for throttle in settings.throttles.iter().flat_map(|it| it.iter()) {
-                let limits = throttle.limits.iter().map(|it| (*it, *queue));
-                declarers.entry(&throttle.name).or_default().extend(limits);
-                if self.listed.contains_key(*queue) {
-                    declarations.push((*queue, throttle));
-                }
-            }
-        }
-        let warnings = declarations.into_iter().filter_map(|(queue, throttle)| {
-            let is_stricter = |other: &ThrottleLimit| {
-                let mut own = throttle.limits.iter();
-                !own.any(|it| {
-                    it.window_ms >= other.window_ms && it.max_deliveries <= other.max_deliveries
-                })
-            };
-            let mut all = declarers.get(&*throttle.name)?.iter();
-            let (limit, other) =
-                all.find(|(limit, other)| **other != queue && is_stricter(limit))?;
-            Some(format!(
-                "{} shares the throttle {} with queue {}, whose limit of {} in {} applies to both",
-                Label::queue(queue).in_vhost(&self.name),
-                quote(&throttle.name),
-                quote(other),
-                grouped(limit.max_deliveries),
-                durations::exact(limit.window_ms)
-            ))
-        });
-        Ok(warnings.collect())
     }
 }
 

@@ -5,6 +5,7 @@ pub(crate) mod outage;
 pub(crate) mod quorum;
 #[cfg(test)]
 pub(crate) mod tests;
+pub(crate) mod zones;
 
 use std::sync::Arc;
 

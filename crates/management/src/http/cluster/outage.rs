@@ -7,7 +7,7 @@ use axum::{
 use tanda_api::health::Alert;
 use tanda_model::{ClusterView, NodeView, OwnState};
 
-use super::{diagnosis::Diagnosis, quorum};
+use super::{diagnosis::Diagnosis, quorum, zones};
 use crate::http::protocol::Problem;
 
 const GROUP_ADVICE: &str =
@@ -124,7 +124,7 @@ pub(crate) fn alerts(view: &ClusterView) -> Vec<Alert> {
         return vec![alert("group", &it.cause, &it.advice)];
     }
     let diagnosis = Diagnosis::of(view);
-    let findings = diagnosis.findings().into_iter();
+    let findings = diagnosis.findings().into_iter().chain(zones::finding(view));
     let findings = findings.map(|it| alert("peer", &it.cause, &it.advice));
     findings.chain(peer_alert(view, &diagnosis)).collect()
 }

@@ -7,7 +7,7 @@ use axum::{
 };
 use tanda_api::throttle::{SetThrottleLimits, ThrottleLimitsChanged, ThrottleOverrideList};
 use tanda_model::{
-    Feature,
+    Feature, ThrottleSummary,
     manage::policy::{SetThrottleOverride, ThrottleOverride},
 };
 use tanda_session::{Permits, login::Permission};
@@ -77,8 +77,11 @@ async fn set(
     let may_set = auth.principal.can_set_policies(Some(name))
         && (!state.config.throttles_require_permission || may_name(&auth, name, &throttle));
     auth.check(may_set, ACTION, &audit_name(name, &throttle))?;
-    let entry = overrides::parse(name, &throttle, object(&body)?).map_err(bad)?;
-    let feature = Feature::ThrottleOverrides;
+    let mut entry = overrides::parse(name, &throttle, object(&body)?).map_err(bad)?;
+    let feature = match entry.counts {
+        None => Feature::ThrottleOverrides,
+        Some(_) => Feature::ThrottleUnits,
+    };
     if !state.client.supports(feature) {
         return Err(Problem::needs_version(
             "an override of a throttle",
@@ -94,6 +97,9 @@ async fn set(
         true => None,
         false => Some(find_target(vhost, &entry).await?),
     };
+    if state.client.supports(Feature::ThrottleUnits) {
+        entry.counts = target.as_ref().map(|it| it.counts);
+    }
     let request = SetThrottleOverride {
         vhost: vhost.id,
         entry: entry.clone(),
@@ -104,16 +110,29 @@ async fn set(
         ACTION,
         &audit_name(name, &format!("{throttle} {:?}", entry.bucket)),
     );
-    let mut others = Usage::new();
+    let (mut others, mut dropped) = (Usage::new(), Vec::new());
     if let Some(target) = target {
         // The change is stored, so a failed read must not report it as failed.
-        others = vhost.usage(target, &entry.bucket).await.unwrap_or_default();
+        others = (vhost.usage(target.name, &entry.bucket).await).unwrap_or_default();
+        let windows = Vec::from_iter(others.keys().chain(&entry.limits).map(|it| it.window_ms));
+        let earlier = if previous.is_empty() {
+            &target.limits
+        } else {
+            &previous
+        };
+        dropped.extend(
+            earlier
+                .iter()
+                .filter(|it| !windows.contains(&it.window_ms))
+                .map(limit_json),
+        );
         others.retain(|it, _| !entry.limits.contains(it));
     }
     Ok(Json(ThrottleLimitsChanged {
         current: overrides::to_json(Some(name), &entry),
         previous_limits: previous.iter().map(limit_json).collect(),
         consumer_limits: others.keys().map(limit_json).collect(),
+        dropped_limits: dropped,
     }))
 }
 
@@ -124,18 +143,33 @@ fn may_name(auth: &AuthContext, vhost: &str, throttle: &str) -> bool {
     auth.principal.is_superadmin() || permitted.is_ok()
 }
 
-/// The qualified name of a throttle that can have the bucket. Without one, the override would have
-/// no effect.
+/// A throttle that can have the bucket. Without one, the override would have no effect.
 async fn find_target(
     vhost: VhostOverrides<'_>,
     entry: &ThrottleOverride,
-) -> Result<String, Problem> {
+) -> Result<ThrottleSummary, Problem> {
     let ThrottleOverride {
         throttle, bucket, ..
     } = entry;
-    let declared = vhost.declared(throttle).await?;
-    if let Some(it) = declared.iter().find(|it| it.key.len() == bucket.len()) {
-        return Ok(it.name.clone());
+    let mut declared = vhost.declared(throttle).await?;
+    if let Some(unit) = entry.counts.filter(|_| !declared.is_empty()) {
+        declared.retain(|it| it.counts == unit);
+        if declared.is_empty() {
+            return Err(bad(format!(
+                "throttle {throttle:?} does not count {}; omit counts",
+                unit.name()
+            )));
+        }
+    }
+    let mut fitting = declared.iter().filter(|it| it.key.len() == bucket.len());
+    if let Some(first) = fitting.next() {
+        return match fitting.all(|it| it.counts == first.counts) {
+            true => Ok(first.clone()),
+            false => Err(bad(format!(
+                "some declarations of throttle {throttle:?} count deliveries, and others cost; \
+                 choose one with counts"
+            ))),
+        };
     }
     Err(match declared.first() {
         Some(it) => bad(format!(

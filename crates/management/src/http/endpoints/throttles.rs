@@ -61,8 +61,9 @@ async fn list(
         throttles.append(&mut part);
     }
     let vhosts = listing::vhosts(&state.client).await?;
-    let has_more = throttles.len() > PAGE_SIZE;
-    throttles.truncate(PAGE_SIZE);
+    let found = throttles.len();
+    ThrottleSummary::truncate(&mut throttles, PAGE_SIZE);
+    let has_more = !is_last || found > throttles.len();
     let last = throttles.last().filter(|_| has_more);
     let list = ThrottleList {
         next_cursor: last.map(|it| it.name.clone()),

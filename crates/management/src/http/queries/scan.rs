@@ -12,14 +12,11 @@ use tanda_model::{
     manage::{
         catalog::SliceCounts,
         controls::ControlSummary,
-        job_batches::JobBatchSummary,
         monitor::{
             Depths, GROUP_SHIFT, QueueSample, SampleControls, SampleDirectory, SampleLedgers,
             SampleQueues, SampleTemporary, Slice, SumQueues, TemporaryQueue,
         },
-        work::{
-            SampleJobBatches, SampleTimingFaults, SampleWork, Selection, TimingFaults, WorkStats,
-        },
+        work::{SampleWork, Selection, WorkStats},
     },
 };
 use tanda_runtime::client::{ClientError, LocalClient};
@@ -166,22 +163,19 @@ impl<'a> QueueScan<'a> {
         Ok(all)
     }
 
-    /// Empty before the cluster version has them.
-    pub(crate) async fn timing_faults(&mut self) -> Result<Vec<TimingFaults>, ClientError> {
-        if !self.client.supports(Feature::TimingFaults) {
+    /// The entries of all slices. Empty before the cluster version has the request.
+    pub(crate) async fn list<T, C>(
+        &mut self,
+        feature: Feature,
+        request: impl Fn(u32) -> C + Copy,
+    ) -> Result<Vec<T>, ClientError>
+    where
+        C: AdminCall<Reply = Slice<Vec<T>>>,
+    {
+        if !self.client.supports(feature) {
             return Ok(Vec::new());
         }
-        let slices = self.visit(|from| SampleTimingFaults { from }).await?;
-        Ok(slices.into_iter().flatten().collect())
-    }
-
-    /// The queues with an idle job batch or a blocked final job.
-    pub(crate) async fn job_batches(&mut self) -> Result<Vec<JobBatchSummary>, ClientError> {
-        if !self.client.supports(Feature::JobBatches) {
-            return Ok(Vec::new());
-        }
-        let slices = self.visit(|from| SampleJobBatches { from }).await?;
-        Ok(slices.into_iter().flatten().collect())
+        Ok(self.visit(request).await?.into_iter().flatten().collect())
     }
 
     /// The available queues that would lose messages if connections closed.

@@ -5,13 +5,17 @@ use std::collections::BTreeMap;
 use tanda_api::throttle as api;
 use tanda_model::{
     BucketStats, KeyKind, ThrottleLimit, ThrottleName, ThrottleSummary, VhostId,
-    admin::admin_call,
-    manage::{policy::ThrottleOverride, throttles::ReadOverriddenBuckets},
+    manage::{
+        policy::ThrottleOverride,
+        throttles::{ListThrottles, ReadOverriddenBuckets},
+    },
 };
 use tanda_runtime::client::{ClientError, LocalClient};
 
 use crate::definitions::overrides;
 use crate::http::principal::Principal;
+
+const PAGE_THROTTLES: usize = 4096;
 
 /// The limits of a bucket, with the amounts in their windows.
 pub(crate) type Usage = BTreeMap<ThrottleLimit, u64>;
@@ -67,14 +71,19 @@ impl VhostOverrides<'_> {
         throttle: &str,
     ) -> Result<Vec<ThrottleSummary>, ClientError> {
         let mut all = Vec::new();
-        for target in self.targets(throttle) {
-            let request = admin_call::ThrottleStats {
-                name: ThrottleName::parse(&target).exact(),
-                top_buckets: 0,
-            };
-            all.extend(self.client.ask(request).await?.map(|it| it.summary));
+        let (targets, mut after) = (self.targets(throttle), None);
+        loop {
+            let limit = PAGE_THROTTLES;
+            let page = self.client.ask(ListThrottles { after, limit }).await?;
+            after = page
+                .last()
+                .filter(|_| page.len() >= limit)
+                .map(|it| it.name.clone());
+            all.extend(page.into_iter().filter(|it| targets.contains(&it.name)));
+            if after.is_none() {
+                return Ok(all);
+            }
         }
-        Ok(all)
     }
 
     pub(crate) fn targets(self, throttle: &str) -> Vec<String> {
@@ -120,6 +129,7 @@ impl VhostOverrides<'_> {
                         throttle: name.to_owned(),
                         bucket: bucket.values.clone(),
                         limits: usage.into_keys().collect(),
+                        counts: None,
                     });
                     break;
                 }

@@ -1,9 +1,12 @@
 //! Describes a throttle.
 
 use tanda_api::queue;
-use tanda_model::{MissingThrottleKey, ThrottleSummary, ThrottleUnit};
+use tanda_model::{MissingThrottleKey, ThrottleSummary};
 
-use crate::{definitions::overrides::limit_json, queue_config};
+use crate::{
+    definitions::overrides::{limit_json, unit_json},
+    queue_config,
+};
 
 pub(crate) fn describe(summary: &ThrottleSummary) -> queue::Throttle {
     let missing = match summary.missing {
@@ -15,10 +18,7 @@ pub(crate) fn describe(summary: &ThrottleSummary) -> queue::Throttle {
         limits: summary.limits.iter().map(limit_json).collect(),
         key: queue_config::key(&summary.key),
         missing,
-        counts: match summary.counts {
-            ThrottleUnit::Deliveries => queue::ThrottleCounts::Deliveries,
-            ThrottleUnit::Cost => queue::ThrottleCounts::Cost,
-        },
+        counts: unit_json(summary.counts),
         declaring_subscribers: summary.subscribers,
     }
 }

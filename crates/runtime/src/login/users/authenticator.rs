@@ -59,13 +59,13 @@ impl Authenticator {
         rehash: mpsc::Sender<Rehash>,
     ) -> Self {
         let cores = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
+        let hashes = password::concurrency(cores, rules.memory_limit_bytes);
         Self {
             principals,
             clock,
             rules,
             guest_rules: OnceLock::new(),
-            // Leave half of the cores for messaging during a burst of logins.
-            checks: PasswordChecks::new((cores / 2).max(1)),
+            checks: PasswordChecks::new(hashes),
             identities: Mutex::default(),
             rehash,
             attempts: Attempts::default(),

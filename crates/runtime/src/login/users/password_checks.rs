@@ -35,6 +35,8 @@ pub(super) struct PasswordChecks {
     names: KeyedSemaphore<String>,
     classes: KeyedSemaphore<Class>,
     threads: Arc<Semaphore>,
+    /// The permits of `threads`.
+    threads_max: u32,
     /// The caches are separate, so that wrong passwords evict no correct one.
     right: PasswordCache,
     wrong: PasswordCache,
@@ -78,6 +80,7 @@ impl PasswordChecks {
             names: KeyedSemaphore::new(1),
             classes: KeyedSemaphore::new(threads),
             threads: Arc::new(Semaphore::new(threads)),
+            threads_max: u32::try_from(threads).unwrap_or(u32::MAX),
             right: cache(),
             wrong: cache(),
             failing: cache(),
@@ -112,17 +115,18 @@ impl PasswordChecks {
             Some(_) if self.is_failing(&attempt.name) => Class::Failing,
             Some(user) => Class::Tenant(tenant_of(user).to_owned()),
         };
+        let weight = attempt.entry().hash.map_or(1, password::weight);
         let this = Arc::clone(self);
         let verify = move || {
             let _permits = (client, name);
             this.verify(&attempt)
         };
-        self.run(class, verify).await
+        self.run(class, weight, verify).await
     }
 
     /// Hashes a new password. `None` if it is too long.
     pub(super) async fn hash(&self, secret: Vec<u8>, salt: u128) -> Option<String> {
-        self.run(Class::NewPassword, move || {
+        self.run(Class::NewPassword, 1, move || {
             password::hash_with_salt(&secret, salt)
         })
         .await?
@@ -136,10 +140,12 @@ impl PasswordChecks {
     async fn run<T: Send + 'static>(
         &self,
         class: Class,
+        weight: u32,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Option<T> {
         let class = self.classes.acquire(class).await?;
-        let thread = Arc::clone(&self.threads).acquire_owned().await.ok()?;
+        let thread = Arc::clone(&self.threads).acquire_many_owned(weight.min(self.threads_max));
+        let thread = thread.await.ok()?;
         let running = spawn_blocking(move || {
             // The work continues if the client disconnects, so it owns the permits.
             let _permits = (class, thread);

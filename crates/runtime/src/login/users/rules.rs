@@ -26,6 +26,7 @@ pub struct Rules {
     pub(crate) requires_credentials: When,
     /// The virtual host in which API key grants apply.
     pub(crate) grants_vhost: Arc<str>,
+    pub(crate) memory_limit_bytes: u64,
 }
 
 /// The rules that also depend on guest's stored password.
@@ -52,6 +53,7 @@ impl Rules {
         Self {
             requires_credentials: requires_credentials(config),
             grants_vhost: config.fila_vhost.as_str().into(),
+            memory_limit_bytes: config.memory_limit.0,
         }
     }
 }

@@ -19,6 +19,7 @@ use crate::leader::deferred::DeferredReplies;
 use crate::leader::enqueue::Inbound;
 use crate::leader::groups::calls::Calls;
 use crate::leader::groups::placement::directory::{Directory, Placements};
+use crate::leader::inspect::move_size::exceeds;
 use crate::leader::operations::Operation;
 use crate::leader::policy::Policies;
 use crate::leader::queue::Queue;
@@ -27,11 +28,6 @@ use crate::leader::reconfigure::Reconfigurer;
 use crate::leader::script::{ScriptRuns, Scripts};
 use crate::leader::store::QueueStore;
 use crate::leader::store::accounting::Accounting;
-
-/// The most content of a queue that moves, for each message that it may have.
-const BYTES_PER_MESSAGE: u64 = 2 << 10;
-/// The deduplication keys that count as one message.
-const KEYS_PER_MESSAGE: u64 = 8;
 
 /// Ends all activity on a queue.
 pub(crate) struct Freezer<'a> {
@@ -118,15 +114,7 @@ impl FreezeCheck<'_> {
                 .with_dead_letters(index)
                 .map(|it| self.store.queue(it))
         };
-        let size = |it: &Queue| {
-            let schedules = it.schedules.as_ref().map_or(0, |it| it.len() as u64);
-            let job_batches = it.job_batches().counts().total();
-            it.messages() + schedules + job_batches + it.dedup.len() as u64 / KEYS_PER_MESSAGE
-        };
-        if both().map(size).sum::<u64>() > messages_max
-            || both().map(|it| it.bytes()).sum::<u64>()
-                > messages_max.saturating_mul(BYTES_PER_MESSAGE)
-        {
+        if exceeds(self.store, index, messages_max) {
             return Some(ReturnKind::TooLarge);
         }
         let is_busy = |queue: &Queue| {

@@ -8,9 +8,7 @@ use tanda_model::{
 
 use super::copy::pace::{NextStep, Pace};
 use super::copy::window::Window;
-
-/// The most messages of a queue whose move only improves the balance.
-const BALANCE_MESSAGES_MAX: u64 = 1_000;
+use crate::leader::inspect::move_size::BALANCE_MESSAGES_MAX;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Phase {

@@ -9,7 +9,7 @@ mod turn;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use tanda_model::cluster::call::{Ask, Grant, ReturnKind, TokenRequest};
+use tanda_model::cluster::call::{Ask, CallKind, Grant, ReturnKind, TokenRequest};
 use tanda_model::cluster::throttle::GrantRequest;
 use tanda_model::{Feature, GroupId, KeyPart, Lsn, Millis, ThrottleLimit, ThrottleSpec};
 
@@ -20,6 +20,7 @@ use super::calls::{CallPurpose, Calls};
 use crate::leader::context::Cx;
 use crate::leader::store::QueueStore;
 use crate::leader::store::shared_changes::SharedKey;
+use crate::leader::throttle::limits::ThrottleLimits;
 use crate::throttle::buckets::BucketKey;
 use crate::throttle::declarations::RemoteDeclarations;
 use crate::throttle::registry::Throttles;
@@ -176,6 +177,12 @@ impl Granting<'_> {
     /// Answers the ask at this index; `None` if the throttle is unknown or has an owner.
     fn grant(&mut self, cx: &mut Cx<'_>, request: &GrantRequest, at: usize) -> Option<Grant> {
         let ask = request.tokens.asks.get(at)?;
+        if self.lacks_memory(ask) {
+            return Some(match self.store.config().supports(Feature::TenantGrants) {
+                true => Grant::OutOfBuckets,
+                false => Grant::Wait { ms: TERM_MS_MIN },
+            });
+        }
         let bucket = self.bucket_of(ask)?;
         let term_ms = request.term_ms.clamp(TERM_MS_MIN, TERM_MS_MAX);
         let turn = GroupTurn {
@@ -191,6 +198,10 @@ impl Granting<'_> {
             Answer::Wait { ms } => {
                 self.throttles.follow(bucket, cx.now);
                 Grant::Wait { ms }
+            }
+            Answer::Busy(limit) => {
+                self.throttles.follow(bucket, cx.now);
+                Grant::Busy(limit)
             }
             Answer::Tokens {
                 count,
@@ -212,17 +223,21 @@ impl Granting<'_> {
         throttles.find(&ask.name, &ask.key).filter(is_declared)
     }
 
+    /// The meta group has the buckets of all groups, so it can reach the limit before any of them.
+    fn lacks_memory(&self, ask: &Ask) -> bool {
+        self.declared(ask).is_some_and(|throttle| {
+            let is_new = self.throttles.buckets.find(key_of(ask, throttle)).is_none();
+            ThrottleLimits::new(self.store, self.throttles).lacks_memory(throttle, is_new)
+        })
+    }
+
     /// Finds or creates the bucket of a declared throttle that has no owner.
     fn bucket_of(&mut self, ask: &Ask) -> Option<u32> {
         let throttle = self.declared(ask)?;
         if self.throttles.lacks_history(self.throttles.at(throttle)?) {
             return None;
         }
-        Some(self.throttles.bucket(BucketKey {
-            throttle,
-            shared: ask.shared,
-            values: &ask.values,
-        }))
+        Some(self.throttles.bucket(key_of(ask, throttle)))
     }
 
     /// Logs an amount as charged, and returns the id of its grant.
@@ -329,7 +344,13 @@ impl Granting<'_> {
             tokens.may_own = may_own;
             tokens.allotments.are_supported = config.supports(Feature::Allotments);
         }
-        if let Some(call) = self.throttles.take_token_request(cx.now, config.group) {
+        if let Some(mut call) = self.throttles.take_token_request(cx.now, config.group) {
+            if config.supports(Feature::TenantGrants)
+                && let CallKind::Grants(request) = call
+            {
+                let tenants = request.tenants();
+                call = CallKind::TenantGrants(request, tenants);
+            }
             self.calls
                 .call(cx, GroupId::META, call, CallPurpose::Tokens);
         }
@@ -347,5 +368,13 @@ impl Granting<'_> {
         };
         self.throttles.on_allotted(now, answers);
         self.store.agenda_mut().gets.on_tokens();
+    }
+}
+
+fn key_of(ask: &Ask, throttle: u32) -> BucketKey<'_> {
+    BucketKey {
+        throttle,
+        shared: ask.shared,
+        values: &ask.values,
     }
 }

@@ -1,7 +1,7 @@
 //! Decides how many single-use tokens of a bucket a group gets, or how long it waits.
 
 use tanda_model::cluster::throttle::NextJob;
-use tanda_model::{GroupId, Millis};
+use tanda_model::{GroupId, Millis, ThrottleLimit};
 
 use super::{RETRY_MS, TURN_MS};
 use crate::throttle::availability::Availability;
@@ -9,6 +9,7 @@ use crate::throttle::capacity::Capacity;
 use crate::throttle::history::NextAvailable;
 use crate::throttle::registry::Throttles;
 use crate::throttle::term::TERM_MS_MIN;
+use crate::throttle::users::{Use, Users};
 
 /// A group confirms its job's turn this often, because cheaper jobs of others could go instead.
 const CONFIRM_MS: u64 = 1_000;
@@ -27,10 +28,37 @@ pub(super) struct GroupTurn {
 pub(super) enum Answer {
     Tokens { count: u32, is_oversized: bool },
     Wait { ms: u64 },
+    Busy(ThrottleLimit),
 }
 
 impl GroupTurn {
     pub(super) fn take(&self, throttles: &mut Throttles, wanted: u32) -> Option<Answer> {
+        let Self { bucket, now, .. } = *self;
+        let capacity = Capacity::of_bucket(throttles, bucket)?;
+        let job = self.job.and_then(|it| it.tenant);
+        let Some(job) = job.filter(|_| capacity.throttle.has_tenants_with_costs()) else {
+            return self.answer(throttles, wanted);
+        };
+        let Some(limit) = capacity.exceeded_by(job.cost) else {
+            let mut new = Use {
+                tenant: job.tenant,
+                at: now,
+                is_waiting: true,
+            };
+            Users::on_use(throttles, bucket, new);
+            let answer = self.answer(throttles, wanted)?;
+            new.is_waiting = matches!(answer, Answer::Wait { .. });
+            Users::on_use(throttles, bucket, new);
+            return Some(answer);
+        };
+        if (throttles.users.busy_until(bucket, job.tenant, limit, now)).is_none() {
+            return self.answer(throttles, wanted);
+        }
+        throttles.lines.wait(bucket, self.group, now);
+        Some(Answer::Busy(limit))
+    }
+
+    fn answer(&self, throttles: &mut Throttles, wanted: u32) -> Option<Answer> {
         let Self {
             bucket, group, now, ..
         } = *self;

@@ -16,6 +16,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use tanda_base::collections::ShrinkIfSparse;
 use tanda_model::Millis;
+use tanda_model::throttle::faults::OversizedJob;
 
 use self::wait::Wait;
 use self::wait_lists::{ListKey, WaitLists};
@@ -55,10 +56,18 @@ pub(crate) struct Throttled {
     pub(in crate::leader::queue) in_wait_lists: u64,
     /// Number of buckets that block the whole queue.
     pub(in crate::leader::queue) closed: u32,
-    /// The declarations of one of its throttles disagree on `counts`, which blocks the queue.
-    pub(crate) has_unit_conflict: bool,
+    /// The last job that has had to wait because it costs more than a limit.
+    pub(crate) oversized: Option<Box<OversizedWait>>,
     /// Lanes waiting for bucket memory, with their retry times.
     pub(crate) held: VecDeque<(Millis, u32)>,
+}
+
+#[derive(Debug)]
+pub(crate) struct OversizedWait {
+    pub(crate) job: OversizedJob,
+    pub(crate) slot: Slot,
+    /// The job may be in a page until then.
+    pub(crate) until: Millis,
 }
 
 /// A throttle on this queue.
@@ -82,7 +91,7 @@ impl ShrinkIfSparse for Throttled {
 impl Throttled {
     /// Whether a throttle blocks the whole queue.
     pub(crate) const fn is_closed(&self) -> bool {
-        self.closed > 0 || self.has_unit_conflict
+        self.closed > 0
     }
 
     pub(crate) const fn in_wait_lists(&self) -> u64 {
@@ -143,7 +152,7 @@ impl Throttled {
 
     /// Whether a throttle applies or still has waiting messages.
     pub(crate) const fn is_any(&self) -> bool {
-        !self.active.is_empty() || self.has_unit_conflict
+        !self.active.is_empty()
     }
 
     #[inline]
@@ -210,12 +219,12 @@ impl Throttled {
         wait.is_some_and(|it| it.in_wait_lists.saturating_add(it.reserved) >= room)
     }
 
-    /// Whether a bucket blocks the whole queue, or this lane.
-    pub(crate) fn blocks(&self, hold: BucketRef, lane: u32, priority: u8) -> bool {
-        self.wait(hold, 0).is_some_and(|it| it.closed)
-            || self
-                .wait(hold, priority)
-                .is_some_and(|it| it.lanes.contains(&lane))
+    /// Whether a bucket blocks this lane, or else the whole queue.
+    pub(crate) fn blocks(&self, hold: BucketRef, lane: u32, priority: u8) -> Option<Scope> {
+        match self.wait(hold, priority) {
+            Some(it) if it.lanes.contains(&lane) => Some(Scope::Lane),
+            _ => self.wait(hold, 0)?.closed.then_some(Scope::Queue),
+        }
     }
 
     pub(crate) fn bucket_of_list(&self, list: u32) -> Option<u32> {

@@ -99,6 +99,8 @@ impl<'a> Selection<'a> {
             if let Object::Policy(kind, name) = candidate.object.clone() {
                 outlook.prune_policy((kind, &name));
                 dry_run::finish(copy.ask(ClearPolicy { vhost, kind, name })).map_err(unanswered)?;
+            } else if let Object::Override(it) = &candidate.object {
+                outlook.overrides.prune(it);
             }
         }
         let exchanges =

@@ -45,6 +45,7 @@ fn describe(view: &ClusterView) -> Cluster {
     let findings = diagnosis
         .findings()
         .into_iter()
+        .chain(crate::http::cluster::zones::finding(view))
         .map(|it| api::ClusterFinding {
             cause: sentence(&it.cause),
             advice: sentence(&it.advice),

@@ -1,24 +1,28 @@
 //! Shows the group of each queue, and moves a queue to another leader.
 
-use std::time::Duration;
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use axum::{extract::Path, http::StatusCode};
 use tanda_api::cluster::{MoveProgress, PlacedQueue, Placement};
 use tanda_model::{
     AdminCall, AdminReply, AdminRequest, ClusterChangeError, Feature, GroupReply, GroupRequest,
-    NodeId, QueueKey, VhostInfo, admin::admin_call::InspectQueue, cluster::copy,
+    NodeId, QueueKey, VhostId, VhostInfo, admin::admin_call::InspectQueue, cluster::copy,
+    manage::work::SampleLargeQueues,
 };
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::changes;
 use crate::http::auth::AuthContext;
 use crate::http::cluster::{self, quorum};
 use crate::http::principal::sees_all_queues;
 use crate::http::protocol::{Answer, EmptyAnswer, Json, Problem, paths::CLUSTER};
+use crate::http::queries::scan::QueueScan;
 use crate::http::route_table::Routes;
 use crate::http::state::{Api, ApiState};
-use crate::listing;
+use crate::{collections::CollectTree, listing};
 
+/// The list matters most when a data group does not answer.
+const SIZES_TIMEOUT: Duration = Duration::from_secs(1);
 const MOVE_POLL: Duration = Duration::from_millis(200);
 /// The number of polls after which the outcome of a move stays unknown.
 const MOVE_POLLS_MAX: usize = 1_500;
@@ -30,7 +34,7 @@ pub(super) fn routes(routes: &mut Routes) {
     routes.put(&path, "Move a queue to a node", move_queue);
 }
 
-/// Only the meta group answers, so the list includes the queues that have no leader.
+/// The meta group has the list, so it includes the queues that have no leader.
 async fn show(state: Api, auth: AuthContext) -> Answer<Placement> {
     auth.require_monitoring("GetClusterStatus")?;
     let GroupReply::QueuesByGroup(scan) = state.client.ask(GroupRequest::QueuesByGroup).await?
@@ -38,6 +42,8 @@ async fn show(state: Api, auth: AuthContext) -> Answer<Placement> {
         return Err(Problem::stopped());
     };
     let copies = copies(&state).await?;
+    let large = timeout(SIZES_TIMEOUT, large_queues(&state)).await;
+    let large = large.ok().flatten().unwrap_or_default();
     let (mut queues, principal) = (Vec::new(), &auth.principal);
     let vhosts = listing::vhosts(&state.client).await?;
     let mut homes = listing::homes_by_vhost(&state.client, &vhosts).await?;
@@ -55,6 +61,7 @@ async fn show(state: Api, auth: AuthContext) -> Answer<Placement> {
                     vhost: vhost.name.clone(),
                     name: name.to_string(),
                     group: group.0,
+                    too_large_to_move: large.contains(&(vhost.id, Arc::clone(&name))),
                     moving_to: moving.map(|it| it.to.0),
                     move_progress: moving.and(copy).map(|it| MoveProgress {
                         messages: it.progress.messages,
@@ -66,6 +73,13 @@ async fn show(state: Api, auth: AuthContext) -> Answer<Placement> {
         }
     }
     Ok(Json(Placement { queues }))
+}
+
+async fn large_queues(state: &ApiState) -> Option<BTreeSet<(VhostId, Arc<str>)>> {
+    cluster::view(state)?;
+    let mut scan = QueueScan::begin(&state.client).await;
+    let found = scan.list(Feature::LargeQueues, |from| SampleLargeQueues { from });
+    Some(found.await.ok()?.into_iter().collect_tree())
 }
 
 async fn copies(state: &ApiState) -> Result<Vec<copy::MoveProgress>, Problem> {

@@ -2,7 +2,10 @@
 
 use tanda_model::{ClusterView, GroupView, Membership, NodeFault, NodeTimings, NodeView, OwnState};
 
-use crate::http::cluster::diagnosis::{link_fault, node_fault};
+use crate::http::cluster::{
+    diagnosis::{link_fault, node_fault},
+    zones,
+};
 use crate::http::prometheus::families::Families;
 
 type Value = fn(&NodeView) -> f64;
@@ -141,6 +144,16 @@ pub(super) fn add(out: &mut Families, view: &ClusterView, snapshots_received: u6
         for group in &view.groups {
             family.add(vec![("group", group.id.to_string())], value(group) as f64);
         }
+    }
+    let family = out.family(
+        "tanda_cluster_group_zone_majority",
+        "1 if one zone has a majority of the group's voters, although the cluster has three zones",
+    );
+    for (group, is_crowded) in zones::majorities(view) {
+        family.add(
+            vec![("group", group.to_string())],
+            u8::from(is_crowded).into(),
+        );
     }
     add_nodes(out, view);
     add_faults(out, view);

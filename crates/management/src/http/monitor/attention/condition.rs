@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use tanda_api::attention::{AttentionState, AttentionSubject};
 use tanda_model::{
-    ConnId, Millis, PublishError,
+    ConnId, Millis, PublishError, ThrottleLimit,
     manage::{job_batches::JobBatchReport, outcomes::UnmatchedKey, schedules::ScheduleReport},
 };
 
@@ -86,14 +86,17 @@ pub(crate) enum Cause {
     },
 }
 
-/// Why a queue does not count costs as intended.
+/// Why a queue does not count costs or apply throttles as intended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum CostCause {
     NoHeader,
     Conflict,
+    KeyConflict,
+    OutOfBuckets,
     Missing { deliveries: u64 },
     Invalid { deliveries: u64 },
     Oversized { deliveries: u64, cost: u32 },
+    OversizedWaiting { cost: u32, limit: ThrottleLimit },
 }
 
 /// The worst is the greatest.
@@ -148,7 +151,12 @@ impl Cause {
             Self::InvalidDueTimes { .. } => (State::Failing, "due_header_invalid"),
             Self::Postponed { .. } => (State::Failing, "endless_postponement"),
             Self::Cost(CostCause::NoHeader) => (State::Failing, "cost_header_unset"),
-            Self::Cost(CostCause::Conflict) => (State::Stuck, "cost_conflict"),
+            Self::Cost(CostCause::Conflict) => (State::Failing, "cost_conflict"),
+            Self::Cost(CostCause::KeyConflict) => (State::Failing, "throttle_conflict"),
+            Self::Cost(CostCause::OutOfBuckets) => (State::Stuck, "throttle_buckets"),
+            Self::Cost(CostCause::OversizedWaiting { .. }) => {
+                (State::Failing, "cost_oversized_waiting")
+            }
             Self::Cost(CostCause::Missing { .. }) => (State::Failing, "cost_missing"),
             Self::Cost(CostCause::Invalid { .. }) => (State::Failing, "cost_invalid"),
             Self::Cost(CostCause::Oversized { .. }) => (State::Failing, "cost_oversized"),

@@ -10,6 +10,7 @@
 
 pub(crate) mod condition;
 mod cost_faults;
+pub(crate) mod full_vhosts;
 mod inspection;
 mod job_batches;
 mod job_findings;
@@ -21,6 +22,7 @@ mod rules;
 pub(crate) mod snapshot;
 #[cfg(test)]
 mod tests;
+mod throttle_faults;
 mod timing_faults;
 pub(crate) mod trend;
 mod updater;

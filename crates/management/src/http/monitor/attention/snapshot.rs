@@ -9,6 +9,7 @@ use tanda_model::{
 };
 
 use super::condition::{Cause, Condition};
+use super::full_vhosts::FullVhost;
 use crate::collections::CollectTree;
 
 /// A queue's virtual host and name.
@@ -33,6 +34,7 @@ pub(crate) struct Snapshot {
     pub(crate) first_jobs: Vec<QueueName>,
     /// The queues whose inspections keep failing.
     pub(crate) uninspected: Vec<QueueName>,
+    pub(crate) full_vhosts: BTreeMap<VhostId, FullVhost>,
     /// Worst first.
     pub(crate) entries: Vec<Entry>,
     /// Each queue's index in `entries`.

@@ -15,6 +15,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::{
     AttentionMonitor, Snapshot,
     condition::Cause,
+    full_vhosts::FullVhost,
     inspection::Inspection,
     offload,
     rules::Rules,
@@ -82,11 +83,11 @@ impl Updater {
         }
 
         let mut problems = WorkProblems::of_all(&self.0.deps, &self.0.attention.snapshot()).await?;
-        WorkProblems::add_timing_faults(&mut problems, &self.0).await?;
-        WorkProblems::add_job_batches(&mut problems, &self.0).await?;
+        WorkProblems::add_independent(&mut problems, &self.0).await?;
         let scan = QueueScan::begin(&self.0.deps.client).await;
         let unavailable = scan.unavailable_queues(None).await.ok()?;
         let mut snapshot = self.empty_snapshot(round, &scan).await?;
+        snapshot.full_vhosts = FullVhost::of_all(&self.0).await?;
         let monitor = Arc::clone(&self.0);
         offload(round.queues + unavailable.len(), move || {
             let attention = &monitor.attention;

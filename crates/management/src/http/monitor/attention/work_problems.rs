@@ -1,10 +1,13 @@
 //! Finds the queues that have a cooldown, a missed schedule, a timing fault or a problem with a
-//! batch. Such a queue may be empty, and then has no trend.
+//! throttle or batch. Such a queue may be empty, and then has no trend.
 
 use std::{cmp::Reverse, collections::BTreeMap, sync::Arc, time::Duration};
 
 use tanda_api::attention::AttentionSubject;
-use tanda_model::manage::work::{Selection, WorkStats};
+use tanda_model::Feature;
+use tanda_model::manage::work::{
+    SampleJobBatches, SampleThrottleFaults, SampleTimingFaults, Selection, WorkStats,
+};
 use tokio::time::{Instant, timeout_at};
 
 use super::{
@@ -12,7 +15,7 @@ use super::{
     condition::{Cause, Condition, Subject},
     job_batches,
     snapshot::QueueName,
-    timing_faults,
+    throttle_faults, timing_faults,
 };
 use crate::explain::cooldowns;
 use crate::http::deps::ApiDeps;
@@ -90,45 +93,38 @@ impl WorkProblems {
         Some(all)
     }
 
-    /// `None` if the broker does not answer.
-    pub(super) async fn add_timing_faults(
+    /// Adds the faults of times, costs, throttles and batches. `None` if the broker does not answer.
+    pub(super) async fn add_independent(
         all: &mut BTreeMap<QueueName, Self>,
         monitor: &Monitor,
     ) -> Option<()> {
         let mut scan = QueueScan::begin(&monitor.deps.client).await;
-        let found = scan.timing_faults().await.ok()?;
         let previous = monitor.attention.snapshot();
         let now = monitor.deps.clock.now();
-        for faults in found {
-            let queue = QueueName {
-                vhost: faults.vhost,
-                name: Arc::clone(&faults.name),
-            };
-            for mut it in timing_faults::conditions(&faults, now, monitor.attention.threshold_ms) {
-                it.since = previous.since(&queue, it.cause).unwrap_or(it.since);
-                all.entry(queue.clone()).or_default().independent.push(it);
-            }
+        let threshold_ms = monitor.attention.threshold_ms;
+        let mut add = |vhost, name: &Arc<str>, mut it: Condition| {
+            let name = Arc::clone(name);
+            let queue = QueueName { vhost, name };
+            it.since = previous.since(&queue, it.cause).unwrap_or(it.since);
+            all.entry(queue).or_default().independent.push(it);
+        };
+        let found = scan.list(Feature::ThrottleFaults, |from| SampleThrottleFaults {
+            from,
+        });
+        for faults in found.await.ok()? {
+            let conditions = throttle_faults::conditions(&faults, now);
+            conditions.for_each(|it| add(faults.vhost, &faults.name, it));
         }
-        Some(())
-    }
-
-    /// `None` if the broker does not answer.
-    pub(super) async fn add_job_batches(
-        all: &mut BTreeMap<QueueName, Self>,
-        monitor: &Monitor,
-    ) -> Option<()> {
-        let mut scan = QueueScan::begin(&monitor.deps.client).await;
-        let found = scan.job_batches().await.ok()?;
-        let previous = monitor.attention.snapshot();
-        let now = monitor.deps.clock.now();
-        for summary in found {
-            let queue = QueueName {
-                vhost: summary.vhost,
-                name: Arc::clone(&summary.queue),
-            };
-            for mut it in job_batches::conditions(summary, now, monitor.attention.threshold_ms) {
-                it.since = previous.since(&queue, it.cause).unwrap_or(it.since);
-                all.entry(queue.clone()).or_default().independent.push(it);
+        let found = scan.list(Feature::TimingFaults, |from| SampleTimingFaults { from });
+        for faults in found.await.ok()? {
+            let conditions = timing_faults::conditions(&faults, now, threshold_ms);
+            conditions.for_each(|it| add(faults.vhost, &faults.name, it));
+        }
+        let found = scan.list(Feature::JobBatches, |from| SampleJobBatches { from });
+        for summary in found.await.ok()? {
+            let (vhost, name) = (summary.vhost, Arc::clone(&summary.queue));
+            for it in job_batches::conditions(summary, now, threshold_ms) {
+                add(vhost, &name, it);
             }
         }
         Some(())

@@ -1,7 +1,8 @@
-//! The cause and the advice for a queue that does not count costs as intended.
+//! The cause and the advice for a queue that does not count costs or apply throttles as intended.
 
 use tanda_api::attention::AttentionSubject;
-use tanda_text::{counted, grouped};
+use tanda_model::ThrottleLimit;
+use tanda_text::{counted, durations, grouped};
 
 use crate::explain::text::{Commands, quoted};
 use crate::http::monitor::attention::condition::CostCause;
@@ -26,13 +27,17 @@ impl CostText<'_> {
                     self.command("queue update", " --cost-header NAME")
                 ),
             ),
-            CostCause::Conflict => (
+            CostCause::Conflict => Self::conflict(&throttle, "value of counts"),
+            CostCause::KeyConflict => Self::conflict(&throttle, "key"),
+            CostCause::OutOfBuckets => (
                 format!(
-                    "The queue delivers nothing, because the declarations of {throttle} have \
-                     different values of counts."
+                    "Jobs wait because the buckets of {throttle} fill their part of memory.limit."
                 ),
-                "Give the throttles different names, or the same value of counts.".to_owned(),
+                "Raise memory.limit, or shorten the longest window of the throttle and its \
+                 overrides. Until then, the jobs wait for older buckets to expire."
+                    .to_owned(),
             ),
+            CostCause::OversizedWaiting { cost, limit } => self.waiting(&throttle, cost, limit),
             CostCause::Missing { deliveries } => self.charged_one(deliveries, "missing"),
             CostCause::Invalid { deliveries } => self.charged_one(deliveries, "invalid"),
             CostCause::Oversized { deliveries, cost } => (
@@ -47,12 +52,43 @@ impl CostText<'_> {
         }
     }
 
+    fn conflict(throttle: &str, field: &str) -> (String, String) {
+        (
+            format!(
+                "Not all declarations of {throttle} have the same {field}. Those that differ \
+                 have separate buckets, so together they can exceed the limit."
+            ),
+            format!(
+                "Give them the same {field}, or different names. `tanda throttle list` shows them."
+            ),
+        )
+    }
+
+    fn waiting(&self, throttle: &str, cost: u32, limit: ThrottleLimit) -> (String, String) {
+        let id = self.subject.message_id.as_deref();
+        let job = id.map_or_else(|| "A job".to_owned(), |it| format!("Job {it}"));
+        (
+            format!(
+                "{job} costs {}, but {throttle} allows {} in {}. The job waits until no other \
+                 tenant has used its bucket for that long.",
+                grouped(cost.into()),
+                grouped(limit.max_deliveries),
+                durations::exact(limit.window_ms)
+            ),
+            format!(
+                "Raise the limit with `tanda throttle limit`, or send the job again in smaller \
+                 parts. {} removes it.",
+                (self.commands).queue("message cancel", &[self.queue, id.unwrap_or("ID")], "")
+            ),
+        )
+    }
+
     fn charged_one(&self, deliveries: u64, problem: &str) -> (String, String) {
         let jobs = counted(deliveries, "job");
         let show = self.command("queue show", "");
         (
             format!("The queue has delivered {jobs} whose cost was {problem}, and counted as 1."),
-            format!("Have the publisher send a whole number from 0. {show} names the cost-header."),
+            format!("Have the publisher send a number from 0. {show} names the cost-header."),
         )
     }
 

@@ -1,6 +1,7 @@
 //! The part of the attention list that a caller may see.
 
 mod costs;
+mod memory;
 pub(crate) mod quotas;
 mod sentences;
 
@@ -87,7 +88,16 @@ pub(crate) async fn report(
 ) -> Result<Attention, Problem> {
     let quotas = match options.queue {
         Some(_) => Vec::new(),
-        None => quotas::refusing(state, principal, options.vhost.as_deref()).await?,
+        None => {
+            let vhost = options.vhost.as_deref();
+            let mut all = quotas::refusing(state, principal, vhost).await?;
+            all.extend(memory::full_vhosts(
+                &state.monitor.attention.snapshot(),
+                principal,
+                vhost,
+            ));
+            all
+        }
     };
     let selection = Selection::of(state, principal, options).await;
     let selection = selection.ok_or_else(Problem::stopped)?;

@@ -47,6 +47,7 @@ fn fixture(default_password: bool, users: Vec<User>) -> Fixture {
     let (rehash, rehashed) = mpsc::channel(4);
     let rules = Rules {
         grants_vhost: "/".into(),
+        memory_limit_bytes: 0,
         requires_credentials: When::Never,
     };
     let clock = Clock::start(Millis(1));

@@ -1,0 +1,63 @@
+//! Sets aside a job that costs more than a limit while other tenants use its bucket.
+//!
+//! The job waits as a delayed one, so it holds back only its ordering group, and can be paged. The
+//! delay is leader state.
+
+use tanda_model::throttle::faults::OversizedJob;
+use tanda_model::{Millis, ThrottleLimit};
+
+use super::admit::ThrottleGate;
+use crate::leader::queue::throttled::OversizedWait;
+use crate::leader::queue::throttled::waking::Waker;
+use crate::state::queue::entries::Location;
+use crate::throttle::claims::Claimant;
+
+/// A job is checked again after at most this time, so that a raised limit takes effect.
+const RETRY_MS: u64 = 1_000;
+/// Each delayed job of the queue adds a millisecond, which bounds the rate of those checks.
+const BACKOFF_MS_MAX: u64 = 600_000;
+
+/// A pending job, and a limit that it exceeds.
+#[derive(Clone, Copy)]
+pub(super) struct Oversized {
+    pub(super) job: Claimant,
+    pub(super) cost: u32,
+    pub(super) throttle: u32,
+    pub(super) limit: ThrottleLimit,
+}
+
+impl Oversized {
+    /// The job must be in a wait list, or be one that its lane can take.
+    pub(super) fn set_aside(self, gate: &mut ThrottleGate<'_>, now: Millis, busy_until: Millis) {
+        let Claimant {
+            queue: index, slot, ..
+        } = self.job;
+        let queue = gate.store.queue_mut(index);
+        let backoff_ms = queue.delayed_len().min(BACKOFF_MS_MAX);
+        let due = busy_until.min(now.after_ms(RETRY_MS)).after_ms(backoff_ms);
+        if queue.entries.at(slot).location == Location::Throttled {
+            Waker::new(queue).take_from_wait_list(slot);
+        } else {
+            queue.lanes.take_slot(&queue.state.entries, slot);
+            gate.unwake(now, index, slot);
+        }
+        gate.store.queue_mut(index).postpone(slot, due);
+        self.report(gate, due.after_ms(RETRY_MS));
+    }
+
+    /// Lets `tanda status` name the job while it is in memory, and in any case until `until`.
+    pub(super) fn report(self, gate: &mut ThrottleGate<'_>, until: Millis) {
+        let Some(throttle) = gate.throttles.at(self.throttle) else {
+            return;
+        };
+        let job = OversizedJob {
+            message: self.job.id,
+            cost: self.cost,
+            throttle: throttle.declared_name().to_owned(),
+            limit: self.limit,
+        };
+        let slot = self.job.slot;
+        let throttled = &mut gate.store.queue_mut(self.job.queue).throttled;
+        throttled.oversized = Some(Box::new(OversizedWait { job, slot, until }));
+    }
+}

@@ -1,0 +1,90 @@
+//! A job that costs more than a limit, beside the jobs of other tenants.
+
+use tanda_model::manage::work::SampleThrottleFaults;
+
+use super::costs::{after, costing, throttled};
+use crate::scenarios::broker::Broker;
+
+/// The keys with which tenants share a bucket.
+const SHARED: [&str; 2] = ["", ":to"];
+
+/// The name, cost and limit of the job that the status names.
+fn reported(b: &mut Broker) -> Option<(String, u32, u64)> {
+    let job = b
+        .call(SampleThrottleFaults { from: 0 })
+        .part
+        .pop()?
+        .oversized?;
+    let name = b.name_of(job.message).to_owned();
+    Some((name, job.cost, job.limit.max_deliveries))
+}
+
+#[test]
+fn it_waits_aside_while_another_tenant_uses_the_bucket_and_then_goes_alone() {
+    for key in SHARED {
+        let mut b = throttled(&format!("api:10/1000{key}"));
+        b.worker("w", "jobs", None);
+        b.send(&[costing("first", 1).key("other")]);
+        b.send(&[costing("large", 11), costing("own", 1)]);
+        assert_eq!(after(&mut b, 1), "first own", "{key}");
+        for name in ["a", "b", "c", "d"] {
+            assert_eq!(reported(&mut b), Some(("large".to_owned(), 11, 10)));
+            b.advance(600);
+            b.send(&[costing(name, 1).key("other")]);
+            assert_eq!(after(&mut b, 1), name, "{key}");
+        }
+        assert_eq!(after(&mut b, 990), "", "{key}");
+        assert_eq!(after(&mut b, 20), "large", "{key}");
+        assert_eq!(reported(&mut b), None);
+        b.send(&[costing("last", 1).key("other")]);
+        assert_eq!([900, 100].map(|ms| after(&mut b, ms)), ["", "last"]);
+    }
+}
+
+#[test]
+fn its_claim_holds_back_its_own_tenant_until_another_arrives() {
+    for key in SHARED {
+        let mut b = throttled(&format!("api:10/1000{key}"));
+        b.worker("w", "jobs", None);
+        b.send(&[costing("first", 1), costing("large", 11), costing("own", 1)]);
+        assert_eq!(after(&mut b, 500), "first", "{key}");
+        assert_eq!(reported(&mut b), Some(("large".to_owned(), 11, 10)));
+        b.send(&[costing("new", 1).key("other")]);
+        let mut names = Vec::from_iter(after(&mut b, 1).split(' ').map(str::to_owned));
+        names.sort_unstable();
+        assert_eq!(names, ["new", "own"], "{key}");
+    }
+}
+
+#[test]
+fn it_blocks_its_ordering_group_and_goes_once_the_limit_is_raised() {
+    let mut b = Broker::with_settings("cost-header=cost ordering-key=group throttles=api:10/60000");
+    b.worker("w", "jobs", None);
+    b.send(&[costing("first", 1).key("other").header("group", "0")]);
+    let jobs = [("large", 11, "1"), ("behind", 1, "1"), ("beside", 1, "2")];
+    b.send(&jobs.map(|(name, cost, group)| costing(name, cost).header("group", group)));
+    assert_eq!(after(&mut b, 5_000), "first beside");
+    b.change("jobs", "throttles=api:20/60000").unwrap();
+    b.advance(1_100);
+    let batch = b.batches().pop().unwrap();
+    assert_eq!(batch.items[0].id, b.id("large"));
+    assert_eq!(batch.items[0].attempts, 1);
+}
+
+#[test]
+fn two_tenants_with_only_such_jobs_take_turns() {
+    for key in SHARED {
+        let mut b = throttled(&format!("api:10/1000{key}"));
+        b.send(&["a1", "a2", "a3"].map(|it| costing(it, 11).key("a")));
+        b.send(&["b1", "b2"].map(|it| costing(it, 11).key("b")));
+        b.worker("w", "jobs", None);
+        let tenants =
+            [1, 1_000, 1_000, 1_000].map(|ms| after(&mut b, ms).replace(['1', '2', '3'], ""));
+        let turns = tenants.iter().filter(|it| *it == "b").count();
+        assert_eq!(
+            (tenants.concat().len(), turns),
+            (4, 2),
+            "{key}: {tenants:?}"
+        );
+    }
+}

@@ -1,0 +1,34 @@
+//! The conditions of a queue's throttles. They need attention at once, without a threshold.
+
+use tanda_api::attention::AttentionSubject;
+use tanda_model::{Millis, throttle::faults::ThrottleFaults};
+
+use super::condition::{Cause, Condition, CostCause};
+
+pub(super) fn conditions(faults: &ThrottleFaults, now: Millis) -> impl Iterator<Item = Condition> {
+    let condition = move |cause, throttle: &String, message_id| {
+        let names = AttentionSubject {
+            message_id,
+            throttle: Some(throttle.clone()),
+            ..AttentionSubject::default()
+        };
+        Cause::Cost(cause).since(now).about(names, 0)
+    };
+    let full = faults.out_of_buckets.iter();
+    let full = full.map(move |it| condition(CostCause::OutOfBuckets, it, None));
+    let oversized = faults.oversized.iter().map(move |it| {
+        let cause = CostCause::OversizedWaiting {
+            cost: it.cost,
+            limit: it.limit,
+        };
+        condition(cause, &it.throttle, Some(it.message.to_string()))
+    });
+    let conflicts = faults.conflicts.iter().map(move |it| {
+        let cause = match it.is_of_unit {
+            true => CostCause::Conflict,
+            false => CostCause::KeyConflict,
+        };
+        condition(cause, &it.throttle, None)
+    });
+    full.chain(oversized).chain(conflicts)
+}

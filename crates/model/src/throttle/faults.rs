@@ -1,0 +1,44 @@
+//! What an operator must know about the throttles of a queue.
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use crate::{MessageId, ThrottleLimit, VhostId};
+
+/// The faults of one queue's throttles.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ThrottleFaults {
+    /// The queue's virtual host.
+    pub vhost: VhostId,
+    /// The queue's name.
+    pub name: Arc<str>,
+    /// By name.
+    pub conflicts: Vec<ThrottleConflict>,
+    /// One of the jobs that wait because they cost more than a limit.
+    pub oversized: Option<OversizedJob>,
+    /// A throttle for which jobs wait because it can create no more buckets.
+    pub out_of_buckets: Option<String>,
+}
+
+/// A name whose declarations do not all share their buckets.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct ThrottleConflict {
+    /// The declared name.
+    pub throttle: String,
+    /// They differ in `counts`, and not only in `key`.
+    pub is_of_unit: bool,
+}
+
+/// A job that costs more than a limit.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OversizedJob {
+    /// The message.
+    pub message: MessageId,
+    /// Its cost.
+    pub cost: u32,
+    /// The throttle's declared name.
+    pub throttle: String,
+    /// Of the limits that the job exceeds, the one with the longest window.
+    pub limit: ThrottleLimit,
+}
