@@ -1,6 +1,7 @@
 //! The cost test: jobs of different costs compete for throttles, while an operator holds some back,
-//! changes limits and restarts nodes (`docs/internals/simulator.md`).
+//! changes limits and declarations, and restarts nodes (`docs/internals/simulator.md`).
 
+mod buckets;
 pub(crate) mod meter;
 mod operator;
 mod phase;

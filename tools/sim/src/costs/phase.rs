@@ -1,33 +1,35 @@
 //! What must have happened before a phase can end.
 
-use std::collections::BTreeMap;
-
 use tanda_model::Millis;
 
+use super::buckets::Buckets;
 use super::meter::Meter;
 use super::scenario::Scenario;
-use super::stream::{Bucket, Stream, StreamSpec};
+use super::stream::{Costs, Stream, StreamSpec};
 use super::worker_time::WorkerTime;
 use crate::failure::{Check, ensure};
 
 const WINDOWS_MIN: u64 = 5;
 /// A phase that has not passed after this many windows fails.
 const WINDOWS_MAX: u64 = 100;
+/// After this many windows, every stream has had a turn at its bucket.
+const SETTLING_WINDOWS: u64 = 3;
 
 pub(super) struct Phase<'a> {
     scenario: &'a Scenario,
     start: Millis,
-    /// The oldest job of each stream, or `None` if the stream is held back.
-    oldest: Vec<Option<u64>>,
+    /// Of each stream that is not held back, the oldest job and the oldest that exceeds no limit.
+    oldest: Vec<(StreamSpec, u64)>,
     /// Each stream that time fairness may keep waiting, and the stream that goes first.
     rivals: Vec<(StreamSpec, StreamSpec)>,
 }
 
 impl<'a> Phase<'a> {
-    pub(super) fn new(
+    pub(super) fn new<'s>(
         scenario: &'a Scenario,
         start: Millis,
-        oldest: Vec<Option<u64>>,
+        active: impl Iterator<Item = &'s Stream>,
+        buckets: &Buckets,
         time: &WorkerTime,
     ) -> Self {
         let streams = &scenario.streams;
@@ -35,15 +37,20 @@ impl<'a> Phase<'a> {
             .iter()
             .flat_map(|own| streams.iter().map(|rival| (*own, *rival)));
         let rivals = pairs.filter(|(own, rival)| {
-            let mut throttles = scenario.throttles.iter();
             scenario.fairness == "time"
-                && throttles.any(|it| own.bucket(it) == rival.bucket(it))
+                && (buckets.of(*own).zip(buckets.of(*rival))).any(|(a, b)| a == b)
                 && time.may_wait_for(own, rival)
+        });
+        let oldest = active.flat_map(|it| {
+            let fits = |tag: &u64| buckets.exceeded(it.spec, it.cost(*tag)).next().is_none();
+            let tags = it.backlog().next().into_iter();
+            tags.chain(it.backlog().find(fits))
+                .map(|tag| (it.spec, tag))
         });
         Self {
             scenario,
             start,
-            oldest,
+            oldest: oldest.collect(),
             rivals: rivals.collect(),
         }
     }
@@ -56,35 +63,52 @@ impl<'a> Phase<'a> {
         self.start.until(now) >= WINDOWS_MAX * self.scenario.scale.window_ms
     }
 
-    pub(super) fn check(
-        &self,
-        now: Millis,
-        streams: &[Stream],
-        meters: &BTreeMap<Bucket, Meter>,
-    ) -> Check {
-        let all = streams.iter().zip(&self.oldest);
-        let active = all.filter_map(|(stream, oldest)| Some((stream, (*oldest)?)));
+    /// A job above the limit must not go while another tenant has a backlog of cheap jobs.
+    pub(super) fn check_oversized(&self, buckets: &Buckets) -> Check {
+        // Otherwise, something else may keep the cheap jobs from the bucket.
+        if self.scenario.throttles.len() > 1 || self.scenario.fairness == "time" {
+            return Ok(());
+        }
+        let settled_at = (self.start).after_ms(SETTLING_WINDOWS * self.scenario.scale.window_ms);
+        let cheap = self.oldest.iter().filter(|it| it.0.costs == Costs::Cheap);
+        for (stream, _) in cheap {
+            let mut jobs = buckets
+                .of(*stream)
+                .filter_map(|it| buckets.oversized.get(&it));
+            let found = jobs.find(|(at, tenant)| *at > settled_at && *tenant != stream.tenant);
+            let name = "a job above the limit holds back no other tenant";
+            ensure(found.is_none(), name, || {
+                format!("{found:?} has taken a window of {stream:?}")
+            })?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn check(&self, now: Millis, streams: &[Stream], buckets: &Buckets) -> Check {
+        let active = self
+            .oldest
+            .iter()
+            .filter_map(|(spec, tag)| Some((streams.iter().find(|it| it.spec == *spec)?, *tag)));
         for (stream, tag) in active.clone() {
+            let (spec, cost) = (stream.spec, stream.cost(tag));
             let mut served = active.clone().filter(|it| !it.0.waiting.contains(&it.1));
             let waits_rightly = self.may_fail(now)
-                && served.any(|it| self.rivals.contains(&(stream.spec, it.0.spec)));
+                && served.any(|it| self.rivals.contains(&(spec, it.0.spec)))
+                || (buckets.exceeded(spec, cost))
+                    .any(|it| buckets.has_other_tenant(it, spec.tenant, now));
             let is_served = !stream.waiting.contains(&tag);
             ensure(is_served || waits_rightly, "no job starves", || {
-                let cost = stream.costs.get(&tag).unwrap_or(&0);
-                format!(
-                    "job {tag} of {:?} costs {cost}, and is not delivered",
-                    stream.spec
-                )
+                format!("job {tag} of {spec:?} costs {cost}, and is not delivered")
             })?;
         }
         // With two throttles, either may keep the other from being used.
-        let [throttle] = self.scenario.throttles.as_slice() else {
+        if self.scenario.throttles.len() > 1 {
             return Ok(());
-        };
-        for (bucket, meter) in meters {
+        }
+        for (bucket, meter) in buckets.meters.iter().filter(|it| it.0.counts_cost) {
             let specs = active.clone().map(|it| it.0.spec);
-            let own = specs.filter(|it| it.bucket(throttle) == *bucket);
-            let costs = own.map(|it| it.costs.max(throttle.limit.max_deliveries));
+            let own = specs.filter(|it| buckets.of(*it).any(|it| it == *bucket));
+            let costs = own.map(|it| it.costs.max(self.scenario.scale.max_deliveries));
             let due = costs.max().map_or(0, |it| self.charges_due(now, meter, it));
             let charged = meter.charged_since(self.start);
             ensure(charged >= due, "a bucket's limit is used", || {

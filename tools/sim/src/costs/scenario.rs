@@ -19,8 +19,11 @@ pub(super) struct Scenario {
     pub(super) layout: Layout,
     pub(super) sync_ms: u64,
     pub(super) queues: Vec<&'static str>,
-    /// Every queue declares all of them.
+    /// Every queue declares all of them at first.
     pub(super) throttles: Vec<Throttle>,
+    /// Declarations of the same names, which may have another key or unit. A queue can change to
+    /// any of them.
+    pub(super) variants: Vec<Throttle>,
     /// The limit of the first throttle, to which the costs and times of the run are scaled.
     pub(super) scale: ThrottleLimit,
     pub(super) streams: Vec<StreamSpec>,
@@ -43,10 +46,12 @@ impl Scenario {
         };
         let queues = Vec::from_iter(["a", "b", "c"].into_iter().take(1 + random.index(3)));
         let throttles = draw_throttles(random, scale);
+        let variants = draw_variants(&mut Random::stream(seed, "variants"), &throttles, scale);
         Self {
             layout,
             sync_ms: random.one_of(&[0, 0, 3]),
-            streams: draw_streams(random, &queues, &throttles),
+            streams: draw_streams(random, &queues, &[&throttles[..], &variants].concat()),
+            variants,
             queues,
             throttles,
             scale,
@@ -54,8 +59,8 @@ impl Scenario {
         }
     }
 
-    pub(super) fn settings(&self, canary: Canary) -> Values {
-        let mut throttles = self.throttles.clone();
+    pub(super) fn settings(&self, throttles: &[Throttle], canary: Canary) -> Values {
+        let mut throttles = throttles.to_vec();
         if canary == Canary::HalvedLimits {
             throttles.iter_mut().for_each(|it| it.limit.window_ms *= 2);
         }
@@ -94,25 +99,21 @@ impl fmt::Display for Scenario {
             "{nodes} nodes, {shards} shards, {} queues, ",
             self.queues.len()
         )?;
-        write!(f, "fairness by {}, throttles by {keys:?}", self.fairness)
+        write!(f, "fairness by {}, throttles by {keys:?}, ", self.fairness)?;
+        write!(f, "{} variants", self.variants.len())
     }
 }
 
 fn draw_throttles(random: &mut Random, limit: ThrottleLimit) -> Vec<Throttle> {
-    let key = |random: &mut Random| match random.below(3) {
-        0 => ThrottleKey::None,
-        1 => ThrottleKey::FairnessKey,
-        _ => ThrottleKey::Header,
-    };
     let first = Throttle {
         name: "first",
-        key: key(random),
+        key: draw_key(random),
         limit,
         counts_cost: true,
     };
     let mut second = Throttle {
         name: "second",
-        key: key(random),
+        key: draw_key(random),
         limit,
         counts_cost: random.one_in(2),
     };
@@ -124,6 +125,36 @@ fn draw_throttles(random: &mut Random, limit: ThrottleLimit) -> Vec<Throttle> {
         .into_iter()
         .chain(random.one_in(3).then_some(second))
         .collect()
+}
+
+fn draw_key(random: &mut Random) -> ThrottleKey {
+    match random.below(3) {
+        0 => ThrottleKey::None,
+        1 => ThrottleKey::FairnessKey,
+        _ => ThrottleKey::Header,
+    }
+}
+
+fn draw_variants(random: &mut Random, first: &[Throttle], scale: ThrottleLimit) -> Vec<Throttle> {
+    if random.one_in(2) {
+        return Vec::new();
+    }
+    let mut all = first.to_vec();
+    for throttle in first {
+        // An override is restored to one limit for each unit.
+        let mut other_unit = *throttle;
+        other_unit.counts_cost = !throttle.counts_cost;
+        other_unit.limit.max_deliveries = match other_unit.counts_cost {
+            true => scale.max_deliveries,
+            false => random.between(2, 10),
+        };
+        all.push(other_unit);
+        all.extend([*throttle, other_unit].map(|it| Throttle {
+            key: draw_key(random),
+            ..it
+        }));
+    }
+    all
 }
 
 fn draw_streams(

@@ -18,8 +18,13 @@ use crate::settings::PRIORITY_HEADER;
 
 pub(super) const TENANTS: [&str; 3] = ["t0", "t1", "t2"];
 
-/// The name of a throttle, and the value of its key.
-pub(super) type Bucket = (&'static str, &'static str);
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Bucket {
+    pub(super) throttle: &'static str,
+    pub(super) counts_cost: bool,
+    /// The values of different keys differ too.
+    pub(super) value: &'static str,
+}
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct StreamSpec {
@@ -47,15 +52,21 @@ pub(super) struct Stream {
     pub(super) leased: BTreeSet<u64>,
     /// The cost of every job, by tag.
     pub(super) costs: BTreeMap<u64, u64>,
+    /// No job costs more than twice the limit.
+    is_capped: bool,
     next_tag: u64,
 }
 
 impl StreamSpec {
     pub(super) const fn bucket(&self, throttle: &Throttle) -> Bucket {
-        match throttle.key {
-            ThrottleKey::None => (throttle.name, ""),
-            ThrottleKey::FairnessKey => (throttle.name, self.tenant),
-            ThrottleKey::Header => (throttle.name, self.account),
+        Bucket {
+            throttle: throttle.name,
+            counts_cost: throttle.counts_cost,
+            value: match throttle.key {
+                ThrottleKey::None => "",
+                ThrottleKey::FairnessKey => self.tenant,
+                ThrottleKey::Header => self.account,
+            },
         }
     }
 }
@@ -85,14 +96,19 @@ impl Costs {
 }
 
 impl Stream {
-    pub(super) const fn new(number: u64, spec: StreamSpec) -> Self {
+    pub(super) const fn new(number: u64, spec: StreamSpec, is_capped: bool) -> Self {
         Self {
             spec,
             waiting: BTreeSet::new(),
             leased: BTreeSet::new(),
             costs: BTreeMap::new(),
+            is_capped,
             next_tag: number * 1_000_000,
         }
+    }
+
+    pub(super) fn cost(&self, tag: u64) -> u64 {
+        self.costs.get(&tag).copied().unwrap_or(0)
     }
 
     /// The tags of the jobs that can be delivered, oldest first.
@@ -137,7 +153,10 @@ impl Stream {
             account,
             costs,
         } = self.spec;
-        let (text, cost) = costs.draw(random, limit);
+        let (text, cost) = match costs.draw(random, limit) {
+            (_, u64::MAX) if self.is_capped => (Some((2 * limit).to_string()), 2 * limit),
+            drawn => drawn,
+        };
         self.next_tag += 1;
         self.waiting.insert(self.next_tag);
         self.costs.insert(self.next_tag, cost);

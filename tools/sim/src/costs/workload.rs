@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 
 use tanda_model::manage::browse::MessageState;
+use tanda_model::settings::{Changes, Setting};
 use tanda_model::{Content, Millis, ThrottleLimit};
 
-use super::meter::Meter;
+use super::buckets::Buckets;
 use super::operator::{Hold, Operator};
 use super::phase::Phase;
 use super::scenario::Scenario;
-use super::stream::{Bucket, Stream, StreamSpec};
+use super::stream::{Stream, StreamSpec};
 use super::workers::Workers;
 use crate::Canary;
 use crate::failure::{Check, Violation};
@@ -19,12 +20,17 @@ use crate::invariants::recovers::stuck;
 use crate::random::Random;
 use crate::settings::{Listing, Operation};
 
+/// A delivery that was charged under a queue's old declaration arrives within this time.
+const REDECLARATION_MS: u64 = 300;
+
 pub(super) struct Workload<'a> {
     scenario: &'a Scenario,
     client: Client<'a>,
     workers: Workers,
     streams: Vec<Stream>,
-    meters: BTreeMap<Bucket, Meter>,
+    buckets: Buckets,
+    /// The queue whose deliveries may follow its old or its new declarations.
+    changing: Option<&'static str>,
     random: Random,
     canary: Canary,
 }
@@ -38,23 +44,24 @@ impl<'a> Workload<'a> {
     ) -> Result<Self, Violation> {
         client.arrivals = Some(Vec::new());
         client.broker.latency.sync_ms = scenario.sync_ms;
-        let meters = scenario.throttles.iter().flat_map(|throttle| {
-            let streams = scenario.streams.iter();
-            streams.map(|it| (it.bucket(throttle), Meter::new(throttle.limit)))
-        });
+        // Without a throttle that counts cost, a tenant pays for a huge job for longer than a phase.
+        let is_capped = scenario.fairness == "cost" && !scenario.variants.is_empty();
         let specs = (0..).zip(&scenario.streams);
         let mut it = Self {
             scenario,
             client,
             workers: Workers::default(),
-            streams: specs.map(|(number, it)| Stream::new(number, *it)).collect(),
-            meters: meters.collect(),
+            streams: specs
+                .map(|(number, it)| Stream::new(number, *it, is_capped))
+                .collect(),
+            buckets: Buckets::new(scenario),
+            changing: None,
             random,
             canary,
         };
         for queue in &scenario.queues {
-            it.client
-                .apply(queue, &Operation::Define(scenario.settings(canary)))?;
+            let settings = scenario.settings(&scenario.throttles, canary);
+            it.client.apply(queue, &Operation::Define(settings))?;
             it.operator().serve(queue)?;
         }
         it.step(&|_| true)?;
@@ -65,6 +72,9 @@ impl<'a> Workload<'a> {
         let scenario = self.scenario;
         let target = self.random.pick(&scenario.streams);
         let target = target.ok_or_else(|| stuck("the scenario has no stream"))?;
+        if !scenario.variants.is_empty() && self.random.one_in(2) {
+            self.redeclare(target.queue)?;
+        }
         match self.random.below(6) {
             0 | 1 => self.set_limit(target)?,
             2 => {
@@ -92,19 +102,20 @@ impl<'a> Workload<'a> {
             self.list_jobs()?;
         }
         self.step(is_active)?;
-        let oldest = |it: &Stream| it.backlog().next().filter(|_| is_active(&it.spec));
-        let oldest = self.streams.iter().map(oldest).collect();
+        let active = self.streams.iter().filter(|it| is_active(&it.spec));
         let phase = Phase::new(
             self.scenario,
             self.client.broker.now,
-            oldest,
+            active,
+            &self.buckets,
             &self.workers.time,
         );
         self.client.note(|| "a phase begins".to_owned());
         loop {
             self.step(is_active)?;
             let now = self.client.broker.now;
-            let outcome = phase.check(now, &self.streams, &self.meters);
+            phase.check_oversized(&self.buckets)?;
+            let outcome = phase.check(now, &self.streams, &self.buckets);
             if outcome.is_ok() && phase.may_pass(now) || phase.may_fail(now) {
                 self.client.broker.assert_invariants();
                 return outcome;
@@ -157,35 +168,59 @@ impl<'a> Workload<'a> {
                 at.0
             )
         });
-        for throttle in &self.scenario.throttles {
-            if let Some(meter) = self.meters.get_mut(&stream.spec.bucket(throttle)) {
-                meter.on_delivery(at, if throttle.counts_cost { cost } else { 1 })?;
-            }
+        if self.changing != Some(queue) {
+            self.buckets.on_delivery(at, stream.spec, cost)?;
         }
         Ok(stream.spec)
     }
 
+    /// Gives one queue, or all in turn, another declaration of a throttle.
+    fn redeclare(&mut self, target: &'static str) -> Check {
+        let variant = self.random.pick(&self.scenario.variants);
+        let variant = *variant.ok_or_else(|| stuck("the scenario has no variant"))?;
+        let is_for_all = self.random.one_in(3);
+        let queues = self.scenario.queues.iter();
+        for &queue in queues.filter(|it| is_for_all || **it == target) {
+            self.receive()?;
+            self.client.note(|| format!("{queue} declares {variant:?}"));
+            let throttles = self.buckets.declared.entry(queue).or_default();
+            for it in throttles.iter_mut().filter(|it| it.name == variant.name) {
+                *it = variant;
+            }
+            let settings = self.scenario.settings(throttles, self.canary);
+            let changes = vec![(
+                Setting::Throttles,
+                settings.get(Setting::Throttles).cloned(),
+            )];
+            self.changing = Some(queue);
+            self.client
+                .apply(queue, &Operation::Update(Changes(changes)))?;
+            self.client.pass(REDECLARATION_MS)?;
+            self.receive()?;
+            self.changing = None;
+        }
+        Ok(())
+    }
+
     fn set_limit(&mut self, target: &StreamSpec) -> Check {
-        let throttle = self.random.pick(&self.scenario.throttles);
-        let throttle = throttle.ok_or_else(|| stuck("the scenario has no throttle"))?;
+        let throttle = self.random.pick(self.buckets.throttles(target.queue));
+        let throttle = *throttle.ok_or_else(|| stuck("the scenario has no throttle"))?;
         let declared = throttle.limit;
         let own = self.random.percent(80).then(|| ThrottleLimit {
             max_deliveries: declared.max_deliveries * self.random.one_of(&[1, 4]) / 2,
             window_ms: declared.window_ms * self.random.one_of(&[1, 2, 2, 2, 3]) / 2,
         });
-        let bucket = target.bucket(throttle);
+        let bucket = target.bucket(&throttle);
         self.receive()?;
         if self.canary != Canary::ForgottenBucketLimits {
-            throttle.set_limit(&mut self.client, bucket.1, own)?;
+            throttle.set_limit(&mut self.client, bucket.value, own)?;
         }
         let old_until = self
             .client
             .broker
             .now
             .after_ms(self.scenario.limit_delay_ms());
-        if let Some(meter) = self.meters.get_mut(&bucket) {
-            meter.set_limit(own.unwrap_or(declared), old_until);
-        }
+        self.buckets.set_limit(bucket, own, old_until);
         Ok(())
     }
 
