@@ -83,7 +83,10 @@ impl<'a> Availability<'a> {
             keeps_turn: !claim.is_stalled,
             tenant: Some(TenantCost {
                 tenant: claim.job.tenant,
-                cost: claim.cost,
+                cost: match claim.is_oversized && self.oversized_claim().is_none() {
+                    true => 0,
+                    false => claim.cost,
+                },
             }),
         })
     }

@@ -49,6 +49,8 @@ pub(crate) struct Claim {
     pub(crate) blocker: Option<u32>,
     /// The amount of the last job that had to wait for this one.
     pub(crate) rival_amount: u32,
+    /// The job exceeds a limit of this bucket or of another that tenants share.
+    pub(crate) is_oversized: bool,
     /// The meta group has answered that the job must wait aside, because it exceeds this limit.
     pub(crate) exceeded: Option<ThrottleLimit>,
     ends_at: Millis,
@@ -99,6 +101,7 @@ impl Claims {
             is_stalled: false,
             blocker: None,
             rival_amount: 1,
+            is_oversized: false,
             exceeded: None,
             ends_at: Millis::NEVER,
         };

@@ -257,7 +257,7 @@ impl CostGate<'_> {
         if let Some(bucket) = wanted.bucket
             && throttle.is_some_and(Throttle::has_tenants_with_costs)
             && wanted.amount > 0
-            && self.oversized(job, wanted, scratch).is_none()
+            && !scratch.is_oversized(self.gate.throttles)
         {
             let new = Use {
                 tenant: job.tenant,

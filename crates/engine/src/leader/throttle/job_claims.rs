@@ -77,8 +77,11 @@ impl JobClaims<'_> {
     }
 
     fn insert(&mut self, bucket: u32) {
-        self.throttles
-            .claims
-            .insert(bucket, self.job, self.scratch.cost(), self.header.clone());
+        let is_oversized = self.scratch.is_oversized(self.throttles);
+        let claims = &mut self.throttles.claims;
+        claims.insert(bucket, self.job, self.scratch.cost(), self.header.clone());
+        if let Some(claim) = claims.get_mut(bucket) {
+            claim.is_oversized = is_oversized;
+        }
     }
 }

@@ -329,6 +329,14 @@ impl Scratch {
         self.header_cost.map_or(1, Cost::amount)
     }
 
+    /// Whether the message exceeds the limit of a bucket that tenants share. It may never be
+    /// delivered, so it is no use of its other buckets either.
+    pub(super) fn is_oversized(&self, throttles: &Throttles) -> bool {
+        let keys = self.wanted.iter().map(|it| it.key(&self.bytes));
+        keys.filter_map(|it| Capacity::of_missing(throttles, it))
+            .any(|it| it.throttle.has_tenants_with_costs() && it.exceeded_by(self.cost()).is_some())
+    }
+
     /// What `fairness: cost` charges: no more than the message's buckets do.
     pub(crate) fn fairness_cost(&self) -> u32 {
         let amounts = self

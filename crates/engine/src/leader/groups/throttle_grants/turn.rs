@@ -36,7 +36,8 @@ impl GroupTurn {
         let Self { bucket, now, .. } = *self;
         let capacity = Capacity::of_bucket(throttles, bucket)?;
         let job = self.job.and_then(|it| it.tenant);
-        let Some(job) = job.filter(|_| capacity.throttle.has_tenants_with_costs()) else {
+        let Some(job) = job.filter(|it| it.cost > 0 && capacity.throttle.has_tenants_with_costs())
+        else {
             return self.answer(throttles, wanted);
         };
         let Some(limit) = capacity.exceeded_by(job.cost) else {
@@ -47,7 +48,11 @@ impl GroupTurn {
             };
             Users::on_use(throttles, bucket, new);
             let answer = self.answer(throttles, wanted)?;
-            new.is_waiting = matches!(answer, Answer::Wait { .. });
+            if matches!(answer, Answer::Tokens { .. }) {
+                // A group whose own deliveries fill the window asks again only after that window.
+                new.at = now.after_ms(TURN_MS + self.term_ms - TERM_MS_MIN);
+                new.is_waiting = false;
+            }
             Users::on_use(throttles, bucket, new);
             return Some(answer);
         };
