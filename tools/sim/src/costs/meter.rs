@@ -8,6 +8,8 @@ const NAME: &str = "no window exceeds its bucket's limit";
 
 pub(crate) struct Meter {
     pub(crate) limit: ThrottleLimit,
+    /// How much longer one delivery can take than another to reach the client after it is sent.
+    pub(super) jitter_ms: u64,
     /// The earlier limits, each with the last time at which it may apply.
     replaced: Vec<(ThrottleLimit, Millis)>,
     /// In the order of their times.
@@ -26,6 +28,7 @@ impl Meter {
     pub(crate) const fn new(limit: ThrottleLimit) -> Self {
         Self {
             limit,
+            jitter_ms: 0,
             replaced: Vec::new(),
             charges: Vec::new(),
         }
@@ -67,7 +70,7 @@ impl Meter {
 
     fn used(&self, now: Millis, window_ms: u64) -> u64 {
         let newest_first = self.charges.iter().rev();
-        let recent = newest_first.take_while(|it| it.at.until(now) < window_ms);
+        let recent = newest_first.take_while(|it| it.at.until(now) + self.jitter_ms < window_ms);
         let known = recent.filter(|it| it.at.until(now) < it.window_ms);
         known.map(|it| it.amount).sum()
     }

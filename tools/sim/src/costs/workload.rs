@@ -138,6 +138,8 @@ impl<'a> Workload<'a> {
         let times = self.client.arrivals.replace(Vec::new()).unwrap_or_default();
         let batches = core::mem::take(&mut self.client.deliveries);
         for (at, (token, batch)) in times.into_iter().zip(batches) {
+            self.client
+                .note(|| format!("  leased at {}", batch.leased_at.0));
             for item in &batch.items {
                 let tag = tag_in(Content::new(item.form, batch.content(item)));
                 let stream = self.on_delivery(at, tag.unwrap_or(0))?;
