@@ -11,6 +11,9 @@ use crate::{
     throttle::ThrottleOverride,
 };
 
+/// Stands in a URL for the `fairness_key` in the request's JSON body, which can be longer.
+pub const KEY_IN_BODY: &str = "~body";
+
 /// `GET /api/tanda/tenants/{key}`.
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]

@@ -9,6 +9,9 @@ pub(crate) trait Admin {
 
     fn cluster_version(&self) -> u16;
 
+    /// Whether the broker is a node of a cluster, or has several shards.
+    fn is_replicated(&self) -> bool;
+
     fn supports(&self, feature: Feature) -> bool {
         feature.is_in(self.cluster_version())
     }
@@ -21,5 +24,9 @@ impl Admin for LocalClient {
 
     fn cluster_version(&self) -> u16 {
         Self::cluster_version(self)
+    }
+
+    fn is_replicated(&self) -> bool {
+        self.cluster().is_some()
     }
 }

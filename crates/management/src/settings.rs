@@ -1,5 +1,6 @@
 //! Reads the settings of queues with the requests that the cluster's version allows.
 
+pub(crate) mod deduplication;
 pub(crate) mod json;
 
 use tanda_model::{

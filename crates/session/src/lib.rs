@@ -21,6 +21,7 @@ mod consumer_args;
 mod convert;
 pub mod fila;
 pub mod firemq;
+mod header_keys;
 mod heartbeat;
 mod lease_guard;
 mod lifecycle;

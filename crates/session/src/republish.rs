@@ -5,11 +5,15 @@
 //! a duplicate of the original. The marker is a digest of the key: a client that copies the headers
 //! and sets a new key gets deduplication for the new key.
 
+use std::borrow::Cow;
+
 use tanda_model::idempotency_hash;
 use tanda_wire::amqp::{self, Edit, ShortStr, Table, TableWriter};
 use tanda_wire::cursor::DecodeError;
 use tanda_wire::firemq::writer::MapWriter;
 use tanda_wire::firemq::{self, RawMap};
+
+use crate::header_keys::{amqp_key, fire_key};
 
 const DELAY: &str = "x-delay";
 const KEY: &str = "x-idempotency-key";
@@ -17,11 +21,11 @@ const MARKER: &str = "x-idempotency-delivered";
 
 /// The headers of a message that matter when it is published again. Of a repeated header the last
 /// usable value counts, as it does for a publish.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Republish<'a> {
     delay_ms: u64,
-    key: &'a [u8],
-    marker: &'a [u8],
+    key: Cow<'a, str>,
+    marker: Cow<'a, str>,
 }
 
 impl<'a> Republish<'a> {
@@ -47,34 +51,45 @@ impl<'a> Republish<'a> {
     pub(crate) fn note_amqp(&mut self, name: &[u8], value: &amqp::Value<'a>) {
         if name == DELAY.as_bytes() {
             self.delay_ms = amqp_delay_ms(value).unwrap_or(self.delay_ms);
-        } else if let Some(text) = value.as_long_string() {
-            self.note_text(name, text);
+        } else {
+            self.note_text(name, || amqp_key(value));
         }
     }
 
-    fn note_fire(&mut self, name: &str, value: &firemq::Value<'a>) {
+    /// Records one header of a FireMQ message.
+    pub(crate) fn note_fire(&mut self, name: &str, value: &firemq::Value<'a>) {
         if name == DELAY {
             self.delay_ms = fire_delay_ms(value).unwrap_or(self.delay_ms);
-        } else if let firemq::Value::Str(text) = value {
-            self.note_text(name.as_bytes(), text.as_bytes());
+        } else {
+            self.note_text(name.as_bytes(), || fire_key(value));
         }
     }
 
-    fn note_text(&mut self, name: &[u8], text: &'a [u8]) {
-        if name == KEY.as_bytes() {
-            self.key = text;
+    fn note_text(&mut self, name: &[u8], text: impl FnOnce() -> Option<Cow<'a, str>>) {
+        let field = if name == KEY.as_bytes() {
+            &mut self.key
         } else if name == MARKER.as_bytes() {
-            self.marker = text;
+            &mut self.marker
+        } else {
+            return;
+        };
+        if let Some(text) = text() {
+            *field = text;
         }
     }
 
     /// Whether the idempotency key was copied from a delivery, and so does not deduplicate.
     pub(crate) fn is_copy(&self) -> bool {
-        !self.marker.is_empty() && self.marker == self.digest().as_bytes()
+        !self.marker.is_empty() && self.marker == self.digest()
+    }
+
+    /// The key by which a published message is deduplicated.
+    pub(crate) fn into_idempotency_key(self) -> Option<Cow<'a, str>> {
+        (!self.key.is_empty() && !self.is_copy()).then_some(self.key)
     }
 
     /// Whether a delivery may have to change the headers.
-    pub(crate) const fn changes_headers(&self) -> bool {
+    pub(crate) fn changes_headers(&self) -> bool {
         self.delay_ms > 0 || !self.key.is_empty()
     }
 
@@ -135,7 +150,7 @@ impl<'a> Republish<'a> {
 
     fn digest(&self) -> String {
         // `format!` would take longer than the hash.
-        let bytes = idempotency_hash(self.key).to_be_bytes();
+        let bytes = idempotency_hash(self.key.as_bytes()).to_be_bytes();
         let digits = bytes.iter().take(8).flat_map(|it| [it >> 4, it & 15]);
         digits
             .map(|it| char::from_digit(it.into(), 16).unwrap_or('0'))

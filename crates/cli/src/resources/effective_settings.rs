@@ -95,6 +95,17 @@ impl Effective {
         }
     }
 
+    /// Warns if the queue lacks something that `setting` needs.
+    pub(crate) fn warn_of_need(&self, setting: Setting) {
+        let name = setting.name();
+        if let Some(need) = self.0.settings.get(name).and_then(|it| it.needs.as_ref()) {
+            let queue = &self.0.name;
+            note(format_args!(
+                "warning: in queue {queue:?}, {name} has no effect without {need}"
+            ));
+        }
+    }
+
     fn note_retry_max(&self, given: &Given) {
         let delays = [Setting::RetryInitial, Setting::RetryMax];
         let [Some(initial), Some(max)] = delays.map(|it| self.value(it).as_u64()) else {

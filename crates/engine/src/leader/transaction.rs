@@ -3,13 +3,13 @@
 //! Everything is validated first, then applied in one atomic step. A transaction fails if its
 //! consumer has lost a message that it settles, because another delivery repeats that work.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use tanda_model::ids::{ExchangeId, QueueIndex};
 use tanda_model::{
-    Event, Feature, Lsn, MessageId, Overflow, PublishBatch, PublishError, PublishItem,
-    PublishResult, PublishTarget, QueueEvent, Reasons, ReplyTo, SettleBatch, SettleError,
-    SettleItem, SettleQueue, SettleResult, Settlement,
+    Event, Feature, Lsn, MessageId, PublishBatch, PublishError, PublishItem, PublishResult,
+    PublishTarget, QueueEvent, Reasons, ReplyTo, SettleBatch, SettleError, SettleItem, SettleQueue,
+    SettleResult, Settlement,
 };
 use tanda_routing::budget::COPY_STEPS;
 use tanda_routing::{LastRoute, WatchMatch};
@@ -76,8 +76,6 @@ struct CheckProgress {
     at: usize,
     last: LastTarget,
     route: LastRoute,
-    /// The messages that each queue is about to get.
-    coming: BTreeMap<QueueIndex, u64>,
     planned: Planned,
 }
 
@@ -172,7 +170,6 @@ impl Transaction<'_> {
             at,
             last,
             route,
-            coming,
             planned,
         }: &mut CheckProgress,
         room: &mut AtomicBudget,
@@ -193,24 +190,9 @@ impl Transaction<'_> {
         room.take_message(&new, self.core.queues(), indexes.iter().copied())
             .inspect_err(|it| Ledgers::new(self.core).on_refused(&indexes, 1, *it))?;
         let targets = indexes.into_iter().map(|index| {
-            let target = Admitter::new(self.core, self.inbound)
+            Admitter::new(self.core, self.inbound)
                 .target(cx, index, &new, planned)
-                .inspect_err(|it| Ledgers::new(self.core).on_refused(&[index], 1, *it))?;
-            if !target.adds_message {
-                return Ok(target);
-            }
-            // Count earlier messages of this transaction, which are not stored yet.
-            let before = coming.entry(index).or_default();
-            let queue = self.core.queue(index);
-            let rejects = queue.settings().overflow() == Some(Overflow::Reject);
-            if (rejects && queue.limits().is_full_for(new.form, new.content, *before))
-                || queue.limits().is_full_of_dead_letters(&new, *before)
-            {
-                Ledgers::new(self.core).on_refused(&[index], 1, PublishError::QueueFull);
-                return Err(PublishError::QueueFull);
-            }
-            *before += 1;
-            Ok(target)
+                .inspect_err(|it| Ledgers::new(self.core).on_refused(&[index], 1, *it))
         });
         Ok(Receivers {
             targets: targets.collect::<Result<_, _>>()?,

@@ -22,9 +22,9 @@ use tanda_runtime::{
 use tanda_script::Host;
 
 use super::{
-    Definitions, ReadUser, failed_jobs,
+    Definitions, ReadUser,
     load::load_into,
-    read,
+    queue_warnings, read,
     report::Report,
     target::{Target, unanswered},
 };
@@ -40,13 +40,15 @@ pub(crate) fn dry_run(
     config: &Config,
     current: &Export,
     cluster_version: u16,
+    is_replicated: bool,
     definitions: Definitions,
 ) -> Result<Report, String> {
     let mut copy = DryRun::copy_of(config, current)?;
     copy.cluster_version = cluster_version;
+    copy.is_replicated = is_replicated;
     let queues = definitions.queue_names();
     let mut report = copy.load(definitions).map_err(unanswered)?;
-    report.warnings = finish(failed_jobs::warnings(&mut copy, queues));
+    report.warnings = finish(queue_warnings::warnings(&mut copy, queues));
     Ok(report)
 }
 
@@ -70,6 +72,8 @@ pub(super) struct DryRun {
     /// Set when the real broker has a data directory, whose objects this engine lacks.
     pub(super) is_incomplete: bool,
     pub(super) cluster_version: u16,
+    /// Of the real broker.
+    pub(super) is_replicated: bool,
 }
 
 impl DryRun {
@@ -102,6 +106,7 @@ impl DryRun {
             users: None,
             is_incomplete: false,
             cluster_version: tanda_model::CLUSTER_VERSION,
+            is_replicated: false,
         })
     }
 
@@ -172,6 +177,10 @@ impl Admin for DryRun {
 
     fn cluster_version(&self) -> u16 {
         self.cluster_version
+    }
+
+    fn is_replicated(&self) -> bool {
+        self.is_replicated
     }
 }
 

@@ -173,8 +173,8 @@ fn read_message(mut entry: Entry) -> Result<ScheduledMessage, String> {
 fn fairness_key(field: String, headers: &Object) -> Result<String, String> {
     let header = match headers.get(FAIRNESS_HEADER) {
         Some(Value::String(text)) => text.clone(),
-        Some(Value::Number(number)) if number.is_i64() => number.to_string(),
-        Some(_) | None => return Ok(field),
+        Some(Value::Null) | None => return Ok(field),
+        Some(other) => other.to_string(),
     };
     match field.is_empty() || field == header {
         true => Ok(header),

@@ -39,6 +39,10 @@ impl Admin for Broker<'_> {
     fn cluster_version(&self) -> u16 {
         self.client.cluster_version()
     }
+
+    fn is_replicated(&self) -> bool {
+        self.client.is_replicated()
+    }
 }
 
 impl Target for Broker<'_> {

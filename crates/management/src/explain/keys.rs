@@ -1,5 +1,5 @@
-//! Findings about a key that matches no message, and about fairness keys whose jobs fail or do not
-//! start.
+//! Findings about a key that matches no message or has no effect, and about fairness keys whose
+//! jobs fail or do not start.
 
 use tanda_api::explain::{Finding, ObjectKind, Severity};
 use tanda_model::manage::outcomes::{KeyUse, UnmatchedKey};
@@ -9,6 +9,7 @@ use super::{
     Draft, Facts,
     text::{Commands, quoted},
 };
+use crate::settings::deduplication::DedupNeed;
 
 /// Fewer failures in a row are ordinary retries.
 pub(crate) const STREAK_MIN: u64 = 3;
@@ -105,6 +106,15 @@ pub(super) fn findings(facts: &Facts<'_>) -> Vec<Finding> {
         let ends = "The finding ends when a message has the key, or the key changes.";
         finding("unmatched_key", Severity::Warning, sentences, ends)
     });
+    let unused = DedupNeed::of(facts.settings, facts.is_replicated).map(|need| {
+        let advice = match need {
+            DedupNeed::Durability => "Use a durable queue, and publish persistent messages.",
+            DedupNeed::Script => "Set on-enqueue, or take the key from a header.",
+        };
+        let sentences = (format!("The queue {}.", need.problem()), advice.to_owned());
+        let ends = "The finding ends when the queue can use its dedup-key, or has none.";
+        finding("dedup_key_unused", Severity::Warning, sentences, ends)
+    });
     let keys = jobs.keys.iter();
     let keys = keys.filter(|it| it.messages > 0 && !it.key.is_empty());
     let streaks = keys.filter(|it| facts.state().cooldown(&it.key).is_none());
@@ -122,7 +132,7 @@ pub(super) fn findings(facts: &Facts<'_>) -> Vec<Finding> {
         let ends = "The key is served when no message of a higher priority is ready.";
         finding("outranked", Severity::Info, sentences, ends)
     });
-    [unmatched, failing, outranked]
+    [unused, unmatched, failing, outranked]
         .into_iter()
         .flatten()
         .collect()

@@ -71,6 +71,7 @@ pub(crate) struct Facts<'a> {
     pub(crate) vhost: &'a str,
     /// Whether the CLI's queue commands select the virtual host without `--vhost`.
     pub(crate) is_default_vhost: bool,
+    pub(crate) is_replicated: bool,
     pub(crate) alarms: Alarms,
     /// The virtual host's publish rate, if it is at its limit.
     pub(crate) reached_rate: Option<tanda_model::QuotaExceeded>,

@@ -9,6 +9,7 @@ use super::checks::MessageMetadata;
 use super::confirms::Confirms;
 use crate::batch;
 use crate::batch::shifted;
+use crate::header_keys::ConvertedKeys;
 use crate::permits::WritableExchange;
 use crate::status::{ChannelStatus, Summary};
 use crate::unacked::{HeldMessage, Unacked};
@@ -110,7 +111,7 @@ pub(super) struct PartialMessage {
     pub(super) extra_keys: Vec<Span>,
     /// BCC keys, which are stored after the envelope.
     pub(super) bcc: Vec<Vec<u8>>,
-    pub(super) number_key: Option<String>,
+    pub(super) converted_keys: Option<Box<ConvertedKeys>>,
 }
 
 impl PartialMessage {
@@ -124,7 +125,7 @@ impl PartialMessage {
         let cc = found.cc.iter().map(|key| shifted(*key, base));
         self.extra_keys.extend(cc);
         self.bcc = found.bcc;
-        self.number_key = found.number_key;
+        self.converted_keys = found.converted_keys;
     }
 }
 

@@ -9,6 +9,7 @@ use tanda_wire::amqp::{
 
 use super::fault::Fault;
 use crate::batch::position;
+use crate::header_keys::{ConvertedKeys, amqp_key};
 use crate::login::Identity;
 use crate::republish::{Republish, amqp_delay_ms};
 
@@ -39,8 +40,7 @@ pub(super) struct MessageMetadata {
     pub(super) bcc: Vec<Vec<u8>>,
     /// A `BCC` header is present, possibly empty.
     has_bcc: bool,
-    /// A numeric fairness key, formatted as text.
-    pub(super) number_key: Option<String>,
+    pub(super) converted_keys: Option<Box<ConvertedKeys>>,
     /// Replacement properties, if they had to be changed.
     pub(super) rewritten: Option<Vec<u8>>,
 }
@@ -149,6 +149,7 @@ fn read_headers(
     found: &mut MessageMetadata,
 ) -> Result<(), Fault> {
     let mut republish = Republish::default();
+    let mut fairness_key = None;
     for entry in headers {
         let entry = entry.map_err(|error| Fault::of_layout("headers", error))?;
         if let Value::Table(table) = entry.value {
@@ -162,9 +163,10 @@ fn read_headers(
                 .map_err(|error| Fault::of_layout("headers", error))?;
         }
         match entry.key.as_bytes() {
+            b"x-fairness-key" => fairness_key = amqp_key(&entry.value).or(fairness_key),
             [b'x', b'-', ..] => {
                 republish.note_amqp(entry.key.as_bytes(), &entry.value);
-                read_extension(entry.key, &entry.value, properties, found);
+                read_extension(entry.key, &entry.value, &mut found.item);
             }
             b"CC" => {
                 for key in keys("CC", &entry.value)? {
@@ -179,39 +181,21 @@ fn read_headers(
             _ => {}
         }
     }
-    if republish.is_copy() {
-        found.item.idempotency_key = None;
-    }
+    found.converted_keys = ConvertedKeys::split(
+        fairness_key,
+        republish.into_idempotency_key(),
+        &mut found.item,
+        |key| span_in(properties, key.as_bytes()),
+    );
     Ok(())
 }
 
-/// Reads Tanda's extension headers. Invalid values are ignored, since an application may use the
+/// Reads the weight and the delay. Invalid values are ignored, since an application may use the
 /// same names.
-fn read_extension(
-    key: ShortStr<'_>,
-    value: &Value<'_>,
-    properties: Properties<'_>,
-    found: &mut MessageMetadata,
-) {
-    let text = value.as_long_string();
-    let text = text.filter(|text| core::str::from_utf8(text).is_ok());
-    let number = value.as_i64().and_then(|number| u64::try_from(number).ok());
-    let item = &mut found.item;
+fn read_extension(key: ShortStr<'_>, value: &Value<'_>, item: &mut PublishItem) {
     match key.as_bytes() {
-        b"x-fairness-key" => {
-            if let Some(text) = text {
-                item.fairness_key = span_in(properties, text);
-            } else if let Some(number) = value.as_i64() {
-                found.number_key = Some(number.to_string());
-            }
-        }
-        b"x-idempotency-key" => {
-            if let Some(text) = text {
-                item.idempotency_key = Some(span_in(properties, text));
-            }
-        }
         b"x-weight" => {
-            let weight = number.and_then(|number| u32::try_from(number).ok());
+            let weight = value.as_i64().and_then(|number| u32::try_from(number).ok());
             item.weight = weight.unwrap_or(item.weight);
         }
         b"x-delay" => item.delay_ms = amqp_delay_ms(value).unwrap_or(item.delay_ms),

@@ -47,9 +47,12 @@ impl ImportBatch {
                 transient: false,
                 ..found.item
             };
-            if let Some(key) = found.number_key {
-                item.fairness_key = span(data.len() + keys.len(), key.len());
-                keys.extend_from_slice(key.as_bytes());
+            if let Some(converted) = found.converted_keys {
+                converted.store(&mut item, |key| {
+                    let start = data.len() + keys.len();
+                    keys.extend_from_slice(key);
+                    span(start, key.len())
+                });
             }
             items.push(item);
             at += envelope.len;

@@ -387,9 +387,9 @@ pub(super) fn finish(channel: &mut Channel, batch: &mut Batch, at: usize, first_
         let len = position(batch.extra_keys.len()) - start;
         item.extra_keys = Span { start, len };
     }
-    if let Some(key) = partial.number_key.take() {
+    if let Some(keys) = partial.converted_keys.take() {
         is_closed = true;
-        item.fairness_key = batch.append(key.as_bytes());
+        keys.store(&mut item, |key| batch.append(key));
     }
     let segment = Segment {
         kind: (channel.number, channel.epoch),

@@ -106,7 +106,7 @@ impl Open {
         };
         let is_plain = partial.extra_keys.is_empty()
             && partial.bcc.is_empty()
-            && partial.number_key.is_none()
+            && partial.converted_keys.is_none()
             && !matches!(channel.mode, Mode::Tx(_));
         let properties = header.get(SIZE_END..header.len().saturating_sub(1));
         let envelope = self.batch.data.get(at..).unwrap_or_default();

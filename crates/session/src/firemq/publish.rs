@@ -16,6 +16,7 @@ use super::open::Open;
 use super::pending::{Segment, Waiting};
 use super::topology::NAME_BYTES_MAX;
 use crate::batch::{position, shifted};
+use crate::header_keys::{ConvertedKeys, fire_key};
 use crate::login::Identity;
 use crate::republish::{Republish, fire_delay_ms};
 
@@ -141,12 +142,12 @@ impl Open {
             ttl_ms: checked.ttl_ms,
             ..PublishItem::default()
         };
-        let mut number_key = None;
+        let mut converted = None;
         if !publish.headers.is_empty() {
-            number_key = read_headers(publish.headers, position(headers_at), &mut item);
+            converted = read_headers(publish.headers, position(headers_at), &mut item);
         }
-        if let Some(key) = &number_key {
-            item.fairness_key = self.batch.append(key.as_bytes());
+        if let Some(keys) = &converted {
+            keys.store(&mut item, |key| self.batch.append(key));
         }
         let segment = Segment {
             kind: is_confirmed,
@@ -154,7 +155,7 @@ impl Open {
             mandatory: publish.mandatory,
             start,
             count: 1,
-            is_closed: number_key.is_some(),
+            is_closed: converted.is_some(),
         };
         self.batch.push(item, segment);
         if self.batch.data.len() >= BATCH_BYTES_MAX || self.batch.items.len() >= BATCH_ITEMS_MAX {
@@ -225,43 +226,37 @@ fn check_user(props: &Properties<'_>, identity: &dyn Identity) -> Result<(), Fau
     )))
 }
 
-/// Reads Tanda's extension headers, which start at `at` in the batch. Invalid values are ignored,
-/// since an application may use the same names. Returns a numeric fairness key as text.
-fn read_headers(headers: RawMap<'_>, at: u32, item: &mut PublishItem) -> Option<String> {
-    let mut number_key = None;
+/// Reads Tanda's extension headers, which start at `at` in the batch. An invalid weight or delay is
+/// ignored, since an application may use the same names.
+fn read_headers(
+    headers: RawMap<'_>,
+    at: u32,
+    item: &mut PublishItem,
+) -> Option<Box<ConvertedKeys>> {
+    let mut republish = Republish::default();
+    let mut fairness_key = None;
     for (key, value) in headers {
         let Value::Str(key) = key else { continue };
         if !key.starts_with("x-") {
             continue;
         }
-        let uint = if let Value::Uint(number) = value {
-            Some(number)
-        } else {
-            None
-        };
         // The last duplicate wins.
         match (key, value) {
-            ("x-fairness-key", Value::Str(text)) => {
-                number_key = None;
-                item.fairness_key = shifted(span_in(headers, text), at);
-            }
-            ("x-fairness-key", Value::Uint(number)) => number_key = Some(number.to_string()),
-            ("x-fairness-key", Value::Int(number)) => number_key = Some(number.to_string()),
-            ("x-idempotency-key", Value::Str(text)) => {
-                item.idempotency_key = Some(shifted(span_in(headers, text), at));
-            }
-            ("x-weight", _) => {
-                let weight = uint.and_then(|number| u32::try_from(number).ok());
-                item.weight = weight.unwrap_or(item.weight);
+            ("x-fairness-key", _) => fairness_key = fire_key(&value).or(fairness_key),
+            ("x-weight", Value::Uint(number)) => {
+                item.weight = u32::try_from(number).unwrap_or(item.weight);
             }
             ("x-delay", _) => item.delay_ms = fire_delay_ms(&value).unwrap_or(item.delay_ms),
-            _ => {}
+            _ => republish.note_fire(key, &value),
         }
     }
-    if item.idempotency_key.is_some() && Republish::of_fire(headers).is_copy() {
-        item.idempotency_key = None;
-    }
-    number_key
+    let span_of = |key: &str| shifted(span_in(headers, key), at);
+    ConvertedKeys::split(
+        fairness_key,
+        republish.into_idempotency_key(),
+        item,
+        span_of,
+    )
 }
 
 /// The span of `part` within the headers.

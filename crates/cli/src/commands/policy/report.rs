@@ -51,6 +51,7 @@ pub(super) fn rows(status: &PolicyStatus, kind: &str) -> Vec<(String, String)> {
             "debounce" | "debounce-max" => {
                 "the queue has its own value, no ordering, or not the policy's ordering"
             }
+            "dedup-key" => "only a durable queue without its own dedup-key uses it",
             _ => {
                 "the queue's own value overrides it, or it is for another kind of object; the type \
                  fila may need --apply-to fila_queues"

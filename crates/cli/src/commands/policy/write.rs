@@ -192,7 +192,8 @@ impl Change {
             .for_each(note);
         let sets = |it: Setting| body.definition.contains_key(it.name());
         let needs_target = sets(Setting::MaxAttempts) || sets(Setting::DeadLetterQueue);
-        if needs_target || sets(Setting::RetryMax) {
+        let has_needs = needs_target || sets(Setting::DedupKey);
+        if has_needs || sets(Setting::RetryMax) {
             for queue in status.queues.iter().take(CHECKED_QUEUES_MAX) {
                 let path = queue_path(Some(&policy.vhost), &queue.name);
                 // The policy is stored by now, so a failed read does not fail the command.
@@ -202,6 +203,8 @@ impl Change {
                 settings.warn_of_policy_cap();
                 if needs_target {
                     settings.warn(&Given::new());
+                } else if has_needs {
+                    settings.warn_of_need(Setting::DedupKey);
                 }
             }
         }

@@ -5,7 +5,10 @@ use std::collections::BTreeMap;
 use hyper::Method;
 use serde::Serialize;
 use serde_json::Value;
-use tanda_api::{tenant::Tenant, throttle::ThrottleOverrideList};
+use tanda_api::{
+    tenant::{KEY_IN_BODY, Tenant},
+    throttle::ThrottleOverrideList,
+};
 
 use super::KeyArg;
 use crate::{
@@ -38,7 +41,16 @@ impl TenantClient {
     /// `suffix` follows the tenant's path.
     pub(super) async fn read(&self, suffix: &str) -> Result<Value, Failure> {
         let path = format!("{}{suffix}", self.path);
-        self.api.call_recent(Method::GET, &path, None).await
+        let response = self.api.call_recent(Method::GET, &path, None).await?;
+        // Without the body, the broker takes the placeholder for a tenant, which has nothing.
+        if response.get("key").is_some_and(|it| it == KEY_IN_BODY) && self.key != KEY_IN_BODY {
+            return Err(Failure::Refused(format!(
+                "the broker did not read the key of {} bytes from the request's body; upgrade it \
+                 to this release, and check that no proxy drops the body of a GET request",
+                self.key.len()
+            )));
+        }
+        Ok(response)
     }
 
     /// Includes the queues in which the tenant has nothing.

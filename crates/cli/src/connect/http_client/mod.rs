@@ -4,6 +4,7 @@
 
 mod address;
 mod keep_alive;
+mod long_key;
 mod upgrade;
 
 use std::{fmt, io, sync::Arc, time::Duration};
@@ -256,6 +257,11 @@ impl HttpClient {
             ));
         }
         self.check_broker().await?;
+        let moved = long_key::move_to_body(path, request_body);
+        let (path, request_body) = match &moved {
+            Some((path, body)) => (path.as_str(), Some(body)),
+            None => (path, request_body),
+        };
         let exchange = async {
             let mut connection = self.connect().await?;
             let mut request = self.with_headers(Request::builder().method(method).uri(path))?;

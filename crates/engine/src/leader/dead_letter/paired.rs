@@ -84,7 +84,7 @@ impl<'a> PairedMove<'a> {
                 .is_some_and(|max| body_bytes(form, bytes) > max)
         {
             (Obstacle::Other, DeadLetterProblem::Refused)
-        } else if rejects && target.limits().is_full_for(form, bytes, 0)
+        } else if rejects && target.limits().is_full_for(form, bytes)
             || waits && (blocked.contains(&whole) || rejects && target.limits().is_measuring())
         {
             (whole, DeadLetterProblem::Refused)

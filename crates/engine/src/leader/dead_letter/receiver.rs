@@ -20,7 +20,7 @@ use crate::leader::enqueue::writer::Writer;
 use crate::leader::queue::Queue;
 use crate::leader::queue::dead_letters::rules::dead_letters_refusal;
 use crate::leader::queue::incoming::{self, Incoming};
-use crate::leader::queue::retention::limits::body_bytes;
+use crate::leader::queue::retention::limits::{PlannedLength, body_bytes};
 use crate::leader::store::QueueStore;
 use crate::leader::store::atomic::AtomicBudget;
 use crate::leader::x_death::copies::marks_one_of_several;
@@ -191,7 +191,10 @@ impl Receiver<'_> {
         }
         // A message may always return to a queue in its history, ahead of other letters. Otherwise
         // a work queue and its retry queue, both full of dead letters, could deadlock.
-        let takes_only_returns = is_restricted || queue.limits().is_full_of_dead_letters(new, 0);
+        let takes_only_returns = is_restricted
+            || queue
+                .limits()
+                .is_full_of_dead_letters(new, PlannedLength::default());
         let max_bytes = queue.settings().max_bytes;
         let can_ever_fit = max_bytes.is_none_or(|max| body_bytes(new.form, new.content) <= max);
         let checked = match takes_only_returns && !is_return {

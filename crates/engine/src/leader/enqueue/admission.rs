@@ -1,5 +1,7 @@
 //! Applies limits to a publisher: blocks it, or refuses its message with a text.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use tanda_model::ids::QueueIndex;
 use tanda_model::{
     DeadLetterFate, DeadLetterProblem, DepartureReason, Feature, Limit, MessageId, PublishBatch,
@@ -14,6 +16,7 @@ use crate::leader::context::Cx;
 use crate::leader::queue::dead_letters::rules::dead_letters_refusal;
 use crate::leader::queue::incoming::{Incoming, MessageKeys, NewParked};
 use crate::leader::queue::ordering::bursts::Successor;
+use crate::leader::queue::retention::limits::{PlannedLength, body_bytes};
 use crate::leader::quota::PlannedBytes;
 use crate::leader::store::QueueStore;
 use crate::leader::store::accounting::Accounting;
@@ -32,8 +35,6 @@ pub(crate) struct Target {
     pub(crate) index: QueueIndex,
     pub(crate) keys: MessageKeys,
     pub(super) parked: Option<NewParked>,
-    /// The message is no duplicate, and replaces no other.
-    pub(crate) adds_message: bool,
     /// The message is a letter that has been in the queue before.
     pub(crate) is_return: bool,
 }
@@ -43,6 +44,10 @@ pub(crate) struct Target {
 pub(crate) struct Planned {
     pub(crate) keys: PlannedKeys,
     pub(crate) bytes: PlannedBytes,
+    /// Only of the queues that have a length limit.
+    lengths: BTreeMap<QueueIndex, PlannedLength>,
+    /// A later message with one of these keys is a duplicate, and needs no room.
+    dedup_keys: BTreeSet<(QueueIndex, u128)>,
     successors: PlannedSuccessors,
 }
 
@@ -99,11 +104,10 @@ impl Admitter<'_> {
         new: &Incoming<'_>,
         group: Option<u128>,
     ) -> Result<(), PublishError> {
-        self.plan_room(index, new, group, None).map(drop)
+        self.plan_room(index, new, group, None)
     }
 
-    /// Like [`Self::check_room`], but also counts the messages that are not stored yet. Returns
-    /// false if the message replaces another.
+    /// Like [`Self::check_room`], but also counts the messages that are not stored yet.
     #[inline(always)]
     fn plan_room(
         &mut self,
@@ -111,7 +115,7 @@ impl Admitter<'_> {
         new: &Incoming<'_>,
         group: Option<u128>,
         mut planned: Option<&mut Planned>,
-    ) -> Result<bool, PublishError> {
+    ) -> Result<(), PublishError> {
         let queue = self.store.queue(index);
         if let Some(named) = NamedJobBatch::of(queue, new, self.store.config()) {
             named.check(queue, new)?;
@@ -121,16 +125,28 @@ impl Admitter<'_> {
             Some(planned) => planned.successors.add(index, &it, new),
             None => PlannedSuccessors::default().add(index, &it, new),
         });
-        let (keys, bytes) = planned.map(|it| (&mut it.keys, &mut it.bytes)).unzip();
+        let mut before = PlannedLength::default();
+        if let Some(planned) = &mut planned
+            && queue.settings().overflow().is_some()
+        {
+            let length = planned.lengths.entry(index).or_default();
+            before = *length;
+            length.messages += u64::from(growth.is_none());
+            length.bytes += growth.map_or_else(
+                || body_bytes(new.form, new.content).cast_signed(),
+                |it| it.body_bytes,
+            );
+        }
+        let growth_bytes = growth.map(|it| it.body_bytes.max(0).cast_unsigned());
         self.store
             .intake(index)
-            .check_capacity(new, growth.map(|it| it.body_bytes))?;
+            .check_capacity(new, growth_bytes, before)?;
+        let (keys, bytes) = planned.map(|it| (&mut it.keys, &mut it.bytes)).unzip();
         if growth.is_none() {
             self.inbound.key_limits.check(queue, new, keys)?;
         }
         let added_bytes = growth.map_or_else(|| new.stored_bytes(), |it| it.stored_bytes);
-        Accounting::new(self.store).check_bytes(index, added_bytes, bytes)?;
-        Ok(growth.is_none())
+        Accounting::new(self.store).check_bytes(index, added_bytes, bytes)
     }
 
     /// Adds the text for a message that a limit refused.
@@ -194,13 +210,28 @@ impl Admitter<'_> {
         if self.store.space().is_full {
             return Err(PublishError::Storage);
         }
-        let mut target = self.keyed_target(index, new)?;
+        let target = self.keyed_target(index, new)?;
         let replaced = &planned.successors.replaced;
         let original = replaced.original(cx, self.store, index, target.keys.dedup);
         let group = target.keys.group.filter(|_| target.parked.is_none());
-        target.adds_message =
-            original.is_none() && self.plan_room(index, new, group, Some(planned))?;
+        let key = target.keys.dedup.map(|key| (index, key));
+        if original.is_none() && key.is_none_or(|it| !planned.dedup_keys.contains(&it)) {
+            self.plan_room(index, new, group, Some(planned))?;
+            planned
+                .dedup_keys
+                .extend(key.filter(|_| self.saves_room_by_key(index, new)));
+        }
         Ok(target)
+    }
+
+    /// Whether the queue has a limit, and is certain to keep the message's deduplication key until
+    /// the step ends.
+    fn saves_room_by_key(&self, index: QueueIndex, new: &Incoming<'_>) -> bool {
+        let queue = self.store.queue(index);
+        let it = queue.settings();
+        (it.max_messages.or(it.max_bytes).or(it.max_key_messages)).is_some()
+            && (!new.is_transient_in(queue) || self.store.config().is_replicated)
+            && !it.frees_replaced_keys()
     }
 
     /// Like [`Self::target`], for a dead letter or a redriven message. It is never a duplicate, and
@@ -242,7 +273,6 @@ impl Admitter<'_> {
             index,
             keys,
             parked,
-            adds_message: true,
             is_return: false,
         })
     }

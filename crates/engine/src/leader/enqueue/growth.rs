@@ -12,7 +12,8 @@ use crate::leader::queue::retention::limits::body_bytes;
 /// A size as `max-length-bytes` and as quotas count it.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Size {
-    pub(super) body_bytes: u64,
+    /// A difference is negative if the message is smaller than those that it replaces.
+    pub(super) body_bytes: i64,
     pub(super) stored_bytes: u64,
 }
 
@@ -45,7 +46,7 @@ impl PlannedSuccessors {
             return None;
         }
         let size = Size {
-            body_bytes: body_bytes(new.form, new.content),
+            body_bytes: body_bytes(new.form, new.content).cast_signed(),
             stored_bytes: new.stored_bytes(),
         };
         let group = self.groups.entry((index, successor.group)).or_default();
@@ -62,7 +63,7 @@ impl PlannedSuccessors {
         let slots = successor.replaced();
         self.replaced.insert(index, queue, &slots);
         let sizes = slots.iter().map(|slot| Size {
-            body_bytes: queue.limits().body_bytes(*slot),
+            body_bytes: queue.limits().body_bytes(*slot).cast_signed(),
             stored_bytes: queue.entries.at(*slot).len.into(),
         });
         (!slots.is_empty()).then(|| sizes.fold(size, Size::without))
@@ -72,7 +73,7 @@ impl PlannedSuccessors {
 impl Size {
     const fn without(self, other: Self) -> Self {
         Self {
-            body_bytes: self.body_bytes.saturating_sub(other.body_bytes),
+            body_bytes: self.body_bytes - other.body_bytes,
             stored_bytes: self.stored_bytes.saturating_sub(other.stored_bytes),
         }
     }

@@ -112,7 +112,7 @@ impl MessageImporter<'_> {
             .core
             .queue(index)
             .limits()
-            .is_full_for(new.form, new.content, 0)
+            .is_full_for(new.form, new.content)
         {
             return Err(PublishError::QueueFull);
         }

@@ -148,7 +148,7 @@ impl MessageRestorer<'_> {
     fn check(&mut self, new: &Incoming<'_>) -> Result<(), PublishError> {
         self.core.intake(self.source()).check_message(new)?;
         let limits = self.core.queue(self.index).limits();
-        if limits.is_full_for(new.form, new.content, 0) {
+        if limits.is_full_for(new.form, new.content) {
             return Err(PublishError::QueueFull);
         }
         Admitter::new(self.core, self.inbound).check_room(self.index, new, None)

@@ -40,7 +40,7 @@ impl Fanout<'_> {
                 && queue.can_deliver()
                 && queue
                     .limits()
-                    .is_full_for(item.form, item.content.of(&batch.data), 0)
+                    .is_full_for(item.form, item.content.of(&batch.data))
             {
                 Writer::new(self.core, self.inbound).finish_store(cx);
                 Scheduler::new(self.core).catch_up(cx, *index);

@@ -13,6 +13,7 @@ use tanda_model::{
 use tanda_wire::amqp;
 
 use super::Queue;
+use super::retention::limits::PlannedLength;
 use super::scripts::parking::NextTry;
 use crate::leader::x_death::copies::marks_dead_letter;
 use crate::state::queue::unclassified::Unclassified;
@@ -341,6 +342,7 @@ impl Intake<'_> {
         &self,
         new: &Incoming<'_>,
         growth_bytes: Option<u64>,
+        planned: PlannedLength,
     ) -> Result<(), PublishError> {
         let queue = self.queue;
         let refuses = queue.settings().overflow() == Some(Overflow::Reject);
@@ -353,10 +355,10 @@ impl Intake<'_> {
             new.number::<u64>(name)?;
         }
         let is_full = match growth_bytes {
-            Some(bytes) => queue.limits().rejects_growth(bytes),
+            Some(bytes) => queue.limits().rejects_growth(bytes, planned),
             None => {
-                (refuses && queue.limits().is_full_for(new.form, new.content, 0))
-                    || (is_new && queue.limits().is_full_of_dead_letters(new, 0))
+                (refuses && queue.limits().is_full_after(planned, new.form, new.content))
+                    || (is_new && queue.limits().is_full_of_dead_letters(new, planned))
             }
         };
         if is_full {

@@ -312,6 +312,17 @@ fn a_full_queue_accepts_a_replacement() {
 }
 
 #[test]
+fn replacements_in_a_transaction_share_the_free_bytes() {
+    let mut b = debounced("debounce=100 overflow=reject-publish max-length-bytes=6");
+    b.send(&["a1", "b1"].map(edit));
+    commit(&mut b, &["a222", "b222"].map(edit), &[]);
+    assert_eq!(replaced(&mut b), 0);
+    commit(&mut b, &["a333", "a4", "b333"].map(edit), &[]);
+    b.advance(100);
+    assert_eq!(b.take_all("jobs"), "a4 b333");
+}
+
+#[test]
 fn a_queue_over_its_limits_accepts_only_replacements() {
     let mut b = debounced("debounce=100 overflow=reject-publish max-length-bytes=9");
     b.send(&["a1", "b1"].map(edit));

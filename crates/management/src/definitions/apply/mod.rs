@@ -33,7 +33,7 @@ use self::{
 use super::{
     Broker, Definitions, ReadUser,
     dry_run::{self, DryRun},
-    failed_jobs,
+    queue_warnings,
     target::Target,
 };
 use crate::blocking;
@@ -166,12 +166,14 @@ fn compare(
         }
         report
             .warnings
-            .extend(dry_run::finish(failed_jobs::warnings(
+            .extend(dry_run::finish(queue_warnings::warnings(
                 &mut copy,
                 listed_queues,
             )));
         for outlook in outlooks.0.values_mut() {
-            report.warnings.extend(outlook.resolve()?);
+            report
+                .warnings
+                .extend(outlook.resolve(snapshot.is_replicated)?);
         }
     }
     let plan = Plan {

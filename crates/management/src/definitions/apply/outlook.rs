@@ -15,7 +15,14 @@ use super::{
     snapshot::Snapshot,
     throttles::{OverrideUnits, ThrottleWarnings},
 };
-use crate::{collections::CollectTree, definitions::policy::preview::VhostChange};
+use crate::{
+    collections::CollectTree,
+    definitions::{
+        policy::preview::VhostChange,
+        report::{Messages, quote},
+    },
+    settings::deduplication::DedupSettings,
+};
 
 /// By the name of the virtual host.
 #[derive(Default)]
@@ -101,7 +108,7 @@ impl Outlook {
     }
 
     /// Prepares [`Self::losses`], and returns warnings. This blocks.
-    pub(super) fn resolve(&mut self) -> Result<Vec<String>, String> {
+    pub(super) fn resolve(&mut self, is_replicated: bool) -> Result<Vec<String>, String> {
         let mut before = compile(&self.policies_before)?;
         let mut stages = vec![
             &self.policies_after,
@@ -127,13 +134,40 @@ impl Outlook {
                 });
             }
         }
+        let settings = self.settings()?;
         let throttles = ThrottleWarnings {
             vhost: &self.name,
-            settings: &self.settings()?,
+            settings: &settings,
             listed: &self.listed,
             overrides: &self.overrides,
         };
-        Ok(throttles.all())
+        let mut warnings = throttles.all();
+        warnings.extend(self.unused_dedup_keys(&settings, is_replicated));
+        Ok(warnings)
+    }
+
+    /// Warnings for the queues that the document does not list. The dry run checks the others.
+    fn unused_dedup_keys(&self, all: &[(&str, QueueSettings)], is_replicated: bool) -> Vec<String> {
+        let mut warnings = Messages::default();
+        for (name, it) in all.iter().filter(|(name, _)| !self.is_listed(name)) {
+            if let Some(key) = &it.dedup_key
+                && let Some(own) = self.queues_before.get(*name)
+                && !own.is_dead_letter_queue
+                && let Some(need) = (DedupSettings {
+                    key,
+                    is_durable: own.durable,
+                    has_script: it.on_enqueue.is_some(),
+                })
+                .unmet_need(is_replicated)
+            {
+                let [queue, vhost] = [*name, &self.name].map(quote);
+                warnings.push(format!(
+                    "queue {queue} in virtual host {vhost} {}",
+                    need.problem()
+                ));
+            }
+        }
+        warnings.lines()
     }
 
     pub(super) async fn losses(self, client: &LocalClient) -> Result<Vec<Loss>, ClientError> {

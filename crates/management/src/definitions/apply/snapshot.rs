@@ -31,6 +31,7 @@ pub(super) struct Snapshot {
     pub(super) vhosts: BTreeMap<String, (VhostId, VhostMetadata)>,
     /// Only those of the virtual host that is pruned.
     pub(super) implicit_exchanges: Vec<String>,
+    pub(super) is_replicated: bool,
 }
 
 impl Snapshot {
@@ -46,6 +47,7 @@ impl Snapshot {
         Ok(Self {
             contents: Contents::read(client, &infos).await?,
             export: export(client, &principals, config).await?,
+            is_replicated: client.is_replicated(),
             users: Arc::clone(&principals.users),
             implicit_exchanges: match pruned_vhost {
                 Some(vhost) => client.ask(ListImplicitExchanges { vhost }).await?,
@@ -61,6 +63,7 @@ impl Snapshot {
     /// An engine in memory with these definitions. This blocks.
     pub(super) fn copy(&self, config: &Config) -> Result<DryRun, String> {
         let mut copy = DryRun::copy_of(config, &self.export)?;
+        copy.is_replicated = self.is_replicated;
         for name in self.vhosts.keys() {
             if let Ok(vhost) = copy.vhost(name) {
                 dry_run::finish(self.copy_transient(name, &mut copy, vhost)).map_err(unanswered)?;

@@ -15,6 +15,7 @@ use tanda_api::{
 use tanda_model::{VhostInfo, admin::admin_call};
 use tokio::sync::Mutex;
 
+use crate::admin::Admin;
 use crate::http::auth::AuthContext;
 use crate::http::protocol::{Answer, Json, Problem, bad};
 use crate::http::queries::vhosts;
@@ -22,7 +23,9 @@ use crate::http::route_table::{Routes, dialect::Dialect};
 use crate::http::state::{Api, ApiState};
 use crate::{
     blocking,
-    definitions::{self, Broker, Definitions, Strictness, failed_jobs, policy::preview::Proposal},
+    definitions::{
+        self, Broker, Definitions, Strictness, policy::preview::Proposal, queue_warnings,
+    },
 };
 
 /// The export of 100,000 small schedules has about 50 MiB.
@@ -108,7 +111,7 @@ async fn import(
         }
         return Ok(StatusCode::NO_CONTENT.into_response());
     }
-    report.warnings = failed_jobs::warnings(&mut broker, queues).await;
+    report.warnings = queue_warnings::warnings(&mut broker, queues).await;
     Ok(respond(
         report,
         "some entries were refused; the others were imported",
@@ -139,6 +142,7 @@ async fn dry_run(
             &state.config,
             &current,
             state.client.cluster_version(),
+            state.client.is_replicated(),
             document,
         )
     });

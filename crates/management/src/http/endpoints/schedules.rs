@@ -24,7 +24,9 @@ use crate::http::auth::{
     AuthContext,
     scope::{Scope, may_publish},
 };
-use crate::http::protocol::{Answer, EmptyAnswer, Json, Problem, Query, bad, no_query, object};
+use crate::http::protocol::{
+    Answer, EmptyAnswer, Json, Problem, Query, bad, long_key, no_query, object,
+};
 use crate::http::route_table::Routes;
 use crate::http::state::{Api, ApiState};
 
@@ -85,6 +87,7 @@ async fn list(
     auth: AuthContext,
     path: Params,
     query: RawQuery,
+    body: Bytes,
 ) -> Answer<SchedulePage> {
     let target = Target::open(&state, auth, "ListSchedules", path.0, may_read).await?;
     let query = Query::read(query.0.as_deref())?;
@@ -94,7 +97,7 @@ async fn list(
         vhost: target.vhost,
         queue: target.queue.clone(),
         after: query.text("cursor").map(str::to_owned),
-        fairness_key: query.text("fairness_key").map(str::to_owned),
+        fairness_key: long_key::resolve_filter(query.text("fairness_key"), &body)?,
         only_missed: query.is("missed")?,
         limit: limit.unwrap_or(PAGE_SCHEDULES_DEFAULT),
     };

@@ -2,7 +2,10 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use axum::extract::{Path, RawQuery};
+use axum::{
+    body::Bytes,
+    extract::{Path, RawQuery},
+};
 use tanda_api::job_batch::JobBatch;
 use tanda_api::tenant::{RunningMessage, Tenant, TenantControls, TenantQueue};
 use tanda_model::{
@@ -18,7 +21,7 @@ use crate::blocking;
 use crate::explain::{cooldowns, tenant::TenantFindings, text::Commands};
 use crate::http::auth::AuthContext;
 use crate::http::principal::Principal;
-use crate::http::protocol::{Answer, Json, Problem, Query, bad_query};
+use crate::http::protocol::{Answer, Json, Problem, Query, bad_query, long_key};
 use crate::http::queries::controls::describe_pause;
 use crate::http::route_table::Routes;
 use crate::http::state::{Api, ApiState};
@@ -43,9 +46,11 @@ pub(super) fn routes(routes: &mut Routes) {
 async fn show(
     state: Api,
     auth: AuthContext,
-    Path(path): Path<TenantPath>,
+    Path(mut path): Path<TenantPath>,
     query: RawQuery,
+    body: Bytes,
 ) -> Answer<Tenant> {
+    path.key = long_key::resolve(&path.key, &body)?;
     let query = Query::read(query.0.as_deref())?;
     if let Some(name) = query.names().find(|it| *it != "all") {
         return Err(bad_query(format!("{name:?} is not a parameter; use all")));

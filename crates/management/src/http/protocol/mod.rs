@@ -3,6 +3,7 @@
 pub(crate) mod activity;
 mod body;
 pub(crate) mod cookie;
+pub(crate) mod long_key;
 mod pagination;
 pub(crate) mod paths;
 mod problem;

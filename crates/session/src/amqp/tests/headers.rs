@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use tanda_model::{Envelope, PublishBatch, PublishItem, Span};
-use tanda_wire::amqp::{Properties, PropertyValues, ShortStr, Table, TableWriter, Value, basic};
+use tanda_wire::amqp::{
+    LongStr, Properties, PropertyValues, ShortStr, Table, TableWriter, Value, basic,
+};
 
 use super::{AmqpConfig, Peer, client_properties, message, short, table};
 use crate::login::{Identity, Permission};
@@ -245,12 +247,36 @@ fn a_republished_delivery_is_neither_delayed_nor_a_duplicate_unless_its_key_is_n
 }
 
 #[test]
+fn a_key_of_any_type_becomes_text() {
+    let bytes = |it: &'static [u8]| LongStr::new(it).unwrap();
+    for (value, text) in [
+        (Value::Bytes(bytes(b"acme")), "acme"),
+        (Value::Bytes(bytes(b"caf\xe9")), "Y2Fm6Q=="),
+        (Value::LongString(bytes(b"caf\xe9")), "Y2Fm6Q=="),
+        (Value::I64(-7), "-7"),
+        (Value::F64(1.5), "1.5"),
+        (Value::Bool(true), "true"),
+    ] {
+        // `BCC` causes the properties to be rewritten.
+        for mut headers in [Vec::new(), arrays(&[("BCC", &["c"])])] {
+            headers.extend(table(&[
+                ("x-fairness-key", value),
+                ("x-idempotency-key", value),
+            ]));
+            let (item, batch) = taken(&with_headers(&headers));
+            assert_eq!(item.fairness_key.text(&batch.data), text);
+            assert_eq!(item.idempotency_key.unwrap().text(&batch.data), text);
+        }
+    }
+}
+
+#[test]
 fn invalid_extension_headers_are_ignored() {
     let headers = table(&[
-        ("x-fairness-key", Value::Bool(true)),
+        ("x-fairness-key", Value::Void),
         ("x-weight", Value::I32(-3)),
         ("x-delay", Value::text("soon")),
-        ("x-idempotency-key", Value::I32(1)),
+        ("x-idempotency-key", Value::Void),
     ]);
     let (item, _) = taken(&with_headers(&headers));
     assert_eq!(

@@ -152,9 +152,14 @@ fn a_republished_delivery_is_neither_delayed_nor_a_duplicate_unless_its_key_is_n
 }
 
 #[test]
-fn a_fairness_key_that_is_a_number_is_its_digits() {
-    for (value, text) in [(Value::Uint(42), "42"), (Value::Int(-1), "-1")] {
-        let headers = map(&[("x-fairness-key", value)]);
+fn a_key_of_any_type_becomes_text() {
+    for (value, text) in [
+        (Value::Uint(42), "42"),
+        (Value::Int(-1), "-1"),
+        (Value::Bin(b"acme"), "acme"),
+        (Value::Bin(b"caf\xe9"), "Y2Fm6Q=="),
+    ] {
+        let headers = map(&[("x-fairness-key", value), ("x-idempotency-key", value)]);
         let publish = Publish {
             key: "q",
             headers: RawMap::decode(&headers).unwrap(),
@@ -170,14 +175,17 @@ fn a_fairness_key_that_is_a_number_is_its_digits() {
             .map(|item| part(&batch.data, item.fairness_key))
             .collect();
         assert_eq!(keys, [text, text, ""]);
+        let keys = batch.items.iter().filter_map(|item| item.idempotency_key);
+        let keys: Vec<_> = keys.map(|key| part(&batch.data, key)).collect();
+        assert_eq!(keys, [text, text]);
     }
 }
 
 #[test]
 fn invalid_extension_headers_are_ignored() {
     let headers = map(&[
-        ("x-fairness-key", Value::Bool(true)),
-        ("x-idempotency-key", Value::Uint(1)),
+        ("x-fairness-key", Value::Nil),
+        ("x-idempotency-key", Value::Nil),
         ("x-weight", Value::Uint(1 << 40)),
         ("x-delay", Value::Str("soon")),
     ]);

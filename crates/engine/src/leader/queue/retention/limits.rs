@@ -63,6 +63,14 @@ impl BodyLens {
     }
 }
 
+/// What the messages of a step add to a queue that were checked but are not stored yet.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct PlannedLength {
+    pub(crate) messages: u64,
+    /// Negative if they replace larger messages.
+    pub(crate) bytes: i64,
+}
+
 /// Compares a queue's length with its limits.
 pub(crate) struct LengthLimits<'a>(pub(crate) &'a Queue);
 
@@ -156,17 +164,22 @@ impl LengthLimits<'_> {
             && (self.max_bytes()).is_none_or(|max| bytes + added.bytes <= max)
     }
 
-    /// Whether this message, after `before` others, would exceed a limit.
-    pub(crate) fn is_full_for(&self, form: Form, content: &[u8], before: u64) -> bool {
-        let depth = self.0.depth().saturating_add(before);
-        let bytes = || self.0.body_lens.pending + body_bytes(form, content);
+    /// Whether this message would exceed a limit.
+    pub(crate) fn is_full_for(&self, form: Form, content: &[u8]) -> bool {
+        self.is_full_after(PlannedLength::default(), form, content)
+    }
+
+    /// Like [`Self::is_full_for`], once the planned messages are stored.
+    pub(crate) fn is_full_after(&self, planned: PlannedLength, form: Form, content: &[u8]) -> bool {
+        let depth = self.0.depth().saturating_add(planned.messages);
+        let bytes = || self.bytes_after(planned) + body_bytes(form, content);
         let max_messages = self.0.settings().max_messages;
         max_messages.is_some_and(|max| depth >= max)
             || self.max_bytes().is_some_and(|max| bytes() > max)
     }
 
     /// Whether the queue rejects a message that is `bytes` larger than those that it replaces.
-    pub(crate) fn rejects_growth(&self, bytes: u64) -> bool {
+    pub(crate) fn rejects_growth(&self, bytes: u64, planned: PlannedLength) -> bool {
         let queue = self.0;
         let mut held = match keeps_dead_letters(queue.settings()) {
             true => queue.pending_dead_letters.waiting.held_up().bytes,
@@ -174,7 +187,7 @@ impl LengthLimits<'_> {
         };
         let rejects = queue.settings().overflow() == Some(Overflow::Reject);
         if rejects {
-            held += queue.body_lens.pending;
+            held += self.bytes_after(planned);
         }
         bytes > 0 && (rejects || held > 0) && self.max_bytes().is_some_and(|max| held + bytes > max)
     }
@@ -183,7 +196,11 @@ impl LengthLimits<'_> {
     /// Dropping the head cannot free them, so a drop-head queue rejects messages once its dead
     /// letters alone reach a limit.
     #[inline(always)]
-    pub(crate) fn is_full_of_dead_letters(&self, new: &Incoming<'_>, before: u64) -> bool {
+    pub(crate) fn is_full_of_dead_letters(
+        &self,
+        new: &Incoming<'_>,
+        planned: PlannedLength,
+    ) -> bool {
         let queue = self.0;
         if !queue.pending_dead_letters.is_allocated() {
             return false;
@@ -194,12 +211,19 @@ impl LengthLimits<'_> {
         }
         let (mut messages, mut bytes) = (waiting.messages, waiting.bytes);
         if queue.settings().overflow() == Some(Overflow::Reject) {
-            messages += queue.depth() + before;
-            bytes += queue.body_lens.pending;
+            messages += queue.depth() + planned.messages;
+            bytes += self.bytes_after(planned);
         }
         let max_length = queue.settings().max_messages;
         max_length.is_some_and(|max| messages >= max)
             || (self.max_bytes()).is_some_and(|max| bytes + body_bytes(new.form, new.content) > max)
+    }
+
+    fn bytes_after(&self, planned: PlannedLength) -> u64 {
+        self.0
+            .body_lens
+            .pending
+            .saturating_add_signed(planned.bytes)
     }
 }
 

@@ -1,6 +1,7 @@
 //! Shows, closes and cancels the job batches of a queue.
 
 mod closing;
+mod cursor;
 mod request;
 mod target;
 
@@ -17,6 +18,7 @@ use tanda_model::{
 };
 
 use self::closing::Closing;
+use self::cursor::Cursor;
 use self::target::{Action, JobBatchPath, Target};
 use crate::http::auth::AuthContext;
 use crate::http::protocol::{Answer, Json, Problem, bad, object};
@@ -67,21 +69,32 @@ async fn list(
     auth: AuthContext,
     path: Params,
     query: RawQuery,
+    body: Bytes,
 ) -> Answer<JobBatchPage> {
     let target = Target::open(&state, &auth, Action::List, path.0).await?;
-    let page = target.ask(request::list(&target.batch, &query)?).await?;
+    let (mut list, cursor) = request::list(&target.batch, &query, &body)?;
+    if let Some(cursor) = cursor {
+        list.after = Some(cursor.resolve(&target, &list).await?);
+    }
+    let page = target.ask(list).await?;
     let now = state.clock.wall_now();
     let batches = page.batches.into_iter().map(|it| describe(it, now));
     Ok(Json(JobBatchPage {
         batches: batches.collect(),
-        next_cursor: page.next.as_ref().map(request::cursor),
+        next_cursor: page.next.map(Cursor::encode),
         total: page.counts.total(),
     }))
 }
 
-async fn show(state: Api, auth: AuthContext, path: Params, query: RawQuery) -> Answer<JobBatch> {
+async fn show(
+    state: Api,
+    auth: AuthContext,
+    path: Params,
+    query: RawQuery,
+    body: Bytes,
+) -> Answer<JobBatch> {
     let mut target = Target::open(&state, &auth, Action::Show, path.0).await?;
-    let batch = target.select(&query)?;
+    let batch = target.select(&query, &mut object(&body)?)?;
     let report = target.ask(ShowJobBatch { batch }).await?;
     Ok(Json(describe(*report, state.clock.wall_now())))
 }
@@ -94,8 +107,9 @@ async fn close(
     body: Bytes,
 ) -> Answer<JobBatchChange> {
     let mut target = Target::open(&state, &auth, Action::Close, path.0).await?;
-    let batch = target.select(&query)?;
-    let Closing { then, allow_empty } = Closing::parse(object(&body)?).map_err(bad)?;
+    let mut body = object(&body)?;
+    let batch = target.select(&query, &mut body)?;
+    let Closing { then, allow_empty } = Closing::parse(body).map_err(bad)?;
     if let Some(job) = &then {
         target.require_publish(&job.queue)?;
         if let Err(problem) = target.admit_final_job(&job.queue).await {
@@ -125,9 +139,10 @@ async fn cancel(
     body: Bytes,
 ) -> Answer<JobBatchChange> {
     let mut target = Target::open(&state, &auth, Action::Cancel, path.0).await?;
-    let batch = target.select(&query)?;
+    let mut body = object(&body)?;
+    let batch = target.select(&query, &mut body)?;
     // To ignore a fairness key in the body would cancel another batch.
-    if let Some(field) = object::<serde_json::Map<_, _>>(&body)?.keys().next() {
+    if let Some(field) = body.keys().next() {
         return Err(bad(format!(
             "the body has the field {field:?}; send no body, and put fairness_key into the query"
         )));

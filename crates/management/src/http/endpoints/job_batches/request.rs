@@ -1,13 +1,13 @@
 //! Reads the query of a request about batches.
 
-use axum::extract::RawQuery;
-use data_encoding::BASE64URL_NOPAD;
-use serde_json::json;
+use axum::{body::Bytes, extract::RawQuery};
+use serde_json::{Map, Value};
 use tanda_model::manage::job_batches::{
-    JobBatchName, JobBatchRef, JobBatchState, ListJobBatches, PAGE_JOB_BATCHES_MAX,
+    JobBatchRef, JobBatchState, ListJobBatches, PAGE_JOB_BATCHES_MAX,
 };
 
-use crate::http::protocol::{Parameter, Problem, Query, bad_query};
+use super::cursor::Cursor;
+use crate::http::protocol::{Parameter, Problem, Query, bad_query, long_key};
 
 const PAGE_JOB_BATCHES_DEFAULT: u32 = 100;
 const KEY: &str = "fairness_key";
@@ -22,35 +22,34 @@ pub(super) const LIST: &[Parameter] = &[
     ("cursor", "The `next_cursor` of the previous page"),
 ];
 
-pub(super) fn fairness_key(query: &RawQuery) -> Result<String, Problem> {
+pub(super) fn fairness_key(
+    query: &RawQuery,
+    body: &mut Map<String, Value>,
+) -> Result<String, Problem> {
     let query = Query::read_strictly(query.0.as_deref(), SINGLE)?;
-    Ok(query.text(KEY).unwrap_or("").to_owned())
+    long_key::take(query.text(KEY).unwrap_or(""), body)
 }
 
-pub(super) fn list(of: &JobBatchRef, query: &RawQuery) -> Result<ListJobBatches, Problem> {
+/// The request for the first page, and the cursor of a later one.
+pub(super) fn list(
+    of: &JobBatchRef,
+    query: &RawQuery,
+    body: &Bytes,
+) -> Result<(ListJobBatches, Option<Cursor>), Problem> {
     let query = Query::read_strictly(query.0.as_deref(), LIST)?;
     let limit = query.number("limit")?;
     let limit = limit.map(|it| u32::try_from(it).unwrap_or(u32::MAX));
-    Ok(ListJobBatches {
+    let list = ListJobBatches {
         vhost: of.vhost,
         queue: of.queue.clone(),
-        fairness_key: query.text(KEY).map(str::to_owned),
+        fairness_key: long_key::resolve_filter(query.text(KEY), body)?,
         state: query.text("state").map(parse_state).transpose()?,
-        after: query.text("cursor").map(parse_cursor).transpose()?,
+        after: None,
         limit: limit
             .unwrap_or(PAGE_JOB_BATCHES_DEFAULT)
             .min(PAGE_JOB_BATCHES_MAX),
-    })
-}
-
-pub(super) fn cursor(last: &JobBatchName) -> String {
-    BASE64URL_NOPAD.encode(json!(last).to_string().as_bytes())
-}
-
-fn parse_cursor(text: &str) -> Result<JobBatchName, Problem> {
-    let bytes = BASE64URL_NOPAD.decode(text.as_bytes()).ok();
-    let last = bytes.and_then(|it| serde_json::from_slice(&it).ok());
-    last.ok_or_else(|| bad_query(format!("cursor is {text:?}, not the next_cursor of a page")))
+    };
+    Ok((list, query.text("cursor").map(Cursor::decode).transpose()?))
 }
 
 fn parse_state(text: &str) -> Result<JobBatchState, Problem> {

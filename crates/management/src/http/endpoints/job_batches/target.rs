@@ -2,6 +2,7 @@
 
 use axum::{extract::RawQuery, http::StatusCode};
 use serde::Deserialize;
+use serde_json::{Map, Value};
 use tanda_model::{
     AdminCall, Feature,
     manage::{
@@ -95,8 +96,12 @@ impl<'a> Target<'a> {
         })
     }
 
-    /// Selects the batch that the path and the query name.
-    pub(super) fn select(&mut self, query: &RawQuery) -> Result<JobBatchRef, Problem> {
+    /// Selects the batch that the path and the query name. Takes a long fairness key out of `body`.
+    pub(super) fn select(
+        &mut self,
+        query: &RawQuery,
+        body: &mut Map<String, Value>,
+    ) -> Result<JobBatchRef, Problem> {
         let name = &self.batch.name;
         if parse_name(name.as_bytes()).is_none() {
             return Err(bad(format!(
@@ -104,7 +109,7 @@ impl<'a> Target<'a> {
                  \".\" and \"..\""
             )));
         }
-        self.batch.fairness_key = request::fairness_key(query)?;
+        self.batch.fairness_key = request::fairness_key(query, body)?;
         Ok(self.batch.clone())
     }
 

@@ -12,6 +12,7 @@ use crate::http::state::ApiState;
 /// Each header costs a pass over a message's headers.
 const HEADERS_MAX: usize = 8;
 const TEXT_BYTES_MAX: usize = 4096;
+const FAIRNESS_KEY_BYTES_MAX: usize = 65_535;
 
 const STATES: [(State, MessageState); 10] = [
     (State::Ready, MessageState::Ready),
@@ -34,8 +35,14 @@ pub(super) fn read(state: &ApiState, filter: Filter) -> Result<browse::Filter, P
             "the filter has {count} headers; use at most {HEADERS_MAX}"
         )));
     }
+    if let Some(len) =
+        (filter.fairness_key.as_ref().map(String::len)).filter(|len| *len > FAIRNESS_KEY_BYTES_MAX)
+    {
+        return Err(bad(format!(
+            "the fairness key has {len} bytes; use at most {FAIRNESS_KEY_BYTES_MAX}"
+        )));
+    }
     let texts = [
-        &filter.fairness_key,
         &filter.contains,
         &filter.reason,
         &filter.error,

@@ -2,7 +2,10 @@
 
 use std::ops::RangeInclusive;
 
-use axum::extract::{Query, rejection::QueryRejection};
+use axum::{
+    body::Bytes,
+    extract::{Query, rejection::QueryRejection},
+};
 use tanda_api::message::{self, DeadLetter, Encoding, Filter, Message, Page};
 use tanda_model::{
     Content,
@@ -11,7 +14,7 @@ use tanda_model::{
 
 use super::{QueuePath, ReadableQueue, browse, filter};
 use crate::http::auth::AuthContext;
-use crate::http::protocol::{Answer, Json, Parameter, Problem, bad};
+use crate::http::protocol::{Answer, Json, Parameter, Problem, bad, long_key};
 use crate::http::queries::content::{self, properties_and_headers};
 use crate::http::state::Api;
 
@@ -67,10 +70,11 @@ pub(super) async fn peek(
     auth: AuthContext,
     path: QueuePath,
     query: Result<Query<Vec<(String, String)>>, QueryRejection>,
+    body: Bytes,
 ) -> Answer<Page> {
     let queue = ReadableQueue::open(&state, &auth, path, "peek").await?;
     let Query(query) = query.map_err(|error| bad(error.body_text()))?;
-    let options = Options::read(query)?;
+    let options = Options::read(query, &body)?;
     let request = Peek {
         vhost: queue.vhost,
         name: queue.name.clone(),
@@ -89,7 +93,7 @@ pub(super) async fn peek(
 }
 
 impl Options {
-    fn read(query: Vec<(String, String)>) -> Result<Self, Problem> {
+    fn read(query: Vec<(String, String)>, body: &Bytes) -> Result<Self, Problem> {
         let mut options = Self {
             from: 0,
             limit: 20,
@@ -104,7 +108,9 @@ impl Options {
                 "payload_bytes" => options.payload_bytes = payload_bytes(&value)?,
                 "encoding" => options.encoding = content::encoding(&value)?,
                 "state" => options.filter.state = Some(message::State::Other(value)),
-                "fairness_key" => options.filter.fairness_key = Some(value),
+                "fairness_key" => {
+                    options.filter.fairness_key = Some(long_key::resolve(&value, body)?)
+                }
                 "header" => options.filter.header.push(value),
                 "contains" => options.filter.contains = Some(value),
                 "reason" => options.filter.reason = Some(value),

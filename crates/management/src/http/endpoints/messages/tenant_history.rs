@@ -1,13 +1,16 @@
 //! `DELETE .../queues/{name}/tenants/{key}/history`: forgets a fairness key's finished messages.
 
-use axum::extract::{Path, RawQuery};
+use axum::{
+    body::Bytes,
+    extract::{Path, RawQuery},
+};
 use serde::Deserialize;
 use tanda_api::tenant::ForgottenHistory;
 use tanda_model::{Feature, manage::messages::ForgetTenant};
 
 use super::{QueuePath, ReadableQueue, browse, peek};
 use crate::http::auth::AuthContext;
-use crate::http::protocol::{Answer, Json, Parameter, Problem, Query, bad};
+use crate::http::protocol::{Answer, Json, Parameter, Problem, Query, bad, long_key};
 use crate::http::route_table::Routes;
 use crate::http::state::Api;
 
@@ -31,6 +34,7 @@ async fn forget(
     path: QueuePath,
     Path(KeyPath { key }): Path<KeyPath>,
     query: RawQuery,
+    body: Bytes,
 ) -> Answer<ForgottenHistory> {
     const ACTION: &str = "ForgetTenant";
     let queue = ReadableQueue::open(&state, &auth, path, ACTION).await?;
@@ -39,6 +43,7 @@ async fn forget(
         return Err(peek::unknown_parameter(name, &[DRY_RUN]));
     }
     let dry_run = query.is(DRY_RUN.0)?;
+    let key = long_key::resolve(&key, &body)?;
     if key.is_empty() {
         return Err(bad("the fairness key is empty; name a tenant"));
     }

@@ -18,9 +18,11 @@ use tanda_model::{
         policy::{ClearPolicy, PolicyEntry},
         routing::SampleExchanges,
     },
+    settings::Setting,
 };
 
 use self::authority::Authority;
+use crate::admin::Admin;
 use crate::http::access;
 use crate::http::auth::AuthContext;
 use crate::http::principal;
@@ -152,9 +154,11 @@ impl Policies {
             next = slice.next;
         }
         all.retain(|(name, _)| principal.has_any_permission(vhost, name));
-        let exchanges = targets.among(all.iter().map(|(name, it)| (name.as_str(), &**it)));
+        let exchanges = targets.among(all.iter().map(|(name, it)| (name.as_str(), &**it, true)));
+        let is_replicated = state.client.is_replicated();
         let queues = queue_rows::with_queues(state, principal, vec![info], move |rows| {
-            targets.among(rows.iter().map(|it| (&*it.sample.name, &it.sample.policy)))
+            let samples = rows.iter().map(|it| &it.sample);
+            targets.among(samples.map(|it| (&*it.name, &it.policy, it.durable || is_replicated)))
         });
         Ok(PolicyStatus {
             policy,
@@ -336,22 +340,30 @@ struct Targets {
 }
 
 impl Targets {
-    fn among<'a>(&self, all: impl Iterator<Item = (&'a str, &'a AppliedPolicy)>) -> Vec<Target> {
+    /// Each object comes with whether it can keep deduplication keys.
+    fn among<'a>(
+        &self,
+        all: impl Iterator<Item = (&'a str, &'a AppliedPolicy, bool)>,
+    ) -> Vec<Target> {
         let own = |keys: &[String]| {
             let own = self.keys.iter().filter(|key| keys.contains(key));
             own.cloned().collect()
         };
-        let selected = all.filter(|(_, it)| {
+        let selected = all.filter(|(_, it, _)| {
             let name = match self.kind {
                 PolicyKind::Regular => &it.policy,
                 PolicyKind::Operator => &it.operator_policy,
             };
             name.as_deref() == Some(&self.name)
         });
-        let targets = selected.map(|(name, it)| Target {
-            name: name.to_owned(),
-            pending: own(&it.pending),
-            without_effect: own(&it.without_effect),
+        let targets = selected.map(|(name, it, keeps_keys)| {
+            let mut without_effect = it.without_effect.clone();
+            without_effect.extend((!keeps_keys).then(|| Setting::DedupKey.name().to_owned()));
+            Target {
+                name: name.to_owned(),
+                pending: own(&it.pending),
+                without_effect: own(&without_effect),
+            }
         });
         let mut targets: Vec<_> = targets.collect();
         targets.sort_unstable_by(|a, b| a.name.cmp(&b.name));

@@ -23,7 +23,9 @@ use crate::http::auth::{
     AuthContext,
     scope::{QueuePath, Scope},
 };
-use crate::http::protocol::{Answer, Json, Problem, Query, bad, no_query, object, refused, text};
+use crate::http::protocol::{
+    Answer, Json, Problem, Query, bad, long_key, no_query, object, refused, text,
+};
 use crate::http::queries::{
     controls::{describe_pause, report_with_key},
     vhosts, work,
@@ -76,6 +78,7 @@ async fn show(
     auth: AuthContext,
     Path(path): Path<QueuePath>,
     query: RawQuery,
+    body: Bytes,
 ) -> Answer<Controls> {
     let (vhost, name) = path.resolve(&auth);
     auth.check(auth.principal.can_inspect(&vhost, &name), "inspect", &name)?;
@@ -85,7 +88,8 @@ async fn show(
         found.ok_or_else(|| Problem::queue_not_found(&name))?;
     }
     let query = Query::read(query.0.as_deref())?;
-    let key = query.text("fairness_key");
+    let key = long_key::resolve_filter(query.text("fairness_key"), &body)?;
+    let key = key.as_deref();
     let report = report_with_key(&state, id, &name, key).await?;
     let work = work::report(&state, id, &name, key).await?;
     let now = state.clock.wall_now();

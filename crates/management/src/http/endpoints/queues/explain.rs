@@ -9,6 +9,7 @@ use tanda_model::{
 };
 
 use super::json;
+use crate::admin::Admin;
 use crate::http::peers::{Missing, Nodes, tasks::ListTasks};
 use crate::http::principal::Principal;
 use crate::http::protocol::Problem;
@@ -72,6 +73,7 @@ impl Viewer<'_> {
             message: report.as_ref(),
             vhost: self.vhost,
             is_default_vhost: self.vhost == self.state.config.fila_vhost,
+            is_replicated: self.state.client.is_replicated(),
             alarms: self.state.node.alarms(),
             reached_rate: self.reached_rate(self.state.clock.now()),
             redrives: &redrives,

@@ -17,6 +17,7 @@ pub(super) mod settings;
 mod shares;
 
 use axum::{
+    body::Bytes,
     extract::{Path, RawQuery},
     http::StatusCode,
     response::{IntoResponse, Response},
@@ -42,7 +43,7 @@ use self::{
 use crate::blocking;
 use crate::http::auth::AuthContext;
 use crate::http::peers::Missing;
-use crate::http::protocol::{Answer, Columns, Json, Problem, Query, bad, refused};
+use crate::http::protocol::{Answer, Columns, Json, Problem, Query, bad, long_key, refused};
 use crate::http::queries::{FORGET_KEY, forgets_keys, require_held_keys, scan::QueueScan, work};
 use crate::http::route_table::Routes;
 use crate::http::state::Api;
@@ -173,10 +174,11 @@ async fn stats(
     auth: AuthContext,
     Path((vhost, name)): Path<VhostAndQueue>,
     RawQuery(query): RawQuery,
+    body: Bytes,
 ) -> Answer<Stats> {
     let query = Query::read(query.as_deref())?;
     let top = query.number("top")?;
-    let key = query.text("fairness_key").map(str::to_owned);
+    let key = long_key::resolve_filter(query.text("fairness_key"), &body)?;
     let queue = QueueRef::watch(&state, &auth, &vhost, &name, "stats").await?;
     let request = admin_call::QueueStats {
         vhost: queue.vhost,

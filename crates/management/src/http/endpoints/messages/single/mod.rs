@@ -9,6 +9,7 @@ mod search;
 use std::collections::BTreeSet;
 
 use axum::{
+    body::Bytes,
     extract::Path,
     http::{StatusCode, Uri},
 };
@@ -53,9 +54,10 @@ async fn show(
     path: QueuePath,
     Path(IdPath { id }): Path<IdPath>,
     uri: Uri,
+    body: Bytes,
 ) -> Details {
     let queue = ReadableQueue::open(&state, &auth, path, "ShowMessage").await?;
-    let options = Options::read(id, &uri, options::SHOW)?;
+    let options = Options::read(id, &uri, &body, options::SHOW)?;
     MessageRequest::new(&state, auth, queue, options)?
         .show()
         .await
@@ -67,10 +69,11 @@ async fn cancel(
     path: QueuePath,
     Path(IdPath { id }): Path<IdPath>,
     uri: Uri,
+    body: Bytes,
 ) -> Details {
     const ACTION: &str = "CancelMessage";
     let queue = ReadableQueue::open(&state, &auth, path, ACTION).await?;
-    let options = Options::read(id, &uri, options::CANCEL)?;
+    let options = Options::read(id, &uri, &body, options::CANCEL)?;
     let (force, by) = (options.force, &options.identifier);
     let needs_key = options.forget_key && matches!(by, Identifier::Id(_) | Identifier::Property(_));
     require_held_keys(&state, (queue.vhost, &queue.name), needs_key).await?;
@@ -97,10 +100,11 @@ async fn release(
     path: QueuePath,
     Path(IdPath { id }): Path<IdPath>,
     uri: Uri,
+    body: Bytes,
 ) -> Details {
     const ACTION: &str = "ReleaseMessage";
     let queue = ReadableQueue::open(&state, &auth, path, ACTION).await?;
-    let options = Options::read(id, &uri, options::RELEASE)?;
+    let options = Options::read(id, &uri, &body, options::RELEASE)?;
     let mut request = MessageRequest::new(&state, auth, queue, options)?;
     let mut report = request.change(ACTION, Action::Release).await?;
     // The release is durable, so a failed read must not fail the request.

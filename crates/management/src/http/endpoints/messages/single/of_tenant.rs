@@ -1,6 +1,7 @@
 //! `GET /api/tanda/tenants/{key}/messages/{idempotency_key}`: finds one job in all queues.
 
 use axum::{
+    body::Bytes,
     extract::Path,
     http::{StatusCode, Uri},
 };
@@ -16,7 +17,7 @@ use super::{
 };
 use crate::http::auth::AuthContext;
 use crate::http::endpoints::messages::{ReadableQueue, peek};
-use crate::http::protocol::{Answer, Json, Parameter, Problem};
+use crate::http::protocol::{Answer, Json, Parameter, Problem, long_key};
 use crate::http::route_table::Routes;
 use crate::http::state::{Api, ApiState};
 use crate::http::views::tenant_scan::{PATHS, TenantPath, TenantScan};
@@ -37,11 +38,13 @@ pub(in crate::http::endpoints::messages) fn routes(routes: &mut Routes) {
 async fn find(
     state: Api,
     auth: AuthContext,
-    Path(path): Path<TenantPath>,
+    Path(mut path): Path<TenantPath>,
     uri: Uri,
+    body: Bytes,
 ) -> Answer<TenantMessages> {
+    path.key = long_key::resolve(&path.key, &body)?;
     let key = path.idempotency_key.clone().unwrap_or_default();
-    let mut options = Options::read_by("idempotency_key", key, &uri, PARAMETERS)?;
+    let mut options = Options::read_by("idempotency_key", key, &uri, &body, PARAMETERS)?;
     options.outcome = true;
     let scan = TenantScan::run(&state, &auth, &path).await?;
     let mut search = JobSearch {

@@ -2,12 +2,12 @@
 
 use std::fmt;
 
-use axum::{extract::Query, http::Uri};
+use axum::{body::Bytes, extract::Query, http::Uri};
 use tanda_api::message::Encoding;
 use tanda_model::{MessageId, manage::messages::Action};
 
 use crate::http::endpoints::messages::peek;
-use crate::http::protocol::{Parameter, Problem, bad};
+use crate::http::protocol::{Parameter, Problem, bad, long_key};
 use crate::http::queries::{FORGET_KEY, content};
 
 const BY: Parameter = (
@@ -62,8 +62,13 @@ pub(super) enum Identifier {
 }
 
 impl Options {
-    pub(super) fn read(id: String, uri: &Uri, known: &[Parameter]) -> Result<Self, Problem> {
-        Self::read_by("id", id, uri, known)
+    pub(super) fn read(
+        id: String,
+        uri: &Uri,
+        body: &Bytes,
+        known: &[Parameter],
+    ) -> Result<Self, Problem> {
+        Self::read_by("id", id, uri, body, known)
     }
 
     /// `by` is the default of that parameter.
@@ -71,6 +76,7 @@ impl Options {
         by: &str,
         id: String,
         uri: &Uri,
+        body: &Bytes,
         known: &[Parameter],
     ) -> Result<Self, Problem> {
         let query = Query::<Vec<(String, String)>>::try_from_uri(uri);
@@ -99,9 +105,10 @@ impl Options {
         if outcome && by != "idempotency_key" {
             return Err(bad("outcome applies only with by=idempotency_key"));
         }
+        let fairness_key = long_key::resolve_filter(value("fairness_key"), body)?;
         Ok(Self {
             outcome,
-            identifier: Identifier::read(id, by, value("fairness_key"))?,
+            identifier: Identifier::read(id, by, fairness_key.as_deref())?,
             force: flag("force")?,
             forget_key: flag(FORGET_KEY.0)?,
             payload_bytes: payload_bytes.unwrap_or(Ok(peek::PAYLOAD_BYTES_DEFAULT))?,

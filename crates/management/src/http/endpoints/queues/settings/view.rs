@@ -14,10 +14,11 @@ use tanda_model::{
     },
 };
 
+use crate::admin::Admin;
 use crate::http::protocol::{Answer, Json, Problem};
 use crate::http::queries::vhosts;
 use crate::http::state::ApiState;
-use crate::settings::{self, json};
+use crate::settings::{self, deduplication::DedupNeed, json};
 
 pub(super) fn table(defaults: &Defaults, presets: &Presets) -> SettingTable {
     let queues = QueueType::ALL.map(|it| {
@@ -99,6 +100,7 @@ pub(super) async fn of_queue(state: &ApiState, vhost: String, name: String) -> A
     let found = report.zip(state.client.ask(inspect).await?.ok());
     let (report, details) = found.ok_or_else(|| Problem::queue_not_found(&name))?;
     let own = Resolver::new(&report.definition, None, &defaults);
+    let dedup_need = DedupNeed::of(&report, state.client.is_replicated());
     let settings = report.effective.iter().map(|(setting, value, source)| {
         let is_overridden = matches!(source, Source::Policy | Source::OperatorPolicy)
             && own.source(*setting) == Source::Queue;
@@ -106,6 +108,8 @@ pub(super) async fn of_queue(state: &ApiState, vhost: String, name: String) -> A
             json::value(it.map(|it| KeyValue(*setting, it).written()).as_ref())
         };
         let replaced = (report.definition.replaced.iter()).filter(|(own, _)| own == setting);
+        let dedup_need = dedup_need.filter(|_| *setting == Setting::DedupKey);
+        let need = dedup_need.map(DedupNeed::text);
         let effective = EffectiveSetting {
             value: written(value.as_ref()),
             meaning: value
@@ -118,7 +122,9 @@ pub(super) async fn of_queue(state: &ApiState, vhost: String, name: String) -> A
                 Source::OperatorPolicy => SettingSource::OperatorPolicy,
             },
             pending: is_pending(&report, *setting, value.as_ref()),
-            needs: unmet_need(&report, *setting, *source).map(str::to_owned),
+            needs: need
+                .or_else(|| unmet_need(&report, *setting, *source))
+                .map(str::to_owned),
             queue_value: is_overridden.then(|| written(own.get(*setting).as_ref())),
             replaced: replaced.map(|(_, it)| written(Some(it))).collect(),
         };

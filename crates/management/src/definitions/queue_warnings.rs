@@ -1,11 +1,11 @@
-//! Finds the queues that give up on a message and have no place to keep it.
+//! Finds the queues that have no place to keep a failed job, or cannot use their `dedup-key`.
 
 use std::collections::BTreeMap;
 
 use tanda_model::{
     Defaults, VhostId,
     admin::admin_call,
-    manage::routing::SampleExchange,
+    manage::{routing::SampleExchange, settings::SettingsReport},
     parameter::definition::ALTERNATE_EXCHANGE,
     settings::{Setting, SettingValue},
 };
@@ -16,12 +16,17 @@ use super::{
     report::{Messages, quote},
     target::unanswered,
 };
-use crate::{admin::Admin, arguments, collections::CollectTree, settings};
+use crate::{
+    admin::Admin,
+    arguments,
+    collections::CollectTree,
+    settings::{self, deduplication::DedupNeed},
+};
 
 const NO_TARGET: &str = "it has no dead-letter target; set \"dead-letter-queue\" or \
                          \"dead-letter-exchange\", or create the queue with \"type\": \"fila\"";
 
-/// One warning for each of these queues that drops its failed jobs.
+/// One warning for each problem of these queues.
 pub(crate) async fn warnings(target: &mut impl Admin, queues: Vec<InVhost<String>>) -> Vec<String> {
     // An import that has succeeded must not fail here.
     find(target, queues).await.unwrap_or_else(|error| {
@@ -40,9 +45,15 @@ async fn find(
     let vhosts: BTreeMap<_, _> = vhosts.map(|it| (it.name, it.id)).collect_tree();
     let mut all = Messages::default();
     for (vhost, name) in queues {
-        if let Some(&id) = vhosts.get(&vhost)
-            && let Some(problem) = problem(target, id, &name).await?
-        {
+        let Some(&id) = vhosts.get(&vhost) else {
+            continue;
+        };
+        let Some(report) = settings::report(target, id, &name, &Defaults::default()).await? else {
+            continue;
+        };
+        let dropping = dropped_jobs(target, id, &name, &report).await?;
+        let need = DedupNeed::of(&report, target.is_replicated());
+        for problem in dropping.into_iter().chain(need.map(DedupNeed::problem)) {
             all.push(format!(
                 "queue {} in virtual host {} {problem}",
                 quote(&name),
@@ -53,15 +64,13 @@ async fn find(
     Ok(all.lines())
 }
 
-async fn problem(
+async fn dropped_jobs(
     target: &mut impl Admin,
     vhost: VhostId,
     name: &str,
+    report: &SettingsReport,
 ) -> Result<Option<String>, ClientError> {
-    let Some(report) = settings::report(target, vhost, name, &Defaults::default()).await? else {
-        return Ok(None);
-    };
-    let value = |it| settings::effective_value(&report, it);
+    let value = |it| settings::effective_value(report, it);
     let text = |it| value(it)?.as_text();
     let mut limits = [
         Setting::MaxAttempts,
