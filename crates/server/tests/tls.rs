@@ -5,10 +5,11 @@ use std::{
     io::{ErrorKind, Read, Write},
     net::{Shutdown, TcpStream},
     process::Command,
+    sync::Arc,
 };
 
 use rustls::{
-    ProtocolVersion, SupportedProtocolVersion,
+    ClientConnection, HandshakeKind, ProtocolVersion, StreamOwned, SupportedProtocolVersion,
     version::{TLS12, TLS13},
 };
 use serde_json::json;
@@ -134,6 +135,35 @@ fn with_client_ca_only_its_certificates_get_in() {
         assert_refused(&foreign, addr, "foreign");
         let expired = client.showing(&clients.issue_until(2001));
         assert_refused(&expired, addr, "expired");
+    }
+}
+
+/// A resumed session would skip the check of the certificate's expiry.
+#[test]
+fn with_client_ca_no_session_is_resumed() {
+    let dir = TempDir::new();
+    let authority = Authority::new("ours");
+    let ca = dir.write("ca.pem", authority.pem());
+    // The first case shows that the client resumes a session if the server lets it.
+    for (options, second) in [
+        (&[][..], HandshakeKind::Resumed),
+        (&[("tls.client_ca", ca.as_str())], HandshakeKind::Full),
+    ] {
+        let server = TestServer::start_tls(&authority.issue(), options);
+        for versions in [&ONLY_1_2, &ONLY_1_3] {
+            let client = authority.client().speaking(versions);
+            // The configuration holds the client's sessions.
+            let config = client.showing(&authority.issue()).config();
+            for expected in [HandshakeKind::Full, second] {
+                let name = "localhost".try_into().unwrap();
+                let connection = ClientConnection::new(Arc::clone(&config), name).unwrap();
+                let stream = StreamOwned::new(connection, dial(server.address("fila tls")));
+                // The tickets of TLS 1.3 arrive before the reply to Fila's handshake.
+                let peer = Peer { stream }.handshake().unwrap();
+                let kind = peer.stream.conn.handshake_kind();
+                assert_eq!(kind, Some(expected), "{versions:?}, {options:?}");
+            }
+        }
     }
 }
 
