@@ -12,28 +12,49 @@ use super::{
     text::{exact_flag, quoted},
 };
 
+pub(super) const STORED_ENDS: &str =
+    "Dead letters stay until they are redriven or consumed, or a limit removes them.";
+
 /// Where a queue's dead letters go.
 #[derive(Clone, Copy)]
 pub(super) enum Target<'a> {
     Queue(&'a str),
     Exchange(&'a str),
+    /// A queue that the caller may not see.
+    Hidden,
 }
 
 impl<'a> Target<'a> {
     pub(super) fn of(facts: &'a Facts<'_>) -> Option<Self> {
-        match facts.setting(Setting::DeadLetterQueue) {
+        let queue = match facts.setting(Setting::DeadLetterQueue) {
             Some(SettingValue::Flag(true)) => {
-                Some(Self::Queue(&facts.details().dead_letter_queue.as_ref()?.0))
+                facts.details().dead_letter_queue.as_ref()?.0.as_str()
             }
-            Some(SettingValue::Text(name)) => Some(Self::Queue(name)),
-            _ => facts.text(Setting::DeadLetterExchange).map(Self::Exchange),
-        }
+            Some(SettingValue::Text(name)) => &**name,
+            _ => return Self::of_exchange(facts),
+        };
+        Some(match facts.visibility.can_see(queue) {
+            true => Self::Queue(queue),
+            false => Self::Hidden,
+        })
+    }
+
+    fn of_exchange(facts: &'a Facts<'_>) -> Option<Self> {
+        let name = facts.text(Setting::DeadLetterExchange)?;
+        let queue = facts
+            .text(Setting::DeadLetterRoutingKey)
+            .filter(|_| name.is_empty());
+        Some(match queue.is_none_or(|it| facts.visibility.can_see(it)) {
+            true => Self::Exchange(name),
+            false => Self::Hidden,
+        })
     }
 
     fn describe(self) -> String {
         match self {
             Self::Queue(name) => format!("queue {}", quoted(name)),
             Self::Exchange(name) => format!("exchange {}", quoted(name)),
+            Self::Hidden => "queue".to_owned(),
         }
     }
 
@@ -41,6 +62,7 @@ impl<'a> Target<'a> {
         match self {
             Self::Queue(name) => draft.object(ObjectKind::Queue, name),
             Self::Exchange(name) => draft.object(ObjectKind::Exchange, name),
+            Self::Hidden => draft,
         }
     }
 }
@@ -54,7 +76,7 @@ pub(super) fn findings(facts: &Facts<'_>) -> Vec<Finding> {
     }
     findings.extend(dropped(facts));
     match &details.dead_letter_queue {
-        Some((name, count @ 1..)) => {
+        Some((name, count @ 1..)) if facts.visibility.can_see(name) => {
             let count = counted(*count, "message");
             let cause = format!("The dead-letter queue {} holds {count}.", quoted(name));
             findings.push(stored(facts, name, cause));
@@ -81,11 +103,12 @@ pub(super) fn stored(facts: &Facts<'_>, queue: &str, mut cause: String) -> Findi
     let mut severity = Severity::Warning;
     if let Some((id, it)) = &facts.details().dead_letter {
         let source = it.queue.as_deref();
-        let source = source.map(|it| format!(" from queue {}", quoted(it)));
         // Applications route expired and rejected messages to consumers on purpose.
         if source.is_some() && facts.queue.counts.active_consumers > 0 {
             severity = Severity::Info;
         }
+        let source = source.filter(|it| facts.visibility.can_see(it));
+        let source = source.map(|it| format!(" from queue {}", quoted(it)));
         let (source, why) = (source.unwrap_or_default(), because(it.reason));
         cause.push_str(&format!(" Message {id} was dead-lettered{source} {why}."));
         // An error often quotes the payload.
@@ -105,7 +128,7 @@ pub(super) fn stored(facts: &Facts<'_>, queue: &str, mut cause: String) -> Findi
             "{peek} shows each message with its reason. Once the cause is fixed, {redrive} shows \
              what a redrive would move back."
         ))
-        .ends("Dead letters stay until they are redriven or consumed, or a limit removes them.")
+        .ends(STORED_ENDS)
 }
 
 /// The redrive that takes messages from the queue or from its dead-letter queue.
@@ -115,7 +138,7 @@ fn redrive(facts: &Facts<'_>) -> Option<Finding> {
     let task = facts
         .redrives
         .iter()
-        .find(|it| names.contains(&Some(&it.queue)))?;
+        .find(|it| names.contains(&Some(&it.queue)) && facts.visibility.can_see(&it.queue))?;
     let cause = format!(
         "A redrive of {} is running: it has examined {} of {}, and moved {}.",
         quoted(&task.queue),
@@ -142,7 +165,10 @@ fn redrive_command(facts: &Facts<'_>, queue: &str, flag: &str) -> String {
 
 /// `held` names messages that wait for the dead-letter target.
 pub(super) fn unsent(facts: &Facts<'_>, held: &str) -> Finding {
-    let target = Target::of(facts).map(|it| format!(" to {}", it.describe()));
+    let target = Target::of(facts).map(|it| match it {
+        Target::Hidden => " to a queue that you may not see".to_owned(),
+        Target::Queue(_) | Target::Exchange(_) => format!(" to {}", it.describe()),
+    });
     let cause = format!(
         "The queue has not yet sent {held}{}.",
         target.unwrap_or_default()
@@ -171,6 +197,7 @@ fn with_problem(facts: &Facts<'_>, draft: Draft, problem: Option<DeadLetterProbl
     let (draft, commands) = (target.set_object(draft), facts.commands());
     let advice = match (target, problem) {
         (_, None) => return draft,
+        (Target::Hidden, Some(_)) => "Ask an administrator to check the target queue.".to_owned(),
         (Target::Queue(name), Some(DeadLetterProblem::Refused)) => format!(
             "That queue is full or refuses them, and {} shows why. Redrive or consume its \
              messages, or raise its limit.",
@@ -203,6 +230,7 @@ fn sent(facts: &Facts<'_>) -> Option<Finding> {
     );
     let draft = target.set_object(Draft::new("dead_lettered", Severity::Info, cause));
     Some(match target {
+        Target::Hidden => draft.ends("The dead letters stay in that queue."),
         Target::Queue(name) => {
             let peek = facts.commands().queue("queue peek", &[name], "");
             draft

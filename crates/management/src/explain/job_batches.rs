@@ -27,7 +27,8 @@ pub(super) fn findings(facts: &Facts<'_>) -> Vec<Finding> {
             .advice(advice)
     };
     let blocked = summary.blocked.as_deref().map(|it| {
-        let sentences = text(it).final_job_waiting(summary.counts.waiting_final_jobs);
+        let can_see = |queue: &str| facts.visibility.can_see(queue);
+        let sentences = text(it).final_job_waiting(summary.counts.waiting_final_jobs, &can_see);
         draft("final_job_waiting", sentences)
             .ends("The job waits until its queue stores it, or the batch is cancelled.")
     });
@@ -46,8 +47,16 @@ pub(crate) struct JobBatchText<'a> {
 }
 
 impl JobBatchText<'_> {
-    pub(crate) fn final_job_waiting(&self, count: u64) -> (String, String) {
-        let reason = self.batch.then.as_ref().and_then(refusal_text);
+    pub(crate) fn final_job_waiting(
+        &self,
+        count: u64,
+        can_see: &dyn Fn(&str) -> bool,
+    ) -> (String, String) {
+        let reason = self
+            .batch
+            .then
+            .as_ref()
+            .and_then(|it| refusal_text(it, can_see(&it.queue)));
         let reason = reason.map_or_else(String::new, |it| format!(", because {it}"));
         let mut cause = format!("The final job of batch {} waits{reason}.", self.name());
         if count > 1 {
@@ -88,14 +97,18 @@ impl JobBatchText<'_> {
     }
 }
 
-/// Why the last attempt to store a final job has failed, as a clause.
-pub(crate) fn refusal_text(job: &FinalJobReport) -> Option<String> {
+/// Why the last attempt to store a final job has failed, as a clause. `is_visible` says
+/// whether the caller may see the job's queue.
+pub(crate) fn refusal_text(job: &FinalJobReport, is_visible: bool) -> Option<String> {
     use DeadLetterProblem::{
         Cycle, Limit, NoRoute, QueueDeleted, Refused, RouteTooCostly, Storage,
     };
     let FinalJobState::Waiting(Some(problem)) = job.state else {
         return None;
     };
+    if !is_visible {
+        return Some("a queue that you may not see has not stored it".to_owned());
+    }
     let predicate = match problem {
         NoRoute => "does not exist",
         Storage => "has not answered, or is out of memory or storage",

@@ -46,6 +46,9 @@ use crate::{collections, settings::effective_value};
 
 /// What the caller may see.
 pub(crate) trait Visibility {
+    /// Whether the caller may see the name and the state of a queue.
+    fn can_see(&self, queue: &str) -> bool;
+
     /// Whether the caller may consume from a queue, or bind to an exchange, of this name.
     fn can_read(&self, name: &str) -> bool;
 
@@ -60,7 +63,8 @@ pub(crate) struct Facts<'a> {
     pub(crate) controls: &'a ControlReport,
     pub(crate) work: &'a WorkReport,
     pub(crate) jobs: &'a JobReport,
-    /// The buckets that have an override, each with all its limits.
+    /// The buckets that have an override, each with all its limits, or with none if the caller may
+    /// not list overrides.
     pub(crate) overridden: &'a [ThrottleOverride],
     pub(crate) turns: &'a [CostTurn],
     /// A schedule that has a miss.
@@ -113,6 +117,14 @@ pub(crate) fn findings(facts: &Facts<'_>, id: Option<MessageId>) -> Vec<Finding>
         Severity::Info | Severity::Other(_) => 3,
     });
     findings
+}
+
+/// Whether the dead letters go to a queue that the caller may not see.
+pub(crate) fn hides_dead_letter_queue(facts: &Facts<'_>) -> bool {
+    matches!(
+        dead_letters::Target::of(facts),
+        Some(dead_letters::Target::Hidden)
+    )
 }
 
 /// How many messages wait, by state.

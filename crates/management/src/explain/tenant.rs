@@ -18,7 +18,7 @@ use super::{
     Draft,
     controls::LIMIT_ENDS,
     cooldowns::CooldownText,
-    dead_letters::because,
+    dead_letters::{STORED_ENDS, because},
     text::{Commands, exact_flag, key_flag, quoted},
 };
 
@@ -172,7 +172,7 @@ impl TenantFindings<'_> {
             .advice(format!(
                 "{peek} lists them, and {redrive} previews a redrive."
             ))
-            .ends("Dead letters stay until they are redriven or consumed, or a limit removes them.")
+            .ends(STORED_ENDS)
     }
 
     fn missed_schedules(&self) -> Option<Finding> {

@@ -115,6 +115,7 @@ fn limits(facts: &Facts<'_>, throttle: &ThrottleSummary, bucket: &BucketStats) -
     let mut overridden = facts.overridden.iter();
     let (limits, source) =
         match overridden.find(|it| it.throttle == throttle.name && it.bucket == bucket.values) {
+            Some(it) if it.limits.is_empty() => return String::new(),
             Some(it) => (&it.limits, ", with an override"),
             None => (&throttle.limits, ""),
         };

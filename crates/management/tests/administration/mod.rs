@@ -5,11 +5,13 @@ mod bad_requests;
 mod bound_keys;
 mod compatibility;
 mod definitions;
+mod hidden_names;
 mod monitors;
 mod policies;
 mod quotas;
 mod routing;
 mod settings;
+mod tokens;
 mod users;
 
 use serde_json::{Value, json};
@@ -56,6 +58,13 @@ impl Api {
         let (status, body) = self.call(&format!("PUT {path}"), body);
         assert!(status < 300, "{path}: {body}");
         status
+    }
+
+    #[track_caller]
+    fn post(&self, path: &str, body: &Value) -> Value {
+        let (status, body) = self.call(&format!("POST {path}"), body);
+        assert!(status < 300, "{path}: {body}");
+        body
     }
 
     /// The reason why a `PUT` fails with 400.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use axum::http::StatusCode;
 use serde::Deserialize;
 use tanda_model::{
-    Caller, Feature, Permission as Granted, Subject, TopologyError, VhostId,
+    Caller, Feature, Grant, Permission as Granted, Subject, TopologyError, VhostId,
     manage::{monitor::SampleQueue, settings::ShowCreator},
 };
 use tanda_runtime::login::users::KeyIdentity;
@@ -29,6 +29,7 @@ const DEFAULT_EXCHANGE: &str = "amq.default";
 pub(crate) struct Scope {
     auth: AuthContext,
     identity: HttpIdentity,
+    publisher: HttpIdentity,
     vhost: String,
     action: &'static str,
     /// The object's name in the audit log.
@@ -40,6 +41,7 @@ impl Scope {
         let object = audit_name(vhost, object);
         Self {
             identity: HttpIdentity::new(&auth),
+            publisher: HttpIdentity::publisher(&auth, vhost),
             auth,
             vhost: vhost.to_owned(),
             action,
@@ -51,6 +53,28 @@ impl Scope {
         Permits {
             identity: &self.identity,
             vhost: &self.vhost,
+        }
+    }
+
+    /// The permits for the caller's own messages. A dead-letter route needs [`Self::permits`].
+    pub(crate) fn publish_permits(&self) -> Permits<'_> {
+        Permits {
+            identity: &self.publisher,
+            vhost: &self.vhost,
+        }
+    }
+
+    /// Checks a publish to a queue through the default exchange.
+    pub(crate) fn may_publish(&self, queue: &str) -> Result<(), String> {
+        let message = SingleMessage {
+            exchange: ShortStr::clip(""),
+            routing_key: ShortStr::clip(queue),
+            properties: Properties::default(),
+            body: &[],
+        };
+        match message.into_batch(VhostId::default(), self.publish_permits()) {
+            Ok(_) => Ok(()),
+            Err(MessageRefused::Forbidden(text) | MessageRefused::Invalid(text)) => Err(text),
         }
     }
 
@@ -148,21 +172,6 @@ impl Scope {
     }
 }
 
-/// Checks a publish to a queue. For an API key the check needs the queue's name, because its grants
-/// restrict the keys of the default exchange.
-pub(crate) fn may_publish(permits: Permits<'_>, queue: &str) -> Result<(), String> {
-    let message = SingleMessage {
-        exchange: ShortStr::clip(""),
-        routing_key: ShortStr::clip(queue),
-        properties: Properties::default(),
-        body: &[],
-    };
-    match message.into_batch(VhostId::default(), permits) {
-        Ok(_) => Ok(()),
-        Err(MessageRefused::Forbidden(text) | MessageRefused::Invalid(text)) => Err(text),
-    }
-}
-
 pub(crate) fn audit_name(vhost: &str, object: &str) -> String {
     match vhost {
         "/" => object.to_owned(),
@@ -214,6 +223,8 @@ pub(crate) struct HttpIdentity {
     name: String,
     /// Absent while authentication is off.
     credentials: Option<Arc<dyn Identity>>,
+    /// If there are any, they replace a token's permission on the default exchange.
+    queue_grants: Vec<Grant>,
 }
 
 impl HttpIdentity {
@@ -230,7 +241,25 @@ impl HttpIdentity {
             principal: auth.principal.clone(),
             name: name.or(auth.login.as_deref()).unwrap_or("").to_owned(),
             credentials,
+            queue_grants: Vec::new(),
         }
+    }
+
+    /// A token without write on the default exchange may publish to the same queues as over Fila.
+    fn publisher(auth: &AuthContext, vhost: &str) -> Self {
+        let mut publisher = Self::new(auth);
+        if let Some(token) = &publisher.credentials
+            && auth.principal.is_token()
+            && !publisher.may(Permission::Write, vhost, DEFAULT_EXCHANGE)
+        {
+            publisher.queue_grants = token.grants(vhost);
+            (publisher.queue_grants).retain(|it| it.permission == Granted::Produce);
+        }
+        publisher
+    }
+
+    fn uses_queue_grants(&self, exchange: &str) -> bool {
+        !self.queue_grants.is_empty() && permission_name(exchange) == DEFAULT_EXCHANGE
     }
 }
 
@@ -259,6 +288,7 @@ impl Identity for HttpIdentity {
             Permission::Read => Granted::Consume,
         };
         match (&self.principal, &self.credentials) {
+            _ if permission == Permission::Write && self.uses_queue_grants(name) => true,
             // A key has its own rule for the default exchange.
             (Principal::Caller(..), Some(key)) => key.may(permission, vhost, name),
             (principal, _) => principal.has_permission(granted, vhost, name),
@@ -267,10 +297,14 @@ impl Identity for HttpIdentity {
 
     fn restricts_keys(&self, vhost: &str, exchange: &str) -> bool {
         let credentials = self.credentials.as_ref();
-        credentials.is_some_and(|it| it.restricts_keys(vhost, exchange))
+        self.uses_queue_grants(exchange)
+            || credentials.is_some_and(|it| it.restricts_keys(vhost, exchange))
     }
 
     fn may_use_key(&self, access: TopicAccess<'_>) -> bool {
+        if self.uses_queue_grants(access.exchange) {
+            return self.queue_grants.iter().any(|it| it.covers(access.key));
+        }
         let credentials = self.credentials.as_ref();
         credentials.is_none_or(|it| it.may_use_key(access))
     }

@@ -15,15 +15,12 @@ use tanda_model::{
     },
     schedule::{MissCause, SCHEDULES_MAX, zone_data_version},
 };
-use tanda_session::{Permits, login::Permission};
+use tanda_session::login::Permission;
 
 use crate::blocking;
 use crate::definitions::schedule::{NewSchedule, to_json};
 use crate::explain::schedules::{miss_text, refusal_text};
-use crate::http::auth::{
-    AuthContext,
-    scope::{Scope, may_publish},
-};
+use crate::http::auth::{AuthContext, scope::Scope};
 use crate::http::protocol::{
     Answer, EmptyAnswer, Json, Problem, Query, bad, long_key, no_query, object,
 };
@@ -197,13 +194,15 @@ async fn resume(state: Api, auth: AuthContext, path: Params, query: RawQuery) ->
 }
 
 /// A schedule has a payload, which the `monitoring` tag alone must not reveal.
-fn may_read(permits: Permits<'_>, queue: &str) -> Result<(), String> {
-    permits.authorize(Permission::Read, "queue", queue)
+fn may_read(scope: &Scope, queue: &str) -> Result<(), String> {
+    scope.permits().authorize(Permission::Read, "queue", queue)
 }
 
-fn may_change(permits: Permits<'_>, queue: &str) -> Result<(), String> {
-    permits.authorize(Permission::Configure, "queue", queue)?;
-    may_publish(permits, queue)
+fn may_change(scope: &Scope, queue: &str) -> Result<(), String> {
+    scope
+        .permits()
+        .authorize(Permission::Configure, "queue", queue)?;
+    scope.may_publish(queue)
 }
 
 /// A queue or schedule that the client may access.
@@ -221,13 +220,13 @@ impl<'a> Target<'a> {
         auth: AuthContext,
         action: &'static str,
         path: SchedulePath,
-        check: fn(Permits<'_>, &str) -> Result<(), String>,
+        check: fn(&Scope, &str) -> Result<(), String>,
     ) -> Result<Self, Problem> {
         let vhost = path
             .vhost
             .unwrap_or_else(|| auth.default_vhost().to_owned());
         let scope = Scope::new(auth, action, &vhost, &path.queue);
-        let vhost = scope.open(state, |it| check(it, &path.queue)).await?;
+        let vhost = scope.open(state, |_| check(&scope, &path.queue)).await?;
         // An older leader cannot decode the requests.
         if !state.client.supports(Feature::Schedules) {
             return Err(needs_finalize());

@@ -60,7 +60,7 @@ async fn show(
     for sample in &mut scan.samples {
         count_remaining_schedules(&state, scan.vhost, &path.key, sample).await?;
     }
-    let job_batches = first_job_batches(&state, &scan, &path.key).await;
+    let job_batches = first_job_batches(&state, &auth.principal, &scan, &path.key).await;
     let overrides = VhostOverrides {
         client: &state.client,
         id: scan.vhost,
@@ -123,6 +123,7 @@ async fn count_remaining_schedules(
 /// Some unfinished job batches of each queue. They are examples, so a failed read only omits them.
 async fn first_job_batches(
     state: &ApiState,
+    principal: &Principal,
     scan: &TenantScan,
     key: &str,
 ) -> BTreeMap<Arc<str>, Vec<JobBatch>> {
@@ -144,7 +145,8 @@ async fn first_job_batches(
                 found.extend(page.batches);
             }
         }
-        let describe = |it| job_batches::describe(it, state.clock.wall_now());
+        let can_see = |queue: &str| principal.has_any_permission(&scan.vhost_name, queue);
+        let describe = |it| job_batches::describe(it, state.clock.wall_now(), can_see);
         let first = found.into_iter().take(NAMED_MAX).map(describe);
         all.insert(Arc::clone(&sample.name), first.collect());
     }

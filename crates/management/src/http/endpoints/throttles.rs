@@ -1,10 +1,10 @@
 //! Throttles and their buckets. A throttle can span virtual hosts, so reading one needs monitoring
-//! access. A bound key with `admin:*` reads those that belong to its virtual host.
+//! access. A key with `admin:*` sees the queues, tenants and overrides of its virtual host only.
 
 use axum::extract::{Path, RawQuery};
 use tanda_api::throttle::{Bucket, LimitUsage, ScopedThrottle, ThrottleList, ThrottleState};
 use tanda_model::{
-    BucketStats, Feature, ThrottleName, ThrottleNotFound, ThrottleSummary, VhostInfo,
+    BucketStats, Feature, ThrottleName, ThrottleSummary, VhostInfo,
     admin::admin_call,
     manage::throttles::{ListThrottles, ReadOverriddenBuckets},
 };
@@ -17,8 +17,7 @@ use crate::http::protocol::{Json, Problem, Query, no_vhost};
 use crate::http::route_table::Routes;
 use crate::http::state::{Api, ApiState};
 use crate::http::views::overrides::VhostOverrides;
-use crate::http::views::throttles;
-use crate::listing;
+use crate::http::views::throttles::{self, Access};
 
 const PAGE_SIZE: usize = 100;
 const BUCKETS_MAX: u32 = 100;
@@ -45,29 +44,35 @@ async fn list(
     RawQuery(query): RawQuery,
 ) -> Result<(Missing, Json<ThrottleList>), Problem> {
     auth.require_scoped_monitoring("ListThrottles")?;
-    let only = auth.principal.bound_vhost().map(|it| it.id);
+    let access = Access::of(&state, &auth.principal).await?;
     let mut after = Query::read(query.as_deref())?
         .text("cursor")
         .map(str::to_owned);
     let mut missing = Missing::leaderless_groups(&state);
     // Each request visits all throttles, so a filtered list reads larger parts.
-    let limit = only.map_or(PAGE_SIZE + 1, |_| 10 * PAGE_SIZE);
+    let limit = if access.sees_all() {
+        PAGE_SIZE + 1
+    } else {
+        10 * PAGE_SIZE
+    };
     let (mut throttles, mut is_last) = (Vec::new(), false);
     while !is_last && throttles.len() <= PAGE_SIZE {
         let mut part = state.client.ask(ListThrottles { after, limit }).await?;
         is_last = part.len() < limit;
         after = part.last().map(|it| it.name.clone());
-        part.retain(|it| only.is_none() || ThrottleName::parse(&it.name).vhost == only);
+        part.retain(|it| access.includes(&it.name));
         throttles.append(&mut part);
     }
-    let vhosts = listing::vhosts(&state.client).await?;
     let found = throttles.len();
     ThrottleSummary::truncate(&mut throttles, PAGE_SIZE);
     let has_more = !is_last || found > throttles.len();
     let last = throttles.last().filter(|_| has_more);
     let list = ThrottleList {
         next_cursor: last.map(|it| it.name.clone()),
-        throttles: throttles.iter().map(|it| scoped(it, &vhosts)).collect(),
+        throttles: throttles
+            .iter()
+            .map(|it| scoped(it, &access.visible))
+            .collect(),
     };
     missing.extend(Missing::leaderless_groups(&state));
     Ok((missing, Json(list)))
@@ -80,8 +85,8 @@ async fn show(
     RawQuery(query): RawQuery,
 ) -> Result<(Missing, Json<ThrottleState>), Problem> {
     auth.require_scoped_monitoring("ThrottleStats")?;
-    let mut vhosts = listing::vhosts(&state.client).await?;
-    vhosts.retain(|it| auth.principal.can_see_vhost(&it.name));
+    let access = Access::of(&state, &auth.principal).await?;
+    let vhosts = &access.visible;
     let id_of = |name: &str| {
         let found = vhosts.iter().find(|it| it.name == name);
         found.map(|it| it.id).ok_or_else(|| no_vhost(name))
@@ -99,15 +104,13 @@ async fn show(
         top_buckets: BUCKETS_MAX,
     };
     let mut missing = Missing::leaderless_groups(&state);
-    let stats = state
-        .client
-        .ask(request)
-        .await?
-        .map_err(|ThrottleNotFound| {
-            Problem::not_found(format!("there is no throttle named {name:?}"))
-        })?;
+    let stats = state.client.ask(request).await?.ok();
+    let stats = stats.filter(|it| access.includes(&it.summary.name));
+    let mut stats =
+        stats.ok_or_else(|| Problem::not_found(format!("there is no throttle named {name:?}")))?;
+    access.hide_other_vhosts(&state, &mut stats).await?;
     let mut throttle = ThrottleState {
-        throttle: scoped(&stats.summary, &vhosts),
+        throttle: scoped(&stats.summary, vhosts),
         queue_count: stats.queues.len(),
         queues: stats.queues.into_iter().take(PAGE_SIZE).collect(),
         active_buckets: stats.active_buckets,
@@ -117,7 +120,7 @@ async fn show(
         overrides: Vec::new(),
         override_count: 0,
     };
-    add_overrides(&state, stats.summary.name, &vhosts, &mut throttle).await?;
+    add_overrides(&state, stats.summary.name, vhosts, &mut throttle).await?;
     missing.extend(Missing::leaderless_groups(&state));
     Ok((missing, Json(throttle)))
 }

@@ -8,7 +8,12 @@ use tanda_model::{
 
 use crate::explain::job_batches::refusal_text;
 
-pub(crate) fn describe(report: JobBatchReport, now: Millis) -> JobBatch {
+/// `can_see` says whether the caller may see a queue.
+pub(crate) fn describe(
+    report: JobBatchReport,
+    now: Millis,
+    can_see: impl Fn(&str) -> bool,
+) -> JobBatch {
     JobBatch {
         name: report.name,
         fairness_key: report.fairness_key,
@@ -24,14 +29,18 @@ pub(crate) fn describe(report: JobBatchReport, now: Millis) -> JobBatch {
         failed: report.jobs.failed,
         removed: report.jobs.removed,
         created_at_ms: now.0.saturating_sub(report.age_ms),
-        final_job: report.then.map(final_job),
+        final_job: report.then.map(|it| final_job(&it, can_see(&it.queue))),
     }
 }
 
-fn final_job(job: FinalJobReport) -> api::FinalJob {
+fn final_job(job: &FinalJobReport, is_visible: bool) -> api::FinalJob {
     api::FinalJob {
-        error: refusal_text(&job),
-        queue: job.queue,
+        error: refusal_text(job, is_visible),
+        queue: if is_visible {
+            job.queue.clone()
+        } else {
+            String::new()
+        },
         state: match job.state {
             FinalJobState::Planned => api::FinalJobState::Planned,
             FinalJobState::Waiting(_) => api::FinalJobState::Waiting,

@@ -5,6 +5,7 @@ pub(crate) mod clients;
 pub(crate) mod connection_names;
 pub(crate) mod connection_selection;
 pub(crate) mod consumers;
+pub(crate) mod dead_letter_target;
 pub(crate) mod job_batches;
 pub(crate) mod nodes;
 pub(crate) mod overrides;

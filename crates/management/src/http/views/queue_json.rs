@@ -15,6 +15,7 @@ use super::queue_rows::QueueRow;
 use crate::http::cluster;
 use crate::http::protocol::{Row, SortKey, timestamp};
 use crate::http::queries::scan;
+use crate::http::views::dead_letter_target::TargetFilter;
 use crate::{arguments, settings::json::hide_scripts};
 
 /// A queue is idle once all its rates have fallen to 0.
@@ -25,6 +26,7 @@ impl QueueRow<'_> {
         let (it, depths) = (self.sample, &self.sample.depths);
         let node = cluster::name(self.cluster.and_then(|view| view.leader_of(it.group)));
         let [all, ready, unacked] = depths.rates.map(SampledRate::from);
+        let [arguments, effective_policy_definition] = self.visible_tables();
         Queue {
             name: it.name.to_string(),
             vhost: self.vhost.to_owned(),
@@ -32,10 +34,10 @@ impl QueueRow<'_> {
             durable: it.durable,
             auto_delete: it.auto_delete,
             exclusive: it.exclusive,
-            arguments: self.visible(&it.args),
+            arguments,
             policy: it.policy.policy.as_deref().map(str::to_owned),
             operator_policy: it.policy.operator_policy.as_deref().map(str::to_owned),
-            effective_policy_definition: self.visible(&it.policy.definition),
+            effective_policy_definition,
             pending_policy_keys: it.policy.pending.clone(),
             delivery_limit: None,
             leader: self.cluster.map(|_| node.clone()),
@@ -86,15 +88,25 @@ impl QueueRow<'_> {
         }
     }
 
-    /// Arguments or a policy's definition, without the scripts that the viewer may not see.
-    fn visible(&self, table: &[u8]) -> serde_json::Value {
-        let mut json = arguments::decode(table);
-        if let Some(object) = json.as_object_mut().filter(|it| !it.is_empty())
-            && !self.viewer.can_inspect(self.vhost, &self.sample.name)
-        {
-            hide_scripts(object);
+    /// The arguments and the policy's definition, without what the viewer may not see.
+    fn visible_tables(&self) -> [serde_json::Value; 2] {
+        let it = self.sample;
+        let mut tables = [
+            arguments::decode(&it.args),
+            arguments::decode(&it.policy.definition),
+        ];
+        let objects = tables.iter_mut().filter_map(|it| it.as_object_mut());
+        let mut objects = Vec::from_iter(objects.filter(|it| !it.is_empty()));
+        if !objects.is_empty() && !self.viewer.can_inspect(self.vhost, &it.name) {
+            objects.iter_mut().for_each(|it| hide_scripts(it));
         }
-        json
+        let filter = TargetFilter {
+            viewer: self.viewer,
+            vhost: self.vhost,
+            source: Some(&it.name),
+        };
+        filter.hide_in_tables(&mut objects);
+        tables
     }
 
     fn down(&self, view: &ClusterView) -> DownQueue {

@@ -78,7 +78,10 @@ async fn list(
     }
     let page = target.ask(list).await?;
     let now = state.clock.wall_now();
-    let batches = page.batches.into_iter().map(|it| describe(it, now));
+    let batches = page
+        .batches
+        .into_iter()
+        .map(|it| describe(it, now, |queue| target.scope.can_see(queue)));
     Ok(Json(JobBatchPage {
         batches: batches.collect(),
         next_cursor: page.next.map(Cursor::encode),
@@ -96,7 +99,8 @@ async fn show(
     let mut target = Target::open(&state, &auth, Action::Show, path.0).await?;
     let batch = target.select(&query, &mut object(&body)?)?;
     let report = target.ask(ShowJobBatch { batch }).await?;
-    Ok(Json(describe(*report, state.clock.wall_now())))
+    let can_see = |queue: &str| target.scope.can_see(queue);
+    Ok(Json(describe(*report, state.clock.wall_now(), can_see)))
 }
 
 async fn close(
@@ -110,6 +114,9 @@ async fn close(
     let mut body = object(&body)?;
     let batch = target.select(&query, &mut body)?;
     let Closing { then, allow_empty } = Closing::parse(body).map_err(bad)?;
+    // A user may publish to a queue without any permission on its name.
+    let named = then.as_ref().map(|it| it.queue.clone());
+    let can_see = |queue: &str| named.as_deref() == Some(queue) || target.scope.can_see(queue);
     if let Some(job) = &then {
         target.require_publish(&job.queue)?;
         if let Err(problem) = target.admit_final_job(&job.queue).await {
@@ -120,7 +127,7 @@ async fn close(
                 batch: closed.ok_or(problem)?,
                 is_changed: false,
             };
-            return Ok(respond(&state, update));
+            return Ok(respond(&state, update, can_see));
         }
     }
     let request = CloseJobBatch {
@@ -128,7 +135,7 @@ async fn close(
         then,
         allow_empty,
     };
-    Ok(respond(&state, target.ask(request).await?))
+    Ok(respond(&state, target.ask(request).await?, can_see))
 }
 
 async fn cancel(
@@ -156,12 +163,17 @@ async fn cancel(
         batch.name, batch.fairness_key
     );
     let change = target.ask(CancelJobBatch { batch });
-    Ok(respond(&state, scope.audited(&details, change).await?))
+    let update = scope.audited(&details, change).await?;
+    Ok(respond(&state, update, |queue| scope.can_see(queue)))
 }
 
-fn respond(state: &ApiState, update: JobBatchUpdate) -> Json<JobBatchChange> {
+fn respond(
+    state: &ApiState,
+    update: JobBatchUpdate,
+    can_see: impl Fn(&str) -> bool,
+) -> Json<JobBatchChange> {
     Json(JobBatchChange {
-        batch: describe(*update.batch, state.clock.wall_now()),
+        batch: describe(*update.batch, state.clock.wall_now(), can_see),
         changed: update.is_changed,
     })
 }

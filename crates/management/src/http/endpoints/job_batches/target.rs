@@ -12,13 +12,10 @@ use tanda_model::{
         settings::{SettingsReport, ShowSettings},
     },
 };
-use tanda_session::{Permits, login::Permission};
+use tanda_session::login::Permission;
 
 use super::request;
-use crate::http::auth::{
-    AuthContext,
-    scope::{Scope, may_publish},
-};
+use crate::http::auth::{AuthContext, scope::Scope};
 use crate::http::protocol::{Problem, bad};
 use crate::http::state::ApiState;
 
@@ -50,13 +47,14 @@ impl Action {
         }
     }
 
-    fn check(self, auth: &AuthContext, permits: Permits<'_>, queue: &str) -> Result<(), String> {
+    fn check(self, auth: &AuthContext, scope: &Scope, queue: &str) -> Result<(), String> {
+        let permits = scope.permits();
         let may_read = || permits.authorize(Permission::Read, "queue", queue);
         match self {
             Self::List | Self::Show if auth.principal.can_inspect(permits.vhost, queue) => Ok(()),
             Self::List | Self::Cancel => may_read(),
-            Self::Show => may_publish(permits, queue).or_else(|_| may_read()),
-            Self::Close => may_publish(permits, queue),
+            Self::Show => scope.may_publish(queue).or_else(|_| may_read()),
+            Self::Close => scope.may_publish(queue),
         }
     }
 }
@@ -77,7 +75,7 @@ impl<'a> Target<'a> {
         let vhost = (path.vhost.as_deref()).unwrap_or_else(|| auth.default_vhost());
         let scope = Scope::new(auth.clone(), action.audit_name(), vhost, &path.queue);
         let vhost = scope
-            .open(state, |it| action.check(auth, it, &path.queue))
+            .open(state, |_| action.check(auth, &scope, &path.queue))
             .await?;
         // An older leader cannot decode the requests.
         if !state.client.supports(Feature::JobBatches) {
@@ -114,7 +112,9 @@ impl<'a> Target<'a> {
     }
 
     pub(super) fn require_publish(&self, queue: &str) -> Result<(), Problem> {
-        may_publish(self.scope.permits(), queue).map_err(|text| self.scope.forbidden(text))
+        self.scope
+            .may_publish(queue)
+            .map_err(|text| self.scope.forbidden(text))
     }
 
     /// Checks the job's queue, which can be in another group, and counts the job as a publish.

@@ -12,6 +12,7 @@ use axum::{
 use tanda_api::session::{Access, Account, AccountKind, Session};
 use tanda_model::{Caller, Feature, Permission};
 
+use crate::http::auth::scope::Scope;
 use crate::http::auth::{AuthContext, session::begin};
 use crate::http::peers::{Missing, sessions};
 use crate::http::principal::{Principal, credential::SessionCredential};
@@ -156,15 +157,12 @@ async fn access(
     Path((vhost, name)): Path<(String, String)>,
 ) -> Json<Access> {
     let may = |permission, name: &str| auth.principal.has_permission(permission, &vhost, name);
-    let publishes_to = match auth.principal {
-        Principal::Caller(..) => &name,
-        Principal::User { .. } => "amq.default",
-    };
+    let scope = Scope::new(auth.clone(), "ShowAccess", &vhost, &name);
     Json(Access {
         configure: may(Permission::Admin, &name),
         write: may(Permission::Produce, &name),
         read: may(Permission::Consume, &name),
-        publish_to_queue: may(Permission::Produce, publishes_to),
+        publish_to_queue: scope.may_publish(&name).is_ok(),
         scripts: may(Permission::Admin, &name) && auth.principal.can_set_scripts(),
         automatic_dead_letter_queue: name.ends_with(".dlq")
             && auth.principal.has_any_permission(&vhost, &name)

@@ -32,6 +32,7 @@ use crate::http::protocol::{
 use crate::http::queries::vhosts;
 use crate::http::route_table::Routes;
 use crate::http::state::{Api, ApiState};
+use crate::http::views::dead_letter_target::TargetFilter;
 use crate::http::views::queue_rows;
 use crate::{
     definitions::policy::{self, preview::Proposal, reach, store},
@@ -172,6 +173,15 @@ impl Policies {
         let mut json = policy::to_json(Some(vhost), entry);
         if !self.auth.principal.can_monitor_vhost(vhost) {
             hide_scripts(&mut json.definition);
+        }
+        // A client that edits a policy sends all of it back.
+        if !self.auth.principal.can_set_policies(Some(vhost)) {
+            let filter = TargetFilter {
+                viewer: &self.auth.principal,
+                vhost,
+                source: None,
+            };
+            filter.hide_in_tables(&mut [&mut json.definition]);
         }
         json
     }

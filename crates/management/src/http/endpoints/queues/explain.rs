@@ -1,6 +1,6 @@
 //! Adds to the engine's explanation of a queue the findings that the caller may see.
 
-use tanda_api::explain::Explanation;
+use tanda_api::explain::{Explanation, Location};
 use tanda_model::{
     ConnId, Feature, MessageId, MessageStatus, Millis, Permission, QueueExplanation, QuotaExceeded,
     Resource, Subject, VhostId,
@@ -83,12 +83,18 @@ impl Viewer<'_> {
                 clients,
             },
         };
-        let explanation = Explanation {
+        let mut explanation = Explanation {
             missing_nodes: missing.nodes(),
             summary: explain::summary(queue),
             findings: explain::findings(&facts, message),
             ..json::explanation(queue)
         };
+        (explanation.dead_letter_problem).take_if(|_| explain::hides_dead_letter_queue(&facts));
+        if let Some(Location::DeadLettered { queue }) = &mut explanation.message
+            && !facts.visibility.can_see(queue)
+        {
+            queue.clear();
+        }
         Ok((missing, explanation))
     }
 
@@ -117,7 +123,11 @@ impl Viewer<'_> {
             id: self.vhost_id,
             name: self.vhost,
         };
-        vhost.in_effect(buckets).await.unwrap_or_default()
+        let mut found = vhost.in_effect(buckets).await.unwrap_or_default();
+        if !VhostOverrides::may_list(self.principal, self.vhost) {
+            found.iter_mut().for_each(|it| it.limits.clear());
+        }
+        found
     }
 
     /// `None` at cluster version 1, and if the queue cannot be searched.
@@ -162,6 +172,10 @@ struct Visible<'a> {
 }
 
 impl Visibility for Visible<'_> {
+    fn can_see(&self, queue: &str) -> bool {
+        (self.viewer.principal).has_any_permission(self.viewer.vhost, queue)
+    }
+
     fn can_read(&self, name: &str) -> bool {
         (self.viewer.principal).has_permission(Permission::Consume, self.viewer.vhost, name)
     }

@@ -6,7 +6,7 @@ use axum::{
     http::StatusCode,
 };
 use tanda_api::routing::{Publish, Published};
-use tanda_model::{PublishError, PublishResult, Reasons, Subject};
+use tanda_model::{Limit, PublishError, PublishResult, Reasons, Subject};
 use tanda_runtime::client::{ClientError, PublishFailure};
 use tanda_session::{amqp::MessageRefused, login::Permission};
 use tanda_wire::base64;
@@ -22,6 +22,8 @@ use crate::http::route_table::Routes;
 use crate::http::state::Api;
 
 const REQUEST_BYTES_MAX: usize = 10 << 20;
+/// Replaces the engine's text, which names the queue.
+const QUEUE_LIMIT: &str = "low on memory: a target queue uses more than its share of memory.limit";
 
 pub(super) fn routes(routes: &mut Routes) {
     let path = "/api/exchanges/{vhost}/{name}/publish";
@@ -38,11 +40,14 @@ async fn publish(
 ) -> Answer<Published> {
     let subjects = [Some(Subject::Vhost(vhost.as_str().into())), auth.subject()];
     let subjects: Vec<_> = subjects.into_iter().flatten().collect();
-    let scope = Scope::new(auth, "Publish", &vhost, &name);
     let exchange = exchange_name(&name).to_owned();
+    // Only on the default exchange has the caller named the queues itself.
+    let knows_queues = exchange.is_empty() || auth.principal.can_monitor_vhost(&vhost);
+    let scope = Scope::new(auth, "Publish", &vhost, &name);
+    let permits = scope.publish_permits();
     let vhost = scope
-        .open(&state, |it| {
-            it.authorize(Permission::Write, "exchange", &exchange)
+        .open(&state, |_| {
+            permits.authorize(Permission::Write, "exchange", &exchange)
         })
         .await?;
     let alarm = state.node.alarms().reason();
@@ -60,7 +65,7 @@ async fn publish(
             "message size {len} is larger than configured max size {max} (limits.max_message)"
         )));
     }
-    let batch = message.into_batch(vhost, scope.permits());
+    let batch = message.into_batch(vhost, permits);
     let batch = batch.map_err(|refusal| match refusal {
         MessageRefused::Forbidden(text) => scope.forbidden(text),
         MessageRefused::Invalid(text) => bad(text),
@@ -74,6 +79,9 @@ async fn publish(
     let routed = match result {
         PublishResult::Stored(_) | PublishResult::Duplicate(_) | PublishResult::Sent { .. } => true,
         PublishResult::Unroutable => false,
+        PublishResult::Refused(PublishError::Limited(Limit::QueueMemory(_))) if !knows_queues => {
+            return Err(Problem::limited(QUEUE_LIMIT));
+        }
         PublishResult::Refused(error) => return Err(publish_problem(error, &name, &reasons)),
     };
     scope.audit_success();

@@ -253,6 +253,7 @@ impl Selection {
                 entry,
                 condition,
                 subject: &subject,
+                can_see: &|queue| self.principal.has_any_permission(vhost, queue),
                 commands: Commands {
                     vhost,
                     is_default_vhost: *vhost == state.config.fila_vhost,

@@ -24,6 +24,8 @@ pub(crate) struct Sentences<'a> {
     pub(crate) condition: &'a Condition,
     pub(crate) subject: &'a AttentionSubject,
     pub(crate) commands: Commands<'a>,
+    /// Whether the caller may see another queue of the virtual host.
+    pub(crate) can_see: &'a dyn Fn(&str) -> bool,
 }
 
 impl Sentences<'_> {
@@ -210,7 +212,7 @@ impl Sentences<'_> {
 
     fn final_job_waiting(&self, jobs: u64) -> (String, String) {
         match self.job_batch() {
-            Some(text) => text.final_job_waiting(jobs),
+            Some(text) => text.final_job_waiting(jobs, self.can_see),
             None => self.with_explain("The final job of a batch waits for its queue.".to_owned()),
         }
     }

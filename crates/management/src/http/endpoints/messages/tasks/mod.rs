@@ -131,9 +131,10 @@ pub(super) async fn list(
     path: QueuePath,
 ) -> Result<(Vec<Task>, Missing), Problem> {
     let queue = ReadableQueue::open(state, auth, path, &format!("{kind}s")).await?;
-    ListTasks::OfQueue(kind, queue.vhost, queue.name)
-        .on(state, Nodes::All)
-        .await
+    let request = ListTasks::OfQueue(kind, queue.vhost, queue.name.clone());
+    let (tasks, missing) = request.on(state, Nodes::All).await?;
+    let tasks = tasks.into_iter().map(|it| visible(it, auth, &queue));
+    Ok((tasks.collect(), missing))
 }
 
 pub(super) async fn show<S: Steps>(
@@ -144,7 +145,7 @@ pub(super) async fn show<S: Steps>(
 ) -> Answer<S::Response> {
     let queue = ReadableQueue::open(&state, &auth, path, &format!("{}s", S::KIND)).await?;
     let task = find(S::KIND, &state, &queue, &task.id, Action::Show).await?;
-    Ok(Json(task.into()))
+    Ok(Json(visible(task, &auth, &queue).into()))
 }
 
 /// Responds once the task has stopped, so that its counts are final.
@@ -160,7 +161,27 @@ pub(super) async fn cancel<S: Steps>(
     let audit = auth.audit_attempt(&action, &queue.audit_name());
     let task = find(S::KIND, &state, &queue, &task.id, Action::Cancel).await?;
     audit.succeed();
-    Ok(Json(task.into()))
+    Ok(Json(visible(task, &auth, &queue).into()))
+}
+
+/// Another client may have started the task, with queues that the caller may not see.
+fn visible(mut task: Task, auth: &AuthContext, queue: &ReadableQueue) -> Task {
+    let is_hidden = |name: &str| !auth.principal.has_any_permission(&queue.vhost_name, name);
+    task.destinations.retain(|it| !is_hidden(&it.queue));
+    if let Some(origin) = task.origin.as_mut().filter(|it| is_hidden(it)) {
+        origin.clear();
+    }
+    for skipped in &mut task.skipped_reasons {
+        if skipped.queue.take_if(|it| is_hidden(it)).is_none() {
+            continue;
+        }
+        if skipped.reason != "destination_forbidden" {
+            "destination_refuses".clone_into(&mut skipped.reason);
+        }
+        "their destination is a queue that you may not see; ask an administrator"
+            .clone_into(&mut skipped.message);
+    }
+    task
 }
 
 async fn find(

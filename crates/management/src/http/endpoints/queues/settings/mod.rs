@@ -53,7 +53,7 @@ async fn table(state: Api, auth: AuthContext) -> Answer<SettingTable> {
 async fn show(state: Api, auth: AuthContext, Path(path): Path<QueuePath>) -> Answer<Settings> {
     let (vhost, name) = path.resolve(&auth);
     auth.check(auth.principal.can_inspect(&vhost, &name), "inspect", &name)?;
-    view::of_queue(&state, vhost, name).await
+    view::of_queue(&state, &auth.principal, vhost, name).await
 }
 
 async fn create(
@@ -63,12 +63,12 @@ async fn create(
     body: Bytes,
 ) -> Result<(StatusCode, Json<Settings>), Problem> {
     let (vhost, name) = path.resolve(&auth);
-    let edit = Edit::begin(&state, auth, "CreateQueue", &vhost, &name).await?;
+    let edit = Edit::begin(&state, auth.clone(), "CreateQueue", &vhost, &name).await?;
     edit.create(json::changes(object(&body)?).map_err(bad)?.values())
         .await?;
     Ok((
         StatusCode::CREATED,
-        view::of_queue(&state, vhost, name)
+        view::of_queue(&state, &auth.principal, vhost, name)
             .await
             .map_err(after_edit)?,
     ))
@@ -81,10 +81,10 @@ async fn change(
     body: Bytes,
 ) -> Answer<Settings> {
     let (vhost, name) = path.resolve(&auth);
-    let edit = Edit::begin(&state, auth, "UpdateQueue", &vhost, &name).await?;
+    let edit = Edit::begin(&state, auth.clone(), "UpdateQueue", &vhost, &name).await?;
     edit.change(json::changes(object(&body)?).map_err(bad)?)
         .await?;
-    view::of_queue(&state, vhost, name)
+    view::of_queue(&state, &auth.principal, vhost, name)
         .await
         .map_err(after_edit)
 }

@@ -15,9 +15,11 @@ use tanda_model::{
 };
 
 use crate::admin::Admin;
+use crate::http::principal::Principal;
 use crate::http::protocol::{Answer, Json, Problem};
 use crate::http::queries::vhosts;
 use crate::http::state::ApiState;
+use crate::http::views::dead_letter_target::TargetFilter;
 use crate::settings::{self, deduplication::DedupNeed, json};
 
 pub(super) fn table(defaults: &Defaults, presets: &Presets) -> SettingTable {
@@ -90,7 +92,12 @@ pub(crate) async fn delivery_limit(
     })
 }
 
-pub(super) async fn of_queue(state: &ApiState, vhost: String, name: String) -> Answer<Settings> {
+pub(super) async fn of_queue(
+    state: &ApiState,
+    viewer: &Principal,
+    vhost: String,
+    name: String,
+) -> Answer<Settings> {
     let (id, defaults) = (vhosts::id_of(state, &vhost).await?, state.queue_defaults());
     let report = settings::report(&mut state.client.clone(), id, &name, &defaults).await?;
     let inspect = admin_call::InspectQueue {
@@ -130,16 +137,23 @@ pub(super) async fn of_queue(state: &ApiState, vhost: String, name: String) -> A
         };
         (setting.name().to_owned(), effective)
     });
-    Ok(Json(Settings {
-        name,
-        vhost,
+    let mut settings = Settings {
+        name: name.clone(),
+        vhost: vhost.clone(),
         id: details.id,
         dead_letter_queue: details.dead_letter_queue,
         parent: details.parent,
         policy: report.policy.policy.as_deref().map(str::to_owned),
         operator_policy: report.policy.operator_policy.as_deref().map(str::to_owned),
         settings: settings.collect(),
-    }))
+    };
+    let filter = TargetFilter {
+        viewer,
+        vhost: &vhost,
+        source: Some(&name),
+    };
+    filter.hide_in_settings(&mut settings);
+    Ok(Json(settings))
 }
 
 /// A policy's value that has no effect is not among the effective values.
