@@ -303,10 +303,7 @@ fn headers_are_forwarded_unchanged_or_rejected() {
                 value: -314,
             },
         ),
-        (
-            "x",
-            Value::Bytes(tanda_wire::amqp::LongStr::new(b"\xFF").unwrap()),
-        ),
+        ("x", Value::Bytes(LongStr::new(b"\xFF").unwrap())),
         ("T", Value::Timestamp(u64::MAX)),
     ];
     all.extend(table(&values));
