@@ -93,12 +93,14 @@ pub(super) fn on_throttle_bucket(link: &mut Link, call: &RawRequest) {
     link.ask(call.request_id, RequestKind::Admin, request);
 }
 
-/// Only an administrator of the broker may read a throttle that other virtual hosts use.
+/// Only an administrator of the broker may read a broker-wide throttle, and only a superadmin that
+/// of another virtual host.
 fn requested_name(link: &Link, name: &str) -> String {
     let (fila, vhost) = (&link.protocol, Some(link.protocol.vhost.id));
+    let searches_all = fila.caller.is_superadmin() && fila.vhost.id == link.config.vhost;
     if !fila.caller.may_administer_broker() {
         ThrottleName { name, vhost }.exact()
-    } else if fila.vhost.id != link.config.vhost && fila.has_vhost_scopes() {
+    } else if !searches_all && fila.has_vhost_scopes() {
         ThrottleName { name, vhost }.to_string()
     } else {
         name.to_owned()

@@ -1,9 +1,9 @@
 //! The permission that each request needs.
 
 use tanda_model::{
-    AdminReply, Event, MessageId, Millis, Permission, PublishError, PublishResult, PublishTarget,
-    QueueCounts, QueueEvent, QueueRequest, QueueSummary, Request, SettleError, Settlement,
-    SubRequest,
+    AdminReply, AdminRequest, Event, MessageId, Millis, Permission, PublishError, PublishResult,
+    PublishTarget, QueueCounts, QueueEvent, QueueRequest, QueueSummary, Request, SettleError,
+    Settlement, SubRequest, ThrottleName,
 };
 use tanda_wire::fila::cluster::{
     DrainNode, DrainNodeResult, GetClusterStatus, GetClusterStatusResult, GetRoutes,
@@ -28,6 +28,7 @@ use tanda_wire::fila::throttle::{
 };
 use tanda_wire::fila::{Body, ErrorCode};
 
+use super::admin::asked;
 use super::authentication::{Keys, open_as};
 use super::{Peer, frame_of, raw_frame};
 use crate::Session;
@@ -172,6 +173,21 @@ fn requests_about_the_whole_broker_need_admin_on_everything() {
         GetClusterStatus {},
         GetClusterStatusResult
     );
+}
+
+/// A name without a virtual host would find the throttles of every virtual host.
+#[test]
+fn only_a_superadmin_reads_the_throttles_of_other_virtual_hosts() {
+    let frame = GetThrottleStats {
+        name: "t",
+        ..GetThrottleStats::default()
+    };
+    let searched_vhost = |mut peer: Peer| match asked(&mut peer, &frame) {
+        (_, AdminRequest::ThrottleStats { name, .. }) => ThrottleName::parse(&name).vhost,
+        (_, other) => panic!("not {other:?}"),
+    };
+    assert_eq!(searched_vhost(superadmin()), None);
+    assert!(searched_vhost(peer_with(&[(Permission::Admin, "*")])).is_some());
 }
 
 #[test]
