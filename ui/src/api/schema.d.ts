@@ -934,6 +934,7 @@ export interface paths {
                         }[];
                         tanda_throttle_limits?: {
                             bucket?: string[];
+                            counts?: (("deliveries" | "cost") | string) | null;
                             limits?: {
                                 max_deliveries?: number;
                                 window_ms?: number;
@@ -1366,6 +1367,7 @@ export interface paths {
                         }[];
                         tanda_throttle_limits?: {
                             bucket?: string[];
+                            counts?: (("deliveries" | "cost") | string) | null;
                             limits?: {
                                 max_deliveries?: number;
                                 window_ms?: number;
@@ -3581,6 +3583,7 @@ export interface paths {
                         }[];
                         tanda_throttle_limits?: {
                             bucket?: string[];
+                            counts?: (("deliveries" | "cost") | string) | null;
                             limits?: {
                                 max_deliveries?: number;
                                 window_ms?: number;
@@ -3985,6 +3988,7 @@ export interface paths {
                         }[];
                         tanda_throttle_limits?: {
                             bucket?: string[];
+                            counts?: (("deliveries" | "cost") | string) | null;
                             limits?: {
                                 max_deliveries?: number;
                                 window_ms?: number;
@@ -4651,6 +4655,7 @@ export interface paths {
                 content: {
                     "application/json": {
                         bucket?: string[];
+                        counts?: (("deliveries" | "cost") | string) | null;
                         limits: {
                             max_deliveries?: number;
                             window_ms?: number;
@@ -8405,6 +8410,7 @@ export interface components {
             move_progress: components["schemas"]["MoveProgress"] | null;
             moving_to: number | null;
             name: string;
+            too_large_to_move: boolean;
             vhost: string;
         };
         Placement: {
@@ -8907,6 +8913,8 @@ export interface components {
         ThrottleLimitsChanged: {
             bucket: string[];
             consumer_limits: components["schemas"]["ThrottleLimit"][];
+            counts?: components["schemas"]["ThrottleCounts"] | null;
+            dropped_limits: components["schemas"]["ThrottleLimit"][];
             limits: components["schemas"]["ThrottleLimit"][];
             previous_limits: components["schemas"]["ThrottleLimit"][];
             throttle: string;
@@ -8918,6 +8926,7 @@ export interface components {
         };
         ThrottleOverride: {
             bucket: string[];
+            counts?: components["schemas"]["ThrottleCounts"] | null;
             limits: components["schemas"]["ThrottleLimit"][];
             throttle: string;
             vhost?: string | null;

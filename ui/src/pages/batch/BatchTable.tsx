@@ -52,7 +52,8 @@ function Name({ queue, batch }: Props) {
       <Badge tone={isUnfinished(batch) ? "info" : undefined}>{batch.state}</Badge>
       {job && (
         <div class="muted small">
-          Final job for <QueueLink vhost={queue.vhost} name={job.queue} />:{" "}
+          Final job{job.queue && " for "}
+          {job.queue && <QueueLink vhost={queue.vhost} name={job.queue} />}:{" "}
           {job.error ? <Badge tone="warning">{job.state}</Badge> : job.state} {job.error}
         </div>
       )}

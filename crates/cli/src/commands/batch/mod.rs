@@ -162,6 +162,9 @@ fn key(batch: &JobBatch) -> &str {
 fn final_job(job: Option<&FinalJob>) -> String {
     job.map_or_else(
         || "-".to_owned(),
-        |it| format!("{} ({})", it.queue, it.state),
+        |it| match it.queue.as_str() {
+            "" => it.state.to_string(),
+            queue => format!("{queue} ({})", it.state),
+        },
     )
 }
