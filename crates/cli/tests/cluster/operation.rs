@@ -82,7 +82,7 @@ fn a_follower_describes_the_whole_cluster_and_carries_out_changes() {
         let status = node.ok("cluster status");
         status.contains("rebalancing is paused").then_some(())
     });
-    assert!(node.ok("cluster finalize").contains("version 4 already"));
+    assert!(node.ok("cluster finalize").contains("version 5 already"));
     wait_for_new_identity(&cluster);
     assert!(
         node.ok("cluster status")
@@ -154,7 +154,7 @@ fn wait_for_new_identity(cluster: &Cluster) {
     wait_for("a directory that earlier releases refuse", || {
         let identity = std::fs::read_to_string(cluster.data_dir(0).join("identity")).unwrap();
         identity
-            .starts_with("tanda data directory, version 7\nlog ")
+            .starts_with("tanda data directory, version 8\nlog ")
             .then_some(())
     });
 }
