@@ -45,7 +45,8 @@ type Flood = (&'static str, usize, Named, fn(&mut Host<'_>, usize));
 const FLOODS: [Flood; 15] = [
     ("batch-header=n", 60, Named::Memory(StateKind::JobBatches), |it, n| it.run(n, "jobs", ACK)),
     ("dedup-key=n", 500, Named::Memory(StateKind::DedupKeys), |it, n| it.run(n, "jobs", ACK)),
-    ("cost-header=c throttles=api:5/86400000:n", 100, Named::Buckets, |it, n| it.run(n, "jobs", ACK)),
+    ("cost-header=c throttles=api:5/86400000:n", 100, Named::Buckets,
+        |it, n| it.run(n, "jobs", ACK)),
     ("history=all", 100, Named::Nowhere, |it, n| it.run(n, "jobs", ACK)),
     ("", 100, Named::Memory(StateKind::EmptyQueues), |it, n| it.fail_tenants(n)),
     ("", 2_000, Named::Memory(StateKind::EmptyQueues), |it, n| _ = it.define(&n.to_string(), "")),

@@ -20,6 +20,7 @@ mod key_outcomes;
 mod ledger;
 mod lifetimes;
 mod messages;
+mod move_sizes;
 mod outcomes;
 mod oversized_jobs;
 mod pools;

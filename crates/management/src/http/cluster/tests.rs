@@ -184,3 +184,21 @@ fn only_other_reachable_nodes_have_peer_alarms() {
     let alarms: Vec<_> = peer_alarms(&view).map(|it| (it.0.id.0, it.1)).collect();
     assert_eq!(alarms, [(2, "memory"), (4, "disk")]);
 }
+
+#[test]
+fn a_majority_in_one_zone_is_reported_only_if_there_are_three_zones() {
+    for (names, is_reported) in [
+        (["a", "a", "b", "c"], true),
+        (["a", "b", "c", "a"], false),
+        (["a", "a", "b", "b"], false),
+        (["a", "a", "b", ""], false),
+    ] {
+        let mut view = view(OwnState::Current, Some(1), &[]);
+        for (node, zone) in view.nodes.iter_mut().zip(names) {
+            node.info.zone = zone.to_owned();
+        }
+        let majorities = Vec::from_iter(zones::majorities(&view));
+        assert_eq!(majorities, [(GroupId::META, is_reported)], "{names:?}");
+        assert_eq!(alerts(&view).len(), usize::from(is_reported), "{names:?}");
+    }
+}
