@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 
 use tanda_model::cluster::throttle::{NextJob, TenantCost};
-use tanda_model::{GroupId, Millis};
+use tanda_model::{GroupId, Millis, ThrottleLimit};
 
 use super::capacity::Capacity;
 use super::claims::{Claim, ClaimState};
@@ -124,10 +124,7 @@ impl<'a> Availability<'a> {
         let inherited = tokens.inherited.get(&self.bucket).copied().unwrap_or(0);
         Some(Need {
             throttle: own.throttle,
-            sole_limit: self
-                .throttles
-                .sole_limit(self.bucket)
-                .filter(|_| needs_tokens),
+            sole_limit: self.sole_limit().filter(|_| needs_tokens),
             cost: throttle.counts_cost().then_some(amount),
             has_waiters: is_wanted && throttle.subscribers > 0 && needs_tokens,
             has_capacity: is_wanted && self.next_time(amount.into()) == NextAvailable::Now,
@@ -178,6 +175,18 @@ impl<'a> Availability<'a> {
         Capacity::of_bucket(self.throttles, self.bucket)
     }
 
+    /// The bucket's limit, if no other one counts its deliveries. An allotment needs that, because
+    /// the grantor does not learn how often its tokens are used. A part of a limit may be too small
+    /// for a job, so a bucket that counts cost has none.
+    pub(crate) fn sole_limit(self) -> Option<ThrottleLimit> {
+        let Self {
+            throttles, bucket, ..
+        } = self;
+        let throttle = throttles.of_bucket(bucket).filter(|it| !it.counts_cost())?;
+        let limits = throttles.limits_of(throttles.buckets.at(bucket).key());
+        limits.sole().filter(|_| throttle.overlapping.is_empty())
+    }
+
     fn counts_cost(self) -> bool {
         self.throttles
             .of_bucket(self.bucket)
@@ -195,9 +204,7 @@ impl<'a> Availability<'a> {
         let throttle = throttles.of_bucket(bucket).filter(|it| it.is_declared())?;
         let tokens = match throttle.owned_since() {
             Some(_) => throttle.overlapping.is_empty().then_some(u64::MAX)?,
-            None => it
-                .allotments
-                .usable(now, bucket, throttles.sole_limit(bucket))?,
+            None => it.allotments.usable(now, bucket, self.sole_limit())?,
         };
         Some(LeadCapacity {
             history: &throttles.buckets.at(bucket).history,

@@ -32,11 +32,20 @@ impl<'a> Variants<'a> {
             .filter(|it| it.1.is_declared())
     }
 
+    /// The throttle that stands for the name. Of several, every group chooses the same.
+    pub(crate) fn chosen(self) -> Option<u32> {
+        let first = self.declared().min_by_key(|(_, it)| {
+            let key = Vec::from_iter(it.key.iter().map(|it| (it.kind as u8, &it.name)));
+            (it.counts, key, !it.is_marked)
+        });
+        first.map(|it| it.0)
+    }
+
     /// The key and the unit of the declarations in all groups.
     pub(crate) fn all(self) -> impl Iterator<Item = (&'a [KeyPart], ThrottleUnit)> {
         let foreign = self.throttles.tokens.iter();
-        let foreign = foreign.flat_map(move |it| it.foreign_signatures(self.name));
-        let foreign = foreign.map(|signature| {
+        let foreign = foreign.filter_map(move |it| it.foreign.get(self.name));
+        let foreign = foreign.flatten().map(|signature| {
             let (key, unit) = ThrottleUnit::split(signature);
             (key, unit.unwrap_or_default())
         });

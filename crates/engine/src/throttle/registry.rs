@@ -8,9 +8,7 @@ use std::sync::Arc;
 
 use ahash::RandomState;
 use tanda_model::ids::{NIL, QueueIndex};
-use tanda_model::{
-    GroupId, KeyPart, Millis, ThrottleLimit, ThrottleName, ThrottleSpec, ThrottleUnit, VhostId,
-};
+use tanda_model::{GroupId, KeyPart, Millis, ThrottleName, ThrottleSpec, ThrottleUnit, VhostId};
 
 use super::availability::Availability;
 use super::buckets::{BucketKey, Buckets};
@@ -103,16 +101,6 @@ impl Throttles {
         // The exact match comes last, because a declared name can look like a qualified one.
         let all = qualified.chain(self.of_name(name));
         all.filter_map(|at| Some((at, self.at(at)?)))
-    }
-
-    /// The declared throttle with this name. Of several, every group chooses the same.
-    pub(crate) fn declared(&self, name: &str) -> Option<u32> {
-        let all = Variants::new(self, name).declared();
-        let first = all.min_by_key(|(_, it)| {
-            let key = Vec::from_iter(it.key.iter().map(|it| (it.kind as u8, &it.name)));
-            (it.counts, key, !it.is_marked)
-        });
-        first.map(|it| it.0)
     }
 
     /// `key` is as records and calls have it.
@@ -318,17 +306,6 @@ impl Throttles {
         (self.at(key.throttle)).map_or_else(BucketLimits::default, |it| {
             Overrides::limits_of(self, it, key)
         })
-    }
-
-    /// A bucket's limit, if no other one counts its deliveries. An allotment needs that, because
-    /// the grantor does not learn how often its tokens are used. A part of a limit may be too small
-    /// for a job, so a bucket that counts cost has none.
-    pub(crate) fn sole_limit(&self, bucket: u32) -> Option<ThrottleLimit> {
-        let throttle = self.of_bucket(bucket).filter(|it| !it.counts_cost())?;
-        let is_alone = throttle.overlapping.is_empty();
-        self.limits_of(self.buckets.at(bucket).key())
-            .sole()
-            .filter(|_| is_alone)
     }
 
     /// Whether another group has deliveries that count in this throttle.

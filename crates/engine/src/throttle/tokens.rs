@@ -48,7 +48,7 @@ pub(crate) struct Tokens {
     /// The grantor may not know the present declarations.
     must_declare: bool,
     /// By name, the signatures with which other groups declare throttles.
-    foreign: BTreeMap<String, Vec<Vec<KeyPart>>>,
+    pub(super) foreign: BTreeMap<String, Vec<Vec<KeyPart>>>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -135,10 +135,6 @@ impl Tokens {
     /// Whether a recall may have overtaken the answer that hands over this throttle.
     pub(crate) fn was_recalled(&self, throttle: u32) -> bool {
         self.recalled.contains(&throttle)
-    }
-
-    pub(super) fn foreign_signatures(&self, name: &str) -> &[Vec<KeyPart>] {
-        self.foreign.get(name).map_or(&[], Vec::as_slice)
     }
 
     pub(crate) fn foreign_names(&self) -> impl Iterator<Item = &str> {
@@ -251,7 +247,7 @@ impl Tokens {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Need {
     pub(super) throttle: u32,
-    /// See `Throttles::sole_limit`.
+    /// See `Availability::sole_limit`.
     pub(super) sole_limit: Option<ThrottleLimit>,
     /// If the throttle counts cost, the amount of the next job.
     pub(super) cost: Option<u32>,

@@ -145,16 +145,19 @@ pub(super) fn state(facts: &Facts<'_>, id: MessageId, status: &MessageStatus) ->
         MessageStatus::DeadLettering { reason } => {
             dead_letters::unsent(facts, &format!("message {id} ({reason})"))
         }
-        MessageStatus::DeadLettered { queue } if !facts.visibility.can_see(queue) => {
-            let cause = format!("Message {id} is in a dead-letter queue that you may not see.");
-            Draft::new("dead_letters", Severity::Warning, cause).ends(dead_letters::STORED_ENDS)
-        }
-        MessageStatus::DeadLettered { queue } => {
-            let name = quoted(queue);
-            let cause = format!("Message {id} is in the dead-letter queue {name}.");
-            dead_letters::stored(facts, queue, cause)
-        }
+        MessageStatus::DeadLettered { queue } => dead_lettered(facts, id, queue),
     }
+}
+
+fn dead_lettered(facts: &Facts<'_>, id: MessageId, queue: &str) -> Finding {
+    if !facts.visibility.can_see(queue) {
+        let cause = format!("Message {id} is in a dead-letter queue that you may not see.");
+        let draft = Draft::new("dead_letters", Severity::Warning, cause);
+        return draft.ends(dead_letters::STORED_ENDS);
+    }
+    let name = quoted(queue);
+    let cause = format!("Message {id} is in the dead-letter queue {name}.");
+    dead_letters::stored(facts, queue, cause)
 }
 
 fn turn(facts: &Facts<'_>) -> &'static str {

@@ -44,7 +44,7 @@ impl<'a> Workload<'a> {
     ) -> Result<Self, Violation> {
         client.arrivals = Some(Vec::new());
         client.broker.latency.sync_ms = scenario.sync_ms;
-        // Without a throttle that counts cost, a tenant pays for a huge job for longer than a phase.
+        // Without a throttle that counts cost, a tenant pays for a huge job for more than a phase.
         let is_capped = scenario.fairness == "cost" && !scenario.variants.is_empty();
         let specs = (0..).zip(&scenario.streams);
         let mut it = Self {

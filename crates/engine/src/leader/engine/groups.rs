@@ -61,10 +61,8 @@ impl Engine {
             }
             GroupRequest::Return(_) => return,
             GroupRequest::RenewGraces(consumers) => {
-                let served = consumers
-                    .iter()
-                    .filter_map(|it| graces!(self).renew_grace(it, cx.now));
-                GroupReply::Served(served.collect())
+                let renew = |it| graces!(self).renew_grace(it, cx.now);
+                GroupReply::Served(consumers.iter().filter_map(renew).collect())
             }
             // Only a cluster can pause events, and it answers these requests itself.
             GroupRequest::PauseEvents(_) | GroupRequest::ResumeEvents(_) => return,

@@ -177,9 +177,7 @@ impl Engine {
         let operation = operation.and_then(|at| self.operations.remove(at));
         self.run_operation(cx, operation);
         updater!(self).continue_committing(cx);
-        if self.core.throttles.overrides.has_unchecked_units() {
-            policy_admin!(self).add_override_units(cx);
-        }
+        policy_admin!(self).add_override_units(cx);
         let applied = reconfigurer!(self).walk_slice(cx);
         if let Some((to, reply)) = applied {
             self.answer(cx, to, reply.into());

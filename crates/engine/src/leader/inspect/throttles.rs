@@ -58,7 +58,7 @@ impl BucketWalk {
 impl Inspector<'_> {
     /// Visits one slice of buckets; returns the reply when done.
     pub(crate) fn bucket_slice(&self, now: Millis, walk: &mut BucketWalk) -> Option<AdminReply> {
-        let declared = self.throttles.declared(&walk.name);
+        let declared = Variants::new(self.throttles, &walk.name).chosen();
         let found = declared.and_then(|at| Some((at, self.throttles.at(at)?)));
         let Some((at, throttle)) = found else {
             return Some(AdminReply::Throttle(Err(ThrottleNotFound)));
@@ -139,7 +139,8 @@ impl Inspector<'_> {
         now: Millis,
         (name, shared, texts): (&str, bool, &[String]),
     ) -> Result<BucketStats, ThrottleNotFound> {
-        let at = self.throttles.declared(name).ok_or(ThrottleNotFound)?;
+        let chosen = Variants::new(self.throttles, name).chosen();
+        let at = chosen.ok_or(ThrottleNotFound)?;
         let bytes = values::encode(if shared { &[] } else { texts });
         let key = BucketKey {
             throttle: at,
@@ -207,7 +208,8 @@ impl Inspector<'_> {
         waiting.sum()
     }
 
-    /// The first `limit` declared throttles whose names follow `after`, and the last one's namesakes.
+    /// The first `limit` declared throttles whose names follow `after`, and the namesakes of the
+    /// last one.
     pub(crate) fn throttles_after(
         &self,
         after: Option<&str>,

@@ -37,7 +37,8 @@ pub(crate) fn finding(view: &ClusterView) -> Option<Finding> {
     };
     Some(Finding {
         cause: format!(
-            "one zone has a majority of the voters of {groups}, so the loss of that zone would stop queues"
+            "one zone has a majority of the voters of {groups}, so the loss of that zone \
+             would stop queues"
         ),
         advice: "start a node in every zone; the voters then spread unless `tanda cluster \
                  rebalance` is off"

@@ -13,6 +13,7 @@ use tanda_model::{Feature, GroupId, Millis, ThrottleLimit};
 use super::{Granting, RETRY_MS};
 use crate::leader::context::Cx;
 use crate::throttle::allotments::ALLOTTED_MAX;
+use crate::throttle::availability::Availability;
 use crate::throttle::term::TERM_MS_MIN;
 
 /// The interval of renewals. It leaves two of them time to complete within a term.
@@ -114,7 +115,7 @@ impl Allotter<'_> {
         let may_own = self.0.store.config().supports(Feature::ThrottleOwners);
         let limit = (self.0.throttles.of_bucket(bucket))
             .filter(|it| it.owner().is_none() && !(may_own && it.is_only_for(request.group)))
-            .and_then(|_| self.0.throttles.sole_limit(bucket))
+            .and_then(|_| Availability::new(self.0.throttles, bucket, cx.now).sole_limit())
             .filter(|it| *it == ask.limit);
         let fair = limit.and_then(|it| self.fair_count(cx.now, bucket, it, request));
         let history = &self.0.throttles.buckets.at(bucket).history;

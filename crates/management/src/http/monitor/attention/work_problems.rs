@@ -93,7 +93,8 @@ impl WorkProblems {
         Some(all)
     }
 
-    /// Adds the faults of times, costs, throttles and batches. `None` if the broker does not answer.
+    /// Adds the faults of times, costs, throttles and batches. `None` if the broker does not
+    /// answer.
     pub(super) async fn add_independent(
         all: &mut BTreeMap<QueueName, Self>,
         monitor: &Monitor,
