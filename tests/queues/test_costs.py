@@ -19,6 +19,11 @@ def tokens(name: str, amount: int, counts: str = "cost") -> Json:
     return {"name": name, "max_deliveries": amount, "window_ms": HOUR_MS, "counts": counts}
 
 
+def queues_with(broker: Broker, code: str) -> set[str]:
+    items = broker.api("GET", "attention")["items"]
+    return {it["queue"] for it in items if code in [it["code"], *it.get("other_codes", [])]}
+
+
 @pytest.mark.parametrize("shards", [1, 2])
 def test_the_cost_of_a_window_survives_a_crash(start_broker: Start, shards: int) -> None:
     broker = start_broker(f"--shards={shards}")
@@ -81,10 +86,19 @@ def test_status_reports_each_fault_and_definitions_keep_the_unit(start_broker: S
             clients.get(code, auto_ack=True)
         clients.create("header_unset", {})
         broker.tanda("policy", "set", "p", "^header_unset$", "--throttle=p=9/1h;counts=cost")
-        warning = broker.tanda("queue", "create", "conflict", "--throttle=p=9/1h")
-        assert "delivers nothing" in warning
-        for code in ["missing", "invalid", "oversized", "header_unset", "conflict"]:
+        for code in ["missing", "invalid", "oversized", "header_unset"]:
             assert listed(broker, f"cost_{code}")["queue"] == code
+        warning = broker.tanda("queue", "create", "conflict", "--throttle=p=9/1h")
+        assert "differ in key or counts" in warning
+        until(lambda: queues_with(broker, "cost_conflict") == {"conflict", "header_unset"}, "both")
+        assert queues_with(broker, "cost_header_unset") == {"header_unset"}
+        broker.tanda("queue", "create", "first", "--throttle=q=9/1h")
+        assert "differ" not in broker.tanda("queue", "create", "same", "--throttle=q=9/1h")
+        assert "differ" in broker.tanda(
+            "queue", "update", "same", "--throttle=q=9/1h;key=fairness-key"
+        )
+        for queue in ["first", "same"]:
+            clients.http("DELETE", f"queues/%2F/{queue}")
         clients.http("DELETE", "queues/%2F/conflict")
     exported = Deployment(broker).export()
     broker.remove()

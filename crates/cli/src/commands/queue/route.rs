@@ -3,8 +3,8 @@
 use hyper::{Method, StatusCode};
 use serde_json::{Value, json};
 use tanda_api::{
-    queue::{ThrottleCounts, ThrottleLimit},
-    throttle::ThrottleState,
+    queue::ThrottleLimit,
+    throttle::{ScopedThrottle, ThrottleList, ThrottleState},
 };
 use tanda_text::{durations, grouped};
 
@@ -132,7 +132,8 @@ impl<T> HttpRoute<T> {
         }
     }
 
-    /// A raised limit has no effect while another declaration of the throttle has a lower one.
+    /// A raised limit has no effect while another declaration of the throttle has a lower one, and
+    /// a declaration with another key or unit has its own buckets.
     async fn warn_of_shared_throttles(&self, given: &Given, queue: &Value) {
         let vhost = segment(queue.get("vhost").and_then(Value::as_str).unwrap_or("/"));
         let all = given.get(&Setting::Throttles).and_then(Value::as_array);
@@ -148,12 +149,10 @@ impl<T> HttpRoute<T> {
             else {
                 continue;
             };
-            let counts_cost = own.get("counts").and_then(Value::as_str) == Some("cost");
-            if counts_cost != (state.throttle.throttle.counts == ThrottleCounts::Cost) {
+            if self.has_conflict(&state.throttle).await.unwrap_or(false) {
                 note(format_args!(
-                    "warning: the queue delivers nothing while others declare the throttle \
-                     {name:?} with counts={}; use that value, or another name",
-                    state.throttle.throttle.counts
+                    "warning: the declarations of the throttle {name:?} differ in key or counts, \
+                     and so do not share its limit; give them the same values or different names"
                 ));
                 continue;
             }
@@ -179,6 +178,23 @@ impl<T> HttpRoute<T> {
                 }
             }
         }
+    }
+
+    /// The list has an entry for each key and unit with which a throttle is declared.
+    async fn has_conflict(&self, own: &ScopedThrottle) -> Result<bool, Failure> {
+        let is_namesake =
+            |it: &&ScopedThrottle| it.vhost == own.vhost && it.throttle.name == own.throttle.name;
+        let mut query = Some(String::new());
+        while let Some(it) = query {
+            let path = format!("/api/tanda/throttles{it}");
+            let page: ThrottleList = decode(&self.api.read(&path).await?)?;
+            // A page never ends between namesakes.
+            if let count @ 1.. = page.throttles.iter().filter(is_namesake).count() {
+                return Ok(count > 1);
+            }
+            query = (page.next_cursor).map(|it| format!("?cursor={}", segment(&it)));
+        }
+        Ok(false)
     }
 
     /// Tells a missing route from a missing queue or virtual host.
