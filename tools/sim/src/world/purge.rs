@@ -131,7 +131,7 @@ impl World {
 }
 
 /// The number of purged messages; `None` if it is unknown, the queue does not exist, or the request
-/// changed a policy.
+/// was about a policy.
 fn deleted(answer: &Answer) -> Result<Option<u64>, Violation> {
     let Answer::Said(reply) = answer else {
         return Ok(None);
@@ -140,7 +140,13 @@ fn deleted(answer: &Answer) -> Result<Option<u64>, Violation> {
         return Ok(purged.ok());
     }
     if let AdminReply::Manage(reply) = reply.as_ref()
-        && let Reply::Policy(SetPolicy(Ok(_)) | SetPolicies(Ok(_)) | ClearPolicy(_)) = **reply
+        && let Reply::Policy(reply) = &**reply
+        && match reply {
+            SetPolicy(Ok(_)) | SetPolicies(Ok(_)) | ClearPolicy(_) => true,
+            // Policies count against the virtual host's part of `memory.limit`.
+            SetPolicy(Err(it)) | SetPolicies(Err(it)) => it.text.starts_with("low on memory"),
+            _ => false,
+        }
     {
         return Ok(None);
     }
