@@ -348,7 +348,7 @@ fn lists_show_only_permitted_queues() {
         let token = super::token(&request);
         let reply = Box::new(
             if let Request::Admin {
-                request: tanda_model::AdminRequest::Group(_),
+                request: AdminRequest::Group(_),
                 ..
             } = request
             {
