@@ -26,6 +26,11 @@ fn packets_of_0_1_3_keep_their_kind_and_their_bytes() {
     check(include_str!("../../tests/fixtures/packets-0.1.3.tsv"));
 }
 
+#[test]
+fn packets_of_0_1_4_keep_their_kind_and_their_bytes() {
+    check(include_str!("../../tests/fixtures/packets-0.1.4.tsv"));
+}
+
 fn check(fixture: &str) {
     assert!(fixture.lines().count() > 300);
     for line in fixture.lines() {
@@ -82,6 +87,8 @@ fn round_trip(base64: &str) -> Checked<String> {
         json += &values::<GatewayMessage>(&fragment(packet)?)?;
     } else if let Body::Transfer(Transfer::Part { head, .. }) = &envelope.body {
         lens.clone_from(&head.lens);
+    } else if let Body::LinkProbe = &envelope.body {
+        lens.push(records.len().try_into()?);
     } else if let Body::Raft(message) = &envelope.body
         && let tanda_consensus::Body::Append { entries, .. } = &message.body
     {
@@ -95,7 +102,10 @@ fn values<T: Serialize + DeserializeOwned>(mut bytes: &[u8]) -> Checked<String> 
     let mut lines = String::new();
     while !bytes.is_empty() {
         let (value, rest) = postcard::take_from_bytes::<T>(bytes)?;
-        let json = serde_json::to_string(&value)?;
+        // JSON ends at a map whose keys are structs, but the names before it identify the message.
+        let mut json = Vec::new();
+        drop(serde_json::to_writer(&mut json, &value));
+        let json = String::from_utf8(json)?;
         if postcard::to_stdvec(&value)? != bytes[..bytes.len() - rest.len()] {
             return Err(format!("{json} encodes to other bytes").into());
         }
