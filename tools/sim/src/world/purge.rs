@@ -141,14 +141,18 @@ fn deleted(answer: &Answer) -> Result<Option<u64>, Violation> {
     }
     if let AdminReply::Manage(reply) = reply.as_ref()
         && let Reply::Policy(reply) = &**reply
-        && match reply {
-            SetPolicy(Ok(_)) | SetPolicies(Ok(_)) | ClearPolicy(_) => true,
-            // Policies count against the virtual host's part of `memory.limit`.
-            SetPolicy(Err(it)) | SetPolicies(Err(it)) => it.text.starts_with("low on memory"),
-            _ => false,
-        }
     {
-        return Ok(None);
+        // Policies count against the virtual host's part of `memory.limit`.
+        let lacks_memory = matches!(reply, SetPolicy(Err(it)) | SetPolicies(Err(it))
+            if it.text.starts_with("low on memory"));
+        if lacks_memory
+            || matches!(
+                reply,
+                SetPolicy(Ok(_)) | SetPolicies(Ok(_)) | ClearPolicy(_)
+            )
+        {
+            return Ok(None);
+        }
     }
     Err(Violation {
         invariant: protocol::NAME,
