@@ -53,7 +53,32 @@ pub(crate) struct Claim {
     pub(crate) is_oversized: bool,
     /// The meta group has answered that the job must wait aside, because it exceeds this limit.
     pub(crate) exceeded: Option<ThrottleLimit>,
+    /// The job got the claim while its queue was closed.
+    is_inherited: bool,
     ends_at: Millis,
+}
+
+impl Claim {
+    pub(crate) const fn new(
+        job: Claimant,
+        cost: u32,
+        header: Option<Arc<str>>,
+        is_oversized: bool,
+    ) -> Self {
+        Self {
+            job,
+            cost,
+            header,
+            state: ClaimState::Waiting,
+            is_stalled: false,
+            blocker: None,
+            rival_amount: 1,
+            is_oversized,
+            exceeded: None,
+            is_inherited: false,
+            ends_at: Millis::NEVER,
+        }
+    }
 }
 
 #[derive(Debug, Default)]
@@ -61,7 +86,7 @@ pub(crate) struct Claims {
     by_bucket: BTreeMap<u32, Claim>,
     ends: BTreeSet<(Millis, u32)>,
     /// By bucket and queue: the job with several buckets that has last waited without a claim.
-    candidates: BTreeMap<(u32, QueueIndex), MessageId>,
+    candidates: BTreeMap<(u32, QueueIndex), Claim>,
     /// The number of claims to review, in a cycle that continues with the bucket `review_from`.
     unreviewed: usize,
     review_from: u32,
@@ -82,45 +107,51 @@ impl Claims {
         self.get(bucket).is_some_and(|it| it.job == job)
     }
 
-    pub(crate) fn insert(
-        &mut self,
-        bucket: u32,
-        job: Claimant,
-        cost: u32,
-        header: Option<Arc<str>>,
-    ) {
+    pub(crate) fn insert(&mut self, bucket: u32, claim: Claim) {
         self.remove(bucket);
-        if self.is_candidate(bucket, job) {
-            self.candidates.remove(&(bucket, job.queue));
+        if self.is_candidate(bucket, claim.job) {
+            self.candidates.remove(&(bucket, claim.job.queue));
         }
-        let claim = Claim {
-            job,
-            cost,
-            header,
-            state: ClaimState::Waiting,
-            is_stalled: false,
-            blocker: None,
-            rival_amount: 1,
-            is_oversized: false,
-            exceeded: None,
-            ends_at: Millis::NEVER,
-        };
         self.by_bucket.insert(bucket, claim);
     }
 
     pub(crate) fn remove(&mut self, bucket: u32) {
-        if let Some(it) = self.by_bucket.remove(&bucket) {
-            self.ends.remove(&(it.ends_at, bucket));
-        }
+        self.take(bucket);
+    }
+
+    fn take(&mut self, bucket: u32) -> Option<Claim> {
+        let claim = self.by_bucket.remove(&bucket)?;
+        self.ends.remove(&(claim.ends_at, bucket));
+        Some(claim)
     }
 
     /// Ends a claim, and gives its job a place at the bucket that holds it back. Otherwise, one of
     /// the two buckets could be full at each of the job's turns.
     pub(crate) fn give_up(&mut self, bucket: u32) {
-        if let Some((blocker, job)) = self.get(bucket).and_then(|it| Some((it.blocker?, it.job))) {
-            self.add_candidate(blocker, job);
+        if let Some(it) = self.take(bucket)
+            && let Some(blocker) = it.blocker
+        {
+            let claim = Claim::new(it.job, it.cost, it.header, it.is_oversized);
+            self.add_candidate(blocker, claim);
         }
-        self.remove(bucket);
+    }
+
+    /// Ends a claim that its job has used. A queue that another bucket has closed would miss its
+    /// turn, so its candidate inherits the claim. The open queues get at least every second turn.
+    pub(crate) fn pass_on(&mut self, bucket: u32, is_closed: impl Fn(Claimant) -> bool) {
+        if self.take(bucket).is_none_or(|it| it.is_inherited) {
+            return;
+        }
+        let all = self
+            .candidates
+            .range((bucket, 0)..=(bucket, QueueIndex::MAX));
+        let closed = all.filter(|(_, it)| !it.is_oversized && is_closed(it.job));
+        let oldest = closed.min_by_key(|(_, it)| it.job.id).map(|it| *it.0);
+        if let Some(mut claim) = oldest.and_then(|it| self.candidates.remove(&it)) {
+            claim.is_inherited = true;
+            self.by_bucket.insert(bucket, claim);
+            self.review_all();
+        }
     }
 
     /// Lets a job that fits use its claim. A repeated offer keeps the first end.
@@ -135,12 +166,12 @@ impl Claims {
         }
     }
 
-    pub(crate) fn add_candidate(&mut self, bucket: u32, job: Claimant) {
-        self.candidates.insert((bucket, job.queue), job.id);
+    pub(crate) fn add_candidate(&mut self, bucket: u32, claim: Claim) {
+        self.candidates.insert((bucket, claim.job.queue), claim);
     }
 
     pub(crate) fn is_candidate(&self, bucket: u32, job: Claimant) -> bool {
-        self.candidates.get(&(bucket, job.queue)) == Some(&job.id)
+        (self.candidates.get(&(bucket, job.queue))).is_some_and(|it| it.job.id == job.id)
     }
 
     /// Until when an empty bucket must stay, so that a candidate that it has woken can claim it.

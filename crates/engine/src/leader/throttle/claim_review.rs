@@ -92,6 +92,27 @@ impl ClaimReview<'_> {
         Some(job.queue)
     }
 
+    /// Ends the claims of a job that has been charged.
+    pub(super) fn on_delivery(&mut self, job: Claimant, scratch: &Scratch) {
+        for wanted in &scratch.wanted {
+            let claims = &mut self.throttles.claims;
+            let Some(bucket) = wanted.bucket.filter(|it| claims.is_held_by(*it, job)) else {
+                continue;
+            };
+            claims.pass_on(bucket, |other| {
+                let queue = self.store.queues().get(other.queue);
+                wanted.counts_cost
+                    && other.queue != job.queue
+                    && queue.is_some_and(|it| {
+                        it.throttled.is_closed() && pending_entry(it, other).is_some()
+                    })
+            });
+            let it = self.throttles.buckets.at_mut(bucket);
+            it.awaits_queue_turns = it.has_waiters_besides(job.queue);
+            self.throttles.follow(bucket, self.now);
+        }
+    }
+
     /// Follows the meta group's answer that other tenants use the bucket of an oversized claimant.
     fn set_refused_aside(&mut self, bucket: u32) {
         let Some((claim, limit)) =

@@ -11,7 +11,7 @@ use tanda_model::ids::QueueIndex;
 use tanda_model::{FrameLimit, Millis};
 
 use super::admit::{Admission, ThrottleGate};
-use super::claim_review::pending_entry;
+use super::claim_review::{ClaimReview, pending_entry};
 use super::job_claims::JobClaims;
 use super::oversized::Oversized;
 use super::wait_list::WaitListEntry;
@@ -141,14 +141,9 @@ impl CostGate<'_> {
                         .charge(delivered.charged, it.amount_of(FAIRNESS_COST_MAX));
                 }
             }
-            if throttles.claims.is_held_by(bucket, job) {
-                throttles.claims.remove(bucket);
-                let it = throttles.buckets.at_mut(bucket);
-                it.awaits_queue_turns = it.has_waiters_besides(self.index);
-                throttles.follow(bucket, self.now);
-            }
         }
         CostWatch::on_delivery(queue, self.now, slot, delivered);
+        ClaimReview::new(self.gate.store, throttles, self.now).on_delivery(job, scratch);
     }
 
     /// Finds the buckets that all messages of a lane need.

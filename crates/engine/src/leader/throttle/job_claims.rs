@@ -6,7 +6,7 @@ use tanda_model::Millis;
 
 use super::wanted::{Scratch, Wanted};
 use crate::throttle::availability::Availability;
-use crate::throttle::claims::{ClaimState, Claimant};
+use crate::throttle::claims::{Claim, ClaimState, Claimant};
 use crate::throttle::history::NextAvailable;
 use crate::throttle::registry::Throttles;
 
@@ -72,16 +72,19 @@ impl JobClaims<'_> {
         let needs_only_token = !wanted.counts_cost
             && Availability::new(self.throttles, bucket, self.now).awaits_grantor();
         if all.len() > 1 && all.iter().any(|it| it.counts_cost) && !needs_only_token {
-            self.throttles.claims.add_candidate(bucket, self.job);
+            let claim = self.new_claim();
+            self.throttles.claims.add_candidate(bucket, claim);
         }
     }
 
     fn insert(&mut self, bucket: u32) {
+        let claim = self.new_claim();
+        self.throttles.claims.insert(bucket, claim);
+    }
+
+    fn new_claim(&self) -> Claim {
+        let (cost, header) = (self.scratch.cost(), self.header.clone());
         let is_oversized = self.scratch.is_oversized(self.throttles);
-        let claims = &mut self.throttles.claims;
-        claims.insert(bucket, self.job, self.scratch.cost(), self.header.clone());
-        if let Some(claim) = claims.get_mut(bucket) {
-            claim.is_oversized = is_oversized;
-        }
+        Claim::new(self.job, cost, header, is_oversized)
     }
 }
