@@ -92,8 +92,18 @@ impl<'a> Phase<'a> {
         for (stream, tag) in active.clone() {
             let (spec, cost) = (stream.spec, stream.cost(tag));
             let mut served = active.clone().filter(|it| !it.0.waiting.contains(&it.1));
+            // Jobs above a limit keep their order while no other tenant uses the bucket.
+            let is_in_line = |earlier: u64| {
+                let mut exceeded = buckets.exceeded(spec, stream.cost(earlier)).peekable();
+                exceeded.peek().is_some()
+                    && !exceeded.any(|it| buckets.has_other_tenant(it, spec.tenant, now))
+            };
             let waits_rightly = self.may_fail(now)
-                && served.any(|it| self.rivals.contains(&(spec, it.0.spec)))
+                && served.any(|it| {
+                    self.rivals.contains(&(spec, it.0.spec))
+                        || it.0.spec == spec
+                            && stream.backlog().any(|it| it < tag && is_in_line(it))
+                })
                 || (buckets.exceeded(spec, cost))
                     .any(|it| buckets.has_other_tenant(it, spec.tenant, now));
             let is_served = !stream.waiting.contains(&tag);
