@@ -20,7 +20,7 @@ pub(super) struct Phase<'a> {
     start: Millis,
     /// Of each stream that is not held back, the oldest job and the oldest that exceeds no limit.
     oldest: Vec<(StreamSpec, u64)>,
-    /// Each stream that time fairness may keep waiting, and the stream that goes first.
+    /// Each stream that fairness may keep waiting, and the stream that goes first.
     rivals: Vec<(StreamSpec, StreamSpec)>,
 }
 
@@ -37,9 +37,11 @@ impl<'a> Phase<'a> {
             .iter()
             .flat_map(|own| streams.iter().map(|rival| (*own, *rival)));
         let rivals = pairs.filter(|(own, rival)| {
-            scenario.fairness == "time"
-                && (buckets.of(*own).zip(buckets.of(*rival))).any(|(a, b)| a == b)
-                && time.may_wait_for(own, rival)
+            // A rival keeps credit from the time when another declaration gave it its own bucket.
+            let has_credit = !scenario.variants.is_empty() && buckets.is_ahead(own, rival);
+            (buckets.of(*own).zip(buckets.of(*rival))).any(|(a, b)| a == b)
+                && (scenario.fairness == "time" && time.may_wait_for(own, rival)
+                    || scenario.fairness == "cost" && has_credit)
         });
         let oldest = active.flat_map(|it| {
             let fits = |tag: &u64| buckets.exceeded(it.spec, it.cost(*tag)).next().is_none();
