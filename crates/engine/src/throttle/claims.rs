@@ -53,7 +53,7 @@ pub(crate) struct Claim {
     pub(crate) is_oversized: bool,
     /// The meta group has answered that the job must wait aside, because it exceeds this limit.
     pub(crate) exceeded: Option<ThrottleLimit>,
-    /// The job got the claim while its queue was closed.
+    /// The job got the claim from [`Claims::pass_on`].
     is_inherited: bool,
     ends_at: Millis,
 }

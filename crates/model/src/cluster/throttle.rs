@@ -58,7 +58,8 @@ pub struct NextJob {
 pub struct TenantCost {
     /// A hash of the job's fairness key.
     pub tenant: u32,
-    /// Unlike the tokens that the job needs, this can exceed every limit.
+    /// Unlike the tokens that the job needs, this can exceed every limit. It is 0 if the job
+    /// exceeds the limit of another bucket, and so does not count as a use of this one.
     pub cost: u32,
 }
 
