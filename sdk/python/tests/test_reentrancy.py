@@ -40,5 +40,7 @@ def test_an_item_does_not_wait_for_an_interrupted_submit(portal, monkeypatch, in
 def test_a_handler_thread_reports_while_the_main_thread_is_inside_a_call(portal):
     reported = threading.Event()
     with portal._lock:
-        threading.Thread(target=portal.post, args=[reported.set]).start()
+        thread = threading.Thread(target=portal.post, args=[reported.set])
+        thread.start()
         assert reported.wait(30)
+    thread.join()
