@@ -12,6 +12,7 @@ use super::history::NextAvailable;
 use super::lead::LeadCapacity;
 use super::registry::Throttles;
 use super::tokens::{Need, Tokens};
+use super::users::SEVERAL_TENANTS;
 
 #[derive(Clone, Copy, derive_more::Constructor)]
 pub(crate) struct Availability<'a> {
@@ -82,13 +83,24 @@ impl<'a> Availability<'a> {
             cost: amount,
             keeps_turn: !claim.is_stalled,
             tenant: Some(TenantCost {
-                tenant: claim.job.tenant,
+                tenant: match self.has_others_waiting(claim) {
+                    true => SEVERAL_TENANTS,
+                    false => claim.job.tenant,
+                },
                 cost: match claim.is_oversized && self.oversized_claim().is_none() {
                     true => 0,
                     false => claim.cost,
                 },
             }),
         })
+    }
+
+    /// Whether other tenants of this group use the bucket, and wait behind a claimant that fits.
+    fn has_others_waiting(self, claim: &Claim) -> bool {
+        let limit = self.capacity().and_then(|it| it.exceeded_by(u32::MAX));
+        let users = &self.throttles.users;
+        let busy_until = |it| users.busy_until(self.bucket, claim.job.tenant, it, self.now);
+        !claim.is_oversized && limit.and_then(busy_until).is_some()
     }
 
     /// Whether a job keeps its claim on this bucket while it waits for another. All jobs keep

@@ -37,8 +37,8 @@ pub(crate) struct Bucket {
     /// In wake-up order.
     pub(crate) waiters: VecDeque<Waiter>,
     pub(super) turns: QueueTurns,
-    /// A claim has been used, and no job may make the next until the queues have taken turns.
-    pub(crate) awaits_queue_turns: bool,
+    /// A claim has been used, and no job may make the next until the waiters have had a turn.
+    pub(crate) awaits_turns: bool,
     /// Whether the bucket is in `open`.
     is_open: bool,
     /// The timer's deadline.
@@ -248,7 +248,7 @@ impl Buckets {
             let it = self.slots.get_mut(bucket);
             if let Some(it) = it.filter(|it| it.is_open) {
                 it.is_open = false;
-                it.awaits_queue_turns = false;
+                it.awaits_turns = false;
                 return Some(bucket);
             }
         }
@@ -291,7 +291,7 @@ impl Bucket {
             history: History::default(),
             waiters: VecDeque::new(),
             turns: QueueTurns::NEW,
-            awaits_queue_turns: false,
+            awaits_turns: false,
             is_open: false,
             armed: None,
         }
@@ -300,6 +300,12 @@ impl Bucket {
     /// Sorts the waiting queues into turn order. Returns the first if there are several.
     pub(crate) fn take_turns(&mut self, available: u64) -> Option<QueueIndex> {
         self.turns.sort(self.waiters.make_contiguous(), available)
+    }
+
+    /// Whether a queue has received more than another one that waits.
+    pub(crate) fn is_ahead(&self, queue: QueueIndex) -> bool {
+        let own = self.turns.received(queue);
+        (self.waiters.iter()).any(|it| self.turns.received(it.0) < own)
     }
 
     pub(crate) fn has_waiters_besides(&self, queue: QueueIndex) -> bool {

@@ -53,8 +53,6 @@ pub(crate) struct Claim {
     pub(crate) is_oversized: bool,
     /// The meta group has answered that the job must wait aside, because it exceeds this limit.
     pub(crate) exceeded: Option<ThrottleLimit>,
-    /// The job got the claim from [`Claims::pass_on`].
-    is_inherited: bool,
     ends_at: Millis,
 }
 
@@ -75,7 +73,6 @@ impl Claim {
             rival_amount: 1,
             is_oversized,
             exceeded: None,
-            is_inherited: false,
             ends_at: Millis::NEVER,
         }
     }
@@ -136,22 +133,17 @@ impl Claims {
         }
     }
 
-    /// Ends a claim that its job has used. A queue that another bucket has closed would miss its
-    /// turn, so its candidate inherits the claim. The open queues get at least every second turn.
-    pub(crate) fn pass_on(&mut self, bucket: u32, is_closed: impl Fn(Claimant) -> bool) {
-        if self.take(bucket).is_none_or(|it| it.is_inherited) {
-            return;
-        }
-        let all = self
-            .candidates
-            .range((bucket, 0)..=(bucket, QueueIndex::MAX));
-        let closed = all.filter(|(_, it)| !it.is_oversized && is_closed(it.job));
-        let oldest = closed.min_by_key(|(_, it)| it.job.id).map(|it| *it.0);
-        if let Some(mut claim) = oldest.and_then(|it| self.candidates.remove(&it)) {
-            claim.is_inherited = true;
-            self.by_bucket.insert(bucket, claim);
-            self.review_all();
-        }
+    /// Gives an unclaimed bucket to the candidate of a queue, if its job still waits.
+    pub(crate) fn promote(
+        &mut self,
+        bucket: u32,
+        queue: QueueIndex,
+        is_pending: impl Fn(Claimant) -> bool,
+    ) -> bool {
+        let is_free = self.get(bucket).is_none();
+        let claim = is_free.then(|| self.candidates.remove(&(bucket, queue)));
+        let claim = claim.flatten().filter(|it| is_pending(it.job));
+        claim.map(|it| self.insert(bucket, it)).is_some()
     }
 
     /// Lets a job that fits use its claim. A repeated offer keeps the first end.

@@ -38,6 +38,12 @@ impl QueueTurns {
         }
     }
 
+    /// Orders the queues by what they have received.
+    pub(super) fn received(&self, queue: QueueIndex) -> impl Ord {
+        let excess = self.usage.as_ref().and_then(|it| it.excess.get(&queue));
+        (excess.copied(), queue == self.last)
+    }
+
     /// Sorts the waiters for a burst. Returns the first queue if there are several.
     pub(super) fn sort(&mut self, waiters: &mut [Waiter], burst: u64) -> Option<QueueIndex> {
         let (first, _) = *waiters.first().filter(|_| burst > 0)?;

@@ -13,6 +13,10 @@ use super::registry::Throttles;
 const TURN_WINDOWS: u64 = 3;
 const TURN_MARGIN_MS: u64 = 2_000;
 
+/// Stands for the tenant in a request for tokens if the group has several, so that the bucket is
+/// busy for each of them.
+pub(super) const SEVERAL_TENANTS: u32 = 0;
+
 /// By bucket, the last two tenants with a job that fits the limits; the later one comes first.
 #[derive(Debug, Default)]
 pub(crate) struct Users(BTreeMap<u32, [Option<Use>; 2]>);

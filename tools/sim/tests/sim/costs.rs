@@ -15,7 +15,10 @@ fn the_first_seeds_hold_every_invariant() {
 
 #[test]
 fn a_job_with_two_buckets_is_not_starved_by_another_queue_or_group() {
-    for seed in [910_140, 920_089, 930_002, 3_100_021] {
+    let seeds = [
+        910_140, 920_089, 930_002, 3_100_021, 3_100_505, 3_200_071, 3_200_158,
+    ];
+    for seed in seeds {
         run(seed, &Options::default()).unwrap_or_else(|it| panic!("{it}"));
     }
 }

@@ -43,7 +43,7 @@ pub(crate) struct Agenda {
     pub(super) gets: WaitingGets,
     /// Queues whose wait lists need a page or can go on.
     pub(super) wait_lists: VecDeque<QueueIndex>,
-    /// A queue that counts costs has changed, so its jobs may have lost their claims.
+    /// A queue that uses claims has changed, so its jobs may have lost them.
     pub(super) must_review_claims: bool,
     pub(super) returns: VecDeque<PendingRequeue>,
     pub(super) emptied: Emptied,
@@ -83,7 +83,7 @@ impl Agenda {
             queue.runnable = true;
             self.runnable.push_back(index);
         }
-        self.must_review_claims |= queue.throttled.is_any() && queue.settings().costs.is_some();
+        self.must_review_claims |= queue.throttled.is_any() && queue.uses_claims();
         if queue.throttled.must_be_scheduled() {
             queue.throttled.set_scheduled(true);
             self.wait_lists.push_back(index);

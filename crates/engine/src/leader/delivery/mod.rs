@@ -42,7 +42,7 @@ use crate::leader::store::access::QueueParts;
 use crate::leader::store::accounting::Accounting;
 use crate::leader::store::recorder::Recorder;
 use crate::leader::throttle::admit::CONTENT_READS_MAX;
-use crate::leader::throttle::cost_gate::CostGate;
+use crate::leader::throttle::claim_gate::ClaimGate;
 use crate::state::messages::LeaseChange;
 use crate::state::queue::entries::{Flags, Location, Slot};
 
@@ -276,9 +276,9 @@ impl Scheduler<'_> {
         let throttled = queue.throttled.is_any();
         let has_tenants = queue.tenants.is_some();
         let mut trial = None;
-        let mut counts_costs = false;
+        let mut uses_claims = false;
         if throttled || has_tenants {
-            counts_costs = queue.settings().costs.is_some();
+            uses_claims = queue.uses_claims();
             match admit(
                 self.core,
                 cx,
@@ -307,7 +307,7 @@ impl Scheduler<'_> {
             let delivered = Delivered {
                 consumer: recipient.number,
                 slot,
-                cost: if counts_costs {
+                cost: if uses_claims {
                     pass.throttle.fairness_cost()
                 } else {
                     1
@@ -326,8 +326,8 @@ impl Scheduler<'_> {
         } else {
             0
         };
-        if counts_costs {
-            CostGate::new(self.core.gate(), index, cx.now).on_delivery(slot, &pass.throttle);
+        if uses_claims {
+            ClaimGate::new(self.core.gate(), index, cx.now).on_delivery(slot, &pass.throttle);
         }
         Picked::Message(Delivery {
             slot,

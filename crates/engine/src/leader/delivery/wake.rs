@@ -92,6 +92,11 @@ impl ThrottleWaker<'_> {
                 false => available,
             };
             let first = throttles.buckets.at_mut(bucket).take_turns(burst);
+            if available > 0 && self.claims(cx.now).claim_for_closed_queue(bucket) {
+                self.core.throttles.claims.review_all();
+                self.core.throttles.follow(bucket, cx.now);
+                continue;
+            }
             self.open(cx.now, bucket, available, &mut left);
             // Serve it now; otherwise a busy queue that is already scheduled would always take the
             // capacity first.

@@ -239,6 +239,11 @@ impl Queue {
         hooks.is_some_and(|hooks| hooks.decides_failures())
     }
 
+    /// Whether a job can need more than the next delivery of one bucket, and so must claim buckets.
+    pub(crate) fn uses_claims(&self) -> bool {
+        self.settings().costs.is_some() || self.throttled.applying().nth(1).is_some()
+    }
+
     pub(crate) fn oldest_ready(&mut self) -> Option<(u32, Option<Slot>)> {
         self.lanes.oldest_ready(&self.state.entries)
     }

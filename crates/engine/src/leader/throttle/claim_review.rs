@@ -92,6 +92,24 @@ impl ClaimReview<'_> {
         Some(job.queue)
     }
 
+    /// A queue that another bucket has closed would miss its turn at this one, so its job claims it.
+    pub(crate) fn claim_for_closed_queue(&mut self, bucket: u32) -> bool {
+        let throttles = &mut *self.throttles;
+        let own = throttles.buckets.at(bucket);
+        let hold = BucketRef {
+            throttle: own.throttle,
+            bucket,
+        };
+        if let Some(&(index, _)) = own.waiters.front()
+            && let Some(queue) = self.store.queues().get(index)
+            && queue.throttled.is_closed_besides(hold)
+        {
+            let is_pending = |job| pending_entry(queue, job).is_some();
+            return throttles.claims.promote(bucket, index, is_pending);
+        }
+        false
+    }
+
     /// Ends the claims of a job that has been charged.
     pub(super) fn on_delivery(&mut self, job: Claimant, scratch: &Scratch) {
         for wanted in &scratch.wanted {
@@ -99,16 +117,12 @@ impl ClaimReview<'_> {
             let Some(bucket) = wanted.bucket.filter(|it| claims.is_held_by(*it, job)) else {
                 continue;
             };
-            claims.pass_on(bucket, |other| {
-                let queue = self.store.queues().get(other.queue);
-                wanted.counts_cost
-                    && other.queue != job.queue
-                    && queue.is_some_and(|it| {
-                        it.throttled.is_closed() && pending_entry(it, other).is_some()
-                    })
-            });
+            claims.remove(bucket);
             let it = self.throttles.buckets.at_mut(bucket);
-            it.awaits_queue_turns = it.has_waiters_besides(job.queue);
+            it.awaits_turns = match wanted.counts_cost {
+                true => it.has_waiters_besides(job.queue),
+                false => !it.waiters.is_empty(),
+            };
             self.throttles.follow(bucket, self.now);
         }
     }
@@ -168,7 +182,9 @@ impl ClaimReview<'_> {
         let entry = pending_entry(queue, claim.job)?;
         let own = throttles.buckets.at(bucket);
         let is_kept_for = |other| Availability::new(throttles, bucket, self.now).is_kept_for(other);
-        if queue.settings().costs.as_ref()?.header != claim.header
+        let finder = BucketFinder { queue, throttles };
+        if !queue.uses_claims()
+            || finder.cost_header() != claim.header.as_ref()
             || !queue.throttled.applying().any(|it| it.0 == own.throttle)
             || !listed_at(queue, entry).is_none_or(is_kept_for)
         {
@@ -178,7 +194,7 @@ impl ClaimReview<'_> {
             .consumers
             .turns
             .front(|limit| queue.lanes.fits_any(entry.lane, &[limit]));
-        let blockers = blockers(&BucketFinder { queue, throttles }, entry.lane);
+        let blockers = blockers(&finder, entry.lane);
         // A bucket that the job has claimed blocks only its rivals.
         let holds_back = |it| !is_kept_for(it) && !throttles.claims.is_held_by(it, claim.job);
         let blocker = blockers.iter().rfind(|it| holds_back(it.0));

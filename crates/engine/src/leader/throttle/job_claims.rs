@@ -13,6 +13,8 @@ use crate::throttle::registry::Throttles;
 pub(super) struct JobClaims<'a> {
     pub(super) throttles: &'a mut Throttles,
     pub(super) job: Claimant,
+    /// The bucket whose wait list has given the job its turn.
+    pub(super) woken_by: Option<u32>,
     /// The job's buckets and cost.
     pub(super) scratch: &'a Scratch,
     pub(super) header: Option<Arc<str>>,
@@ -32,11 +34,11 @@ impl JobClaims<'_> {
             // This ignores tokens, because the group may be renewing them.
             let fits = availability.next_turn(wanted.amount) == NextAvailable::Now;
             let is_kept = fits && availability.is_kept_for(awaited);
+            let has_waited = self.woken_by == Some(bucket)
+                || self.throttles.claims.is_candidate(bucket, self.job);
             match self.throttles.claims.get(bucket) {
                 Some(it) if it.job == self.job => {}
-                None if fits && self.throttles.claims.is_candidate(bucket, self.job) => {
-                    self.insert(bucket)
-                }
+                None if fits && has_waited => self.insert(bucket),
                 Some(_) | None => continue,
             }
             had_turn = true;
@@ -58,20 +60,18 @@ impl JobClaims<'_> {
     /// Claims a full bucket, unless another job or queue goes first.
     pub(super) fn claim(&mut self, wanted: &Wanted, had_turn: bool) {
         let Some(bucket) = wanted.bucket else { return };
-        // A bucket that counts deliveries could be full again whenever the job's cost fits.
-        let may_claim = match wanted.counts_cost {
-            true => !self.throttles.buckets.at(bucket).awaits_queue_turns,
-            false => had_turn,
-        };
+        let own = self.throttles.buckets.at(bucket);
+        // A bucket that counts deliveries could be full again whenever the job's other ones fit.
+        let may_claim =
+            !own.awaits_turns && (wanted.counts_cost || had_turn && !own.is_ahead(self.job.queue));
         match self.throttles.claims.get_mut(bucket) {
             Some(other) if other.job != self.job => other.rival_amount = wanted.amount,
             None if !may_claim => {}
             Some(_) | None => return self.insert(bucket),
         }
-        let all = &self.scratch.wanted;
         let needs_only_token = !wanted.counts_cost
             && Availability::new(self.throttles, bucket, self.now).awaits_grantor();
-        if all.len() > 1 && all.iter().any(|it| it.counts_cost) && !needs_only_token {
+        if self.scratch.wanted.len() > 1 && !needs_only_token {
             let claim = self.new_claim();
             self.throttles.claims.add_candidate(bucket, claim);
         }

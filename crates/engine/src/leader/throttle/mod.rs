@@ -1,9 +1,9 @@
 //! Throttle checks in the scheduler: admitting, parking and waking messages.
 
 pub(crate) mod admit;
+pub(crate) mod claim_gate;
 pub(crate) mod claim_review;
 pub(crate) mod consumer_keys;
-pub(crate) mod cost_gate;
 mod job_claims;
 pub(crate) mod kept;
 pub(crate) mod limits;

@@ -4,7 +4,7 @@
 use tanda_model::ids::QueueIndex;
 
 use super::admit::{Admission, CONTENT_READS_MAX, ThrottleGate};
-use super::cost_gate::CostGate;
+use super::claim_gate::ClaimGate;
 use super::wanted::Scratch;
 use crate::leader::context::Cx;
 use crate::leader::paging::reads::PageReads;
@@ -67,10 +67,10 @@ impl Sorter<'_> {
             let is_fetched = match queue.lanes.head_of(&queue.entries, lane) {
                 Taken::Message(slot) => {
                     scratch.clear();
-                    let counts_costs = queue.settings().costs.is_some();
+                    let uses_claims = queue.uses_claims();
                     let mut gate = ThrottleGate::new(self.store, self.throttles);
-                    let admission = match counts_costs {
-                        true => CostGate::new(gate, index, cx.now).admit_message(
+                    let admission = match uses_claims {
+                        true => ClaimGate::new(gate, index, cx.now).admit_message(
                             cx,
                             slot,
                             reads.waiter,

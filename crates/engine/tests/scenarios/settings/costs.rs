@@ -14,7 +14,7 @@ use crate::scenarios::declared::{ACK, args};
 /// A throttle with each of these keys holds back a queue, a lane or single messages.
 pub(super) const KEYS: [&str; 3] = ["", ":fairness-key", ":to"];
 
-/// Encodes `NAME:MAX/MS,...[:KEY]+...`. Only the name `calls` counts deliveries.
+/// Encodes `NAME:MAX/MS,...[:KEY]+...`. Names that start with `calls` count deliveries.
 pub(super) fn write_throttles(text: &str, out: &mut Vec<u8>) {
     for throttle in text.split('+') {
         let parts: Vec<_> = throttle.split(':').collect();
@@ -29,7 +29,8 @@ pub(super) fn write_throttles(text: &str, out: &mut Vec<u8>) {
             ("limits", Value::Array(Array::new(&limits).unwrap())),
         ];
         fields.extend(parts.get(2).map(|it| ("key", Value::text(it))));
-        fields.extend((parts[0] != "calls").then(|| ("counts", Value::text("cost"))));
+        let counts_cost = !parts[0].starts_with("calls");
+        fields.extend(counts_cost.then(|| ("counts", Value::text("cost"))));
         Value::Table(Table::new(&args(&fields)).unwrap()).write(out);
     }
 }

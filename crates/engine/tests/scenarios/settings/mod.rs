@@ -35,6 +35,7 @@ mod tenant_keys;
 mod tenant_shares;
 mod throttle_conflicts;
 mod trials;
+mod two_throttles;
 mod update_order;
 mod weighted_shares;
 

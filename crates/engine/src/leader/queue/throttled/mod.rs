@@ -94,6 +94,10 @@ impl Throttled {
         self.closed > 0
     }
 
+    pub(crate) fn is_closed_besides(&self, hold: BucketRef) -> bool {
+        self.closed > u32::from(self.wait(hold, 0).is_some_and(|it| it.closed))
+    }
+
     pub(crate) const fn in_wait_lists(&self) -> u64 {
         self.in_wait_lists
     }

@@ -1,6 +1,6 @@
-//! Admits the next message of a queue that counts costs.
+//! Admits the next message of a queue that counts costs or has several throttles.
 //!
-//! Whether a bucket has capacity depends on the message, so this gate reads the message before it
+//! What a job must claim depends on its cost and keys, so this gate reads the message before it
 //! checks any bucket. It checks the narrowest keys first: a job that its tenant's own limit holds
 //! back must not claim a bucket that all tenants share.
 
@@ -32,7 +32,7 @@ use crate::throttle::history::NextAvailable;
 use crate::throttle::users::{Use, Users, tenant_hash};
 
 #[derive(derive_more::Constructor)]
-pub(crate) struct CostGate<'a> {
+pub(crate) struct ClaimGate<'a> {
     gate: ThrottleGate<'a>,
     index: QueueIndex,
     now: Millis,
@@ -46,7 +46,7 @@ enum Refusal {
     Full,
 }
 
-impl CostGate<'_> {
+impl ClaimGate<'_> {
     /// Like [`ThrottleGate::admit`]. Sets `trial` if a claimant goes before the scheduler's choice.
     pub(crate) fn admit(
         &mut self,
@@ -142,7 +142,9 @@ impl CostGate<'_> {
                 }
             }
         }
-        CostWatch::on_delivery(queue, self.now, slot, delivered);
+        if queue.settings().costs.is_some() {
+            CostWatch::on_delivery(queue, self.now, slot, delivered);
+        }
         ClaimReview::new(self.gate.store, throttles, self.now).on_delivery(job, scratch);
     }
 
@@ -354,9 +356,11 @@ impl CostGate<'_> {
         let oversized = self.oversized(job, wanted, scratch);
         oversized.inspect(|it| it.report(&mut self.gate, now));
         let header = self.gate.finder(index).cost_header().cloned();
-        let throttles = &mut *self.gate.throttles;
+        let throttled = &self.gate.store.queue(index).throttled;
+        let list = throttled.woken_from(lane, job.slot);
         let mut claims = JobClaims {
-            throttles,
+            woken_by: list.and_then(|it| throttled.bucket_of_list(it)),
+            throttles: self.gate.throttles,
             job,
             scratch,
             header,
