@@ -12,7 +12,7 @@ use super::history::NextAvailable;
 use super::lead::LeadCapacity;
 use super::registry::Throttles;
 use super::tokens::{Need, Tokens};
-use super::users::SEVERAL_TENANTS;
+use super::users::{SEVERAL_TENANTS, turn_ms};
 
 #[derive(Clone, Copy, derive_more::Constructor)]
 pub(crate) struct Availability<'a> {
@@ -95,12 +95,11 @@ impl<'a> Availability<'a> {
         })
     }
 
-    /// Whether other tenants of this group use the bucket, and wait behind a claimant that fits.
+    /// Whether other tenants of this group may wait behind a claimant that fits.
     fn has_others_waiting(self, claim: &Claim) -> bool {
-        let limit = self.capacity().and_then(|it| it.exceeded_by(u32::MAX));
-        let users = &self.throttles.users;
-        let busy_until = |it| users.busy_until(self.bucket, claim.job.tenant, it, self.now);
-        !claim.is_oversized && limit.and_then(busy_until).is_some()
+        let window_ms = self.capacity().map_or(0, |it| it.limits().longest_ms());
+        let last = self.throttles.users.last_other(self.bucket, claim.job.tenant);
+        !claim.is_oversized && last.is_some_and(|at| self.now < at.after_ms(turn_ms(window_ms)))
     }
 
     /// Whether a job keeps its claim on this bucket while it waits for another. All jobs keep

@@ -9,10 +9,6 @@ use tanda_model::{Millis, ThrottleLimit};
 use super::availability::Availability;
 use super::registry::Throttles;
 
-/// A tenant that waits for a bucket gets a turn within this many windows and this margin.
-const TURN_WINDOWS: u64 = 3;
-const TURN_MARGIN_MS: u64 = 2_000;
-
 /// Stands for the tenant in a request for tokens if the group has several, so that the bucket is
 /// busy for each of them.
 pub(super) const SEVERAL_TENANTS: u32 = 0;
@@ -38,7 +34,18 @@ pub(crate) fn tenant_hash(fairness_key: &str) -> u32 {
     u32::from_le_bytes([a, b, c, d])
 }
 
+/// A tenant that waits for a bucket gets a turn within this time.
+pub(super) const fn turn_ms(window_ms: u64) -> u64 {
+    window_ms.saturating_mul(3).saturating_add(2_000)
+}
+
 impl Users {
+    /// When another tenant has last used a bucket.
+    pub(super) fn last_other(&self, bucket: u32, tenant: u32) -> Option<Millis> {
+        let mut all = self.0.get(&bucket)?.iter().flatten();
+        all.find(|it| it.tenant != tenant).map(|it| it.at)
+    }
+
     /// If other tenants use a bucket, the earliest time at which they have left a window unused.
     pub(crate) fn busy_until(
         &self,
@@ -49,9 +56,7 @@ impl Users {
     ) -> Option<Millis> {
         let others = self.0.get(&bucket)?.iter().flatten();
         let ends = others.filter(|it| it.tenant != tenant).filter_map(|it| {
-            let turn_ms =
-                (limit.window_ms.saturating_mul(TURN_WINDOWS)).saturating_add(TURN_MARGIN_MS);
-            let at = match it.is_waiting && now < it.at.after_ms(turn_ms) {
+            let at = match it.is_waiting && now < it.at.after_ms(turn_ms(limit.window_ms)) {
                 true => now,
                 false => it.at,
             };
