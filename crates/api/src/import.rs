@@ -49,6 +49,15 @@ pub struct RestoredMessages {
     pub present: u64,
     /// How many messages have outlived their TTL.
     pub expired: u64,
+    /// How many jobs were skipped because they have completed. Null if the broker restores those.
+    #[serde(default)]
+    pub completed: Option<u64>,
+    /// How many jobs were skipped because another job has their deduplication key.
+    #[serde(default)]
+    pub sent_again: u64,
+    /// Some restored jobs may have belonged to a job batch, which they do not join again.
+    #[serde(default)]
+    pub had_batches: bool,
     /// Why the queue does not accept the remaining messages.
     pub refusal: Option<ImportRefusal>,
 }

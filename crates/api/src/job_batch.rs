@@ -14,6 +14,8 @@ pub struct JobBatch {
     pub name: String,
     pub fairness_key: String,
     pub state: JobBatchState,
+    /// The batch is cancelled, and later jobs of its name are removed.
+    pub blocked: bool,
     /// The sum of the next four fields.
     pub total: u64,
     /// The jobs that are waiting or running.

@@ -63,6 +63,8 @@ pub struct Job {
     pub skipped: u64,
     pub destinations: Vec<Destination>,
     pub skipped_reasons: Vec<Skipped>,
+    /// What the redrive cannot do for the messages that it moves.
+    pub warnings: Vec<String>,
     pub started_at_ms: u64,
     pub ended_at_ms: Option<u64>,
     /// Why the job failed.

@@ -117,6 +117,9 @@ def test_a_close_and_a_cancellation_select_one_tenants_batch(fila, manage, broke
     assert states() == {"": "open", "a": "closed", "b": "cancelled"}
     assert states(fairness_key="") == {"": "open"}
     assert states(state="closed") == {"a": "closed"}
+    has(manage("cancel_job_batch", queue, name="7", fairness_key="b", block=True).ok(), changed=True)
+    fila.fill(queue, [b"x"], fairness_key="b", headers={"upload": "7"})
+    has(manage("job_batch", queue, name="7", fairness_key="b").ok(), state="cancelled", removed=3)
 
 
 @pytest.mark.tcp_only

@@ -326,6 +326,15 @@ func (c *Client) CancelJobBatch(ctx context.Context, id JobBatchID) (JobBatch, e
 	return c.onJobBatch(ctx, http.MethodPost, id, nil, "cancel")
 }
 
+// BlockJobBatch cancels a batch, and the broker also removes later jobs of that name until the
+// queue forgets the batch. A broker before 0.1.5 refuses the request.
+func (c *Client) BlockJobBatch(ctx context.Context, id JobBatchID) (JobBatch, error) {
+	var response jobBatchResponse
+	query := url.Values{"fairness_key": {id.FairnessKey}, "block": {"true"}}
+	err := c.api.call(ctx, request{http.MethodPost, c.path(id.Queue, "batches", id.Name, "cancel"), query, nil}, &response)
+	return response.batch(), err
+}
+
 // JobBatch returns a batch's progress. A missing one gives [BatchNotFound].
 func (c *Client) JobBatch(ctx context.Context, id JobBatchID) (JobBatch, error) {
 	return c.onJobBatch(ctx, http.MethodGet, id, nil)

@@ -55,7 +55,20 @@ impl JobBatches<'_> {
 
     /// Cancels a batch, and waits until its jobs have left. `None` if the batch has finished.
     pub(crate) async fn cancel(&self, name: &str) -> Result<Option<JobBatchChange>, Failure> {
-        let path = self.path(name, "/cancel");
+        self.cancel_with(name, "").await
+    }
+
+    /// Like [`Self::cancel`]. An older broker refuses the unknown parameter.
+    pub(crate) async fn block(&self, name: &str) -> Result<Option<JobBatchChange>, Failure> {
+        self.cancel_with(name, "&block=true").await
+    }
+
+    async fn cancel_with(
+        &self,
+        name: &str,
+        query: &str,
+    ) -> Result<Option<JobBatchChange>, Failure> {
+        let path = self.path(name, "/cancel") + query;
         let call = self
             .api
             .call_unless("batch_finished", Method::POST, &path, None);

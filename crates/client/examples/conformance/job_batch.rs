@@ -42,6 +42,7 @@ pub(crate) async fn execute(
             manager.close_job_batch(&id, options).await?
         }
         "job_batch" => manager.job_batch(&id).await?,
+        "cancel_job_batch" if command.flag("block") => manager.block_job_batch(&id).await?,
         "cancel_job_batch" => manager.cancel_job_batch(&id).await?,
         "job_batches" => {
             let filter = JobBatchFilter::default()

@@ -442,6 +442,16 @@ impl Management {
         self.http.call(Method::POST, &path, None).await
     }
 
+    /// Like [`Self::cancel_job_batch`], and the broker also removes later jobs of that name until
+    /// the queue forgets the batch.
+    ///
+    /// # Errors
+    /// `batch_not_found`, `batch_finished`. A broker before 0.1.5 refuses the request.
+    pub async fn block_job_batch(&self, id: &JobBatchId) -> Result<JobBatch, ManagementError> {
+        let path = self.path(&id.queue, &(id.route("/cancel")? + "&block=true"))?;
+        self.http.call(Method::POST, &path, None).await
+    }
+
     /// Returns a batch's progress.
     ///
     /// # Errors

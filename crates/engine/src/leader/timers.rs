@@ -78,6 +78,9 @@ impl Timers<'_> {
         queue.end_stalls(cx.now);
         queue.parking.release_timed(cx.now, TIMER_STEPS);
         Waker::new(queue).end_holds(cx.now);
+        if queue.reservations().is_some() {
+            queue.edit_reservations(|it| it.expire(cx.now));
+        }
         if let Some(due) = instant {
             self.core.agenda_mut().note_instant(index, due);
         }

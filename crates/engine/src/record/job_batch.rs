@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use siphasher::sip::SipHasher13;
 use tanda_model::manage::job_batches::{FinalJob, JobBatchState, JobCounts};
 use tanda_model::{Millis, QueueId, ReplayError};
 
@@ -50,7 +51,7 @@ pub(crate) struct JobBatch {
     pub(crate) created_at: Millis,
     /// When a job last left, or the batch ended. The retention counts from here.
     pub(crate) active_at: Millis,
-    /// Once `fate` is set, only the job's queue is kept.
+    /// Once `fate` is set, only the job's queue is kept, and a hash of a stored job's payload.
     pub(crate) then: Option<Arc<FinalJob>>,
     pub(crate) fate: Option<Fate>,
     /// The batch has no retention, because a newer one has its name or its tenant was removed.
@@ -153,9 +154,30 @@ impl JobBatch {
             self.fate = Some(fate);
             *job = Arc::new(FinalJob {
                 queue: job.queue.clone(),
+                payload: match fate {
+                    Fate::Stored => hash_of(job).to_vec().into(),
+                    Fate::Dropped => Bytes::new(),
+                },
                 ..FinalJob::default()
             });
         }
+    }
+
+    /// Whether the final job has this queue and payload. Release 0.1.4 kept no hash.
+    pub(crate) fn has_final_job(&self, other: &FinalJob) -> bool {
+        self.then.as_ref().is_some_and(|it| {
+            it.queue == other.queue
+                && match self.fate {
+                    None => it.payload == other.payload,
+                    Some(_) => it.payload.is_empty() || *it.payload == hash_of(other),
+                }
+        })
+    }
+
+    /// The queue of a final job that is planned or waits.
+    pub(crate) fn needed_queue(&self) -> Option<&str> {
+        let job = self.then.as_ref().filter(|_| self.fate.is_none())?;
+        Some(&job.queue)
     }
 
     fn encode(&self, out: &mut Vec<u8>) {
@@ -170,6 +192,7 @@ impl JobBatch {
             JobBatchState::Closed => 2,
             JobBatchState::Finished => 3,
             JobBatchState::Cancelled => 4,
+            JobBatchState::Blocked => 5,
         });
         put_short(out, self.key.as_bytes());
         put_short(out, self.name.as_bytes());
@@ -210,6 +233,7 @@ impl JobBatch {
                 2 => JobBatchState::Closed,
                 3 => JobBatchState::Finished,
                 4 => JobBatchState::Cancelled,
+                5 => JobBatchState::Blocked,
                 other => return Err(reader.problem(&format!("batch state {other} is unknown"))),
             },
             key: reader.short()?.into(),
@@ -228,6 +252,10 @@ impl JobBatch {
                 .transpose()?,
         })
     }
+}
+
+fn hash_of(job: &FinalJob) -> [u8; 8] {
+    SipHasher13::new().hash(&job.payload).to_be_bytes()
 }
 
 fn decode_final_job(reader: &mut Reader<'_>) -> Result<Arc<FinalJob>, ReplayError> {
@@ -260,9 +288,10 @@ mod tests {
             content_type: Some("text/plain".to_owned()),
             payload: "final".into(),
         };
-        let fates = [None, None, Some(Fate::Stored), Some(Fate::Dropped)];
+        let fates = [None, None, Some(Fate::Stored), Some(Fate::Dropped), None];
         let batches = JobBatchState::ALL
             .into_iter()
+            .chain([JobBatchState::Blocked])
             .zip(fates)
             .map(|(state, fate)| JobBatch {
                 state,

@@ -3,6 +3,7 @@
 
 use std::ops::Range;
 
+use tanda_model::content::claims::FAILED_IN;
 use tanda_model::{Content, MessageId, QueueId, ReplayError, VhostId, WallOffset};
 use tanda_routing::TopologyRecord;
 
@@ -173,6 +174,18 @@ impl SavedMessageBatch {
     /// The batch is invalid.
     pub fn ids(data: &[u8]) -> Result<Vec<MessageId>, ReplayError> {
         Ok(Self::decode(data)?.iter().map(|it| it.image.id).collect())
+    }
+
+    /// The IDs of the messages that were jobs or dead letters of a job batch.
+    ///
+    /// # Errors
+    /// The batch is invalid.
+    pub fn ids_in_job_batches(data: &[u8]) -> Result<Vec<MessageId>, ReplayError> {
+        let members = Self::decode(data)?.into_iter().filter(|it| {
+            let failed_in = Content::new(it.image.form, it.content).attribute(FAILED_IN);
+            it.image.job_batch.is_some() || failed_in.is_some()
+        });
+        Ok(members.map(|it| it.image.id).collect())
     }
 
     /// No bytes count as an empty batch.

@@ -98,7 +98,10 @@ impl<'a> Availability<'a> {
     /// Whether other tenants of this group may wait behind a claimant that fits.
     fn has_others_waiting(self, claim: &Claim) -> bool {
         let window_ms = self.capacity().map_or(0, |it| it.limits().longest_ms());
-        let last = self.throttles.users.last_other(self.bucket, claim.job.tenant);
+        let last = self
+            .throttles
+            .users
+            .last_other(self.bucket, claim.job.tenant);
         !claim.is_oversized && last.is_some_and(|at| self.now < at.after_ms(turn_ms(window_ms)))
     }
 

@@ -28,7 +28,7 @@ pub(super) fn fill(net: &mut Network, queue: &str, count: usize, shape: impl Fn(
     assert_eq!(net.publish(queue, &messages), count);
 }
 
-fn reject_next(net: &mut Network, queue: &str) {
+pub(super) fn reject_next(net: &mut Network, queue: &str) {
     let get = QueueRequest::Get(build::get_spec(queue));
     let token = net.request(net.home(queue), |reply| Request::Queue(reply, get));
     let Event::Queue(_, QueueEvent::Got(Ok(got))) = net.reply(token) else {

@@ -15,6 +15,7 @@ mod limits;
 mod network;
 mod order;
 mod random;
+mod restored;
 mod sizes;
 mod turns;
 pub(crate) mod world;

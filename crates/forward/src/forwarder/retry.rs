@@ -213,9 +213,10 @@ const fn is_read(request: &manage::Request) -> bool {
         manage::Request::Messages(messages::Request::ForgetTenant(it)) => it.dry_run,
         manage::Request::Schedules(it) => it.is_read(),
         manage::Request::JobBatches(it) => it.is_read(),
-        manage::Request::Import(it) => matches!(
+        manage::Request::Import(it) => !matches!(
             it,
-            manage::import::Request::CheckImport(_) | manage::import::Request::FindMessages(_)
+            manage::import::Request::ImportMessages(_)
+                | manage::import::Request::RestoreMessages(_)
         ),
         manage::Request::DefineQueue(_) | manage::Request::ChangeSettings(_) => false,
         manage::Request::Catalog(_)

@@ -11,6 +11,7 @@ use tanda_model::{
 };
 
 use super::batch::SplitBatch;
+use super::deletion_check::DeletionCheck;
 use super::dispatcher::Dispatcher;
 use super::forwarders::Cx;
 use super::gather;
@@ -197,7 +198,8 @@ impl MultiplexedConnection {
         }
     }
 
-    fn accept_single(&mut self, cx: &mut Cx<'_>, token: u32, single: Single) {
+    fn accept_single(&mut self, cx: &mut Cx<'_>, token: u32, mut single: Single) {
+        single.check = DeletionCheck::of(cx, &single.request);
         let mut resolver = self.dispatcher.locator.resolver(cx.replica, u64::MAX);
         let is_in_data_group = resolver.is_in_data_group(&single.key);
         let is_barrier = single.changes_name(is_in_data_group);

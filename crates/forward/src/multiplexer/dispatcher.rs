@@ -171,6 +171,10 @@ impl Dispatcher {
         else {
             return;
         };
+        if let Some((group, question)) = it.check.as_ref().and_then(|it| it.next()) {
+            self.pipeline.set_waiting(number, false);
+            return self.send(cx, group, number, question);
+        }
         // Without a leader, the request waits in the forwarder. The check is repeated when the
         // reply arrives.
         if it.needs_leader()
@@ -313,6 +317,13 @@ impl Dispatcher {
                         .on_refused(group, &batch.unsent_keys(), as_of, sequence);
                 }
                 self.advance_batch(cx, number);
+            }
+            Some(Work::Single(it)) if it.check.as_ref().is_some_and(|it| it.is_open()) => {
+                let token = it.request.reply_to().map_or(0, |it| it.token);
+                match it.check.as_mut().and_then(|it| it.on_reply(token, event)) {
+                    Some(refusal) => self.answer(cx, number, refusal),
+                    None => self.pipeline.set_waiting(number, true),
+                }
             }
             Some(Work::Single(it)) if is_misdirected(&event) => {
                 it.sent_to = None;

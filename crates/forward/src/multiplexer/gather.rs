@@ -12,8 +12,11 @@ use tanda_model::{
 /// `None` if only the meta group gets the request. Otherwise all groups get it, and the flag says
 /// whether it fails if any of them does not answer.
 pub(super) fn needs_all(request: &AdminRequest) -> Option<bool> {
-    use manage::Request::{Consumers, Monitor, Throttles};
+    use manage::Request::{Consumers, Monitor, Throttles, Work};
     if let AdminRequest::Manage(request) = request {
+        if let Work(work::Request::ListFinalJobQueues(_)) = **request {
+            return Some(true);
+        }
         let is_gathered = matches!(
             **request,
             Monitor(
@@ -99,10 +102,12 @@ fn add(sum: &mut AdminReply, group: GroupId, reply: AdminReply) {
 
 fn add_managed(sum: &mut manage::Reply, group: GroupId, reply: manage::Reply) {
     use consumers::Reply::ConsumersOfConnection;
-    use manage::Reply::{Consumers, Monitor, Throttles};
+    use manage::Reply::{Consumers, Monitor, Throttles, Work};
     use monitor::Reply::{ReadBroker, ReadLedgerTotals, ServedKeys};
     use throttles::Reply::{ListThrottles, ReadOverriddenBuckets};
+    use work::Reply::ListFinalJobQueues;
     match (sum, reply) {
+        (Work(ListFinalJobQueues(all)), Work(ListFinalJobQueues(more))) => all.extend(more),
         (Monitor(ReadLedgerTotals(sum)), Monitor(ReadLedgerTotals(more))) => *sum += &more,
         (Monitor(ReadBroker(sum)), Monitor(ReadBroker(it))) => sum.add_group(group, &it),
         (Monitor(ServedKeys(all)), Monitor(ServedKeys(more))) => {

@@ -7,6 +7,7 @@
 
 mod batch;
 mod connection;
+mod deletion_check;
 mod dispatcher;
 mod flow;
 mod forwarders;

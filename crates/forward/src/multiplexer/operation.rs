@@ -8,6 +8,7 @@ use tanda_model::{
 };
 
 use super::batch::SplitBatch;
+use super::deletion_check::DeletionCheck;
 use super::forwarders::Forwarders;
 use super::places::FoundQueue;
 use super::resolver::Resolver;
@@ -52,6 +53,7 @@ pub(super) struct Single {
     /// Later requests that refer to this one, and must be sent to the same group.
     pub(super) dependents: Vec<Request>,
     pub(super) sent_to: Option<GroupId>,
+    pub(super) check: Option<Box<DeletionCheck>>,
 }
 
 /// A request that every group answers.
@@ -116,6 +118,7 @@ impl Single {
             request,
             dependents: Vec::new(),
             sent_to: None,
+            check: None,
         }
     }
 

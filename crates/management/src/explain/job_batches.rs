@@ -101,7 +101,7 @@ impl JobBatchText<'_> {
 /// whether the caller may see the job's queue.
 pub(crate) fn refusal_text(job: &FinalJobReport, is_visible: bool) -> Option<String> {
     use DeadLetterProblem::{
-        Cycle, Limit, NoRoute, QueueDeleted, Refused, RouteTooCostly, Storage,
+        CancelledBatch, Cycle, Limit, NoRoute, QueueDeleted, Refused, RouteTooCostly, Storage,
     };
     let FinalJobState::Waiting(Some(problem)) = job.state else {
         return None;
@@ -112,7 +112,9 @@ pub(crate) fn refusal_text(job: &FinalJobReport, is_visible: bool) -> Option<Str
     let predicate = match problem {
         NoRoute => "does not exist",
         Storage => "has not answered, or is out of memory or storage",
-        Refused | RouteTooCostly | Cycle | Limit | QueueDeleted => "is full or refuses the job",
+        Refused | RouteTooCostly | Cycle | Limit | QueueDeleted | CancelledBatch => {
+            "is full or refuses the job"
+        }
     };
     Some(format!("the queue {} {predicate}", quoted(&job.queue)))
 }

@@ -152,6 +152,12 @@ features! {
     VhostMemory since 5,
     /// Requests can list the queues that are too large to move by themselves.
     LargeQueues since 5,
+    /// A close checks its final job, and a deletion spares the queues that final jobs need.
+    FinalJobChecks since 5,
+    /// A cancelled batch can block its name, and a redrive leaves its dead letters.
+    BlockedBatches since 5,
+    /// A restore can ask which jobs a queue knows by their deduplication keys.
+    KnownJobs since 5,
 }
 
 impl Feature {

@@ -391,6 +391,7 @@ impl AdminRequest {
                 Import(manage::import::Request::CheckImport(it)) => (it.vhost, &it.name),
                 Import(manage::import::Request::RestoreMessages(it)) => (it.vhost, &it.name),
                 Import(manage::import::Request::FindMessages(it)) => (it.vhost, &it.name),
+                Import(manage::import::Request::FindKnownJobs(it)) => (it.vhost, &it.name),
                 ChangeSettings(it) => (it.vhost, &it.name),
                 Monitor(monitor::Request::SampleQueue(it)) => (it.vhost, &it.name),
                 Monitor(monitor::Request::ReadLedger(it)) => (it.vhost, &it.name),

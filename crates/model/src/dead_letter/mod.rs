@@ -33,6 +33,8 @@ pub enum DeadLetterProblem {
     Storage,
     /// The source queue was deleted before the message could be sent.
     QueueDeleted,
+    /// A redriven message failed in a job batch that has been cancelled.
+    CancelledBatch,
 }
 
 impl DeadLetterProblem {
@@ -47,6 +49,7 @@ impl DeadLetterProblem {
             Self::Limit => "limit",
             Self::Storage => "storage",
             Self::QueueDeleted => "queue_deleted",
+            Self::CancelledBatch => "cancelled_batch",
         }
     }
 
@@ -73,6 +76,7 @@ impl DeadLetterProblem {
             }
             Self::Storage => "the message cannot be read or stored now; see `tanda health`",
             Self::QueueDeleted => "their queue was deleted before they could be sent",
+            Self::CancelledBatch => "their batch was cancelled; remove them",
         }
     }
 }

@@ -260,6 +260,12 @@ pub enum Skip {
     Unclassified,
     /// The destination's `on_enqueue` script failed on the message.
     ScriptFailed,
+    /// The message failed in a job batch that has been cancelled. This and the next need
+    /// [`crate::Feature::BlockedBatches`].
+    CancelledBatch,
+    /// The message has moved, unlike the others, but perhaps not back into its job batch. A field
+    /// for this count would change the reply for earlier releases.
+    OutsideBatch,
 }
 
 impl Load {

@@ -53,6 +53,27 @@ family! { Import:
         /// Looks for the dead letters that these messages have become, which have new IDs.
         as_dead_letters: bool,
     } -> Result<Vec<MessageId>, BrowseError>;
+    /// Looks up the deduplication keys of a restore's messages. Needs
+    /// [`crate::Feature::KnownJobs`].
+    FindKnownJobs {
+        /// The virtual host.
+        vhost: VhostId,
+        /// The queue's name.
+        name: String,
+        /// See [`RestoreMessages::batch`].
+        batch: Bytes,
+    } -> Result<Vec<(MessageId, KnownJob)>, RestoreError>;
+}
+
+/// What a queue knows about a job of a backup.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum KnownJob {
+    /// The job is still queued.
+    Present,
+    /// A worker has completed the job.
+    Completed,
+    /// Its key belongs to another job that is queued or completed.
+    SentAgain,
 }
 
 /// What an import did.

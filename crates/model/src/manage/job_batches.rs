@@ -76,6 +76,20 @@ family! { JobBatches:
         /// The queue's name.
         queue: String,
     } -> Result<Box<JobBatchSummary>, JobBatchError>;
+    /// Like [`CancelJobBatch`], and the batch becomes [`JobBatchState::Blocked`]. Needs
+    /// [`crate::Feature::BlockedBatches`].
+    BlockJobBatch {
+        /// The batch.
+        batch: JobBatchRef,
+    } -> Result<JobBatchUpdate, JobBatchError>;
+    /// Asks the queue of a final job why it could never store that job. Needs
+    /// [`crate::Feature::FinalJobChecks`].
+    CheckFinalJob {
+        /// The batch.
+        batch: JobBatchRef,
+        /// The final job.
+        job: Box<FinalJob>,
+    } -> Option<String>;
 }
 
 /// Identifies a batch in the broker.
@@ -124,6 +138,8 @@ pub enum JobBatchState {
     Finished,
     /// The broker has removed the jobs, or is removing them.
     Cancelled,
+    /// The batch is cancelled, and the broker also removes later jobs of its name.
+    Blocked,
 }
 
 /// The jobs of a batch.
@@ -251,7 +267,14 @@ pub enum JobBatchError {
     /// The request can succeed later, as when memory or disk space is short; with the text for the
     /// client.
     NoRoom(String),
+    /// The batch was closed with another final job, or without one. Needs
+    /// [`crate::Feature::FinalJobChecks`].
+    OtherFinalJob,
 }
+
+/// Why a queue is not deleted, after its name.
+pub const NEEDED_BY_FINAL_JOB: &str =
+    "is needed by the final job of a batch; wait for that job, or cancel the batch";
 
 /// The name in the value of a `batch-header`, if the value is valid.
 #[must_use]
@@ -301,7 +324,7 @@ impl FinalJob {
 }
 
 impl JobBatchState {
-    /// Every state.
+    /// The states that have their own names.
     pub const ALL: [Self; 4] = [Self::Open, Self::Closed, Self::Finished, Self::Cancelled];
 
     /// The name in the HTTP API.
@@ -311,14 +334,20 @@ impl JobBatchState {
             Self::Open => "open",
             Self::Closed => "closed",
             Self::Finished => "finished",
-            Self::Cancelled => "cancelled",
+            Self::Cancelled | Self::Blocked => "cancelled",
         }
     }
 
-    /// Whether no job can join the batch any more.
+    /// Whether no further job of the batch will run.
     #[must_use]
     pub const fn has_ended(self) -> bool {
-        matches!(self, Self::Finished | Self::Cancelled)
+        matches!(self, Self::Finished) || self.is_cancelled()
+    }
+
+    /// Whether the batch is cancelled, with or without a block.
+    #[must_use]
+    pub const fn is_cancelled(self) -> bool {
+        matches!(self, Self::Cancelled | Self::Blocked)
     }
 }
 
@@ -345,7 +374,9 @@ impl Request {
         match self {
             Self::CloseJobBatch(CloseJobBatch { batch, .. })
             | Self::CancelJobBatch(CancelJobBatch { batch })
+            | Self::BlockJobBatch(BlockJobBatch { batch })
             | Self::ShowJobBatch(ShowJobBatch { batch }) => (batch.vhost, &batch.queue),
+            Self::CheckFinalJob(CheckFinalJob { batch, job }) => (batch.vhost, &job.queue),
             Self::ListJobBatches(ListJobBatches { vhost, queue, .. })
             | Self::SummarizeJobBatches(SummarizeJobBatches { vhost, queue }) => (*vhost, queue),
         }
@@ -354,7 +385,10 @@ impl Request {
     /// Whether the request changes nothing.
     #[must_use]
     pub const fn is_read(&self) -> bool {
-        !matches!(self, Self::CloseJobBatch(_) | Self::CancelJobBatch(_))
+        !matches!(
+            self,
+            Self::CloseJobBatch(_) | Self::CancelJobBatch(_) | Self::BlockJobBatch(_)
+        )
     }
 }
 

@@ -1,6 +1,7 @@
 //! A queue's demand, jobs, cooldowns and counts of schedules. These requests need
 //! [`crate::Feature::WorkStats`].
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -96,6 +97,14 @@ family! { Work:
         /// 0, or the `next` of the previous slice.
         from: u32,
     } -> Slice<Vec<(VhostId, Arc<str>)>>;
+    /// Lists the queues that a planned or waiting final job comes from or goes to. All groups
+    /// answer. Needs [`crate::Feature::FinalJobChecks`].
+    ListFinalJobQueues {
+        /// The virtual host.
+        vhost: VhostId,
+        /// Selects one queue.
+        name: Option<String>,
+    } -> BTreeSet<String>;
 }
 
 /// The queues of a [`SampleWork`].
@@ -219,6 +228,7 @@ impl Reply {
             Self::SampleThrottleFaults(slice) => slice.part.len() * KEY_BYTES,
             Self::SampleVhostMemory(slice) => slice.part.len() * KEY_BYTES,
             Self::SampleLargeQueues(slice) => slice.part.len() * KEY_BYTES,
+            Self::ListFinalJobQueues(names) => names.len() * KEY_BYTES,
             Self::SampleTenant(slice) => slice.part.len() * KEY_BYTES,
             Self::SampleTimingFaults(slice) => size_of_val(slice.part.as_slice()),
             Self::SampleWork(slice) => size_of_val(slice.part.as_slice()),

@@ -22,7 +22,11 @@ var jobBatchCommands = map[string]command{
 		return jobBatch(b), err
 	},
 	"manage.cancel_job_batch": func(ctx context.Context, a object) (object, error) {
-		b, err := manager(a).CancelJobBatch(ctx, jobBatchID(a))
+		cancel := manager(a).CancelJobBatch
+		if a.bool("block") {
+			cancel = manager(a).BlockJobBatch
+		}
+		b, err := cancel(ctx, jobBatchID(a))
 		return jobBatch(b), err
 	},
 	"manage.job_batches": func(ctx context.Context, a object) (object, error) {

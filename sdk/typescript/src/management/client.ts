@@ -291,9 +291,9 @@ export class Management {
   async cancelJobBatch(
     queue: string,
     name: Key,
-    options: model.JobBatchOptions = {},
+    { block, ...options }: model.CancelJobBatchOptions = {},
   ): Promise<model.JobBatch> {
-    const path = this.#batchPath(queue, name, options, "/cancel");
+    const path = this.#batchPath(queue, name, options, "/cancel") + (block ? "&block=true" : "");
     return toJobBatch(await this.#http.request("POST", path, options.signal));
   }
 

@@ -311,6 +311,15 @@ export interface JobBatchOptions extends Abortable {
   fairnessKey?: Key;
 }
 
+/** The options of `cancelJobBatch`. */
+export interface CancelJobBatchOptions extends JobBatchOptions {
+  /**
+   * Also removes later jobs of that name, until the queue forgets the batch. A broker before 0.1.5
+   * refuses this option.
+   */
+  block?: boolean;
+}
+
 /** The options of `sendJobBatch`. */
 export interface SendJobBatchOptions extends JobBatchOptions {
   finalJob?: FinalJob;

@@ -1,6 +1,7 @@
 //! The client of the batch test. It takes one action at a time, and checks all batches after each.
 
 use tanda_model::admin::admin_call::{DeleteQueue, PurgeQueue};
+use tanda_model::manage::job_batches::BlockJobBatch;
 use tanda_model::manage::browse::{Filter, MessageState, OpenRedrive, Peeked, RedriveStep};
 use tanda_model::settings::{Changes, Setting, SettingValue};
 use tanda_model::{
@@ -9,7 +10,6 @@ use tanda_model::{
 };
 
 use super::disruption::Disruption;
-use super::model::Batch;
 use super::requests::{Jobs, batch_ref};
 use super::{Fate, HEADER, Model, Observation, SOURCE, TARGET};
 use crate::Canary;
@@ -209,12 +209,17 @@ impl<'a> Application<'a> {
     }
 
     fn cancel(&mut self, index: usize) -> Check {
-        let request = self
-            .model
-            .cancel_final_jobs()
-            .or_else(|| self.model.unfinished().nth(index).map(Batch::cancel));
-        if let Some(request) = request.filter(|_| self.canary != Canary::ForgottenCancellations) {
-            self.call(request)?;
+        let mut blocks = false;
+        let request = self.model.cancel_final_jobs().or_else(|| {
+            let batch = self.model.unfinished().nth(index)?;
+            let request = batch.cancel();
+            blocks = batch.sometimes_block();
+            Some(request)
+        });
+        match request.filter(|_| self.canary != Canary::ForgottenCancellations) {
+            Some(it) if blocks => _ = self.call(BlockJobBatch { batch: it.batch })?,
+            Some(it) => _ = self.call(it)?,
+            None => {}
         }
         self.check(Some(Fate::Removed))
     }

@@ -54,6 +54,8 @@ pub(crate) struct Batch {
     /// The batch has a successor of its name, or its queue was deleted.
     is_unlisted: bool,
     has_stored_final_job: bool,
+    /// The batch was cancelled before it finished, so no redrive may return any of its jobs.
+    was_stopped: bool,
 }
 
 /// The possible fates of a job that is in no queue any more, by its tag and whether it was pending.
@@ -69,6 +71,11 @@ impl Model {
                 newest.jobs.insert(tag, fates);
                 return;
             }
+            if newest.state == State::Blocked {
+                newest.jobs.insert(tag, [Fate::Removed].into());
+                newest.result = None;
+                return;
+            }
             newest.is_unlisted = true;
         }
         self.batches.push(Batch {
@@ -79,6 +86,7 @@ impl Model {
             result: None,
             is_unlisted: false,
             has_stored_final_job: false,
+            was_stopped: false,
         });
     }
 
@@ -168,9 +176,24 @@ impl Batch {
     /// The caller must send the request.
     pub(crate) fn cancel(&mut self) -> CancelJobBatch {
         self.state = State::Cancelled;
+        self.was_stopped = true;
         CancelJobBatch {
             batch: self.id.clone(),
         }
+    }
+
+    /// The batch had finished before the request.
+    pub(crate) const fn undo_cancel(&mut self, before: State) {
+        self.state = before;
+        self.was_stopped = false;
+    }
+
+    /// Call after [`Self::cancel`]. If this returns true, the caller must block the batch.
+    pub(super) fn sometimes_block(&mut self) -> bool {
+        if self.number % 4 == 3 {
+            self.state = State::Blocked;
+        }
+        self.state == State::Blocked
     }
 
     pub(crate) fn pending(&self) -> impl Iterator<Item = u64> {
@@ -200,11 +223,11 @@ impl Batch {
                 .get(&tag)
                 .is_none_or(|it| *it == MessageState::DeadLettering)
         };
-        ensure(
-            self.state != State::Cancelled || self.pending().all(has_left),
-            CANCELLED,
-            detail,
-        )?;
+        let is_empty = match self.was_stopped {
+            true => self.jobs.keys().copied().all(has_left),
+            false => self.pending().all(has_left),
+        };
+        ensure(!self.state.is_cancelled() || is_empty, CANCELLED, detail)?;
         ensure(report.state == self.state, FINISHES, detail)?;
         if self.state.has_ended() && report.jobs.pending == 0 {
             self.result = Some(report.jobs);
@@ -222,7 +245,7 @@ impl Batch {
             } else {
                 departure(*tag, was_pending)
             };
-            if new.is_empty() || !was_pending && reported == State::Cancelled {
+            if new.is_empty() || !was_pending && reported.is_cancelled() {
                 continue;
             }
             // A redrive may have come just before or just after the finish.

@@ -93,7 +93,7 @@ impl Batches {
         }
         let before = batch.state;
         if client.call(batch.cancel())? == Err(JobBatchError::Finished) {
-            batch.state = before;
+            batch.undo_cancel(before);
             return Ok(None);
         }
         losses.removed = batch.pending().count() as u64;

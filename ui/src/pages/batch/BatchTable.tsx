@@ -1,10 +1,13 @@
 import type { VNode } from "preact";
 import { type Schemas, send } from "../../api/client";
 import { Action } from "../../components/dialog";
+import { Checkbox } from "../../components/fields";
+import type { Values } from "../../components/form";
 import { QueueLink, TenantLink } from "../../components/links";
 import { Table } from "../../components/Table";
 import { Badge, Time } from "../../components/values";
 import * as format from "../../format";
+import { hasVersion5 } from "../../state/session";
 import type { QueueId } from "../queue/Queue";
 
 type Batch = Schemas["JobBatch"];
@@ -49,7 +52,8 @@ function Name({ queue, batch }: Props) {
   return (
     <>
       <span class="name">{batch.name}</span>{" "}
-      <Badge tone={isUnfinished(batch) ? "info" : undefined}>{batch.state}</Badge>
+      <Badge tone={isUnfinished(batch) ? "info" : undefined}>{batch.state}</Badge>{" "}
+      {batch.blocked && <Badge tone="warning">blocks later jobs</Badge>}
       {job && (
         <div class="muted small">
           Final job{job.queue && " for "}
@@ -89,9 +93,10 @@ function Progress({ batch }: { batch: Batch }) {
 function Cancel({ queue, batch }: Props) {
   const { name, fairness_key, pending, final_job } = batch;
   if (!isUnfinished(batch) && final_job?.state !== "waiting") return null;
-  const run = async () => {
+  const run = async (values: Values) => {
     const path = "/api/tanda/vhosts/{vhost}/queues/{name}/batches/{batch}/cancel";
-    await send("post", path, { ...queue, batch: name }, { query: { fairness_key } });
+    const query = { fairness_key, ...(values.has("block") && { block: "true" }) };
+    await send("post", path, { ...queue, batch: name }, { query });
     return "The batch was cancelled.";
   };
   const title = `Cancel ${name}${fairness_key && ` of ${fairness_key}`}?`;
@@ -103,6 +108,9 @@ function Cancel({ queue, batch }: Props) {
           : "The batch has finished, so the broker only drops its waiting final job."}{" "}
         You cannot undo this.
       </p>
+      {hasVersion5() && (
+        <Checkbox name="block" label="Also remove later jobs of this name, until the queue forgets the batch" />
+      )}
     </Action>
   );
 }

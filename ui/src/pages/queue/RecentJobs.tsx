@@ -72,6 +72,7 @@ export function JobDetails({ job, vhost }: { job: Job; vhost: string }) {
           {it.reason === "no_destination" ? "they are not dead letters" : it.message}
         </p>
       ))}
+      {"warnings" in job && job.warnings.map((it) => <p key={it}>Note that {it}.</p>)}
     </>
   );
 }

@@ -46,6 +46,9 @@ pub(crate) struct Subject {
 pub(crate) struct CancelArgs {
     #[command(flatten)]
     subject: Subject,
+    /// Also remove later jobs of this name, until the queue forgets the batch
+    #[arg(long)]
+    block: bool,
     #[command(flatten)]
     confirm: ConfirmArgs,
 }
@@ -94,6 +97,9 @@ async fn show(batches: &JobBatches<'_>, name: &str, is_json: bool) -> Result<(),
         out.field("batch", &batch.name)?;
         out.field("fairness key", key(&batch))?;
         out.field("state", &batch.state)?;
+        if batch.blocked {
+            out.field("blocked", "later jobs of this name are removed")?;
+        }
         out.field("created", utc(batch.created_at_ms))?;
         for (label, count) in COUNTS.iter().zip(counts(&batch)) {
             out.field(&label.to_lowercase(), grouped(count))?;
@@ -111,7 +117,11 @@ async fn cancel(batches: &JobBatches<'_>, args: &CancelArgs, is_json: bool) -> R
     let jobs = counted(batch.pending, "pending job");
     let question = format!("Permanently {action}, with {jobs} and any final job?");
     args.confirm.ask(&action, &question)?;
-    let Some(change) = batches.cancel(name).await? else {
+    let change = match args.block {
+        true => batches.block(name).await?,
+        false => batches.cancel(name).await?,
+    };
+    let Some(change) = change else {
         return Err(Failure::Refused(format!(
             "cannot {action}: it has already finished; to stop its final job, use `tanda message \
              cancel`"
@@ -119,6 +129,8 @@ async fn cancel(batches: &JobBatches<'_>, args: &CancelArgs, is_json: bool) -> R
     };
     let sentence = if !change.changed {
         format!("batch {name} of {queue} is already cancelled")
+    } else if args.block {
+        format!("cancelled batch {name} of {queue}, and blocked later jobs of that name")
     } else if matches!(
         batch.state,
         JobBatchState::Finished | JobBatchState::Cancelled

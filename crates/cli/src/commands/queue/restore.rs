@@ -29,9 +29,9 @@ const RETRY_PAUSE: Duration = Duration::from_millis(250);
 
 #[derive(Args, Debug)]
 #[command(
-    after_help = "Jobs that have finished since the backup run again. Messages that are still in \
-         the queue or its dead-letter queues are skipped, so you can repeat an \
-         interrupted restore. Pause the queue first, so that no job finishes in between."
+    after_help = "Jobs that have finished since the backup run again, unless the queue still \
+         knows their deduplication keys. Messages that are still in the queue or its \
+         dead-letter queues are skipped, so you can repeat an interrupted restore. Pause the queue first, so that no job finishes in between."
 )]
 pub(crate) struct RestoreArgs {
     /// Queue or dead-letter queue name in the backup
@@ -45,6 +45,9 @@ pub(crate) struct RestoreArgs {
     /// Restore only the messages of this fairness key
     #[arg(long, value_name = "KEY")]
     fairness_key: Option<String>,
+    /// Also restore the jobs that have completed or were sent again
+    #[arg(long)]
+    all: bool,
     /// Count the messages, and store none
     #[arg(long)]
     dry_run: bool,
@@ -60,12 +63,23 @@ pub(super) async fn run(args: RestoreArgs, mut target: Target) -> Result<(), Fai
     // An empty batch checks the permission and the queue before the file is read.
     let checked = api.call_recent(Method::POST, &path(true), None).await;
     let mut total: RestoredMessages = decode(&checked.map_err(advise_creation)?)?;
+    // An older broker restores all jobs anyway, and would refuse the parameter.
+    let can_skip = total.completed.is_some();
+    let query = if args.all && can_skip {
+        "&all=true"
+    } else {
+        ""
+    };
+    total.completed = total.completed.filter(|_| !args.all);
     let mut backup = args.open(&total.vhost)?;
     let selected = backup.remaining();
     if selected > 0 {
         note(format_args!(
-            "warning: jobs that have finished since the backup of {} will run again",
-            utc(backup.taken_at_ms)
+            "warning: jobs that have finished since the backup of {} will run again{}",
+            utc(backup.taken_at_ms),
+            total
+                .completed
+                .map_or("", |_| ", unless the queue knows their keys")
         ));
     }
     if selected > 0 && !args.dry_run {
@@ -79,7 +93,7 @@ pub(super) async fn run(args: RestoreArgs, mut target: Target) -> Result<(), Fai
     let mut progress = Progress::new("processed");
     while backup.remaining() > 0 {
         let batch = backup.next_batch().map_err(|it| args.unusable(&it))?;
-        let sent = send(&api, &path(args.dry_run), batch.into()).await;
+        let sent = send(&api, &(path(args.dry_run) + query), batch.into()).await;
         sent.and_then(|it| add(&mut total, it)).map_err(|cause| {
             Failure::Refused(format!(
                 "{cause}. Until then, the command {}. Run it again to continue",
@@ -89,12 +103,19 @@ pub(super) async fn run(args: RestoreArgs, mut target: Target) -> Result<(), Fai
         progress.at(selected - backup.remaining(), Some(selected));
     }
     drop(progress);
+    if total.had_batches {
+        note(format_args!(
+            "warning: restored jobs join no batch, and cause no final job"
+        ));
+    }
     let document = json!({
         "queue": into,
         "dry_run": args.dry_run,
         "restored": total.restored,
         "present": total.present,
         "expired": total.expired,
+        "completed": total.completed.unwrap_or(0),
+        "sent_again": total.sent_again,
         "taken_at_ms": backup.taken_at_ms,
     });
     done(target.json, &document, &args.summary(into, &total))
@@ -134,8 +155,16 @@ impl RestoreArgs {
         } else {
             "restored"
         };
+        let skipped = match (total.completed.unwrap_or(0), total.sent_again) {
+            (0, 0) => String::new(),
+            (completed, again) => format!(
+                "; skipped {} completed and {} sent again, which --all restores",
+                grouped(completed),
+                grouped(again)
+            ),
+        };
         format!(
-            "{verb} {} into {into} ({} still present, {} expired)",
+            "{verb} {} into {into} ({} still present, {} expired){skipped}",
             counted(total.restored, "message"),
             grouped(total.present),
             grouped(total.expired)
@@ -178,5 +207,8 @@ fn add(total: &mut RestoredMessages, batch: RestoredMessages) -> Result<(), Fail
     total.restored += batch.restored;
     total.present += batch.present;
     total.expired += batch.expired;
+    total.completed = total.completed.map(|it| it + batch.completed.unwrap_or(0));
+    total.sent_again += batch.sent_again;
+    total.had_batches |= batch.had_batches;
     (batch.refusal).map_or(Ok(()), |it| Err(Failure::Refused(it.message)))
 }

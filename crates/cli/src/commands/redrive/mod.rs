@@ -262,6 +262,7 @@ fn document(job: &Job) -> Value {
         "dry_run": job.dry_run,
         "destinations": job.destinations,
         "skipped_reasons": job.skipped_reasons,
+        "warnings": job.warnings,
     })
 }
 
@@ -293,5 +294,6 @@ fn sentences(job: &Job, to: Option<&str>) -> Vec<String> {
         let messages = counted(it.count, "message");
         format!("{left} {messages} in {dlq}: {}", it.message)
     }));
+    sentences.extend(job.warnings.iter().map(|it| format!("warning: {it}")));
     sentences
 }

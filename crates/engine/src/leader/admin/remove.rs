@@ -1,6 +1,7 @@
 //! Deletes queues. The engine passes each deletion to the other handlers.
 
 use tanda_model::ids::{ExchangeId, QueueIndex};
+use tanda_model::manage::job_batches::NEEDED_BY_FINAL_JOB;
 use tanda_model::{
     ConnId, DeleteQueueError, EngineConfig, Lsn, Millis, QueueId, TopologyCode, TopologyError,
     VhostId,
@@ -12,6 +13,7 @@ use crate::leader::context::Cx;
 use crate::leader::core::LeaderCore;
 use crate::leader::delivery::Scheduler;
 use crate::leader::enqueue::Inbound;
+use crate::leader::inspect::job_batches::needed_queues;
 use crate::leader::queue::dead_letters::rules::keeps_dead_letters;
 use crate::leader::store::accounting::Accounting;
 use crate::leader::store::ledgers::Ledgers;
@@ -31,7 +33,7 @@ pub(super) fn slice_queues(config: &EngineConfig) -> usize {
 pub(crate) struct OnlyIf {
     /// The queue has no consumers.
     pub(crate) unused: bool,
-    /// The queue has no ready messages.
+    /// The queue has no ready messages, and no final job needs it.
     pub(crate) empty: bool,
     /// Neither the queue nor its automatic dead-letter queue has a message in any state, a
     /// schedule, an unfinished job batch or a consumer.
@@ -118,6 +120,10 @@ impl Remover<'_> {
         let messages = queue.depth() + letters;
         if only.empty && messages > 0 {
             let text = format!("{} not empty", self.core.lookup().text_of(index));
+            return Err(TopologyError::new(precondition, text));
+        }
+        if only.empty && !needed_queues(self.core, vhost, Some(name)).is_empty() {
+            let text = format!("queue '{name}' {NEEDED_BY_FINAL_JOB}");
             return Err(TopologyError::new(precondition, text));
         }
         Ok(Some((index, messages)))

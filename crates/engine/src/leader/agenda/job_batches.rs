@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use tanda_model::manage::job_batches::CancelJobBatch;
-use tanda_model::{Millis, QueueId, ReplyTo};
+use tanda_model::manage::job_batches::{JobBatchError, JobBatchRef, JobBatchUpdate, Reply};
+use tanda_model::{AdminReply, Millis, QueueId, ReplyTo};
 
 use super::queue_timers::QueueTimers;
 use crate::leader::queue::Queue;
@@ -14,7 +14,15 @@ pub(crate) struct JobBatchAgenda {
     pub(crate) timers: QueueTimers,
     /// The queues whose final jobs are on their way to other groups, with the cancellations that
     /// wait for the outcome.
-    pub(crate) sending: BTreeMap<QueueId, Vec<(ReplyTo, CancelJobBatch)>>,
+    pub(crate) sending: BTreeMap<QueueId, Vec<Cancellation>>,
+}
+
+/// A request to cancel a batch.
+#[derive(Debug)]
+pub(crate) struct Cancellation {
+    pub(crate) to: ReplyTo,
+    pub(crate) batch: JobBatchRef,
+    pub(crate) blocks: bool,
 }
 
 impl JobBatchAgenda {
@@ -39,6 +47,15 @@ impl JobBatchAgenda {
     }
 
     pub(crate) fn replies(&self) -> impl Iterator<Item = ReplyTo> {
-        self.sending.values().flatten().map(|(to, _)| *to)
+        self.sending.values().flatten().map(|it| it.to)
+    }
+}
+
+impl Cancellation {
+    pub(crate) fn reply(blocks: bool, result: Result<JobBatchUpdate, JobBatchError>) -> AdminReply {
+        match blocks {
+            true => Reply::BlockJobBatch(result).into(),
+            false => Reply::CancelJobBatch(result).into(),
+        }
     }
 }

@@ -3,7 +3,7 @@
 
 mod emptied;
 pub(crate) mod gets;
-mod job_batches;
+pub(crate) mod job_batches;
 mod ledgers;
 mod queue_timers;
 pub(crate) mod receipts;

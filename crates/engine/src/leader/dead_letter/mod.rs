@@ -10,6 +10,7 @@
 //! stored message instead ([`paired`]).
 
 pub(crate) mod departures;
+pub(crate) mod final_jobs;
 pub(crate) mod paired;
 pub(crate) mod receiver;
 mod refused;

@@ -18,6 +18,7 @@ use crate::leader::enqueue::Inbound;
 use crate::leader::enqueue::admission::{Admitter, Planned, Target};
 use crate::leader::enqueue::writer::Writer;
 use crate::leader::queue::Queue;
+use crate::leader::queue::dead_letters::failed_in::FailedIn;
 use crate::leader::queue::dead_letters::rules::dead_letters_refusal;
 use crate::leader::queue::incoming::{self, Incoming};
 use crate::leader::queue::retention::limits::{PlannedLength, body_bytes};
@@ -54,6 +55,8 @@ pub(crate) struct Plan {
     /// The targets that have the letter from an earlier attempt.
     repeats: Vec<QueueIndex>,
     added: Planned,
+    /// The target would take a final job after dropping other messages.
+    pub(super) must_displace: Option<QueueIndex>,
 }
 
 /// A target that does not have the letter yet.
@@ -115,6 +118,7 @@ impl Receiver<'_> {
             }
             plan.outcome.merge(decided.outcome);
             (plan.targets, plan.refusals) = (decided.targets, decided.refusals);
+            plan.must_displace = decided.must_displace;
         }
         plan
     }
@@ -149,9 +153,12 @@ impl Receiver<'_> {
         for &(id, is_return) in &offer.arrival.queues {
             match self.core.lookup().served(id).filter(is_current) {
                 None => plan.outcome.merge(Outcome::unanswered(id)),
-                Some(index) if self.has_letter(index, message) => {
+                Some(index) if self.has_letter(index, offer) => {
                     plan.outcome.is_stored = true;
                     plan.repeats.push(index);
+                }
+                Some(index) if self.revives_cancelled_batch(index, offer) => {
+                    plan.outcome.failure = Some(DeadLetterProblem::CancelledBatch);
                 }
                 Some(index) => candidates.push(Candidate { index, is_return }),
             }
@@ -159,13 +166,23 @@ impl Receiver<'_> {
         candidates
     }
 
-    fn has_letter(&self, index: QueueIndex, message: &Message) -> bool {
-        let queues = self.core.queues();
+    /// The redrive's own group cannot see the batch.
+    fn revives_cancelled_batch(&self, index: QueueIndex, offer: &Offer<'_>) -> bool {
+        let queue = self.core.queue(index);
+        offer.arrival.is_redrive
+            && self.core.config().supports(Feature::BlockedBatches)
+            && FailedIn::among(&offer.arrival.message.attributes).is_some_and(|it| {
+                it.queue == queue.identity().id && queue.job_batches().is_cancelled(it.job_batch)
+            })
+    }
+
+    fn has_letter(&self, index: QueueIndex, offer: &Offer<'_>) -> bool {
+        let (queues, message) = (self.core.queues(), &offer.arrival.message);
         let keys = &queues.at(queues.dedup_owner(index)).dedup;
         queues
             .at(index)
             .transit
-            .has_receipt(message.source, message.id)
+            .has_receipt(message.source, offer.receipt())
             || keys.len() > 0
                 && keys
                     .find(queues.dedup_entry(index, receipt_key(message)).1)
@@ -197,9 +214,12 @@ impl Receiver<'_> {
                 .is_full_of_dead_letters(new, PlannedLength::default());
         let max_bytes = queue.settings().max_bytes;
         let can_ever_fit = max_bytes.is_none_or(|max| body_bytes(new.form, new.content) <= max);
+        let must_displace = new.origin == incoming::Origin::FinalJob
+            && can_ever_fit
+            && queue.limits().must_displace_for(new);
         let checked = match takes_only_returns && !is_return {
             true => Err(PublishError::QueueFull),
-            false if is_redrive => self.check_redrive(queue, new),
+            false if is_redrive && !must_displace => self.check_redrive(queue, new),
             false => Ok(()),
         };
         let admitted = checked.and_then(|()| {
@@ -218,11 +238,13 @@ impl Receiver<'_> {
                     .into_iter()
                     .chain([whole])
                     .find(|it| blocked.contains(it));
-                let Some(obstacle) = earlier.filter(|_| !may_overtake) else {
+                let earlier = earlier.filter(|_| !may_overtake);
+                if earlier.is_none() && !must_displace {
                     plan.outcome.is_stored = true;
                     return plan.targets.push(target);
-                };
-                obstacle
+                }
+                plan.must_displace = earlier.is_none().then_some(index);
+                earlier.unwrap_or(whole)
             }
             Err(error) if !offer.options.waits_for_room => {
                 let is_full = matches!(error, PublishError::QueueFull | PublishError::Limited(_));
@@ -321,7 +343,7 @@ impl Receiver<'_> {
         stamp: LetterBatchStamp,
         takers: &[QueueIndex],
     ) {
-        let Message { id, source, .. } = offer.arrival.message;
+        let source = offer.arrival.message.source;
         let mut log = |store: &mut QueueStore, index, receipts| {
             let pair = QueuePair {
                 target: store.queue(index).identity().id,
@@ -339,9 +361,13 @@ impl Receiver<'_> {
             );
         };
         for &index in takers {
-            if !self.core.queue(index).transit.has_receipt(source, id) {
-                let position = offer.options.position;
-                log(self.core, index, vec![Receipt { id, position }]);
+            if !self
+                .core
+                .queue(index)
+                .transit
+                .has_receipt(source, offer.receipt())
+            {
+                log(self.core, index, vec![offer.receipt()]);
             }
         }
         for (target, _) in offer
@@ -364,7 +390,14 @@ impl Receiver<'_> {
 }
 
 impl Offer<'_> {
-    fn incoming(&self) -> Incoming<'_> {
+    const fn receipt(&self) -> Receipt {
+        Receipt {
+            id: self.arrival.message.id,
+            position: self.options.position,
+        }
+    }
+
+    pub(super) fn incoming(&self) -> Incoming<'_> {
         let message = &self.arrival.message;
         Incoming {
             content: &message.content,

@@ -1,6 +1,7 @@
 //! Enforces length limits, also on the messages that a queue holds when a policy changes.
 
 use tanda_model::ids::QueueIndex;
+use tanda_model::manage::browse::Load;
 use tanda_model::{Ordering, Overflow};
 
 use super::evict::Evictor;
@@ -55,10 +56,11 @@ impl Trimmer<'_> {
         if !is_far_over && fetches.join(Waiter::Queue(index), Waiter::Overflow(index)) {
             return;
         }
-        self.drop_excess(cx, index);
+        self.drop_excess(cx, index, Load::default());
     }
 
-    fn drop_excess(&mut self, cx: &mut Cx<'_>, index: QueueIndex) {
+    /// Drops messages until the queue is within its limits with `added`.
+    pub(crate) fn drop_excess(&mut self, cx: &mut Cx<'_>, index: QueueIndex, added: Load) {
         let queue = self.core.queue(index);
         let drops_largest = queue.settings().drops_largest;
         // In an ordered queue, dropping a message makes its successor ready, which may then be the
@@ -77,20 +79,16 @@ impl Trimmer<'_> {
         };
         // The choice of `drop-largest` must not depend on when a letter leaves, so it continues.
         while drops_largest || !self.core.queue(index).limits().waits_for_letter() {
-            let (mut bytes, mut largest) = (0, LargestBacklog::new(index));
-            while left > 0
-                && self
-                    .core
-                    .queue(index)
-                    .limits()
-                    .is_over(dropped.len() as u64, bytes)
-            {
+            let mut largest = LargestBacklog::new(index);
+            let mut removed = Load::default();
+            while left > 0 && self.core.queue(index).limits().is_over_with(added, removed) {
                 let taken = match drops_largest {
                     true => largest.take(cx, self.core, &mut reads),
                     false => Evictor::new(self.core).take_head(cx, index, &mut reads),
                 };
                 let Some(slot) = taken else { break };
-                bytes += self.core.queue(index).limits().body_bytes(slot);
+                removed.messages += 1;
+                removed.bytes += self.core.queue(index).limits().body_bytes(slot);
                 dropped.push(slot);
                 left -= 1;
                 if one_by_one {

@@ -3,7 +3,7 @@
 use tanda_model::ids::{ExchangeId, QueueIndex};
 use tanda_model::manage::Request;
 use tanda_model::manage::import::Request::{
-    CheckImport, FindMessages, ImportMessages, RestoreMessages,
+    CheckImport, FindKnownJobs, FindMessages, ImportMessages, RestoreMessages,
 };
 use tanda_model::typed::DataType;
 use tanda_model::{AdminReply, AdminRequest, ConfigRequest, Lsn, ReplyTo, VhostCounts, VhostId};
@@ -288,6 +288,7 @@ impl Engine {
             Request::Import(ImportMessages(it)) => message_importer!(self).on_import(cx, to, &it),
             Request::Import(RestoreMessages(it)) => operation_starter!(self).restore(cx, to, it),
             Request::Import(FindMessages(it)) => operation_starter!(self).find(cx, to, it),
+            Request::Import(FindKnownJobs(it)) => operation_starter!(self).find_known(cx, to, &it),
             Request::DefineQueue(it) => creator!(self).on_define_queue(cx, to, it),
             Request::ChangeSettings(it) => updater!(self).on_change_settings(cx, to, it),
             Request::Settings(it) => cx.answer(to, self.inspector().on_settings(&it).into()),

@@ -137,6 +137,9 @@ impl Admitter<'_> {
                 |it| it.body_bytes,
             );
         }
+        if let Some(it) = new.reservations_in(queue) {
+            it.add_to(&mut before);
+        }
         let growth_bytes = growth.map(|it| it.body_bytes.max(0).cast_unsigned());
         self.store
             .intake(index)

@@ -44,6 +44,7 @@ impl KeyLimits {
     ) -> Result<(), PublishError> {
         let (id, key) = (queue.identity().id, new.fairness_key_in(queue));
         let (held, lane) = queue.keys.held_by(&key);
+        let held = held + new.reservations_in(queue).map_or(0, |it| it.count_of(&key));
         let mut none = 0;
         let coming = planned.map_or(&mut none, |it| {
             it.0.entry((id, key.to_string())).or_default()

@@ -1,5 +1,6 @@
 //! Removes the messages that debounce has replaced. Their successors are logged first, so a crash
-//! can keep both but never lose both.
+//! can keep both but never lose both. The new jobs of a blocked batch are removed here too, so that
+//! they cause no overflow.
 
 use std::collections::BTreeMap;
 
@@ -35,8 +36,9 @@ impl Replacements {
         dedup: Option<u128>,
     ) -> Option<MessageId> {
         let id = store.remembered(cx, index, dedup)?;
-        let is_freed = self.0.contains_key(&(index, id))
-            && store.queue(index).settings().frees_replaced_keys();
+        let queue = store.queue(index);
+        let is_freed = (self.0.get(&(index, id)))
+            .is_some_and(|it| queue.settings().frees_replaced_keys() || is_cancelled(queue, *it));
         (!is_freed).then_some(id)
     }
 
@@ -73,11 +75,15 @@ impl Replacements {
                 (is_replaceable(queue, slot) && extractor.take(queue, slot) == Extracted::Taken)
                     .then_some(slot)
             });
-            let slots: Vec<_> = taken.collect();
+            let mut slots: Vec<_> = taken.collect();
+            let cancelled = Vec::from_iter(slots.extract_if(.., |it| is_cancelled(queue, *it)));
             let fate = match queue.settings().frees_replaced_keys() {
                 true => KeyFate::Forget,
                 false => KeyFate::Remember,
             };
+            if !cancelled.is_empty() {
+                DedupKeys(store).cancel_messages(cx, index, &cancelled, KeyFate::Forget);
+            }
             Recorder::new(store, index).record(&slots, EventKind::Replaced);
             DedupKeys(store).remove_messages(cx, index, &slots, (DepartureReason::Replaced, fate));
             // A successor must not overtake a message that a crash would restore.
@@ -85,4 +91,8 @@ impl Replacements {
             queue.stored_lsn = queue.last_lsn;
         }
     }
+}
+
+fn is_cancelled(queue: &Queue, slot: Slot) -> bool {
+    (queue.job_batches.as_ref()).is_some_and(|it| it.is_cancelled(slot))
 }

@@ -12,12 +12,13 @@ use super::import::MessageImporter;
 use super::writer::Writer;
 use crate::leader::context::Cx;
 use crate::leader::core::LeaderCore;
+use crate::leader::queue::dead_letters::failed_in::FailedIn;
 use crate::leader::queue::incoming::{Incoming, Origin};
 use crate::leader::store::accounting::Accounting;
 use crate::leader::store::messages::Messages;
 use crate::record::classified::UnclassifiedFields;
 use crate::record::dedup_key::KeyImage;
-use crate::record::image::{Image, begin_counted, finish_counted};
+use crate::record::image::{Image, ImageContent, begin_counted, finish_counted};
 use crate::record::lifetime::Lifetime;
 use crate::record::saved::{SavedMessage, SavedMessageBatch};
 use crate::record::{DEAD_LETTER_MARKER_MAX, Kind};
@@ -85,7 +86,10 @@ impl MessageRestorer<'_> {
 
     fn append(&mut self, cx: &mut Cx<'_>, saved: &SavedMessage<'_>) -> Result<(), PublishError> {
         let index = self.index;
-        let new = incoming(saved);
+        // In another broker, or after a queue was created again, its numbers name another batch.
+        let stripped = FailedIn::remove_from(Content::new(saved.image.form, saved.content));
+        let bytes = stripped.as_deref().unwrap_or(saved.content);
+        let new = incoming(saved, bytes);
         self.check(&new)?;
         let awaits_script =
             saved.image.unclassified.is_some() && self.core.queue(index).holds_publishes();
@@ -128,6 +132,7 @@ impl MessageRestorer<'_> {
             body_len: queue.limits().measure_body(new.form, new.content),
             is_spilled: false,
             job_batch: None,
+            content: ImageContent::Here { offset: 0, bytes },
             ..saved.image
         };
         let record = self.begin_record(cx, Kind::Image, index);
@@ -232,13 +237,13 @@ impl MessageRestorer<'_> {
     }
 }
 
-fn incoming<'a>(saved: &SavedMessage<'a>) -> Incoming<'a> {
-    let content = Content::new(saved.image.form, saved.content).without_attributes();
+fn incoming<'a>(saved: &SavedMessage<'a>, bytes: &'a [u8]) -> Incoming<'a> {
+    let content = Content::new(saved.image.form, bytes).without_attributes();
     Incoming {
         content,
         buffer: None,
         form: saved.image.form,
-        attributes: saved.content.get(content.len()..).unwrap_or_default(),
+        attributes: bytes.get(content.len()..).unwrap_or_default(),
         key: saved.image.key,
         weight: saved.image.weight,
         idempotency_key: &[],

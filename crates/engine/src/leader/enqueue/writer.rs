@@ -23,9 +23,12 @@ use crate::leader::store::accounting::Accounting;
 use crate::leader::store::atomic::AtomicStep;
 use crate::leader::store::ledgers::Ledgers;
 use crate::leader::store::recorder::Recorder;
+use crate::record::job_batch::Joining;
 use crate::record::stored::{StoredAt, StoredMessage};
 use crate::state::messages::MessageChange;
 use crate::state::queue::entries::{NIL, Slot};
+
+const BLOCKED_DELAY_MS: u64 = 1_000;
 
 /// The result of storing a message in its targets.
 #[derive(Clone, Copy, Debug, Default)]
@@ -129,9 +132,17 @@ impl Writer<'_> {
         let position = queue.next_position();
         let (key, ttl_ms) = (new.fairness_key_in(queue), new.ttl_ms_in(queue));
         let successor = Successor::new(queue, new, keys.group, self.core.config());
-        let debounced = successor.map(|it| it.plan(id.enqueued_at()));
-        let due = debounced.as_ref().map_or(due, |it| due.max(it.due));
         let named = NamedJobBatch::of(queue, new, self.core.config());
+        let job_batch = named.as_ref().and_then(|it| it.joining(queue, new));
+        let is_blocked = matches!(job_batch, Some(Joining::Existing(it)) if queue.job_batches().is_cancelled(it));
+        let debounced = successor
+            .filter(|_| !is_blocked)
+            .map(|it| it.plan(id.enqueued_at()));
+        let due = match is_blocked {
+            // A delayed message can be removed without a walk along its lane.
+            true => Some(id.enqueued_at().after_ms(BLOCKED_DELAY_MS)),
+            false => debounced.as_ref().map_or(due, |it| due.max(it.due)),
+        };
         #[expect(clippy::cast_possible_truncation, reason = "the size was checked")]
         let message = &StoredMessage {
             key: &key,
@@ -146,7 +157,7 @@ impl Writer<'_> {
             form: new.form,
             body_len: queue.limits().measure_body(new.form, new.content),
             is_spilled,
-            job_batch: named.as_ref().and_then(|it| it.joining(queue, new)),
+            job_batch,
             len: (new.content.len() + new.attributes.len()) as u32,
         };
         let may_record = Recorder::may_record_all(queue);
@@ -173,6 +184,8 @@ impl Writer<'_> {
         }
         if let Some(it) = debounced {
             self.inbound.replacements.add(index, queue, slot, it);
+        } else if is_blocked {
+            self.inbound.replacements.insert(index, queue, &[slot]);
         }
         if is_transient {
             self.store_transient(cx, index, slot, new, shared);

@@ -1,18 +1,48 @@
 //! Reports the job batches of a queue.
 
-use tanda_model::Millis;
+use std::collections::BTreeSet;
+
 use tanda_model::manage::job_batches::{
     FinalJobReport, FinalJobState, IDLE_MS, JobBatchName, JobBatchPage, JobBatchReport,
     JobBatchSummary, ListJobBatches, PAGE_JOB_BATCHES_MAX,
 };
+use tanda_model::{Millis, VhostId};
 
 use crate::leader::queue::Queue;
+use crate::leader::store::QueueStore;
 use crate::record::job_batch::{Fate, JobBatchNumber};
 use crate::state::queue::job_batches::table::Task;
 
 /// The bytes of fairness keys that a page examines, and the least that a batch counts for.
 const PAGE_BYTES: usize = 1 << 20;
 const VISIT_BYTES: usize = 512;
+
+/// The queues that the final jobs of this group come from or go to; with `only`, at most that one.
+pub(crate) fn needed_queues(
+    store: &QueueStore,
+    vhost: VhostId,
+    only: Option<&str>,
+) -> BTreeSet<String> {
+    let mut names = BTreeSet::new();
+    let with_batches = store
+        .queues()
+        .iter()
+        .filter(|it| it.1.job_batches.is_some());
+    for (_, queue) in with_batches.filter(|it| it.1.identity().vhost == vhost) {
+        let table = queue.job_batches();
+        let own = table
+            .needed_queues("")
+            .next()
+            .map(|_| &*queue.identity().name);
+        let targets = table.needed_queues(only.unwrap_or(""));
+        let all = targets.take(only.map_or(usize::MAX, |_| 1)).chain(own);
+        // A queue that has moved leaves an outdated copy.
+        let is_current = queue.placement().is_here() || queue.placement().is_frozen();
+        let selected = all.filter(|it| is_current && only.is_none_or(|only| only == *it));
+        names.extend(selected.map(str::to_owned));
+    }
+    names
+}
 
 #[derive(derive_more::Constructor)]
 pub(crate) struct JobBatchReports<'a> {
@@ -69,7 +99,10 @@ impl JobBatchReports<'_> {
                 });
                 break;
             }
-            if request.state.is_none_or(|state| state == it.state) {
+            if request
+                .state
+                .is_none_or(|state| state.name() == it.state.name())
+            {
                 page.batches.extend(self.one(number).map(|it| *it));
             }
             after = (&it.key, &it.name);

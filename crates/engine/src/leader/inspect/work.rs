@@ -9,7 +9,7 @@ use tanda_model::{Millis, QueueNotFound};
 
 use super::costs::QueueCosts;
 use super::demand::DemandCount;
-use super::job_batches::JobBatchReports;
+use super::job_batches::{JobBatchReports, needed_queues};
 use super::jobs::JobSearch;
 use super::sampler::{QUEUE_COST, SLICE_BUDGET};
 use super::shares;
@@ -66,6 +66,9 @@ impl<'a> WorkQueries<'a> {
                 Reply::SampleLargeQueues(
                     self.faults(it.from, |it, _| super::move_size::report(core, it)),
                 )
+            }
+            Request::ListFinalJobQueues(it) => {
+                Reply::ListFinalJobQueues(needed_queues(self.core, it.vhost, it.name.as_deref()))
             }
             Request::SampleJobBatches(it) => {
                 Reply::SampleJobBatches(self.faults(it.from, |queue, now| {

@@ -5,11 +5,13 @@ use std::sync::Arc;
 
 use tanda_model::ids::QueueIndex;
 use tanda_model::manage::job_batches::{
-    CancelJobBatch, CloseJobBatch, JobBatchError, JobBatchRef, JobBatchReport, JobBatchState,
-    JobBatchUpdate, NAME_BYTES_MAX, Reply, Request, parse_name,
+    BlockJobBatch, CancelJobBatch, CloseJobBatch, JobBatchError, JobBatchRef, JobBatchReport,
+    JobBatchState, JobBatchUpdate, NAME_BYTES_MAX, Reply, Request, parse_name,
 };
 use tanda_model::{Feature, ReplyTo, VhostId};
 
+use super::storable;
+use crate::leader::agenda::job_batches::Cancellation;
 use crate::leader::context::Cx;
 use crate::leader::inspect::job_batches::JobBatchReports;
 use crate::leader::operations::cancel_job_batch::Cancelling;
@@ -38,7 +40,17 @@ impl JobBatchAdmin<'_> {
         let (vhost, queue) = request.queue();
         let index = self.find_queue(vhost, queue);
         let reply = match request {
-            Request::CancelJobBatch(it) => return self.on_cancel(cx, to, it),
+            Request::CancelJobBatch(CancelJobBatch { batch }) => {
+                let blocks = false;
+                return self.on_cancel(cx, Cancellation { to, batch, blocks });
+            }
+            Request::BlockJobBatch(BlockJobBatch { batch }) => {
+                let blocks = true;
+                return self.on_cancel(cx, Cancellation { to, batch, blocks });
+            }
+            Request::CheckFinalJob(it) => Reply::CheckFinalJob(
+                (index.ok()).and_then(|index| storable::check(self.store, index, &it)),
+            ),
             Request::CloseJobBatch(it) => {
                 Reply::CloseJobBatch(index.and_then(|index| self.close(cx, index, it)))
             }
@@ -55,9 +67,10 @@ impl JobBatchAdmin<'_> {
         cx.answer(to, reply.into());
     }
 
-    pub(super) fn on_cancel(&mut self, cx: &mut Cx<'_>, to: ReplyTo, request: CancelJobBatch) {
-        if let Some(result) = self.cancel(cx, to, request).transpose() {
-            cx.answer(to, Reply::CancelJobBatch(result).into());
+    pub(super) fn on_cancel(&mut self, cx: &mut Cx<'_>, request: Cancellation) {
+        let Cancellation { to, blocks, .. } = request;
+        if let Some(result) = self.cancel(cx, request).transpose() {
+            cx.answer(to, Cancellation::reply(blocks, result));
         }
     }
 
@@ -78,6 +91,13 @@ impl JobBatchAdmin<'_> {
             Err(error) => return Err(error),
         };
         let is_changed = batch.state == JobBatchState::Open;
+        let is_closed = !is_changed && !batch.state.is_cancelled();
+        if is_closed
+            && (request.then.as_ref()).is_some_and(|it| !batch.has_final_job(it))
+            && self.store.config().supports(Feature::FinalJobChecks)
+        {
+            return Err(JobBatchError::OtherFinalJob);
+        }
         if is_changed {
             if let Some(mut job) = request.then {
                 self.check_room(cx, index, &batch.key, job.content_bytes())?;
@@ -158,27 +178,39 @@ impl JobBatchAdmin<'_> {
     fn cancel(
         &mut self,
         cx: &mut Cx<'_>,
-        to: ReplyTo,
-        request: CancelJobBatch,
+        request: Cancellation,
     ) -> Result<Option<JobBatchUpdate>, JobBatchError> {
+        let Cancellation { to, blocks, .. } = request;
+        if blocks && !self.store.config().supports(Feature::BlockedBatches) {
+            return Err(JobBatchError::NeedsFinalize);
+        }
         let index = self.find_queue(request.batch.vhost, &request.batch.queue)?;
         let (number, batch) = self.find(index, &request.batch)?;
         let table = self.store.queue(index).job_batches();
         let mut cancelled = vec![number];
         if batch.state.has_ended() {
             cancelled = table.waiting_namesakes(batch).take(NAMESAKES_MAX).collect();
-            if cancelled.is_empty() && batch.state == JobBatchState::Finished {
+            // Only the newest batch of a name can block it.
+            let has_effect = if blocks {
+                cancelled.contains(&number)
+            } else {
+                !cancelled.is_empty()
+            };
+            if !has_effect && batch.state == JobBatchState::Finished {
                 return Err(JobBatchError::Finished);
             }
             let is_in_doubt = |it: &JobBatchNumber| !table.retry(*it).is_refused;
             if self.store.config().has_groups && cancelled.iter().any(is_in_doubt) {
-                return self.hold(index, to, request).map(|()| None);
+                return self.hold(index, request).map(|()| None);
+            }
+            if blocks && batch.state == JobBatchState::Cancelled {
+                cancelled.insert(0, number);
             }
         }
         let is_changed = !cancelled.is_empty();
         let number = cancelled.first().copied().unwrap_or(number);
         for number in cancelled.into_iter().rev() {
-            JobBatchLog::new(self.store, index).cancel(cx, number);
+            JobBatchLog::new(self.store, index).cancel(cx, number, blocks);
         }
         let batch = self.report(cx, index, number)?;
         let update = JobBatchUpdate { is_changed, batch };
@@ -187,25 +219,20 @@ impl JobBatchAdmin<'_> {
         }
         let queue = self.store.queue(index);
         let work = Work::CancelJobBatch(
-            Cancelling::of_request(queue.job_batches(), number, update).into(),
+            Cancelling::of_request(queue.job_batches(), number, update, blocks).into(),
         );
         self.operations.push_back(Operation::of(queue, to, work));
         Ok(None)
     }
 
     /// A final job that another group may have stored cannot be reported as dropped.
-    fn hold(
-        &mut self,
-        index: QueueIndex,
-        to: ReplyTo,
-        request: CancelJobBatch,
-    ) -> Result<(), JobBatchError> {
+    fn hold(&mut self, index: QueueIndex, request: Cancellation) -> Result<(), JobBatchError> {
         const IN_DOUBT: &str = "the final job's queue has not answered yet, and may have stored \
             the job; try again later";
         let id = self.store.queue(index).identity().id;
         let held = self.store.agenda_mut().job_batches.sending.get_mut(&id);
         held.filter(|it| it.len() < HELD_MAX)
-            .map(|it| it.push((to, request)))
+            .map(|it| it.push(request))
             .ok_or_else(|| JobBatchError::NoRoom(IN_DOUBT.to_owned()))
     }
 

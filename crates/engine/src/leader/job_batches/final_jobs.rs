@@ -13,6 +13,7 @@ use tanda_model::{DeadLetterProblem, GroupId};
 use crate::leader::context::Cx;
 use crate::leader::core::LeaderCore;
 use crate::leader::dead_letter::departures::{LETTER_BATCH_BYTES, stamp};
+use crate::leader::dead_letter::final_jobs::FinalJobReceiver;
 use crate::leader::dead_letter::receiver::{Offer, Origin, Receiver};
 use crate::leader::dead_letter::router::route_to_queue;
 use crate::leader::enqueue::Inbound;
@@ -115,11 +116,9 @@ impl FinalJobSender<'_> {
             origin: Origin::Unstored,
             is_transient: false,
         };
-        let room = &mut self.core.atomic_budget();
-        let mut receiver = Receiver::new(self.core, self.inbound);
-        let mut plan = receiver.plan(cx, offer, &BTreeSet::new(), room);
-        plan.outcome.merge(routed.outcome);
-        receiver.commit(cx, offer, plan, |store, cx, outcome| {
+        let receiver = FinalJobReceiver(Receiver::new(self.core, self.inbound));
+        receiver.receive(cx, offer, &BTreeSet::new(), |store, cx, mut outcome| {
+            outcome.merge(routed.outcome);
             on_outcome(store, cx, index, number, &outcome)
         });
     }

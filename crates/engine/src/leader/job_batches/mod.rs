@@ -3,3 +3,4 @@
 pub(crate) mod admin;
 mod final_jobs;
 pub(crate) mod runner;
+mod storable;

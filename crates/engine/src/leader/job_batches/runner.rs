@@ -4,11 +4,12 @@ use std::collections::VecDeque;
 
 use tanda_model::cluster::call::ReturnKind;
 use tanda_model::ids::QueueIndex;
-use tanda_model::manage::job_batches::{FinalJob, JobBatchError, JobBatchState, Reply};
+use tanda_model::manage::job_batches::{FinalJob, JobBatchError, JobBatchState};
 use tanda_model::{Millis, QueueId};
 
 use super::admin::JobBatchAdmin;
 use super::final_jobs::FinalJobSender;
+use crate::leader::agenda::job_batches::Cancellation;
 use crate::leader::context::Cx;
 use crate::leader::core::LeaderCore;
 use crate::leader::enqueue::Inbound;
@@ -92,18 +93,18 @@ impl JobBatchRunner<'_> {
             .remove(&id)
             .unwrap_or_default();
         let Some(index) = self.core.lookup().served(id) else {
-            for (to, _) in held {
+            for Cancellation { to, blocks, .. } in held {
                 let text = "the queue was moved or deleted meanwhile; try again".to_owned();
                 cx.answer(
                     to,
-                    Reply::CancelJobBatch(Err(JobBatchError::NoRoom(text))).into(),
+                    Cancellation::reply(blocks, Err(JobBatchError::NoRoom(text))),
                 );
             }
             return;
         };
         self.sender(index).on_relayed(cx, numbers, result);
-        for (to, request) in held {
-            JobBatchAdmin::new(self.core, self.operations).on_cancel(cx, to, request);
+        for request in held {
+            JobBatchAdmin::new(self.core, self.operations).on_cancel(cx, request);
         }
         drop(self.core.changing(index));
     }

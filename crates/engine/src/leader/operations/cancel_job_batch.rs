@@ -4,11 +4,12 @@ use core::ops::Range;
 
 use tanda_model::ids::QueueIndex;
 use tanda_model::manage::browse::Filter;
-use tanda_model::manage::job_batches::{JobBatchError, JobBatchUpdate, Reply};
+use tanda_model::manage::job_batches::{JobBatchError, JobBatchUpdate};
 use tanda_model::manage::messages::RemovalStep;
 use tanda_model::{AdminReply, ReplyTo};
 
 use super::removal::{RemovalMode, Removing};
+use crate::leader::agenda::job_batches::Cancellation;
 use crate::leader::context::Cx;
 use crate::leader::core::LeaderCore;
 use crate::leader::inspect::job_batches::JobBatchReports;
@@ -25,6 +26,7 @@ pub(crate) struct Cancelling {
     step: Option<Removing>,
     /// The batch of a request. It may be forgotten during the pass, so each slice updates this.
     requested: Option<(JobBatchNumber, JobBatchUpdate)>,
+    blocks: bool,
 }
 
 impl Cancelling {
@@ -32,11 +34,13 @@ impl Cancelling {
         table: &JobBatchTable,
         number: JobBatchNumber,
         update: JobBatchUpdate,
+        blocks: bool,
     ) -> Self {
         Self {
             positions: positions_of(table, number),
             step: None,
             requested: Some((number, update)),
+            blocks,
         }
     }
 
@@ -48,6 +52,7 @@ impl Cancelling {
             positions: positions.unwrap_or_default(),
             step: None,
             requested: None,
+            blocks: false,
         }
     }
 
@@ -86,7 +91,7 @@ impl Cancelling {
 
     pub(super) fn reply(&self) -> AdminReply {
         let update = self.requested.as_ref().map(|(_, it)| it.clone());
-        Reply::CancelJobBatch(update.ok_or(JobBatchError::NotFound)).into()
+        Cancellation::reply(self.blocks, update.ok_or(JobBatchError::NotFound))
     }
 
     fn next_step(&self, queue: &Queue) -> Option<RemovalStep> {

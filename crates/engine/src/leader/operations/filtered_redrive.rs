@@ -19,13 +19,14 @@ use super::filter::Matcher;
 use super::redrive::{Redriver, Returns};
 use super::relayed::{Relayed, skip_of};
 use super::scan::{Scan, WINDOW_MESSAGES};
-use super::stay::{Stay, refusal};
+use super::stay::{Stay, check_job_batch, refusal};
 use super::taker::Taker;
 use super::{Candidates, SliceResult};
 use crate::leader::context::Cx;
 use crate::leader::dead_letter::receiver::{Offer, Origin, Receiver};
 use crate::leader::dead_letter::source::Source;
 use crate::leader::queue::browse::found::Found;
+use crate::leader::queue::dead_letters::failed_in::FailedIn;
 use crate::leader::queue::dead_letters::outgoing::Outgoing;
 use crate::leader::queue::dead_letters::waiter::{LetterKind, Waiter};
 use crate::leader::store::QueueStore;
@@ -237,10 +238,16 @@ impl Redriving {
         if !(waits.contains(&found.location) || self.is_plain && is_throttled) {
             return Err(Stay::Skipped(Skip::InUse, None));
         }
+        let failed_in = FailedIn::of_stored(queue, found.job_batch, content);
+        let is_outside = check_job_batch(parts.core, failed_in)?;
         match parent {
             Some((index, name)) => self.return_to_parent(parts, cx, found, (index, &name), content),
             None => self.transfer(parts, cx, found, content),
+        }?;
+        if is_outside {
+            *(self.progress.skipped.entry((Skip::OutsideBatch, None))).or_default() += 1;
         }
+        Ok(())
     }
 
     fn return_to_parent(

@@ -91,7 +91,11 @@ impl Forgetting {
             let mut log = JobBatchLog::new(store, index);
             log.forget(cx, forgotten);
             for number in busy {
-                log.update(cx, number, |it| it.is_obsolete = true);
+                log.update(cx, number, |it| {
+                    it.is_obsolete = true;
+                    // A batch with failed jobs would stay for their redrive.
+                    it.jobs.removed += core::mem::take(&mut it.jobs.failed);
+                });
             }
         }
     }

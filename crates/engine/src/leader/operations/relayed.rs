@@ -146,6 +146,7 @@ pub(super) fn skip_of(outcome: &Outcome) -> Option<Skip> {
         None => None,
         Some(DeadLetterProblem::NoRoute) => Some(Skip::Missing),
         Some(DeadLetterProblem::Refused) => Some(Skip::Full),
+        Some(DeadLetterProblem::CancelledBatch) => Some(Skip::CancelledBatch),
         Some(_) => Some(Skip::Refused),
     }
 }

@@ -4,8 +4,8 @@
 use std::collections::BTreeSet;
 
 use tanda_model::ids::QueueIndex;
-use tanda_model::manage::import::{FindMessages, Reply, RestoreError, RestoreMessages};
-use tanda_model::{AdminReply, MessageId, ReplyTo};
+use tanda_model::manage::import::{FindMessages, KnownJob, Reply, RestoreError, RestoreMessages};
+use tanda_model::{AdminReply, DepartureReason, MessageId, ReplyTo};
 
 use super::bulk_search::BulkSearch;
 use crate::leader::context::Cx;
@@ -100,4 +100,35 @@ impl Finding {
         });
         Some(Reply::FindMessages(found).into())
     }
+}
+
+/// The messages of a batch that a queue knows by their deduplication keys. In doubt, a message is
+/// unknown.
+pub(super) fn known_jobs(
+    store: &QueueStore,
+    index: QueueIndex,
+    batch: &[u8],
+) -> Result<Vec<(MessageId, KnownJob)>, RestoreError> {
+    let keys = &store.queue(store.queues().dedup_owner(index)).dedup;
+    let known = SavedMessageBatch::decode(batch)?
+        .into_iter()
+        .filter_map(|saved| {
+            let (id, holder) = (saved.image.id, keys.image_of(saved.dedup?)?);
+            let is_completed = holder.outcome.is_some_and(|it| {
+                matches!(
+                    it.reason(),
+                    DepartureReason::Acknowledged | DepartureReason::DeliveredNoAck
+                ) && !it.is_from_dead_letter_queue()
+            });
+            let is_successor = holder.id > id && holder.belongs_to(saved.image.key) == Some(true);
+            let known = match (holder.id == id, holder.left) {
+                (true, None) => KnownJob::Present,
+                (true, Some(_)) if is_completed => KnownJob::Completed,
+                (false, None) => KnownJob::SentAgain,
+                (false, Some(_)) if is_completed && is_successor => KnownJob::SentAgain,
+                (_, Some(_)) => return None,
+            };
+            Some((id, known))
+        });
+    Ok(known.collect())
 }

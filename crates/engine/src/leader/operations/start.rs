@@ -6,7 +6,9 @@ use tanda_model::ids::QueueIndex;
 use tanda_model::manage::browse::{
     BrowseError, Filter, RedriveSource, RedriveStep, Reply, Request,
 };
-use tanda_model::manage::import::{self, FindMessages, RestoreError, RestoreMessages};
+use tanda_model::manage::import::{
+    self, FindKnownJobs, FindMessages, RestoreError, RestoreMessages,
+};
 use tanda_model::manage::messages;
 use tanda_model::manage::messages::{MessageError, RemovalStep};
 use tanda_model::{
@@ -162,6 +164,13 @@ impl OperationStarter<'_> {
             }
             Err(error) => cx.answer(to, import::Reply::FindMessages(Err(error)).into()),
         }
+    }
+
+    pub(crate) fn find_known(&self, cx: &mut Cx<'_>, to: ReplyTo, request: &FindKnownJobs) {
+        let found = self.find_browsed(to, request.vhost, &request.name);
+        let known = (found.map_err(RestoreError::Queue))
+            .and_then(|index| super::restore::known_jobs(self.core, index, &request.batch));
+        cx.answer(to, import::Reply::FindKnownJobs(known).into());
     }
 
     fn find_browsed(

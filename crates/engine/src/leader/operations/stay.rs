@@ -1,9 +1,11 @@
 //! Why a redrive leaves a message in its queue.
 
+use tanda_model::Feature;
 use tanda_model::ids::QueueIndex;
 use tanda_model::manage::browse::{Load, Skip};
 
 use super::taker::NotTaken;
+use crate::leader::queue::dead_letters::failed_in::FailedIn;
 use crate::leader::store::QueueStore;
 
 /// Why a message has not moved.
@@ -29,6 +31,22 @@ impl From<NotTaken> for Stay {
             NotTaken::InUse => Self::Skipped(Skip::InUse, None),
             NotTaken::Unreadable => Self::Skipped(Skip::Unreadable, None),
         }
+    }
+}
+
+/// Whether a dead letter that has moved may be outside its job batch. That is unknown for a batch
+/// of another group.
+pub(super) fn check_job_batch(
+    store: &QueueStore,
+    failed_in: Option<FailedIn>,
+) -> Result<bool, Stay> {
+    let Some(it) = failed_in.filter(|_| store.config().supports(Feature::BlockedBatches)) else {
+        return Ok(false);
+    };
+    let index = store.lookup().served(it.queue);
+    match index.and_then(|index| store.queue(index).job_batches().get(it.job_batch)) {
+        Some(it) if it.state.is_cancelled() => Err(Stay::Skipped(Skip::CancelledBatch, None)),
+        batch => Ok(batch.is_none_or(|it| it.state.has_ended())),
     }
 }
 

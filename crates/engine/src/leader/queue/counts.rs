@@ -22,7 +22,15 @@ impl Queue {
         let pause = self.controls.as_ref().and_then(|it| it.ends.first());
         let pause = pause.map(|(at, _)| *at);
         let cooldown = self.tenants.as_ref().and_then(|it| it.cooldowns.next_end());
-        let ends = [expiry, pending_dead_letters, unused, pause, cooldown];
+        let reserved = self.body_lens.reservations.next_end();
+        let ends = [
+            expiry,
+            pending_dead_letters,
+            unused,
+            pause,
+            cooldown,
+            reserved,
+        ];
         waits.into_iter().chain(ends).flatten().min()
     }
 

@@ -14,6 +14,7 @@ use tanda_wire::amqp;
 
 use super::Queue;
 use super::retention::limits::PlannedLength;
+use super::retention::reservations::Reservations;
 use super::scripts::parking::NextTry;
 use crate::leader::x_death::copies::marks_dead_letter;
 use crate::state::queue::unclassified::Unclassified;
@@ -126,6 +127,14 @@ impl<'a> Incoming<'a> {
                 Cow::Owned(key)
             }
         }
+    }
+
+    /// The places that the message may not take.
+    #[inline]
+    pub(crate) fn reservations_in<'q>(&self, queue: &'q Queue) -> Option<&'q Reservations> {
+        queue
+            .reservations()
+            .filter(|_| self.origin != Origin::FinalJob)
     }
 
     /// Whether the message is transient.

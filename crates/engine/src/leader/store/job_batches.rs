@@ -64,9 +64,12 @@ impl JobBatchLog<'_> {
     }
 
     /// Ends a batch without its final job. The caller removes the other jobs.
-    pub(crate) fn cancel(&mut self, cx: &mut Cx<'_>, number: JobBatchNumber) {
+    pub(crate) fn cancel(&mut self, cx: &mut Cx<'_>, number: JobBatchNumber, blocks: bool) {
         self.update(cx, number, |it| {
-            it.state = JobBatchState::Cancelled;
+            it.state = match blocks || it.state == JobBatchState::Blocked {
+                true => JobBatchState::Blocked,
+                false => JobBatchState::Cancelled,
+            };
             it.end_final_job(Fate::Dropped);
         });
     }

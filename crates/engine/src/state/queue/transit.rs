@@ -90,8 +90,13 @@ impl Transit {
             .unwrap_or_default()
     }
 
-    pub(crate) fn has_receipt(&self, source: QueueId, id: MessageId) -> bool {
-        (self.sources.get(&source)).is_some_and(|it| it.receipts.contains_key(&id))
+    /// A restored message has its old ID, but a new position.
+    pub(crate) fn has_receipt(&self, source: QueueId, receipt: Receipt) -> bool {
+        let position = self
+            .sources
+            .get(&source)
+            .and_then(|it| it.receipts.get(&receipt.id));
+        position == Some(&receipt.position)
     }
 
     /// Up to [`RECORD_RECEIPTS`] receipts of a source, in the order of their IDs.

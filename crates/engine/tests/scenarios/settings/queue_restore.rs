@@ -22,7 +22,11 @@ fn filled(settings: &str, messages: impl IntoIterator<Item = Msg>) -> Broker {
 }
 
 pub(super) fn save(b: &mut Broker, name: &str) -> RestoreMessages {
-    let records = back_up(b);
+    save_from(&mut b.h, name)
+}
+
+pub(crate) fn save_from(h: &mut Harness, name: &str) -> RestoreMessages {
+    let records = back_up(h);
     let mut finder = QueueFinder::new("/", name);
     let queue = records.iter().find_map(|it| finder.push(it).unwrap());
     let mut images = BTreeMap::new();
@@ -37,7 +41,7 @@ pub(super) fn save(b: &mut Broker, name: &str) -> RestoreMessages {
             }
         }
     }
-    let mut batch = SavedMessageBatch::new(b.h.config.wall_offset);
+    let mut batch = SavedMessageBatch::new(h.config.wall_offset);
     for image in images.values() {
         batch.push(image, |id| keys.get(&id).copied()).unwrap();
     }

@@ -9,11 +9,11 @@ use crate::scenarios::broker::{Broker, fail, job};
 
 const MESSAGES: u64 = 160;
 
-pub(super) fn back_up(b: &mut Broker) -> Vec<Vec<u8>> {
+pub(super) fn back_up(h: &mut Harness) -> Vec<Vec<u8>> {
     let [mut snapshot, mut bare, mut whole] = [const { Vec::new() }; 3];
-    b.h.engine.begin_snapshot(b.h.now, &b.h.journal);
-    while !b.h.engine.snapshot_slice(10, &mut snapshot) {}
-    let journal = &mut b.h.journal;
+    h.engine.begin_snapshot(h.now, &h.journal);
+    while !h.engine.snapshot_slice(10, &mut snapshot) {}
+    let journal = &mut h.journal;
     for record in snapshot {
         expand_state(
             &record,
@@ -39,7 +39,7 @@ pub(super) fn restore(original: &mut Broker, queue_hot: u64) -> (Broker, usize) 
         ..config.clone()
     });
     let mut journal = MemJournal::new(config.segment_shift);
-    for record in back_up(original) {
+    for record in back_up(&mut original.h) {
         journal.append(&record);
         planner
             .push(&record)

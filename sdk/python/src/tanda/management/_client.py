@@ -353,10 +353,15 @@ class Management:
         return self._change_batch(path, encode_closing(then, allow_empty=allow_empty))
 
     def cancel_job_batch(
-        self, queue: str, name: Key, *, fairness_key: Key | None = None
+        self, queue: str, name: Key, *, fairness_key: Key | None = None, block: bool = False
     ) -> JobBatch:
-        """Remove a batch's waiting and running jobs. The broker stores no final job."""
-        return self._change_batch(self._batch_path(queue, name, fairness_key, "/cancel"))
+        """Remove a batch's waiting and running jobs. The broker stores no final job.
+
+        With `block`, it also removes later jobs of that name until the queue forgets the batch.
+        A broker before 0.1.5 refuses that option.
+        """
+        path = self._batch_path(queue, name, fairness_key, "/cancel")
+        return self._change_batch(f"{path}&block=true" if block else path)
 
     def job_batch(self, queue: str, name: Key, *, fairness_key: Key | None = None) -> JobBatch:
         """Return a batch's progress. A missing one gives `batch_not_found`."""

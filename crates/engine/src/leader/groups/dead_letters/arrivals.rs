@@ -5,6 +5,7 @@ use tanda_model::dead_letter::relay::{LetterBatch, Outcome};
 
 use crate::leader::context::Cx;
 use crate::leader::core::LeaderCore;
+use crate::leader::dead_letter::final_jobs::FinalJobReceiver;
 use crate::leader::dead_letter::receiver::{Offer, Origin, Receiver};
 use crate::leader::enqueue::Inbound;
 use crate::leader::policy::Policies;
@@ -23,7 +24,7 @@ impl Arrivals<'_> {
         cx: &mut Cx<'_>,
         mut batch: LetterBatch<Arrival>,
     ) -> Vec<Outcome> {
-        let mut outcomes = Vec::with_capacity(batch.items.len());
+        let mut outcomes: Vec<Outcome> = Vec::with_capacity(batch.items.len());
         for (arrival, options) in batch.items.iter().zip(batch.options) {
             self.match_policies(cx, arrival);
             let offer = &Offer {
@@ -34,11 +35,15 @@ impl Arrivals<'_> {
             };
             let room = &mut self.core.atomic_budget();
             let mut receiver = Receiver::new(self.core, self.inbound);
-            let plan = receiver.plan(cx, offer, &batch.blocked, room);
-            batch
-                .blocked
-                .extend(plan.outcome.waits.iter().map(|it| it.obstacle));
-            receiver.commit(cx, offer, plan, |_, _, outcome| outcomes.push(outcome));
+            let finish = |_: &mut _, _: &mut Cx<'_>, outcome| outcomes.push(outcome);
+            if arrival.is_redrive && options.waits_for_room {
+                FinalJobReceiver(receiver).receive(cx, offer, &batch.blocked, finish);
+            } else {
+                let plan = receiver.plan(cx, offer, &batch.blocked, room);
+                receiver.commit(cx, offer, plan, finish);
+            }
+            let waits = outcomes.last().into_iter().flat_map(|it| &it.waits);
+            batch.blocked.extend(waits.map(|it| it.obstacle));
         }
         outcomes
     }

@@ -155,22 +155,21 @@ impl ReceiptChecker<'_> {
         check: &ReceiptCheck,
         gone: impl IntoIterator<Item = bool>,
     ) {
+        let QueuePair { target, source } = check.pair;
+        let index = self.store.lookup().served(target);
+        // A restored message with the same ID may have replaced a receipt meanwhile.
+        let is_current =
+            |it| index.is_some_and(|at| self.store.queue(at).transit.has_receipt(source, it));
         let answered = check.receipts.iter().zip(gone);
         let ids: Vec<_> = answered
-            .filter_map(|(it, is_gone)| is_gone.then_some(it.id))
+            .filter_map(|(it, is_gone)| (is_gone && is_current(*it)).then_some(it.id))
             .collect();
         let after = check.receipts.get(RECORD_RECEIPTS - 1).map(|it| it.id);
         self.store
             .agenda_mut()
             .receipts
             .on_checked(check.pair, cx.now, after, ids.len());
-        let QueuePair { target, source } = check.pair;
-        if let Some(index) = self
-            .store
-            .lookup()
-            .served(target)
-            .filter(|_| !ids.is_empty())
-        {
+        if let Some(index) = index.filter(|_| !ids.is_empty()) {
             self.store
                 .commit_relay(cx, index, RelayRecord::Released { source, ids });
         }

@@ -30,6 +30,27 @@ impl FailedIn {
         Self::decode(content.attribute(FAILED_IN)?)
     }
 
+    /// For a message that `holder` has, with the batch that it names there.
+    pub(crate) fn of_stored(
+        holder: &QueueState,
+        job_batch: Option<JobBatchNumber>,
+        content: Content<'_>,
+    ) -> Option<Self> {
+        match job_batch {
+            Some(it) => holder.is_dead_letter().then(|| Self::new(holder, it)),
+            None => Self::of(content),
+        }
+    }
+
+    /// A copy of a content without this attribute, if it has one.
+    pub(crate) fn remove_from(content: Content<'_>) -> Option<Vec<u8>> {
+        content.attribute(FAILED_IN)?;
+        let others = Vec::from_iter(content.attributes().filter(|it| it.0 != FAILED_IN));
+        let mut out = content.without_attributes().to_vec();
+        put_attributes(&mut out, others.into_iter());
+        Some(out)
+    }
+
     pub(crate) fn among(attributes: &[u8]) -> Option<Self> {
         Self::decode(Pairs::new(attributes).named(FAILED_IN)?)
     }

@@ -1,9 +1,11 @@
 //! Builds the letter that carries the final job of a batch.
 
 use tanda_model::manage::job_batches::{FINAL_JOB_HEADERS, FinalJob};
-use tanda_model::{DeadLetterReason, Envelope, Form, MessageId};
-use tanda_wire::amqp::{PropertyValues, ShortStr, Table, TableWriter, Value};
+use tanda_model::schedule::FAIRNESS_HEADER;
+use tanda_model::{Content, DeadLetterReason, Envelope, Form, MessageId};
+use tanda_wire::amqp::{Properties, PropertyValues, ShortStr, Table, TableWriter, Value};
 
+use crate::leader::queue::Queue;
 use crate::record::job_batch::{JobBatch, JobBatchNumber};
 use crate::record::orphan::Orphan;
 use crate::record::{put_len, put_long};
@@ -35,7 +37,36 @@ pub(crate) fn final_job(queue: &QueueState, number: JobBatchNumber) -> Option<Or
     })
 }
 
-fn content(batch: &JobBatch, job: &FinalJob) -> Vec<u8> {
+/// Names the tenant in the header that the queue reads, because a consumer that retries by
+/// publishing the headers again must keep the tenant.
+pub(crate) fn with_tenant_header(queue: &Queue, content: &[u8], key: &str) -> Vec<u8> {
+    let name = queue
+        .settings()
+        .fairness_key
+        .as_deref()
+        .unwrap_or(FAIRNESS_HEADER);
+    let parts = Content::new(Form::Amqp, content);
+    let needs_header = !key.is_empty() && parts.header(name.as_bytes()).is_none();
+    let properties = Properties::decode(parts.properties())
+        .ok()
+        .filter(|_| needs_header);
+    let (Some(properties), Ok(payload)) = (properties, parts.payload()) else {
+        return content.to_vec();
+    };
+    let mut headers = properties
+        .headers()
+        .map(|it| it.as_bytes().to_vec())
+        .unwrap_or_default();
+    TableWriter::new(&mut headers).value(ShortStr::clip(name), &Value::text(key));
+    encode(
+        parts.routing_key(),
+        properties.content_type(),
+        &headers,
+        payload,
+    )
+}
+
+pub(crate) fn content(batch: &JobBatch, job: &FinalJob) -> Vec<u8> {
     let mut headers = Vec::new();
     let mut table = TableWriter::new(&mut headers);
     for (name, value) in &job.headers {
@@ -48,16 +79,26 @@ fn content(batch: &JobBatch, job: &FinalJob) -> Vec<u8> {
     for (name, value) in FINAL_JOB_HEADERS.into_iter().zip(values) {
         table.value(ShortStr::clip(name), &value);
     }
+    let content_type = job.content_type.as_deref().map(ShortStr::clip);
+    encode(&job.queue, content_type, &headers, &job.payload)
+}
+
+fn encode(
+    queue: &str,
+    content_type: Option<ShortStr<'_>>,
+    headers: &[u8],
+    payload: &[u8],
+) -> Vec<u8> {
     let properties = PropertyValues {
-        content_type: job.content_type.as_deref().map(ShortStr::clip),
-        headers: Table::new(&headers).ok(),
+        content_type,
+        headers: Table::new(headers).ok(),
         delivery_mode: Some(PERSISTENT),
         ..PropertyValues::default()
     };
     let mut out = Vec::new();
-    Envelope::write_names(&mut out, &[], ShortStr::clip(&job.queue).as_bytes());
+    Envelope::write_names(&mut out, &[], ShortStr::clip(queue).as_bytes());
     put_len(&mut out, properties.encoded_size());
     properties.encode(&mut out);
-    put_long(&mut out, &job.payload);
+    put_long(&mut out, payload);
     out
 }

@@ -160,12 +160,7 @@ impl Outgoing<'_> {
             .into_iter()
             .chain(settings.ttl_header.as_deref());
         let has_own_ttl = !queue.is_dead_letter() && ttl_headers.any(|it| header(it).is_some());
-        let failed_in = match found.job_batch {
-            Some(job_batch) => queue
-                .is_dead_letter()
-                .then(|| FailedIn::new(queue, job_batch)),
-            None => FailedIn::of(content),
-        };
+        let failed_in = FailedIn::of_stored(queue, found.job_batch, content);
         let ready_at = now.max(found.due.unwrap_or(now));
         Message {
             id: found.message.id,

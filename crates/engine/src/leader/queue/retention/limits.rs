@@ -9,12 +9,13 @@ use std::collections::BTreeMap;
 use tanda_model::manage::browse::Load;
 use tanda_model::{Content, Form, Ordering, Overflow, ReachedLimit};
 
+use super::reservations::Reservations;
 use crate::leader::queue::Queue;
 use crate::leader::queue::dead_letters::rules::keeps_dead_letters;
 use crate::leader::queue::incoming::Incoming;
 use crate::state::queue::entries::Slot;
 
-/// The body lengths of a queue with a byte limit.
+/// The body lengths that count against a byte limit, and the places that final jobs will need.
 #[derive(Debug, Default)]
 pub(crate) struct BodyLens {
     /// The total of all pending messages.
@@ -23,6 +24,7 @@ pub(crate) struct BodyLens {
     limited_from: u64,
     /// The lengths of messages that were stored without the limit, by position.
     measured: BTreeMap<u64, u32>,
+    pub(in crate::leader::queue) reservations: Reservations,
 }
 
 impl BodyLens {
@@ -34,11 +36,14 @@ impl BodyLens {
     }
 
     pub(in crate::leader::queue) fn is_unused(&self) -> bool {
-        self.pending == 0 && self.limited_from == 0 && self.measured.is_empty()
+        self.pending == 0
+            && self.limited_from == 0
+            && self.measured.is_empty()
+            && self.reservations.next_end().is_none()
     }
 
     pub(in crate::leader::queue) fn memory_bytes(&self) -> usize {
-        self.measured.len() * 24
+        self.measured.len() * 24 + self.reservations.memory_bytes()
     }
 
     /// No lengths, for a byte limit that begins or ends at this position.
@@ -142,9 +147,13 @@ impl LengthLimits<'_> {
 
     /// Whether the queue would still exceed a limit without these messages and bytes.
     pub(crate) fn is_over(&self, messages: u64, bytes: u64) -> bool {
+        self.is_over_with(Load::default(), Load { messages, bytes })
+    }
+
+    pub(crate) fn is_over_with(&self, added: Load, removed: Load) -> bool {
         let queue = self.0;
-        let depth = queue.depth().saturating_sub(messages);
-        let pending_bytes = queue.body_lens.pending.saturating_sub(bytes);
+        let depth = (queue.depth() + added.messages).saturating_sub(removed.messages);
+        let pending_bytes = (queue.body_lens.pending + added.bytes).saturating_sub(removed.bytes);
         queue.settings().max_messages.is_some_and(|max| depth > max)
             || self.max_bytes().is_some_and(|max| pending_bytes > max)
     }
@@ -162,6 +171,14 @@ impl LengthLimits<'_> {
         let (depth, bytes) = (queue.depth(), queue.body_lens.pending);
         (queue.settings().max_messages).is_none_or(|max| depth + added.messages <= max)
             && (self.max_bytes()).is_none_or(|max| bytes + added.bytes <= max)
+    }
+
+    /// Whether the queue has room for this message only if it drops others.
+    pub(crate) fn must_displace_for(&self, new: &Incoming<'_>) -> bool {
+        let settings = self.0.settings();
+        settings.overflow() == Some(Overflow::DropHead)
+            && settings.max_messages != Some(0)
+            && self.is_full_for(new.form, new.content)
     }
 
     /// Whether this message would exceed a limit.

@@ -3,7 +3,7 @@
 //! Arrivals and departures change only counts. The leader logs each change of a batch's state, so a
 //! step can remove the last job and add another in any order.
 
-use tanda_model::manage::job_batches::JobCounts;
+use tanda_model::manage::job_batches::{JobBatchState, JobCounts};
 use tanda_model::{DepartureReason, Millis};
 
 use super::table::{JobBatchTable, Retry};
@@ -47,7 +47,7 @@ impl JobBatchChanges<'_> {
         }
     }
 
-    /// Adds a message to a batch, unless that has ended.
+    /// Adds a message to a batch, unless that has ended. A blocked one takes it, to remove it.
     #[inline(never)]
     pub(in crate::state) fn join(&mut self, slot: Slot, joining: Joining<'_>) {
         let entry = *self.0.entries.at(slot);
@@ -70,7 +70,10 @@ impl JobBatchChanges<'_> {
         };
         let replaced = u64::from(matches!(joining, Joining::Redriven(_)));
         // An exchange can create several copies of one failed job.
-        let refuses = |it: &JobBatch| it.state.has_ended() || it.jobs.failed < replaced;
+        let refuses = |it: &JobBatch| {
+            let is_blocked = it.state == JobBatchState::Blocked && replaced == 0;
+            it.state.has_ended() && !is_blocked || it.jobs.failed < replaced
+        };
         if self.0.job_batches().get(number).is_none_or(refuses) {
             return;
         }

@@ -61,6 +61,8 @@ pub(crate) struct JobBatchTable {
     /// The batches with only a final job, by fairness key and in total.
     empty: BTreeMap<Arc<str>, u64>,
     empty_total: u64,
+    /// The planned and waiting final jobs, by their queues.
+    needed: BTreeSet<(Box<str>, JobBatchNumber)>,
     keys: BTreeMap<Arc<str>, JobBatchCounts>,
     counts: JobBatchCounts,
     bytes: usize,
@@ -74,6 +76,7 @@ impl JobBatchTable {
         ended: BTreeSet::new(),
         empty: BTreeMap::new(),
         empty_total: 0,
+        needed: BTreeSet::new(),
         keys: BTreeMap::new(),
         counts: JobBatchCounts {
             open: 0,
@@ -97,8 +100,7 @@ impl JobBatchTable {
     }
 
     pub(crate) fn is_cancelled(&self, number: JobBatchNumber) -> bool {
-        self.get(number)
-            .is_some_and(|it| it.state == JobBatchState::Cancelled)
+        self.get(number).is_some_and(|it| it.state.is_cancelled())
     }
 
     /// The batches from this number on.
@@ -139,6 +141,14 @@ impl JobBatchTable {
             .rev()
             .map(|it| it.2);
         all.filter(|it| self.get(*it).is_some_and(|it| it.waiting_job().is_some()))
+    }
+
+    /// The queues of the planned and waiting final jobs, from this name on.
+    pub(crate) fn needed_queues(&self, from: &str) -> impl Iterator<Item = &str> {
+        let first = self.needed.range((from.into(), 0)..).next();
+        let after =
+            |(name, _): &&(Box<str>, _)| self.needed.range((name.clone(), u64::MAX)..).next();
+        core::iter::successors(first, after).map(|it| &*it.0)
     }
 
     /// The batches that need a task, by time.
@@ -247,6 +257,8 @@ impl JobBatchTable {
             *self.empty.entry(key()).or_default() += 1;
             self.empty_total += 1;
         }
+        self.needed
+            .extend(batch.needed_queue().map(|it| (it.into(), number)));
         self.names.insert((key(), Arc::clone(&batch.name), number));
         let row = Row {
             batch,
@@ -286,6 +298,9 @@ impl JobBatchTable {
             self.keys.remove(&batch.key);
             self.bytes -= KEY_BYTES + batch.key.len();
         }
+        if let Some(queue) = batch.needed_queue() {
+            self.needed.remove(&(queue.into(), number));
+        }
         self.names.remove(&(batch.key, batch.name, number));
     }
 
@@ -297,6 +312,7 @@ impl JobBatchTable {
         }
         assert_eq!(self.names, rebuilt.names);
         assert_eq!(self.tasks, rebuilt.tasks);
+        assert_eq!(self.needed, rebuilt.needed);
         assert_eq!(self.ended, rebuilt.ended);
         assert_eq!(self.empty, rebuilt.empty);
         assert_eq!(self.empty_total, rebuilt.empty_total);
@@ -324,30 +340,38 @@ impl Task {
 
 impl Row {
     fn task(&self, number: JobBatchNumber) -> Option<TaskEntry> {
-        use JobBatchState::{Cancelled, Closed, Finished, Open};
+        use JobBatchState::{Blocked, Cancelled, Closed, Finished, Open};
         let batch = &self.batch;
         let (task, at) = match (batch.state, batch.jobs.pending) {
             _ if batch.waiting_job().is_some() => (Task::SendFinalJob, self.retry.at),
-            (Cancelled, 1..) => (Task::RemoveJobs, self.retry.at),
+            (Cancelled | Blocked, 1..) => (Task::RemoveJobs, self.retry.at),
             (Open | Closed | Finished, 1..) => return None,
             (Open, 0) => (Task::ForgetOpen, batch.active_at),
             (Closed, 0) => (Task::Finish, self.retry.at),
-            (Finished | Cancelled, 0) if batch.is_obsolete => (Task::ForgetObsolete, Millis(0)),
-            (Finished | Cancelled, 0) if has_only_final_job(batch) => {
+            // A redrive must still learn that their jobs were cancelled.
+            (Cancelled | Blocked, 0) if batch.jobs.failed > 0 => {
+                (Task::ForgetEnded, batch.active_at)
+            }
+            (Finished | Cancelled | Blocked, 0) if batch.is_obsolete => {
+                (Task::ForgetObsolete, Millis(0))
+            }
+            (Finished | Cancelled | Blocked, 0) if has_only_final_job(batch) => {
                 (Task::ForgetEmpty, batch.active_at)
             }
-            (Finished | Cancelled, 0) => (Task::ForgetEnded, batch.active_at),
+            (Finished | Cancelled | Blocked, 0) => (Task::ForgetEnded, batch.active_at),
         };
         Some((task, at, number))
     }
 
     fn memory_bytes(&self) -> usize {
+        let index_bytes = (self.batch.needed_queue()).map_or(0, |it| ENDED_BYTES + it.len());
         let job_bytes = |it: &FinalJob| {
             let type_bytes = it.content_type.as_ref().map_or(0, String::len);
             size_of_val(it)
                 + type_bytes
                 + size_of_val(&*it.headers)
                 + it.queue.len()
+                + index_bytes
                 + it.content_bytes()
         };
         BATCH_BYTES + self.batch.name.len() + self.batch.then.as_deref().map_or(0, job_bytes)
@@ -367,7 +391,7 @@ fn counters<'a>(
         JobBatchState::Open => &mut counts.open,
         JobBatchState::Closed => &mut counts.closed,
         JobBatchState::Finished => &mut counts.finished,
-        JobBatchState::Cancelled => &mut counts.cancelled,
+        JobBatchState::Cancelled | JobBatchState::Blocked => &mut counts.cancelled,
     };
     let waiting = batch
         .waiting_job()

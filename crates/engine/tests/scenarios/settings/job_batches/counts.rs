@@ -202,9 +202,8 @@ fn a_redriven_job_is_pending_again() {
 
 #[test]
 fn a_redriven_job_of_an_ended_batch_runs_outside_any_batch() {
-    let ends: [(Step, &str); 3] = [
+    let ends: [(Step, &str); 2] = [
         (|b| _ = b.close_batch(), "finished failed=1"),
-        (|b| _ = b.cancel_batch(), "cancelled failed=1"),
         (|b| b.advance(2_000), "NotFound"),
     ];
     for (setting, target) in TARGETS {

@@ -42,10 +42,29 @@ fn a_repeated_close_changes_nothing() {
     b.offer(member("a"));
     assert!(b.close_batch());
     assert_eq!(b.after, b.h.journal.end, "the reply waits for the disk");
-    assert!(!b.call(closing("doc", "dead")).unwrap().is_changed);
+    assert!(!b.close_batch());
     assert_eq!(b.after, b.h.journal.end, "so does that of a repetition");
     b.take("jobs", ACK);
     assert!(!b.call(closing_empty("doc", "done")).unwrap().is_changed);
+    assert_eq!(b.final_jobs(), "doc 1 0 0");
+}
+
+#[test]
+fn a_close_with_another_final_job_is_refused() {
+    let mut b = batched("");
+    b.offer(member("a"));
+    b.close_batch();
+    for _ in ["planned", "stored"] {
+        let mut other = closing("doc", "done");
+        other.then.as_mut().unwrap().headers.clear();
+        assert!(!b.call(other.clone()).unwrap().is_changed);
+        other.then.as_mut().unwrap().payload = "other".into();
+        for request in [other, closing("doc", "dead")] {
+            assert_eq!(b.call(request), Err(JobBatchError::OtherFinalJob));
+        }
+        b.take_all("jobs");
+        b.assert_lasting_progress("finished completed=1");
+    }
     assert_eq!(b.final_jobs(), "doc 1 0 0");
     assert_eq!(b.take_all("dead"), "");
 }
@@ -68,7 +87,10 @@ fn a_batch_needs_no_final_job() {
         ..closing("doc", "")
     })
     .unwrap();
-    assert!(!b.close_batch());
+    assert_eq!(
+        b.call(closing("doc", "done")),
+        Err(JobBatchError::OtherFinalJob)
+    );
     b.take("jobs", ACK);
     b.assert_lasting_progress("finished completed=1");
     assert_eq!(b.final_jobs(), "");

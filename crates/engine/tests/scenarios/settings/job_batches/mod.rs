@@ -1,6 +1,8 @@
 //! Job batches. Unless a test says otherwise, its batch is `doc` of the tenant `acme` in the queue
 //! `jobs`, and its final job goes to `done`.
 
+mod arrival;
+mod blocking;
 mod cancellation;
 mod counts;
 mod final_jobs;
@@ -8,7 +10,9 @@ mod membership;
 mod retention;
 mod storage;
 
-use tanda_model::manage::browse::{Filter, OpenRedrive, Peek, Peeked, RedriveStep};
+use tanda_model::manage::browse::{
+    Filter, OpenRedrive, Peek, Peeked, RedriveProgress, RedriveStep,
+};
 use tanda_model::manage::job_batches::{
     CancelJobBatch, CloseJobBatch, FINAL_JOB_HEADERS, FinalJob, JobBatchError, JobBatchRef,
     JobBatchSummary, ShowJobBatch,
@@ -162,6 +166,10 @@ impl Broker {
 
     /// Redrives one message, by default to its origin.
     fn move_oldest(&mut self, from: &str, to: Option<&str>) {
+        assert_eq!(self.redrive_some(from, to, 1).moved.len(), 1);
+    }
+
+    fn redrive_some(&mut self, from: &str, to: Option<&str>, count: u64) -> RedriveProgress {
         let name = from.to_owned();
         let source = self.call(OpenRedrive { vhost: VHOST, name }).unwrap();
         let progress = self.call_scripted(RedriveStep {
@@ -169,11 +177,11 @@ impl Broker {
             positions: 0..source.end,
             filter: Filter::default(),
             to: to.map(str::to_owned),
-            count: 1,
+            count,
             permitted: [(to.unwrap_or("jobs").to_owned(), true)].into(),
             reclassify: Reclassify::All,
             dry_run: None,
         });
-        assert_eq!(progress.unwrap().moved.len(), 1);
+        progress.unwrap()
     }
 }

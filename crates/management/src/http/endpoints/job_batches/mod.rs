@@ -11,8 +11,9 @@ use axum::{
 };
 use tanda_api::job_batch::{self as api, BatchHeader, JobBatch, JobBatchChange, JobBatchPage};
 use tanda_model::{
+    Feature,
     manage::job_batches::{
-        CancelJobBatch, CloseJobBatch, JobBatchState, JobBatchUpdate, ShowJobBatch,
+        BlockJobBatch, CancelJobBatch, CloseJobBatch, JobBatchState, JobBatchUpdate, ShowJobBatch,
     },
     settings::Setting,
 };
@@ -21,7 +22,7 @@ use self::closing::Closing;
 use self::cursor::Cursor;
 use self::target::{Action, JobBatchPath, Target};
 use crate::http::auth::AuthContext;
-use crate::http::protocol::{Answer, Json, Problem, bad, object};
+use crate::http::protocol::{Answer, Json, Problem, Query, bad, object};
 use crate::http::route_table::Routes;
 use crate::http::state::{Api, ApiState};
 use crate::http::views::job_batches::describe;
@@ -47,7 +48,7 @@ pub(super) fn routes(routes: &mut Routes) {
             .body::<api::CloseJobBatch>();
         routes
             .post(&path("/cancel"), "Cancel a batch", cancel)
-            .query(request::SINGLE);
+            .query(request::CANCEL);
     }
 }
 
@@ -97,6 +98,7 @@ async fn show(
     body: Bytes,
 ) -> Answer<JobBatch> {
     let mut target = Target::open(&state, &auth, Action::Show, path.0).await?;
+    let query = Query::read_strictly(query.0.as_deref(), request::SINGLE)?;
     let batch = target.select(&query, &mut object(&body)?)?;
     let report = target.ask(ShowJobBatch { batch }).await?;
     let can_see = |queue: &str| target.scope.can_see(queue);
@@ -112,22 +114,25 @@ async fn close(
 ) -> Answer<JobBatchChange> {
     let mut target = Target::open(&state, &auth, Action::Close, path.0).await?;
     let mut body = object(&body)?;
+    let query = Query::read_strictly(query.0.as_deref(), request::SINGLE)?;
     let batch = target.select(&query, &mut body)?;
-    let Closing { then, allow_empty } = Closing::parse(body).map_err(bad)?;
+    let Closing {
+        then,
+        mut allow_empty,
+    } = Closing::parse(body).map_err(bad)?;
     // A user may publish to a queue without any permission on its name.
     let named = then.as_ref().map(|it| it.queue.clone());
     let can_see = |queue: &str| named.as_deref() == Some(queue) || target.scope.can_see(queue);
     if let Some(job) = &then {
         target.require_publish(&job.queue)?;
-        if let Err(problem) = target.admit_final_job(&job.queue).await {
+        if let Err(problem) = target.admit_final_job(job).await {
             // A repeated close succeeds, whatever has happened to the queue since.
+            let batch = batch.clone();
             let known = target.ask(ShowJobBatch { batch }).await.ok();
-            let closed = known.filter(|it| it.state != JobBatchState::Open);
-            let update = JobBatchUpdate {
-                batch: closed.ok_or(problem)?,
-                is_changed: false,
-            };
-            return Ok(respond(&state, update, can_see));
+            known
+                .filter(|it| it.state != JobBatchState::Open)
+                .ok_or(problem)?;
+            allow_empty = false;
         }
     }
     let request = CloseJobBatch {
@@ -147,7 +152,13 @@ async fn cancel(
 ) -> Answer<JobBatchChange> {
     let mut target = Target::open(&state, &auth, Action::Cancel, path.0).await?;
     let mut body = object(&body)?;
+    let query = Query::read_strictly(query.0.as_deref(), request::CANCEL)?;
     let batch = target.select(&query, &mut body)?;
+    let blocks = query.is("block")?;
+    if blocks && !state.client.supports(Feature::BlockedBatches) {
+        let version = Feature::BlockedBatches.version();
+        return Err(Problem::needs_version("blocking a batch", version));
+    }
     // To ignore a fairness key in the body would cancel another batch.
     if let Some(field) = body.keys().next() {
         return Err(bad(format!(
@@ -159,10 +170,17 @@ async fn cancel(
         .require_owner(&state, batch.vhost, &batch.queue)
         .await?;
     let details = format!(
-        ", batch {}, fairness key {}",
-        batch.name, batch.fairness_key
+        ", batch {}, fairness key {}{}",
+        batch.name,
+        batch.fairness_key,
+        if blocks { ", blocked" } else { "" }
     );
-    let change = target.ask(CancelJobBatch { batch });
+    let change = async {
+        match blocks {
+            true => target.ask(BlockJobBatch { batch }).await,
+            false => target.ask(CancelJobBatch { batch }).await,
+        }
+    };
     let update = scope.audited(&details, change).await?;
     Ok(respond(&state, update, |queue| scope.can_see(queue)))
 }

@@ -12,6 +12,13 @@ use crate::http::protocol::{Parameter, Problem, Query, bad_query, long_key};
 const PAGE_JOB_BATCHES_DEFAULT: u32 = 100;
 const KEY: &str = "fairness_key";
 pub(super) const SINGLE: &[Parameter] = &[(KEY, "The fairness key of the batch's jobs, if any")];
+pub(super) const CANCEL: &[Parameter] = &[
+    (KEY, "The fairness key of the batch's jobs, if any"),
+    (
+        "block",
+        "With true, later jobs of this name are removed too",
+    ),
+];
 pub(super) const LIST: &[Parameter] = &[
     (KEY, "Only the batches of this key"),
     ("state", "`open`, `closed`, `finished` or `cancelled`"),
@@ -23,10 +30,9 @@ pub(super) const LIST: &[Parameter] = &[
 ];
 
 pub(super) fn fairness_key(
-    query: &RawQuery,
+    query: &Query<'_>,
     body: &mut Map<String, Value>,
 ) -> Result<String, Problem> {
-    let query = Query::read_strictly(query.0.as_deref(), SINGLE)?;
     long_key::take(query.text(KEY).unwrap_or(""), body)
 }
 

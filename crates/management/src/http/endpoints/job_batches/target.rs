@@ -1,13 +1,14 @@
 //! The queue or batch of a request, with its permissions and errors.
 
-use axum::{extract::RawQuery, http::StatusCode};
+use axum::http::StatusCode;
 use serde::Deserialize;
 use serde_json::{Map, Value};
 use tanda_model::{
     AdminCall, Feature,
     manage::{
         job_batches::{
-            JobBatchError, JobBatchRef, KEY_JOB_BATCHES_MAX, NAME_BYTES_MAX, parse_name,
+            CheckFinalJob, FinalJob, JobBatchError, JobBatchRef, KEY_JOB_BATCHES_MAX,
+            NAME_BYTES_MAX, parse_name,
         },
         settings::{SettingsReport, ShowSettings},
     },
@@ -16,7 +17,7 @@ use tanda_session::login::Permission;
 
 use super::request;
 use crate::http::auth::{AuthContext, scope::Scope};
-use crate::http::protocol::{Problem, bad};
+use crate::http::protocol::{Problem, Query, bad};
 use crate::http::state::ApiState;
 
 #[derive(Deserialize)]
@@ -97,7 +98,7 @@ impl<'a> Target<'a> {
     /// Selects the batch that the path and the query name. Takes a long fairness key out of `body`.
     pub(super) fn select(
         &mut self,
-        query: &RawQuery,
+        query: &Query<'_>,
         body: &mut Map<String, Value>,
     ) -> Result<JobBatchRef, Problem> {
         let name = &self.batch.name;
@@ -118,7 +119,8 @@ impl<'a> Target<'a> {
     }
 
     /// Checks the job's queue, which can be in another group, and counts the job as a publish.
-    pub(super) async fn admit_final_job(&self, queue: &str) -> Result<(), Problem> {
+    pub(super) async fn admit_final_job(&self, job: &FinalJob) -> Result<(), Problem> {
+        let queue = &job.queue;
         if self.settings_of(queue).await?.is_none() {
             return Err(Problem::new(
                 StatusCode::NOT_FOUND,
@@ -134,6 +136,20 @@ impl<'a> Target<'a> {
                 "{queue:?} takes only the dead letters of {source:?}; choose another queue for \
                  the final job"
             )));
+        }
+        let check = CheckFinalJob {
+            batch: self.batch.clone(),
+            job: Box::new(job.clone()),
+        };
+        if self.state.client.supports(Feature::FinalJobChecks)
+            && let Some(cause) = self.state.client.ask(check).await?
+        {
+            return Err(Problem::new(
+                StatusCode::BAD_REQUEST,
+                "final_job_refused",
+                format!("the queue {queue:?} could never store the final job: {cause}"),
+                "the batch stays open, so close it again",
+            ));
         }
         self.scope.charge_publish(self.state)
     }
@@ -190,6 +206,16 @@ impl<'a> Target<'a> {
                 "too_many_batches",
                 format!("the queue {queue:?} has {KEY_JOB_BATCHES_MAX} unfinished batches {owner}"),
                 "that is the limit; close or cancel some of them",
+            ),
+            JobBatchError::OtherFinalJob => Problem::new(
+                StatusCode::CONFLICT,
+                "final_job_conflict",
+                format!(
+                    "the batch {name:?} {owner} was already closed, and not with a final job of \
+                     this queue and payload"
+                ),
+                "give each run its own batch name; jobs that you have sent since the first close \
+                 belong to that batch, unless it had finished",
             ),
             JobBatchError::NeedsFinalize => needs_finalize(),
             JobBatchError::Invalid(text) => bad(text),

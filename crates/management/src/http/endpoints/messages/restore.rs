@@ -1,6 +1,6 @@
 //! Stores the messages of a backup, for `tanda queue restore` (ADR 40).
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use axum::{
     body::Body,
@@ -14,7 +14,7 @@ use tanda_model::{
     Feature, MessageId, QueueNotFound,
     manage::{
         browse::BrowseError,
-        import::{FindMessages, RestoreError, RestoreMessages},
+        import::{FindKnownJobs, FindMessages, KnownJob, RestoreError, RestoreMessages},
         settings::ShowSettings,
     },
     settings::DeadLetterTarget,
@@ -35,13 +35,20 @@ const EXTRA_BYTES: usize = 2 * SavedMessageBatch::FULL_BYTES;
 #[serde(default, deny_unknown_fields)]
 struct Options {
     dry_run: bool,
+    all: bool,
 }
 
 pub(super) fn routes(routes: &mut Routes, queue: &str) {
     let path = format!("{queue}/restore");
     routes
         .post(&path, "Append a backup's messages to a queue", restore)
-        .query(&[("dry_run", "With true, only count the messages")]);
+        .query(&[
+            ("dry_run", "With true, only count the messages"),
+            (
+                "all",
+                "With true, also restore the jobs that have completed or were sent again",
+            ),
+        ]);
 }
 
 async fn restore(
@@ -56,7 +63,7 @@ async fn restore(
         let version = Feature::QueueRestore.version();
         return Err(Problem::needs_version("the restore of a queue", version));
     }
-    let Query(Options { dry_run }) = query.map_err(|error| bad(error.body_text()))?;
+    let Query(Options { dry_run, all }) = query.map_err(|error| bad(error.body_text()))?;
     let _permit = state.browsing.imports.acquire().await;
     let batch = import::read_body(&state, body, EXTRA_BYTES).await?;
     let vhost = queue.vhost_name.clone();
@@ -68,10 +75,30 @@ async fn restore(
         }));
     }
     let change = async {
+        let skips = !all && state.client.supports(Feature::KnownJobs);
+        let mut known = BTreeMap::new();
+        // A job that is queued now counts as present, even if it completes before the search.
+        if skips {
+            let request = FindKnownJobs {
+                vhost: queue.vhost,
+                name: queue.name.clone(),
+                batch: batch.clone(),
+            };
+            known.extend(
+                browse(&state, request)
+                    .await?
+                    .map_err(|it| problem(&queue, it))?,
+            );
+        }
+        let found = find_present(&state, &queue, &batch).await?;
+        known.extend(found.into_iter().map(|it| (it, KnownJob::Present)));
+        let count = |kind| known.values().filter(|it| **it == kind).count() as u64;
+        let (completed, sent_again) = (count(KnownJob::Completed), count(KnownJob::SentAgain));
+        let members = SavedMessageBatch::ids_in_job_batches(&batch).unwrap_or_default();
         let request = RestoreMessages {
             vhost: queue.vhost,
             name: queue.name.clone(),
-            found: find_present(&state, &queue, &batch).await?,
+            found: known.keys().copied().collect(),
             batch,
             dry_run,
         };
@@ -80,7 +107,11 @@ async fn restore(
         Ok(Json(RestoredMessages {
             vhost,
             restored: outcome.import.stored,
-            present: outcome.present,
+            present: outcome.present.saturating_sub(completed + sent_again),
+            completed: skips.then_some(completed),
+            sent_again,
+            had_batches: outcome.import.stored > 0
+                && members.iter().any(|it| !known.contains_key(it)),
             expired: outcome.expired,
             refusal: import::refusal(&queue, &outcome.import)?,
         }))

@@ -14,6 +14,7 @@ pub(super) struct Tally {
     moved: u64,
     destinations: BTreeMap<String, u64>,
     skipped: BTreeMap<(Skip, Option<String>), u64>,
+    has_left_batches: bool,
 }
 
 impl Tally {
@@ -26,6 +27,10 @@ impl Tally {
             }
         }
         for (key, count) in &step.skipped {
+            if key.0 == Skip::OutsideBatch {
+                self.has_left_batches = true;
+                continue;
+            }
             let mut key = key.clone();
             // A caller without the permission must not learn whether the queue exists.
             if key.0 == Skip::Missing && key.1.as_deref().is_some_and(|it| !may_write(it)) {
@@ -58,6 +63,9 @@ impl Tally {
             }
         });
         task.skipped_reasons = skipped.collect();
+        let warning =
+            (self.has_left_batches && self.moved > 0).then(|| describe(Skip::OutsideBatch, "").1);
+        task.warnings = Vec::from_iter(warning);
     }
 }
 
@@ -103,6 +111,15 @@ fn describe(skip: Skip, queue: &str) -> (&'static str, String) {
         Skip::ScriptFailed => (
             "script_failed",
             format!("the on_enqueue script of {queue} failed on them"),
+        ),
+        Skip::CancelledBatch => (
+            "batch_cancelled",
+            "their batch was cancelled; remove them, or send them again as new jobs".to_owned(),
+        ),
+        Skip::OutsideBatch => (
+            "outside_batch",
+            "a job whose batch has ended or is gone runs outside any batch, and causes no final job"
+                .to_owned(),
         ),
     }
 }

@@ -1,0 +1,74 @@
+//! Asks each group whether one of its final jobs needs a queue, before a deletion that must lose
+//! nothing. The queue's own group does not know the batches of the others.
+
+use tanda_model::manage::job_batches::NEEDED_BY_FINAL_JOB;
+use tanda_model::manage::work::ListFinalJobQueues;
+use tanda_model::{
+    AdminCall, AdminReply, AdminRequest, Event, Feature, GroupId, Outcome, Request, TopologyCode,
+    TopologyError,
+};
+
+use super::forwarders::Cx;
+
+#[derive(Debug)]
+pub(super) struct DeletionCheck {
+    question: Request,
+    /// The groups that have not answered. The last one has the question.
+    groups: Vec<GroupId>,
+}
+
+impl DeletionCheck {
+    /// `None` if the request needs no check.
+    pub(super) fn of(cx: &Cx<'_>, request: &Request) -> Option<Box<Self>> {
+        let Request::Admin {
+            reply,
+            request:
+                AdminRequest::RemoveIdleQueue { vhost, name }
+                | AdminRequest::RemoveQueue {
+                    vhost,
+                    name,
+                    if_empty: true,
+                    ..
+                },
+        } = request
+        else {
+            return None;
+        };
+        let question = ListFinalJobQueues {
+            vhost: *vhost,
+            name: Some(name.clone()),
+        };
+        let groups = cx.forwarders.groups();
+        (Feature::FinalJobChecks.is_in(cx.cluster_version) && groups.len() > 1).then(|| {
+            let (reply, request) = (*reply, question.into_request());
+            let question = Request::Admin { reply, request };
+            Box::new(Self { question, groups })
+        })
+    }
+
+    /// The next question and its group; `None` when the deletion may be sent.
+    pub(super) fn next(&self) -> Option<(GroupId, Request)> {
+        Some((*self.groups.last()?, self.question.clone()))
+    }
+
+    pub(super) const fn is_open(&self) -> bool {
+        !self.groups.is_empty()
+    }
+
+    /// Returns the client's reply if the deletion must not be sent.
+    pub(super) fn on_reply(&mut self, token: u32, event: Event) -> Option<Event> {
+        self.groups.pop();
+        let mut names = None;
+        if let Event::Admin { reply, .. } = event {
+            names = ListFinalJobQueues::from_reply(*reply);
+        }
+        let Some(mut names) = names else {
+            let outcome = Outcome::NotExecuted;
+            return Some(Event::Unavailable { token, outcome });
+        };
+        let text = format!("queue '{}' {NEEDED_BY_FINAL_JOB}", names.pop_first()?);
+        let error = TopologyError::new(TopologyCode::PreconditionFailed, text);
+        let reply = Box::new(AdminReply::QueueRemoved(Err(error)));
+        Some(Event::Admin { token, reply })
+    }
+}
