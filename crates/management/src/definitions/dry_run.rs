@@ -23,8 +23,10 @@ use tanda_script::Host;
 
 use super::{
     Definitions, ReadUser,
+    change::Change,
     load::load_into,
     queue_warnings, read,
+    refusal::Outcome,
     report::Report,
     target::{Target, unanswered},
 };
@@ -195,5 +197,9 @@ impl Target for DryRun {
 
     fn is_incomplete(&self) -> bool {
         self.is_incomplete
+    }
+
+    async fn run_window<C: Change>(&mut self, window: &[C]) -> Vec<Result<Outcome, ClientError>> {
+        window.iter().map(|it| finish(it.run(self))).collect()
     }
 }

@@ -3,33 +3,30 @@
 use std::{collections::BTreeMap, pin::Pin};
 
 use tanda_model::{
-    AdminCall, BindingSpec, Destination, ExchangeSpec, Feature, NewTopicPermissions,
-    NewVhostPermissions, PermissionError, Resource, Subject, TopologyError, VhostId,
+    AdminCall, Destination, Feature, NewTopicPermissions, NewVhostPermissions, PermissionError,
+    Resource, Subject, VhostId,
     admin::admin_call,
     manage::{
-        policy::{
-            ListVhostMetadata, PolicyEntry, SetThrottleOverride, SetVhostMetadata, ThrottleOverride,
-        },
+        policy::{ListVhostMetadata, PolicyEntry, SetVhostMetadata},
         quotas::ChangeQuota,
-        schedules::{ScheduleError, SetSchedule},
+        schedules::SetSchedule,
     },
-    settings::NEEDS_FINALIZE,
 };
 use tanda_runtime::client::ClientError;
 
 use super::{
-    Broker, Definitions, FailedEntries, InVhost, Item, Queue, ReadUser,
+    Broker, Definitions, FailedEntries, InVhost, Item, Queue, ReadUser, change,
     metadata::MetadataChange,
     policy::{
         import::{Origin, PolicyImport},
         scope::Scope,
         store,
     },
-    queue::import::QueueImport,
     refusal::{Outcome, Refusal},
     report::{Report, quote},
     routes::BrokenRoutes,
     schedule::import_note,
+    storable::{Located, Storable},
     target::Target,
 };
 use crate::{collections, listing};
@@ -75,15 +72,13 @@ pub(super) async fn load_into(
         import.record("global_parameters", &label, outcome);
     }
     // A tenant's lower limit must apply before a queue or policy raises the declared one.
-    import.overrides(definitions.overrides).await?;
-    let exchange = |vhost, it| admin_call::DeclareExchange {
-        spec: ExchangeSpec { vhost, ..it },
-    };
-    let binding = |vhost, it| admin_call::Bind {
-        spec: BindingSpec { vhost, ..it },
-    };
+    for (item, outcome) in import.store(definitions.overrides).await? {
+        import.record(super::overrides::LIST, &item.label, outcome);
+    }
     import
-        .declare("exchanges", definitions.exchanges, |it| &it.name, exchange)
+        .declare("exchanges", definitions.exchanges, |it| {
+            Destination::Exchange(it.name)
+        })
         .await?;
     import.queues(definitions.queues).await?;
     for Item { label, value } in lowered {
@@ -92,7 +87,9 @@ pub(super) async fn load_into(
         }
     }
     import
-        .declare("bindings", definitions.bindings, |it| &it.source, binding)
+        .declare("bindings", definitions.bindings, |it| {
+            Destination::Exchange(it.source)
+        })
         .await?;
     // A new limit dead-letters a backlog at once, so its route must exist by then.
     import
@@ -268,22 +265,16 @@ impl<T: Target> Import<'_, T> {
         Ok(())
     }
 
-    async fn declare<S, R, C: AdminCall<Reply = Result<R, TopologyError>>>(
+    /// `broken_by` names the queue or exchange whose routes are incomplete if an entry fails.
+    async fn declare<S: Storable>(
         &mut self,
         list: &'static str,
         items: Vec<Item<InVhost<S>>>,
-        exchange_of: fn(&S) -> &String,
-        request: impl Fn(VhostId, S) -> C,
+        broken_by: fn(S) -> Destination,
     ) -> Result<(), ClientError> {
-        for Item { label, value } in items {
-            let (vhost, spec) = value;
-            let exchange = Destination::Exchange(exchange_of(&spec).clone());
-            let outcome = match self.vhosts.get(&vhost) {
-                None => Err(PermissionError::VhostNotFound.into()),
-                Some(id) => self.change(request(*id, spec)).await?,
-            };
+        for (Item { label, value }, outcome) in self.store(items).await? {
             if !self.record(list, &label, outcome) {
-                self.routes.add((vhost, exchange));
+                self.routes.add((value.0, broken_by(value.1)));
             }
         }
         Ok(())
@@ -291,25 +282,8 @@ impl<T: Target> Import<'_, T> {
 
     async fn queues(&mut self, mut items: Vec<Item<InVhost<Queue>>>) -> Result<(), ClientError> {
         collections::sort_by_key(&mut items, |it| it.value.1.is_automatic());
-        for Item { label, value } in items {
-            let (target, queue) = (&mut *self.target, &value.1);
-            let outcome = match self.vhosts.get(&value.0) {
-                None => Err(PermissionError::VhostNotFound.into()),
-                Some(&vhost) => {
-                    QueueImport {
-                        target,
-                        vhost,
-                        queue,
-                    }
-                    .run()
-                    .await?
-                }
-            };
-            if !self.record("queues", &label, outcome) {
-                self.routes.add((value.0, Destination::Queue(value.1.name)));
-            }
-        }
-        Ok(())
+        self.declare("queues", items, |it| Destination::Queue(it.name))
+            .await
     }
 
     async fn policies(
@@ -356,53 +330,37 @@ impl<T: Target> Import<'_, T> {
         Ok(())
     }
 
-    async fn overrides(
-        &mut self,
-        items: Vec<Item<InVhost<ThrottleOverride>>>,
-    ) -> Result<(), ClientError> {
-        for Item { label, value } in items {
-            let (vhost, entry) = value;
-            let outcome = match self.vhosts.get(&vhost) {
-                None => Err(PermissionError::VhostNotFound.into()),
-                Some(_) if !self.target.supports(Feature::ThrottleOverrides) => {
-                    Err(Refusal::Invalid(format!("an override {NEEDS_FINALIZE}")))
-                }
-                Some(_)
-                    if entry.counts.is_some() && !self.target.supports(Feature::ThrottleUnits) =>
-                {
-                    Err(Refusal::Invalid(format!("its counts {NEEDS_FINALIZE}")))
-                }
-                Some(&vhost) => self.change(SetThrottleOverride { vhost, entry }).await?,
-            };
-            self.record(super::overrides::LIST, &label, outcome);
-        }
-        Ok(())
-    }
-
     async fn schedules(
         &mut self,
-        items: Vec<Item<InVhost<SetSchedule>>>,
+        mut items: Vec<Item<InVhost<SetSchedule>>>,
     ) -> Result<(), ClientError> {
-        for Item { label, mut value } in items {
-            if !self.target.supports(Feature::CronBothDays) {
-                value.1.spec.rule.downgrade();
+        if !self.target.supports(Feature::CronBothDays) {
+            for it in &mut items {
+                it.value.1.spec.rule.downgrade();
             }
-            let warning = value.1.spec.rule.downgrade_warning();
-            let outcome = match self.vhosts.get(&value.0) {
-                None => Err(PermissionError::VhostNotFound.into()),
-                // An older leader cannot decode the request.
-                Some(_) if !self.target.supports(Feature::Schedules) => {
-                    Err(ScheduleError::NeedsFinalize.into())
-                }
-                Some(&vhost) => self.change(SetSchedule { vhost, ..value.1 }).await?,
-            };
+        }
+        for (Item { label, value }, outcome) in self.store(items).await? {
             if self.record("tanda_schedules", &label, outcome)
-                && let Some(warning) = warning
+                && let Some(warning) = value.1.spec.rule.downgrade_warning()
             {
                 self.report.skipped.add(&label, import_note(&warning));
             }
         }
         Ok(())
+    }
+
+    /// Stores the entries of one list, and returns each with its outcome.
+    async fn store<S: Storable>(
+        &mut self,
+        items: Vec<Item<InVhost<S>>>,
+    ) -> Result<Vec<(Item<InVhost<S>>, Outcome)>, ClientError> {
+        let locate = |item: Item<InVhost<S>>| Located {
+            vhost: self.vhosts.get(&item.value.0).copied(),
+            item,
+        };
+        let all: Vec<_> = items.into_iter().map(locate).collect();
+        let outcomes = change::run_all(self.target, &all).await?;
+        Ok(all.into_iter().map(|it| it.item).zip(outcomes).collect())
     }
 
     async fn change<R, E: Into<Refusal>>(

@@ -7,6 +7,7 @@
 //! existing objects.
 
 pub(crate) mod apply;
+mod change;
 mod configured;
 mod contents;
 mod document;
@@ -29,6 +30,7 @@ mod refusal;
 mod report;
 mod routes;
 pub(crate) mod schedule;
+mod storable;
 mod target;
 #[cfg(test)]
 mod tests;

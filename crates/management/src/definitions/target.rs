@@ -8,7 +8,11 @@ use tanda_runtime::{
     login::users::Authenticator,
 };
 
-use super::ReadUser;
+use super::{
+    ReadUser,
+    change::{self, Change},
+    refusal::Outcome,
+};
 use crate::admin::Admin;
 
 /// Receives the requests of an import.
@@ -20,6 +24,9 @@ pub(super) trait Target: Admin {
 
     /// Whether an object that the target lacks may exist in the real broker.
     fn is_incomplete(&self) -> bool;
+
+    /// Runs changes that do not depend on each other, and returns their results in their order.
+    async fn run_window<C: Change>(&mut self, window: &[C]) -> Vec<Result<Outcome, ClientError>>;
 }
 
 /// The running broker.
@@ -84,6 +91,10 @@ impl Target for Broker<'_> {
 
     fn is_incomplete(&self) -> bool {
         false
+    }
+
+    async fn run_window<C: Change>(&mut self, window: &[C]) -> Vec<Result<Outcome, ClientError>> {
+        change::run_together(self.client, window).await
     }
 }
 

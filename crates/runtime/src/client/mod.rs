@@ -16,7 +16,7 @@ use tanda_model::{
     Request, Subject,
 };
 use tokio::{
-    sync::{oneshot, watch},
+    sync::{Semaphore, SemaphorePermit, oneshot, watch},
     time::{sleep, timeout},
 };
 
@@ -26,6 +26,8 @@ use crate::{clock::Clock, shard::Shard};
 
 /// Maximum number of requests in flight.
 const REQUESTS_MAX: usize = 64;
+/// The further requests in flight for the holders of a [`LocalClient::bulk_permit`].
+pub const BULK_REQUESTS_MAX: usize = 64;
 /// Reply timeout. Replies wait for the disk like any other.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(10);
 /// A confirm also waits for the scripts of the target queues.
@@ -62,6 +64,7 @@ pub struct LocalClient {
     clock: Clock,
     connection: Arc<LocalConnection>,
     pending: Arc<Mutex<Pending>>,
+    bulk_permits: Arc<Semaphore>,
     is_retrying: bool,
 }
 
@@ -80,6 +83,7 @@ impl LocalClient {
             clock,
             connection: Arc::new(LocalConnection::open(shard, 0)),
             pending: Arc::default(),
+            bulk_permits: Arc::new(Semaphore::new(BULK_REQUESTS_MAX)),
             is_retrying: false,
         }
     }
@@ -91,6 +95,12 @@ impl LocalClient {
             is_retrying: true,
             ..self.clone()
         }
+    }
+
+    /// Waits for room for one more request in flight. A caller that sends many requests together
+    /// holds a permit for each, so that other callers do not get [`ClientError::Busy`].
+    pub async fn bulk_permit(&self) -> Option<SemaphorePermit<'_>> {
+        self.bulk_permits.acquire().await.ok()
     }
 
     /// Whether the cluster version in force has this feature.
@@ -257,7 +267,8 @@ impl LocalClient {
 
     fn register(&self, answer: oneshot::Sender<Event>) -> Option<u32> {
         let mut pending = self.pending.lock();
-        if pending.answers.len() >= REQUESTS_MAX {
+        let permitted = BULK_REQUESTS_MAX - self.bulk_permits.available_permits();
+        if pending.answers.len() >= REQUESTS_MAX + permitted {
             return None;
         }
         let token = pending.next_token;

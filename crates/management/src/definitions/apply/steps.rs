@@ -9,11 +9,13 @@ use tanda_runtime::client::ClientError;
 use super::difference::Label;
 use crate::{
     admin::Admin,
-    collections::{self, CollectTree},
+    collections::CollectTree,
     definitions::{
         Broker, Definitions, Refusal,
+        change::{self, Change},
         dry_run::{self, DryRun},
         load,
+        refusal::Outcome,
         target::unanswered,
     },
 };
@@ -22,6 +24,8 @@ pub(super) struct Steps {
     /// All entries but policies and schedules.
     first: Definitions,
     updates: Vec<QueueUpdate>,
+    /// The updates that lose messages, whose order matters.
+    postponed: Vec<QueueUpdate>,
     last: Definitions,
 }
 
@@ -45,6 +49,7 @@ impl Steps {
         Self {
             first,
             updates,
+            postponed: Vec::new(),
             last,
         }
     }
@@ -54,9 +59,8 @@ impl Steps {
         let first = copy.load(self.first.clone()).map_err(unanswered)?;
         report.refused.extend(first.refused.lines());
         for update in &self.updates {
-            report
-                .refused
-                .extend(dry_run::finish(update.clone().run(copy)).map_err(unanswered)?);
+            let outcome = dry_run::finish(update.run(copy)).map_err(unanswered)?;
+            report.refused.extend(update.refusal(outcome));
         }
         let last = copy.load(self.last.clone()).map_err(unanswered)?;
         report.refused.extend(last.refused.lines());
@@ -73,12 +77,12 @@ impl Steps {
             .map(|it| (it.vhost.clone(), it.queue.clone()))
             .collect_tree();
         let is_losing = |it: &QueueUpdate| losing.contains(&(it.vhost.clone(), it.name.clone()));
-        collections::sort_by_key(&mut self.updates, is_losing);
+        (self.postponed, self.updates) = take(&mut self.updates).into_iter().partition(is_losing);
         for loss in losses
             .iter_mut()
             .filter(|it| it.immediate && it.discarded_max() == 0)
         {
-            let updates = self.updates.iter().filter(|it| it.vhost == loss.vhost);
+            let updates = self.postponed.iter().filter(|it| it.vhost == loss.vhost);
             if updates
                 .skip_while(|it| it.name != loss.queue)
                 .nth(1)
@@ -98,8 +102,14 @@ impl Steps {
         if !refused.is_empty() {
             return Ok(refused);
         }
-        for update in self.updates {
-            if let Some(refusal) = update.run(broker).await? {
+        let outcomes = change::run_all(broker, &self.updates).await?;
+        let outcomes = self.updates.iter().zip(outcomes);
+        let refused: Vec<_> = outcomes.filter_map(|it| it.0.refusal(it.1)).collect();
+        if !refused.is_empty() {
+            return Ok(refused);
+        }
+        for update in self.postponed {
+            if let Some(refusal) = update.refusal(update.run(broker).await?) {
                 return Ok(vec![refusal]);
             }
         }
@@ -108,27 +118,36 @@ impl Steps {
 }
 
 impl QueueUpdate {
-    /// Returns the refusal, if there is one.
-    async fn run(self, target: &mut impl Admin) -> Result<Option<String>, ClientError> {
+    fn refusal(&self, outcome: Outcome) -> Option<String> {
+        let (Refusal::Missing(reason) | Refusal::Invalid(reason)) = outcome.err()?;
+        let entry = Label::queue(&self.name).in_vhost(&self.vhost);
+        Some(format!("{entry}: {reason}"))
+    }
+}
+
+impl Change for QueueUpdate {
+    fn subject(&self) -> impl Ord {
+        (&self.vhost, change::queue_subject(&self.name))
+    }
+
+    async fn run(&self, target: &mut impl Admin) -> Result<Outcome, ClientError> {
         let Self {
             vhost,
             name,
             changes,
-        } = self;
-        let entry = Label::queue(&name).in_vhost(&vhost);
-        let outcome = match target.ask(admin_call::OpenVhost { name: vhost }).await? {
-            Ok(vhost) => target
-                .ask(ChangeSettings {
-                    vhost,
-                    name,
-                    changes,
-                })
-                .await?
-                .map_err(Refusal::from),
-            Err(error) => Err(error.into()),
-        };
-        Ok(outcome
-            .err()
-            .map(|(Refusal::Missing(it) | Refusal::Invalid(it))| format!("{entry}: {it}")))
+        } = self.clone();
+        Ok(
+            match target.ask(admin_call::OpenVhost { name: vhost }).await? {
+                Ok(vhost) => target
+                    .ask(ChangeSettings {
+                        vhost,
+                        name,
+                        changes,
+                    })
+                    .await?
+                    .map_err(Refusal::from),
+                Err(error) => Err(error.into()),
+            },
+        )
     }
 }
