@@ -1,5 +1,6 @@
 """What `tanda definitions apply --prune` deletes and spares."""
 
+import re
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, suppress
@@ -117,6 +118,41 @@ def test_what_remaining_objects_need_is_spared(it: Deployment) -> None:
     assert "amq.fanout" in it.names("bindings", "source")
     assert queues - it.names("queues") == {"old", "old-source"}
     assert it.names("exchanges") == {"main", "temporary", "dlx", "alternate", "implicit"}
+
+
+def test_a_renamed_queue_receives_nothing_new(it: Deployment) -> None:
+    def file(queue: str, *others: str) -> Json:
+        names = (queue, *others)
+        return {
+            "queues": [*map(job_queue, names), job_queue("q", {"dead-letter-exchange": "dlx"})],
+            "exchanges": [exchange("dlx")],
+            "bindings": [binding("amq.direct", name, "k") for name in names],
+            "tanda_schedules": [schedule(name, "s") for name in names],
+        }
+
+    old = file("idle", "busy", "kept", "bound", "scheduled", "target")
+    old["bindings"] += [binding("amq.direct", "bound", "own"), binding("dlx", "target")]
+    old["tanda_schedules"].append(schedule("scheduled", "own"))
+    new = file("new")
+    new["bindings"].append(binding("dlx", "new"))
+    it.run(old)
+    with Clients(it.broker) as clients:
+        for queue in ("busy", "bound"):
+            clients.publish(queue, "job")
+    flags = (*PRUNE, "--keep=^kept$")
+    planned = it.run(new, *flags, "--dry-run", status=4)
+    for output in (planned, it.apply(new, *flags, "--yes"), it.run(new, *flags)):
+        fed = re.findall(r'spare queue "(\w+)".*still receives', output)
+        assert sorted(fed) == ["bound", "scheduled", "target"]
+    assert "no changes" in output
+    assert it.names("queues") == {"new", "q", "busy", "kept", "bound", "scheduled", "target"}
+    left = it.export()
+    assert {(b["destination"], b["routing_key"]) for b in left["bindings"]} == {
+        *[("new", "k"), ("kept", "k"), ("bound", "own")],
+        *[("new", ""), ("target", "")],
+    }
+    schedules = {(s["queue"], s["name"]) for s in left["tanda_schedules"]}
+    assert schedules == {("new", "s"), ("kept", "s"), ("scheduled", "own")}
 
 
 def test_a_confirmation_covers_only_its_deletions(it: Deployment) -> None:

@@ -3,11 +3,14 @@
 mod needs;
 pub(super) mod selection;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    mem::{discriminant, take},
+};
 
 use tanda_api::definitions::apply::{ApplyReport, ChangeAction, ObjectChange};
 use tanda_model::{
-    BindingSpec, PolicyKind, QueueCounts, VhostInfo,
+    BindingSpec, PolicyKind, QueueCounts, VhostId, VhostInfo,
     admin::admin_call,
     manage::{
         policy::{ClearPolicy, SetThrottleOverride, ThrottleOverride},
@@ -18,7 +21,16 @@ use tanda_runtime::client::{ClientError, LocalClient};
 
 use self::needs::Needs;
 use super::difference::Label;
-use crate::{collections::CollectTree, definitions::Refusal, listing};
+use crate::{
+    admin::Admin,
+    collections::CollectTree,
+    definitions::{
+        Refusal,
+        change::{self, Change},
+        refusal::Outcome,
+    },
+    listing,
+};
 
 /// Receives the label of each deleted object at once, because a later request can fail.
 pub(crate) type OnDeleted<'a> = &'a (dyn Fn(&str) + Sync);
@@ -27,9 +39,12 @@ pub(super) struct Pruning {
     vhost: VhostInfo,
     candidates: Vec<Candidate>,
     needs: Needs,
+    /// The bindings and schedules that store messages in each queue.
+    inputs: Needs,
 }
 
 struct Candidate {
+    vhost: VhostId,
     label: Label,
     object: Object,
 }
@@ -72,26 +87,20 @@ impl Pruning {
     }
 
     async fn run(&mut self, run: Run<'_>, report: &mut ApplyReport) -> Result<(), ClientError> {
-        let mut waiting = std::mem::take(&mut self.candidates);
+        let mut waiting = take(&mut self.candidates);
         let mut deleted = BTreeSet::new();
-        let mut has_progress = true;
-        while std::mem::take(&mut has_progress) {
-            for it in std::mem::take(&mut waiting) {
-                tokio::task::coop::consume_budget().await;
-                if self.needs.reason(&it.label, &deleted).is_some() {
-                    waiting.push(it);
-                    continue;
-                }
-                let obstacle = match &run {
-                    Run::Plan(counts) => it.object.activity(counts).map(str::to_owned),
-                    Run::Delete(client, _) => self.delete(client, it.object.clone()).await?,
-                };
+        let mut spared = Vec::new();
+        loop {
+            let is_needed = |it: &Candidate| self.needs.reason(&it.label, &deleted).is_some();
+            let free: Vec<_> = waiting.extract_if(.., |it| !is_needed(it)).collect();
+            if free.is_empty() {
+                break;
+            }
+            let obstacles = run.obstacles(&free).await?;
+            for (it, obstacle) in free.into_iter().zip(obstacles) {
                 if let Some(reason) = obstacle {
-                    report.spared.push(format!("{}: {reason}", it.label));
+                    spared.push((it.label, reason));
                     continue;
-                }
-                if let Run::Delete(_, on_deleted) = &run {
-                    on_deleted(&it.label.0);
                 }
                 report.changes.push(ObjectChange {
                     action: ChangeAction::Delete,
@@ -101,27 +110,77 @@ impl Pruning {
                 });
                 deleted.insert(it.label.clone());
                 self.candidates.push(it);
-                has_progress = true;
             }
         }
         for Candidate { label, .. } in waiting {
-            report.spared.extend(
-                self.needs
-                    .reason(&label, &deleted)
-                    .map(|it| format!("{label}: {it}")),
-            );
+            let reason = self.needs.reason(&label, &deleted);
+            spared.extend(reason.map(|it| (label, it.to_owned())));
+        }
+        for (label, reason) in spared {
+            report
+                .spared
+                .push(match self.inputs.reason(&label, &deleted) {
+                    Some(input) => {
+                        format!("{label}: {reason}; it still receives messages from {input}")
+                    }
+                    None => format!("{label}: {reason}"),
+                });
         }
         Ok(())
     }
+}
 
-    /// Returns why the object stays, if it does.
-    async fn delete(
-        &self,
-        client: &LocalClient,
-        object: Object,
-    ) -> Result<Option<String>, ClientError> {
-        let vhost = self.vhost.id;
-        let refusal = match object {
+impl Run<'_> {
+    /// Deletes the candidates, or predicts that. Returns why each stays, if it does.
+    async fn obstacles(&self, all: &[Candidate]) -> Result<Vec<Option<String>>, ClientError> {
+        let mut obstacles = Vec::new();
+        while let Some(rest @ [first, ..]) = all.get(obstacles.len()..) {
+            tokio::task::coop::consume_budget().await;
+            match self {
+                Self::Plan(counts) => {
+                    obstacles.push(first.object.activity(counts).map(str::to_owned));
+                }
+                Self::Delete(client, on_deleted) => {
+                    obstacles.extend(delete_first(client, rest, *on_deleted).await?);
+                }
+            }
+        }
+        Ok(obstacles)
+    }
+}
+
+/// Deletes the first candidates of one kind together, and returns why each stays, if it does.
+async fn delete_first(
+    client: &LocalClient,
+    all: &[Candidate],
+    on_deleted: OnDeleted<'_>,
+) -> Result<Vec<Option<String>>, ClientError> {
+    let (window, _) = all.split_at(change::window_len(all));
+    let mut kinds = window.chunk_by(|a, b| discriminant(&a.object) == discriminant(&b.object));
+    let window = kinds.next().unwrap_or_default();
+    let results = change::run_together(client, window).await;
+    let mut obstacles = Vec::new();
+    for (it, result) in window.iter().zip(results) {
+        obstacles.push(result.map(|outcome| match outcome {
+            Err(Refusal::Invalid(reason)) => Some(reason),
+            Ok(()) | Err(Refusal::Missing(_)) => {
+                on_deleted(&it.label.0);
+                None
+            }
+        }));
+    }
+    obstacles.into_iter().collect()
+}
+
+impl Change for Candidate {
+    /// Policies are deleted in the order of their ranks.
+    fn subject(&self) -> impl Ord {
+        (!matches!(self.object, Object::Policy(..))).then_some(&self.label)
+    }
+
+    async fn run(&self, client: &mut impl Admin) -> Result<Outcome, ClientError> {
+        let vhost = self.vhost;
+        let refusal = match self.object.clone() {
             Object::Schedule { queue, name } => {
                 let action = ScheduleAction::Delete;
                 let error = client
@@ -164,10 +223,7 @@ impl Pruning {
                 client.ask(request).await?.err().map(Refusal::from)
             }
         };
-        Ok(match refusal {
-            Some(Refusal::Invalid(reason)) => Some(reason),
-            Some(Refusal::Missing(_)) | None => None,
-        })
+        Ok(refusal.map_or(Ok(()), Err))
     }
 }
 

@@ -16,12 +16,14 @@ use crate::{
     definitions::apply::{difference::Label, outlook::Outlook},
 };
 
+#[derive(Clone)]
 pub(super) struct Needs {
     by_object: BTreeMap<Label, Vec<Need>>,
     /// The source of each automatic dead-letter queue.
     sources: BTreeMap<Label, Label>,
 }
 
+#[derive(Clone)]
 struct Need {
     reason: String,
     ends_with: Vec<Label>,
@@ -98,12 +100,16 @@ impl Needs {
                     let key = key.filter(|_| exchange.kind == ExchangeKind::Direct);
                     let bindings = routes.get(&target).into_iter().flatten();
                     let matching = bindings.filter(|it| key.is_none_or(|key| key == it.key));
-                    let labels = matching
-                        .clone()
-                        .map(|it| Label::binding(&it.source, &it.destination, &it.key, &it.args));
-                    // A document can replace a route, but must not leave the exchange without one.
-                    if labels.clone().all(|it| selected.contains(&it)) {
-                        for label in labels {
+                    // A document can replace a route to one of its queues, but must not leave the
+                    // exchange without one.
+                    let is_last =
+                        (matching.clone()).all(|it| selected.contains(&binding_label(it)));
+                    for it in matching.clone() {
+                        let label = binding_label(it);
+                        let destination = Label::destination(&it.destination);
+                        if selected.contains(&label)
+                            && (is_last || selected.contains(self.owner(&destination)))
+                        {
                             self.add(
                                 &label,
                                 &reason,
@@ -139,6 +145,10 @@ impl Needs {
     pub(super) fn owner<'a>(&'a self, object: &'a Label) -> &'a Label {
         self.sources.get(object).unwrap_or(object)
     }
+}
+
+pub(super) fn binding_label(it: &BindingInfo) -> Label {
+    Label::binding(&it.source, &it.destination, &it.key, &it.args)
 }
 
 /// The alternate exchange in arguments or in the definition of a policy.

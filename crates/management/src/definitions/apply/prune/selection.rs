@@ -11,7 +11,7 @@ use tanda_model::{
 
 use super::{
     Candidate, Object, Pruning,
-    needs::{Needs, alternate},
+    needs::{Needs, alternate, binding_label},
 };
 use crate::{
     admin::Admin,
@@ -53,6 +53,9 @@ pub(in crate::definitions::apply) struct Selection<'a> {
     snapshot: &'a Snapshot,
     /// The objects that have an entry.
     listed: BTreeSet<Label>,
+    /// The queues to delete. Each loses the bindings and schedules that the document gives to
+    /// another queue, also if it is spared.
+    unwanted: BTreeSet<Label>,
     /// The patterns that have spared an object.
     matched: BTreeSet<&'a str>,
     pruning: Pruning,
@@ -64,23 +67,30 @@ impl<'a> Selection<'a> {
         file: &Definitions,
         snapshot: &'a Snapshot,
     ) -> Self {
+        let needs = Needs::new(snapshot.list(&options.vhost.name, |it| &it.queues));
         let mut selection = Self {
             options,
             snapshot,
             listed: BTreeSet::new(),
+            unwanted: BTreeSet::new(),
             matched: BTreeSet::new(),
             pruning: Pruning {
                 vhost: options.vhost.clone(),
                 candidates: Vec::new(),
-                needs: Needs::new(snapshot.list(&options.vhost.name, |it| &it.queues)),
+                inputs: needs.clone(),
+                needs,
             },
         };
+        selection.queues(file);
+        selection.unwanted = selection.selected();
         selection.read_entries(file);
+        // A queue is deleted after its bindings, so that no new message keeps it.
+        let queues = std::mem::take(&mut selection.pruning.candidates);
         selection.schedules(file);
         selection.policies(file);
         selection.overrides(file);
         selection.bindings(file);
-        selection.queues(file);
+        selection.pruning.candidates.extend(queues);
         selection.exchanges(file);
         selection.protect_auto_delete_exchanges(file);
         selection
@@ -126,29 +136,25 @@ impl<'a> Selection<'a> {
     }
 
     fn read_entries(&mut self, file: &Definitions) {
-        let mut named = Vec::new();
-        for (_, it) in file.queues.iter().map(|it| &it.value) {
-            self.listed.insert(Label::queue(&it.name));
-            named.push(Label::queue(&it.name));
-        }
+        let queues = file.queues.iter().map(|it| Label::queue(&it.value.1.name));
+        let mut named: Vec<_> = queues.collect();
         for (_, it) in file.exchanges.iter().map(|it| &it.value) {
             self.listed.insert(Label::exchange(&it.name));
             named.extend(alternate(&it.args));
         }
         for (_, it) in file.bindings.iter().map(|it| &it.value) {
-            self.listed.insert(Label::binding(
-                &it.source,
-                &it.destination,
-                &it.key,
-                &it.args,
-            ));
-            named.extend([
-                Label::exchange(&it.source),
-                Label::destination(&it.destination),
-            ]);
+            let label = Label::binding(&it.source, &it.destination, &it.key, &it.args);
+            let destination = Label::destination(&it.destination);
+            self.add_input(&destination, &label);
+            self.listed.insert(label);
+            named.extend([Label::exchange(&it.source), destination]);
         }
         for (_, it) in file.schedules.iter().map(|it| &it.value) {
-            self.listed.insert(Label::schedule(&it.queue, &it.name));
+            let label = Label::schedule(&it.queue, &it.name);
+            if !it.starts_paused {
+                self.add_input(&Label::queue(&it.queue), &label);
+            }
+            self.listed.insert(label);
             named.push(Label::queue(&it.queue));
         }
         self.listed.extend(
@@ -164,21 +170,22 @@ impl<'a> Selection<'a> {
     }
 
     fn schedules(&mut self, file: &Definitions) {
+        let given = file.schedules.iter().map(|it| &it.value.1.name);
+        let given: BTreeSet<_> = given.collect_tree();
         for (queue, it) in self.snapshot.list(self.vhost(), |it| &it.schedules) {
-            if !self.listed.contains(&Label::queue(queue)) {
-                self.pruning
-                    .needs
-                    .add(&Label::queue(queue), "it has schedules", &[]);
-            } else if file.lists.contains("tanda_schedules") {
+            let label = Label::schedule(queue, &it.name);
+            let owner = Label::queue(queue);
+            (self.pruning.needs).add(&owner, "it has schedules", &[&label]);
+            if !it.progress.is_paused {
+                self.add_input(&owner, &label);
+            }
+            let has_moved = self.unwanted.contains(&owner) && given.contains(&it.name);
+            if has_moved || self.listed.contains(&owner) && file.lists.contains("tanda_schedules") {
                 let object = Object::Schedule {
                     queue: queue.to_string(),
                     name: it.name.clone(),
                 };
-                self.select(
-                    Label::schedule(queue, &it.name),
-                    object,
-                    &[&it.name, &format!("{queue}/{}", it.name)],
-                );
+                self.select(label, object, &[&it.name, &format!("{queue}/{}", it.name)]);
             }
         }
     }
@@ -235,8 +242,24 @@ impl<'a> Selection<'a> {
             .filter(|(_, it)| !it.durable)
             .map(|(name, _)| &**name)
             .collect_tree();
+        let given = file.bindings.iter().map(|it| &it.value.1);
+        let given: BTreeSet<_> = given
+            .filter(|it| matches!(it.destination, Destination::Queue(_)))
+            .map(|it| route(&it.source, &it.key, &it.args))
+            .collect_tree();
         for it in self.snapshot.list(self.vhost(), |it| &it.bindings) {
             let destination = Label::destination(&it.destination);
+            self.add_input(&destination, &binding_label(it));
+            let has_moved = self
+                .unwanted
+                .contains(self.pruning.needs.owner(&destination))
+                && given.contains(&route(&it.source, &it.key, &it.args));
+            let is_covered = |queue: &str| {
+                file.lists.contains("bindings")
+                    && self.listed.contains(&destination)
+                    && durable.contains(&it.source)
+                    && !transient.contains(queue)
+            };
             let reason = format!("it has a binding to {destination}");
             self.pruning.needs.add(
                 &Label::exchange(&it.source),
@@ -244,10 +267,7 @@ impl<'a> Selection<'a> {
                 &[&binding_label(it), &destination],
             );
             if let Destination::Queue(queue) = &it.destination
-                && file.lists.contains("bindings")
-                && self.listed.contains(&destination)
-                && durable.contains(&it.source)
-                && !transient.contains(queue.as_str())
+                && (has_moved || is_covered(queue))
             {
                 let BindingInfo {
                     source,
@@ -273,6 +293,8 @@ impl<'a> Selection<'a> {
     }
 
     fn queues(&mut self, file: &Definitions) {
+        let listed = file.queues.iter().map(|it| &it.value.1);
+        self.listed.extend(listed.map(|it| Label::queue(&it.name)));
         for (name, it) in self.snapshot.list(self.vhost(), |it| &it.queues) {
             if it.is_dead_letter_queue {
                 if self.is_kept(&[name]) {
@@ -350,7 +372,21 @@ impl<'a> Selection<'a> {
     /// Adds a candidate, unless the object has an entry or a pattern matches one of its names.
     fn select(&mut self, label: Label, object: Object, names: &[&str]) {
         if !self.listed.contains(&label) && !self.is_kept(names) {
-            self.pruning.candidates.push(Candidate { label, object });
+            let vhost = self.options.vhost.id;
+            self.pruning.candidates.push(Candidate {
+                vhost,
+                label,
+                object,
+            });
+        }
+    }
+
+    fn add_input(&mut self, destination: &Label, input: &Label) {
+        if self
+            .unwanted
+            .contains(self.pruning.needs.owner(destination))
+        {
+            self.pruning.inputs.add(destination, &input.0, &[input]);
         }
     }
 
@@ -378,8 +414,9 @@ impl<'a> Selection<'a> {
     }
 }
 
-fn binding_label(it: &BindingInfo) -> Label {
-    Label::binding(&it.source, &it.destination, &it.key, &it.args)
+/// Identifies a binding, apart from its queue.
+fn route(source: &str, key: &str, args: &[u8]) -> Label {
+    Label::binding(source, &Destination::Queue(String::new()), key, args)
 }
 
 /// A document cannot list the objects that the broker names.
