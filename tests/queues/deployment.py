@@ -1,10 +1,13 @@
 """Runs `tanda definitions apply`."""
 
 import json
+import re
 from dataclasses import dataclass
 
+import requests
+
 from broker import Broker
-from client import Json
+from client import TIMEOUT_S, Json
 
 PRUNE = ("--vhost=/", "--prune")
 
@@ -36,6 +39,11 @@ class Deployment:
 
     def export(self, *flags: str) -> Json:
         return json.loads(self.broker.tanda("definitions", "export", *flags))
+
+    def commits(self) -> int:
+        url = f"http://127.0.0.1:{self.broker.ports['http']}/metrics"
+        text = requests.get(url, timeout=TIMEOUT_S).text
+        return sum(map(int, re.findall(r"\ntanda_commit_duration_seconds_count\S* (\d+)", text)))
 
     def names(self, kind: str, field: str = "name") -> set[str]:
         return {it[field] for it in self.export().get(kind, [])}

@@ -154,6 +154,34 @@ def test_an_overflow_into_a_queue_that_changes_later_needs_confirmation(it: Depl
     assert "updated later" in it.unchanged(changed, status=2)
 
 
+def test_independent_entries_share_their_commits(it: Deployment) -> None:
+    names = [f"t{number}" for number in range(100)]
+
+    def override(name: str, rate: int) -> Json:
+        limits = [{"max_deliveries": rate, "window_ms": 1000}]
+        return {"throttle": "calls", "bucket": [name], "limits": limits}
+
+    file = {
+        "queues": [job_queue("q")],
+        "bindings": [{"source": "amq.direct", "destination": "q", "routing_key": n} for n in names],
+        "tanda_schedules": [{"queue": "q", "name": n, "cron": "@yearly"} for n in names],
+        "tanda_throttle_limits": [override(name, 1) for name in names],
+    }
+    pruned = {kind: [] for kind in file} | {"queues": file["queues"]}
+    for wanted in (file, pruned):
+        before = it.commits()
+        it.run(wanted, "--vhost=/", "--prune", "--yes")
+        assert 0 < it.commits() - before < 200
+
+    # An import takes the last entry for an object, and names exactly the refused ones.
+    file["tanda_throttle_limits"] = [override("t", rate) for rate in (1, 2, 3)]
+    file["tanda_schedules"][70]["queue"] = "missing"
+    output = it.run(file, verb="import", status=1)
+    assert (output.count("no such queue"), '"t70"' in output) == (1, True)
+    assert it.names("tanda_schedules") == set(names) - {"t70"}
+    assert it.export()["tanda_throttle_limits"][0]["limits"][0]["max_deliveries"] == 3
+
+
 def test_removing_a_header_of_the_sdks_gets_a_warning(it: Deployment) -> None:
     it.run({"queues": [job_queue("q", {"ttl-header": "tanda-ttl-ms"})]})
     assert "will ignore the SDKs' header" in it.run({"queues": [job_queue("q")]})
@@ -177,16 +205,27 @@ def test_a_queue_that_drops_failed_jobs_gets_a_warning(it: Deployment, verb: str
         classic("expected", {"expect-drops": True}),
         classic("covered", {}),
     ]
+    batched = {"batch-header": "b", "dead-letter-exchange": "amq.topic"}
+    with_batches = [
+        job_queue("looping", {**batched, "dead-letter-routing-key": "retry.1"}),
+        job_queue("straight", {**batched, "dead-letter-routing-key": "other"}),
+        job_queue("delay", {"message-ttl": 1000, "dead-letter-queue": "looping"}),
+    ]
     target = {"dead-letter-exchange": "amq.fanout"}
     file = {
-        "queues": dropping + keeping,
-        "bindings": [{"source": "amq.fanout", "destination": "plain"}],
+        "queues": dropping + keeping + with_batches,
+        "bindings": [
+            {"source": "amq.fanout", "destination": "plain"},
+            {"source": "amq.topic", "destination": "delay", "routing_key": "retry.*"},
+        ],
         "policies": [{"name": "p", "pattern": "covered", "definition": target}],
     }
     dry_run = it.run(file, "--dry-run", verb=verb, status=4 if verb == "apply" else 0)
     for output in (dry_run, it.run(file, verb=verb)):
         warnings = [line for line in output.splitlines() if "drops the jobs" in line]
         assert [line.split('"')[1] for line in warnings] == list("abcd")
+        warnings = [line for line in output.splitlines() if "finish a batch early" in line]
+        assert [line.split('"')[1] for line in warnings] == ["looping"]
 
 
 @pytest.mark.parametrize("shards", [1, 2])

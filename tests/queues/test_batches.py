@@ -191,6 +191,19 @@ def test_the_command_line(clients: Clients, name: str) -> None:
     assert final_counts(clients, final) == [0, 0, 0]
 
 
+def test_a_retry_through_dead_letters_gets_a_warning(clients: Clients, name: str) -> None:
+    def warns(line: str) -> bool:
+        output = clients.broker.tanda(*line.replace("Q", name).split())
+        return f'warning: queue "{name}" can finish a batch early' in output
+
+    assert not warns("queue create Q --batch-header=upload --dead-letter-queue=Q-delay")
+    assert warns("queue create Q-delay --message-ttl=1s --dead-letter-queue=Q")
+    assert not warns("queue create Q-outside --dead-letter-queue=Q")
+    assert warns("queue update Q --max-attempts=2")
+    assert warns("batch close Q doc --allow-empty")
+    assert not warns("queue update Q-delay --dead-letter-queue=Q-missing")
+
+
 @pytest.mark.parametrize("shards", [1, 2])
 def test_batches_survive_a_crash_and_a_restore(start_broker: Start, shards: int) -> None:
     broker = start_broker(f"--shards={shards}")

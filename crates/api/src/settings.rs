@@ -64,6 +64,9 @@ pub struct Settings {
     pub operator_policy: Option<String>,
     /// Every setting, by name.
     pub settings: BTreeMap<String, EffectiveSetting>,
+    /// The problems that follow from these settings together with those of other queues.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]

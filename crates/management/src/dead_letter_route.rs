@@ -11,11 +11,11 @@ use tanda_model::{
     parameter::definition::ALTERNATE_EXCHANGE,
     settings::DeadLetterTarget,
 };
-use tanda_runtime::client::{ClientError, LocalClient};
+use tanda_runtime::client::ClientError;
 use tanda_session::{Permits, amqp::SingleMessage, login::Unrestricted};
 use tanda_wire::amqp::{Properties, ShortStr};
 
-use crate::arguments;
+use crate::{admin::Admin, arguments};
 
 /// The most exchanges that one search visits.
 const EXCHANGES_MAX: usize = 64;
@@ -32,8 +32,8 @@ pub(crate) struct Route {
 }
 
 /// Searches the bindings of one virtual host.
-pub(crate) struct RouteFinder<'a> {
-    pub(crate) client: &'a LocalClient,
+pub(crate) struct RouteFinder<'a, A> {
+    pub(crate) client: &'a mut A,
     pub(crate) vhost: VhostId,
 }
 
@@ -47,9 +47,9 @@ impl Route {
     }
 }
 
-impl RouteFinder<'_> {
+impl<A: Admin> RouteFinder<'_, A> {
     pub(crate) async fn find(
-        &self,
+        &mut self,
         queue: &str,
         target: &DeadLetterTarget,
     ) -> Result<Route, ClientError> {
@@ -72,7 +72,11 @@ impl RouteFinder<'_> {
     }
 
     /// Routes a message without headers; `None` if that fails.
-    async fn trace(&self, exchange: &str, key: &str) -> Result<Option<RouteTrace>, ClientError> {
+    async fn trace(
+        &mut self,
+        exchange: &str,
+        key: &str,
+    ) -> Result<Option<RouteTrace>, ClientError> {
         const NO_PROPERTIES: [u8; 2] = [0; 2];
         let build = || {
             let message = SingleMessage {
@@ -94,7 +98,7 @@ impl RouteFinder<'_> {
     }
 
     /// Whether the exchanges treat all messages with one routing key alike.
-    async fn route_by_key(&self, exchanges: &[Arc<str>]) -> Result<bool, ClientError> {
+    async fn route_by_key(&mut self, exchanges: &[Arc<str>]) -> Result<bool, ClientError> {
         use ExchangeKind::{Direct, Fanout, Topic};
         for name in exchanges.iter().take(EXCHANGES_MAX) {
             let kind = self.exchange(name).await?.map(|it| routing_kind(&it));
@@ -106,7 +110,7 @@ impl RouteFinder<'_> {
     }
 
     /// Collects every queue that some message could reach.
-    async fn follow_bindings(&self, first: &str) -> Result<Route, ClientError> {
+    async fn follow_bindings(&mut self, first: &str) -> Result<Route, ClientError> {
         let (mut route, mut visited) = (Route::default(), BTreeSet::new());
         let mut open = vec![(first.to_owned(), true)];
         while visited.len() < EXCHANGES_MAX
@@ -136,12 +140,12 @@ impl RouteFinder<'_> {
         Ok(route)
     }
 
-    async fn exchange(&self, name: &str) -> Result<Option<Box<ExchangeSample>>, ClientError> {
+    async fn exchange(&mut self, name: &str) -> Result<Option<Box<ExchangeSample>>, ClientError> {
         let (vhost, name) = (self.vhost, name.to_owned());
         self.client.ask(SampleExchange { vhost, name }).await
     }
 
-    async fn bindings(&self, source: &str) -> Result<Vec<BindingRow>, ClientError> {
+    async fn bindings(&mut self, source: &str) -> Result<Vec<BindingRow>, ClientError> {
         let (mut all, mut next) = (Vec::new(), Some(BindingCursor::default()));
         while let Some(cursor) = next.take().filter(|_| all.len() < BINDINGS_MAX) {
             let filter = BindingFilter {

@@ -1,5 +1,6 @@
 //! Reads the settings of queues with the requests that the cluster's version allows.
 
+pub(crate) mod batch_loops;
 pub(crate) mod deduplication;
 pub(crate) mod json;
 
@@ -11,7 +12,10 @@ use tanda_model::{
         settings::{SettingsReport, ShowSettings},
     },
     parameter::definition::Definition,
-    settings::{PolicyValues, QueueDefinition, QueueType, Resolver, Setting, SettingValue, Values},
+    settings::{
+        DeadLetterTarget, PolicyValues, QueueDefinition, QueueType, Resolver, Setting,
+        SettingValue, Values,
+    },
 };
 use tanda_runtime::client::ClientError;
 
@@ -77,6 +81,23 @@ pub(crate) fn effective_value(report: &SettingsReport, setting: Setting) -> Opti
         .iter()
         .find(|(name, ..)| *name == setting)?;
     value.as_ref()
+}
+
+pub(crate) fn dead_letter_target(report: &SettingsReport) -> DeadLetterTarget {
+    let value = |setting| effective_value(report, setting);
+    let text = |setting| value(setting)?.as_text().map(Into::into);
+    if value(Setting::DeadLetterQueue) == Some(&SettingValue::Flag(true)) {
+        return DeadLetterTarget::Paired;
+    }
+    let (name, routing_key) = match (
+        text(Setting::DeadLetterQueue),
+        text(Setting::DeadLetterExchange),
+    ) {
+        (Some(queue), _) => ("".into(), Some(queue)),
+        (None, Some(exchange)) => (exchange, text(Setting::DeadLetterRoutingKey)),
+        (None, None) => return DeadLetterTarget::None,
+    };
+    DeadLetterTarget::Exchange { name, routing_key }
 }
 
 /// The queue settings in a policy's definition.

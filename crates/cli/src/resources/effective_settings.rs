@@ -64,6 +64,7 @@ impl Effective {
                 counted(attempts, "failed attempt")
             ));
         }
+        self.note_warnings();
         self.note_retry_max(given);
         for (name, it) in &self.0.settings {
             if let Some(need) = &it.needs {
@@ -92,6 +93,13 @@ impl Effective {
                 }
                 Some(_) | None => {}
             }
+        }
+    }
+
+    /// Prints the broker's own warnings.
+    pub(crate) fn note_warnings(&self) {
+        for warning in &self.0.warnings {
+            note(format_args!("warning: {warning}"));
         }
     }
 

@@ -1,6 +1,7 @@
-//! Finds the queues that have no place to keep a failed job, or cannot use their `dedup-key`.
+//! Finds the queues that have no place to keep a failed job, cannot use their `dedup-key`, or can
+//! finish a batch early.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use tanda_model::{
     Defaults, VhostId,
@@ -20,7 +21,11 @@ use crate::{
     admin::Admin,
     arguments,
     collections::CollectTree,
-    settings::{self, deduplication::DedupNeed},
+    settings::{
+        self,
+        batch_loops::{self, BatchLoops},
+        deduplication::DedupNeed,
+    },
 };
 
 const NO_TARGET: &str = "it has no dead-letter target; set \"dead-letter-queue\" or \
@@ -44,6 +49,8 @@ async fn find(
     let vhosts = target.ask(admin_call::ListVhosts {}).await?.into_iter();
     let vhosts: BTreeMap<_, _> = vhosts.map(|it| (it.name, it.id)).collect_tree();
     let mut all = Messages::default();
+    let mut loops = BTreeMap::new();
+    let mut looping = BTreeSet::new();
     for (vhost, name) in queues {
         let Some(&id) = vhosts.get(&vhost) else {
             continue;
@@ -54,14 +61,21 @@ async fn find(
         let dropping = dropped_jobs(target, id, &name, &report).await?;
         let need = DedupNeed::of(&report, target.is_replicated());
         for problem in dropping.into_iter().chain(need.map(DedupNeed::problem)) {
-            all.push(format!(
-                "queue {} in virtual host {} {problem}",
-                quote(&name),
-                quote(&vhost)
-            ));
+            all.push(warning(&vhost, &name, &problem));
+        }
+        let loops = loops.entry(id).or_insert_with(|| BatchLoops::new(id));
+        for queue in loops.through(target, &name, &report).await? {
+            if looping.insert((id, queue.clone())) {
+                all.push(warning(&vhost, &queue, batch_loops::PROBLEM));
+            }
         }
     }
     Ok(all.lines())
+}
+
+fn warning(vhost: &str, queue: &str, problem: &str) -> String {
+    let [vhost, queue] = [vhost, queue].map(quote);
+    format!("queue {queue} in virtual host {vhost} {problem}")
 }
 
 async fn dropped_jobs(

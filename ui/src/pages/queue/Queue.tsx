@@ -5,7 +5,7 @@ import { isRunning, type ListedQueue, type QueueInfo } from "../../api/objects";
 import { itemsOf, useApi } from "../../api/polling";
 import { Card, Page, Tabs } from "../../components/layout";
 import { PolicyLink, QueueLink } from "../../components/links";
-import { Empty, Loaded } from "../../components/status";
+import { Empty, Loaded, Notice } from "../../components/status";
 import { Table } from "../../components/Table";
 import { Badge, Prose } from "../../components/values";
 import { hasVersion3, hasVersion4, isFinalized } from "../../state/session";
@@ -71,6 +71,9 @@ export function Queue({ vhost, name, tab }: QueueId & { tab: string }) {
               {mayInspect && (
                 <Findings queue={id} repeated={SAME_FINDING[queue.attention?.code ?? ""]} />
               )}
+              {report.data?.warnings?.map((text) => (
+                <Notice key={text} tone="warning" title={`Warning: ${text}.`} />
+              ))}
               <Tabs
                 base={["queues", vhost, name]}
                 labels={tabs.filter((label) => typeof label === "string")}

@@ -11,8 +11,12 @@ use tanda_api::{
 
 use super::Subject;
 use crate::{
-    connect::decode, failure::Failure, input::messages::parse_header, output::done,
-    resources::job_batches::JobBatches, text::counted,
+    connect::decode,
+    failure::Failure,
+    input::messages::parse_header,
+    output::done,
+    resources::{effective_settings::Effective, job_batches::JobBatches},
+    text::counted,
 };
 
 #[derive(Args, Debug)]
@@ -80,5 +84,10 @@ pub(super) async fn run(
         let state = batch.state;
         format!("changed nothing, because batch {name} of {queue} is already {state}")
     };
-    done(is_json, &response, &sentence)
+    done(is_json, &response, &sentence)?;
+    // A publisher may lack the permission to read the settings.
+    if let Ok(settings) = Effective::read(batches.api, &batches.queue_path).await {
+        settings.note_warnings();
+    }
+    Ok(())
 }

@@ -132,8 +132,8 @@ impl<'a> Forecast<'a> {
         if let Some(known) = address.as_ref().and_then(|it| self.routes.get(it)) {
             return Ok(Arc::clone(known));
         }
-        let finder = RouteFinder {
-            client: self.client,
+        let mut finder = RouteFinder {
+            client: &mut self.client.clone(),
             vhost: self.vhost.id,
         };
         let route = Arc::new(finder.find(&queue.name, target).await?);

@@ -20,7 +20,7 @@ use tanda_model::{
     settings::DeadLetterTarget,
 };
 
-use super::{QueuePath, ReadableQueue, browse, import, targets};
+use super::{QueuePath, ReadableQueue, browse, import};
 use crate::dead_letter_route::RouteFinder;
 use crate::http::auth::AuthContext;
 use crate::http::protocol::{Answer, Json, Problem, bad};
@@ -142,11 +142,12 @@ async fn exchange_targets(
     let name = queue.name.clone();
     let report = client.ask(ShowSettings { vhost, name }).await?;
     let report = report.map_err(|QueueNotFound| queue.not_found())?;
-    let target = targets::target(&report);
+    let target = crate::settings::dead_letter_target(&report);
     if target == DeadLetterTarget::Paired {
         return Ok(BTreeSet::new());
     }
-    let finder = RouteFinder { client, vhost };
+    let client = &mut client.clone();
+    let mut finder = RouteFinder { client, vhost };
     Ok(finder.find(&queue.name, &target).await?.queues)
 }
 

@@ -2,12 +2,7 @@
 
 use axum::extract::Path;
 use tanda_api::dead_letters::DeadLetterTargets;
-use tanda_model::{
-    Permission, QueueNotFound,
-    admin::admin_call,
-    manage::settings::{SettingsReport, ShowSettings},
-    settings::{DeadLetterTarget, Setting, SettingValue},
-};
+use tanda_model::{Permission, QueueNotFound, admin::admin_call, manage::settings::ShowSettings};
 
 use super::filter;
 use crate::dead_letter_route::RouteFinder;
@@ -15,6 +10,7 @@ use crate::http::auth::{AuthContext, scope::QueuePath};
 use crate::http::protocol::{Answer, Json, Problem};
 use crate::http::queries::vhosts;
 use crate::http::state::Api;
+use crate::settings::dead_letter_target;
 
 pub(super) async fn list(
     state: Api,
@@ -42,8 +38,9 @@ pub(super) async fn list(
         name: name.clone(),
     };
     let details = client.ask(request).await?.map_err(missing)?;
+    let client = &mut client.clone();
     let route = RouteFinder { client, vhost }
-        .find(&name, &target(&report))
+        .find(&name, &dead_letter_target(&report))
         .await?;
     let may_read =
         |queue: &String| principal.has_permission(Permission::Consume, &vhost_name, queue);
@@ -53,21 +50,4 @@ pub(super) async fn list(
         has_hidden: !hidden.is_empty(),
         has_consumers: details.counts.active_consumers > 0,
     }))
-}
-
-pub(super) fn target(report: &SettingsReport) -> DeadLetterTarget {
-    let value = |setting| crate::settings::effective_value(report, setting);
-    let text = |setting| value(setting)?.as_text().map(Into::into);
-    if value(Setting::DeadLetterQueue) == Some(&SettingValue::Flag(true)) {
-        return DeadLetterTarget::Paired;
-    }
-    let (name, routing_key) = match (
-        text(Setting::DeadLetterQueue),
-        text(Setting::DeadLetterExchange),
-    ) {
-        (Some(queue), _) => ("".into(), Some(queue)),
-        (None, Some(exchange)) => (exchange, text(Setting::DeadLetterRoutingKey)),
-        (None, None) => return DeadLetterTarget::None,
-    };
-    DeadLetterTarget::Exchange { name, routing_key }
 }

@@ -1,11 +1,13 @@
 //! The table of settings and the settings of one queue, as JSON.
 
+use std::time::Duration;
+
 use tanda_api::{
     rabbit_queue::DeliveryLimit,
     settings::{EffectiveSetting, SettingSource, SettingSpec, SettingTable, SettingType, Settings},
 };
 use tanda_model::{
-    Defaults, MissingOrderingKey, Ordering, QueueKind,
+    Defaults, MissingOrderingKey, Ordering, QueueKind, VhostId,
     admin::admin_call,
     manage::{monitor::QueueSample, settings::SettingsReport},
     settings::{
@@ -20,7 +22,15 @@ use crate::http::protocol::{Answer, Json, Problem};
 use crate::http::queries::vhosts;
 use crate::http::state::ApiState;
 use crate::http::views::dead_letter_target::TargetFilter;
-use crate::settings::{self, deduplication::DedupNeed, json};
+use crate::settings::{
+    self,
+    batch_loops::{self, BatchLoops},
+    deduplication::DedupNeed,
+    json,
+};
+
+/// An unavailable queue elsewhere must not hold back the settings of this one.
+const WARNINGS_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub(super) fn table(defaults: &Defaults, presets: &Presets) -> SettingTable {
     let queues = QueueType::ALL.map(|it| {
@@ -106,6 +116,9 @@ pub(super) async fn of_queue(
     };
     let found = report.zip(state.client.ask(inspect).await?.ok());
     let (report, details) = found.ok_or_else(|| Problem::queue_not_found(&name))?;
+    let mut looping = batch_loops(state, id, &name, &report).await;
+    looping.retain(|it| viewer.has_any_permission(&vhost, it));
+    let warning = |it: &String| format!("queue {it:?} {}", batch_loops::PROBLEM);
     let own = Resolver::new(&report.definition, None, &defaults);
     let dedup_need = DedupNeed::of(&report, state.client.is_replicated());
     let settings = report.effective.iter().map(|(setting, value, source)| {
@@ -146,6 +159,7 @@ pub(super) async fn of_queue(
         policy: report.policy.policy.as_deref().map(str::to_owned),
         operator_policy: report.policy.operator_policy.as_deref().map(str::to_owned),
         settings: settings.collect(),
+        warnings: looping.iter().map(warning).collect(),
     };
     let filter = TargetFilter {
         viewer,
@@ -154,6 +168,20 @@ pub(super) async fn of_queue(
     };
     filter.hide_in_settings(&mut settings);
     Ok(Json(settings))
+}
+
+/// Empty if the search fails.
+async fn batch_loops(
+    state: &ApiState,
+    vhost: VhostId,
+    name: &str,
+    report: &SettingsReport,
+) -> Vec<String> {
+    let mut client = state.client.clone();
+    let mut loops = BatchLoops::new(vhost);
+    let search = loops.through(&mut client, name, report);
+    let found = tokio::time::timeout(WARNINGS_TIMEOUT, search).await;
+    found.ok().and_then(Result::ok).unwrap_or_default()
 }
 
 /// A policy's value that has no effect is not among the effective values.
