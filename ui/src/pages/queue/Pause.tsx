@@ -12,14 +12,15 @@ export function PauseOrResume(props: { queue: QueueId; tenant?: string; isPaused
   const { queue, tenant: fairness_key } = props;
   const noun = fairness_key === undefined ? "queue" : "tenant";
   const name = (fairness_key ?? queue.name) || "this tenant";
+  const place = noun === "tenant" ? ` in ${queue.name}` : "";
   const resume = async () => {
     await send("put", "/api/queues/{vhost}/{name}/resume", queue, { body: { fairness_key } });
-    return `The ${noun} was resumed.`;
+    return `The ${noun} was resumed${place}.`;
   };
   const pause = async (values: Values) => {
     const body = { fairness_key, duration_ms: values.number("duration") };
     await send("put", "/api/queues/{vhost}/{name}/pause", queue, { body });
-    return `The ${noun} was paused.`;
+    return `The ${noun} was paused${place}. Its jobs can still expire by a TTL.`;
   };
   return props.isPaused ? (
     <Action label="Resume" title={`Resume ${name}?`} run={resume} primary>
@@ -34,6 +35,8 @@ export function PauseOrResume(props: { queue: QueueId; tenant?: string; isPaused
       <p>
         Consumers will receive none of the {noun}'s messages. Publishing continues, and TTLs and
         length limits still apply.
+        {noun === "tenant" &&
+          ` The pause covers only ${queue.name}, and no queue that is created later.`}
       </p>
       <Select
         name="duration"

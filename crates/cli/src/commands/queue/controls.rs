@@ -70,10 +70,14 @@ pub(super) async fn pause(args: PauseArgs, target: Target) -> Result<(), Failure
         .unwrap_or_default();
     let sentence = format!("paused {}{time}", args.subject.text());
     let body = Map::from_iter([("duration_ms".to_owned(), json!(ms))]);
-    args.subject
-        .change(target, "pause", body, &sentence)
-        .await
-        .map(drop)
+    let has_key = args.subject.fairness_key.is_some();
+    (args.subject.change(target, "pause", body, &sentence)).await?;
+    // Any message can have a TTL of its own, so the settings cannot rule that out.
+    note("warning: a pause does not stop TTLs, so a job that has one can expire meanwhile");
+    if has_key {
+        note("the pause covers only this queue; `tanda tenant pause` covers all that exist");
+    }
+    Ok(())
 }
 
 pub(super) async fn resume(subject: Subject, target: Target) -> Result<(), Failure> {

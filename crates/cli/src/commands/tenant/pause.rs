@@ -12,14 +12,14 @@ use super::{
 use crate::{
     connect::Target,
     failure::Failure,
-    output::done,
+    output::{done, json_or_text},
     text::{counted, note, parse_ms},
 };
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
-The pause applies to the queues that exist now. Publishing and schedules continue, and running jobs
-finish.")]
+The pause applies to the queues that exist now. Publishing, schedules and TTLs continue, and running
+jobs finish.")]
 pub(crate) struct PauseArgs {
     /// Resume after this time, such as 10m
     #[arg(long = "for", value_name = "DURATION", value_parser = parse_ms)]
@@ -54,9 +54,14 @@ pub(super) async fn pause(args: PauseArgs, mut target: Target) -> Result<(), Fai
         }
     }
     let body = json!({"fairness_key": client.key, "duration_ms": args.duration_ms});
-    let change = Change::apply(&client, tenant, is_selected, "pause", &body).await;
+    let change = Change::apply(&client, &tenant, is_selected, "pause", &body).await;
     let time = (args.duration_ms).map(|ms| format!(" for {}", durations::exact(ms)));
-    change.report(target.json, "paused", &time.unwrap_or_default())
+    let sentence = change.sentence("paused") + &time.unwrap_or_default();
+    done(target.json, &json!(change), &sentence)?;
+    // Any message can have a TTL of its own, so the settings cannot rule that out.
+    note("warning: a pause does not stop TTLs, so a job that has one can expire meanwhile");
+    note("warning: the pause does not cover queues that are created later");
+    change.errors.check()
 }
 
 pub(super) async fn resume(key: KeyArg, mut target: Target) -> Result<(), Failure> {
@@ -68,8 +73,30 @@ pub(super) async fn resume(key: KeyArg, mut target: Target) -> Result<(), Failur
     };
     warn_of_access(&tenant, |it| it.controls.is_some(), "a pause can remain");
     let body = json!({"fairness_key": client.key});
-    let change = Change::apply(&client, tenant, is_selected, "resume", &body).await;
-    change.report(target.json, "resumed", "")
+    let change = Change::apply(&client, &tenant, is_selected, "resume", &body).await;
+    json_or_text(target.json, &json!(change), |out| {
+        out.line(change.sentence("resumed"))?;
+        for it in &tenant.queues {
+            if change.queues.binary_search(&it.name).is_ok() {
+                out.line(format_args!("  {}: {}", it.name, ended(it, tenant.at_ms)))?;
+            }
+        }
+        Ok(())
+    })?;
+    change.errors.check()
+}
+
+/// What a resume has ended in a queue.
+fn ended(queue: &TenantQueue, now_ms: u64) -> String {
+    let Some(pause) = queue.controls.as_ref().and_then(|it| it.pause) else {
+        return "ended a cooldown".to_owned();
+    };
+    let age = durations::rough(now_ms.saturating_sub(pause.started_at_ms));
+    let end = pause.ends_at_ms.map_or_else(
+        || "no end time".to_owned(),
+        |at| format!("{} left", durations::rough(at.saturating_sub(now_ms))),
+    );
+    format!("ended a pause that began {age} ago and had {end}")
 }
 
 /// Warns of the queues that a command skips without an error.
@@ -96,6 +123,7 @@ fn is_paused_after(queue: &TenantQueue, end_ms: u64) -> bool {
 struct Change {
     vhost: String,
     key: String,
+    /// By name.
     queues: Vec<String>,
     errors: QueueErrors,
 }
@@ -103,32 +131,34 @@ struct Change {
 impl Change {
     async fn apply(
         client: &TenantClient,
-        tenant: Tenant,
+        tenant: &Tenant,
         is_selected: fn(&TenantQueue) -> bool,
         verb: &str,
         body: &Value,
     ) -> Self {
         let mut errors = QueueErrors::default();
-        errors.add_unavailable(&tenant);
+        errors.add_unavailable(tenant);
         let mut queues = Vec::new();
-        for queue in tenant.queues.into_iter().filter(is_selected) {
+        for queue in tenant.queues.iter().filter(|it| is_selected(it)) {
             let result = client
                 .control((&tenant.vhost, &queue.name), verb, body)
                 .await;
-            queues.extend(errors.record(&queue.name, result).map(|()| queue.name));
+            queues.extend(
+                errors
+                    .record(&queue.name, result)
+                    .map(|()| queue.name.clone()),
+            );
         }
         Self {
-            vhost: tenant.vhost,
-            key: tenant.key,
+            vhost: tenant.vhost.clone(),
+            key: tenant.key.clone(),
             queues,
             errors,
         }
     }
 
-    fn report(&self, is_json: bool, verb: &str, time: &str) -> Result<(), Failure> {
+    fn sentence(&self, verb: &str) -> String {
         let queues = counted(self.queues.len() as u64, "queue");
-        let sentence = format!("{verb} tenant {:?} in {queues}{time}", self.key);
-        done(is_json, &json!(self), &sentence)?;
-        self.errors.check()
+        format!("{verb} tenant {:?} in {queues}", self.key)
     }
 }
