@@ -86,7 +86,8 @@ def test_a_report_has_cooldowns_retries_and_pauses(clients: Clients, name: str) 
     assert codes(row) == ["paused", "cooling_down", "no_consumer", "not_ready"]
     shown = clients.broker.tanda("tenant", "show", name)
     assert ("boom" in shown, "\x1b" in shown, "a delay or retry" in shown) == (True, False, True)
-    assert "in 1 queue" in clients.broker.tanda("tenant", "resume", name)
+    resumed = clients.broker.tanda("tenant", "resume", name)
+    assert f"in 1 queue\n  {name}: ended a cooldown" in resumed
     assert codes(report(clients.broker, name)[name]) == ["paused", "no_consumer", "not_ready"]
 
 
@@ -144,14 +145,16 @@ def test_a_pause_also_holds_the_next_job_of_an_empty_queue(own: Clients) -> None
     assert "no queue" in own.broker.tanda("tenant", "pause", "acme", status=1)
     own.create("q", {})
     own.amqp.queue_declare("", exclusive=True)
-    assert "in 1 queue for 1h" in own.broker.tanda("tenant", "pause", "acme", "--for=1h")
+    assert re.search("warning.*TTL", own.broker.tanda("queue", "pause", "q", "--fairness-key=b"))
+    paused = own.broker.tanda("tenant", "pause", "acme", "--for=1h")
+    assert re.search("warning.*TTL.*\n.*created later\n.*in 1 queue for 1h", paused)
     assert "paused, and has no messages, in q." in own.broker.tanda("tenant", "show", "acme")
     for tenant in ["acme", "globex"]:
         own.send("q", tenant, key=tenant)
     assert [own.amqp.basic_get("q")[2] for _ in range(2)] == [b"globex", None]
     for flags, changed in [(["--for=1m"], 0), (["--for=2h"], 1), ([], 1), (["--for=9h"], 0)]:
         assert f'"acme" in {changed} queue' in own.broker.tanda("tenant", "pause", "acme", *flags)
-    own.broker.tanda("tenant", "resume", "acme")
+    assert re.search("q: ended a pause .* no end", own.broker.tanda("tenant", "resume", "acme"))
     assert own.get("q")[2] == b"acme"
 
 
@@ -246,6 +249,26 @@ def test_the_requests_of_a_report_do_not_grow_with_its_queues(own: Clients) -> N
     assert costs == [7, 7]
 
 
+def test_a_removal_changes_only_the_queues_that_know_the_tenant(own: Clients) -> None:
+    own.create("other", {})
+    own.create("done", {})
+    own.create("failed", {"cooldown-after": 2, "max-attempts": 1, "history": "off"})
+    send(own, "done", "acme", "k")
+    own.amaquet.call("queue.ack", queue="done", ids=[own.pop("done")["id"]])
+    own.send("failed", "job", key="acme")
+    own.fail("failed")
+    own.broker.tanda("tenant", "remove", "acme", "--yes")
+    audit = (own.broker.directory / "log").read_text()
+    changes = re.findall(r"(ForgetTenant|ResumeQueue).*?(\w+), fairness key", audit)
+    assert changes == [("ForgetTenant", "done"), ("ResumeQueue", "failed")]
+    queues = own.broker.api("GET", "tenants/acme?all=true&history=true")["queues"]
+    assert not any(it["history"]["has_records"] for it in queues)
+    # The earlier failure no longer counts towards a cooldown.
+    own.send("failed", "job", key="acme")
+    own.fail("failed")
+    assert "failed" not in report(own.broker, "acme")
+
+
 def test_a_restricted_user_learns_nothing_of_other_queues(start_broker: Start) -> None:
     broker = start_broker(AUTHENTICATION)
     address = f"127.0.0.1:{broker.ports['http']}"
@@ -289,7 +312,7 @@ def test_a_restricted_user_learns_nothing_of_other_queues(start_broker: Start) -
             requests.put(url, json=body, headers=login, timeout=TIMEOUT_S).raise_for_status()
 
     def answers() -> list[Json]:
-        paths = ["tenants/acme", "tenants/acme?all=true", "tenants/acme/messages/k"]
+        paths = ["tenants/acme", "tenants/acme?all=true&history=true", "tenants/acme/messages/k"]
         paths += ["vhosts/other/tenants/acme", "vhosts/other/tenants/acme/messages/k"]
         return [
             {**get(user, it).json(), "at_ms": 0}

@@ -58,6 +58,20 @@ pub struct TenantQueue {
     /// Why messages wait. Without `controls`, only the findings about dead letters, schedules and
     /// final jobs.
     pub findings: Vec<Finding>,
+    /// Present only with `history=true`, and only if the queue has answered in time.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub history: Option<TenantHistory>,
+}
+
+/// What a queue may remember of the tenant's finished jobs.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct TenantHistory {
+    /// `DELETE .../history` would count something. False for a caller who may not read the queue.
+    pub has_records: bool,
+    /// The queue has `cooldown-after`, so it may hold a last error until a resume. False for a
+    /// caller who may not configure the queue.
+    pub counts_failures: bool,
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]

@@ -58,6 +58,14 @@ impl TenantClient {
         decode(&self.read("?all=true").await?)
     }
 
+    /// Also reports which queues remember finished jobs. Release 0.1.4 refuses that parameter.
+    pub(super) async fn with_history(&self) -> Result<Tenant, Failure> {
+        match self.read("?all=true&history=true").await {
+            Ok(response) => decode(&response),
+            Err(_) => self.in_all_queues().await,
+        }
+    }
+
     /// Names the overrides that may be the tenant's, to a client that may list them.
     pub(super) async fn warn_of_overrides(&self, vhost: &str) {
         let path = format!("/api/tanda/throttle-limits?vhost={}", segment(vhost));

@@ -51,7 +51,10 @@ pub(crate) struct RemoveArgs {
 
 pub(super) async fn run(args: RemoveArgs, mut target: Target) -> Result<(), Failure> {
     let client = TenantClient::new(args.tenant, &mut target)?;
-    let tenant = client.in_all_queues().await?;
+    let tenant = match args.dry_run {
+        true => client.with_history().await?,
+        false => client.in_all_queues().await?,
+    };
     let mut remover = Remover {
         client: &client,
         report: Report {
@@ -134,7 +137,8 @@ impl Remover<'_> {
                 self.report.errors.record(&queue.name, result);
             }
         }
-        let last = self.remove_all_messages().await?;
+        self.remove_all_messages().await?;
+        let last = self.client.with_history().await?;
         self.check_access(&last);
         for queue in &last.queues {
             if queue.messages() + queue.schedules > 0 {
@@ -215,13 +219,12 @@ impl Remover<'_> {
         Ok(())
     }
 
-    /// Returns what remains.
-    async fn remove_all_messages(&mut self) -> Result<Tenant, Failure> {
+    async fn remove_all_messages(&mut self) -> Result<(), Failure> {
         for _ in 0..PASSES_MAX {
             let tenant = self.cancel_all_batches().await?;
             let open = self.queues_with(&tenant, TenantQueue::messages);
             if open.is_empty() {
-                return Ok(tenant);
+                break;
             }
             // Removing the last job of a closed batch would store its final job.
             for queue in open.into_iter().filter(|it| it.batches == 0) {
@@ -229,7 +232,7 @@ impl Remover<'_> {
                 self.report.errors.record(&queue.name, result);
             }
         }
-        self.client.in_all_queues().await
+        Ok(())
     }
 
     /// Returns what remains. A second pass drops the final jobs that newer batches have hidden.
@@ -316,7 +319,8 @@ impl Remover<'_> {
             self.client.control(name, "limit", &body).await?;
         }
         // A resume also forgets the last error of a key that has not cooled down yet.
-        if queue.may_configure {
+        let may_have_error = queue.history.is_none_or(|it| it.counts_failures);
+        if queue.may_configure && (controls.is_stopped() || may_have_error) {
             let body = json!({"fairness_key": key});
             self.client.control(name, "resume", &body).await?;
         }
@@ -326,7 +330,8 @@ impl Remover<'_> {
 
     /// A queue holds the history and the keys of its automatic dead-letter queue.
     async fn forget_history(&mut self, queue: &TenantQueue) -> Result<(), Failure> {
-        if queue.automatic_dead_letter_queue || !queue.may_read {
+        let has_none = queue.history.is_some_and(|it| !it.has_records);
+        if has_none || queue.automatic_dead_letter_queue || !queue.may_read {
             return Ok(());
         }
         let path = format!(

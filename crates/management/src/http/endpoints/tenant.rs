@@ -27,6 +27,7 @@ use crate::http::route_table::Routes;
 use crate::http::state::{Api, ApiState};
 use crate::http::views::job_batches;
 use crate::http::views::overrides::VhostOverrides;
+use crate::http::views::tenant_history::HistorySearch;
 use crate::http::views::tenant_scan::{PATHS, TenantPath, TenantScan};
 
 /// Further queues report only the number of their job batches.
@@ -36,10 +37,16 @@ pub(super) fn routes(routes: &mut Routes) {
     for path in PATHS {
         routes
             .get(path, "Show a fairness key in all queues", show)
-            .query(&[(
-                "all",
-                "`true` also lists the queues in which the key has nothing",
-            )]);
+            .query(&[
+                (
+                    "all",
+                    "`true` also lists the queues in which the key has nothing",
+                ),
+                (
+                    "history",
+                    "`true` adds what each listed queue remembers of finished jobs",
+                ),
+            ]);
     }
 }
 
@@ -52,10 +59,13 @@ async fn show(
 ) -> Answer<Tenant> {
     path.key = long_key::resolve(&path.key, &body)?;
     let query = Query::read(query.0.as_deref())?;
-    if let Some(name) = query.names().find(|it| *it != "all") {
-        return Err(bad_query(format!("{name:?} is not a parameter; use all")));
+    if let Some(name) = query.names().find(|it| !["all", "history"].contains(it)) {
+        return Err(bad_query(format!(
+            "{name:?} is not a parameter; use all or history"
+        )));
     }
     let lists_all = query.is("all")?;
+    let lists_history = query.is("history")?;
     let mut scan = TenantScan::run(&state, &auth, &path).await?;
     for sample in &mut scan.samples {
         count_remaining_schedules(&state, scan.vhost, &path.key, sample).await?;
@@ -70,6 +80,8 @@ async fn show(
         true => overrides.of_tenant(&path.key).await?,
         false => Vec::new(),
     };
+    let vhost = scan.vhost;
+    let now = state.clock.wall_now();
     let tenant = blocking::run(move || {
         let describer = Describer {
             principal: &auth.principal,
@@ -79,7 +91,7 @@ async fn show(
                 vhost: &scan.vhost_name,
                 is_default_vhost: scan.vhost_name == auth.default_vhost(),
             },
-            now: state.clock.wall_now(),
+            now,
         };
         let listed = (scan.samples.into_iter()).filter(|it| lists_all || describer.has_any(it));
         Tenant {
@@ -91,7 +103,16 @@ async fn show(
             unavailable_queues: scan.unavailable,
         }
     });
-    Ok(Json(tenant.await?))
+    let mut tenant = tenant.await?;
+    if lists_history {
+        let search = HistorySearch {
+            state: &state,
+            vhost,
+            key: &tenant.key,
+        };
+        search.run(&mut tenant.queues).await;
+    }
+    Ok(Json(tenant))
 }
 
 /// Sends a request only if the queue has more schedules than one sample examines.
@@ -228,6 +249,7 @@ impl Describer<'_> {
                 .unwrap_or_default(),
             schedules: sample.schedules.count,
             schedule_names: sample.schedules.names,
+            history: None,
         }
     }
 

@@ -11,5 +11,6 @@ pub(crate) mod nodes;
 pub(crate) mod overrides;
 pub(crate) mod queue_json;
 pub(crate) mod queue_rows;
+pub(crate) mod tenant_history;
 pub(crate) mod tenant_scan;
 pub(crate) mod throttles;
