@@ -64,13 +64,16 @@ def test_only_listed_kinds_of_one_virtual_host_are_deleted(it: Deployment) -> No
 
 
 def test_a_queue_in_use_is_spared(it: Deployment) -> None:
-    used = {"ready", "delayed", "leased", "dead", "scheduled", "consumed", "watched"}
+    used = {"ready", "delayed", "leased", "dead", "scheduled", "consumed", "watched", "final"}
     queues = [job_queue(name, {"max-attempts": 1}) for name in (*used, "idle")]
     it.apply({"queues": queues, "tanda_schedules": [schedule("scheduled", "s")]})
     with Clients(it.broker) as clients:
         for queue in ("ready", "leased", "dead"):
             clients.publish(queue, "job")
         clients.publish("delayed", "job", headers={"x-delay": 3_600_000})
+        clients.update("ready", {"batch-header": "upload"})
+        clients.publish("ready", "job", headers={"upload": "doc"})
+        it.broker.api("POST", "queues/ready/batches/doc/close", {"then": {"queue": "final"}})
         clients.pop("leased")
         clients.fail("dead")
         for queue in ("consumed", "watched.dlq"):
@@ -78,6 +81,7 @@ def test_a_queue_in_use_is_spared(it: Deployment) -> None:
         clients.amqp.queue_declare("transient")
         output = it.apply({"queues": [], "tanda_schedules": []}, *PRUNE, "--yes")
         assert output.count("spare queue") == len(used)
+        assert '"final": the final job of a batch needs it' in output
         assert it.names("queues") == used
         clients.amqp.queue_declare("transient", passive=True)
 

@@ -7,6 +7,7 @@ use crate::leader::context::Cx;
 use crate::leader::core::LeaderCore;
 use crate::leader::deferred::DeferredReplies;
 use crate::leader::delivery::evict::Evictor;
+use crate::leader::queue::retention::reservations::Reservations;
 use crate::leader::queue::tenants::TenantGate;
 use crate::leader::queue::throttled::waking::Waker;
 use crate::leader::settle::Settlements;
@@ -78,8 +79,8 @@ impl Timers<'_> {
         queue.end_stalls(cx.now);
         queue.parking.release_timed(cx.now, TIMER_STEPS);
         Waker::new(queue).end_holds(cx.now);
-        if queue.reservations().is_some() {
-            queue.edit_reservations(|it| it.expire(cx.now));
+        if Reservations::of(queue).is_some() {
+            Reservations::edit(queue, |it| it.expire(cx.now));
         }
         if let Some(due) = instant {
             self.core.agenda_mut().note_instant(index, due);

@@ -15,7 +15,7 @@ fn a_restored_message_gets_its_dead_letter_while_the_old_receipt_lasts() {
     let saved = save_from(&mut net.groups[home], "source");
     for count in 1..=3 {
         reject_next(net, "source");
-        net.advance(10);
+        while net.step() {}
         assert_eq!((net.counts("dead").depth, net.receipts()), (count, 1));
         let outcome = net.ask("source", saved.clone()).unwrap().unwrap();
         assert_eq!(outcome.import.stored, 1);

@@ -29,9 +29,11 @@ pub(crate) struct BatchLoops {
     vhost: VhostId,
     /// `None` if the queue does not exist.
     queues: BTreeMap<String, Option<Stop>>,
-    /// By exchange and routing key.
-    routes: BTreeMap<(Arc<str>, Option<Arc<str>>), Arc<BTreeSet<String>>>,
+    routes: BTreeMap<Address, Arc<BTreeSet<String>>>,
 }
+
+/// An exchange and a routing key.
+type Address = (Arc<str>, Option<Arc<str>>);
 
 /// A queue on the way of dead letters.
 #[derive(Clone)]

@@ -1,8 +1,8 @@
 //! The client of the batch test. It takes one action at a time, and checks all batches after each.
 
 use tanda_model::admin::admin_call::{DeleteQueue, PurgeQueue};
-use tanda_model::manage::job_batches::BlockJobBatch;
 use tanda_model::manage::browse::{Filter, MessageState, OpenRedrive, Peeked, RedriveStep};
+use tanda_model::manage::job_batches::BlockJobBatch;
 use tanda_model::settings::{Changes, Setting, SettingValue};
 use tanda_model::{
     AdminCall, Event, GetSpec, PublishItem, PublishResult, QueueEvent, QueueRequest, Reclassify,
@@ -217,8 +217,8 @@ impl<'a> Application<'a> {
             Some(request)
         });
         match request.filter(|_| self.canary != Canary::ForgottenCancellations) {
-            Some(it) if blocks => _ = self.call(BlockJobBatch { batch: it.batch })?,
-            Some(it) => _ = self.call(it)?,
+            Some(it) if blocks => self.call(BlockJobBatch { batch: it.batch })?,
+            Some(it) => self.call(it)?,
             None => {}
         }
         self.check(Some(Fate::Removed))

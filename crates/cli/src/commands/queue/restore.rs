@@ -31,7 +31,8 @@ const RETRY_PAUSE: Duration = Duration::from_millis(250);
 #[command(
     after_help = "Jobs that have finished since the backup run again, unless the queue still \
          knows their deduplication keys. Messages that are still in the queue or its \
-         dead-letter queues are skipped, so you can repeat an interrupted restore. Pause the queue first, so that no job finishes in between."
+         dead-letter queues are skipped, so you can repeat an interrupted restore. \
+         Pause the queue first, so that no job finishes in between."
 )]
 pub(crate) struct RestoreArgs {
     /// Queue or dead-letter queue name in the backup

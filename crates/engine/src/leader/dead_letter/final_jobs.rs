@@ -12,6 +12,7 @@ use crate::leader::context::Cx;
 use crate::leader::delivery::trim::Trimmer;
 use crate::leader::queue::dead_letters::final_job::with_tenant_header;
 use crate::leader::queue::retention::limits::body_bytes;
+use crate::leader::queue::retention::reservations::Reservations;
 use crate::leader::store::QueueStore;
 
 pub(crate) struct FinalJobReceiver<'a>(pub(crate) Receiver<'a>);
@@ -54,7 +55,7 @@ impl FinalJobReceiver<'_> {
             let core = &mut *self.0.core.changing(index);
             let queue = core.queue_mut(index);
             let job = (message.source, message.id);
-            queue.edit_reservations(|it| it.remove(job));
+            Reservations::edit(queue, |it| it.remove(job));
             let rejects = queue.settings().overflow() == Some(Overflow::Reject);
             let refusal = plan.outcome.waits.first();
             let refusal = refusal.filter(|it| it.problem == DeadLetterProblem::Refused);
@@ -65,7 +66,7 @@ impl FinalJobReceiver<'_> {
             };
             if let Some(bytes) = place {
                 let key = offer.incoming().fairness_key_in(queue).into_owned();
-                queue.edit_reservations(|it| it.add(cx.now, job, &key, bytes));
+                Reservations::edit(queue, |it| it.add(cx.now, job, &key, bytes));
             }
         }
         self.0.commit(cx, offer, plan, finish);

@@ -69,6 +69,12 @@ impl<'a> NamedJobBatch<'a> {
     }
 }
 
+/// Whether a new message joins a batch only to be removed.
+#[inline]
+pub(super) fn is_blocked(queue: &Queue, joining: Option<Joining<'_>>) -> bool {
+    matches!(joining, Some(Joining::Existing(it)) if queue.job_batches().is_cancelled(it))
+}
+
 /// The text for [`Limit::KeyJobBatches`].
 pub(super) fn describe_limit() -> String {
     format!(

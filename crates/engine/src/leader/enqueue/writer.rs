@@ -8,7 +8,7 @@ use tanda_model::{Lsn, MessageId, Millis, PublishError, PublishResult};
 
 use super::Inbound;
 use super::admission::{Admitter, Target};
-use super::job_batch::NamedJobBatch;
+use super::job_batch::{NamedJobBatch, is_blocked};
 use super::key_weight::{kept_weight, message_weight};
 use super::open_record::SharedBody;
 use crate::leader::context::Cx;
@@ -23,11 +23,11 @@ use crate::leader::store::accounting::Accounting;
 use crate::leader::store::atomic::AtomicStep;
 use crate::leader::store::ledgers::Ledgers;
 use crate::leader::store::recorder::Recorder;
-use crate::record::job_batch::Joining;
 use crate::record::stored::{StoredAt, StoredMessage};
 use crate::state::messages::MessageChange;
 use crate::state::queue::entries::{NIL, Slot};
 
+/// A job of a blocked batch is delayed, so that its removal needs no walk along its lane.
 const BLOCKED_DELAY_MS: u64 = 1_000;
 
 /// The result of storing a message in its targets.
@@ -118,31 +118,20 @@ impl Writer<'_> {
         keys: &MessageKeys,
         shared: Option<&mut SharedBody>,
     ) -> MessageId {
-        if self.inbound.open.large.is_some() {
-            self.finish_store(cx);
-        }
-        let (is_transient, is_spilled) = self.place_transient(index, new, shared.as_deref());
-        if is_transient && (self.inbound.open.head.count > 0 || self.inbound.open.queue != index) {
-            // The message takes a position, and the positions of a record are consecutive.
-            self.finish_store(cx);
-        }
+        let (is_transient, is_spilled) = self.begin_message(cx, index, new, shared.as_deref());
         let id = self.inbound.ids.next(cx.now);
-        let due = self.due_of(index, new, id.enqueued_at());
-        let queue = self.core.queue(index);
+        let at = id.enqueued_at();
+        let due = self.due_of(index, new, at);
+        let (queue, config) = (self.core.queue(index), self.core.config());
         let position = queue.next_position();
         let (key, ttl_ms) = (new.fairness_key_in(queue), new.ttl_ms_in(queue));
-        let successor = Successor::new(queue, new, keys.group, self.core.config());
-        let named = NamedJobBatch::of(queue, new, self.core.config());
+        let named = NamedJobBatch::of(queue, new, config);
         let job_batch = named.as_ref().and_then(|it| it.joining(queue, new));
-        let is_blocked = matches!(job_batch, Some(Joining::Existing(it)) if queue.job_batches().is_cancelled(it));
-        let debounced = successor
-            .filter(|_| !is_blocked)
-            .map(|it| it.plan(id.enqueued_at()));
-        let due = match is_blocked {
-            // A delayed message can be removed without a walk along its lane.
-            true => Some(id.enqueued_at().after_ms(BLOCKED_DELAY_MS)),
-            false => debounced.as_ref().map_or(due, |it| due.max(it.due)),
-        };
+        let is_blocked = is_blocked(queue, job_batch);
+        let group = keys.group.filter(|_| !is_blocked);
+        let debounced = Successor::new(queue, new, group, config).map(|it| it.plan(at));
+        let due = debounced.as_ref().map_or(due, |it| due.max(it.due));
+        let due = due.max(is_blocked.then(|| at.after_ms(BLOCKED_DELAY_MS)));
         #[expect(clippy::cast_possible_truncation, reason = "the size was checked")]
         let message = &StoredMessage {
             key: &key,
@@ -153,7 +142,7 @@ impl Writer<'_> {
             priority: new.priority_in(queue),
             attributes: !new.attributes.is_empty(),
             unclassified: new.parked.as_ref().map(|parked| parked.known.fields()),
-            expires: (queue.expiry).lifetime_of(queue, id, ttl_ms, due, self.core.config()),
+            expires: (queue.expiry).lifetime_of(queue, id, ttl_ms, due, config),
             form: new.form,
             body_len: queue.limits().measure_body(new.form, new.content),
             is_spilled,
@@ -162,7 +151,7 @@ impl Writer<'_> {
         };
         let may_record = Recorder::may_record_all(queue);
         if due.is_none() && [ttl_ms, queue.expiry.ttl_ms()].contains(&Some(0)) {
-            self.core.agenda_mut().note_instant(index, id.enqueued_at());
+            self.core.agenda_mut().note_instant(index, at);
         }
         let change = MessageChange::Stored {
             id,
@@ -172,8 +161,7 @@ impl Writer<'_> {
         };
         let slot = self.core.apply(index, change);
         if may_record {
-            let mut history = Recorder::new(self.core, index);
-            history.record(&[slot], EventKind::Published);
+            Recorder::new(self.core, index).record(&[slot], EventKind::Published);
         }
         Accounting::new(self.core).on_stored(index, new);
         let queue = self.core.queue_mut(index);
@@ -196,6 +184,26 @@ impl Writer<'_> {
         let at = open.encode(message, new, shared.and_then(|shared| shared.at));
         open.contents.push((slot, at));
         id
+    }
+
+    /// Finishes a record that cannot take the message. Returns [`Self::place_transient`].
+    #[inline(always)]
+    fn begin_message(
+        &mut self,
+        cx: &mut Cx<'_>,
+        index: QueueIndex,
+        new: &Incoming<'_>,
+        shared: Option<&SharedBody>,
+    ) -> (bool, bool) {
+        if self.inbound.open.large.is_some() {
+            self.finish_store(cx);
+        }
+        let (is_transient, is_spilled) = self.place_transient(index, new, shared);
+        if is_transient && (self.inbound.open.head.count > 0 || self.inbound.open.queue != index) {
+            // The message takes a position, and the positions of a record are consecutive.
+            self.finish_store(cx);
+        }
+        (is_transient, is_spilled)
     }
 
     /// The later of a new message's delay and its `due-header`.

@@ -111,20 +111,13 @@ impl Redriving {
 
     /// The reply for the work done so far.
     pub(crate) fn reply(&self, failure: Option<BrowseError>) -> AdminReply {
-        let done = self.to_parent.done;
         if self.is_plain {
-            return AdminReply::Redriven(Ok(done));
+            return AdminReply::Redriven(Ok(self.to_parent.done));
         }
         let mut progress = self.progress.clone();
         progress.failure = progress.failure.or(failure);
         if let Some((_, parent)) = &self.parent {
-            if done.redriven > 0 {
-                progress.moved.entry(parent.clone()).or_default().messages += done.redriven;
-            }
-            if done.rejected_by_script > 0 {
-                let key = (Skip::ScriptFailed, Some(parent.clone()));
-                progress.skipped.insert(key, done.rejected_by_script);
-            }
+            self.to_parent.add_to(&mut progress, parent);
         }
         Reply::RedriveStep(Ok(progress)).into()
     }

@@ -3,6 +3,7 @@
 
 use tanda_model::content::claims::reclassified;
 use tanda_model::ids::QueueIndex;
+use tanda_model::manage::browse::{RedriveProgress, Skip};
 use tanda_model::{
     Classification, Content, DepartureReason, EnqueueCall, Redriven, ScriptFailure, ScriptFault,
     ScriptRun, ScriptTask,
@@ -35,6 +36,20 @@ pub(super) struct Returns {
     pub(super) done: Redriven,
     /// The dead letters that the script has refused. The next slice puts them back.
     pub(super) refused: Vec<Slot>,
+}
+
+impl Returns {
+    pub(super) fn add_to(&self, progress: &mut RedriveProgress, source: &str) {
+        let Self { done, .. } = self;
+        if done.redriven > 0 {
+            let moved = progress.moved.entry(source.to_owned());
+            moved.or_default().messages += done.redriven;
+        }
+        if done.rejected_by_script > 0 {
+            let key = (Skip::ScriptFailed, Some(source.to_owned()));
+            progress.skipped.insert(key, done.rejected_by_script);
+        }
+    }
 }
 
 /// What the script said about one dead letter.

@@ -132,9 +132,7 @@ impl<'a> Incoming<'a> {
     /// The places that the message may not take.
     #[inline]
     pub(crate) fn reservations_in<'q>(&self, queue: &'q Queue) -> Option<&'q Reservations> {
-        queue
-            .reservations()
-            .filter(|_| self.origin != Origin::FinalJob)
+        Reservations::of(queue).filter(|_| self.origin != Origin::FinalJob)
     }
 
     /// Whether the message is transient.

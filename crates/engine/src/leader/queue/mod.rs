@@ -47,7 +47,6 @@ use self::pages::index::PageIndex;
 use self::policy::QueuePolicy;
 use self::retention::expiry::{Expirer, Expiry};
 use self::retention::limits::{BodyLens, LengthLimits};
-use self::retention::reservations::Reservations;
 use self::scripts::hooks::Hooks;
 use self::scripts::parking::Parking;
 use self::throttled::Throttled;
@@ -238,19 +237,6 @@ impl Queue {
     pub(crate) fn decides_failures(&self) -> bool {
         let hooks = self.hooks.as_ref();
         hooks.is_some_and(|hooks| hooks.decides_failures())
-    }
-
-    pub(crate) fn edit_reservations(&mut self, edit: impl FnOnce(&mut Reservations)) {
-        edit(&mut self.body_lens.reservations);
-        if self.reservations().is_none() {
-            self.body_lens.reservations = Reservations::default();
-        }
-        self.body_lens.free_if(BodyLens::is_unused);
-    }
-
-    #[inline]
-    pub(crate) fn reservations(&self) -> Option<&Reservations> {
-        Some(&self.body_lens.reservations).filter(|it| it.next_end().is_some())
     }
 
     /// Whether a job can need more than the next delivery of one bucket, and so must claim buckets.

@@ -92,7 +92,7 @@ impl ClaimReview<'_> {
         Some(job.queue)
     }
 
-    /// A queue that another bucket has closed would miss its turn at this one, so its job claims it.
+    /// A queue that another bucket has closed would miss its turn here, so its job gets the claim.
     pub(crate) fn claim_for_closed_queue(&mut self, bucket: u32) -> bool {
         let throttles = &mut *self.throttles;
         let own = throttles.buckets.at(bucket);

@@ -4,7 +4,8 @@
 
 use tanda_model::{MessageId, Millis, QueueId};
 
-use super::limits::PlannedLength;
+use super::limits::{BodyLens, PlannedLength};
+use crate::leader::queue::Queue;
 use crate::throttle::users::tenant_hash;
 
 /// Any final job can take a free place, so further ones need no reservation of their own.
@@ -26,6 +27,18 @@ struct Place {
 }
 
 impl Reservations {
+    #[inline]
+    pub(crate) fn of(queue: &Queue) -> Option<&Self> {
+        Some(&queue.body_lens.reservations).filter(|it| !it.0.is_empty())
+    }
+
+    pub(crate) fn edit(queue: &mut Queue, edit: impl FnOnce(&mut Self)) {
+        let this = &mut queue.body_lens.reservations;
+        edit(this);
+        this.0.shrink_to(2 * this.0.len());
+        queue.body_lens.free_if(BodyLens::is_unused);
+    }
+
     pub(crate) fn add(
         &mut self,
         now: Millis,

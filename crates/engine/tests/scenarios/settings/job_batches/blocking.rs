@@ -58,8 +58,9 @@ fn a_block_covers_only_its_tenant_and_name_and_no_finished_batch() {
 
 #[test]
 fn a_redrive_leaves_the_dead_letters_of_a_cancelled_batch() {
-    for (settings, from) in [("dead-letter-queue=true", "jobs.dlq"), ("dead-letter-queue=dead", "dead")] {
-        let mut b = batched(&format!("max-attempts=1 batch-retention=5000 {settings}"));
+    for (target, from) in [("true", "jobs.dlq"), ("dead", "dead")] {
+        let settings = format!("max-attempts=1 batch-retention=5000 dead-letter-queue={target}");
+        let mut b = batched(&settings);
         b.send(&[member("a"), member_of("open", "b")]);
         b.take("jobs", fail(None));
         b.take("jobs", fail(None));

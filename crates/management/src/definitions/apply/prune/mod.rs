@@ -10,11 +10,12 @@ use std::{
 
 use tanda_api::definitions::apply::{ApplyReport, ChangeAction, ObjectChange};
 use tanda_model::{
-    BindingSpec, PolicyKind, QueueCounts, VhostId, VhostInfo,
+    BindingSpec, Feature, PolicyKind, QueueCounts, VhostId, VhostInfo,
     admin::admin_call,
     manage::{
         policy::{ClearPolicy, SetThrottleOverride, ThrottleOverride},
         schedules::{OnSchedule, ScheduleAction, ScheduleError},
+        work::ListFinalJobQueues,
     },
 };
 use tanda_runtime::client::{ClientError, LocalClient};
@@ -72,7 +73,14 @@ impl Pruning {
         client: &LocalClient,
         report: &mut ApplyReport,
     ) -> Result<(), ClientError> {
-        let queues = listing::queues(client, self.vhost.id).await?.into_iter();
+        let vhost = self.vhost.id;
+        if client.supports(Feature::FinalJobChecks) {
+            for name in client.ask(ListFinalJobQueues { vhost, name: None }).await? {
+                let reason = "the final job of a batch needs it";
+                self.needs.add(&Label::queue(&name), reason, &[]);
+            }
+        }
+        let queues = listing::queues(client, vhost).await?.into_iter();
         let counts = queues.map(|it| (it.name, it.counts)).collect_tree();
         self.run(Run::Plan(counts), report).await
     }
