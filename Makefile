@@ -24,7 +24,7 @@ WHOLE_BUILD = RUSTC_WORKSPACE_WRAPPER="$(CURDIR)/tests/rustc-wrapper.sh" CARGO="
 export PROPTEST_RNG_SEED ?= 1
 
 .PHONY: run broker cluster example help
-.PHONY: test check test-build test-example conformance sim fuzz
+.PHONY: test check test-broker test-build test-example conformance sim fuzz
 .PHONY: clients programs lapin setup-sdks setup-example sdks ui
 .PHONY: lint lint-broker lint-clippy lint-docs lint-sdks lint-peers lint-containers lint-dependencies verify fix
 
@@ -73,6 +73,9 @@ endif
 check: lint ## lint, the unit tests and the test targets named `integration`; starts no broker process
 	$(TEST_CARGO) test $(TESTED) --test integration
 	$(TEST_CARGO) test $(TESTED) $(addprefix --exclude tanda-,api forward fuzz http kv model routing sim wire) --lib
+
+test-broker:
+	$(WHOLE_BUILD) $(CARGO) build --profile test -p tanda-test-features --all-features
 
 test-build:
 	$(WHOLE_BUILD) $(CARGO) test $(TESTED) --no-run

@@ -100,13 +100,17 @@ check() {
     "$@" >/dev/null 2>&1 || echo "$tool: $description"
 }
 
+has_chromium() {
+    command -v "${CHROMIUM:-chromium-headless-shell}" >/dev/null || command -v "${CHROMIUM:-chromium}" >/dev/null
+}
+
 list_missing() {
     check python 'Python 3.11 or later, with venv and access to packages' has_files \
         target/{clients,sdk/python,sdk/conformance/venv}/installed
     check node 'Node.js 20.11 or later, with npm and access to packages' has_files \
         {ui,target/clients}/node_modules/installed sdk/typescript/node_modules/.package-lock.json
     check go 'Go 1.24 or later, with access to modules' go -C sdk/go/tools mod download
-    check chromium 'chromium on the PATH, or its path in CHROMIUM' command -v "${CHROMIUM:-chromium}"
+    check chromium 'chromium on the PATH, or its path in CHROMIUM' has_chromium
     check postgres "PostgreSQL's initdb on the PATH" has_postgres
     check faketime 'libfaketimeMT.so.1 in target/clients/bin' has_files "$bin/libfaketimeMT.so.1"
     check rabbitmqadmin 'rabbitmqadmin 1 on the PATH' grep -q '^#!.*python' "$bin/rabbitmqadmin"
@@ -124,7 +128,7 @@ list_missing() {
 provide() {
     local packages=''
     command -v curl >/dev/null || packages+=' curl'
-    command -v "${CHROMIUM:-chromium}" >/dev/null || packages+=' chromium fonts-liberation'
+    has_chromium || packages+=' chromium-headless-shell fonts-liberation'
     command -v dpkg-shlibdeps >/dev/null || packages+=' dpkg-dev'
     command -v systemd-analyze >/dev/null || packages+=' systemd'
     # shellcheck disable=SC2086

@@ -25,7 +25,7 @@ def test_a_close_is_refused_if_its_final_job_would_be_lost(clients: Clients, nam
     assert error(broker, "POST", url, other) == (409, "final_job_conflict")
     clients.expect(name, "job")
     clients.expect(final, "first")
-    broker.api("DELETE", f"queues/{final}")
+    clients.amqp.queue_delete(final)
     assert not broker.api("POST", url, {"then": then})["changed"]
     assert error(broker, "POST", url, other) == (409, "final_job_conflict")
 
@@ -46,8 +46,7 @@ def test_the_rules_hold_after_a_crash(start_broker: Start, shards: int) -> None:
         clients.send("a", "page", DOC, "acme")
         close(broker, "a", key="acme")
     assert "blocked" in broker.tanda("batch", "cancel", "a", "stop", TENANT, "--block", "--yes")
-    broker.kill()
-    broker.start()
+    broker.restart()
     with Clients(broker) as clients:
         clients.send("a", "later", {"upload": "stop"}, "acme")
         stopped = broker.api("GET", path("a", batch="stop", key="acme"))
@@ -78,12 +77,12 @@ def test_a_restore_skips_completed_jobs(start_broker: Start, shards: int) -> Non
         clients.amaquet.call("queue.ack", queue="pay", ids=[clients.pop("pay")["id"]])
         broker.tanda("queue", "purge", "pay", "--forget-key", "--yes")
         clients.send("pay", "again")
-    broker.kill()
-    broker.start()
+    broker.restart()
     restore = ("queue", "restore", "pay", "--from=backup.tanda", "--yes")
     assert "skipped 1 completed and 1 sent again" in broker.tanda(*restore, "--dry-run")
-    counts = json.loads(broker.tanda(*restore, "--json"))
-    assert counts == having(restored=1, present=0, completed=1, sent_again=1)
-    assert json.loads(broker.tanda(*restore, "--all", "--json")) == having(restored=2, present=1)
+    warnings, counts = broker.tanda(*restore, "--json").split("{")
+    assert json.loads("{" + counts) == having(restored=1, present=0, completed=1, sent_again=1)
+    assert "cause no final job" in warnings
+    assert "restored 2 messages into pay (1 still present" in broker.tanda(*restore, "--all")
     with Clients(broker) as clients:
         clients.expect("pay", "again", "lost", "done", "again")

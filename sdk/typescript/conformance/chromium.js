@@ -8,15 +8,17 @@ import { build } from "esbuild";
 import { chromium } from "playwright-core";
 
 function launch() {
-  const onPath = (process.env.PATH ?? "")
-    .split(delimiter)
-    .flatMap((folder) => ["chromium", "chromium-browser"].map((name) => join(folder, name)));
+  const folders = (process.env.PATH ?? "").split(delimiter);
+  // The headless shell needs about a quarter less CPU time.
+  const names = ["chromium-headless-shell", "chromium", "chromium-browser"];
+  const onPath = names.flatMap((name) => folders.map((folder) => join(folder, name)));
   const executablePath = process.env.CHROMIUM ?? onPath.find(existsSync);
   if (!executablePath) {
     throw new Error("chromium is not on the PATH: install it, or set CHROMIUM to its path");
   }
   const args = [
     "--disable-background-networking",
+    "--disable-gpu",
     "--no-proxy-server",
     "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1, EXCLUDE localhost",
     `--ignore-certificate-errors-spki-list=${process.env.TANDA_TLS_SPKI ?? ""}`,

@@ -5244,6 +5244,7 @@ export interface paths {
         post: {
             parameters: {
                 query?: {
+                    block?: string;
                     fairness_key?: string;
                 };
                 header?: never;
@@ -6744,6 +6745,7 @@ export interface paths {
             parameters: {
                 query?: {
                     all?: string;
+                    history?: string;
                 };
                 header?: never;
                 path: {
@@ -7844,8 +7846,10 @@ export interface components {
             started_at_ms: number;
             state: components["schemas"]["State2"];
             total: number;
+            warnings: string[];
         };
         JobBatch: {
+            blocked: boolean;
             completed: number;
             created_at_ms: number;
             failed: number;
@@ -7858,6 +7862,7 @@ export interface components {
             total: number;
         };
         JobBatchChange: {
+            blocked: boolean;
             changed: boolean;
             completed: number;
             created_at_ms: number;
@@ -8755,6 +8760,7 @@ export interface components {
                 [key: string]: components["schemas"]["EffectiveSetting"];
             };
             vhost: string;
+            warnings?: string[];
         };
         SettingsDryRun: {
             losses: components["schemas"]["Loss"][];
@@ -8853,6 +8859,10 @@ export interface components {
             pause: components["schemas"]["Pause"] | null;
             weight: number | null;
         };
+        TenantHistory: {
+            counts_failures: boolean;
+            has_records: boolean;
+        };
         TenantJobs: {
             completed: number;
             deferred: number;
@@ -8879,6 +8889,7 @@ export interface components {
             findings: components["schemas"]["Finding"][];
             first_batches: components["schemas"]["JobBatch"][];
             first_message_id: string | null;
+            history?: components["schemas"]["TenantHistory"] | null;
             in_flight: number;
             may_configure: boolean;
             may_read: boolean;

@@ -267,7 +267,7 @@ pub enum JobBatchError {
     /// The request can succeed later, as when memory or disk space is short; with the text for the
     /// client.
     NoRoom(String),
-    /// The batch was closed with another final job, or without one. Needs
+    /// The batch has another final job, or has finished without one. Needs
     /// [`crate::Feature::FinalJobChecks`].
     OtherFinalJob,
 }

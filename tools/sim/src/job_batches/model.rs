@@ -56,6 +56,8 @@ pub(crate) struct Batch {
     has_stored_final_job: bool,
     /// The batch was cancelled before it finished, so no redrive may return any of its jobs.
     was_stopped: bool,
+    /// The jobs that came after a block. Their keys are freed, so a repeated publish counts again.
+    later_jobs: u64,
 }
 
 /// The possible fates of a job that is in no queue any more, by its tag and whether it was pending.
@@ -74,6 +76,7 @@ impl Model {
             if newest.state == State::Blocked {
                 newest.jobs.insert(tag, [Fate::Removed].into());
                 newest.result = None;
+                newest.later_jobs += 1;
                 return;
             }
             newest.is_unlisted = true;
@@ -87,6 +90,7 @@ impl Model {
             is_unlisted: false,
             has_stored_final_job: false,
             was_stopped: false,
+            later_jobs: 0,
         });
     }
 
@@ -262,13 +266,15 @@ impl Batch {
             let certain = possible.clone().filter(|it| it.len() == 1);
             (certain.count() as u64..=possible.count() as u64).contains(&count)
         };
+        let surplus = counts.total().saturating_sub(self.jobs.len() as u64);
+        let repeats = surplus.min(self.later_jobs);
         let all = [
             (Fate::Pending, counts.pending),
             (Fate::Completed, counts.completed),
             (Fate::Failed, counts.failed),
-            (Fate::Removed, counts.removed),
+            (Fate::Removed, counts.removed.saturating_sub(repeats)),
         ];
-        counts.total() == self.jobs.len() as u64
+        counts.total() == self.jobs.len() as u64 + repeats
             && all.into_iter().all(is_possible)
             && self.result.is_none_or(|it| it == counts)
     }

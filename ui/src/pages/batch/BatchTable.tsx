@@ -109,7 +109,10 @@ function Cancel({ queue, batch }: Props) {
         You cannot undo this.
       </p>
       {hasVersion5() && (
-        <Checkbox name="block" label="Also remove later jobs of this name, until the queue forgets the batch" />
+        <Checkbox
+          name="block"
+          label="Also remove later jobs of this name, until the queue forgets the batch"
+        />
       )}
     </Action>
   );

@@ -90,14 +90,19 @@ impl JobBatchAdmin<'_> {
             }
             Err(error) => return Err(error),
         };
-        let is_changed = batch.state == JobBatchState::Open;
-        let is_closed = !is_changed && !batch.state.is_cancelled();
-        if is_closed
-            && (request.then.as_ref()).is_some_and(|it| !batch.has_final_job(it))
-            && self.store.config().supports(Feature::FinalJobChecks)
-        {
-            return Err(JobBatchError::OtherFinalJob);
-        }
+        let is_new_job = (request.then.as_ref()).is_some_and(|it| !batch.has_final_job(it))
+            && self.store.config().supports(Feature::FinalJobChecks);
+        let is_changed = match batch.state {
+            JobBatchState::Open => true,
+            JobBatchState::Closed if batch.then.is_none() => is_new_job,
+            JobBatchState::Closed | JobBatchState::Finished if is_new_job => {
+                return Err(JobBatchError::OtherFinalJob);
+            }
+            JobBatchState::Closed
+            | JobBatchState::Finished
+            | JobBatchState::Cancelled
+            | JobBatchState::Blocked => false,
+        };
         if is_changed {
             if let Some(mut job) = request.then {
                 self.check_room(cx, index, &batch.key, job.content_bytes())?;

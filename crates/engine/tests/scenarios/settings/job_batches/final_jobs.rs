@@ -79,20 +79,29 @@ fn an_unknown_batch_is_closed_only_if_it_may_be_empty() {
 }
 
 #[test]
-fn a_batch_needs_no_final_job() {
-    let mut b = batched("");
-    b.offer(member("a"));
-    b.call(CloseJobBatch {
-        then: None,
-        ..closing("doc", "")
-    })
-    .unwrap();
+fn a_batch_needs_no_final_job_and_can_get_one_until_it_finishes() {
+    let closed = || {
+        let mut b = batched("");
+        b.offer(member("a"));
+        let request = CloseJobBatch {
+            then: None,
+            ..closing("doc", "")
+        };
+        b.call(request).unwrap();
+        b
+    };
+    let mut b = closed();
+    assert!(b.close_batch());
+    b.take("jobs", ACK);
+    assert_eq!(b.final_jobs(), "doc 1 0 0");
+
+    let mut b = closed();
+    b.take("jobs", ACK);
+    b.assert_lasting_progress("finished completed=1");
     assert_eq!(
         b.call(closing("doc", "done")),
         Err(JobBatchError::OtherFinalJob)
     );
-    b.take("jobs", ACK);
-    b.assert_lasting_progress("finished completed=1");
     assert_eq!(b.final_jobs(), "");
 }
 

@@ -13,7 +13,7 @@ use tanda_api::job_batch::{self as api, BatchHeader, JobBatch, JobBatchChange, J
 use tanda_model::{
     Feature,
     manage::job_batches::{
-        BlockJobBatch, CancelJobBatch, CloseJobBatch, JobBatchState, JobBatchUpdate, ShowJobBatch,
+        BlockJobBatch, CancelJobBatch, CloseJobBatch, JobBatchUpdate, ShowJobBatch,
     },
     settings::Setting,
 };
@@ -130,7 +130,7 @@ async fn close(
             let batch = batch.clone();
             let known = target.ask(ShowJobBatch { batch }).await.ok();
             known
-                .filter(|it| it.state != JobBatchState::Open)
+                .filter(|it| it.then.is_some() || it.state.has_ended())
                 .ok_or(problem)?;
             allow_empty = false;
         }
