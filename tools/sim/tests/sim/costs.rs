@@ -23,7 +23,7 @@ fn a_tenant_behind_its_groups_claimant_keeps_its_window() {
 #[test]
 fn a_job_with_two_buckets_is_not_starved_by_another_queue_or_group() {
     let seeds = [
-        910_140, 920_089, 930_002, 3_100_021, 3_100_505, 3_200_071, 3_200_158,
+        910_140, 920_089, 930_002, 3_100_021, 3_100_505, 3_200_071, 3_200_158, 5_000_537,
     ];
     for seed in seeds {
         run(seed, &Options::default()).unwrap_or_else(|it| panic!("{it}"));

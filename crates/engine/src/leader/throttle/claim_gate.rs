@@ -358,8 +358,9 @@ impl ClaimGate<'_> {
         let header = self.gate.finder(index).cost_header().cloned();
         let throttled = &self.gate.store.queue(index).throttled;
         let list = throttled.woken_from(lane, job.slot);
+        let woken_by = list.and_then(|it| throttled.bucket_of_list(it));
         let mut claims = JobClaims {
-            woken_by: list.and_then(|it| throttled.bucket_of_list(it)),
+            woken_by,
             throttles: self.gate.throttles,
             job,
             scratch,
@@ -383,8 +384,10 @@ impl ClaimGate<'_> {
             }
             Scope::Message => {
                 // The list that this would suspend may have the job to which the bucket is offered.
+                // A suspended list resumes with an extra turn, but a kept claim has lost no turn.
                 let throttles = &*self.gate.throttles;
                 let is_full = throttles.available(hold.bucket, now) == 0
+                    && !woken_by.is_some_and(|it| throttles.claims.is_held_by(it, job))
                     && throttles
                         .claims
                         .get(hold.bucket)
