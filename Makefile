@@ -162,7 +162,7 @@ TYPED_PYTHON := tools/bench/jobs tools/bench/workers tools/bench/attention tests
 PYTHON := $(addprefix tests/,amaquet management manual migration queues tokens) $(TYPED_PYTHON)
 SCRIPTS := .ci/run tests/run.sh sdk/go/tools/install-check.sh tests/install-tools.sh packaging/dist.sh packaging/local-cluster.sh \
 	packaging/helm/check.sh packaging/licenses.sh tools/bench/peers/install.sh $(addprefix packaging/debian/,postinst prerm postrm) \
-	tests/build-release.sh tests/released-programs.sh tests/rustc-wrapper.sh crates/cli/tests/cluster/upgrade/workload.sh
+	tests/build-release.sh tests/platforms.sh tests/released-programs.sh tests/rustc-wrapper.sh crates/cli/tests/cluster/upgrade/workload.sh
 
 lint: lint-broker lint-clippy lint-docs lint-sdks lint-peers ## format, linters and documentation, warnings are errors
 

@@ -1,6 +1,6 @@
 # The packages, and the long tests that run before a release.
 
-.PHONY: dist soak test-upgrade test-released test-rabbitmq
+.PHONY: dist soak test-upgrade test-released test-rabbitmq test-platforms
 
 ##@ Releases
 
@@ -40,6 +40,9 @@ test-released: clients ## the previous release's Rust examples, SDK drivers and 
 
 target/releases/%/tanda:
 	CARGO="$(CARGO)" tests/build-release.sh $* $@
+
+test-platforms: ## type-check for Apple Silicon, and run an arm64 build under QEMU; needs rustup, g++-aarch64-linux-gnu and qemu-user
+	CARGO="$(CARGO)" tests/platforms.sh
 
 MESSAGES ?= 1000000
 # The directories of rabbitmq-server. The benchmark uses the last.

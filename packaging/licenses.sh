@@ -9,7 +9,7 @@ manifests=$(cargo metadata --quiet --locked --format-version 1 --filter-platform
 echo "Tanda is built from the following libraries."
 # Build dependencies count, because some hold C sources that end up in the binary.
 cargo tree --quiet --locked --color never -p tanda-cli -e normal,build,no-proc-macro --prefix none --format '{p} {l}' |
-    sed -e 's/ (\*)$//' -e '/^tanda-/d' | LC_ALL=C sort -u |
+    sed -e 's/ (\*)$//' -e '/^tanda-/d' -e '/^protobuf-build /d' | LC_ALL=C sort -u |
     while read -r name version license; do
         if ! manifest=$(grep -m 1 -F -e "/$name-${version#v}/Cargo.toml" -e "/vendor/$name/Cargo.toml" <<<"$manifests"); then
             echo "cannot find the sources of $name $version; run 'cargo fetch'" >&2
