@@ -206,5 +206,9 @@ fn key_of(name: &[u8], value: &Value<'_>) -> Box<[u8]> {
 /// Replaces `key` with a condition's key; a void value tests presence only.
 fn write_key(key: &mut Vec<u8>, name: &[u8], value: &Value<'_>) {
     key.clear();
+    // RabbitMQ compares bytes and text without their types.
+    if let Value::Bytes(bytes) = value {
+        return args::write_normal_entry(key, name, &Value::LongString(*bytes));
+    }
     args::write_normal_entry(key, name, value);
 }

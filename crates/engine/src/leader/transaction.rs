@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 
+use tanda_model::content::bcc;
 use tanda_model::ids::{ExchangeId, QueueIndex};
 use tanda_model::{
     Event, Feature, Lsn, MessageId, PublishBatch, PublishError, PublishItem, PublishResult,
@@ -186,7 +187,8 @@ impl Transaction<'_> {
         let is_routed = matches!(item.target, PublishTarget::Route | PublishTarget::Topic);
         let watches = if is_routed { &*route.watches } else { &[] };
         self.routes.charge_copies(indexes.len() + watches.len());
-        let new = Incoming::new(item, &batch.data);
+        let bcc = bcc::attributes_of(batch, item);
+        let new = Incoming::new(item, &batch.data, &bcc);
         room.take_message(&new, self.core.queues(), indexes.iter().copied())
             .inspect_err(|it| Ledgers::new(self.core).on_refused(&indexes, 1, *it))?;
         let targets = indexes.into_iter().map(|index| {
@@ -257,7 +259,7 @@ impl Transaction<'_> {
             }
             let placed = Writer::new(self.core, self.inbound).put_in_all(
                 cx,
-                &Incoming::new(item, &batch.data),
+                &Incoming::new(item, &batch.data, &bcc::attributes_of(batch, item)),
                 targets,
             );
             let stored = placed.stored.map(PublishResult::Stored);

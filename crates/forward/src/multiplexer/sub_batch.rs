@@ -80,7 +80,10 @@ impl SubBatch {
             publish.extra_keys.clone_from(&whole.extra_keys);
         } else {
             for (item, queues) in publish.items.iter_mut().zip(&self.targets) {
-                (item.target, item.extra_keys) = (PublishTarget::Queues(*queues), Span::default());
+                item.target = PublishTarget::Queues(*queues);
+                let keys = whole.extra_keys_of(item);
+                item.extra_keys.start = u32::try_from(publish.extra_keys.len()).unwrap_or(u32::MAX);
+                publish.extra_keys.extend_from_slice(keys);
             }
             compact(&mut publish);
         }
@@ -173,17 +176,14 @@ fn compact(batch: &mut PublishBatch) {
         return;
     }
     let mut data = Vec::with_capacity(own);
-    for item in &mut batch.items {
-        let spans = [
-            Some(&mut item.content),
-            Some(&mut item.fairness_key),
-            item.idempotency_key.as_mut(),
-        ];
-        for span in spans.into_iter().flatten() {
-            let start = u32::try_from(data.len()).unwrap_or(u32::MAX);
-            data.extend_from_slice(span.of(&batch.data));
-            span.start = start;
-        }
+    let of_items = batch.items.iter_mut().flat_map(|item| {
+        let spans = [&mut item.content, &mut item.fairness_key];
+        spans.into_iter().chain(&mut item.idempotency_key)
+    });
+    for span in of_items.chain(&mut batch.extra_keys) {
+        let start = u32::try_from(data.len()).unwrap_or(u32::MAX);
+        data.extend_from_slice(span.of(&batch.data));
+        span.start = start;
     }
     batch.data = data.into();
 }

@@ -4,7 +4,7 @@
 //! result. They are stored as attributes with non-UTF-8 names, which no script can set and no key
 //! can reference.
 
-use crate::content::put_attributes;
+use crate::content::{Pairs, bcc, put_attributes};
 use crate::dead_letter::cause::StoredCause;
 use crate::dead_letter::x_death::authorship::OWN_DEATHS;
 use crate::{Classification, Content, EnqueueCall};
@@ -70,12 +70,14 @@ pub fn with_claims(content: Content<'_>, (key, weight): Claims<'_>) -> Vec<u8> {
     out
 }
 
-/// Encodes the script's attributes, the claims it overrides, and the marker and cause with which
-/// the `stored` message came through a dead-letter exchange. Empty if there are none.
+/// Encodes the script's attributes, the claims it overrides, the marker and cause with which the
+/// `stored` message came through a dead-letter exchange, and the `BCC` keys among its `earlier`
+/// attributes. Empty if there are none.
 pub fn attributes_of(
     it: &Classification,
     (key, weight): Claims<'_>,
     stored: Option<Content<'_>>,
+    earlier: &[u8],
 ) -> Vec<u8> {
     let key = key
         .get(..key.floor_char_boundary(u16::MAX.into()))
@@ -92,6 +94,7 @@ pub fn attributes_of(
         other_key.map(|_| (KEY, key.as_bytes())),
         other_weight.map(|_| (WEIGHT, &weight_bytes[..])),
     ];
+    let keys = Pairs::new(earlier).filter(|it| it.0 == bcc::NAME);
     let named = it.attributes.iter().filter(|(name, _)| !name.is_empty());
     let named = named.map(|(name, value)| (name.as_bytes(), value.as_bytes()));
     let cause = stored.and_then(StoredCause::of).filter(|it| it.is_routed());
@@ -102,7 +105,7 @@ pub fn attributes_of(
     let mut out = Vec::new();
     put_attributes(
         &mut out,
-        own.into_iter().flatten().chain(named).chain(cause),
+        (own.into_iter().flatten().chain(keys).chain(named)).chain(cause),
     );
     out
 }
@@ -114,7 +117,13 @@ pub fn reclassified(
     now: Claims<'_>,
 ) -> (String, u32, Vec<u8>) {
     let (key, weight) = claims_of(content, now);
-    let attributes = attributes_of(&it, (key, weight), Some(content));
+    let earlier = content.bytes.get(content.without_attributes().len()..);
+    let attributes = attributes_of(
+        &it,
+        (key, weight),
+        Some(content),
+        earlier.unwrap_or_default(),
+    );
     let key = it.fairness_key.unwrap_or_else(|| key.to_owned());
     (key, it.weight.unwrap_or(weight), attributes)
 }

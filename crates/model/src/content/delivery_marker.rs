@@ -48,6 +48,7 @@ pub fn of(content: Content<'_>, fairness_key: &str) -> String {
     marker.extend(
         content
             .attributes()
+            .filter(|(name, _)| *name != super::bcc::NAME)
             .map(|(name, value)| digest(KeyKind::Attribute, name, value)),
     );
     marker

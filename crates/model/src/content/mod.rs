@@ -14,6 +14,7 @@
 //! Script attributes follow the payload: `u16 count`, `count` times `u16 length, name, u16 length,
 //! value`. They travel with the content but are hidden from consumers.
 
+pub mod bcc;
 pub mod claims;
 pub mod delivery_marker;
 pub mod due_time;

@@ -87,8 +87,8 @@ pub struct PublishItem {
     pub content: Span,
     /// The content layout.
     pub form: Form,
-    /// Range of additional routing keys in [`PublishBatch::extra_keys`]. Only for
-    /// [`PublishTarget::Route`].
+    /// Range of additional routing keys in [`PublishBatch::extra_keys`]. The message keeps them
+    /// for its dead letter, so they matter even after it has been routed.
     pub extra_keys: Span,
     /// The fairness key; length 0 = the unkeyed group.
     pub fairness_key: Span,

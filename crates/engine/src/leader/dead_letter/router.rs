@@ -219,7 +219,8 @@ impl DeadLetter {
             found.retain(|index| !forwards(index));
             return Some(DeadLetterProblem::Limit);
         };
-        self.attributes = copies.attributes(self.cause.as_deref(), priority, self.authorship);
+        let cause = self.cause.as_deref();
+        self.attributes = copies.attributes(cause, priority, self.authorship, &self.bcc_keys);
         match (routed, found.len()) {
             (0, _) => Some(DeadLetterProblem::NoRoute),
             (_, 0) => Some(DeadLetterProblem::Cycle),

@@ -34,7 +34,7 @@ impl MessageImporter<'_> {
         let opened = self.open(cx, batch.vhost, &it.name, batch.weight_bytes());
         let result = opened.and_then(|index| {
             batch.items.iter().try_for_each(|item| {
-                let mut new = Incoming::new(item, &batch.data);
+                let mut new = Incoming::new(item, &batch.data, &[]);
                 let attributes = imported_attributes(Content::new(new.form, new.content));
                 new.attributes = &attributes;
                 self.append(cx, index, new).map(|()| stored += 1)

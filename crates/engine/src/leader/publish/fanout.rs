@@ -1,5 +1,6 @@
 //! Puts one published message into one queue or several.
 
+use tanda_model::content::bcc;
 use tanda_model::ids::QueueIndex;
 use tanda_model::{Overflow, PublishError, PublishItem, PublishResult, QueueId, Span};
 
@@ -80,7 +81,8 @@ impl Fanout<'_> {
     ) -> Result<PublishResult, PublishError> {
         let PublishBatchItem { item, batch, .. } = new;
         Admitter::new(self.core, self.inbound).check_pressure(cx, batch, &[index])?;
-        let incoming = Incoming::new(item, &batch.data);
+        let bcc = bcc::attributes_of(batch, item);
+        let incoming = Incoming::new(item, &batch.data, &bcc);
         if !self.core.queue(index).holds_publishes() {
             return Writer::new(self.core, self.inbound).store_one(cx, index, &incoming);
         }
@@ -104,7 +106,8 @@ impl Fanout<'_> {
         answer: &mut ReplyBuilder,
     ) -> Result<PublishResult, PublishError> {
         let PublishBatchItem { item, batch, .. } = new;
-        let incoming = Incoming::new(item, &batch.data);
+        let bcc = bcc::attributes_of(batch, item);
+        let incoming = Incoming::new(item, &batch.data, &bcc);
         let mut targets = Vec::with_capacity(ids.len());
         for id in ids {
             let checked = Admitter::new(self.core, self.inbound).check_target(cx, *id, &incoming);
@@ -136,7 +139,8 @@ impl Fanout<'_> {
         Admitter::new(self.core, self.inbound)
             .check_pressure(cx, batch, queues)
             .inspect_err(|it| Ledgers::new(self.core).on_refused(queues, 1, *it))?;
-        let incoming = Incoming::new(item, &batch.data);
+        let bcc = bcc::attributes_of(batch, item);
+        let incoming = Incoming::new(item, &batch.data, &bcc);
         let mut room = self.core.atomic_budget();
         room.take_message(&incoming, self.core.queues(), queues.iter().copied())
             .inspect_err(|it| Ledgers::new(self.core).on_refused(queues, 1, *it))?;
@@ -156,7 +160,8 @@ impl Fanout<'_> {
         answer: &mut ReplyBuilder,
     ) -> Result<PublishResult, PublishError> {
         let PublishBatchItem { item, batch, .. } = new;
-        let incoming = Incoming::new(item, &batch.data);
+        let bcc = bcc::attributes_of(batch, item);
+        let incoming = Incoming::new(item, &batch.data, &bcc);
         let (mut stored, mut duplicate) = (None, None);
         let mut body = SharedBody::for_queues(queues.len());
         let (mut waits, mut refused) = (false, None);
@@ -213,7 +218,8 @@ impl Fanout<'_> {
         let Some(hooks) = &mut core.queue_mut(index).hooks else {
             return;
         };
-        let bytes = item.content.len as usize + WAITING_BYTES;
+        let attributes = bcc::attributes_of(batch, item);
+        let bytes = item.content.len as usize + attributes.len() + WAITING_BYTES;
         let (item, data) = if bytes.saturating_mul(batch.items.len()) < batch.data.len() / 2 {
             // Copy, so that the message does not pin a frame that mostly holds other data.
             own(item, &batch.data)
@@ -224,6 +230,7 @@ impl Fanout<'_> {
             pending_item,
             item,
             data,
+            attributes,
             bytes,
         });
     }

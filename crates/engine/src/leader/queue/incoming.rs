@@ -82,12 +82,12 @@ pub(crate) struct MessageKeys {
 
 impl<'a> Incoming<'a> {
     /// Uses the producer's values.
-    pub(crate) fn new(item: &PublishItem, data: &'a Bytes) -> Self {
+    pub(crate) fn new(item: &PublishItem, data: &'a Bytes, attributes: &'a [u8]) -> Self {
         Self {
             content: item.content.of(data),
             buffer: Some((data, item.content.start)),
             form: item.form,
-            attributes: &[],
+            attributes,
             key: item.fairness_key.text(data),
             weight: item.weight,
             idempotency_key: item.idempotency_key.map_or(&[], |span| span.of(data)),

@@ -114,11 +114,12 @@ impl EnqueueHook<'_> {
         if self.core.space().is_full {
             return Err(PublishError::Storage);
         }
-        let mut new = Incoming::new(&waiting.item, &waiting.data);
+        let mut new = Incoming::new(&waiting.item, &waiting.data, &waiting.attributes);
         let result = result.and_then(classify::checked);
         match result {
             Ok(classification) => {
-                let attributes = attributes_of(&classification, (new.key, new.weight), None);
+                let claims = (new.key, new.weight);
+                let attributes = attributes_of(&classification, claims, None, new.attributes);
                 new.attributes = &attributes;
                 if let Some(key) = &classification.fairness_key {
                     new.key = key;

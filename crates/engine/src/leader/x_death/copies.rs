@@ -6,7 +6,7 @@
 
 use tanda_model::Content;
 use tanda_model::content::claims::PRIORITY;
-use tanda_model::content::put_attributes;
+use tanda_model::content::{bcc, put_attributes};
 use tanda_model::dead_letter::cause::StoredCause;
 use tanda_model::dead_letter::x_death::authorship::{Authorship, OWN_DEATHS};
 
@@ -67,6 +67,7 @@ impl Copies {
         cause: Option<&[u8]>,
         priority: u8,
         authorship: Authorship,
+        bcc_keys: &[String],
     ) -> Vec<u8> {
         let priority = (priority > 0).then_some((PRIORITY, core::slice::from_ref(&priority)));
         let [high, low] = self.0.to_be_bytes();
@@ -74,11 +75,10 @@ impl Copies {
         let cause = cause.map(StoredCause::routed).into_iter().flatten();
         let own = authorship.encode();
         let own = own.as_ref().map(|it| (OWN_DEATHS, &it[..]));
+        let keys = bcc_keys.iter().map(|it| (bcc::NAME, it.as_bytes()));
+        let pairs = marker.into_iter().chain(priority).chain(own).chain(keys);
         let mut out = Vec::new();
-        put_attributes(
-            &mut out,
-            marker.into_iter().chain(priority).chain(own).chain(cause),
-        );
+        put_attributes(&mut out, pairs.chain(cause));
         out
     }
 }

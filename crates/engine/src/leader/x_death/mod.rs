@@ -9,7 +9,7 @@ pub(crate) mod origin;
 mod tests;
 
 use tanda_model::content::claims::claimed_key;
-use tanda_model::content::put_attributes;
+use tanda_model::content::{bcc, put_attributes};
 use tanda_model::dead_letter::cause::{Stamp, StoredCause};
 use tanda_model::dead_letter::x_death::History;
 use tanda_model::dead_letter::x_death::authorship::{Authorship, OWN_DEATHS};
@@ -84,6 +84,8 @@ pub(crate) struct DeadLetter {
     pub(crate) copies: Copies,
     /// Routing keys.
     pub(crate) keys: Vec<String>,
+    /// Those of [`Self::keys`] that consumers must not see.
+    pub(crate) bcc_keys: Vec<String>,
     /// The message's own key, or else the header `x-fairness-key`.
     pub(crate) fairness_key: String,
     /// The wait in the target queues.
@@ -128,6 +130,10 @@ impl DeadLetter {
         put_long(&mut bytes, &properties);
         put_long(&mut bytes, payload);
         let replaced = death.routing_key.map(|key| vec![key.to_owned()]);
+        let bcc_keys = bcc::pairs(content)
+            .into_iter()
+            .filter(|_| replaced.is_none());
+        let bcc_keys = Vec::from_iter(bcc_keys.map(|it| String::from_utf8_lossy(it.1).into()));
         let fairness_key = match claimed_key(content) {
             "" => content.header(FAIRNESS_KEY).unwrap_or_default(),
             key => key.as_bytes().into(),
@@ -139,10 +145,11 @@ impl DeadLetter {
             fairness_key: String::from_utf8_lossy(&fairness_key).into_owned(),
             content: bytes,
             delay_ms: 0,
-            attributes: copies.attributes(cause, 0, authorship),
+            attributes: copies.attributes(cause, 0, authorship, &bcc_keys),
             cause: cause.map(<[u8]>::to_vec),
             copies,
-            keys: replaced.unwrap_or(keys),
+            keys: replaced.unwrap_or_else(|| [keys, bcc_keys.clone()].concat()),
+            bcc_keys,
             persistent,
             priority,
             history,

@@ -7,6 +7,7 @@ use tanda_model::cluster::call::{Address, Letter, Message};
 use tanda_model::content::claims::{
     Claims, carried_priority, claimed_key, claimed_weight, with_claims,
 };
+use tanda_model::content::{bcc, put_attributes};
 use tanda_model::dead_letter::cause::StoredCause;
 use tanda_model::dead_letter::relay::{LetterOptions, Obstacle, Outcome};
 use tanda_model::{Content, DeadLetterProblem, Form, Millis};
@@ -161,15 +162,15 @@ impl Outgoing<'_> {
             .chain(settings.ttl_header.as_deref());
         let has_own_ttl = !queue.is_dead_letter() && ttl_headers.any(|it| header(it).is_some());
         let failed_in = FailedIn::of_stored(queue, found.job_batch, content);
+        let mut kept = Vec::new();
+        put_attributes(&mut kept, bcc::pairs(content).into_iter());
         let ready_at = now.max(found.due.unwrap_or(now));
         Message {
             id: found.message.id,
             source: queue.identity().id,
             form: content.form(),
             content: Origins::restore(content, to).into(),
-            attributes: failed_in
-                .map(|it| it.add_to(&[]).into())
-                .unwrap_or_default(),
+            attributes: failed_in.map(|it| it.add_to(&kept)).unwrap_or(kept).into(),
             key,
             weight: found.message.weight,
             priority: priority.unwrap_or_else(|| self.priority(content, found.lane)),

@@ -57,6 +57,8 @@ pub(crate) struct UnscriptedPublish {
     pub(crate) item: PublishItem,
     /// The buffer that the item's spans refer to.
     pub(crate) data: Bytes,
+    /// The encoded `BCC` keys.
+    pub(crate) attributes: Vec<u8>,
     /// The amount charged to [`Hooks::held`].
     pub(crate) bytes: usize,
 }
