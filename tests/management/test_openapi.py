@@ -1,8 +1,12 @@
 """The OpenAPI document is valid, and every operation in it behaves as it says."""
 
+import json
 import os
 import subprocess
+import sys
+import tempfile
 import unittest
+from pathlib import Path
 from urllib.parse import quote
 
 import requests
@@ -120,7 +124,8 @@ class Operations(unittest.TestCase):
 
     def assert_documented(self, method, path, response):
         responses = DOCUMENT["paths"][path][method]["responses"]
-        content = responses["2XX" if response.ok else "default"].get("content")
+        documented = responses.get(str(response.status_code))
+        content = (documented or responses["2XX" if response.ok else "default"]).get("content")
         if content is None:
             is_json = "json" in response.headers.get("content-type", "")
             self.assertFalse(is_json, "the body is not documented")
@@ -136,6 +141,26 @@ class Operations(unittest.TestCase):
     def test_the_document_is_valid(self):
         validate(DOCUMENT)
 
+    def test_a_generator_of_clients_takes_every_operation(self):
+        with tempfile.TemporaryDirectory() as directory:
+            Path(directory, "api.json").write_text(json.dumps(DOCUMENT))
+            Path(directory, "config.json").write_text('{"post_hooks": []}')
+            options = ["--path=api.json", "--config=config.json", "--fail-on-warning"]
+            command = [sys.executable, "-m", "openapi_python_client", "generate", *options]
+            subprocess.run(command, cwd=directory, check=True)
+            modules = list(Path(directory).glob("*/*/api/default/[!_]*.py"))
+        self.assertEqual(len(modules), len(OPERATIONS))
+
+    def test_refused_definitions_get_documented_responses(self):
+        binding = {"source": "amq.direct", "destination": "absent", "destination_type": "queue"}
+        body = {"bindings": [{"vhost": "/", "routing_key": "", "arguments": {}, **binding}]}
+        for method, path in OPERATIONS:
+            if method == "post" and "/definitions" in path:
+                with self.subTest(path):
+                    response = call(method, fill(path, lambda *_: "/"), body)
+                    self.assertEqual(response.status_code, 400, response.text)
+                    self.assert_documented(method, path, response)
+
     def test_reads_match_their_schemas(self):
         def check(method, path):
             if method == "get":
@@ -150,7 +175,7 @@ class Operations(unittest.TestCase):
         def check(method, path):
             response = call(method, fill(path, lambda *_: f"missing {method}"), {})
             if response.status_code == 503 and "/health/checks/" in path:
-                return self.assertEqual(response.json()["status"], "failed")
+                return self.assert_documented(method, path, response)
             self.assertLess(response.status_code, 500, response.text)
             self.assertNotEqual(response.status_code, 405)
             self.assertNotIn(b"no endpoint", response.content)

@@ -2,6 +2,7 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
 
 use crate::{
     partial::MissingNode,
@@ -132,7 +133,9 @@ pub enum Location {
     /// Waiting for the first message of its ordering group, whose ID is `head`.
     Behind {
         head: String,
+        /// A location. Generators of clients refuse a schema that refers to itself here.
         #[serde(rename = "head_place")]
+        #[schemars(with = "Map<String, Value>")]
         head_location: Box<Self>,
     },
     Leased(Leased),
@@ -140,7 +143,9 @@ pub enum Location {
     /// Waiting behind a parked message, whose ID is `first_unclassified`.
     Stopped {
         first_unclassified: String,
+        /// A location.
         #[serde(rename = "first_place")]
+        #[schemars(with = "Map<String, Value>")]
         first_location: Box<Self>,
     },
     /// Waiting for the `on_failure` script.

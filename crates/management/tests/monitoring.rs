@@ -9,7 +9,7 @@ mod restricted;
 mod statistics;
 
 use serde_json::{Value, json};
-use tanda_test_support::{TestServer, wait_until};
+use tanda_test_support::{TestServer, amqp::AmqpPeer, wait_until};
 
 /// Creates the queue `jobs` in `/`, with two messages, and in `dev`.
 fn with_queues(server: &TestServer) {
@@ -82,7 +82,16 @@ fn health_checks_report_their_status() {
     let port = server.address("amqp").port();
     let check = |path: &str| server.get(&format!("/api/health/checks/{path}"));
     let ok = json!({"status": "ok"});
-    for path in ["alarms", "local-alarms", "virtual-hosts"] {
+    for path in [
+        "alarms",
+        "local-alarms",
+        "virtual-hosts",
+        "ready-to-serve-clients",
+        "is-in-service",
+        "below-node-connection-limit",
+        "metadata-store/initialized",
+        "metadata-store/initialized/with-data",
+    ] {
         assert_eq!(check(path), (200, ok.clone()), "{path}");
     }
     let (status, critical) = check("node-is-quorum-critical");
@@ -95,15 +104,32 @@ fn health_checks_report_their_status() {
     assert!(missing["ports"].as_array().unwrap().contains(&json!(port)));
     assert_eq!(check("port-listener/x").0, 400);
     for protocol in [
-        "amqp", "amqp091", "AMQP", "http", "fila", "firemq", "amaquet",
+        "amqp",
+        "amqp091",
+        "AMQP",
+        "http",
+        "fila",
+        "firemq",
+        "amaquet",
+        "amqp,http",
     ] {
         let (status, it) = check(&format!("protocol-listener/{protocol}"));
         assert_eq!((status, &it["protocol"]), (200, &json!(protocol)));
     }
-    let (status, missing) = check("protocol-listener/mqtt");
+    let (status, missing) = check("protocol-listener/amqp,mqtt");
     assert_eq!((status, &missing["missing"]), (503, &json!("mqtt")));
     assert_eq!(server.get("/api/aliveness-test/%2F"), (200, ok));
     assert_eq!(server.get("/api/aliveness-test/none").0, 404);
+}
+
+#[test]
+fn a_node_at_its_connection_limit_is_in_service_but_not_ready() {
+    let server = TestServer::start(&[("limits.connections_max", "1")]);
+    let status = |path: &str| server.get(&format!("/api/health/checks/{path}")).0;
+    let _open = AmqpPeer::open(&server.address("amqp").to_string(), "guest", "guest").unwrap();
+    assert_eq!(status("below-node-connection-limit"), 503);
+    assert_eq!(status("ready-to-serve-clients"), 503);
+    assert_eq!(status("is-in-service"), 200);
 }
 
 #[test]

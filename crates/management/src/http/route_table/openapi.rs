@@ -10,9 +10,9 @@ use axum::{
     http::header,
     routing::{MethodRouter, get},
 };
-use schemars::{Schema, SchemaGenerator, generate::SchemaSettings};
+use schemars::{Schema, SchemaGenerator, generate::SchemaSettings, json_schema};
 use serde_json::{Map, Value, json};
-use tanda_api::{ErrorResponse, RabbitError, partial};
+use tanda_api::{ErrorResponse, RabbitError, health::Check, partial};
 
 use super::Route;
 use crate::http::state::ApiState;
@@ -49,7 +49,7 @@ fn document(routes: &[Route]) -> Value {
         let methods = paths.entry(&route.path).or_default();
         methods.insert(method, schemas.operation(route));
     }
-    json!({
+    let mut document = json!({
         "openapi": "3.1.0",
         "info": {"title": "Tanda HTTP API", "version": env!("CARGO_PKG_VERSION")},
         "security": [{"basic": []}, {"bearer": []}],
@@ -61,7 +61,34 @@ fn document(routes: &[Route]) -> Value {
                 "bearer": {"type": "http", "scheme": "bearer"},
             },
         },
-    })
+    });
+    simplify(&mut document);
+    document
+}
+
+/// Rewrites valid schemas that common generators of clients refuse.
+fn simplify(value: &mut Value) {
+    let Value::Object(object) = value else {
+        return value
+            .as_array_mut()
+            .into_iter()
+            .flatten()
+            .for_each(simplify);
+    };
+    if object.contains_key("maxItems") && !object.contains_key("prefixItems") {
+        object.entry("items").or_insert(Value::Bool(true));
+    }
+    for (name, child) in object {
+        let schemas = match (name.as_str(), &mut *child) {
+            ("properties", Value::Object(properties)) => properties.values_mut().collect(),
+            ("items", items) => vec![items],
+            _ => Vec::new(),
+        };
+        for schema in schemas.into_iter().filter(|it| **it == true) {
+            *schema = json!({});
+        }
+        simplify(child);
+    }
 }
 
 struct Schemas {
@@ -87,14 +114,21 @@ impl Schemas {
         } else {
             self.responses.subschema_for::<ErrorResponse>()
         };
-        let responses = json!({
-            "2XX": success,
-            "default": {"description": "An error", "content": content(&error)},
-        });
+        let other = json!({"description": "An error", "content": content(&error)});
+        let mut responses = Map::from_iter([
+            ("2XX".to_owned(), success.into()),
+            ("default".to_owned(), other),
+        ]);
+        if route.path.starts_with("/api/health/checks/") {
+            let bodies = [self.responses.subschema_for::<Check>(), error];
+            let failure = content(&json_schema!({"anyOf": bodies}));
+            let failure = json!({"description": "The check failed", "content": failure});
+            responses.insert("503".to_owned(), failure);
+        }
         let mut operation = Map::from_iter([
             ("summary".to_owned(), json!(route.summary)),
             ("parameters".to_owned(), parameters(route)),
-            ("responses".to_owned(), responses),
+            ("responses".to_owned(), responses.into()),
         ]);
         if let Some(schema) = route.request {
             let body = json!({"content": content(&schema(&mut self.requests))});

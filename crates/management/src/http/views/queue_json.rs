@@ -51,7 +51,7 @@ impl QueueRow<'_> {
                 messages: it.depths.messages,
             }),
             memory: it.memory_bytes,
-            idle_since: self.idle_since().map(timestamp),
+            idle_since: self.idle_since().map(timestamp_with_offset),
             messages: depths.messages,
             messages_details: all,
             messages_ready: depths.ready,
@@ -271,4 +271,20 @@ pub(crate) fn message_stats(readings: &Readings) -> MessageStats {
         .redeliver(readings[Counter::Redeliver])
         .dead_letter(readings[Counter::DeadLetter])
         .expire(readings[Counter::Expire])
+}
+
+/// The form that RabbitMQ writes. Some of its tools cannot read a `Z`.
+fn timestamp_with_offset(at: Millis) -> String {
+    timestamp(at).replace('Z', "+00:00")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn idle_since_has_a_numeric_offset() {
+        let text = timestamp_with_offset(Millis(1_500));
+        assert_eq!(text, "1970-01-01T00:00:01.500+00:00");
+    }
 }

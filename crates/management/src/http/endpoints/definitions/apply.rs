@@ -90,9 +90,11 @@ async fn apply(
         .await?
         .map_err(bad)?;
     if !plan.report.refused.is_empty() {
+        let message = "nothing was changed, because some entries are invalid";
+        plan.report.reason = Some(message.to_owned());
         plan.report.error = Some(tanda_api::Error {
             code: "bad_request".to_owned(),
-            message: "nothing was changed, because some entries are invalid".to_owned(),
+            message: message.to_owned(),
             hint: "correct the entries that `refused` lists".to_owned(),
         });
         return Ok((StatusCode::BAD_REQUEST, Json(plan.report)).into_response());

@@ -8,7 +8,7 @@ use axum::{
 };
 use tanda_api::health::{Alarm, Check, CheckDetails, ExpiringCertificate, Status};
 
-use super::alerts;
+use super::{alerts, probe};
 use crate::http::access;
 use crate::http::auth::AuthContext;
 use crate::http::cluster::{self, outage::peer_alarms, quorum};
@@ -25,6 +25,16 @@ pub(crate) fn routes(routes: &mut Routes) {
         routes.group(Route::error_object, routes_with_error_objects);
         let path = "/api/health/checks/certificate-expiration/{within}/{unit}";
         routes.get(path, "Check the TLS certificate", certificate_expiration);
+        let path = "/api/health/checks/ready-to-serve-clients";
+        routes.get(path, "Check that the node takes clients", ready);
+        let path = "/api/health/checks/is-in-service";
+        routes.get(path, "Check that the node is in service", in_service);
+        let path = "/api/health/checks/below-node-connection-limit";
+        routes.get(path, "Check the connection limit", below_connection_limit);
+        let path = "/api/health/checks/metadata-store/initialized";
+        routes.get(path, "Check that the node has its metadata", has_metadata);
+        let path = "/api/health/checks/metadata-store/initialized/with-data";
+        routes.get(path, "Check that the node has its metadata", has_metadata);
         routes.get("/api/healthchecks/node", "Check the node", node);
         routes.get("/api/healthchecks/node/{name}", "Check the node", node);
     });
@@ -104,6 +114,48 @@ fn check_alarms(alarms: Vec<Alarm>) -> Response {
     failed(reason, CheckDetails::Alarms { alarms })
 }
 
+async fn ready(state: Api, auth: AuthContext) -> Checked {
+    authorize(&auth)?;
+    let problem = service_problem(&state).await;
+    Ok(verdict(problem.or_else(|| connection_problem(&state))))
+}
+
+async fn in_service(state: Api, auth: AuthContext) -> Checked {
+    authorize(&auth)?;
+    Ok(verdict(service_problem(&state).await))
+}
+
+async fn below_connection_limit(state: Api, auth: AuthContext) -> Checked {
+    authorize(&auth)?;
+    Ok(verdict(connection_problem(&state)))
+}
+
+async fn has_metadata(state: Api, auth: AuthContext) -> Checked {
+    authorize(&auth)?;
+    let is_behind = cluster::view(&state).is_some_and(|it| !it.has_caught_up);
+    Ok(verdict(
+        is_behind.then_some("The node has not caught up yet"),
+    ))
+}
+
+fn verdict(problem: Option<&str>) -> Response {
+    problem.map_or_else(|| ok(None, None), |it| failed(it, None))
+}
+
+async fn service_problem(state: &ApiState) -> Option<&'static str> {
+    let view = cluster::view(state).unwrap_or_default();
+    let mut own = view.nodes.iter().filter(|it| Some(it.id) == view.own_id);
+    if own.any(|it| it.is_draining) {
+        return Some("The node is drained for maintenance");
+    }
+    (!probe::is_ready(state).await).then_some("The node cannot serve clients")
+}
+
+fn connection_problem(state: &ApiState) -> Option<&'static str> {
+    let limit = &state.messaging_limit;
+    (limit.now() >= limit.max()).then_some("The node has reached limits.connections_max")
+}
+
 async fn port_listener(state: Api, auth: AuthContext, Path(port): Path<String>) -> Checked {
     authorize(&auth)?;
     let Ok(port) = port.parse::<u16>() else {
@@ -122,19 +174,19 @@ async fn port_listener(state: Api, auth: AuthContext, Path(port): Path<String>) 
 
 async fn protocol_listener(state: Api, auth: AuthContext, Path(protocol): Path<String>) -> Checked {
     authorize(&auth)?;
-    let wanted = match protocol.to_lowercase().as_str() {
+    let listed_name = |name: &str| match name.trim().to_lowercase().as_str() {
         "amqp091" | "amqp0.9.1" | "amqp0-9-1" => "amqp".to_owned(),
         "amqps" | "amqp091s" => "amqp/ssl".to_owned(),
         other => other.to_owned(),
     };
     let protocols: Vec<String> = state.listeners.iter().map(|it| it.protocol()).collect();
-    if protocols.contains(&wanted) {
+    let names = protocol.split(',');
+    let missing = Vec::from_iter(names.filter(|it| !protocols.contains(&listed_name(it))));
+    if missing.is_empty() {
         return Ok(ok(None, Some(CheckDetails::Protocol { protocol })));
     }
-    let more = CheckDetails::MissingProtocol {
-        missing: protocol,
-        protocols,
-    };
+    let missing = missing.join(",");
+    let more = CheckDetails::MissingProtocol { missing, protocols };
     Ok(failed("No active listener", more))
 }
 

@@ -20,9 +20,13 @@ pub(crate) async fn probe(state: Api) -> ProbeResponse {
 
 /// Whether clients should be sent to this node, and a rolling restart may continue.
 pub(crate) async fn readiness(state: Api) -> ProbeResponse {
+    verdict(is_ready(&state).await)
+}
+
+pub(super) async fn is_ready(state: &ApiState) -> bool {
     let serves =
-        cluster::view(&state).is_none_or(|it| it.has_caught_up && Outage::of(&it).is_none());
-    verdict(serves && is_alive(&state).await)
+        cluster::view(state).is_none_or(|it| it.has_caught_up && Outage::of(&it).is_none());
+    serves && is_alive(state).await
 }
 
 /// Whether this node may be stopped now.
