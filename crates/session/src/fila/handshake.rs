@@ -14,6 +14,9 @@ use crate::login::LoginResult;
 
 const SERVER_CAPABILITIES: Capabilities = Capabilities::CREDIT_FLOW_CONTROL;
 
+const OLDER_DRAFT: &str = "; the client may follow an older draft of the Fila protocol, which has \
+    other opcodes and is not supported: use one of Tanda's SDKs";
+
 /// A connection that accepts only a handshake.
 #[derive(Debug)]
 pub(crate) struct AwaitHandshake;
@@ -51,10 +54,8 @@ impl AwaitHandshake {
                 header.opcode
             )
         } else if header.request_id != 0 {
-            format!(
-                "a Handshake must have request ID 0, not {}",
-                header.request_id
-            )
+            let id = header.request_id;
+            format!("a Handshake must have request ID 0, not {id}{OLDER_DRAFT}")
         } else if header.flags != 0 {
             format!("a Handshake must have no flags, not 0x{:02X}", header.flags)
         } else {
@@ -66,6 +67,13 @@ impl AwaitHandshake {
 
     /// Handles the handshake. Returns `None` after sending an error; the caller must close.
     fn on_handshake(link: &mut Link, call: &RawRequest) -> Option<()> {
+        // The older draft's handshake ends before the four bytes of capabilities.
+        let completed = [&call.body[..], &[0; 4]].concat();
+        if Handshake::decode(&call.body).is_err() && Handshake::decode(&completed).is_ok() {
+            let problem = format!("the Handshake has no capabilities{OLDER_DRAFT}");
+            link.invalid_frame(call.request_id, &problem);
+            return None;
+        }
         let handshake: Handshake<'_> = link.decode(call)?;
         if handshake.protocol_version < PROTOCOL_VERSION {
             refuse_version(link, handshake.protocol_version);

@@ -79,6 +79,19 @@ fn anything_else_first_is_invalid_and_closes() {
 }
 
 #[test]
+fn a_handshake_of_the_older_draft_gets_the_cause() {
+    let with_key = [0, 1, 1, 0, 1, b'k'];
+    for (request_id, body) in [(1, &[0, 1, 0][..]), (0, &[0, 1, 0]), (0, &with_key)] {
+        let mut peer = Peer::accepted(config());
+        peer.send(&raw_frame(0x01, 0, request_id, body));
+        let frame = peer.frame();
+        assert_eq!(frame.error().error_code, ErrorCode::InvalidFrame);
+        assert!(frame.error().message.contains("older draft"));
+        assert!(peer.session.is_closing());
+    }
+}
+
+#[test]
 fn a_wrong_first_frame_is_refused_before_its_body_comes() {
     let mut peer = Peer::accepted(config());
     let frame = raw_frame(0x10, 0, 4, &[0; 1000]);
