@@ -6,7 +6,11 @@ RUN packaging/licenses.sh >/out/THIRD-PARTY-LICENSES
 
 FROM debian:bookworm-slim
 RUN useradd --uid 10001 --user-group --no-create-home --home-dir /var/lib/tanda tanda \
-    && install -d -o tanda -g tanda -m 700 /var/lib/tanda
+    && install -d -o tanda -g tanda -m 711 /var/lib/tanda
+# A new volume at RabbitMQ's paths gets this owner. They are no volumes of the image, so that the
+# broker can tell whether the user has mounted one.
+RUN install -d -o tanda -g tanda -m 755 /var/lib/rabbitmq /var/lib/rabbitmq/mnesia
+RUN ln -s tanda /usr/local/bin/rabbitmq-diagnostics && ln -s tanda /usr/local/bin/rabbitmqctl
 COPY --from=build /out/bin/tanda /usr/local/bin/tanda
 COPY --from=build /out/THIRD-PARTY-LICENSES /usr/share/doc/tanda/
 # The CAs that verify an identity provider.
@@ -16,7 +20,8 @@ COPY LICENSE-APACHE LICENSE-MIT /usr/share/doc/tanda/
 USER 10001:10001
 # IPv6 and IPv4, or only IPv4 if the kernel has no IPv6.
 ENV TANDA_BIND=::
-ENV TANDA_DATA_DIR=/var/lib/tanda
+# The broker then finds its data directory and RabbitMQ's configuration files.
+ENV TANDA_IMAGE=true
 VOLUME /var/lib/tanda
 # Fila, AMQP, FireMQ, Amaquet, HTTP.
 EXPOSE 5555 5672 5673 7272 15672

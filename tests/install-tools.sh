@@ -122,6 +122,7 @@ list_missing() {
     check helm 'helm or micromamba on the PATH' command -v helm
     check compose 'docker-compose or micromamba on the PATH' command -v docker-compose
     check systemd 'systemd-analyze on the PATH' command -v systemd-analyze
+    check root 'root on Linux, for namespaces and mounts' unshare --mount --net true
     check dpkg 'Debian 12 or later, with dpkg-dev' has_dpkg
 }
 
@@ -130,6 +131,7 @@ provide() {
     command -v curl >/dev/null || packages+=' curl'
     has_chromium || packages+=' chromium-headless-shell fonts-liberation'
     command -v dpkg-shlibdeps >/dev/null || packages+=' dpkg-dev'
+    command -v mkfs.btrfs >/dev/null || packages+=' btrfs-progs'
     command -v systemd-analyze >/dev/null || packages+=' systemd'
     # shellcheck disable=SC2086
     [ -z "$packages" ] || install_packages $packages

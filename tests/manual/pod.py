@@ -47,6 +47,9 @@ class Pod:
 
     def variables(self) -> dict[str, str]:
         variables = dict(re.findall("^ENV (.+?)=(.*)", DOCKERFILE, re.MULTILINE))
+        # Outside a container, the broker must not look for the image's directories.
+        del variables["TANDA_IMAGE"]
+        (variables["TANDA_DATA_DIR"],) = re.findall("^VOLUME (.*)", DOCKERFILE, re.MULTILINE)
         for source in self.container["envFrom"]:
             variables |= self.objects["ConfigMap", source["configMapRef"]["name"]]["data"]
         for variable in self.container["env"]:

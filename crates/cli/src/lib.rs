@@ -5,6 +5,7 @@ mod command_line;
 mod commands;
 mod connect;
 mod failure;
+mod image;
 mod input;
 mod output;
 mod resources;
@@ -23,6 +24,7 @@ use commands::{
 };
 use connect::{TargetArgs, credentials};
 use failure::Failure;
+use image::health_checks;
 
 const AFTER_HELP: &str = "\
 Exit codes: 0 success; 1 the broker refused or is unreachable; 2 wrong usage; 3 not found.
@@ -164,6 +166,9 @@ enum ServeCommand {
 /// Runs the command in the process's arguments. Only the `tanda` binary may call this.
 #[doc(hidden)]
 pub fn run() -> ExitCode {
+    if let Some(code) = health_checks::run_by_name() {
+        return code;
+    }
     let (cli, after) = match parse_serve().map_or_else(command_line::parse, Ok) {
         Ok(parsed) => parsed,
         Err(code) => return code,
@@ -217,7 +222,7 @@ pub fn run() -> ExitCode {
         Command::Status(args) => {
             return block_on(status::run(args, target)).unwrap_or_else(|it| it.report());
         }
-        Command::Health(args) => block_on(health::run(args, target)),
+        Command::Health(args) => block_on(health::run(args, health_checks::follow_files(target))),
         Command::Completions(args) => completions::run(&args, command_line::definition::<Cli>()),
         Command::ManPages { directory } => {
             man_pages::run(&directory, command_line::definition::<Cli>())

@@ -5,4 +5,5 @@ mod configuration;
 mod deployment;
 mod disk;
 mod queue_settings;
+mod rabbitmq_conf;
 mod restore;

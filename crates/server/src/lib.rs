@@ -23,12 +23,16 @@ mod tls;
 // For the fuzz targets.
 pub use embedded::{Embedded, EmbeddedError};
 pub use huge_pages::defer_huge_pages;
+#[doc(hidden)]
+pub use run::run_with_notes;
 pub use run::{RunError, run};
 pub use server::{Server, StartError};
 pub use tanda_cluster::{RETIRING, Survivor};
 pub use tanda_management::definitions::{DefinitionsCheck, check_definitions, parse_definitions};
 #[doc(hidden)]
 pub use tanda_runtime::cluster::link::codec as link_codec;
+#[doc(hidden)]
+pub use tanda_runtime::host::platform::memory_bytes;
 #[doc(hidden)]
 pub use tanda_runtime::listen::proxy_header;
 #[doc(hidden)]

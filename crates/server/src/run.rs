@@ -48,10 +48,21 @@ pub enum RunError {
 /// # Errors
 /// See [`RunError`]. If the log format is JSON, the error has also been logged.
 pub fn run(loaded: Loaded) -> Result<(), RunError> {
+    run_with_notes(loaded, &[])
+}
+
+/// Like [`run`], and first logs `notes`.
+///
+/// # Errors
+/// See [`run`].
+pub fn run_with_notes(loaded: Loaded, notes: &[String]) -> Result<(), RunError> {
     let began = Instant::now();
     huge_pages::defer_huge_pages();
     let (level, format) = (loaded.config.log_level, loaded.config.log_format);
     logging::init(level, format).map_err(io_error("start the logging thread"))?;
+    for note in notes {
+        tracing::info!("{note}");
+    }
     for warning in &loaded.warnings {
         tracing::warn!("{warning}");
     }

@@ -8,7 +8,11 @@ use std::{
 };
 
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches, value_parser};
-use tanda_server::config::{self, ConfigErrors, Kind, Loaded, OPTIONS, OptionSpec, Sources};
+use tanda_server::config::{
+    self, ConfigErrors, Kind, Loaded, OPTIONS, OptionSpec, RabbitMqFiles, Sources,
+};
+
+use crate::image::{self, config_files, volume};
 
 /// Read if it exists and no other file is specified.
 const DEFAULT_FILE: &str = "tanda.toml";
@@ -17,6 +21,7 @@ const CONFIG_ENV: &str = "TANDA_CONFIG";
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ConfigArgs {
     file: Option<PathBuf>,
+    rabbitmq_file: Option<PathBuf>,
     /// Option keys and their values.
     flags: Vec<(String, String)>,
 }
@@ -28,11 +33,40 @@ pub(crate) enum ConfigArgsError {
     /// The configuration is invalid.
     #[error("{0}")]
     ConfigErrors(ConfigErrors),
+    /// The image's volumes have no safe place for the data.
+    #[error("{0}")]
+    Volume(String),
 }
 
 impl ConfigArgs {
     /// Loads the configuration from the file, the environment and the flags.
     pub(crate) fn load(&self) -> Result<Loaded, ConfigArgsError> {
+        self.load_with_notes().map(|it| it.0)
+    }
+
+    /// Also returns lines for the log, which name RabbitMQ's files.
+    pub(crate) fn load_with_notes(&self) -> Result<(Loaded, Vec<String>), ConfigArgsError> {
+        let rabbitmq = self.read_rabbitmq_files()?;
+        let mut loaded = self.merge(&rabbitmq)?;
+        if image::is_in_image() {
+            volume::choose(&mut loaded).map_err(ConfigArgsError::Volume)?;
+        }
+        let paths = rabbitmq.files.iter().map(|it| &it.0);
+        let notes = paths.map(|it| format!("read RabbitMQ's configuration {it}"));
+        Ok((loaded, notes.collect()))
+    }
+
+    /// Like [`Self::load`], but does not look for the image's data directory.
+    pub(crate) fn load_options(&self) -> Result<Loaded, ConfigArgsError> {
+        self.merge(&self.read_rabbitmq_files()?)
+    }
+
+    fn read_rabbitmq_files(&self) -> Result<RabbitMqFiles, ConfigArgsError> {
+        config_files::read(self.rabbitmq_file.as_deref())
+            .map_err(|(path, source)| ConfigArgsError::File { path, source })
+    }
+
+    fn merge(&self, rabbitmq: &RabbitMqFiles) -> Result<Loaded, ConfigArgsError> {
         let sources = Sources {
             file: self.read_file()?,
             env: env::vars_os()
@@ -40,7 +74,7 @@ impl ConfigArgs {
                 .collect(),
             flags: self.flags.clone(),
         };
-        config::load(&sources).map_err(ConfigArgsError::ConfigErrors)
+        config::load_with_rabbitmq(&sources, rabbitmq).map_err(ConfigArgsError::ConfigErrors)
     }
 
     fn read_file(&self) -> Result<Option<(String, String)>, ConfigArgsError> {
@@ -73,7 +107,14 @@ impl Args for ConfigArgs {
             .value_name("FILE")
             .value_parser(value_parser!(PathBuf))
             .help("Configuration file [env: TANDA_CONFIG] [default: ./tanda.toml, if it exists]");
-        command.arg(file).args(OPTIONS.iter().map(flag))
+        let rabbitmq = Arg::new("rabbitmq-conf")
+            .long("rabbitmq-conf")
+            .value_name("FILE")
+            .value_parser(value_parser!(PathBuf))
+            .help("A rabbitmq.conf, with the lowest precedence [env: RABBITMQ_CONFIG_FILE]");
+        command
+            .args([file, rabbitmq])
+            .args(OPTIONS.iter().map(flag))
     }
 
     fn augment_args_for_update(command: Command) -> Command {
@@ -89,6 +130,7 @@ impl FromArgMatches for ConfigArgs {
         };
         Ok(Self {
             file: matches.get_one::<PathBuf>("config").cloned(),
+            rabbitmq_file: matches.get_one::<PathBuf>("rabbitmq-conf").cloned(),
             flags: OPTIONS.iter().filter_map(given).collect(),
         })
     }

@@ -7,15 +7,15 @@ use tanda_server::config::LogFormat;
 use crate::{args::config_args::ConfigArgs, text::note_lines};
 
 pub(crate) fn run(args: &ConfigArgs) -> ExitCode {
-    let loaded = match args.load() {
-        Ok(loaded) => loaded,
+    let (loaded, notes) = match args.load_with_notes() {
+        Ok(it) => it,
         Err(error) => {
             note_lines(error);
             return ExitCode::FAILURE;
         }
     };
     let format = loaded.config.log_format;
-    match tanda_server::run(loaded) {
+    match tanda_server::run_with_notes(loaded, &notes) {
         Ok(()) => ExitCode::SUCCESS,
         // The log has the error, and a line of text would break its reader.
         Err(_) if format == LogFormat::Json => ExitCode::FAILURE,

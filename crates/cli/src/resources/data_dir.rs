@@ -6,7 +6,11 @@ use clap::Args;
 use serde_json::{Value, json};
 use tanda_server::{Inspection, RepairError, salvage::AbsentQueue};
 
-use crate::{connect::credentials::UnusedKeyArgs, failure::Failure};
+use crate::{
+    connect::credentials::UnusedKeyArgs,
+    failure::Failure,
+    image::{is_in_image, volume},
+};
 
 const DATA_DIR_ENV: &str = "TANDA_DATA_DIR";
 const DATA_DIR_DEFAULT: &str = "tanda-data";
@@ -21,14 +25,18 @@ pub(crate) struct DataDirArgs {
 }
 
 impl DataDirArgs {
-    pub(crate) fn path(&self) -> PathBuf {
+    pub(crate) fn path(&self) -> Result<PathBuf, Failure> {
         let set = || env::var_os(DATA_DIR_ENV).filter(|it| !it.is_empty());
         let path = self.data_dir.clone().or_else(|| set().map(PathBuf::from));
-        path.unwrap_or_else(|| PathBuf::from(DATA_DIR_DEFAULT))
+        match path {
+            Some(path) => Ok(path),
+            None if is_in_image() => volume::data_dir(&mut Vec::new()).map_err(Failure::Refused),
+            None => Ok(PathBuf::from(DATA_DIR_DEFAULT)),
+        }
     }
 
     pub(crate) fn open(&self) -> Result<Inspection, Failure> {
-        Inspection::open(&self.path()).map_err(|error| failure(&error))
+        Inspection::open(&self.path()?).map_err(|error| failure(&error))
     }
 }
 

@@ -39,16 +39,6 @@ impl Dockerfile {
 }
 
 #[test]
-fn the_data_directory_is_the_volume() {
-    let dockerfile = Dockerfile::read();
-    let setting = format!(
-        "TANDA_DATA_DIR={}",
-        dockerfile.all("VOLUME").next().unwrap()
-    );
-    assert!(dockerfile.all("ENV").any(|it| it == setting));
-}
-
-#[test]
 fn the_entry_command_creates_the_user_and_stops_on_sigterm() {
     let dockerfile = Dockerfile::read();
     let directory = temp_path();

@@ -5,9 +5,9 @@ use std::fmt;
 use super::{Authenticate, Config, ConfigError, Source};
 use crate::credentials::{GUEST, password::PASSWORD_BYTES_MAX};
 
-const USER: &str = "RABBITMQ_DEFAULT_USER";
-const PASS: &str = "RABBITMQ_DEFAULT_PASS";
-const VHOST: &str = "RABBITMQ_DEFAULT_VHOST";
+pub(super) const USER: &str = "RABBITMQ_DEFAULT_USER";
+pub(super) const PASS: &str = "RABBITMQ_DEFAULT_PASS";
+pub(super) const VHOST: &str = "RABBITMQ_DEFAULT_VHOST";
 const NAME_BYTES_MAX: usize = 255;
 
 /// The administrator that a new data directory starts with. The default is guest on `/`.

@@ -33,8 +33,8 @@ pub(super) fn identify(path: &str, text: &str) -> Option<&'static str> {
     // A rabbitmq.conf has no sections.
     let mut keys = lines.by_ref().take_while(|line| !line.starts_with('['));
     (name == "rabbitmq.conf" || keys.any(is_rabbitmq_setting)).then_some(
-        "this looks like a rabbitmq.conf; Tanda reads TOML with its own options, which `tanda \
-         serve --help` lists (users, queues and exchanges move with `tanda definitions import`)",
+        "this looks like a rabbitmq.conf; pass it with --rabbitmq-conf, or write TOML with the \
+         options that `tanda serve --help` lists",
     )
 }
 

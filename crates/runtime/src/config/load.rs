@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, fmt};
 
 use super::{
-    Config, ConfiguredUser, DefaultUser, OPTIONS, address, default_user, foreign,
+    Config, ConfiguredUser, DefaultUser, OPTIONS, RabbitMqFiles, address, default_user, foreign,
     nearest::nearest,
     oauth,
     options::OptionSpec,
@@ -75,7 +75,7 @@ impl std::error::Error for ConfigErrors {}
 pub struct Sources {
     /// The file's path and text.
     pub file: Option<(String, String)>,
-    /// Environment variables; only `TANDA_*` and `RABBITMQ_DEFAULT_*` are used.
+    /// Environment variables; the options use `TANDA_*` and `RABBITMQ_DEFAULT_*`.
     pub env: Vec<(String, String)>,
     /// Flags, as option key and value.
     pub flags: Vec<(String, String)>,
@@ -157,6 +157,17 @@ fn out_of_range<T: Setting>(value: &T, range: Option<(&str, &str)>) -> Option<St
 /// # Errors
 /// Returns all errors at once.
 pub fn load(sources: &Sources) -> Result<Loaded, ConfigErrors> {
+    load_with_rabbitmq(sources, &RabbitMqFiles::default())
+}
+
+/// Like [`load`], with RabbitMQ's files below all other sources.
+///
+/// # Errors
+/// Returns all errors at once.
+pub fn load_with_rabbitmq(
+    sources: &Sources,
+    rabbitmq: &RabbitMqFiles,
+) -> Result<Loaded, ConfigErrors> {
     let mut layers = Layers::default();
     let mut mistakes = Vec::new();
     let mut warnings = Vec::new();
@@ -176,7 +187,11 @@ pub fn load(sources: &Sources) -> Result<Loaded, ConfigErrors> {
         layers.values.insert(key.clone(), (text.clone(), source));
     }
     address::resolve_urls(&mut layers, &file, &mut mistakes, &mut warnings);
-    layers.default_user = default_user::read(&sources.env, &mut mistakes, &mut warnings);
+    let mut user_errors = Vec::new();
+    layers.default_user = default_user::read(&sources.env, &mut user_errors, &mut warnings);
+    if !rabbitmq.apply(&sources.env, &mut layers, &mut mistakes, &mut warnings) {
+        mistakes.append(&mut user_errors);
+    }
     let mut config = Config::resolve(&layers, &mut mistakes);
     if let Some(config) = &mut config {
         follow_max_body(config, &mut layers);
@@ -225,10 +240,11 @@ fn origins(layers: &mut Layers) -> Vec<(&'static str, String, Source)> {
     OPTIONS.iter().map(of).collect()
 }
 
-/// `TANDA_*` variables that are not broker options: the configuration file's path, and the
-/// connection settings of the CLI and the examples.
-const NON_OPTION_VARIABLES: [&str; 16] = [
+/// `TANDA_*` variables that are not broker options: the configuration file's path, the image's
+/// marker, and the connection settings of the CLI and the examples.
+const NON_OPTION_VARIABLES: [&str; 17] = [
     "TANDA_CONFIG",
+    "TANDA_IMAGE",
     "TANDA_URL",
     "TANDA_ADDR",
     "TANDA_HTTP_URL",

@@ -17,6 +17,7 @@ mod nearest;
 mod networks;
 pub(crate) mod oauth;
 mod options;
+mod rabbitmq;
 mod released;
 mod setting;
 mod users;
@@ -37,6 +38,8 @@ pub use setting::{
     LogFormat, LogLevel,
 };
 pub use users::{ConfiguredPassword, ConfiguredUser};
+#[doc(hidden)]
+pub use {load::load_with_rabbitmq, rabbitmq::RabbitMqFiles};
 
 // Names from earlier releases.
 pub use load::{ConfigError as Mistake, ConfigErrors as Mistakes};

@@ -25,6 +25,7 @@ pub use socket::TlsDetails;
 
 use std::{collections::HashMap, net::SocketAddr, sync::Arc, time::Duration};
 
+use parking_lot::Mutex;
 use rustls::ServerConfig;
 use tanda_model::Millis;
 use tokio::{
@@ -72,6 +73,7 @@ pub struct AcceptLoop<S> {
     /// connections would exceed the limit and take the log's file descriptors.
     evicted: Option<Id>,
     refusals: RejectionCounter,
+    refused_certificates: Arc<Mutex<RejectionCounter>>,
 }
 
 /// The settings of one accept loop.
@@ -119,6 +121,7 @@ impl<S: Service> AcceptLoop<S> {
             connections: HashMap::new(),
             evicted: None,
             refusals: RejectionCounter::default(),
+            refused_certificates: Arc::default(),
         }
     }
 
@@ -192,7 +195,7 @@ impl<S: Service> AcceptLoop<S> {
         let service = Arc::clone(&self.service);
         let stop = stop.clone();
         let tracked = Arc::clone(&slot);
-        let handshake = Handshake::new(&self.config, peer);
+        let handshake = Handshake::new(&self.config, peer, Arc::clone(&self.refused_certificates));
         let task = self.tasks.spawn(async move {
             if let Some(socket) = handshake.receive(stream, detector).await {
                 service.serve(socket, slot, stop).await;

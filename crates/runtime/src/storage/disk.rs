@@ -167,7 +167,8 @@ pub(crate) fn file_names(path: &Path) -> io::Result<Vec<String>> {
 }
 
 fn free_bytes(dir: &File) -> Option<u64> {
-    let space = fstatvfs(dir).ok()?;
+    // A file system without a size, such as ramfs, is not full.
+    let space = fstatvfs(dir).ok().filter(|it| it.f_blocks > 0)?;
     space.f_bavail.checked_mul(space.f_frsize)
 }
 
@@ -205,6 +206,7 @@ impl Disk for RealDisk {
             .create_new(true)
             .mode(0o600)
             .open(self.at(name))?;
+        platform::overwrite_in_place(&file);
         Ok(self.with_direct(name, file))
     }
 

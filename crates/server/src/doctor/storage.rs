@@ -94,11 +94,26 @@ impl Storage {
 }
 
 fn check_file_system(path: &Path, report: &mut Report) {
+    let files = fs::read_dir(path.join("shard-0")).into_iter().flatten();
+    let mut files = files.flatten().map(|it| it.path());
+    if let Some(file) = files.find(|it| platform::is_copied_on_write(it)) {
+        let text = format!(
+            "Btrfs copies {} on each write, so consumers can stop on a full volume; restore a \
+             backup into a new data directory, whose files have the attribute No_COW",
+            file.display()
+        );
+        report.add(Level::Warning, "file_system", text);
+    }
     let Some(name) = platform::file_system_name(path) else {
         return;
     };
     let risk = match name {
         "overlayfs" => "its data is lost when the container is replaced",
+        "ZFS" => {
+            let text = "data_dir is on ZFS, which cannot preallocate, so consumers can stop on a \
+                full pool; give the dataset a reservation";
+            return report.add(Level::Warning, "file_system", text);
+        }
         "NFS" => "a confirm is only as durable as the server's export options",
         _ => "its data is lost when the machine restarts",
     };

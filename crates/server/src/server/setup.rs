@@ -160,6 +160,16 @@ impl Setup {
         if let Some(warning) = warning {
             tracing::warn!("{warning}");
         }
+        let mut addresses = self.deps.addresses.iter();
+        let is_public =
+            addresses.any(|(name, it)| name.starts_with("amqp") && !it.ip().is_loopback());
+        if is_public && authenticator.has_only_local_guest() {
+            tracing::warn!(
+                "guest is the only user, and cannot log in from other containers or machines; for \
+                 a new data directory, set RABBITMQ_DEFAULT_USER and RABBITMQ_DEFAULT_PASS, or \
+                 else run `tanda user create`"
+            );
+        }
     }
 
     fn open(&self, fila_vhost: VhostId) {

@@ -26,7 +26,7 @@ pub(crate) struct ForceRecoverArgs {
 }
 
 pub(super) fn run(args: &ForceRecoverArgs, json: bool) -> Result<(), Failure> {
-    let path = args.data_dir.path();
+    let path = args.data_dir.path()?;
     let refused = |error: ForceRefused| {
         Failure::Refused(format!("cannot recover from {}: {error}", path.display()))
     };

@@ -62,6 +62,12 @@ pub(crate) fn variable(name: &str) -> Option<String> {
 }
 
 impl Target {
+    /// Whether a flag or a variable has an address.
+    pub(crate) fn names_broker(&self) -> bool {
+        let is_given = |it| self.addresses.of(it).source != Source::Default;
+        is_given(Protocol::Http) || is_given(Protocol::Fila)
+    }
+
     /// Adds the value of a command's own address flag.
     pub(crate) fn with_address(mut self, protocol: Protocol, flag: Option<String>) -> Self {
         Arc::make_mut(&mut self.addresses).apply_flag(protocol, Source::FlagAfter, flag);

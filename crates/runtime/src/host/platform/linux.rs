@@ -16,7 +16,7 @@ use std::{
 use memmap2::{Advice, MmapMut};
 use parking_lot::Mutex;
 use rustix::{
-    fs::{FallocateFlags, OFlags, fallocate},
+    fs::{FallocateFlags, IFlags, OFlags, fallocate, fstatfs, ioctl_getflags, ioctl_setflags},
     io::{Errno, ReadWriteFlags, preadv2},
     thread::{disable_transparent_huge_pages, transparent_huge_pages_are_disabled},
     time::{ClockId, clock_gettime},
@@ -64,6 +64,28 @@ pub(crate) fn allocate(file: &File, len_bytes: u64) -> Result<(), Errno> {
     fallocate(file, FallocateFlags::empty(), 0, len_bytes)
 }
 
+/// Turns off Btrfs's copy-on-write for an empty file, whose preallocated blocks could otherwise be
+/// written only once on a full volume. `tanda doctor` reports a failure.
+pub(crate) fn overwrite_in_place(file: &File) {
+    if is_on_btrfs(file)
+        && let Ok(flags) = ioctl_getflags(file)
+    {
+        let flags = flags.difference(IFlags::COMPRESSED) | IFlags::NOCOW;
+        ioctl_setflags(file, flags).ok();
+    }
+}
+
+/// Whether the file is on Btrfs, and each overwrite needs new blocks.
+pub fn is_copied_on_write(path: &Path) -> bool {
+    let file = File::open(path).ok().filter(is_on_btrfs);
+    let flags = file.and_then(|it| ioctl_getflags(it).ok());
+    flags.is_some_and(|it| !it.contains(IFlags::NOCOW))
+}
+
+fn is_on_btrfs(file: &File) -> bool {
+    fstatfs(file).is_ok_and(|it| it.f_type & 0x7fff_ffff == 0x1123_683e)
+}
+
 /// The name of a file system that needs care as a data directory; `None` for any other.
 pub fn file_system_name(path: &Path) -> Option<&'static str> {
     // The numbers are those of statfs(2).
@@ -72,6 +94,7 @@ pub fn file_system_name(path: &Path) -> Option<&'static str> {
         0x0584_58f6 => Some("ramfs"),
         0x794c_7630 => Some("overlayfs"),
         0x6969 => Some("NFS"),
+        0x2fc1_2fc1 => Some("ZFS"),
         _ => None,
     }
 }

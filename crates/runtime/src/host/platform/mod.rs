@@ -19,10 +19,10 @@ use linux as system;
 use portable as system;
 pub use system::{
     abstract_address, allow_huge_pages, allows_huge_pages, anonymous_bytes, file_system_name,
-    memory_bytes, resident_bytes, unmap_program_pages,
+    is_copied_on_write, memory_bytes, resident_bytes, unmap_program_pages,
 };
 pub(crate) use system::{
     allocate, boot, limit_tcp_backoff, map_huge_page, open_direct, open_files_ceiling,
-    read_resident,
+    overwrite_in_place, read_resident,
 };
 pub use tcp_info::{TcpInfo, tcp_info};

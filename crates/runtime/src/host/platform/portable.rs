@@ -35,6 +35,12 @@ pub(crate) const fn allocate(_file: &File, _len_bytes: u64) -> Result<(), Errno>
     Err(Errno::NOSYS)
 }
 
+pub(crate) const fn overwrite_in_place(_file: &File) {}
+
+pub const fn is_copied_on_write(_path: &Path) -> bool {
+    false
+}
+
 pub const fn file_system_name(_path: &Path) -> Option<&'static str> {
     None
 }

@@ -94,6 +94,16 @@ impl Authenticator {
         rules.is_some_and(|rules| !rules.refuses_default_password.applies(keys))
     }
 
+    /// Whether guest is the only login, and no client on another machine can use it.
+    pub fn has_only_local_guest(&self) -> bool {
+        let Principals { users, keys, .. } = self.newest();
+        let is_local = |it: &GuestRules| it.loopback_users.iter().any(|name| name == GUEST);
+        users.iter().all(|it| &*it.name == GUEST)
+            && keys.is_empty()
+            && self.tokens.is_none()
+            && self.guest_rules.get().is_some_and(is_local)
+    }
+
     /// The current users and keys.
     pub fn newest(&self) -> Principals {
         self.principals.borrow().clone()

@@ -1,0 +1,13 @@
+//! What lets the container image take the place of RabbitMQ's: its volume, its configuration files
+//! and its health checks.
+
+pub(crate) mod config_files;
+pub(crate) mod health_checks;
+pub(crate) mod volume;
+
+use crate::connect::variable;
+
+/// Only the Dockerfile sets this variable.
+pub(crate) fn is_in_image() -> bool {
+    variable("TANDA_IMAGE").is_some_and(|it| tanda_text::parse_bool(&it) == Some(true))
+}

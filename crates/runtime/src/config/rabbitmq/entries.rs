@@ -1,0 +1,98 @@
+//! The syntax of `rabbitmq.conf`. No error quotes a value, because it may be a password.
+
+use std::collections::BTreeMap;
+
+use crate::config::{ConfigError, Source};
+
+/// One `key = value` line.
+#[derive(Clone)]
+pub(super) struct Entry {
+    pub(super) key: String,
+    pub(super) value: String,
+    pub(super) source: Source,
+}
+
+/// The entries that have not been translated yet. A later line replaces one with the same key.
+#[derive(Default)]
+pub(super) struct Entries(BTreeMap<String, Entry>);
+
+impl Entries {
+    /// Adds the lines of a file. `env` has the variables for `$(NAME)`.
+    pub(super) fn read(
+        &mut self,
+        (path, text): &(String, String),
+        env: &[(String, String)],
+        errors: &mut Vec<ConfigError>,
+    ) {
+        for (number, line) in (1..).zip(text.lines().map(str::trim)) {
+            if line.is_empty() || line.starts_with('#') {
+                continue;
+            }
+            let source = Source::File(path.clone());
+            match parse(line, env) {
+                Ok((key, value)) => _ = self.0.insert(key.clone(), Entry { key, value, source }),
+                Err(problem) => {
+                    let problem = format!("line {number}: {problem}");
+                    errors.push(ConfigError { source, problem });
+                }
+            }
+        }
+    }
+
+    pub(super) fn take(&mut self, key: &str) -> Option<Entry> {
+        self.0.remove(key)
+    }
+
+    /// Takes the entry with this key, and those whose keys continue it after a dot.
+    pub(super) fn take_all(&mut self, prefix: &str) -> Vec<Entry> {
+        let is_below = |key: &String, _: &mut Entry| {
+            let rest = key.strip_prefix(prefix);
+            rest.is_some_and(|it| it.is_empty() || it.starts_with('.'))
+        };
+        self.0.extract_if(.., is_below).map(|it| it.1).collect()
+    }
+
+    pub(super) fn take_rest(&mut self) -> impl Iterator<Item = Entry> + use<> {
+        std::mem::take(&mut self.0).into_values()
+    }
+}
+
+impl Entry {
+    pub(super) fn is_true(&self) -> bool {
+        tanda_text::parse_bool(&self.value) == Some(true)
+    }
+
+    pub(super) fn is_false(&self) -> bool {
+        tanda_text::parse_bool(&self.value) == Some(false)
+    }
+}
+
+fn parse(line: &str, env: &[(String, String)]) -> Result<(String, String), &'static str> {
+    let is_key = |key: &str| {
+        let is_allowed = |it: char| it.is_alphanumeric() || "_-.@\\/:".contains(it);
+        !key.is_empty() && key.chars().all(is_allowed)
+    };
+    let pair = line.split_once('=').map(|it| (it.0.trim(), it.1.trim()));
+    let (key, value) = pair
+        .filter(|it| is_key(it.0))
+        .ok_or("expected `key = value` or a comment that starts with #")?;
+    let quoted = value.strip_prefix('\'').and_then(|it| it.split_once('\''));
+    let value = match quoted {
+        Some((inner, _)) => inner,
+        None => value.split('#').next().unwrap_or_default().trim_end(),
+    };
+    Ok((key.replace("\\.", "."), expand(value, env)?))
+}
+
+fn expand(mut text: &str, env: &[(String, String)]) -> Result<String, &'static str> {
+    let mut expanded = String::new();
+    while let Some((before, rest)) = text.split_once("$(")
+        && let Some((name, after)) = rest.split_once(')')
+    {
+        let variable = env.iter().find(|it| it.0 == name);
+        let (_, value) = variable.ok_or("the variable in $(...) is not set; set it")?;
+        expanded.extend([before, value.trim_end_matches(['\r', '\n'])]);
+        text = after;
+    }
+    Ok(expanded + text)
+}

@@ -1,0 +1,70 @@
+//! Turns one entry into an option, a warning or an error.
+
+use super::entries::{Entries, Entry};
+use crate::config::{
+    Config, OPTIONS,
+    load::{ConfigError, Layers},
+};
+
+pub(super) struct Translation<'a> {
+    pub(super) entries: Entries,
+    pub(super) layers: &'a mut Layers,
+    pub(super) errors: &'a mut Vec<ConfigError>,
+    pub(super) warnings: &'a mut Vec<String>,
+}
+
+impl Translation<'_> {
+    /// Sets an option unless it has a value, and warns if the text is invalid for it.
+    pub(super) fn set(&mut self, entry: &Entry, option: &str, text: &str) {
+        if let Err(problem) = self.insert(entry, option, text) {
+            self.warn(entry, &format!("has no effect: {problem}"));
+        }
+    }
+
+    /// Like [`Self::set`], for an entry without which the broker must not start.
+    pub(super) fn require(&mut self, entry: &Entry, option: &str, text: &str) {
+        if let Err(problem) = self.insert(entry, option, text) {
+            self.refuse(entry, &problem);
+        }
+    }
+
+    pub(super) fn warn(&mut self, entry: &Entry, text: &str) {
+        let Entry { source, key, .. } = entry;
+        self.warnings.push(format!("{source}: {key} {text}"));
+    }
+
+    pub(super) fn refuse(&mut self, entry: &Entry, why: &str) {
+        self.errors.push(ConfigError {
+            source: entry.source.clone(),
+            problem: format!(
+                "{} affects access or definitions, and cannot be honoured: {why}; correct or \
+                 remove the line",
+                entry.key
+            ),
+        });
+    }
+
+    /// The text of an option, from any layer.
+    pub(super) fn value(&self, option: &str) -> Option<&str> {
+        self.layers.values.get(option).map(|it| it.0.trim())
+    }
+
+    fn insert(&mut self, entry: &Entry, option: &str, text: &str) -> Result<(), String> {
+        if self.layers.values.contains_key(option) {
+            return Ok(());
+        }
+        // The usual error would quote the value.
+        let mut alone = Layers::default();
+        let value = (text.to_owned(), entry.source.clone());
+        alone.values.insert(option.to_owned(), value);
+        if text.starts_with("encrypted:") || Config::resolve(&alone, &mut Vec::new()).is_none() {
+            let spec = OPTIONS.iter().find(|it| it.key == option);
+            let range = spec.and_then(|it| it.range);
+            let range = range.map(|(low, high)| format!(", which allows {low} to {high}"));
+            let range = range.unwrap_or_default();
+            return Err(format!("its value is invalid for {option}{range}"));
+        }
+        self.layers.values.append(&mut alone.values);
+        Ok(())
+    }
+}

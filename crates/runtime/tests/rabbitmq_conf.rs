@@ -1,0 +1,172 @@
+//! RabbitMQ's configuration files: what applies, what warns, and what stops the start.
+
+use tanda_runtime::config::{Loaded, RabbitMqFiles, Source, load_with_rabbitmq};
+
+use crate::configuration::sources;
+
+const TLS: &str = "ssl_options.certfile = /c\nssl_options.keyfile = /k\n";
+
+/// Loads `text` as in the image. Returns the errors as one text.
+fn load(text: &str, env: &[(&str, &str)]) -> Result<Loaded, String> {
+    let files = RabbitMqFiles {
+        files: vec![("rabbitmq.conf".to_owned(), text.to_owned())],
+        memory_bytes: Some(1000 << 20),
+        is_in_image: true,
+    };
+    let env = [&[("TANDA_BIND", "::")], env].concat();
+    load_with_rabbitmq(&sources("", &env, &[]), &files).map_err(|it| it.to_string())
+}
+
+/// The options that the file sets, as `key=value`.
+fn options(text: &str) -> String {
+    let origins = load(text, &[]).unwrap().origins.into_iter();
+    let set = origins.filter(|it| matches!(it.2, Source::File(_)));
+    Vec::from_iter(set.map(|(key, value, _)| format!("{key}={value}"))).join(" ")
+}
+
+#[test]
+fn entries_with_an_equivalent_apply() {
+    for (text, expected) in [
+        ("# a\r\n heartbeat=30 # b\r\n", "limits.heartbeat=30s"),
+        ("heartbeat = 1\nheartbeat = 2", "limits.heartbeat=2s"),
+        ("consumer_timeout = 9000", "limits.ack_timeout=9000ms"),
+        ("channel_max = 0", "limits.channels_max=65535"),
+        ("max_message_size = 512MiB", "limits.max_message=201326592"),
+        ("disk_free_limit.absolute = 2GB", "disk.alarm=2GB"),
+        ("disk_free_limit.relative = 0.5", "disk.alarm=524288000"),
+        ("log.console.level = warning", "log.level=warn"),
+        ("listeners.tcp.default = 5000", "amqp=[::]:5000"),
+        ("management.tcp.ip = 10.0.0.1", "http=10.0.0.1:15672"),
+        ("load_definitions = 'a#b'", "load_definitions=a#b"),
+        ("loopback_users.a = true", "auth.loopback_users=a,guest"),
+        (
+            "loopback_users = none",
+            "auth.guest=true auth.loopback_users=",
+        ),
+        ("auth_backends.1 = internal\nproxy_protocol = false", ""),
+    ] {
+        assert_eq!(options(text), expected, "{text}");
+    }
+    let tokens = "auth_backends.1 = rabbit_auth_backend_oauth2\nauth_backends.2 = internal\n\
+        auth_oauth2.resource_server_id = r\nauth_oauth2.signing_keys.k = /k.pem";
+    let expected = "oauth.signing_keys=k=/k.pem oauth.resource_server_id=r";
+    assert_eq!(options(tokens), expected);
+}
+
+#[test]
+fn a_restriction_of_amqp_applies_to_every_messaging_listener() {
+    for text in ["listeners.tcp = none", "listeners.tcp.a = 127.0.0.1:5672"] {
+        let config = load(text, &[]).unwrap().config;
+        let listeners = config.listener_addresses().into_iter().flatten();
+        let public = listeners.filter(|it| it.1.is_some_and(|it| !it.ip().is_loopback()));
+        assert_eq!(Vec::from_iter(public.map(|it| it.0)), ["http"], "{text}");
+        assert!(config.no_http_upgrades);
+    }
+    let https = load(&format!("{TLS}management.ssl.port = 443"), &[]);
+    assert!(https.unwrap().config.http.ip().is_loopback());
+}
+
+#[test]
+fn a_ca_verifies_clients_only_with_verify_peer() {
+    let with = |more: &str| options(&format!("{TLS}ssl_options.cacertfile = /ca\n{more}"));
+    assert!(!with("").contains("client_ca"));
+    let verify = "ssl_options.verify = verify_peer\n";
+    assert!(with(verify).ends_with("tls.client_ca=/ca tls.client_auth=optional"));
+    let required = with(&format!("{verify}ssl_options.fail_if_no_peer_cert = true"));
+    assert!(required.ends_with("tls.client_auth=required"));
+    assert!(required.starts_with("auth.certificate_name=distinguished_name"));
+}
+
+#[test]
+fn the_variables_win() {
+    let text = "heartbeat = 5\ndefault_user = a\ndefault_pass = $(SECRET)\ndefault_vhost = v";
+    let env = [
+        ("TANDA_LIMITS_HEARTBEAT", "7s"),
+        ("RABBITMQ_DEFAULT_USER", "guest"),
+        ("SECRET", "guest"),
+    ];
+    let config = load(text, &env).unwrap().config;
+    assert_eq!(config.limits_heartbeat.as_secs(), 7);
+    let user = config.default_user.unwrap();
+    assert!(user.is_default_login() && user.is_remote);
+    assert_eq!(user.vhost, "v");
+}
+
+#[test]
+fn a_password_in_the_file_completes_a_name_in_the_variables() {
+    let loaded = load("default_pass = p", &[("RABBITMQ_DEFAULT_USER", "a")]);
+    assert_eq!(loaded.unwrap().config.default_user.unwrap().name, "a");
+}
+
+#[test]
+fn guest_stays_local_where_rabbitmq_would_not_admit_it() {
+    for more in ["loopback_users.guest = true", "load_definitions = /d"] {
+        let config = load(&format!("default_pass = guest\n{more}"), &[]);
+        assert!(!config.unwrap().config.default_user.unwrap().is_remote);
+    }
+    let lifted = options("loopback_users.guest = false\nload_definitions = /d");
+    assert_eq!(lifted, "auth.loopback_users= load_definitions=/d");
+}
+
+#[test]
+fn a_restriction_without_an_equivalent_stops_the_start() {
+    for line in [
+        "auth_backends.1 = s3cret",
+        "auth_backends.1 = oauth2",
+        "auth_mechanisms.1 = EXTERNAL",
+        "credential_validator.regexp = s3cret",
+        "default_pass = encrypted:s3cret",
+        "default_permissions.write = s3cret",
+        "default_user = s3cret",
+        "default_user_tags.monitoring = true",
+        "default_users.a.password = s3cret",
+        "definitions.https.url = s3cret",
+        "definitions.import_backend = https",
+        "listeners.tcp.1 = s3cret:1",
+        "management.disable_basic_auth = true",
+        "management.ssl.verify = verify_peer",
+        "proxy_protocol = true",
+        "ssl_cert_login_from = s3cret",
+        "ssl_options.crl_check = peer",
+        "ssl_options.password = s3cret",
+        "ssl_options.verify = verify_peer",
+        "ssl_options.versions.1 = tlsv1.3",
+    ] {
+        let error = load(line, &[]).unwrap_err();
+        let key = line.split(' ').next().unwrap();
+        assert!(error.contains(&format!("rabbitmq.conf: {key} ")), "{error}");
+        assert!(!error.contains("s3cret"), "{error}");
+    }
+    for (text, cause) in [
+        ("\ndefault_pass s3cret", "line 2"),
+        ("default_pass = $(s3cret)", "not set"),
+        ("% a\n[{rabbit, [{default_pass, s3cret}]}].", "default_pass"),
+    ] {
+        let error = load(text, &[]).unwrap_err();
+        assert!(
+            error.contains(cause) && !error.contains("s3cret"),
+            "{error}"
+        );
+    }
+}
+
+#[test]
+fn a_warning_names_every_other_entry_without_its_value() {
+    for key in [
+        "auth_oauth2.issuer",
+        "cluster_formation.classic_config.nodes.1",
+        "consumer_timeout",
+        "log.file",
+        "max_message_size",
+        "mqtt.default_pass",
+        "vm_memory_high_watermark.relative",
+    ] {
+        let warnings = load(&format!("{key} = s3cret"), &[]).unwrap().warnings;
+        let [warning] = warnings.as_slice() else {
+            panic!("{key}: {warnings:?}")
+        };
+        assert!(warning.starts_with(&format!("rabbitmq.conf: {key} has no effect")));
+        assert!(!warning.contains("s3cret"), "{warning}");
+    }
+    assert_eq!(load("[{ra, [{a, 1}]}].", &[]).unwrap().warnings.len(), 1);
+}
