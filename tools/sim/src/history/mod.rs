@@ -131,6 +131,8 @@ pub(crate) struct History {
     pub(crate) is_small: bool,
     /// Some nacks of Fila consumers ask for a postponement or a cooldown.
     pub(crate) has_postponements: bool,
+    /// The queues in which such a nack has asked for a cooldown.
+    pub(crate) cooled_queues: std::collections::BTreeSet<String>,
     /// The logical clock.
     pub(crate) ticks: u64,
 }

@@ -55,8 +55,10 @@ impl History {
     }
 
     /// Records that a sent nack asks for a postponement.
-    pub(crate) fn on_postponement_sent(&mut self, held: &Held) {
+    pub(crate) fn on_postponement_sent(&mut self, held: &Held, is_cooldown: bool) {
         self.counts.postponements += 1;
+        self.cooled_queues
+            .extend(is_cooldown.then(|| held.queue.clone()));
         if let Some(message) = self.messages.get_mut(&held.id) {
             message.postponements += 1;
         }

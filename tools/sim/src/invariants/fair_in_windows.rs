@@ -29,6 +29,8 @@ pub(crate) fn when_drained(history: &History, quantum: u32) -> Check {
         let is_throttled = (facts.throttle.as_ref()).is_some_and(|it| it.is_quick() || is_in_grace);
         let is_hidden =
             is_throttled || facts.draw.grouping != Grouping::None || facts.draw.script.classifies;
+        // A key keeps a credit of turns from its cooldown (ADR 36). The shares test checks that.
+        let is_hidden = is_hidden || history.cooled_queues.contains(name);
         let of_queue = history.drained.iter().filter(|it| it.queue == *name);
         let first = of_queue.clone().next().map(|it| it.leased_at);
         // A cluster's time passes in long slices. What became due in one is not ready all at once.

@@ -5,6 +5,7 @@ mod frames;
 use std::collections::BTreeMap;
 
 use tanda_model::Permission;
+use tanda_wire::fila::COOLDOWN_PREFIX;
 use tanda_wire::fila::consume::{
     CancelConsume, Consume, Credit, ThrottleDeclaration, ThrottleLimit,
 };
@@ -279,8 +280,9 @@ impl Consumer {
             match kind {
                 Kind::Ack | Kind::Nack => {
                     cx.history.on_settle_sent(cx.now, held, kind == Kind::Ack);
-                    if postponement(cx.history, *ms).is_some() {
-                        cx.history.on_postponement_sent(held);
+                    if let Some(prefix) = postponement(cx.history, *ms) {
+                        cx.history
+                            .on_postponement_sent(held, prefix == COOLDOWN_PREFIX);
                     }
                 }
                 Kind::Extend => cx.history.on_extend_sent(cx.now, held, ms.unwrap_or(0)),
