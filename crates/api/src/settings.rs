@@ -102,3 +102,24 @@ string_enum! {
 pub struct SettingsDryRun {
     pub losses: Vec<crate::policy::Loss>,
 }
+
+/// `GET .../job-settings`: what a queue does with the options of a named job.
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct JobSettings {
+    /// Null if the attempts are unlimited.
+    pub max_attempts: Option<u32>,
+    /// Null if the queue reads no such header, or has no priorities.
+    pub priority_header: Option<String>,
+    pub ttl_header: Option<String>,
+    pub cost_header: Option<String>,
+    pub batch_header: Option<String>,
+    /// The header that is the ordering key, if the queue also has `debounce`.
+    pub unique_header: Option<String>,
+    /// Whether the publisher's idempotency key identifies duplicates.
+    pub has_idempotency_keys: bool,
+    /// Whether a lookup by idempotency key also needs `fairness_key`.
+    pub lookup_needs_fairness_key: bool,
+    /// Null if there is none, or the caller has no permission on it.
+    pub dead_letter_queue: Option<String>,
+}

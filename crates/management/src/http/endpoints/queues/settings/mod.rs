@@ -1,6 +1,7 @@
 //! Creates, changes and shows queues by the names of their settings.
 
 mod edit;
+mod job_settings;
 mod view;
 
 use axum::{body::Bytes, extract::Path, http::StatusCode};
@@ -39,6 +40,13 @@ pub(crate) fn routes(routes: &mut Routes) {
                 dry_run,
             )
             .body::<Map<String, Value>>();
+    }
+    for path in [
+        "/api/tanda/queues/{name}/job-settings",
+        "/api/tanda/vhosts/{vhost}/queues/{name}/job-settings",
+    ] {
+        let summary = "Show the settings on which named jobs depend";
+        routes.get(path, summary, job_settings::show);
     }
 }
 
