@@ -1,7 +1,8 @@
 """Selects the combinations of scenario, SDK and transport, and provides the fixtures."""
 
 import uuid
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from typing import Any
 
 import pytest
 
@@ -12,11 +13,18 @@ from suite.cluster import Cluster
 from suite.driver import COMMANDS, WEBSOCKET_ONLY, Driver
 from suite.fila_peer import FilaPeer
 from suite.fire_peer import FirePeer
+from suite.jobs import Jobs, url_of
 from suite.proxy import Proxy
 from suite.tokens import HEADER, TokenSource, broker_flags
 
 # One process runs all scenarios that need one of these, because they are slow to start.
-STARTED_ONCE = ("cluster", "mutual_tls_broker", "small_body_broker", "typescript-chromium")
+STARTED_ONCE = (
+    "cluster",
+    "mutual_tls_broker",
+    "small_body_broker",
+    "broker_without_upgrades",
+    "typescript-chromium",
+)
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -48,7 +56,8 @@ def transports(metafunc: pytest.Metafunc, sdk: str) -> list[str]:
     names = list(FILA_LISTENERS if is_fila else FIRE_LISTENERS)
     if sdk in WEBSOCKET_ONLY:
         names = [name for name in names if name.startswith("ws")]
-    if metafunc.definition.get_closest_marker("tcp_only"):
+    # Named jobs connect through the HTTP port.
+    if metafunc.definition.get_closest_marker("tcp_only") or "open_jobs" in metafunc.fixturenames:
         return [name for name in names if name == "tcp"]
     is_full = metafunc.config.getoption("full")
     if metafunc.definition.get_closest_marker("tls_options"):
@@ -105,6 +114,11 @@ def small_body_broker(
 
 
 @pytest.fixture(scope="session")
+def broker_without_upgrades(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Broker]:
+    yield from running(Broker(tmp_path_factory.mktemp("no-upgrades"), ["--no-http-upgrades"]))
+
+
+@pytest.fixture(scope="session")
 def shared_cluster(tmp_path_factory: pytest.TempPathFactory, certificates: Certificates) -> Iterator[Cluster]:
     cluster = Cluster(tmp_path_factory.mktemp("cluster"), scenario_flags(certificates))
     try:
@@ -158,6 +172,31 @@ def fila(connect: Connector, broker: Broker) -> Fila:
 @pytest.fixture
 def manage(connect: Connector, broker: Broker) -> Management:
     return connect.management(broker)
+
+
+@pytest.fixture
+def open_jobs(
+    connect: Connector, drivers: dict[str, Driver], certificates: Certificates
+) -> Iterator[Callable[..., Jobs]]:
+    opened: list[Jobs] = []
+
+    def open_one(url: str, sdk: str = connect.driver.sdk, **options: Any) -> Jobs:
+        if sdk not in drivers or drivers[sdk].process.poll() is not None:
+            drivers[sdk] = Driver(sdk, certificates)
+        opened.append(Jobs(drivers[sdk], url, **options))
+        return opened[-1]
+
+    yield open_one
+    for reply in [it.call("close") for it in opened]:
+        reply.outcome()
+    for it in opened:
+        it.driver.events.clear()
+        it.driver.log.clear()
+
+
+@pytest.fixture
+def jobs(open_jobs: Callable[..., Jobs], broker: Broker) -> Jobs:
+    return open_jobs(url_of(broker))
 
 
 @pytest.fixture

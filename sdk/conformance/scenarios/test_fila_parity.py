@@ -27,6 +27,7 @@ COMMANDS = {
 OTHERS = {
     "remove polls it": "GET removals/{id}",
     "send_job_batch reads it": "GET batch-header",
+    "named jobs read it": "GET job-settings",
     "test_fila_job_batches.py has them": "GET batches(/{batch})?|POST batches/{batch}/(close|cancel)",
     "RabbitMQ's API": "GET bindings|DELETE contents|POST get",
     "configuration": r"\w+ (settings|schedules).*",

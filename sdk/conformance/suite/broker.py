@@ -74,6 +74,7 @@ class Broker:
     def environment(self) -> dict[str, str]:
         """The environment in which an example uses this broker."""
         return os.environ | {
+            "TANDA_URL": f"http://127.0.0.1:{self.ports['http']}",
             "TANDA_ADDR": f"127.0.0.1:{self.ports['fila']}",
             "TANDA_HTTP_URL": f"http://127.0.0.1:{self.ports['http']}",
             "TANDA_FIREMQ_URL": f"fire://guest:guest@127.0.0.1:{self.ports['firemq']}/",

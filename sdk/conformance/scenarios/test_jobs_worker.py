@@ -1,0 +1,117 @@
+"""Named jobs in a worker: attempts, arguments, tenants, deployments and middleware."""
+
+from suite.checks import LONG_MS, has, now_ms, until
+from suite.jobs import url_of
+
+AT_ONCE = {"initial_ms": 1, "max_ms": 1}
+
+
+def publish(fila, queue, job, payload):
+    """Sends a job as a client without the layer does."""
+    fila.send(queue=queue, payload=payload, headers={"tanda-job": job} if job else None).ok()
+
+
+def messages(broker, queue):
+    return broker.api(f"tanda/queues/{queue}/messages")["messages"]
+
+
+def delayed(broker, queue, count):
+    def find():
+        found = [it for it in messages(broker, queue) if it["state"] == "delayed"]
+        return len(found) == count and found
+
+    return until(find, f"{count} jobs are delayed")
+
+
+def test_a_definition_has_its_own_attempts_and_backoff(jobs, broker, name):
+    jobs.define("twice", name, attempts=2, backoff=AT_ONCE)
+    jobs.define("slow", name, attempts=2, backoff={"initial_ms": LONG_MS, "max_ms": 2 * LONG_MS})
+    jobs.send("twice")
+    worker = jobs.start("twice", "slow")
+    has(worker.run(error="first"), attempt=1, is_last=False)
+    has(worker.run(error="second"), attempt=2, is_last=True)
+    broker.wait_for(f"{name}.dlq", depth=1)
+    assert "second" in messages(broker, f"{name}.dlq")[0]["dead_letter"]["error"]
+
+    began = now_ms()
+    for _ in range(3):
+        jobs.send("slow")
+        worker.run(error="no")
+    due = [it["due_at_ms"] for it in delayed(broker, name, 3)]
+    assert all(began + LONG_MS // 2 <= it <= now_ms() + LONG_MS for it in due)
+    assert max(due) - min(due) > 100, "the delays have no jitter"
+
+
+def test_the_queues_attempts_stay_the_ceiling(jobs, broker, name):
+    broker.api(f"tanda/queues/{name}/settings", "POST", {"max-attempts": 1})
+    jobs.define("eager", name, attempts=5)
+    jobs.send("eager")
+    has(jobs.start("eager").run(error="no"), attempt=1, is_last=True)
+    jobs.driver.logged("eager", "max-attempts")
+    broker.wait_for(f"{name}.dlq", depth=1)
+
+
+def test_a_delivery_above_the_attempts_is_rejected_without_running(jobs, fila, broker, name):
+    jobs.define("once", name, attempts=1)
+    jobs.send("once")
+    subscription = fila.subscribe(name)
+    delivery = subscription.next()
+    subscription.cancel()
+    # A crash uses an attempt in the same way.
+    fila.driver.call("fila.nack", delivery=delivery["delivery"], error="crash", retry_after_ms=1).ok()
+    worker = jobs.start("once")
+    broker.wait_for(f"{name}.dlq", depth=1)
+    assert worker.runs() == []
+
+
+def test_unknown_fields_are_ignored_and_wrong_arguments_fail_for_good(jobs, fila, broker, name):
+    jobs.define("new", name, former_names=["old"])
+    worker = jobs.start("new")
+    until(lambda: broker.exists("queues", name), "the worker creates the queue")
+    wrong = [b"{", b"[]", b"\xff", b'{"text": 5}', b'{"count": 1}', b'{"text": "x", "count": "1"}']
+    for payload in wrong:
+        publish(fila, name, "new", payload)
+    publish(fila, name, "old", b'{"text": "x", "later": [1]}')
+    run = worker.run()
+    has(run, name="new")
+    has(run["args"], text="x", count=0)
+    broker.wait_for(f"{name}.dlq", depth=len(wrong))
+    assert len(worker.runs()) == 1
+
+
+def test_a_child_job_inherits_the_tenant(jobs, name):
+    jobs.define("parent", name)
+    jobs.define("child", name)
+    worker = jobs.start("parent", "child", concurrency=2)
+    for tenant, named, expected in [("a", None, "a"), ("a", "b", "b"), (None, None, ""), ("a", "", "")]:
+        jobs.send("parent", tenant=tenant)
+        child = {"name": "child", "args": {"text": "x"}} | ({} if named is None else {"tenant": named})
+        has(worker.run(child=child), name="parent")
+        has(worker.run(), name="child", tenant=expected)
+
+
+def test_a_deployment_leaves_an_unknown_name_to_the_newer_worker(jobs, open_jobs, fila, broker, name):
+    newer = open_jobs(url_of(broker))
+    jobs.define("known", name)
+    newer.define("added", name, attempts=1)
+    began = now_ms()
+    sent = newer.send("added")
+    publish(fila, name, None, b"{}")
+    jobs.send("known")
+    older = jobs.start("known")
+    has(older.run(), name="known")
+    assert all(began + 8_000 <= it["due_at_ms"] <= now_ms() + 12_000 for it in delayed(broker, name, 2))
+    jobs.driver.logged("added")
+    older.stop()
+    broker.request("POST", f"tanda/queues/{name}/messages/{sent['id']}/release")
+    has(newer.start("added").run(), name="added", attempt=1)
+
+
+def test_middleware_wraps_each_send_and_run_in_order(open_jobs, broker, name):
+    jobs = open_jobs(url_of(broker), middleware=True)
+    jobs.define("a", name)
+    jobs.send("a")
+    jobs.send("a")
+    assert [it["headers"]["seen"] for it in messages(broker, name)] == ["ab", "ab"]
+    worker = jobs.start("a")
+    assert [worker.run()["middleware"] for _ in range(2)] == ["ab", "ab"]
