@@ -400,3 +400,31 @@ func TestUnansweredRequestEndsTheConnection(t *testing.T) {
 		t.Fatalf("the request gave %v", err)
 	}
 }
+
+func TestMissingQueueErrorsNameTheQueueAndTheRemedy(t *testing.T) {
+	client := connect(t, peer(t, func(f filawire.Frame, reply replier) bool {
+		if f.Op == filawire.Consume {
+			reply(filawire.Error, Error{Code: QueueNotFound, Message: "CONSUME on 'default'"})
+		} else if f.Op == filawire.Enqueue {
+			results := []any{uint32(f.Body[3])}
+			for range f.Body[3] {
+				results = append(results, QueueNotFound, Receipt{})
+			}
+			reply(f.Op.Reply(), append(results, uint16(0))...) // There are no route hints.
+		}
+		return true
+	}), nil)
+	ctx, producer := t.Context(), client.Producer()
+	_, sent := producer.Enqueue(ctx, Message{Queue: "nope"})
+	pending, _ := producer.EnqueueAsync(ctx, Message{Queue: "nope"})
+	_, awaited := pending.Wait(ctx)
+	batch := producer.EnqueueBatch(ctx, []Message{{Queue: "other"}, {Queue: "nope"}})
+	_, subscribed := client.Consumer().Subscribe(ctx, "nope", nil)
+	for _, err := range []error{sent, awaited, batch[1].Err, subscribed} {
+		text := fmt.Sprint(err)
+		if !errors.Is(err, QueueNotFound) || !strings.Contains(text, `"nope"`) ||
+			!strings.Contains(text, "EnsureQueue") {
+			t.Error(err)
+		}
+	}
+}

@@ -1,6 +1,7 @@
 package fila
 
 import (
+	"errors"
 	"fmt"
 
 	"tanda.invalid/tanda"
@@ -118,6 +119,23 @@ func (e *Error) Unwrap() error { return e.Code }
 // Is matches [tanda.ErrOutcomeUnknown] if a node lost its leader during the request.
 func (e *Error) Is(target error) bool {
 	return target == tanda.ErrOutcomeUnknown && e.Metadata["outcome"] == "unknown"
+}
+
+// explainMissingQueue adds the queue's name and the remedy, which the broker's refusal lacks.
+func explainMissingQueue(err error, queue string) error {
+	if !errors.Is(err, QueueNotFound) {
+		return err
+	}
+	text := fmt.Sprintf("%q does not exist; create it with manage.Client.EnsureQueue, "+
+		"or check its name and the virtual host", queue)
+	refusal := &Error{Code: QueueNotFound, Message: text}
+	if original := (*Error)(nil); errors.As(err, &original) {
+		refusal.Metadata = original.Metadata
+	}
+	if errors.Is(err, tanda.ErrOutcomeUnknown) {
+		return link.Unknown(refusal)
+	}
+	return refusal
 }
 
 func invalidReply(err error) error {

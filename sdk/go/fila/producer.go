@@ -38,7 +38,7 @@ type Producer struct{ client *Client }
 func (p Producer) Enqueue(ctx context.Context, m Message) (receipt Receipt, err error) {
 	r, end, err := p.request(ctx, m)
 	if err == nil {
-		err = p.client.requests.call(ctx, r, &receipt)
+		err = explainMissingQueue(p.client.requests.call(ctx, r, &receipt), m.Queue)
 	}
 	end(receipt, err)
 	return receipt, err
@@ -104,7 +104,8 @@ func (p Producer) EnqueueBatch(ctx context.Context, messages []Message) []Result
 	for _, part := range parts {
 		for item, i := range part.indexes {
 			if results[i].Err = part.refused; part.refused == nil {
-				results[i].Err = part.waitItem(ctx, item, &results[i].Receipt)
+				err := part.waitItem(ctx, item, &results[i].Receipt)
+				results[i].Err = explainMissingQueue(err, messages[i].Queue)
 			}
 		}
 	}
@@ -138,5 +139,5 @@ func (p *PendingEnqueue) Done() <-chan struct{} { return p.done }
 // Wait returns the result.
 func (p *PendingEnqueue) Wait(ctx context.Context) (receipt Receipt, err error) {
 	err = (*request)(p).wait(ctx, &receipt)
-	return receipt, err
+	return receipt, explainMissingQueue(err, p.queue)
 }

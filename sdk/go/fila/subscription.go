@@ -149,7 +149,7 @@ func (s *Subscription) open() (*stream, error) {
 	}
 	// Even a closed subscription awaits the reply, so that it can cancel what the broker accepts.
 	if <-r.done; r.err != nil {
-		return nil, r.err
+		return nil, explainMissingQueue(r.err, s.queue)
 	}
 	s.inbox.Start(st.grant)
 	return st, nil
