@@ -16,6 +16,7 @@ import (
 	"crypto/tls"
 	"fmt"
 	"log/slog"
+	"strings"
 	"time"
 
 	"tanda.invalid/tanda"
@@ -69,14 +70,35 @@ type Client struct {
 // Dial connects to the first node that serves. addrs is a "host:port", or a comma-separated
 // list of a cluster's nodes. ctx limits only this call, and opts may be nil.
 func Dial(ctx context.Context, addrs string, opts *Options) (*Client, error) {
-	opts = cmp.Or(opts, &Options{})
+	return newClient(ctx, addrs, nil, *cmp.Or(opts, &Options{}))
+}
+
+// DialURL is Dial through the broker's HTTP port, whose connections it upgrades to Fila. url has
+// the form http(s)://[user:password@]host:port[,host:port][/prefix], and a password without a user
+// is an API key. The credentials in opts replace those in url. An empty vhost selects the login's
+// default virtual host.
+func DialURL(ctx context.Context, url, vhost string, opts *Options) (*Client, error) {
+	u, err := link.ParseURL(url)
+	if err != nil {
+		return nil, err
+	}
+	own := *cmp.Or(opts, &Options{})
+	if u.TLS {
+		own.TLS = cmp.Or(own.TLS, &tls.Config{})
+	} else if own.TLS != nil {
+		return nil, fmt.Errorf("%w: TLS has no effect on an http URL; use https", tanda.ErrInvalid)
+	}
+	return newClient(ctx, strings.Join(u.Hosts, ","), &upgrade{u, vhost}, own)
+}
+
+func newClient(ctx context.Context, addrs string, upgrade *upgrade, opts Options) (*Client, error) {
 	if len(opts.Name) > maxName {
 		return nil, fmt.Errorf("%w: Name has %d bytes, above the limit of %d", tanda.ErrInvalid, len(opts.Name), maxName)
 	}
 	if opts.APIKey != "" && opts.Token != nil {
 		return nil, fmt.Errorf("%w: the credentials are ambiguous; set APIKey or Token", tanda.ErrInvalid)
 	}
-	pool := newPool(*opts)
+	pool := newPool(opts, upgrade)
 	c := &Client{tracer: cmp.Or[Tracer](opts.Tracer, noTracer{}), pool: pool, requests: newDispatcher(pool, opts.MaxInFlight)}
 	if err := pool.start(ctx, addrs, c.requests); err != nil {
 		return nil, err

@@ -51,8 +51,9 @@ type property struct{ Key, Value string }
 // authentication, such a node still completes the handshake.
 const readyPing = "\x00\x0btanda:ready"
 
-func dial(ctx context.Context, a *link.Attempt, token string, opts *Options) (*conn, error) {
-	hello, err := filawire.Append(nil, handshake{protocolVersion, cmp.Or(token, string(opts.APIKey)), capabilityCredit})
+func dial(ctx context.Context, a *link.Attempt, token string, opts *Options, u *upgrade) (*conn, error) {
+	secret := cmp.Or(token, string(opts.APIKey))
+	hello, err := filawire.Append(nil, handshake{protocolVersion, secret, capabilityCredit})
 	if err != nil {
 		return nil, link.Invalid(err)
 	}
@@ -64,6 +65,11 @@ func dial(ctx context.Context, a *link.Attempt, token string, opts *Options) (*c
 	var reply handshakeReply
 	err = a.Handshake(ctx, opts.TCPKeepAlive, opts.TLS, func(s *link.Socket) error {
 		c.socket = s
+		if u != nil {
+			if err := u.run(s, a.Addr, secret); err != nil {
+				return err
+			}
+		}
 		if err := greet(s, hello, &reply); err != nil {
 			return err
 		}

@@ -18,8 +18,9 @@ type connector struct {
 	// probe prefers a node that is ready.
 	probe bool
 
-	opts *Options
-	open map[link.Target]*conn
+	opts    *Options
+	upgrade *upgrade
+	open    map[link.Target]*conn
 	// start runs the goroutines of a new connection, or closes it.
 	start func(*conn) error
 }
@@ -55,7 +56,7 @@ func (r connector) connect(ctx context.Context, a *link.Attempt, token string) (
 	if c := r.open[a.Target]; c != nil && c.checkOpen() == nil {
 		return c, nil
 	}
-	c, err := dial(ctx, a, token, r.opts)
+	c, err := dial(ctx, a, token, r.opts, r.upgrade)
 	if err != nil {
 		return nil, err
 	}

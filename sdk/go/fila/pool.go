@@ -25,6 +25,7 @@ const (
 type pool struct {
 	link.Reconnector
 	opts     Options
+	upgrade  *upgrade // Nil for the addresses of Fila listeners.
 	login    *link.TokenLogin[*conn]
 	listener listener
 	tasks    link.Group
@@ -55,10 +56,11 @@ type listener interface {
 	failed(*conn, []*request, error)
 }
 
-func newPool(opts Options) *pool {
+func newPool(opts Options, upgrade *upgrade) *pool {
 	p := &pool{
 		Reconnector: link.NewReconnector(opts.Reconnect, opts.Logger),
 		opts:        opts,
+		upgrade:     upgrade,
 		rotate:      make(chan struct{}, 1),
 		nodes:       map[string]*node{},
 		open:        map[link.Target]*conn{},
@@ -149,7 +151,7 @@ func (p *pool) moveHome(ctx context.Context, previous link.Target) (*conn, error
 
 // connect adds the connection that r chooses to the pool. It unlocks mu while it dials.
 func (p *pool) connect(ctx context.Context, r connector) (*conn, error) {
-	r.opts, r.open, r.start = &p.opts, maps.Clone(p.open), p.run
+	r.opts, r.upgrade, r.open, r.start = &p.opts, p.upgrade, maps.Clone(p.open), p.run
 	p.mu.Unlock()
 	c, err := p.login.Open(ctx, func(token string) (*conn, error) { return r.dial(ctx, token) })
 	p.mu.Lock()
@@ -227,6 +229,9 @@ func (p *pool) route(ctx context.Context, queue string) (*conn, error) {
 
 // redirect records the queue's leader, and connects to it in the background.
 func (p *pool) redirect(queue, addr string) {
+	if p.upgrade != nil {
+		return // addr is no HTTP listener, and the node forwards requests to the leader.
+	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	n := p.node(addr)

@@ -37,14 +37,17 @@ type Options struct {
 	Logger *slog.Logger
 }
 
-// Client is safe for concurrent use. It keeps no connection open, and repeats no request.
+// Client is safe for concurrent use. It keeps no connection open, and repeats no request that may
+// have taken effect.
 type Client struct {
 	api   *endpoint
 	vhost string
 	log   *slog.Logger
 }
 
-// New creates a client for an HTTP listener, such as "http://127.0.0.1:15672". opts may be nil.
+// New creates a client for an HTTP listener, such as "http://127.0.0.1:15672", or for those of a
+// cluster, as in "http://a:15672,b:15672". If a node is unreachable or cannot serve, the client tries
+// the next one. opts may be nil.
 func New(baseURL string, opts *Options) (*Client, error) {
 	opts = cmp.Or(opts, &Options{})
 	api, err := newEndpoint(baseURL, opts)

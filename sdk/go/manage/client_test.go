@@ -98,3 +98,14 @@ func TestFailuresMatchTheirErrors(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyARequestWithoutEffectMovesToTheNextHost(t *testing.T) {
+	for answer, moves := range map[string]bool{"no_quorum": true, "outcome_unknown": false} {
+		first, _ := serve(t, `503 {"error":{"code":"`+answer+`"}}`)
+		second, requests := serve(t, "204", "204")
+		first.api.bases = append(first.api.bases, second.api.bases...)
+		if err := first.Resume(t.Context(), "q"); (err == nil) != moves || (len(requests) == 1) != moves {
+			t.Errorf("after %s: %v", answer, err)
+		}
+	}
+}

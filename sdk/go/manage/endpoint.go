@@ -3,8 +3,8 @@ package manage
 import (
 	"bytes"
 	"context"
-	"encoding/base64"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -17,14 +17,16 @@ import (
 	"time"
 	"unicode"
 
+	"tanda.invalid/tanda"
 	"tanda.invalid/tanda/internal/link"
 )
 
 const maxResponse = 16 << 20
 
-// endpoint exchanges JSON with one HTTP listener.
+// endpoint exchanges JSON with the HTTP listeners of one broker or cluster.
 type endpoint struct {
-	base    string
+	bases   []string
+	first   atomic.Int64 // The index of the base that the next request tries first.
 	header  http.Header
 	tokens  *link.TokenCache
 	timeout time.Duration
@@ -41,11 +43,12 @@ type request struct {
 
 func newEndpoint(base string, opts *Options) (*endpoint, error) {
 	header := http.Header{"Content-Type": {"application/json"}}
-	switch u, err := url.Parse(base); {
-	case err != nil, u.Host == "", u.Scheme != "http" && u.Scheme != "https", strings.ContainsAny(base, "@?#"):
+	u, err := link.ParseURL(base)
+	switch {
+	case err != nil, strings.Contains(base, "@"):
 		// The error omits the URL, which may contain a password.
 		return nil, invalid("expected a URL of the form http(s)://host:port, without a user or a query")
-	case opts.TLS != nil && u.Scheme != "https":
+	case opts.TLS != nil && !u.TLS:
 		return nil, invalid("TLS has no effect on an http URL; use https")
 	case opts.Timeout < 0:
 		return nil, invalid("Timeout is %v, but must not be negative", opts.Timeout)
@@ -58,8 +61,7 @@ func newEndpoint(base string, opts *Options) (*endpoint, error) {
 	case opts.APIKey != "":
 		header.Set("Authorization", "Bearer "+string(opts.APIKey))
 	case opts.Username != "":
-		login := opts.Username + ":" + string(opts.Password)
-		header.Set("Authorization", "Basic "+base64.StdEncoding.EncodeToString([]byte(login)))
+		header.Set("Authorization", link.BasicAuth(opts.Username, string(opts.Password)))
 	}
 	timeout := link.Default(opts.Timeout, 30*time.Second)
 	// With a connection per request, the client needs no Close, and net/http repeats nothing.
@@ -73,7 +75,11 @@ func newEndpoint(base string, opts *Options) (*endpoint, error) {
 		}.Dial(ctx)
 	}
 	tokens := link.NewTokenCache(opts.Token, slog.New(slog.DiscardHandler))
-	return &endpoint{strings.TrimSuffix(base, "/"), header, tokens, timeout, transport}, nil
+	e := &endpoint{header: header, tokens: tokens, timeout: timeout, transport: transport}
+	for _, host := range u.Hosts {
+		e.bases = append(e.bases, u.Base(host))
+	}
+	return e, nil
 }
 
 // call decodes the response into result. A nil result expects a response without content.
@@ -84,11 +90,29 @@ func (e *endpoint) call(ctx context.Context, r request, result any) (err error) 
 			return err
 		}
 	}
+	first := int(e.first.Load())
+	for i := range e.bases {
+		host := (first + i) % len(e.bases)
+		err = e.callHost(ctx, e.bases[host], token, r, result)
+		if !errors.Is(err, tanda.ErrDisconnected) && !isUnserved(err) {
+			break
+		}
+		e.first.Store(int64(host + 1))
+		if errors.Is(err, tanda.ErrOutcomeUnknown) {
+			break
+		}
+	}
+	return err
+}
+
+func (e *endpoint) callHost(
+	ctx context.Context, base string, token *link.Token, r request, result any,
+) error {
 	var connected atomic.Bool
 	trace := &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }}
 	attempt, cancel := context.WithTimeout(httptrace.WithClientTrace(ctx, trace), e.timeout)
 	defer cancel()
-	encoded, err := e.encode(attempt, r)
+	encoded, err := e.encode(attempt, base, r)
 	if err != nil {
 		return link.Invalid(err)
 	}
@@ -100,7 +124,7 @@ func (e *endpoint) call(ctx context.Context, r request, result any) (err error) 
 		e.tokens.Invalidate(token)
 	}
 	if err != nil {
-		if err = link.Disconnected(fmt.Errorf("%s: %w", e.base, err)); ctx.Err() != nil {
+		if err = link.Disconnected(fmt.Errorf("%s: %w", base, err)); ctx.Err() != nil {
 			err = context.Cause(ctx)
 		}
 		if connected.Load() && r.method != http.MethodGet {
@@ -114,8 +138,7 @@ func (e *endpoint) call(ctx context.Context, r request, result any) (err error) 
 	return decodeError(status, body)
 }
 
-func (e *endpoint) encode(ctx context.Context, r request) (encoded *http.Request, err error) {
-	target := e.base
+func (e *endpoint) encode(ctx context.Context, target string, r request) (encoded *http.Request, err error) {
 	for _, segment := range r.path {
 		if err := checkSegment(segment); err != nil {
 			return nil, err

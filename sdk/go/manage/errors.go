@@ -1,12 +1,13 @@
 package manage
 
 import (
-	"cmp"
-	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 
 	"tanda.invalid/tanda"
+	"tanda.invalid/tanda/internal/link"
 )
 
 // Code is an error code of the HTTP API. Test for one with errors.Is(err, manage.MessageLeased).
@@ -57,22 +58,16 @@ func (e *Error) Retryable() bool {
 	return e.Status == http.StatusTooManyRequests || e.Status == http.StatusServiceUnavailable
 }
 
-// decodeError reads Tanda's format, in which "error" is an object, or RabbitMQ's.
 func decodeError(status int, body []byte) error {
-	var outer struct {
-		Error  json.RawMessage
-		Reason string
-	}
-	var inner struct{ Code, Message, Hint string }
-	if json.Unmarshal(body, &outer) != nil ||
-		json.Unmarshal(outer.Error, &inner) != nil && json.Unmarshal(outer.Error, &inner.Code) != nil {
-		return &Error{Status: status, Message: "the response is not a broker's; check the URL"}
-	}
-	message := cmp.Or(inner.Message, outer.Reason, inner.Code)
-	if inner.Hint != "" {
-		message += "; " + inner.Hint
-	}
-	return &Error{status, Code(inner.Code), message}
+	code, message := link.DecodeRefusal(body)
+	return &Error{status, Code(code), message}
+}
+
+// isUnserved reports whether a node has refused a request that another node may serve.
+func isUnserved(err error) bool {
+	var refusal *Error
+	return errors.As(err, &refusal) &&
+		slices.Contains([]Code{"no_quorum", "no_leader", "catching_up", "starting"}, refusal.Code)
 }
 
 func invalid(format string, args ...any) error {
