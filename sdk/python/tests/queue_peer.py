@@ -48,6 +48,10 @@ class QueuePeer:
             with suppress(OSError):
                 sock.shutdown(socket.SHUT_RDWR)
 
+    def deliver(self, job: int) -> None:
+        self._jobs.append(job)
+        self._deliver(*self._subscriptions[0], credit=1)
+
     def end_subscription(self, connection: int) -> None:
         link, request_id = self._subscriptions[connection]
         link.send(fila_frame(Op.ERROR, request_id, error_body(ErrorCode.QUEUE_NOT_FOUND)))

@@ -3,7 +3,7 @@
 import inspect
 import re
 from collections.abc import Callable
-from datetime import timedelta
+from datetime import UTC, datetime, timedelta
 from decimal import Decimal
 from typing import Any
 from uuid import uuid4
@@ -38,6 +38,7 @@ def encoded(queue: Any = "jobs", **fields: Any) -> bytes:
         *[(name, it, 60) for name in ("delay", "ttl") for it in (MINUTE, Decimal(60))],
         ("delay", -0.002, 0),
         ("delay", -MINUTE, 0),
+        ("delay", datetime(2020, 1, 1, tzinfo=UTC), 0),
     ],
 )
 def test_a_message_converts_common_values(name: str, value: object, plain: object) -> None:
@@ -52,6 +53,8 @@ def test_a_message_converts_common_values(name: str, value: object, plain: objec
         (lambda: encoded(fairness_key=True), "fairness_key is True"),
         (lambda: encoded(idempotency_key=b"a"), "idempotency_key is b'a'"),
         (lambda: encoded(delay="5"), "delay is '5'"),
+        (lambda: encoded(delay=datetime.max), "give it a time zone"),
+        (lambda: fila.Message.json("jobs", {1}), "has the type set; convert it"),
         (lambda: encoded(ttl=-MINUTE), "ttl is datetime.timedelta"),
         (lambda: encoded(weight="2"), "weight is '2'"),
         (lambda: encoded(priority="high"), "priority is 'high'"),
@@ -71,6 +74,15 @@ def test_a_message_converts_common_values(name: str, value: object, plain: objec
 def test_a_wrong_value_is_named(call: Callable[[], object], text: str) -> None:
     with pytest.raises(tanda.InvalidArgumentError, match=re.escape(text)):
         call()
+
+
+def test_a_delay_can_be_a_time() -> None:
+    millis = int.from_bytes(encoded(delay=datetime.now(UTC) + 60 * MINUTE)[-9:-1])
+    assert 3_000_000 < millis <= 3_600_000
+
+
+def test_json_has_a_uuid_as_text() -> None:
+    assert FakeDelivery(fila.Message.json("jobs", {"id": ID})).json() == {"id": str(ID)}
 
 
 def test_a_client_takes_a_timedelta_for_every_duration() -> None:

@@ -180,3 +180,21 @@ def test_a_fake_delivery_records_a_postponement(
 ) -> None:
     assert FakeDelivery(b"").run(handler) == expected
     assert asyncio.run(AsyncFakeDelivery(b"").run(handler)) == expected
+
+
+@pytest.mark.parametrize(
+    "error", [AssertionError(), ExceptionGroup("tasks", [OSError(), AssertionError()])]
+)
+def test_a_fake_delivery_raises_a_failed_assertion(error: Exception) -> None:
+    with pytest.raises(type(error)):
+        settle(error)
+    with pytest.raises(type(error)):
+        asyncio.run(AsyncFakeDelivery(b"").run(raising(error)))
+
+
+def test_the_error_of_a_missing_queue_names_the_remedy() -> None:
+    with queue_peer() as peer, fila.Client(peer.address) as client:
+        worker = client.consumer.work("jobs", print)
+        peer.end_subscription(0)
+        with pytest.raises(tanda.ServerError, match=r"QUEUE_NOT_FOUND.*ensure_queue"):
+            worker.wait()

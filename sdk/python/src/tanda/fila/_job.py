@@ -18,6 +18,9 @@ from ._pacer import Pacer
 if TYPE_CHECKING:
     from ._tracing import Tracing
 
+HUNG_AFTER = 5
+"""The seconds after its time limit at which a handler on a thread counts as hung."""
+
 _SHORTEST_RENEWAL_INTERVAL = 0.01
 
 
@@ -38,6 +41,7 @@ class JobContext:
 
 class Owner(Protocol):
     def _on_handled(self, job: "Job") -> None: ...
+    def _on_hung(self, job: "Job") -> None: ...
     def _on_finished(self, job: "Job") -> None: ...
 
 
@@ -140,6 +144,15 @@ class Job:
         if not self.handler.done():
             self.cancel("timeout")
             resolve(self._decided, None)
+            if self._context.pacer is None:  # Python cannot interrupt the handler's thread.
+                timer = self._loop.call_later(HUNG_AFTER, self._on_hung)
+                self.handler.add_done_callback(lambda _: timer.cancel())
+
+    def _on_hung(self) -> None:
+        if self.delivery.cancel_cause == "shutdown":
+            self.cancel("shutdown")  # A second cancellation abandons the thread.
+        elif not self.handler.done():
+            self._owner._on_hung(self)
 
     def _on_handled(self, handler: asyncio.Task[bool]) -> None:
         self._error = asyncio.CancelledError() if handler.cancelled() else handler.exception()

@@ -3,22 +3,32 @@
 import json
 from collections.abc import Mapping
 from dataclasses import KW_ONLY, dataclass, field
+from datetime import UTC, datetime
 from typing import Self, TypedDict, Unpack
+from uuid import UUID
 
 from .._arguments import Duration, Key, invalid, to_delay, to_key, to_millis
 from .._errors import InvalidArgumentError
 from .._options import PRIORITY_HEADER, TTL_HEADER
 from . import _wire as wire
 
+
+def _to_json(value: object) -> str:
+    if isinstance(value, UUID):
+        return str(value)
+    kind = type(value).__name__
+    raise TypeError(f"a part has the type {kind}; convert it to a string, number, list or dict")
+
+
 # `json.dumps` would create an encoder for each call with these options.
-_JSON = json.JSONEncoder(allow_nan=False, ensure_ascii=False)
+_JSON = json.JSONEncoder(allow_nan=False, ensure_ascii=False, default=_to_json)
 
 
 class _Fields(TypedDict, total=False):
     headers: Mapping[str, str] | None
     fairness_key: Key | None
     weight: int | None
-    delay: Duration | None
+    delay: Duration | datetime | None
     idempotency_key: Key | None
     priority: int | None
     ttl: Duration | None
@@ -40,8 +50,8 @@ class Message:
     """The group, such as a tenant, that shares deliveries fairly with the other groups."""
     weight: int | None = None
     """The fairness key's share of the deliveries."""
-    delay: Duration | None = None
-    """The seconds before the message can be delivered. A negative delay means none."""
+    delay: Duration | datetime | None = None
+    """The seconds before the message can be delivered, or that time. A past time means no delay."""
     idempotency_key: Key | None = None
     """The queue stores only the first message with this key."""
     priority: int | None = None
@@ -51,7 +61,10 @@ class Message:
 
     @classmethod
     def json(cls, queue: str, value: object, **fields: Unpack[_Fields]) -> Self:
-        """Create a message with `value` as JSON, and with a `content-type` header."""
+        """Create a message with `value` as JSON, and with a `content-type` header.
+
+        A `UUID` becomes a string.
+        """
         try:
             payload = _JSON.encode(value).encode()
         except (TypeError, ValueError) as error:
@@ -76,7 +89,7 @@ def encode_message(
     except TypeError:
         kind = type(message.payload).__name__
         raise TypeError(f"the payload's type is {kind}; use bytes, str or Message.json") from None
-    delay = None if message.delay is None else to_delay("delay", message.delay)
+    delay = None if message.delay is None else _delay(message.delay)
     return b"".join(
         (
             wire.string(message.queue),
@@ -88,6 +101,14 @@ def encode_message(
             _key("idempotency_key", message.idempotency_key),
         )
     )
+
+
+def _delay(value: Duration | datetime) -> float:
+    if isinstance(value, datetime):
+        if value.utcoffset() is None:
+            raise invalid("delay", value, "give it a time zone, such as datetime.UTC")
+        value = value - datetime.now(UTC)
+    return to_delay("delay", value)
 
 
 def _key(name: str, value: Key | None) -> bytes:

@@ -6,9 +6,12 @@ import queue
 import threading
 from collections import deque
 from collections.abc import Callable
+from contextvars import copy_context
 
 from .._future import resolve
 from .._portal import Portal
+
+_JOIN_INTERVAL = 0.1
 
 
 class Call:
@@ -19,7 +22,10 @@ class Call:
         self.error: asyncio.Future[Exception | None] = asyncio.Future()
         """The error is the result, because asyncio would replace some errors."""
         self.released: asyncio.Future[None] = asyncio.Future()
-        """Done once the handler has ended, or closes the client and so waits for the worker."""
+        """Done once the handler has ended, or closes the client and so waits for the worker.
+
+        It is cancelled if the worker abandons the handler.
+        """
 
 
 class HandlerThreads:
@@ -63,9 +69,15 @@ class HandlerThreads:
             self._calls.put(None)
 
     def join(self) -> None:
+        """Wait for the threads, except those of abandoned handlers, which may never return."""
         for thread in self._threads:
             if thread is not threading.current_thread() and self._pid == os.getpid():
-                thread.join()
+                while thread.is_alive() and not self._is_abandoned(thread):
+                    thread.join(_JOIN_INTERVAL)
+
+    def _is_abandoned(self, thread: threading.Thread) -> bool:
+        call = self._running.get(thread)
+        return call is not None and call.released.cancelled()
 
     def _serve(self) -> None:
         thread = threading.current_thread()
@@ -89,7 +101,7 @@ class HandlerThreads:
 
 def _run(function: Callable[[], None]) -> Exception | None:
     try:
-        function()
+        copy_context().run(function)  # The thread's next job may belong to another tenant.
     except BaseException as error:  # noqa: BLE001
         # A coroutine cannot raise StopIteration, and SystemExit would stop the client's loop.
         if isinstance(error, StopIteration) or not isinstance(error, Exception):

@@ -104,6 +104,8 @@ def server_error(code: int, detail: str, metadata: Mapping[str, str] | None = No
         name = code.name
     except ValueError:
         name = f"error {code:#04x}"
+    if code == ErrorCode.QUEUE_NOT_FOUND:
+        detail += "; check the queue's name, or create the queue with Management.ensure_queue"
     return (LeaseLostError if code == ErrorCode.MESSAGE_NOT_FOUND else ServerError)(
         f"{name}: {detail}",
         code,

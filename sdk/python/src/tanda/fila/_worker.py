@@ -9,7 +9,7 @@ from .._errors import TandaError
 from .._fork import inherited_error
 from .._supervisor import cancel_all
 from ._delivery import AsyncDelivery
-from ._job import Job, JobContext
+from ._job import HUNG_AFTER, Job, JobContext
 from ._subscription import AsyncSubscription
 
 _SHORTEST_SETTLE_TIMEOUT = 1
@@ -34,6 +34,7 @@ class AsyncWorker:
         self._due = inf
         self._jobs: dict[AsyncDelivery, Job] = {}
         self._handlers: set[asyncio.Task[bool]] = set()
+        self._hung: set[Job] = set()
         self._stopping = context.stopping
         self._error: TandaError | None = None
         self._failure_callbacks: list[Callable[[], None]] = []
@@ -57,7 +58,7 @@ class AsyncWorker:
         self._stopping.set()
 
     async def wait(self) -> None:
-        """Wait until the worker has stopped. Raise any error that ended its subscription."""
+        """Wait until the worker has stopped. If it has failed, raise the error."""
         if self._subscription._router.supervisor.inherited:
             raise inherited_error()
         await asyncio.wait([self._task])
@@ -65,7 +66,7 @@ class AsyncWorker:
             raise self._error._copy()
 
     def _on_failure(self, callback: Callable[[], None]) -> None:
-        """Call `callback` when the subscription fails, without waiting for the handlers."""
+        """Call `callback` when the worker fails, without waiting for the handlers."""
         if self._error:
             callback()
         else:
@@ -101,13 +102,15 @@ class AsyncWorker:
                 while len(self._handlers) >= 2 * self._concurrency:
                     await asyncio.wait(self._handlers, return_when=asyncio.FIRST_COMPLETED)
         except TandaError as error:
-            self._error = error
-            queue = self._subscription.queue
-            self._context.log.error("the worker of %s has stopped: %s", queue, error)
-            for callback in self._failure_callbacks:
-                callback()
+            self._fail(error)
         # A callback may have posted a stop with another grace period.
         asyncio.get_running_loop().call_soon(self.stop)
+
+    def _fail(self, error: TandaError) -> None:
+        self._error = error
+        self._context.log.error("the worker of %s has stopped: %s", self._subscription.queue, error)
+        for callback in self._failure_callbacks:
+            callback()
 
     def _start(self, delivery: AsyncDelivery) -> None:
         self._jobs[delivery] = job = Job(self._context, delivery, self)
@@ -118,7 +121,21 @@ class AsyncWorker:
 
     def _on_handled(self, job: Job) -> None:
         self._handlers.discard(job.handler)
+        self._hung.discard(job)
         self._subscription._on_handled(job.delivery)
+
+    def _on_hung(self, job: Job) -> None:
+        """Fail once no thread is left, because only a new process can run further jobs."""
+        self._hung.add(job)
+        if len(self._hung) == self._concurrency and not self._stopping.is_set():
+            self.stop(grace=0)
+            self._fail(
+                TandaError(
+                    f"each of the worker's threads ({self._concurrency}) holds a handler that "
+                    f"exceeded its time limit over {HUNG_AFTER} s ago; restart the process, and "
+                    "give the calls in the handler timeouts of their own"
+                )
+            )
 
     def _on_finished(self, job: Job) -> None:
         del self._jobs[job.delivery]

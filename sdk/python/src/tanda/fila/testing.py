@@ -4,8 +4,8 @@ delivery = FakeDelivery(fila.Message.json("emails", {"to": "nobody"}))
 assert delivery.run(send_email) == Settlement("reject", "invalid address")
 """
 
-from collections.abc import Awaitable, Callable, Coroutine
-from contextlib import suppress
+from collections.abc import Awaitable, Callable, Coroutine, Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass
 from datetime import datetime
 from time import time
@@ -63,9 +63,12 @@ class AsyncFakeDelivery(AsyncDelivery):
         self.extensions = []
 
     async def run(self, handler: Callable[[AsyncDelivery], Awaitable[object]]) -> Settlement:
-        """Call `handler`, settle the delivery as a worker would, and return the settlement."""
+        """Call `handler`, settle the delivery as a worker would, and return the settlement.
+
+        Of the handler's errors, this method raises only a failed assertion.
+        """
         check_handler(handler)
-        with suppress(Exception):
+        with _raising_only_assertions():
             async with self.process():
                 await run_async(handler, self)
         assert self.settlement
@@ -110,9 +113,12 @@ class FakeDelivery(Delivery):
         """The seconds of each call of `extend`."""
 
     def run(self, handler: Callable[[Delivery], object]) -> Settlement:
-        """Call `handler`, settle the delivery as a worker would, and return the settlement."""
+        """Call `handler`, settle the delivery as a worker would, and return the settlement.
+
+        Of the handler's errors, this method raises only a failed assertion.
+        """
         check_handler(handler)
-        with suppress(Exception), self.process():
+        with _raising_only_assertions(), self.process():
             run_blocking(handler, self)
         assert self.settlement
         return self.settlement
@@ -120,6 +126,15 @@ class FakeDelivery(Delivery):
     @property
     def settlement(self) -> Settlement | None:
         return self._inner.settlement
+
+
+@contextmanager
+def _raising_only_assertions() -> Iterator[None]:
+    try:
+        yield
+    except Exception as error:
+        if ExceptionGroup("", [error]).subgroup(AssertionError):  # Also searches nested groups.
+            raise
 
 
 class _Inline:

@@ -1,0 +1,80 @@
+"""The threads of a blocking worker: their contexts, and handlers that never return."""
+
+import contextvars
+import subprocess
+import sys
+import threading
+from pathlib import Path
+
+import pytest
+from peer import TIMEOUT, until
+from queue_peer import queue_peer
+
+import tanda
+from tanda import fila
+from tanda.fila import _job
+
+
+def test_each_handler_has_a_fresh_context() -> None:
+    tenant, seen = contextvars.ContextVar("tenant", default=None), []
+
+    def handle(_: object) -> None:
+        seen.append(tenant.get())
+        tenant.set("acme")
+
+    with queue_peer(jobs=2) as peer, fila.Client(peer.address) as client:
+        client.consumer.work("jobs", handle)
+        until(lambda: len(seen) == 2)
+    assert seen == [None, None]
+
+
+# The second worker's handler reaches its time limit only after the first worker has failed.
+HANGING = """
+import sys, threading
+from tanda import fila
+
+fila._job.HUNG_AFTER = 0.05
+started = threading.Semaphore(0)
+
+def hang(_):
+    started.release()
+    threading.Event().wait()
+
+client = fila.Client(sys.argv[1])
+second = client.consumer.work("jobs", hang, timeout=0.5)
+started.acquire()
+first = client.consumer.work("jobs", hang, concurrency=2, timeout=0.01)
+try:
+    fila.run_workers(first, second, grace=0)
+finally:
+    if sys.argv[2] == "close":
+        client.close()
+"""
+
+
+@pytest.mark.parametrize("ending", ["close", "exit"])
+def test_a_process_exits_if_all_threads_of_a_worker_hang(ending: str) -> None:
+    with queue_peer(jobs=3) as peer:
+        command = [sys.executable, "-c", HANGING, peer.address, ending]
+        folder = Path(tanda.__file__).parents[1]
+        ended = subprocess.run(
+            command, cwd=folder, timeout=TIMEOUT, capture_output=True, text=True, check=False
+        )
+    assert ended.returncode == 1
+    assert "TandaError: each of the worker's threads" in ended.stderr
+
+
+def test_a_worker_with_a_free_thread_continues(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The two handlers hang one after the other, so one thread is always free."""
+    monkeypatch.setattr(_job, "HUNG_AFTER", 0)
+    release = threading.Semaphore(0)
+    with queue_peer() as peer, fila.Client(peer.address) as client:
+        worker = client.consumer.work(
+            "jobs", lambda _: release.acquire(timeout=TIMEOUT), concurrency=2, timeout=0.5
+        )
+        for number in range(2):
+            peer.deliver(number)
+            until(lambda: worker._inner._hung)
+            release.release()
+            until(lambda: not worker._inner._jobs)
+    worker.wait()
