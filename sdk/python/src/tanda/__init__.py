@@ -1,8 +1,12 @@
 """Clients for the Tanda message broker.
 
-`tanda.fila` has work queues with leases, fairness and throttles. `tanda.firemq` has exchanges and
-bindings. Each offers a blocking `Client` and an `AsyncClient`. `tanda.management` creates queues
-and controls jobs. A duration is a number of seconds or a `timedelta`.
+`Jobs` and `AsyncJobs` define, send and run named jobs; `tanda.jobs` has their other types.
+
+At the lower level, `tanda.fila` has work queues with leases, fairness and throttles.
+`tanda.firemq` has exchanges and bindings. Each offers a blocking `Client` and an `AsyncClient`.
+`tanda.management` creates queues and controls jobs.
+
+A duration is a number of seconds or a `timedelta`.
 """
 
 from ._arguments import Duration
@@ -21,19 +25,26 @@ from ._errors import (
 )
 from ._future import Future
 from ._options import Options, State
+from .fila import PermanentError
+from .jobs import AsyncJob, AsyncJobs, Job, Jobs
 
 __version__ = "0.1.5"
 
 __all__ = [
+    "AsyncJob",
+    "AsyncJobs",
     "ClosedError",
     "ConnectionLostError",
     "Duration",
     "Future",
     "InvalidArgumentError",
+    "Job",
+    "Jobs",
     "LeaseLostError",
     "ManagementError",
     "NackedError",
     "Options",
+    "PermanentError",
     "ProtocolError",
     "ServerError",
     "StaleDeliveryError",

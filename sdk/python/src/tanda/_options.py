@@ -23,6 +23,15 @@ class State(enum.StrEnum):
     CLOSED = "closed"
 
 
+@dataclass(frozen=True)
+class Upgrade:
+    """Says that a Fila client's addresses are HTTP listeners, which switch to Fila on request."""
+
+    path: str
+    authorization: str | None = field(repr=False)
+    """The header's value for a client without an API key or a token."""
+
+
 class Options(TypedDict, total=False):
     """Keyword arguments of every client."""
 
@@ -89,6 +98,8 @@ class Settings:
     max_in_flight: int = 1024
     max_receive_size: int = 256 << 20
     on_state: Callable[[State], object] | None = None
+    upgrade: Upgrade | None = None
+    """Only the job layer sets this."""
 
     def __post_init__(self) -> None:
         require_count("max_in_flight", self.max_in_flight)

@@ -151,7 +151,8 @@ class Router:
     def learn(self, queue: str | None, address: str) -> bool:
         """Remember a leader, unless its address is invalid or there are too many nodes."""
         if address not in self._hosts:
-            if len(self._hosts) >= _MAX_NODES:
+            # A hint names a Fila listener. An upgraded connection relies on forwarding instead.
+            if self.settings.upgrade or len(self._hosts) >= _MAX_NODES:
                 return False
             try:
                 self._hosts[address] = _parse_address(address)

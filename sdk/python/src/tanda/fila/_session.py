@@ -9,6 +9,7 @@ from .._link import Link
 from .._options import Settings
 from .._session import HANDSHAKE_FRAME_SIZE, Session
 from . import _wire as wire
+from ._upgrade import UpgradeExchange
 from ._wire import ErrorCode, Op, Reader
 
 _VERSION = 1
@@ -48,8 +49,15 @@ class FilaSession(Session[Reply]):
         self._renewal_id: int | None = None
         self._partial: dict[int, tuple[int, bytearray]] = {}
         self._partial_size = 0
+        self._upgrading: UpgradeExchange | None = None
+        self._upgraded = asyncio.Event()
 
     async def handshake(self, api_key: str | None) -> None:
+        if upgrade := self._settings.upgrade:
+            self._upgrading = UpgradeExchange(upgrade, self.link.address)
+            self.link.write(self._upgrading.request(api_key))
+            await self._upgraded.wait()
+            api_key = None  # The connection keeps the login of the request.
         key = wire.optional(wire.string, api_key)
         body = wire.u16(_VERSION) + key + wire.u32(_CREDIT_FLOW_CONTROL)
         reply = await self.request(Op.HANDSHAKE, body, 0)
@@ -100,11 +108,20 @@ class FilaSession(Session[Reply]):
         for frame in wire.frames(op, request_id, body, self.max_frame):
             self.link.write(frame)
 
+    def on_data(self, data: bytes) -> None:
+        if self._upgrading:
+            if (rest := self._upgrading.feed(data)) is None:
+                return
+            self._upgrading, data = None, rest
+            self._upgraded.set()
+        super().on_data(data)
+
     def on_idle(self) -> None:
         self.send(Op.PING, self.next_id())
 
     def on_lost(self, error: TandaError) -> None:
         super().on_lost(error)
+        self._upgraded.set()
         while self.sinks:
             self.sinks.popitem()[1]._on_interrupted(error)
 

@@ -1,23 +1,23 @@
-"""JSON requests to one broker. Unlike `urllib`, `http.client` follows no redirect or proxy."""
+"""JSON requests to a broker. Unlike `urllib`, `http.client` follows no redirect or proxy."""
 
 import json
-import re
 import ssl
 from base64 import b64encode
 from collections.abc import Callable
 from contextlib import closing, suppress
 from http.client import HTTPConnection, HTTPException, HTTPSConnection, IncompleteRead
 from typing import Any, TypeVar
-from urllib.parse import quote, urlencode, urlsplit
+from urllib.parse import quote, urlencode
 
 from .._arguments import Duration, to_timeout
 from .._errors import ConnectionLostError, InvalidArgumentError, ManagementError, ProtocolError
-from .._token import TokenCache
+from .._token import Token, TokenCache
+from .._url import Host, HttpUrl
 
 T = TypeVar("T")
 
 _MAX_RESPONSE_SIZE = 16 << 20
-_VISIBLE_ASCII = re.compile("[!-~]+")
+_NOT_SERVING = "no_quorum", "no_leader", "catching_up", "starting"
 _WRONG_SHAPE = (ValueError, LookupError, TypeError, AttributeError, RecursionError)
 
 
@@ -32,22 +32,16 @@ class Http:
         tls: ssl.SSLContext | None,
         timeout: Duration,
     ) -> None:
-        try:
-            self._url = urlsplit(url)
-            default_port = {"http": 80, "https": 443}[self._url.scheme]
-            self._port = default_port if self._url.port is None else self._url.port
-            if not self._url.hostname or not _VISIBLE_ASCII.fullmatch(url) or set("@?#") & set(url):
-                raise ValueError
-        except (KeyError, ValueError):
-            # The URL may contain a password.
+        if not (parsed := HttpUrl.parse(url)) or parsed.login:
             raise InvalidArgumentError(
                 "the URL must be http(s)://HOST[:PORT][/PREFIX], without credentials or a query"
-            ) from None
-        secure = self._url.scheme == "https"
-        if tls and not secure:
+            )
+        if tls and not parsed.secure:
             raise InvalidArgumentError("tls is set, but the URL's scheme is not https")
-        self._host = self._url.hostname
-        self._tls = (tls or ssl.create_default_context()) if secure else None
+        self._url = parsed
+        self._host = parsed.hosts[0]
+        """The host that has answered last."""
+        self._tls = (tls or ssl.create_default_context()) if parsed.secure else None
         self._headers = {"Content-Type": "application/json", **login}
         self._timeout = to_timeout("timeout", timeout)
         if login and token:
@@ -61,7 +55,7 @@ class Http:
         try:
             return decode(json.loads(data))
         except _WRONG_SHAPE as cause:
-            error = ProtocolError(f"{self._url.netloc} sent an unexpected response; check the URL")
+            error = ProtocolError(f"{self._host} sent an unexpected response; check the URL")
             raise error._copy(outcome_unknown=method != "GET") from cause
 
     def fetch_pages(
@@ -81,16 +75,32 @@ class Http:
             query = query | {"cursor": cursor}
 
     def request(self, method: str, path: str, body: object = None) -> bytes:
+        """Try the hosts in turn, for as long as the request has had no effect."""
         payload = None if body is None else encode(body).encode()
         token = self._tokens.current_blocking() if self._tokens else None
+        first = self._url.hosts.index(self._host)
+        *others, last = self._url.hosts[first:] + self._url.hosts[:first]
+        for host in others:
+            try:
+                return self._request_from(host, method, path, payload, token)
+            except ConnectionLostError as error:
+                if error.outcome_unknown:
+                    raise
+            except ManagementError as error:
+                if error.code not in _NOT_SERVING:
+                    raise
+        return self._request_from(last, method, path, payload, token)
+
+    def _request_from(
+        self, host: Host, method: str, path: str, payload: bytes | None, token: Token | None
+    ) -> bytes:
         headers = self._headers | ({"Authorization": f"Bearer {token.text}"} if token else {})
         written = False
         try:
-            with closing(self._connection()) as connection:
+            with closing(self._connection(host)) as connection:
                 connection.connect()
                 written = method != "GET"
-                target = self._url.path.rstrip("/") + path
-                connection.request(method, target, payload, headers)
+                connection.request(method, self._url.prefix + path, payload, headers)
                 with connection.getresponse() as response:
                     data = response.read(_MAX_RESPONSE_SIZE + 1)
                     if len(data) > _MAX_RESPONSE_SIZE:
@@ -99,18 +109,19 @@ class Http:
                     if response.length:
                         raise IncompleteRead(data, response.length)
         except (OSError, HTTPException) as cause:
-            text = f"the HTTP request to {self._url.netloc} failed: {cause!r:.300}"
+            text = f"the HTTP request to {host} failed: {cause!r:.300}"
             raise ConnectionLostError(text)._copy(outcome_unknown=written) from None
+        self._host = host
         if self._tokens and token and response.status == 401:
             self._tokens.invalidate(token)
         if response.status >= 300:
             raise _refusal(response.status, data)
         return data
 
-    def _connection(self) -> HTTPConnection:
+    def _connection(self, host: Host) -> HTTPConnection:
         if self._tls:
-            return HTTPSConnection(self._host, self._port, timeout=self._timeout, context=self._tls)
-        return HTTPConnection(self._host, self._port, timeout=self._timeout)
+            return HTTPSConnection(host.name, host.port, timeout=self._timeout, context=self._tls)
+        return HTTPConnection(host.name, host.port, timeout=self._timeout)
 
 
 def login(api_key: str | None, username: str | None, password: str | None) -> dict[str, str]:

@@ -1,0 +1,41 @@
+"""Named, typed jobs over the Fila and management clients.
+
+    jobs = tanda.Jobs()
+
+    @jobs.define("resize", queue="media", attempts=5)
+    def resize(job: tanda.Job, asset: str, width: int) -> None: ...
+
+    resize.options(tenant="acme").send(asset="a1", width=200)
+    jobs.run(concurrency=8)
+
+`tanda.jobs.testing` has a fake for tests, and `tanda.jobs.tracing` a middleware for OpenTelemetry.
+"""
+
+from ._asyncio import AsyncDefinition, AsyncJobs
+from ._blocking import Definition, Jobs
+from ._control import Cron, JobState, StoredJob
+from ._job import AsyncJob, Job
+from ._middleware import Middleware, Send
+from ._registry import Sent
+from ._spec import DefineOptions, SendOptions
+from ._worker import AsyncWorker, Worker, WorkerOptions
+
+__all__ = [
+    "AsyncDefinition",
+    "AsyncJob",
+    "AsyncJobs",
+    "AsyncWorker",
+    "Cron",
+    "DefineOptions",
+    "Definition",
+    "Job",
+    "JobState",
+    "Jobs",
+    "Middleware",
+    "Send",
+    "SendOptions",
+    "Sent",
+    "StoredJob",
+    "Worker",
+    "WorkerOptions",
+]

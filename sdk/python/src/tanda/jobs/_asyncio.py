@@ -1,0 +1,146 @@
+"""Named jobs for asyncio."""
+
+import asyncio
+import ssl
+import weakref
+from collections.abc import Awaitable, Callable, Iterable, Sequence
+from typing import Any, Concatenate, Self, Unpack, cast
+
+from .._arguments import Duration, Key
+from .._token import TokenCallback
+from ..fila import Message
+from ..fila._run import _Group
+from ..management import AsyncManagement, JobBatch, Schedule
+from ._batch import Batch
+from ._control import JobState, StoredJob, When
+from ._endpoint import client_arguments
+from ._job import AsyncJob
+from ._middleware import Middleware, nested_async
+from ._registry import Registry, Sent, outgoing
+from ._sender import AsyncSender
+from ._spec import BaseDefinition, DefineOptions, P, Spec, check_names, require_name
+from ._worker import AsyncWorker, WorkerOptions
+
+
+class AsyncJobs(Registry):
+    """`Jobs` for asyncio. Each event loop that uses it has its own connection."""
+
+    def __init__(
+        self,
+        url: str | None = None,
+        *,
+        api_key: str | None = None,
+        token: TokenCallback | None = None,
+        vhost: str | None = None,
+        addresses: str | Sequence[str] | None = None,
+        tls: ssl.SSLContext | None = None,
+        middleware: Iterable[Middleware] = (),
+    ) -> None:
+        fila, http = client_arguments(
+            url, api_key=api_key, token=token, vhost=vhost, addresses=addresses, tls=tls
+        )
+        self.management = AsyncManagement(**http)
+        """A client with the same login, for job controls, batches and schedules."""
+        super().__init__(self.management._inner, middleware)
+        self._sender = AsyncSender(fila, self.management, self._queues)
+        self._workers: weakref.WeakSet[AsyncWorker] = weakref.WeakSet()
+
+    def define(
+        self, name: str, **options: Unpack[DefineOptions]
+    ) -> Callable[[Callable[Concatenate[AsyncJob, P], Awaitable[object]]], "AsyncDefinition[P]"]:
+        """See `Jobs.define`. The handler is a coroutine function that takes an `AsyncJob`."""
+        require_name("the job's name", name)
+        check_names(options, DefineOptions)
+        return lambda handler: AsyncDefinition(self, self._add(Spec(name, handler, **options)))
+
+    async def send_message(self, message: Message) -> Sent:
+        """See `Jobs.send_message`."""
+        if not self._middleware:
+            return Sent(message, await self._sender.send(message))
+        send, message = outgoing(message)
+        receipt = None
+        async with nested_async(it.send(send) for it in self._middleware):
+            receipt = await self._sender.send(message)
+            send.id = receipt.id
+        return Sent(message, receipt)
+
+    async def send_batch(
+        self, name: Key, messages: Iterable[Message], *, then: Message | None = None
+    ) -> JobBatch:
+        """See `Jobs.send_batch`."""
+        batch = Batch(name, list(messages), then)
+        batch.messages = [await self._through_middleware(it) for it in batch.messages]
+        batch.then = batch.then and await self._through_middleware(batch.then)
+        return await self._sender.send_batch(batch)
+
+    async def status(self, handle: str) -> JobState:
+        """See `Jobs.status`."""
+        return await self._sender.in_thread(self._control.status, handle)
+
+    async def cancel(self, handle: str, *, force: bool = False) -> bool:
+        """See `Jobs.cancel`."""
+        return await self._sender.in_thread(self._control.cancel, handle, force)
+
+    async def run(self, **options: Unpack[WorkerOptions]) -> None:
+        """See `Jobs.run`. Cancelling the call stops the worker without waiting for it."""
+        worker = self.start(**options)
+        group = _Group([cast(Any, worker)], AsyncWorker, None)
+        with group.stopping_on_signals(asyncio.get_running_loop().call_soon_threadsafe):
+            await worker.wait()
+
+    def start(self, **options: Unpack[WorkerOptions]) -> AsyncWorker:
+        """See `Jobs.start`. The call needs a running event loop."""
+        self._workers.add(worker := AsyncWorker(self._sender, *self._plan(options)))
+        return worker
+
+    async def close(self, timeout: Duration = 10) -> None:
+        """See `Jobs.close`. The call closes the workers and the connection of this event loop."""
+        loop = asyncio.get_running_loop()
+        if workers := [it for it in self._workers if it._task.get_loop() is loop]:
+            for worker in workers:
+                worker.stop()
+            await asyncio.wait([it._task for it in workers])
+        await self._sender.close(timeout)
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.close()
+
+    async def _through_middleware(self, message: Message) -> Message:
+        send, message = outgoing(message)
+        async with nested_async(it.send(send) for it in self._middleware):
+            pass
+        return message
+
+
+class AsyncDefinition(BaseDefinition[P]):
+    """A named job, as `AsyncJobs.define` returns it."""
+
+    def __init__(self, jobs: AsyncJobs, spec: Spec) -> None:
+        super().__init__(spec)
+        self._jobs = jobs
+
+    async def send(self, /, *args: P.args, **kwargs: P.kwargs) -> Sent:
+        """See `Definition.send`."""
+        return await self._jobs.send_message(self.message(*args, **kwargs))
+
+    async def schedule(
+        self, name: Key, when: When, /, *args: P.args, **kwargs: P.kwargs
+    ) -> Schedule:
+        """See `Definition.schedule`."""
+        message = self.message(*args, **kwargs)
+        return await self._jobs._sender.in_thread(self._jobs._control.schedule, name, when, message)
+
+    async def waiting(self, limit: int = 100) -> list[StoredJob]:
+        """See `Definition.waiting`."""
+        return await self._list(False, limit)
+
+    async def failed(self, limit: int = 100) -> list[StoredJob]:
+        """See `Definition.failed`."""
+        return await self._list(True, limit)
+
+    async def _list(self, failed: bool, limit: int) -> list[StoredJob]:
+        jobs, tenant = self._jobs, self._options.get("tenant")
+        return await jobs._sender.in_thread(jobs._control.list, self._spec, failed, tenant, limit)

@@ -1,0 +1,177 @@
+"""Named jobs for blocking code."""
+
+import inspect
+import ssl
+import weakref
+from collections.abc import Callable, Iterable, Sequence
+from typing import Any, Concatenate, Self, Unpack, cast
+
+from .._arguments import Duration, Key, invalid
+from ..fila import Message
+from ..fila._run import _Group
+from ..management import JobBatch, Management, Schedule
+from ._batch import Batch
+from ._control import JobState, StoredJob, When
+from ._endpoint import client_arguments
+from ._job import Job
+from ._middleware import Middleware, nested
+from ._registry import Registry, Sent, outgoing
+from ._sender import Sender
+from ._spec import BaseDefinition, DefineOptions, P, Spec, check_names, require_name
+from ._worker import Worker, WorkerOptions
+
+
+class Jobs(Registry):
+    """Defines, sends and runs named jobs. It is thread-safe, and connects at its first use.
+
+    Args:
+        url: `http[s]://[USER:PASSWORD@]HOST:PORT[,HOST:PORT...][/PREFIX]`, the HTTP listeners.
+            The default is `TANDA_URL`, or else `http://127.0.0.1:15672`.
+        api_key: The secret of an API key. The default is the URL's login, or else `TANDA_API_KEY`.
+        token: Returns an access token (a JWT); see `tanda.Options`.
+        vhost: The virtual host. With `addresses`, it must be that of the API key.
+        addresses: The Fila listeners, for a broker or a proxy that refuses HTTP upgrades.
+        tls: The CAs and the client certificate.
+        middleware: Wraps each send and each run. The first is the outermost.
+    """
+
+    def __init__(
+        self,
+        url: str | None = None,
+        *,
+        api_key: str | None = None,
+        token: Callable[[], str] | None = None,
+        vhost: str | None = None,
+        addresses: str | Sequence[str] | None = None,
+        tls: ssl.SSLContext | None = None,
+        middleware: Iterable[Middleware] = (),
+    ) -> None:
+        fila, http = client_arguments(
+            url, api_key=api_key, token=token, vhost=vhost, addresses=addresses, tls=tls
+        )
+        self.management = Management(**http)
+        """A client with the same login, for job controls, batches and schedules."""
+        super().__init__(self.management, middleware)
+        self._sender = Sender(fila, self.management, self._queues)
+        self._workers: weakref.WeakSet[Worker] = weakref.WeakSet()
+
+    def define(
+        self, name: str, **options: Unpack[DefineOptions]
+    ) -> Callable[[Callable[Concatenate[Job, P], object]], "Definition[P]"]:
+        """Decorate the handler of the job `name`; see `tanda.jobs.DefineOptions`.
+
+        The handler's parameters after the `Job` are the job's arguments. Returning completes the
+        job, and raising fails the attempt. `PermanentError` skips the retries.
+        """
+        require_name("the job's name", name)
+        check_names(options, DefineOptions)
+
+        def decorate(handler: Callable[Concatenate[Job, P], object]) -> Definition[P]:
+            if inspect.iscoroutinefunction(handler):
+                raise invalid("the handler", handler, "use AsyncJobs for a coroutine function")
+            return Definition(self, self._add(Spec(name, handler, **options)))
+
+        return decorate
+
+    def send_message(self, message: Message) -> Sent:
+        """Send the result of a definition's `message`, and return once it is on disk."""
+        if not self._middleware:
+            return Sent(message, self._sender.send(message))
+        send, message = outgoing(message)
+        receipt = None
+        with nested(it.send(send) for it in self._middleware):
+            receipt = self._sender.send(message)
+            send.id = receipt.id
+        return Sent(message, receipt)
+
+    def send_batch(
+        self, name: Key, messages: Iterable[Message], *, then: Message | None = None
+    ) -> JobBatch:
+        """Send jobs of one queue and tenant as a batch. The job `then` runs once all have ended.
+
+        If a send fails, the call raises its error and does not close the batch. If all jobs have
+        idempotency keys, the call is safe to repeat.
+        """
+        batch = Batch(name, list(messages), then)
+        batch.messages = [self._through_middleware(it) for it in batch.messages]
+        batch.then = batch.then and self._through_middleware(batch.then)
+        return self._sender.send_batch(batch)
+
+    def status(self, handle: str) -> JobState:
+        """Return the state of a tracked job. It is `unknown` after the queue's `dedup-window`."""
+        return self._control.status(handle)
+
+    def cancel(self, handle: str, *, force: bool = False) -> bool:
+        """Remove a tracked job, or return False if it is gone. A running job needs `force`."""
+        return self._control.cancel(handle, force)
+
+    def run(self, **options: Unpack[WorkerOptions]) -> None:
+        """Run jobs until SIGTERM or SIGINT; see `tanda.jobs.WorkerOptions`.
+
+        A second signal ends the grace period. Only the main thread can call this method.
+        """
+        worker = self._create_worker(options)
+        with _Group([cast(Any, worker)], Worker, None).stopping_on_signals(lambda stop: stop()):
+            worker._thread.start()
+            worker.wait()
+
+    def start(self, **options: Unpack[WorkerOptions]) -> Worker:
+        """Like `run`, but return at once. The worker runs until its `stop`."""
+        worker = self._create_worker(options)
+        worker._thread.start()
+        return worker
+
+    def close(self, timeout: Duration = 10) -> None:
+        """Stop the workers, wait up to `timeout` for pending sends, and disconnect.
+
+        A later call connects again.
+        """
+        for worker in (workers := list(self._workers)):
+            worker.stop()
+        for worker in workers:
+            if worker._thread.is_alive():
+                worker._thread.join()
+        self._sender.close(timeout)
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def _create_worker(self, options: WorkerOptions) -> Worker:
+        self._workers.add(worker := Worker(self._sender, *self._plan(options)))
+        return worker
+
+    def _through_middleware(self, message: Message) -> Message:
+        send, message = outgoing(message)
+        with nested(it.send(send) for it in self._middleware):
+            pass
+        return message
+
+
+class Definition(BaseDefinition[P]):
+    """A named job, as `Jobs.define` returns it. Its methods take the handler's arguments."""
+
+    def __init__(self, jobs: Jobs, spec: Spec) -> None:
+        super().__init__(spec)
+        self._jobs = jobs
+
+    def send(self, /, *args: P.args, **kwargs: P.kwargs) -> Sent:
+        """Send a job, and return once it is on disk. A missing queue is created."""
+        return self._jobs.send_message(self.message(*args, **kwargs))
+
+    def schedule(self, name: Key, when: When, /, *args: P.args, **kwargs: P.kwargs) -> Schedule:
+        """Create or change the queue's schedule `name`, which sends this job at set times.
+
+        `when` is a cron pattern in UTC, a `Cron` with a time zone, or an interval.
+        """
+        return self._jobs._control.schedule(name, when, self.message(*args, **kwargs))
+
+    def waiting(self, limit: int = 100) -> list[StoredJob]:
+        """Return jobs that wait for a run. The option `tenant` selects those of one tenant."""
+        return self._jobs._control.list(self._spec, False, self._options.get("tenant"), limit)
+
+    def failed(self, limit: int = 100) -> list[StoredJob]:
+        """Like `waiting`, for the jobs in the dead-letter queue."""
+        return self._jobs._control.list(self._spec, True, self._options.get("tenant"), limit)

@@ -1,0 +1,157 @@
+"""Schedules, finds, cancels and lists jobs over the HTTP API. Its calls block."""
+
+from base64 import b64decode
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+from datetime import timedelta, tzinfo
+from itertools import islice
+from time import monotonic
+from typing import Any, Literal, TypeAlias
+from urllib.parse import urlencode
+from uuid import UUID
+
+from .._arguments import Key, require_count, to_key
+from .._errors import InvalidArgumentError, ManagementError
+from ..fila import Message
+from ..management import Management, Schedule
+from ._format import NAME_HEADER, Handle
+from ._queues import MAX_AGE, Queues, QueueSettings, is_missing_queue, require_settings
+from ._spec import Spec
+
+JobState = Literal["waiting", "running", "completed", "failed", "cancelled", "unknown"]
+
+_ABSENT = "message_not_found", "queue_not_found"
+_STATES: dict[str, JobState] = {
+    "leased": "running",
+    "deciding": "running",
+    "dead_lettering": "failed",
+}
+_OUTCOMES: dict[str, JobState] = {
+    "completed": "completed",
+    "delivered": "completed",
+    "dead_lettered": "failed",
+    "failed": "failed",
+    "expired": "failed",
+    "dropped": "failed",
+    "purged": "cancelled",
+    "cancelled": "cancelled",
+    "replaced": "cancelled",
+}
+_PAGE_SIZE = 100
+_PAYLOAD_BYTES = 1 << 20
+
+
+@dataclass(frozen=True)
+class Cron:
+    """A cron pattern in a time zone, which is an IANA name or a `ZoneInfo`."""
+
+    pattern: str
+    time_zone: str | tzinfo | None = None
+
+
+When: TypeAlias = str | Cron | timedelta
+
+
+@dataclass(frozen=True)
+class StoredJob:
+    """A job in a queue."""
+
+    id: UUID
+    name: str
+    tenant: str
+    args: dict[str, Any] | None = field(repr=False)
+    """None if the arguments cannot be decoded, or exceed 1 MiB."""
+
+
+class Control:
+    def __init__(self, management: Management, queues: Queues) -> None:
+        self._management = management
+        self._queues = queues
+
+    def schedule(self, name: Key, when: When, message: Message) -> Schedule:
+        if message.delay is not None or message.idempotency_key is not None:
+            raise InvalidArgumentError("a schedule takes no delay, idempotency_key or track")
+        cron = Cron(when) if isinstance(when, str) else when if isinstance(when, Cron) else None
+
+        def put(message: Message) -> Schedule:
+            return self._management.set_schedule(
+                message.queue,
+                name,
+                cron=cron.pattern if cron else None,
+                time_zone=cron.time_zone if cron else None,
+                every=None if isinstance(when, str | Cron) else when,
+                payload=message.payload,
+                fairness_key=message.fairness_key,
+                headers=message.headers,
+            )
+
+        try:
+            return put(self._queues.adapt(message))
+        except ManagementError as error:
+            if not is_missing_queue(error):
+                raise
+        return put(self._queues.recreate(message))
+
+    def status(self, handle: str) -> JobState:
+        queue, _, key = parsed = Handle.parse(handle)
+        try:
+            info = self._management.show(queue, key, outcome=True, **self._selector(parsed))
+        except ManagementError as error:
+            if error.code not in _ABSENT:
+                raise
+            return "unknown"
+        if info.message is None:
+            return _OUTCOMES.get(info.outcome.kind, "unknown") if info.outcome else "unknown"
+        return _STATES.get(info.message["state"], "waiting") if info.queue == queue else "failed"
+
+    def cancel(self, handle: str, force: bool) -> bool:
+        queue, _, key = parsed = Handle.parse(handle)
+        try:
+            self._management.cancel(queue, key, force=force, **self._selector(parsed))
+        except ManagementError as error:
+            if error.code not in _ABSENT:
+                raise
+            return False
+        return True
+
+    def list(self, spec: Spec, failed: bool, tenant: Key | None, limit: int) -> list[StoredJob]:
+        require_count("limit", limit)
+        query = {} if tenant is None else {"fairness_key": to_key("tenant", tenant)}
+        try:
+            queue = self._settings(spec.queue).dead_letter_queue if failed else spec.queue
+            found = (
+                stored(spec, UUID(it["id"]), it["fairness_key"], b64decode(it["payload"]))
+                for name in spec.names
+                for it in self._peek(queue, query | {"header": f"{NAME_HEADER}:{name}"})
+                if failed or it["state"] not in _STATES
+            )
+            return list(islice(found, limit))
+        except ManagementError as error:
+            if not is_missing_queue(error):
+                raise
+            return []
+
+    def _peek(self, queue: str | None, filters: dict[str, str]) -> Iterator[Any]:
+        query = filters | {"limit": _PAGE_SIZE, "payload_bytes": _PAYLOAD_BYTES}
+        while queue is not None:
+            path = f"{self._management._path(queue)}/messages?encoding=base64&{urlencode(query)}"
+            messages, query["cursor"] = self._management._http.fetch(
+                "GET", path, lambda it: (it["messages"], it["next_cursor"])
+            )
+            yield from messages
+            if query["cursor"] is None:
+                return
+
+    def _selector(self, handle: Handle) -> dict[str, Any]:
+        needs_tenant = self._settings(handle.queue).lookup_needs_fairness_key
+        return {"by": "idempotency_key", "fairness_key": handle.tenant if needs_tenant else None}
+
+    def _settings(self, queue: str) -> QueueSettings:
+        return require_settings(self._queues.settings(queue, monotonic() - MAX_AGE))
+
+
+def stored(spec: Spec, id: UUID, tenant: str, payload: bytes) -> StoredJob:
+    try:
+        return StoredJob(id, spec.name, tenant, spec.signature.decode(payload))
+    except ValueError:
+        return StoredJob(id, spec.name, tenant, None)

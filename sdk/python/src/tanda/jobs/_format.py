@@ -1,0 +1,49 @@
+"""The headers and keys that all SDKs share."""
+
+from contextlib import suppress
+from typing import NamedTuple, Self
+
+from .._arguments import invalid
+
+NAME_HEADER = "tanda-job"
+BATCH_HEADER = "tanda-batch"
+COST_HEADER = "tanda-cost"
+UNIQUE_HEADER = "tanda-unique"
+
+
+def scoped(name: str, tenant: str, key: str) -> str:
+    """The jobs and tenants of a queue share its keys, so each key gets an unambiguous prefix."""
+    return _prefix(name) + _prefix(tenant) + key
+
+
+class Handle(NamedTuple):
+    """Identifies a tracked job."""
+
+    queue: str
+    tenant: str
+    key: str
+    """The message's idempotency key."""
+
+    @classmethod
+    def parse(cls, text: str) -> Self:
+        with suppress(ValueError, AttributeError):
+            queue, key = _split(text.encode())
+            _name, rest = _split(key)
+            if queue:
+                return cls(queue, _split(rest)[0], key.decode())
+        raise invalid("the handle", text, "pass the `handle` of a send with `track`")
+
+    @staticmethod
+    def text(queue: str, key: str) -> str:
+        return _prefix(queue) + key
+
+
+def _prefix(text: str) -> str:
+    return f"{len(text.encode())}:{text}:"
+
+
+def _split(data: bytes) -> tuple[str, bytes]:
+    digits, _, rest = data.partition(b":")
+    if not digits.isdigit() or not rest[(size := int(digits)) :].startswith(b":"):
+        raise ValueError
+    return rest[:size].decode(), rest[size + 1 :]

@@ -1,0 +1,182 @@
+"""Reads the settings on which jobs depend, and creates missing queues. Its calls block."""
+
+import os
+import threading
+from dataclasses import dataclass, replace
+from time import monotonic
+
+from .._errors import InvalidArgumentError, ManagementError, ServerError, TandaError
+from .._options import PRIORITY_HEADER, TTL_HEADER
+from ..fila import ErrorCode, Message
+from ..management import Management
+from ..management._records import decode_record
+from ._format import BATCH_HEADER, COST_HEADER, UNIQUE_HEADER
+
+MAX_AGE = 60
+
+_NEW_QUEUE = {
+    "max-attempts": 35,
+    "retry-backoff": "exponential",
+    "retry-initial-ms": 1000,
+    "retry-max-ms": 3_600_000,
+    "retry-jitter": 20,
+    "fairness": "time",
+    "priority-header": PRIORITY_HEADER,
+    "ttl-header": TTL_HEADER,
+    "batch-header": BATCH_HEADER,
+    "cost-header": COST_HEADER,
+}
+_UNIQUE = {
+    "ordering-key": [f"header:{UNIQUE_HEADER}"],
+    "missing-ordering-key": "unordered",
+    "debounce": 0,
+}
+# For each default header: its option, the field with the queue's header, and the settings.
+_HEADERS = {
+    PRIORITY_HEADER: ("a priority", "priority_header", "priority-header"),
+    TTL_HEADER: ("a TTL", "ttl_header", "ttl-header"),
+    COST_HEADER: ("a cost", "cost_header", "cost-header"),
+    BATCH_HEADER: ("a batch", "batch_header", "batch-header"),
+    UNIQUE_HEADER: ("`unique`", "unique_header", "an ordering-key of one header, with debounce"),
+}
+
+
+@dataclass(frozen=True)
+class QueueSettings:
+    max_attempts: int | None
+    priority_header: str | None
+    ttl_header: str | None
+    cost_header: str | None
+    batch_header: str | None
+    unique_header: str | None
+    has_idempotency_keys: bool
+    lookup_needs_fairness_key: bool
+    dead_letter_queue: str | None
+
+
+class Queues:
+    """The settings of a queue are None on a broker before 0.1.5."""
+
+    def __init__(self, management: Management) -> None:
+        self.with_unique: set[str] = set()
+        """The queues that need an ordering key when they are created."""
+        self._management = management
+        self._cache: dict[str, tuple[float, QueueSettings | None]] = {}
+        # Each process has its own locks, because another thread may hold one at a fork.
+        self._locks: dict[tuple[int, str], threading.Lock] = {}
+
+    def adapt_cached(self, message: Message) -> Message | None:
+        """Like `adapt`, but return None instead of making a request."""
+        if message.idempotency_key is None and _HEADERS.keys().isdisjoint(message.headers or ()):
+            return message
+        read_at, settings = self._cache.get(message.queue, (0, None))
+        if settings is None or read_at < monotonic() - MAX_AGE or _lack(message, settings):
+            return None
+        return _renamed(message, settings)
+
+    def adapt(self, message: Message) -> Message:
+        """Give a message the headers that its queue reads, or refuse an option that it ignores."""
+        if adapted := self.adapt_cached(message):
+            return adapted
+        self._note(message)
+        start = monotonic()
+        settings = self.ensure(message.queue, start - MAX_AGE)
+        if settings is None or _lack(message, settings):
+            settings = require_settings(self.ensure(message.queue, start))
+        if lack := _lack(message, settings):
+            raise InvalidArgumentError(f"the queue {message.queue!r} would ignore {lack}")
+        return _renamed(message, settings)
+
+    def ensure(self, queue: str, since: float) -> QueueSettings | None:
+        """Like `settings`, but create a missing queue."""
+        try:
+            return self.settings(queue, since)
+        except TandaError as error:
+            if not is_missing_queue(error):
+                raise
+        self.create(queue)
+        return self.settings(queue, since)
+
+    def settings(self, queue: str, since: float) -> QueueSettings | None:
+        """Return settings that were read after the monotonic time `since`, if the broker is up."""
+        with self._locks.setdefault((os.getpid(), queue), threading.Lock()):
+            cached = self._cache.get(queue)
+            if cached and cached[0] >= since:
+                return cached[1]
+            start = monotonic()
+            try:
+                settings = self._read(queue)
+            except TandaError as error:
+                if not (cached and error.retryable):
+                    self._cache.pop(queue, None)
+                    raise
+                start, settings = monotonic(), cached[1]
+            self._cache[queue] = start, settings
+            return settings
+
+    def recreate(self, message: Message) -> Message:
+        """Create the queue that a send has not found, and adapt the message to it."""
+        self._note(message)
+        self.create(message.queue)
+        return self.adapt(message)
+
+    def create(self, queue: str) -> None:
+        self._cache.pop(queue, None)
+        settings = _NEW_QUEUE | (_UNIQUE if queue in self.with_unique else {})
+        path = f"{self._management._path(queue)}/settings"
+        try:
+            self._management._http.request("POST", path, settings)
+        except ManagementError as error:
+            if error.code == "forbidden":
+                text = f"the queue {queue!r} is missing, and creating it needs the grant admin"
+                advice = "create the queue first, or add that grant"
+                raise ManagementError(f"{text}; {advice}", error.status, error.code) from error
+            if error.code != "queue_exists":
+                raise
+
+    def _note(self, message: Message) -> None:
+        """An outbox's relay sends messages whose definitions it does not know."""
+        if UNIQUE_HEADER in (message.headers or ()):
+            self.with_unique.add(message.queue)
+
+    def _read(self, queue: str) -> QueueSettings | None:
+        path = f"{self._management._path(queue)}/job-settings"
+        try:
+            fetch = self._management._http.fetch
+            return fetch("GET", path, lambda it: decode_record(QueueSettings, it))
+        except ManagementError as error:
+            if error.code != "not_found":
+                raise
+        return None
+
+
+def is_missing_queue(error: TandaError) -> bool:
+    if isinstance(error, ServerError):
+        return error.code == ErrorCode.QUEUE_NOT_FOUND
+    return isinstance(error, ManagementError) and error.code == "queue_not_found"
+
+
+def require_settings(settings: QueueSettings | None) -> QueueSettings:
+    if settings is None:
+        text = (
+            "this call depends on the queue's job settings, so it needs a broker of 0.1.5 or later"
+        )
+        raise ManagementError(text, 404, "not_found")
+    return settings
+
+
+def _lack(message: Message, settings: QueueSettings) -> str | None:
+    for header, (option, field, setting) in _HEADERS.items():
+        if header in (message.headers or ()) and getattr(settings, field) is None:
+            return f"{option}; set {setting}"
+    if message.idempotency_key is not None and not settings.has_idempotency_keys:
+        return "an idempotency key, which `track` also uses; set a dedup-key that has that key"
+    return None
+
+
+def _renamed(message: Message, settings: QueueSettings) -> Message:
+    headers = {
+        getattr(settings, _HEADERS[name][1]) if name in _HEADERS else name: value
+        for name, value in (message.headers or {}).items()
+    }
+    return message if headers == message.headers else replace(message, headers=headers)

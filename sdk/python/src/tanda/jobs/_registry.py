@@ -1,0 +1,91 @@
+"""The definitions and the middleware of a `Jobs` or an `AsyncJobs`."""
+
+from collections.abc import Iterable
+from dataclasses import replace
+from typing import Any
+from uuid import UUID
+
+from .._arguments import invalid, require_count, to_key
+from .._errors import InvalidArgumentError
+from ..fila import Message, Receipt
+from ..management import Management
+from ._control import Control
+from ._dispatcher import Dispatcher
+from ._format import NAME_HEADER, Handle
+from ._middleware import Middleware, Send
+from ._queues import Queues
+from ._spec import Spec, check_names
+from ._worker import WorkerOptions
+
+
+class Sent:
+    """The broker's confirmation of a job."""
+
+    __slots__ = ("_receipt", "duplicate", "handle")
+
+    def __init__(self, message: Message, receipt: Receipt | None) -> None:
+        if receipt is None:
+            raise RuntimeError("a middleware has suppressed the error of a send; let it propagate")
+        self._receipt = receipt
+        self.duplicate = receipt.duplicate
+        """Whether the queue already had the idempotency key, and so has not stored the job."""
+        key = message.idempotency_key
+        self.handle = "" if key is None else Handle.text(message.queue, str(key))
+        """For `status` and `cancel`, in any SDK. Empty without `track` or an idempotency key."""
+
+    @property
+    def id(self) -> UUID:
+        """The job's ID, or for a duplicate that of the first job."""
+        return self._receipt.id
+
+    def __repr__(self) -> str:
+        return f"<Sent {self.id}, duplicate={self.duplicate}>"
+
+
+class Registry:
+    def __init__(self, management: Management, middleware: Iterable[Middleware]) -> None:
+        self._queues = Queues(management)
+        self._control = Control(management, self._queues)
+        self._specs: dict[tuple[str, str], Spec] = {}
+        """By queue and name, including the former names."""
+        self._middleware = tuple(middleware)
+        for it in self._middleware:
+            if not isinstance(it, Middleware):
+                raise invalid("a middleware", it, "pass an instance of tanda.jobs.Middleware")
+
+    def _add(self, spec: Spec) -> Spec:
+        for name in spec.names:
+            if (spec.queue, name) in self._specs:
+                text = f"the queue {spec.queue!r} already has a job {name!r}; use another name"
+                raise InvalidArgumentError(text)
+        self._specs |= {(spec.queue, name): spec for name in spec.names}
+        if spec.unique:
+            self._queues.with_unique.add(spec.queue)
+        return spec
+
+    def _plan(self, options: WorkerOptions) -> tuple[list[Dispatcher], Queues, dict[str, Any]]:
+        """Return the arguments of a worker."""
+        check_names(options, WorkerOptions)
+        work: dict[str, Any] = {"concurrency": 8, **options}
+        queues, only = work.pop("queues", None), work.pop("only", None)
+        require_count("concurrency", work["concurrency"])
+        specs: dict[str, list[Spec]] = {}
+        for spec in self._specs.values() if only is None else (it._spec for it in only):
+            spec.signature.decoder  # noqa: B018 - An unsupported annotation must fail no job.
+            specs.setdefault(spec.queue, []).append(spec)
+        if not specs:
+            raise InvalidArgumentError("no job is defined; import the modules that define them")
+        if queues is not None and not (queues and specs.keys() >= set(queues)):
+            raise invalid("queues", queues, f"pass a list with some of {sorted(specs)}")
+        chosen = dict.fromkeys(queues or specs)
+        return [Dispatcher(it, specs[it], self._middleware) for it in chosen], self._queues, work
+
+
+def outgoing(message: Message) -> tuple[Send, Message]:
+    """Return what the middleware sees, and a copy of the message that shares its headers."""
+    headers = dict(message.headers or {})
+    if NAME_HEADER not in headers:
+        raise invalid("the message", message, "create it with a definition's `message`")
+    tenant = "" if message.fairness_key is None else to_key("tenant", message.fairness_key)
+    send = Send(headers[NAME_HEADER], message.queue, tenant, headers)
+    return send, replace(message, headers=headers)

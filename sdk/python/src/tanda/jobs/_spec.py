@@ -1,0 +1,160 @@
+"""What a definition says about its job, and the messages that follow from that."""
+
+import copy
+import inspect
+import math
+from collections.abc import Callable, Mapping, Sequence
+from datetime import datetime
+from typing import Any, Generic, ParamSpec, Self, TypedDict, Unpack
+from uuid import uuid4
+
+from .._arguments import Duration, Key, invalid, to_key, to_millis, to_timeout
+from .._options import PRIORITY_HEADER, TTL_HEADER
+from ..fila import Message
+from ._codec import encode
+from ._format import COST_HEADER, NAME_HEADER, UNIQUE_HEADER, scoped
+from ._job import current_tenant
+from ._signature import Signature
+
+P = ParamSpec("P")
+
+
+class DefineOptions(TypedDict, total=False):
+    """The keyword arguments of `define`."""
+
+    queue: str
+    """Default `jobs`."""
+    attempts: int | None
+    """The most runs of one job. The queue's `max-attempts` is the default and the ceiling."""
+    backoff: tuple[Duration, Duration] | None
+    """The first and the longest delay between attempts; by default, those of the queue."""
+    former_names: Sequence[str]
+    """Earlier names, whose stored jobs the handler still runs."""
+    unique: Callable[..., Key] | None
+    """Derives a key from the arguments that it names, as in `lambda asset: asset`.
+
+    A tenant's jobs with the same key run one at a time. Of those that wait, only the latest runs.
+    """
+
+
+class SendOptions(TypedDict, total=False):
+    """The keyword arguments of `options`. None means that an option is not set."""
+
+    tenant: Key | None
+    """By default, the tenant of the running job. The empty string means no tenant."""
+    delay: Duration | datetime | None
+    priority: int | None
+    """From 0 to 255. Higher priorities run first."""
+    ttl: Duration | None
+    """How long the job may wait before it expires."""
+    cost: float | None
+    """What the job counts in throttles and fairness by cost."""
+    idempotency_key: Key | None
+    """Within the queue's `dedup-window`, a tenant's job with this name and key is stored once."""
+    track: bool
+    """Whether the result has a `handle` for `status` and `cancel`."""
+
+
+class Spec:
+    def __init__(
+        self,
+        name: str,
+        handler: Callable[..., Any],
+        *,
+        queue: str = "jobs",
+        attempts: int | None = None,
+        backoff: tuple[Duration, Duration] | None = None,
+        former_names: Sequence[str] = (),
+        unique: Callable[..., Key] | None = None,
+    ) -> None:
+        if isinstance(former_names, str):
+            raise invalid("former_names", former_names, "pass a list of names")
+        if inspect.isgeneratorfunction(handler) or inspect.isasyncgenfunction(handler):
+            raise invalid("the handler", handler, "remove its `yield`")
+        if attempts is not None and (not isinstance(attempts, int) or attempts < 1):
+            raise invalid("attempts", attempts, "use an integer above 0")
+        if backoff is not None and (not isinstance(backoff, Sequence) or len(backoff) != 2):
+            raise invalid("backoff", backoff, "pass the first and the longest delay")
+        self.name = require_name("the job's name", name)
+        self.names = list(dict.fromkeys(require_name("a name", it) for it in (name, *former_names)))
+        self.queue = require_name("queue", queue)
+        self.handler = handler
+        self.attempts = attempts
+        self.backoff = backoff and [to_timeout("backoff", it) for it in backoff]
+        self.signature = Signature(name, handler)
+        self.unique = unique and self.signature.select(unique)
+
+    def message(self, arguments: dict[str, Any], options: SendOptions) -> Message:
+        self.signature.decoder  # noqa: B018 - A sender also learns of an unsupported annotation.
+        tenant = options.get("tenant")
+        tenant = current_tenant.get() if tenant is None else to_key("tenant", tenant)
+        headers = {NAME_HEADER: self.name, "content-type": "application/json"}
+        if self.unique:
+            derived = to_key("the result of `unique`", self.unique(arguments))
+            headers[UNIQUE_HEADER] = scoped(self.name, tenant, derived)
+        if (key := options.get("idempotency_key")) == "":
+            raise invalid("idempotency_key", key, "pass a key that identifies the job, or None")
+        if key is None and options.get("track"):
+            key = uuid4()
+        if key is not None:
+            key = scoped(self.name, tenant, to_key("idempotency_key", key))
+        return Message(
+            self.queue,
+            encode(arguments),
+            headers=headers | _option_headers(options),
+            fairness_key=tenant or None,
+            delay=options.get("delay"),
+            idempotency_key=key,
+        )
+
+
+class BaseDefinition(Generic[P]):
+    """The part of a definition that does no I/O."""
+
+    def __init__(self, spec: Spec) -> None:
+        self.name = spec.name
+        self.queue = spec.queue
+        self._spec = spec
+        self._options: SendOptions = {}
+
+    def options(self, **options: Unpack[SendOptions]) -> Self:
+        """Return a copy of the definition whose jobs have these options; see `SendOptions`."""
+        check_names(options, SendOptions)
+        result = copy.copy(self)
+        result._options = self._options | options
+        return result
+
+    def message(self, /, *args: P.args, **kwargs: P.kwargs) -> Message:
+        """Return the job as a message, for an outbox or a batch. The call does no I/O."""
+        return self._spec.message(self._spec.signature.bind(args, kwargs), self._options)
+
+    def __repr__(self) -> str:
+        return f"<{type(self).__name__} {self.name!r} in {self.queue!r}>"
+
+
+def require_name(what: str, value: object) -> str:
+    if not isinstance(value, str) or not value:
+        raise invalid(what, value, "use a string that is not empty")
+    return value
+
+
+def check_names(options: Mapping[str, object], known: type) -> None:
+    if unknown := options.keys() - known.__annotations__:
+        raise TypeError(
+            f"{min(unknown)!r} is not an option; use {', '.join(known.__annotations__)}"
+        )
+
+
+def _option_headers(options: SendOptions) -> dict[str, str]:
+    headers = {}
+    if (priority := options.get("priority")) is not None:
+        if priority not in range(256):
+            raise invalid("priority", priority, "use an integer of 0 to 255")
+        headers[PRIORITY_HEADER] = str(int(priority))
+    if (ttl := options.get("ttl")) is not None:
+        headers[TTL_HEADER] = str(to_millis("ttl", ttl))
+    if (cost := options.get("cost")) is not None:
+        if not isinstance(cost, int | float) or not 0 <= cost < math.inf:
+            raise invalid("cost", cost, "use a finite number that is not negative")
+        headers[COST_HEADER] = str(math.ceil(cost))
+    return headers
