@@ -13,6 +13,7 @@ from pathlib import Path
 PROJECT = Path(__file__).resolve().parent.parent
 PIP = [sys.executable, "-m", "pip", "--quiet", "--disable-pip-version-check"]
 ENV = {name: it for name, it in os.environ.items() if not name.startswith(("PYTHONPATH", "GIT_"))}
+ENV.setdefault("TANDA_URL", ENV.get("TANDA_HTTP_URL", ""))
 
 
 def run(*command: str | Path) -> None:
@@ -35,17 +36,15 @@ def check(requirement: str, directory: Path) -> None:
         watchdog = threading.Timer(20, worker.kill)
         watchdog.start()
         first = worker.stdout.readline()
-        worker.send_signal(signal.SIGINT)
+        worker.send_signal(signal.SIGTERM)
         rest = worker.stdout.read()
         watchdog.cancel()
-    if "ada@example.com" not in first or worker.returncode != -signal.SIGINT:
+    if "ada@example.com" not in first or worker.returncode != 0:
         sys.exit(f"the example ended with status {worker.returncode}:\n{first}{rest}")
     print(f"ok: {requirement}")
 
 
 def main() -> None:
-    # A shell starts background jobs with SIGINT ignored, and the example would inherit that.
-    signal.signal(signal.SIGINT, signal.default_int_handler)
     with tempfile.TemporaryDirectory() as name:
         root = Path(name)
         run(*PIP, "wheel", "--no-deps", "--no-build-isolation", "--wheel-dir", root, PROJECT)

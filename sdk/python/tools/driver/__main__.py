@@ -6,7 +6,7 @@ import sys
 import threading
 import traceback
 
-from . import admin_ops, fila_ops, fire_ops, manage_ops, token_ops, trace_ops
+from . import admin_ops, fila_ops, fire_ops, jobs_ops, manage_ops, token_ops, trace_ops
 from .context import Context, emit, error_json
 
 MODULES = {"admin": admin_ops, "fila": fila_ops, "fire": fire_ops, "worker": fila_ops}
@@ -20,6 +20,8 @@ async def dispatch(context, op, command):
         command["token"] = token_ops.callback(command["token"], blocking=context.blocking)
     if family == "manage":
         return await manage_ops.run(context, name, **command)
+    if family == "jobs":
+        return await jobs_ops.run(context, name, **command)
     if op == "trace.spans":
         return trace_ops.spans(**command)
     if op == "close":
@@ -53,8 +55,8 @@ async def answer(context, command):
 
 
 async def serve(blocking):
-    context = Context(blocking)
     async with asyncio.TaskGroup() as commands:
+        context = Context(blocking, commands)
         while line := await context.in_thread(sys.stdin.buffer.readline):
             commands.create_task(answer(context, json.loads(line)))
         for job in context.jobs.values():

@@ -23,8 +23,9 @@ _output = threading.Lock()
 
 
 class Context:
-    def __init__(self, blocking):
+    def __init__(self, blocking, commands):
         self.blocking = blocking
+        self.commands = commands
         self.handles = {}
         self.clients = []
         self.jobs = {}

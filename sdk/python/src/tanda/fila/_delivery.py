@@ -17,6 +17,7 @@ from . import _wire as wire
 from ._batcher import Batcher
 from ._failure import MAX_ERROR_LENGTH, PermanentError, describe, is_permanent
 from ._lease import Lease, LeaseTable, lease_lost
+from ._retries import Retries
 from ._router import Router
 from ._wire import Op, Reader
 
@@ -106,6 +107,8 @@ class AsyncDelivery(Envelope):
     attempt had succeeded, the `LeaseLostError` of the second has `outcome_unknown`.
     """
 
+    _retries = Retries()
+
     def __init__(
         self, reader: Reader, leases: Leases, release: Callable[["AsyncDelivery"], None]
     ) -> None:
@@ -172,7 +175,10 @@ class AsyncDelivery(Envelope):
             await self.ack()
 
     async def _fail(self, error: BaseException) -> None:
-        await (self.reject if is_permanent(error) else self.nack)(describe(error))
+        if is_permanent(error) or self.attempt >= self._retries.attempts:
+            await self.reject(describe(error))
+        else:
+            await self.nack(describe(error), retry_after=self._retries.delay(self.attempt))
 
     async def _postpone(self, prefix: str, delay: Duration, reason: str) -> None:
         _check_text("reason", reason)

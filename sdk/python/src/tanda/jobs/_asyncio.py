@@ -10,7 +10,7 @@ from .._arguments import Duration, Key
 from .._token import TokenCallback
 from ..fila import Message
 from ..fila._run import _Group
-from ..management import AsyncManagement, JobBatch, Schedule
+from ..management import AsyncManagement, JobBatch
 from ._batch import Batch
 from ._control import JobState, StoredJob, When
 from ._endpoint import client_arguments
@@ -126,12 +126,10 @@ class AsyncDefinition(BaseDefinition[P]):
         """See `Definition.send`."""
         return await self._jobs.send_message(self.message(*args, **kwargs))
 
-    async def schedule(
-        self, name: Key, when: When, /, *args: P.args, **kwargs: P.kwargs
-    ) -> Schedule:
+    async def schedule(self, name: Key, when: When, /, *args: P.args, **kwargs: P.kwargs) -> None:
         """See `Definition.schedule`."""
         message = self.message(*args, **kwargs)
-        return await self._jobs._sender.in_thread(self._jobs._control.schedule, name, when, message)
+        await self._jobs._sender.in_thread(self._jobs._control.schedule, name, when, message)
 
     async def waiting(self, limit: int = 100) -> list[StoredJob]:
         """See `Definition.waiting`."""

@@ -9,7 +9,7 @@ from typing import Any, Concatenate, Self, Unpack, cast
 from .._arguments import Duration, Key, invalid
 from ..fila import Message
 from ..fila._run import _Group
-from ..management import JobBatch, Management, Schedule
+from ..management import JobBatch, Management
 from ._batch import Batch
 from ._control import JobState, StoredJob, When
 from ._endpoint import client_arguments
@@ -161,12 +161,12 @@ class Definition(BaseDefinition[P]):
         """Send a job, and return once it is on disk. A missing queue is created."""
         return self._jobs.send_message(self.message(*args, **kwargs))
 
-    def schedule(self, name: Key, when: When, /, *args: P.args, **kwargs: P.kwargs) -> Schedule:
+    def schedule(self, name: Key, when: When, /, *args: P.args, **kwargs: P.kwargs) -> None:
         """Create or change the queue's schedule `name`, which sends this job at set times.
 
         `when` is a cron pattern in UTC, a `Cron` with a time zone, or an interval.
         """
-        return self._jobs._control.schedule(name, when, self.message(*args, **kwargs))
+        self._jobs._control.schedule(name, when, self.message(*args, **kwargs))
 
     def waiting(self, limit: int = 100) -> list[StoredJob]:
         """Return jobs that wait for a run. The option `tenant` selects those of one tenant."""

@@ -13,7 +13,7 @@ from uuid import UUID
 from .._arguments import Key, require_count, to_key
 from .._errors import InvalidArgumentError, ManagementError
 from ..fila import Message
-from ..management import Management, Schedule
+from ..management import Management
 from ._format import NAME_HEADER, Handle
 from ._queues import MAX_AGE, Queues, QueueSettings, is_missing_queue, require_settings
 from ._spec import Spec
@@ -68,13 +68,13 @@ class Control:
         self._management = management
         self._queues = queues
 
-    def schedule(self, name: Key, when: When, message: Message) -> Schedule:
+    def schedule(self, name: Key, when: When, message: Message) -> None:
         if message.delay is not None or message.idempotency_key is not None:
             raise InvalidArgumentError("a schedule takes no delay, idempotency_key or track")
         cron = Cron(when) if isinstance(when, str) else when if isinstance(when, Cron) else None
 
-        def put(message: Message) -> Schedule:
-            return self._management.set_schedule(
+        def put(message: Message) -> None:
+            self._management.set_schedule(
                 message.queue,
                 name,
                 cron=cron.pattern if cron else None,
@@ -86,11 +86,11 @@ class Control:
             )
 
         try:
-            return put(self._queues.adapt(message))
+            put(self._queues.adapt(message))
         except ManagementError as error:
             if not is_missing_queue(error):
                 raise
-        return put(self._queues.recreate(message))
+            put(self._queues.recreate(message))
 
     def status(self, handle: str) -> JobState:
         queue, _, key = parsed = Handle.parse(handle)

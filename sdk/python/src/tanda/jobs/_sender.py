@@ -31,9 +31,12 @@ class Sender:
         if (client := self._client) and client.state is not State.CLOSED:
             return client
         with self._locks.setdefault(os.getpid(), threading.RLock()):
-            if self._client is None or self._client.state is State.CLOSED:
-                self._client = Client(**self._arguments)
-            return self._client
+            if (previous := self._client) and previous.state is not State.CLOSED:
+                return previous
+            client = self._client = Client(**self._arguments)
+        if previous:  # Its handlers may need the lock before they end.
+            previous.close(0)
+        return client
 
     def send(self, message: Message) -> Receipt:
         adapted = self._queues.adapt(message)

@@ -11,6 +11,7 @@ from uuid import uuid4
 from .._arguments import Duration, Key, invalid, to_key, to_millis, to_timeout
 from .._options import PRIORITY_HEADER, TTL_HEADER
 from ..fila import Message
+from ..fila._retries import Retries
 from ._codec import encode
 from ._format import COST_HEADER, NAME_HEADER, UNIQUE_HEADER, scoped
 from ._job import current_tenant
@@ -79,8 +80,8 @@ class Spec:
         self.names = list(dict.fromkeys(require_name("a name", it) for it in (name, *former_names)))
         self.queue = require_name("queue", queue)
         self.handler = handler
-        self.attempts = attempts
-        self.backoff = backoff and [to_timeout("backoff", it) for it in backoff]
+        seconds = backoff and (to_timeout("backoff", backoff[0]), to_timeout("backoff", backoff[1]))
+        self.retries = Retries(attempts or math.inf, seconds)
         self.signature = Signature(name, handler)
         self.unique = unique and self.signature.select(unique)
 

@@ -1,0 +1,200 @@
+"""Replaces the broker in tests. It simulates neither time, retries, `unique` nor fairness.
+
+with FakeJobs(jobs) as fake:
+    sign_up("ada@example.com")
+    assert [(it.name, it.args) for it in fake.sent] == [("welcome", {"to": "ada@example.com"})]
+    fake.drain()
+"""
+
+import asyncio
+import contextvars
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+from typing import Any, NoReturn, Self
+from uuid import UUID, uuid4
+
+from .._arguments import Duration, Key, to_key
+from .._errors import TandaError
+from ..fila import Message, Receipt
+from ..fila.testing import AsyncFakeDelivery, FakeDelivery
+from ..management import JobBatch
+from ._asyncio import AsyncJobs
+from ._batch import Batch
+from ._blocking import Jobs
+from ._control import JobState, StoredJob, When
+from ._dispatcher import Dispatcher
+from ._format import NAME_HEADER, Handle
+from ._spec import Spec
+
+__all__ = ["AsyncFakeJobs", "FakeJobs", "RecordedJob"]
+
+_SETTLED: dict[str, JobState] = {"ack": "completed", "reject": "failed"}
+
+
+@dataclass
+class RecordedJob:
+    """A job that the fake has received."""
+
+    name: str
+    tenant: str
+    args: dict[str, Any]
+    """The arguments as the handler gets them, after encoding and decoding."""
+    message: Message = field(repr=False)
+    """Has the queue, the delay and the headers."""
+    state: JobState = "waiting"
+    id: UUID = field(default_factory=uuid4, compare=False)
+
+
+class _Broker:
+    """Stands in for the sender and the control of a `Jobs`."""
+
+    def __init__(self, specs: dict[tuple[str, str], Spec]) -> None:
+        self.sent: list[RecordedJob] = []
+        self.schedules: dict[str, RecordedJob] = {}
+        self._specs = specs
+
+    def spec(self, message: Message) -> Spec:
+        name = (message.headers or {}).get(NAME_HEADER, "")
+        if (spec := self._specs.get((message.queue, name))) is None:
+            raise LookupError(f"the queue {message.queue!r} has no job {name!r}; define it first")
+        return spec
+
+    def send(self, message: Message) -> Receipt:
+        key = message.idempotency_key
+        if key is not None and (first := self._find(message.queue, key)):
+            return Receipt(first.id.bytes, True)
+        self.sent.append(job := self._record(message))
+        return Receipt(job.id.bytes, False)
+
+    def send_batch(self, batch: Batch) -> JobBatch:
+        for message in [*batch.messages, *filter(None, [batch.then])]:
+            self.send(message)
+        count, tenant = len(batch.messages), str(batch.tenant or "")
+        return JobBatch(batch.name, tenant, "closed", count, count, 0, 0, 0, 0, None, True)
+
+    def schedule(self, name: Key, when: When, message: Message) -> None:
+        self.schedules[to_key("name", name)] = self._record(message)
+
+    def status(self, handle: str) -> JobState:
+        queue, _, key = Handle.parse(handle)
+        return job.state if (job := self._find(queue, key)) else "unknown"
+
+    def cancel(self, handle: str, force: bool) -> bool:
+        queue, _, key = Handle.parse(handle)
+        if (job := self._find(queue, key)) is None or job.state not in ("waiting", "failed"):
+            return False
+        job.state = "cancelled"
+        return True
+
+    def list(self, spec: Spec, failed: bool, tenant: Key | None, limit: int) -> list[StoredJob]:
+        return [
+            StoredJob(it.id, it.name, it.tenant, it.args)
+            for it in self.sent
+            if self.spec(it.message) is spec and it.state == ("failed" if failed else "waiting")
+            if tenant is None or it.tenant == str(tenant)
+        ][:limit]
+
+    def close(self, timeout: Duration) -> None:
+        pass
+
+    def _record(self, message: Message) -> RecordedJob:
+        spec, received = self.spec(message), AsyncFakeDelivery(message)
+        try:
+            args = spec.signature.decode(received.payload)
+        except ValueError as error:
+            raise TypeError(f"a worker would reject this job {spec.name!r}: {error}") from None
+        return RecordedJob(spec.name, received.fairness_key, args, message)
+
+    def _find(self, queue: str, key: Key) -> RecordedJob | None:
+        in_queue = (it for it in self.sent if it.message.queue == queue)
+        return next((it for it in in_queue if it.message.idempotency_key == key), None)
+
+
+class _AsyncSender:
+    def __init__(self, broker: _Broker) -> None:
+        self._broker = broker
+
+    async def send(self, message: Message) -> Receipt:
+        return self._broker.send(message)
+
+    async def send_batch(self, batch: Batch) -> JobBatch:
+        return self._broker.send_batch(batch)
+
+    async def in_thread(self, function: Callable[..., object], *args: object) -> object:
+        return function(*args)
+
+    async def close(self, timeout: Duration) -> None:
+        pass
+
+
+class _Fake:
+    def __init__(self, jobs: Jobs | AsyncJobs) -> None:
+        self._jobs = jobs
+        self._broker = _Broker(jobs._specs)
+        self.sent = self._broker.sent
+        """The jobs in the order of their sends, including those that have run."""
+        self.schedules = self._broker.schedules
+        """The job of each schedule, by the schedule's name."""
+
+    def __enter__(self) -> Self:
+        sender = self._broker if isinstance(self._jobs, Jobs) else _AsyncSender(self._broker)
+        parts = {"_sender": sender, "_control": self._broker, "_plan": _refuse_worker}
+        self._real = {name: getattr(self._jobs, name) for name in parts}
+        vars(self._jobs).update(parts)
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        vars(self._jobs).update(self._real)
+
+    def _waiting(self) -> Iterator[tuple[RecordedJob, Dispatcher]]:
+        for job in self.sent:  # The list grows while handlers send jobs.
+            if job.state == "waiting":
+                spec = self._broker.spec(job.message)
+                yield job, Dispatcher(spec.queue, [spec], self._jobs._middleware)
+
+
+class FakeJobs(_Fake):
+    """Inside its `with` block, `jobs` records its sends and needs no broker."""
+
+    def __init__(self, jobs: Jobs) -> None:
+        super().__init__(jobs)
+
+    def drain(self) -> None:
+        """Run each waiting job once on this thread, and then the jobs that it has sent.
+
+        A handler's error fails its job and ends the call. A postponed job waits for the next call.
+        """
+        for job, dispatcher in self._waiting():
+            delivery = FakeDelivery(job.message)
+            with _running(job, delivery):
+                contextvars.copy_context().run(dispatcher.handle, delivery)
+
+
+class AsyncFakeJobs(_Fake):
+    """`FakeJobs` for an `AsyncJobs`. It also uses a plain `with` block."""
+
+    def __init__(self, jobs: AsyncJobs) -> None:
+        super().__init__(jobs)
+
+    async def drain(self) -> None:
+        """See `FakeJobs.drain`. Each job runs in its own task."""
+        for job, dispatcher in self._waiting():
+            delivery = AsyncFakeDelivery(job.message)
+            with _running(job, delivery):
+                await asyncio.create_task(dispatcher.handle_async(delivery))
+
+
+@contextmanager
+def _running(job: RecordedJob, delivery: FakeDelivery | AsyncFakeDelivery) -> Iterator[None]:
+    delivery.id, job.state = job.id, "running"
+    try:
+        yield
+    except BaseException:
+        job.state = "failed"
+        raise
+    job.state = _SETTLED.get(it.action, "waiting") if (it := delivery.settlement) else "completed"
+
+
+def _refuse_worker(_: object) -> NoReturn:
+    raise TandaError("a fake has replaced the broker; call its `drain` instead of a worker")

@@ -1,0 +1,162 @@
+"""Named jobs against scripted peers: the upgrade, older brokers, time limits and forks."""
+
+import json
+import os
+import struct
+import subprocess
+import sys
+from collections.abc import Callable
+from typing import Any
+
+import pytest
+from peer import TIMEOUT, Connection, fila_frame, peer, until
+from test_clients import enqueue_result
+
+import tanda
+from tanda.fila import _wire as wire
+from tanda.fila._wire import Op
+from tanda.jobs import Definition, _queues
+
+Script = Callable[[Connection], None]
+
+SETTINGS = {"priority_header": "rank", "has_idempotency_keys": True}
+
+
+def read_head(link: Connection) -> str:
+    return b"".join(iter(link.input.readline, b"\r\n")).decode()
+
+
+def answer(status: int, body: object) -> Script:
+    def script(link: Connection) -> None:
+        read_head(link)
+        data = json.dumps(body).encode()
+        link.send(b"HTTP/1.1 %d X\r\ncontent-length: %d\r\n\r\n" % (status, len(data)))
+        link.send(data)
+
+    return script
+
+
+def refuse(status: int, code: str) -> Script:
+    return answer(status, {"error": {"code": code, "message": "refused"}})
+
+
+def upgrade(seen: list[Any]) -> Script:
+    def script(link: Connection) -> None:
+        seen.append(read_head(link))
+        link.send(b"HTTP/1.1 101 Switching Protocols\r\n\r\n")
+        serve_fila(link, seen)
+
+    return script
+
+
+def serve_fila(link: Connection, seen: list[Any]) -> None:
+    """Record the bodies of sends and nacks. A subscription gets one job."""
+    for op, request_id, body in link.fila():
+        if op == Op.ENQUEUE:
+            seen.append(body)
+            link.send(enqueue_result(request_id, body))
+        elif op == Op.NACK:
+            seen.append(body)
+            link.send(fila_frame(op + 1, request_id, body[:4] + b"\0"))
+        elif op == Op.CONSUME:
+            job = wire.string("jobs") + wire.string_map({"tanda-job": "a"}) + wire.blob("{}")
+            job += b"\0\0" + struct.pack(">IIIQQQ", 1, 1, 0, 1, 1, 60_001)
+            link.send(fila_frame(op + 1, request_id, b"\0\0"))
+            link.send(fila_frame(Op.DELIVERY, request_id, wire.u32(1) + bytes(16) + job))
+
+
+def define(jobs: tanda.Jobs) -> Definition[[]]:
+    return jobs.define("a")(lambda job: None)
+
+
+@pytest.mark.parametrize(
+    ("login", "authorization"),
+    [("", "Bearer env"), (":k%2Fy@", "Bearer k/y"), ("ada:p%40ss@", "Basic YWRhOnBAc3M=")],
+)
+def test_a_plain_send_needs_only_the_upgrade(
+    login: str, authorization: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    seen: list[Any] = []
+    with peer(upgrade(seen)) as address:
+        monkeypatch.setenv("TANDA_URL", f"http://{login}{address}/mq/")
+        monkeypatch.setenv("TANDA_API_KEY", "env")
+        with tanda.Jobs(vhost="a/b") as jobs:
+            define(jobs).send()
+    assert seen[0].startswith("GET /mq/api/tanda/upgrade?vhost=a%2Fb HTTP/1.1\r\n")
+    assert f"Authorization: {authorization}\r\n" in seen[0]
+
+
+@pytest.mark.parametrize("url", ["http://:secret@", "ftp://:secret@a", "http://a:secret/@b"])
+def test_the_error_of_a_malformed_url_has_no_secret(url: str) -> None:
+    with pytest.raises(tanda.InvalidArgumentError) as raised:
+        tanda.Jobs(url)
+    assert "secret" not in str(raised.value)
+
+
+def test_a_refused_upgrade_leaves_the_object_usable() -> None:
+    def greet(link: Connection) -> None:
+        read_head(link)
+        link.send(b"220 mail.example.com ready\r\n")
+
+    scripts = answer(502, "Bad Gateway"), refuse(403, "tls_required"), greet, upgrade([])
+    with peer(*scripts) as address, tanda.Jobs(f"http://{address}") as jobs:
+        job = define(jobs)
+        for text, retryable in ("HTTP 502", True), ("addresses", False), ("check the URL", False):
+            with pytest.raises(tanda.TandaError, match=text) as raised:
+                job.send()
+            assert raised.value.retryable == retryable
+        job.send()
+
+
+def test_an_older_broker_takes_only_plain_sends() -> None:
+    scripts = refuse(404, "not_found"), upgrade([])
+    with peer(*scripts) as address, tanda.Jobs(f"http://{address}") as jobs:
+        job = define(jobs)
+        with pytest.raises(tanda.ManagementError, match=r"0\.1\.5"):
+            job.options(priority=1).send()
+        job.send()
+
+
+def test_settings_come_from_a_host_that_serves_and_outlast_an_outage(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    seen: list[Any] = []
+    with (
+        peer(refuse(503, "no_quorum"), refuse(503, "no_quorum")) as first,
+        peer(answer(200, SETTINGS), refuse(503, "starting")) as second,
+        peer(lambda link: serve_fila(link, seen)) as fila,
+        tanda.Jobs(f"http://{first},{second}", addresses=fila) as jobs,
+    ):
+        job = define(jobs).options(priority=1)
+        job.send()
+        job.send()
+        monkeypatch.setattr(_queues, "MAX_AGE", 0)
+        job.send()
+    assert [b"rank" in it for it in seen] == [True] * 3
+
+
+def test_a_time_limit_on_the_last_attempt_rejects_the_job() -> None:
+    seen: list[Any] = []
+    scripts = answer(200, SETTINGS), upgrade(seen)
+    with peer(*scripts) as address, tanda.Jobs(f"http://{address}") as jobs:
+        jobs.define("a", attempts=1)(lambda job: job.delivery.cancelled.wait(TIMEOUT))
+        with jobs.start(timeout=0.01, concurrency=1):
+            until(lambda: len(seen) == 2)
+    assert b"tanda:reject:TimeoutError" in seen[1]
+
+
+def test_a_forked_child_opens_its_own_connection() -> None:
+    program = """
+import os, tanda
+jobs = tanda.Jobs(os.environ["URL"])
+job = jobs.define("a")(lambda job: None)
+if os.fork():
+    os.wait()
+job.send()
+jobs.close()
+"""
+    seen: list[Any] = []
+    with peer(upgrade(seen), upgrade(seen)) as address:
+        env = os.environ | {"URL": f"http://{address}", "PYTHONPATH": os.pathsep.join(sys.path)}
+        subprocess.run([sys.executable, "-c", program], env=env, check=True, timeout=TIMEOUT)
+    assert len(seen) == 4

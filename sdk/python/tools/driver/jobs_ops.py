@@ -1,0 +1,194 @@
+"""The `jobs.*` commands."""
+
+import asyncio
+import ssl
+from base64 import b64encode
+from concurrent.futures import Future, wait
+from contextlib import contextmanager
+from contextvars import ContextVar
+from typing import Any
+
+import tanda
+from tanda.jobs import Middleware
+
+from .context import Context, emit, in_seconds
+
+_letters = ContextVar("letters", default="")
+
+
+class _Letter(Middleware):
+    def __init__(self, letter: str) -> None:
+        self._letter = letter
+
+    @contextmanager
+    def send(self, send: Any) -> Any:
+        send.headers["seen"] = send.headers.get("seen", "") + self._letter
+        yield
+
+    @contextmanager
+    def run(self, job: Any) -> Any:
+        _letters.set(_letters.get() + self._letter)  # Only a fresh context resets this.
+        yield
+
+
+class _Handle:
+    """A worker's handlers must know its name, so each worker has its own `Jobs` here."""
+
+    def __init__(self, context: Context, options: dict[str, Any]) -> None:
+        self._context = context
+        self._options = options
+        self.declared: dict[str, dict[str, Any]] = {}
+        self.instances: list[Any] = []
+        self.jobs = self.create()
+        self.definitions: dict[str, Any] = {}
+
+    def create(self) -> Any:
+        kind = tanda.Jobs if self._context.blocking else tanda.AsyncJobs
+        self.instances.append(jobs := kind(**self._options))
+        return jobs
+
+    def define(self, jobs: Any, name: str, worker: str | None = None) -> Any:
+        def handle_blocking(job: Any, text: str, count: int = 0) -> None:
+            run = _Run(self._context, worker, job, {"text": text, "count": count})
+            while wait([run], timeout=0.01).not_done:
+                if job.delivery.cancelled.is_set():
+                    return
+            if child := run.result().get("child"):
+                self.child(**child)
+            run.end()
+
+        async def handle(job: Any, text: str, count: int = 0) -> None:
+            run = _Run(self._context, worker, job, {"text": text, "count": count})
+            if child := (await asyncio.wrap_future(run)).get("child"):
+                await self.child(**child)
+            run.end()
+
+        handler = handle_blocking if self._context.blocking else handle
+        return jobs.define(name, **self.declared[name])(handler)
+
+    def child(self, name: str, args: dict[str, Any], tenant: str | None = None) -> Any:
+        return self.definitions[name].options(tenant=tenant).send(**args)
+
+    def select(self, name: str, **options: Any) -> Any:
+        return self.definitions[name].options(**in_seconds(options))
+
+    def close(self) -> Any:
+        async def close_all() -> None:
+            for jobs in reversed(self.instances):
+                await jobs.close()
+
+        if self._context.blocking:
+            return [jobs.close() for jobs in reversed(self.instances)]
+        return close_all()
+
+
+class _Run(Future[dict[str, Any]]):
+    def __init__(self, context: Context, worker: str | None, job: Any, args: object) -> None:
+        super().__init__()
+        self.set_running_or_notify_cancel()
+        context.jobs[number := next(context.numbers)] = self
+        seen = {"name": job.name, "args": args, "tenant": job.tenant, "attempt": job.attempt}
+        seen |= {"is_last": job.is_last_attempt, "middleware": _letters.get()}
+        emit({"event": "run", "worker": worker, "run": number, **seen})
+
+    def finish(self, outcome: dict[str, Any] | Exception) -> None:
+        if not self.done():
+            self.set_result(outcome if isinstance(outcome, dict) else {"error": str(outcome)})
+
+    def end(self) -> None:
+        if error := (outcome := self.result()).get("error"):
+            raise (tanda.PermanentError if outcome.get("permanent") else RuntimeError)(error)
+
+
+async def open(context: Context, jobs: str, middleware: bool = False, **options: Any) -> None:
+    if tls := options.get("tls"):
+        options["tls"] = ssl.create_default_context(cafile=tls["ca"])
+    options["middleware"] = [_Letter("a"), _Letter("b")] if middleware else []
+    context.handles[jobs] = handle = _Handle(context, options)
+    context.clients.append(handle)
+
+
+async def define(
+    context: Context, jobs: _Handle, name: str, unique: bool = False, **options: Any
+) -> None:
+    if backoff := options.get("backoff"):
+        options["backoff"] = backoff["initial_ms"] / 1000, backoff["max_ms"] / 1000
+    jobs.declared[name] = options | {"unique": (lambda text: text) if unique else None}
+    jobs.definitions[name] = jobs.define(jobs.jobs, name)
+
+
+async def send(context: Context, jobs: _Handle, args: Any, **options: Any) -> object:
+    sent = await context.call(jobs.select(**options).send, **args)
+    return {"id": str(sent.id), "duplicate": sent.duplicate, "handle": sent.handle}
+
+
+async def message(context: Context, jobs: _Handle, args: Any, **options: Any) -> object:
+    created = jobs.select(**options).message(**args)
+    fields = "queue", "headers", "fairness_key", "idempotency_key"
+    payload = b64encode(created.payload).decode()
+    return {"payload": payload, **{it: getattr(created, it) for it in fields}}
+
+
+async def send_batch(
+    context: Context, jobs: _Handle, batch: str, items: Any, final: Any = None, **options: Any
+) -> None:
+    messages = [jobs.select(**options).message(**it) for it in items]
+    then = final and jobs.select(**options | {"name": final["name"]}).message(**final["args"])
+    await context.call(jobs.jobs.send_batch, batch, messages, then=then)
+
+
+async def schedule(
+    context: Context, jobs: _Handle, schedule: str, cron: str, args: Any, **options: Any
+) -> None:
+    await context.call(jobs.select(**options).schedule, schedule, cron, **args)
+
+
+async def status(context: Context, jobs: _Handle, handle: str) -> object:
+    return {"state": await context.call(jobs.jobs.status, handle)}
+
+
+async def cancel(context: Context, jobs: _Handle, handle: str, force: bool = False) -> object:
+    return {"cancelled": await context.call(jobs.jobs.cancel, handle, force=force)}
+
+
+async def list_jobs(context: Context, jobs: _Handle, name: str, state: str) -> object:
+    found = await context.call(getattr(jobs.definitions[name], state))
+    return {"jobs": [{"id": str(it.id), "args": it.args, "tenant": it.tenant} for it in found]}
+
+
+async def start(
+    context: Context, jobs: _Handle, worker: str, names: list[str], concurrency: int
+) -> None:
+    async def report() -> None:
+        try:
+            await context.call(started.wait)
+        except tanda.TandaError as error:
+            emit({"event": "failed", "worker": worker, "message": str(error)})
+
+    instance = jobs.create()
+    definitions = {it: jobs.define(instance, it, worker) for it in jobs.declared}
+    only = [definitions[it] for it in names]
+    started = instance.start(only=only, concurrency=concurrency, grace=0.1)
+    context.handles[worker] = started, context.commands.create_task(report())
+
+
+async def finish(context: Context, run: int, **outcome: Any) -> None:
+    context.jobs[run].finish(outcome)
+
+
+async def stop(context: Context, worker: str) -> None:
+    started, reporting = context.handles[worker]
+    started.stop()
+    await reporting
+
+
+async def close(context: Context, jobs: _Handle) -> None:
+    await context.call(jobs.close)
+
+
+async def run(context: Context, op: str, /, **command: Any) -> object:
+    if "jobs" in command and op != "open":
+        command["jobs"] = context.handles[command["jobs"]]
+    if (function := globals().get("list_jobs" if op == "list" else op)) is None:
+        raise NotImplementedError(op)
+    return await function(context, **command)
