@@ -18,7 +18,7 @@ fix: setup
 
 lint: setup
 	$(BIN)/biome ci --error-on-warnings
-	$(BIN)/tsc --noEmit
+	$(BIN)/tsc --project test
 
 build: setup
 	node scripts/build.js --no-types

@@ -18,7 +18,7 @@ const output = (value) => renamed(value, (key) => snake(key).replace(/_at$/, "_a
 
 export const message = ({ payload, json, headers, ...rest }) => ({
   ...input(rest),
-  headers,
+  headers: headers ?? undefined,
   ...(json === undefined ? { payload: fromBase64(payload) } : { json }),
 });
 const present = ({ payload, headers, ...rest }) => ({

@@ -1,5 +1,5 @@
 /**
- * The Fila client: work queues with leases, throttles and batches. `Management` controls them.
+ * Named jobs (`defineJob` and `Jobs`), and below them the Fila client and `Management`.
  * FireMQ has its own entry point, `tanda-client/firemq`.
  * @module
  */
@@ -17,6 +17,11 @@ export type { Producer } from "./fila/producer.js";
 export { type RunOptions, runWorkers } from "./fila/run.js";
 export type { Tracer } from "./fila/tracer.js";
 export type { StopOptions, Worker } from "./fila/worker.js";
+export { defineJob, type JobDefinition } from "./jobs/definition.js";
+export { Jobs } from "./jobs/jobs.js";
+export type * from "./jobs/model.js";
+export type { StandardSchema } from "./jobs/schema.js";
+export type { JobWorker } from "./jobs/worker.js";
 export { Management } from "./management/client.js";
 export { ManagementError } from "./management/errors.js";
 export type * from "./management/model.js";

@@ -1,27 +1,65 @@
 /**
- * OpenTelemetry spans for the Fila client. Only this entry point needs `@opentelemetry/api`.
+ * OpenTelemetry spans for jobs and the Fila client. Only this entry point needs `@opentelemetry/api`.
  * @module
  */
 
+import { unescape as decode } from "node:querystring";
 import {
   type Attributes,
   type Context,
   context,
   createTraceState,
   isSpanContextValid,
+  propagation,
   ROOT_CONTEXT,
   type Span,
+  type Tracer as SpanFactory,
   SpanKind,
   SpanStatusCode,
   type TracerProvider,
   trace,
 } from "@opentelemetry/api";
+import { errorText } from "./core/error-text.js";
 import type { Delivery } from "./fila/delivery.js";
-import type { Message } from "./fila/model.js";
+import { JOB_HEADER } from "./fila/message.js";
+import type { Message, Sent } from "./fila/model.js";
 import type { Tracer } from "./fila/tracer.js";
+import type { JobMessage, Middleware } from "./jobs/model.js";
 
 // W3C Trace Context, section 3.2. The official propagator is part of the SDK, not of the API.
 const TRACEPARENT = /^(?!ff)([\da-f]{2})-([\da-f]{32})-([\da-f]{16})-([\da-f]{2})(-.*)?$/;
+// W3C Baggage, section 3.3.2.
+const BAGGAGE_LENGTH_MAX = 8192;
+
+/** The options of `tracing`. */
+export interface TracingOptions {
+  /** Default: the global provider. */
+  provider?: TracerProvider;
+  /** Stores the sender's baggage in the job, and restores it for the handler. Default: `false`. */
+  baggage?: boolean;
+}
+
+/**
+ * Returns a middleware for `Jobs`. Each job gets the span `send NAME`, and each run its child
+ * `process NAME`. Both record their exceptions.
+ */
+export function tracing({ provider, baggage = false }: TracingOptions = {}): Middleware {
+  const tracer = (provider ?? trace.getTracerProvider()).getTracer("tanda");
+  return {
+    send(message, next) {
+      const name = message.headers[JOB_HEADER] ?? message.queue;
+      return traceSend(tracer, name, baggage ? injectBaggage(message) : message, (it, span) =>
+        recording(span, name, () => next(it)),
+      );
+    },
+    run({ name, delivery }, next) {
+      const run = (span: Span) => recording(span, name, next);
+      return traceProcess(tracer, name, delivery, (span) =>
+        baggage ? context.with(extractBaggage(delivery), () => run(span)) : run(span),
+      );
+    },
+  };
+}
 
 /**
  * Returns the `tracer` option of `connect`. Each message gets the span `send QUEUE`, and each run of
@@ -30,30 +68,53 @@ const TRACEPARENT = /^(?!ff)([\da-f]{2})-([\da-f]{32})-([\da-f]{16})-([\da-f]{2}
 export function openTelemetry(provider: TracerProvider = trace.getTracerProvider()): Tracer {
   const tracer = provider.getTracer("tanda");
   return {
-    send(message, next) {
-      const options = { kind: SpanKind.PRODUCER, attributes: attributesOf("send", message) };
-      const parent = extract(message) ?? context.active();
-      const span = tracer.startSpan(`send ${message.queue}`, options, parent);
-      return endAfter(span, async () => {
-        const sent = await next(inject(message, span));
-        span.setAttribute("messaging.message.id", sent.id);
-        return sent;
-      });
-    },
-    process(delivery, next) {
-      const attributes = {
-        ...attributesOf("process", delivery),
-        "messaging.message.id": delivery.id,
-        "messaging.tanda.attempt": delivery.attempt,
-      };
-      return tracer.startActiveSpan(
-        `process ${delivery.queue}`,
-        { kind: SpanKind.CONSUMER, attributes },
-        extract(delivery) ?? ROOT_CONTEXT,
-        (span) => endAfter(span, next, delivery),
-      );
-    },
+    send: (message, next) => traceSend(tracer, message.queue, message, (it) => next(it)),
+    process: (delivery, next) => traceProcess(tracer, delivery.queue, delivery, () => next()),
   };
+}
+
+function traceSend<M extends Message>(
+  tracer: SpanFactory,
+  name: string,
+  message: M,
+  next: (message: M, span: Span) => Promise<Sent>,
+): Promise<Sent> {
+  const options = { kind: SpanKind.PRODUCER, attributes: attributesOf("send", message) };
+  const span = tracer.startSpan(`send ${name}`, options, extract(message) ?? context.active());
+  return endAfter(span, async () => {
+    const sent = await next(inject(message, span), span);
+    span.setAttribute("messaging.message.id", sent.id);
+    return sent;
+  });
+}
+
+function traceProcess(
+  tracer: SpanFactory,
+  name: string,
+  delivery: Delivery,
+  next: (span: Span) => Promise<void>,
+): Promise<void> {
+  const attributes = {
+    ...attributesOf("process", delivery),
+    "messaging.message.id": delivery.id,
+    "messaging.tanda.attempt": delivery.attempt,
+  };
+  return tracer.startActiveSpan(
+    `process ${name}`,
+    { kind: SpanKind.CONSUMER, attributes },
+    extract(delivery) ?? ROOT_CONTEXT,
+    (span) => endAfter(span, () => next(span), delivery),
+  );
+}
+
+async function recording<T>(span: Span, job: string, work: () => Promise<T>): Promise<T> {
+  span.setAttribute("messaging.tanda.job", job);
+  try {
+    return await work();
+  } catch (error) {
+    span.recordException(error instanceof Error ? error : errorText(error));
+    throw error;
+  }
 }
 
 function attributesOf(operation: string, { queue, fairnessKey }: Message): Attributes {
@@ -70,7 +131,7 @@ async function endAfter<T>(span: Span, work: () => Promise<T>, delivery?: Delive
   try {
     return await work();
   } catch (error) {
-    // The span omits the error's message, which may quote a payload.
+    // The status omits the error's message, which may quote a payload.
     const name = error instanceof Error ? error.name : "_OTHER";
     span.setAttribute("error.type", delivery?.cancelCause ?? name);
     span.setStatus({ code: SpanStatusCode.ERROR });
@@ -89,11 +150,30 @@ function extract({ headers = {} }: Message): Context | undefined {
   return trace.setSpanContext(ROOT_CONTEXT, { ...parent, traceState });
 }
 
-function inject(message: Message, span: Span): Message {
+function inject<M extends Message>(message: M, span: Span): M {
   if (message.headers?.traceparent || !isSpanContextValid(span.spanContext())) return message;
   const { traceId, spanId, traceFlags, traceState } = span.spanContext();
   const traceparent = `00-${traceId}-${spanId}-${traceFlags.toString(16).padStart(2, "0")}`;
   const tracestate = traceState?.serialize();
   const headers = { ...message.headers, traceparent, ...(tracestate && { tracestate }) };
   return { ...message, headers };
+}
+
+function injectBaggage(message: JobMessage): JobMessage {
+  let baggage = "";
+  for (const [name, { value }] of propagation.getBaggage(context.active())?.getAllEntries() ?? []) {
+    const member = `${baggage && ","}${encodeURIComponent(name)}=${encodeURIComponent(value)}`;
+    if (baggage.length + member.length <= BAGGAGE_LENGTH_MAX) baggage += member;
+  }
+  return baggage ? { ...message, headers: { baggage, ...message.headers } } : message;
+}
+
+function extractBaggage({ headers }: Delivery): Context {
+  let baggage = propagation.createBaggage();
+  for (const member of headers.baggage?.split(",") ?? []) {
+    const [, name, value = ""] = /^([^=;]+)=([^;]*)/.exec(member) ?? [];
+    // Unlike `decodeURIComponent`, this function accepts an invalid escape.
+    if (name) baggage = baggage.setEntry(decode(name.trim()), { value: decode(value.trim()) });
+  }
+  return propagation.setBaggage(context.active(), baggage);
 }

@@ -1,12 +1,11 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { test } from "node:test";
-import { runInNewContext } from "node:vm";
 import { Inbox } from "../dist/esm/core/subscription.js";
 import { Delivery } from "../dist/esm/fila/delivery.js";
 import { FilaError } from "../dist/esm/fila/errors.js";
 import { PermanentError } from "../dist/esm/fila/failure.js";
-import { checkHandler, ignoresSignal } from "../dist/esm/fila/handler.js";
+import { checkHandler, processorOf } from "../dist/esm/fila/handler.js";
 import { Pacer } from "../dist/esm/fila/pacer.js";
 import { Renewals } from "../dist/esm/fila/renewal.js";
 import { Slots } from "../dist/esm/fila/slots.js";
@@ -37,7 +36,7 @@ function start(handler, ids, leaseMs = 60_000, extend = () => new Promise(() => 
     inbox.push(new Delivery(message, leases, () => credits.push(log.join())));
   }
   const settings = {
-    handler,
+    processor: processorOf(handler),
     slots: new Slots(1, new Pacer()),
     renewals: new Renewals(),
     report() {},
@@ -194,25 +193,4 @@ test("credit follows the settlement", async () => {
   await until(() => credits.length > 0);
   await worker.stop();
   assert.deepEqual(credits, ["ack a"]);
-});
-
-test("every handler that can read its signal gets one", () => {
-  // The formatter would rewrite some of these forms.
-  const ignores = (source) => ignoresSignal(runInNewContext(`(${source})`));
-  for (const source of ["() => 0", "job => 0", "async (job) => 0", "async function f(job) {}"]) {
-    assert.equal(ignores(source), true, source);
-  }
-  for (const source of [
-    "(job, signal) => 0",
-    "(job, signal = f()) => 0",
-    "(job = f(), signal) => 0",
-    "(...all) => (job) => 0",
-    "function (job) { return arguments[1]; }",
-    "function (job) { return eval(job); }",
-    "function /* (job) */ (job, signal) {}",
-    "((job, signal) => 0).bind(null)",
-    "new Proxy((job) => 0, {})",
-  ]) {
-    assert.equal(ignores(source), false, source);
-  }
 });

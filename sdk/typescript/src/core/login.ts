@@ -5,6 +5,9 @@ import type { Log } from "./log.js";
 import type { TokenCallback } from "./options.js";
 import { type Owner, type Token, TokenCache } from "./token.js";
 
+/** The codes of Fila, FireMQ and the HTTP upgrade. */
+const REFUSALS = ["Unauthorized", 403, "unauthorized"];
+
 /** Logs a client's connections in with tokens, and renews each login while its connection lasts. */
 export class TokenLogin {
   readonly #tokens: TokenCache;
@@ -24,7 +27,7 @@ export class TokenLogin {
     try {
       connection = await dial(token.reveal());
     } catch (cause) {
-      const refused = cause instanceof BrokerError && ["Unauthorized", 403].includes(cause.code);
+      const refused = cause instanceof BrokerError && REFUSALS.includes(cause.code);
       if (!refused || !this.#hasLoggedIn) throw cause;
       // Unlike a password, the next token may be accepted, so the client keeps reconnecting.
       this.#tokens.invalidate(token);

@@ -14,6 +14,7 @@ import type { Network } from "./pool.js";
 import { Producer } from "./producer.js";
 import { enqueue } from "./protocol.js";
 import type { Tracer } from "./tracer.js";
+import { dialUpgrade, type Upgrade } from "./upgrade.js";
 
 /** The options of `connect`. */
 export interface FilaOptions extends ClientOptions, HeaderNames {
@@ -47,9 +48,18 @@ const FILA_OPTIONS: Known<FilaOptions> = {
  * Connects to a broker's Fila listener. For a cluster, pass the `host:port` of each node, as an
  * array or separated by commas. Rejects if no address accepts the connection.
  */
-export async function connect(
+export function connect(
   addresses: string | readonly string[] = "127.0.0.1:5555",
   options: FilaOptions = {},
+): Promise<FilaClient> {
+  return open(addresses, options);
+}
+
+/** @internal With `upgrade`, the addresses are those of HTTP listeners. */
+export async function open(
+  addresses: string | readonly string[],
+  options: FilaOptions,
+  upgrade?: Upgrade,
 ): Promise<FilaClient> {
   const seeds = (typeof addresses === "string" ? addresses.split(",") : addresses).map((seed) =>
     seed.trim(),
@@ -73,10 +83,14 @@ export async function connect(
   };
   for (const seed of seeds) parse(seed);
   const network: Network = {
+    onlySeeds: upgrade !== undefined,
     lookup: (address) => lookup(parse(address).host),
     async open(attempt, signal, token) {
       const { tcpKeepaliveMs } = cluster.link;
-      const dial = dialSocket(attempt, { ...parse(attempt.address), secure: tls, tcpKeepaliveMs });
+      const socket = { ...parse(attempt.address), secure: tls, tcpKeepaliveMs };
+      const dial = upgrade
+        ? dialUpgrade(attempt, socket, upgrade, token)
+        : dialSocket(attempt, socket);
       const connection = new FilaConnection(attempt, cluster.link);
       await connection.open(dial, { apiKey, token, name, keepaliveMs }, signal);
       return connection;

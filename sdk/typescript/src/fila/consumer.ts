@@ -4,8 +4,9 @@ import type { Subscription } from "../core/subscription.js";
 import type { Known } from "../core/unknown-options.js";
 import type { Cluster } from "./cluster.js";
 import type { Delivery } from "./delivery.js";
-import { checkHandler, type Handler, ignoresSignal } from "./handler.js";
+import { type Handler, type Processor, processorOf } from "./handler.js";
 import { Leases } from "./leases.js";
+import { JOB_HEADER } from "./message.js";
 import type { Throttle } from "./model.js";
 import { Pacer } from "./pacer.js";
 import { Renewals } from "./renewal.js";
@@ -87,7 +88,11 @@ export class Consumer {
 
   /** Starts to run `handler` for each message of a queue, and renews the leases meanwhile. */
   async work(queue: string, handler: Handler, options: WorkOptions = {}): Promise<Worker> {
-    checkHandler(handler);
+    return this.process(queue, processorOf(handler), options);
+  }
+
+  /** @internal */
+  async process(queue: string, processor: Processor, options: WorkOptions): Promise<Worker> {
     const concurrency = integer("concurrency", options.concurrency ?? 1, 1);
     const renewIntervalMs = integer("renewIntervalMs", options.renewIntervalMs ?? 5000, 1);
     const { timeoutMs, throttles, signal, onError } = options;
@@ -99,11 +104,11 @@ export class Consumer {
       // The application's callback must not run, or throw, in the middle of a state change.
       if (onError) return queueMicrotask(() => onError(error, delivery));
       const message = delivery ? `, message ${delivery.id}, attempt ${delivery.attempt}` : "";
-      log.write(event, `queue "${queue}"${message}`, error);
+      const job = delivery?.headers[JOB_HEADER];
+      log.write(event, `queue "${queue}"${job ? `, job "${job}"` : ""}${message}`, error);
     };
     const worker = new Worker(subscription, {
-      handler,
-      omitSignal: ignoresSignal(handler),
+      processor,
       slots: new Slots(concurrency, this.#pacer),
       renewals: this.#renewals,
       timeoutMs,

@@ -12,6 +12,19 @@ import { isPermanent } from "./failure.js";
  */
 export type Handler = (delivery: Delivery, signal: AbortSignal) => unknown;
 
+/** What a worker does with each delivery. */
+export interface Processor {
+  /** Reading `source.signal` creates the signal, which is slow in Node. */
+  handle(delivery: Delivery, source: { readonly signal: AbortSignal }): unknown;
+  /** Settles a delivery for which `handle` has thrown or exceeded its time limit. */
+  settleFailure(delivery: Delivery, error: unknown): Promise<void>;
+}
+
+export function processorOf(handler: Handler): Processor {
+  checkHandler(handler);
+  return { handle: (delivery, { signal }) => handler(delivery, signal), settleFailure };
+}
+
 /** Refuses a handler that would fail every message. */
 export function checkHandler(handler: unknown): void {
   if (typeof handler !== "function") {
@@ -20,16 +33,6 @@ export function checkHandler(handler: unknown): void {
   if (Object.prototype.toString.call(handler).endsWith("GeneratorFunction]")) {
     throw new TypeError("the handler is a generator function; pass an ordinary or async function");
   }
-}
-
-/**
- * Whether a handler certainly cannot read its second argument. Its `length` does not tell, because
- * that omits default and rest parameters.
- */
-export function ignoresSignal(handler: Handler): boolean {
-  const source = Function.prototype.toString.call(handler);
-  const hasAtMostOneParameter = /^[\w$ ]*(\([\w$]*\)|=>)/.test(source);
-  return hasAtMostOneParameter && !/\b(arguments|eval|native code)\b/.test(source);
 }
 
 /** Refuses the result of a handler that has not done its work. */

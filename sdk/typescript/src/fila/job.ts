@@ -5,7 +5,7 @@ import { isFailover } from "./cluster.js";
 import type { Delivery } from "./delivery.js";
 import { leaseLost } from "./errors.js";
 import type { CancelCause } from "./failure.js";
-import { checkResult, type Handler, settleFailure } from "./handler.js";
+import { checkResult, type Processor } from "./handler.js";
 import type { Renewals } from "./renewal.js";
 import type { Slots } from "./slots.js";
 import type { Tracer } from "./tracer.js";
@@ -14,8 +14,7 @@ const SETTLE_RETRY_MS = 100;
 
 /** What the jobs of one worker share. */
 export interface JobContext {
-  handler: Handler;
-  omitSignal: boolean;
+  processor: Processor;
   slots: Slots;
   renewals: Renewals;
   timeoutMs?: number;
@@ -79,7 +78,7 @@ export class Job {
   }
 
   async #handleInTime(): Promise<Settle> {
-    const { timeoutMs, tracer, report } = this.#context;
+    const { processor, timeoutMs, tracer, report } = this.#context;
     const cancellation = this.#cancellation;
     const delivery = this.#delivery;
     const timer = timeoutMs && setTimeout(() => this.#timeOut(), timeoutMs);
@@ -94,7 +93,8 @@ export class Job {
     } catch (error) {
       const event = cancellation.aborted ? "the handler was cancelled" : "the handler failed";
       report(event, error, delivery);
-      if (delivery.cancelCause !== "shutdown") return () => settleFailure(delivery, error);
+      if (delivery.cancelCause !== "shutdown")
+        return () => processor.settleFailure(delivery, error);
       // An earlier requeue would let the job run twice at once.
       if (started) await this.#handlerAwaited.promise;
       return () => delivery.requeue();
@@ -107,11 +107,10 @@ export class Job {
 
   /** Holds the slot and its credit for as long as the handler runs, even if it ignores its signal. */
   async #handle(): Promise<void> {
-    const { handler, omitSignal, slots } = this.#context;
-    const signal = omitSignal ? undefined : this.#cancellation.signal;
+    const { processor, slots } = this.#context;
     this.#delivery.setHandling(true);
     try {
-      checkResult(await handler(this.#delivery, signal as AbortSignal));
+      checkResult(await processor.handle(this.#delivery, this.#cancellation));
     } finally {
       this.#delivery.setHandling(false);
       slots.release();

@@ -3,6 +3,7 @@
 import { integer } from "../core/errors.js";
 import type { JsonMessage, Key, Message, MessageInput } from "./model.js";
 
+export const JOB_HEADER = "tanda-job";
 export const PRIORITY_HEADER = "tanda-priority";
 export const TTL_HEADER = "tanda-ttl-ms";
 

@@ -8,6 +8,8 @@ export const NODES_MAX = 64;
 
 /** Resolves addresses, and runs the handshake. */
 export interface Network {
+  /** Whether the client must ignore the addresses that the broker names. */
+  onlySeeds?: boolean;
   lookup(address: string): Promise<string[]>;
   open(attempt: Attempt, signal: AbortSignal, token?: string): Promise<FilaConnection>;
 }
@@ -35,6 +37,7 @@ export class Pool {
     const known =
       this.#live().findLast((each) => each.address === address) ?? this.#dials.get(address);
     if (known) return known;
+    if (this.#network.onlySeeds) throw new ConnectionError(`${address} is not an HTTP listener`);
     if (this.#connections.size + this.#dials.size >= NODES_MAX) {
       throw new ConnectionError(`${address} would exceed the limit of ${NODES_MAX} nodes`);
     }

@@ -1,8 +1,16 @@
 import process from "node:process";
 import { noop, onAbort } from "../core/async.js";
-import type { StopOptions, Worker } from "./worker.js";
+import type { StopOptions } from "./worker.js";
 
 const SIGNALS = ["SIGTERM", "SIGINT"] as const;
+
+/** A `Worker` or a `JobWorker`. */
+export interface Runnable {
+  readonly done: Promise<void>;
+  /** @internal */
+  readonly subscriptionEnded: Promise<void>;
+  stop(options?: StopOptions): Promise<void>;
+}
 
 /** The options of `runWorkers`. */
 export interface RunOptions extends StopOptions {
@@ -16,7 +24,7 @@ export interface RunOptions extends StopOptions {
  * with that error. The workers' clients stay open.
  */
 export async function runWorkers(
-  workers: Iterable<Worker | Promise<Worker>>,
+  workers: Iterable<Runnable | Promise<Runnable>>,
   { timeoutMs, signal }: RunOptions = {},
 ): Promise<void> {
   const starts = Array.from(workers, (worker) => Promise.resolve(worker));

@@ -6,7 +6,7 @@ import { type Known, UnknownOptions } from "../core/unknown-options.js";
 import { toKey } from "../fila/message.js";
 import type { Key, MessageInput, Throttle } from "../fila/model.js";
 import type { Producer } from "../fila/producer.js";
-import { ManagementError } from "./errors.js";
+import { isRefusal, ManagementError } from "./errors.js";
 import {
   enabled,
   type ScheduleResponse,
@@ -20,7 +20,7 @@ import {
   toSchedule,
   toScheduleRequest,
 } from "./fields.js";
-import { Http, segment, stringify } from "./http.js";
+import { Http, queuePath, segment, stringify } from "./http.js";
 import { countStored, requireComplete, toJobs } from "./job-batches.js";
 import type * as model from "./model.js";
 import { compare, DEFAULTS, type Setting } from "./settings.js";
@@ -54,15 +54,18 @@ type Page<T> = Record<"schedules" | "batches", T[]> & { next_cursor: string | nu
  * connection open, and repeats no request.
  */
 export class Management {
-  readonly #http: Http;
+  readonly #http: Pick<Http, "request">;
   readonly #log: Log;
   readonly #vhost: string | undefined;
 
   /** `url` is the broker's HTTP listener, such as `http://127.0.0.1:15672`. */
-  constructor(url: string, options: model.ManagementOptions = {}) {
+  constructor(url: string, options?: model.ManagementOptions);
+  /** @internal */
+  constructor(http: Pick<Http, "request">, options: model.ManagementOptions);
+  constructor(url: string | Pick<Http, "request">, options: model.ManagementOptions = {}) {
     this.#log = new Log(options.log);
     new UnknownOptions(this.#log).checkClient("Management", options, OPTIONS);
-    this.#http = new Http(url, options);
+    this.#http = typeof url === "object" && "request" in url ? url : new Http(url, options);
     this.#vhost = options.vhost === undefined ? undefined : segment("vhost", options.vhost);
   }
 
@@ -83,7 +86,7 @@ export class Management {
       await this.#http.request("POST", path, signal, { ...DEFAULTS, ...wanted });
       return true;
     } catch (error) {
-      if (!(error instanceof ManagementError && error.code === "queue_exists")) throw error;
+      if (!isRefusal(error, "queue_exists")) throw error;
     }
     const current: { settings: Record<string, Setting> } = await this.#http.request(
       "GET",
@@ -254,7 +257,7 @@ export class Management {
    * have idempotency keys, the call is safe to repeat within the queue's `dedup-window`.
    */
   async sendJobBatch(
-    producer: Producer,
+    producer: Pick<Producer, "sendBatch">,
     queue: string,
     name: Key,
     messages: Iterable<MessageInput>,
@@ -374,7 +377,6 @@ export class Management {
   }
 
   #path(queue: string): string {
-    const scope = this.#vhost === undefined ? "" : `/vhosts/${this.#vhost}`;
-    return `/api/tanda${scope}/queues/${segment("the queue", queue)}`;
+    return queuePath(queue, this.#vhost);
   }
 }

@@ -18,3 +18,28 @@ export class ManagementError extends BrokerError<string> {
     if (!code) this.message = message;
   }
 }
+
+interface ErrorBody {
+  error?: string | { code?: string; message?: string; hint?: string };
+  reason?: string;
+}
+
+/** The error for a response of `host`. `advice` replaces the broker's hint. */
+export function refusal(
+  host: string,
+  status: number,
+  body: ErrorBody | undefined,
+  advice?: string,
+): ManagementError {
+  const error = typeof body?.error === "string" ? { code: body.error } : body?.error;
+  if (typeof error?.code !== "string") {
+    const message = `${host} answered ${status}, but not as a broker; check the URL`;
+    return new ManagementError(status, "", message);
+  }
+  const parts = [error.message ?? body?.reason, advice ?? error.hint];
+  return new ManagementError(status, error.code, parts.filter(Boolean).join("; "));
+}
+
+export function isRefusal(error: unknown, ...codes: string[]): error is ManagementError {
+  return error instanceof ManagementError && codes.includes(error.code);
+}

@@ -5,7 +5,7 @@ import { abortable, deferred, onAbort } from "../core/async.js";
 import { ConnectionError, integer, ProtocolError } from "../core/errors.js";
 import { connectionFailed, nodeTlsOptions } from "../core/socket.js";
 import { type Token, TokenCache } from "../core/token.js";
-import { ManagementError } from "./errors.js";
+import { refusal } from "./errors.js";
 import type { ManagementOptions } from "./model.js";
 
 const RESPONSE_BYTES_MAX = 16 * 1024 * 1024;
@@ -47,14 +47,7 @@ export class Http {
     if (token && status === 401) this.#tokens?.invalidate(token);
     const json = status === 204 ? {} : parse(text);
     if (status < 300 && json) return json;
-    const { error, reason } = json ?? {};
-    const code = error?.code ?? error;
-    if (typeof code !== "string") {
-      const message = `${this.#url.host} answered ${status}, but not as a broker; check the URL`;
-      throw new ManagementError(status, "", message);
-    }
-    const message = [error.message ?? reason, error.hint].filter(Boolean).join("; ");
-    throw new ManagementError(status, code, message);
+    throw refusal(this.#url.host, status, json);
   }
 
   #exchange(method: string, route: string, signal?: AbortSignal, body?: string, token?: Token) {
@@ -102,6 +95,12 @@ export function segment(what: string, name: string): string {
   throw new TypeError(`${what} is ${JSON.stringify(name)}, which a URL cannot contain`);
 }
 
+/** `vhost` is a result of `segment`. */
+export function queuePath(queue: string, vhost: string | undefined): string {
+  const scope = vhost === undefined ? "" : `/vhosts/${vhost}`;
+  return `/api/tanda${scope}/queues/${segment("the queue", queue)}`;
+}
+
 /** `JSON.stringify` turns NaN into `null`, which would remove a limit or pause for ever. */
 export function stringify(body: object): string {
   return JSON.stringify(body, (name, value) => {
@@ -110,7 +109,7 @@ export function stringify(body: object): string {
   });
 }
 
-function parse(text: string) {
+export function parse(text: string) {
   try {
     return JSON.parse(text);
   } catch {
@@ -118,7 +117,7 @@ function parse(text: string) {
   }
 }
 
-function authorization({ apiKey, token, username, password }: ManagementOptions) {
+export function authorization({ apiKey, token, username, password }: ManagementOptions) {
   if (token && (apiKey ?? username ?? password) !== undefined) {
     throw new TypeError("the credentials are ambiguous; pass token without apiKey or a user");
   }

@@ -1,0 +1,97 @@
+// The driver's commands for named jobs.
+
+import { defineJob, Jobs, PermanentError } from "tanda-client";
+import { camel, mapEntries, toBase64 } from "./driver.js";
+
+/** `{ text: string, count?: integer }` as a Standard Schema. */
+const schema = {
+  "~standard": {
+    validate: ({ text, count = 0 }) =>
+      typeof text === "string" && Number.isInteger(count)
+        ? { value: { text, count } }
+        : { issues: [{ message: "text must be a string, and count an integer" }] },
+  },
+};
+
+const camelKeys = (fields) => mapEntries(fields, (name, it) => [camel(name), it ?? undefined]);
+
+const appending = (letter) => ({
+  send: (message, next) =>
+    next({
+      ...message,
+      headers: { ...message.headers, seen: (message.headers.seen ?? "") + letter },
+    }),
+  run(job, next) {
+    job.context.seen = (job.context.seen ?? "") + letter;
+    return next();
+  },
+});
+
+/** Each command gets the runner's handle, the definition that `name` selects, and the rest. */
+const commands = (driver) => ({
+  define: ({ definitions }, _, { backoff, unique, ...options }, name) => {
+    options.backoff = backoff && camelKeys(backoff);
+    options.unique = unique ? ({ text }) => text : undefined;
+    definitions.set(name, defineJob(name, { ...options, schema }));
+  },
+  send: ({ jobs }, job, { args, ...options }) => jobs.send(job, args, options),
+  message: (_, job, { args, ...options }) => {
+    const { queue, payload, headers, fairnessKey, idempotencyKey } = job.message(args, options);
+    const keys = { fairness_key: fairnessKey, idempotency_key: idempotencyKey };
+    return { queue, payload: toBase64(Buffer.from(payload)), headers, ...keys };
+  },
+  send_batch: ({ jobs, definitions }, job, { batch, items, tenant, final }) =>
+    jobs.sendBatch(job, batch, items, {
+      tenant,
+      final: final && { job: definitions.get(final.name), args: final.args },
+    }),
+  schedule: ({ jobs }, job, { schedule, args, ...options }) =>
+    jobs.schedule(job, schedule, args, options),
+  status: async ({ jobs }, _, { handle }) => ({ state: (await jobs.status(handle)).state }),
+  cancel: async ({ jobs }, _, { handle, force }) => ({
+    cancelled: await jobs.cancel(handle, { force }),
+  }),
+  list: async ({ jobs }, job, { state }) => ({ jobs: await jobs.list(job, state) }),
+  start: (opened, _, { worker, names, concurrency }) => {
+    const run = handler(driver, opened, worker);
+    const handlers = names.map((name) => opened.definitions.get(name).handle(run));
+    const started = opened.jobs.start(handlers, { concurrency });
+    driver.handles.set(worker, started);
+    started.done.catch(({ message }) => driver.emit({ event: "failed", worker, message }));
+  },
+  finish: (_, __, { run, ...outcome }) => driver.handles.get(run)(outcome),
+  stop: (_, __, { worker }) => driver.handles.get(worker).stop({ timeoutMs: 100 }),
+  close: ({ jobs }) => jobs.close({ timeoutMs: 100 }),
+});
+
+const handler =
+  (driver, { jobs, definitions }, worker) =>
+  async (args, { name, tenant, attempt, isLastAttempt, context, signal }) => {
+    const { error, permanent, child } = await new Promise((resolve) => {
+      signal.addEventListener("abort", () => resolve({}));
+      const fields = { name, args, tenant, attempt, is_last: isLastAttempt };
+      const run = driver.register(resolve);
+      driver.emit({ event: "run", worker, run, ...fields, middleware: context.seen });
+    });
+    if (child) await jobs.send(definitions.get(child.name), child.args, { tenant: child.tenant });
+    if (error != null) throw permanent ? new PermanentError(error) : new Error(error);
+  };
+
+export const jobs = (readTls) => (driver) => ({
+  "jobs.open": ({ jobs: handle, tls, middleware, ...options }) => {
+    const jobs = new Jobs({
+      ...camelKeys(options),
+      tls: tls ? readTls(tls) : undefined,
+      middleware: middleware ? [appending("a"), appending("b")] : [],
+    });
+    driver.handles.set(handle, { jobs, definitions: new Map() });
+    driver.clients.add(jobs);
+  },
+  ...mapEntries(commands(driver), (op, run) => [
+    `jobs.${op}`,
+    ({ jobs: handle, name, ...args }) => {
+      const opened = driver.handles.get(handle);
+      return run(opened, opened?.definitions.get(name), camelKeys(args), name);
+    },
+  ]),
+});

@@ -1,0 +1,43 @@
+import type { Body } from "../core/bytes.js";
+import type { FilaClient } from "../fila/client.js";
+import type { Sent } from "../fila/model.js";
+import type { Runnable } from "../fila/run.js";
+import type { Management } from "../management/client.js";
+import type { ScheduleSpec } from "../management/model.js";
+import type { Dispatcher } from "./dispatcher.js";
+import type { Reference } from "./keys.js";
+import type { JobMessage, JobStatus, JobWorkerOptions } from "./model.js";
+
+export interface StoredJob {
+  id: string;
+  tenant: string;
+  payload: Body;
+  error?: string;
+}
+
+export interface Batch {
+  queue: string;
+  name: string;
+  tenant: string;
+  messages: JobMessage[];
+  final: JobMessage | undefined;
+  /** Sends one message through the middleware. */
+  send(message: JobMessage): Promise<Sent>;
+}
+
+/** Where `Jobs` keeps its jobs: in a broker, or in memory for tests. */
+export interface Backend {
+  readonly management: Management;
+  readonly lookup: {
+    status(job: Reference): Promise<JobStatus>;
+    cancel(job: Reference, force: boolean): Promise<boolean>;
+    list(queue: string, name: string, state: "waiting" | "failed"): AsyncIterable<StoredJob>;
+  };
+  client(): Promise<FilaClient>;
+  send(message: JobMessage, signal?: AbortSignal): Promise<Sent>;
+  sendBatch(batch: Batch): Promise<void>;
+  schedule(name: string, message: JobMessage, times: ScheduleSpec): Promise<void>;
+  /** Resolves once the worker has subscribed. `signal` ends the wait for that. */
+  work(dispatcher: Dispatcher, options: JobWorkerOptions, signal: AbortSignal): Promise<Runnable>;
+  close(timeoutMs: number): Promise<void>;
+}

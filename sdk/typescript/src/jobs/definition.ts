@@ -1,0 +1,142 @@
+import { AsyncLocalStorage } from "node:async_hooks";
+import { integer } from "../core/errors.js";
+import { Log } from "../core/log.js";
+import { type Known, UnknownOptions } from "../core/unknown-options.js";
+import { permanent } from "../fila/failure.js";
+import { checkHandler } from "../fila/handler.js";
+import { JOB_HEADER, prepare, toKey } from "../fila/message.js";
+import type { Key } from "../fila/model.js";
+import { scoped } from "./keys.js";
+import type { Job, JobHandler, JobMessage, JobOptions, MessageOptions } from "./model.js";
+import { describeIssues, type StandardSchema } from "./schema.js";
+
+export const COST_HEADER = "tanda-cost";
+export const UNIQUE_HEADER = "tanda-unique";
+
+const OPTIONS: Known<JobOptions<never>> = {
+  queue: true,
+  schema: true,
+  attempts: true,
+  backoff: true,
+  formerNames: true,
+  unique: true,
+};
+
+/** @internal The tenant of the running handler. */
+export const currentTenant = new AsyncLocalStorage<string>();
+/** @internal The queues for which the process has a definition with `unique`. */
+export const uniqueQueues = new Set<string>();
+
+/** Defines a job. Its arguments have the type of `schema`, or the type that you pass as `Input`. */
+export function defineJob<Input extends object = Record<string, unknown>, Args = Input>(
+  name: string,
+  options: JobOptions<Input, Args> = {},
+): JobDefinition<Input, Args> {
+  if (typeof name !== "string" || name === "") {
+    throw new TypeError(`the job's name is ${JSON.stringify(name)}; pass a text`);
+  }
+  new UnknownOptions(new Log()).check("defineJob", options, OPTIONS);
+  const { attempts, backoff, schema, unique } = options;
+  if (attempts !== undefined) integer("attempts", attempts, 1);
+  if (backoff) {
+    const initialMs = integer("backoff.initialMs", backoff.initialMs, 0);
+    integer("backoff.maxMs", backoff.maxMs, initialMs, Number.MAX_SAFE_INTEGER);
+  }
+  if (schema && !schema["~standard"]) {
+    throw new TypeError(`the schema of "${name}" has no "~standard"; pass a Standard Schema`);
+  }
+  const definition = new JobDefinition(name, options);
+  if (unique) uniqueQueues.add(definition.queue);
+  return definition;
+}
+
+/** The name, queue and arguments of a job, which its senders and its workers share. */
+export class JobDefinition<Input, Args = Input> {
+  readonly name: string;
+  readonly queue: string;
+  /** The current name, and then the former ones. */
+  readonly names: readonly string[];
+  readonly options: Readonly<Omit<JobOptions<Input>, "schema">> & {
+    readonly schema?: StandardSchema<unknown, Args>;
+  };
+
+  /** @internal */
+  constructor(name: string, options: JobOptions<Input, Args>) {
+    this.name = name;
+    this.queue = options.queue ?? "jobs";
+    this.names = [...new Set([name].concat(options.formerNames ?? []))];
+    this.options = { ...options };
+  }
+
+  /**
+   * Pairs the job with a function, for `Jobs.run`. Returning completes the job, and throwing fails
+   * the attempt. Throwing a `PermanentError` fails the job without a retry.
+   */
+  handle(handler: (args: Args, job: Job) => unknown): JobHandler {
+    checkHandler(handler);
+    const run = (job: Job) => {
+      const args = this.decode(job.delivery.json({ permanent: true }));
+      return this.options.schema
+        ? Promise.resolve(args).then((it) => handler(it, job))
+        : handler(args as Args, job);
+    };
+    return { definition: this, run };
+  }
+
+  /** Builds the job's message without I/O or validation. `Jobs.sendMessage` sends it. */
+  message(args: Input, options: MessageOptions = {}): JobMessage {
+    const { name, queue } = this;
+    const payload = JSON.stringify(args);
+    if (!payload?.startsWith("{")) throw this.#invalid("they are not an object");
+    const tenant = tenantOf(options.tenant);
+    const scope = (what: string, key: Key) => scoped(name, tenant, keyText(what, key));
+    const { priority, ttlMs, delayMs, cost, idempotencyKey } = options;
+    const headers: Record<string, string> = Object.assign({}, options.headers);
+    headers["content-type"] = "application/json";
+    headers[JOB_HEADER] = name;
+    if (cost !== undefined) headers[COST_HEADER] = costText(cost);
+    const { unique } = this.options;
+    if (unique) headers[UNIQUE_HEADER] = scope("the result of unique", unique(args));
+    const prepared = prepare({ queue, payload, headers, priority, ttlMs, delayMs }, {});
+    return {
+      queue,
+      payload,
+      headers: prepared.headers ?? headers,
+      fairnessKey: tenant || undefined,
+      idempotencyKey: idempotencyKey == null ? undefined : scope("idempotencyKey", idempotencyKey),
+      delayMs: prepared.delayMs,
+    };
+  }
+
+  /** @internal Returns a promise only with a schema, because each promise costs CPU time. */
+  decode(json: unknown): Args | Promise<Args> {
+    if (typeof json !== "object" || json === null || Array.isArray(json)) {
+      throw permanent(this.#invalid("they are not an object"));
+    }
+    const { schema } = this.options;
+    if (!schema) return json as Args;
+    return Promise.resolve(schema["~standard"].validate(json)).then((result) => {
+      if (result.issues) throw permanent(this.#invalid(describeIssues(result.issues)));
+      return result.value;
+    });
+  }
+
+  #invalid(problem: string): TypeError {
+    return new TypeError(`the arguments of the job "${this.name}" are invalid: ${problem}`);
+  }
+}
+
+export function tenantOf(given: Key | undefined): string {
+  return keyText("tenant", given ?? currentTenant.getStore() ?? "");
+}
+
+function costText(cost: number): string {
+  return `${integer("cost", cost > 0 ? Math.ceil(cost) : cost, 0, Number.MAX_SAFE_INTEGER)}`;
+}
+
+/** A missing field would otherwise give all jobs the key "undefined". */
+function keyText(what: string, key: Key): string {
+  const text = toKey<never>(what, key);
+  if (typeof text === "string") return text;
+  throw new TypeError(`${what} has the type ${typeof key}; use a string or a number`);
+}

@@ -1,0 +1,135 @@
+import { backoff } from "../core/async.js";
+import type { Log } from "../core/log.js";
+import type { Delivery } from "../fila/delivery.js";
+import { isPermanent, PermanentError } from "../fila/failure.js";
+import { checkResult, type Processor } from "../fila/handler.js";
+import { JOB_HEADER } from "../fila/message.js";
+import { currentTenant } from "./definition.js";
+import type { Job, JobHandler, Middleware } from "./model.js";
+
+const UNKNOWN_DELAY_MS = 10_000;
+
+type SignalSource = { readonly signal: AbortSignal };
+
+/** Runs the jobs of one queue by their names, and applies the retry rules of their definitions. */
+export class Dispatcher implements Processor {
+  readonly queue: string;
+
+  readonly #handlers = new Map<string | undefined, JobHandler>();
+  readonly #middleware: Middleware[];
+  readonly #log: Log;
+  #ceiling: () => number | null | undefined = () => undefined;
+
+  /** Returns one dispatcher for each queue of `handlers`. */
+  static byQueue(
+    handlers: readonly JobHandler[],
+    middleware: readonly Middleware[],
+    log: Log,
+  ): Dispatcher[] {
+    if (!handlers.every((it) => it?.definition)) {
+      throw new TypeError("a handler has no definition; pass the result of job.handle(function)");
+    }
+    const queues = new Set(handlers.map((it) => it.definition.queue));
+    return Array.from(queues, (queue) => new Dispatcher(queue, handlers, middleware, log));
+  }
+
+  private constructor(
+    queue: string,
+    handlers: readonly JobHandler[],
+    middleware: readonly Middleware[],
+    log: Log,
+  ) {
+    this.queue = queue;
+    this.#middleware = middleware.filter((it) => it.run);
+    this.#log = log;
+    for (const handler of handlers.filter((it) => it.definition.queue === queue)) {
+      for (const name of handler.definition.names) {
+        if (this.has(name)) throw new TypeError(`the job "${name}" has two handlers; remove one`);
+        this.#handlers.set(name, handler);
+      }
+    }
+  }
+
+  has(name: string | undefined): boolean {
+    return this.#handlers.has(name);
+  }
+
+  /** `ceiling` returns the queue's current `max-attempts`. */
+  useCeiling(ceiling: () => number | null | undefined): void {
+    this.#ceiling = ceiling;
+    const max = ceiling() ?? Infinity;
+    for (const { definition } of new Set(this.#handlers.values())) {
+      const { attempts = 0 } = definition.options;
+      if (attempts <= max) continue;
+      const problem = `the job "${definition.name}" has ${attempts} attempts`;
+      const advice = `raise max-attempts of the queue "${this.queue}", which is ${max}`;
+      this.#log.write("the queue limits a job's attempts", `${problem}; ${advice}`);
+    }
+  }
+
+  handle(delivery: Delivery, source: SignalSource): unknown {
+    const handler = this.#handlers.get(delivery.headers[JOB_HEADER]);
+    if (!handler) return this.#postponeUnknown(delivery);
+    const { name, options } = handler.definition;
+    const { attempts = Infinity } = options;
+    if (delivery.attempt > attempts) {
+      throw new PermanentError(`the job "${name}" has used all its attempts (${attempts})`);
+    }
+    const limit = Math.min(attempts, this.#ceiling() ?? Infinity);
+    const job = new Run(name, delivery, limit, source);
+    return currentTenant.run(job.tenant, () => this.#run(handler, job, 0));
+  }
+
+  settleFailure(delivery: Delivery, error: unknown): Promise<void> {
+    const options = this.#handlers.get(delivery.headers[JOB_HEADER])?.definition.options;
+    const { attempts = Infinity, backoff: delays } = options ?? {};
+    if (isPermanent(error) || delivery.attempt >= attempts) return delivery.reject(error);
+    if (!delays) return delivery.nack(error);
+    // With an initial delay of 0, an infinite power would give NaN.
+    const delayMs = backoff(Math.min(delivery.attempt - 1, 64), delays.initialMs, delays.maxMs);
+    return delivery.nack(error, { retryAfterMs: delayMs * (1 - Math.random() / 2) });
+  }
+
+  #run(handler: JobHandler, job: Job, depth: number): unknown {
+    const middleware = this.#middleware[depth];
+    if (!middleware) return handler.run(job);
+    const next = async () => checkResult(await this.#run(handler, job, depth + 1));
+    return middleware.run?.(job, next);
+  }
+
+  /** During a deployment, a newer worker may know the name. */
+  #postponeUnknown(delivery: Delivery): Promise<void> {
+    const name = delivery.headers[JOB_HEADER];
+    const reason = name
+      ? `the worker has no handler for the job "${name}"`
+      : `the message has no header ${JOB_HEADER}`;
+    this.#log.write("a job is postponed", `queue "${this.queue}", message ${delivery.id}`, reason);
+    return delivery.postpone(UNKNOWN_DELAY_MS * (0.8 + 0.4 * Math.random()), reason);
+  }
+}
+
+class Run implements Job {
+  readonly id: string;
+  readonly name: string;
+  readonly tenant: string;
+  readonly attempt: number;
+  readonly isLastAttempt: boolean;
+  readonly context: Record<string, unknown> = {};
+  readonly delivery: Delivery;
+
+  readonly #source: SignalSource;
+
+  constructor(name: string, delivery: Delivery, limit: number, source: SignalSource) {
+    this.id = delivery.id;
+    this.name = name;
+    this.tenant = delivery.fairnessKey;
+    this.attempt = delivery.attempt;
+    this.isLastAttempt = delivery.attempt >= limit;
+    this.delivery = delivery;
+    this.#source = source;
+  }
+
+  get signal(): AbortSignal {
+    return this.#source.signal;
+  }
+}

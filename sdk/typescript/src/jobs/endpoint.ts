@@ -1,0 +1,100 @@
+import process from "node:process";
+import { ConnectionError } from "../core/errors.js";
+import { type FilaClient, type FilaOptions, open } from "../fila/client.js";
+import { isRefusal } from "../management/errors.js";
+import { authorization, Http, queuePath, segment } from "../management/http.js";
+import type { ManagementOptions } from "../management/model.js";
+import type { JobsOptions } from "./model.js";
+
+const URL_FORM = /^(https?):\/\/(?:([^:/]*):([^/]*)@)?([^@/?#\s]+)(\/[^@?#\s]*)?$/i;
+/** The request had no effect, and another node may serve it. */
+const NOT_READY = ["no_quorum", "no_leader", "catching_up", "starting"];
+
+/** The hosts and the login of a broker, for HTTP requests and Fila connections. */
+export class Endpoint {
+  readonly #options: JobsOptions;
+  readonly #login: ManagementOptions;
+  readonly #secure: boolean;
+  readonly #prefix: string;
+  readonly #vhost: string | undefined;
+  readonly #addresses: string[];
+  readonly #hosts: Http[];
+  /** The host that has answered last. */
+  #preferred = 0;
+
+  constructor(options: JobsOptions) {
+    const url = options.url ?? (process.env.TANDA_URL || "http://127.0.0.1:15672");
+    const [, scheme, user, password, hosts, path = ""] = URL_FORM.exec(url) ?? [];
+    if (!scheme || !hosts) throw invalidUrl();
+    this.#options = options;
+    this.#login = loginOf(options, user, password);
+    this.#secure = scheme.toLowerCase() === "https";
+    this.#prefix = path.replace(/\/$/, "");
+    this.#vhost = options.vhost === undefined ? undefined : segment("vhost", options.vhost);
+    const port = this.#secure ? 443 : 80;
+    this.#addresses = hosts.split(",").map((it) => (/:\d+$/.test(it) ? it : `${it}:${port}`));
+    const tls = this.#secure || !options.addresses ? options.tls : undefined;
+    this.#hosts = this.#addresses.map(
+      (it) => new Http(`${scheme}://${it}${path}`, { ...this.#login, tls }),
+    );
+  }
+
+  queuePath(queue: string): string {
+    return queuePath(queue, this.#vhost);
+  }
+
+  /** Tries the hosts in turn, as long as the request has had no effect. */
+  async request<T>(...request: Parameters<Http["request"]>): Promise<T> {
+    const first = this.#preferred;
+    for (let tried = 0; ; tried++) {
+      const index = (first + tried) % this.#hosts.length;
+      try {
+        return await (this.#hosts[index] as Http).request<T>(...request);
+      } catch (error) {
+        if (!isUnreachable(error)) throw error;
+        this.#preferred = (index + 1) % this.#hosts.length;
+        if (tried + 1 === this.#hosts.length) throw error;
+      }
+    }
+  }
+
+  connect(overrides: FilaOptions): Promise<FilaClient> {
+    const { addresses, name, log, waitMs, tls = this.#secure } = this.#options;
+    const { apiKey, token } = this.#login;
+    const options = { apiKey, token, tls, name, log, waitMs, resend: true, ...overrides };
+    if (addresses) return open(addresses, options);
+    const query = this.#vhost === undefined ? "" : `?vhost=${this.#vhost}`;
+    const path = `${this.#prefix}/api/tanda/upgrade${query}`;
+    return open(this.#addresses, options, { path, ...authorization(this.#login) });
+  }
+}
+
+export function isUnreachable(error: unknown): boolean {
+  return error instanceof ConnectionError ? !error.outcomeUnknown : isRefusal(error, ...NOT_READY);
+}
+
+/** An option overrides the login of the URL, which overrides `TANDA_API_KEY`. */
+function loginOf({ apiKey, token }: JobsOptions, user = "", password?: string): ManagementOptions {
+  if (token) return { apiKey, token };
+  if (apiKey === undefined && user) {
+    return { username: decoded(user), password: decoded(password ?? "") };
+  }
+  const key = apiKey ?? (password ? decoded(password) : process.env.TANDA_API_KEY || undefined);
+  // A line break would end the header of the upgrade.
+  if (key === undefined || /^[!-~]+$/.test(key)) return { apiKey: key };
+  throw new TypeError("the API key is empty or has a space or line break; pass only its secret");
+}
+
+function decoded(text: string): string {
+  try {
+    return decodeURIComponent(text);
+  } catch {
+    throw invalidUrl();
+  }
+}
+
+/** The error omits the URL, which could contain a password. */
+function invalidUrl(): TypeError {
+  const form = "http[s]://[USER:PASSWORD@]HOST:PORT[,HOST:PORT...][/PREFIX]";
+  return new TypeError(`the URL is invalid; use ${form}, and percent-encode the login`);
+}

@@ -1,0 +1,242 @@
+import { randomUUID } from "node:crypto";
+import { Condition, noop, settledWithin } from "../core/async.js";
+import { toBytes, toText } from "../core/bytes.js";
+import { ClosedError, integer } from "../core/errors.js";
+import { Log } from "../core/log.js";
+import type { Abortable, CloseOptions } from "../core/options.js";
+import { type Known, UnknownOptions } from "../core/unknown-options.js";
+import type { FilaClient } from "../fila/client.js";
+import type { Sent } from "../fila/model.js";
+import { runWorkers } from "../fila/run.js";
+import type { Management } from "../management/client.js";
+import type { Backend } from "./backend.js";
+import { Broker } from "./broker.js";
+import { type JobDefinition, tenantOf, UNIQUE_HEADER, uniqueQueues } from "./definition.js";
+import { Dispatcher } from "./dispatcher.js";
+import { parseHandle, toHandle } from "./keys.js";
+import type * as model from "./model.js";
+import { JobWorker } from "./worker.js";
+
+const OPTIONS: Known<model.JobsOptions> = {
+  url: true,
+  apiKey: true,
+  token: true,
+  vhost: true,
+  tls: true,
+  addresses: true,
+  name: true,
+  middleware: true,
+  log: true,
+  onStatus: true,
+  waitMs: true,
+};
+const MESSAGE_OPTIONS: Known<model.MessageOptions> = {
+  tenant: true,
+  delayMs: true,
+  priority: true,
+  ttlMs: true,
+  cost: true,
+  idempotencyKey: true,
+  headers: true,
+};
+const SEND_OPTIONS: Known<model.SendOptions> = { ...MESSAGE_OPTIONS, track: true, signal: true };
+const BATCH_OPTIONS: Known<model.BatchOptions<never, never>> = { ...MESSAGE_OPTIONS, final: true };
+
+/** Sends and runs named jobs. It connects at first use, and creates the queues that are missing. */
+export class Jobs {
+  readonly #backend: Backend;
+  readonly #middleware: readonly model.Middleware[];
+  readonly #log: Log;
+  readonly #unknownOptions: UnknownOptions;
+  readonly #workers = new Set<JobWorker>();
+  readonly #sendEnded = new Condition();
+  #sends = 0;
+  #closing = false;
+
+  constructor(options?: model.JobsOptions);
+  /** @internal */
+  constructor(options: model.JobsOptions, backend: Backend);
+  constructor(options: model.JobsOptions = {}, backend?: Backend) {
+    if (typeof options !== "object") {
+      throw new TypeError(`the options have the type ${typeof options}; pass { url }`);
+    }
+    this.#log = new Log(options.log);
+    this.#unknownOptions = new UnknownOptions(this.#log);
+    this.#unknownOptions.checkClient("Jobs", options, OPTIONS);
+    this.#middleware = [...(options.middleware ?? [])];
+    this.#backend = backend ?? new Broker(options, this.#log);
+  }
+
+  /** The management client, with the same hosts and login. */
+  get management(): Management {
+    return this.#backend.management;
+  }
+
+  /** Returns the Fila client, which `close` closes. */
+  client(): Promise<FilaClient> {
+    return this.#backend.client();
+  }
+
+  /** Sends a job, and resolves once it is on disk. */
+  send<Input>(
+    job: JobDefinition<Input, unknown>,
+    args: NoInfer<Input>,
+    options: model.SendOptions & { track: true },
+  ): Promise<model.Tracked>;
+  send<Input>(
+    job: JobDefinition<Input, unknown>,
+    args: NoInfer<Input>,
+    options?: model.SendOptions,
+  ): Promise<Sent>;
+  send<Input>(job: JobDefinition<Input, unknown>, args: Input, options: model.SendOptions = {}) {
+    return this.#sending(async () => {
+      this.#unknownOptions.check("send", options, SEND_OPTIONS);
+      const needsKey = options.track && options.idempotencyKey == null;
+      const given = needsKey ? { ...options, idempotencyKey: randomUUID() } : options;
+      const message = job.message(args, given);
+      if (job.options.schema) await validate(job, message);
+      const sent = await this.#send(message, options.signal);
+      if (!options.track) return sent;
+      return { ...sent, handle: toHandle(message.queue, message.idempotencyKey ?? "") };
+    });
+  }
+
+  /** Sends the result of `JobDefinition.message`, for example from an outbox. */
+  sendMessage(message: model.JobMessage, { signal }: Abortable = {}): Promise<Sent> {
+    return this.#sending(() => {
+      // The relay of an outbox may not have the definition.
+      if (UNIQUE_HEADER in message.headers) uniqueQueues.add(message.queue);
+      return this.#send(message, signal);
+    });
+  }
+
+  /** Sends one job for each item, and closes their batch. After a failed send, it stays open. */
+  sendBatch<Input, Final>(
+    job: JobDefinition<Input, unknown>,
+    name: string,
+    items: Iterable<NoInfer<Input>>,
+    options: model.BatchOptions<NoInfer<Input>, Final> = {},
+  ): Promise<void> {
+    return this.#sending(async () => {
+      this.#unknownOptions.check("sendBatch", options, BATCH_OPTIONS);
+      const tenant = tenantOf(options.tenant);
+      const build = (args: Input) => {
+        const idempotencyKey = options.idempotencyKey?.(args);
+        return job.message(args, { ...options, tenant, idempotencyKey });
+      };
+      const messages = Array.from(items, build);
+      for (const message of messages) await validate(job, message);
+      const last = options.final;
+      const final = last && (await validate(last.job, last.job.message(last.args, { tenant })));
+      const send = (message: model.JobMessage) => this.#send(message);
+      await this.#backend.sendBatch({ queue: job.queue, name, tenant, messages, final, send });
+    });
+  }
+
+  /** Creates or changes the schedule `name`. An application can call this at every start. */
+  schedule<Input>(
+    job: JobDefinition<Input, unknown>,
+    name: string,
+    args: NoInfer<Input>,
+    { tenant, ...times }: model.ScheduleOptions,
+  ): Promise<void> {
+    return this.#sending(async () => {
+      await this.#backend.schedule(name, await validate(job, job.message(args, { tenant })), times);
+    });
+  }
+
+  /** Finds a job that was sent with `track`, until the queue's `dedup-window` after its end. */
+  async status(handle: string): Promise<model.JobStatus> {
+    return this.#backend.lookup.status(parseHandle(handle));
+  }
+
+  /** Removes a tracked job, and returns `false` if it is gone. A running job needs `force`. */
+  async cancel(handle: string, { force = false }: { force?: boolean } = {}): Promise<boolean> {
+    return this.#backend.lookup.cancel(parseHandle(handle), force);
+  }
+
+  /** Returns the waiting or the failed jobs of a definition, of all tenants. */
+  async list<Args>(
+    job: JobDefinition<never, Args>,
+    state: "waiting" | "failed",
+    { limit = 1000 }: model.ListOptions = {},
+  ): Promise<model.ListedJob<Args>[]> {
+    if (state !== "waiting" && state !== "failed") {
+      throw new TypeError(`the state is ${JSON.stringify(state)}; use "waiting" or "failed"`);
+    }
+    integer("limit", limit, 1);
+    const found: model.ListedJob<Args>[] = [];
+    for (const name of job.names) {
+      for await (const { payload, ...rest } of this.#backend.lookup.list(job.queue, name, state)) {
+        const decode = async () => job.decode(JSON.parse(toText(toBytes(payload))));
+        const args = await decode().catch(() => undefined);
+        if (found.push({ ...rest, args }) === limit) return found;
+      }
+    }
+    return found;
+  }
+
+  /** Starts to run jobs in the background. If the broker is down, the worker waits for it. */
+  start(handlers: readonly model.JobHandler[], options: model.JobWorkerOptions = {}): JobWorker {
+    if (this.#closing) throw new ClosedError();
+    if (handlers.length === 0) throw new TypeError("the list of handlers is empty; pass one");
+    const starters = this.dispatchers(handlers).map(
+      (it) => (signal: AbortSignal) => this.#backend.work(it, options, signal),
+    );
+    const worker = new JobWorker(starters, (error) => {
+      if (options.onError) queueMicrotask(() => options.onError?.(error));
+      else this.#log.write("the worker cannot start", error);
+    });
+    this.#workers.add(worker);
+    void worker.done.catch(noop).then(() => this.#workers.delete(worker));
+    return worker;
+  }
+
+  /**
+   * Runs jobs until SIGTERM, SIGINT or `signal`, and rejects if the worker fails. Running jobs then
+   * get `graceMs` to finish, by default 30,000.
+   */
+  async run(
+    handlers: readonly model.JobHandler[],
+    { graceMs, signal, ...options }: model.JobWorkerOptions & Abortable & { graceMs?: number } = {},
+  ): Promise<void> {
+    await runWorkers([this.start(handlers, options)], { timeoutMs: graceMs, signal });
+  }
+
+  /** Stops the workers, waits for the sends that have started, and disconnects. */
+  async close({ timeoutMs = 5000 }: CloseOptions = {}): Promise<void> {
+    this.#closing = true;
+    const deadline = performance.now() + timeoutMs;
+    const leftMs = () => Math.max(0, deadline - performance.now());
+    await Promise.all(Array.from(this.#workers, (worker) => worker.stop({ timeoutMs })));
+    while (this.#sends > 0 && leftMs() > 0) await settledWithin(leftMs(), this.#sendEnded.wait());
+    await this.#backend.close(leftMs());
+  }
+
+  /** @internal */
+  protected dispatchers(handlers: readonly model.JobHandler[]): Dispatcher[] {
+    return Dispatcher.byQueue(handlers, this.#middleware, this.#log);
+  }
+
+  async #sending<T>(work: () => Promise<T>): Promise<T> {
+    this.#sends++;
+    try {
+      return await work();
+    } finally {
+      if (--this.#sends === 0) this.#sendEnded.notify();
+    }
+  }
+
+  #send(message: model.JobMessage, signal?: AbortSignal, depth = 0): Promise<Sent> {
+    const middleware = this.#middleware[depth];
+    if (!middleware) return this.#backend.send(message, signal);
+    const next = (it: model.JobMessage) => this.#send(it, signal, depth + 1);
+    return middleware.send ? middleware.send(message, next) : next(message);
+  }
+}
+
+/** Decodes a message as its worker will, so that the sender learns of invalid arguments. */
+async function validate(job: JobDefinition<never, unknown>, message: model.JobMessage) {
+  if (job.options.schema) await job.decode(JSON.parse(message.payload));
+  return message;
+}

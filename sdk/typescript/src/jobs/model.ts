@@ -1,0 +1,164 @@
+// The values that `defineJob` and `Jobs` take and return.
+
+import type { Abortable, ClientOptions, TlsOptions } from "../core/options.js";
+import type { WorkOptions } from "../fila/consumer.js";
+import type { Delivery } from "../fila/delivery.js";
+import type { Key, Sent } from "../fila/model.js";
+import type { ScheduleSpec } from "../management/model.js";
+import type { JobDefinition } from "./definition.js";
+import type { StandardSchema } from "./schema.js";
+
+/** The options of `defineJob`. A sender passes `Input`, and the handler receives `Args`. */
+export interface JobOptions<Input, Args = Input> {
+  /** Default: `jobs`. */
+  queue?: string;
+  /** Validates the arguments, as JSON has encoded them, before each send and each run. */
+  schema?: StandardSchema<Input, Args>;
+  /** The job fails for good after this many runs. The queue's `max-attempts` also applies. */
+  attempts?: number;
+  /** The retry delay doubles, and jitter shortens it by up to half. Default: the queue's delay. */
+  backoff?: { initialMs: number; maxMs: number };
+  /** Workers also run the jobs that were sent under these names. */
+  formerNames?: readonly string[];
+  /** A tenant's jobs with the same key run one at a time, and only the latest one runs next. */
+  unique?: (args: Input) => Key;
+}
+
+/** The options of `Jobs`. */
+export interface JobsOptions extends Pick<ClientOptions, "token" | "log" | "onStatus" | "waitMs"> {
+  /**
+   * The HTTP listeners, as `http[s]://[USER:PASSWORD@]HOST:PORT[,HOST:PORT...][/PREFIX]`. A password
+   * without a user is an API key. Default: `TANDA_URL`, or else `http://127.0.0.1:15672`.
+   */
+  url?: string;
+  /** Default: `TANDA_API_KEY`, unless there is another login. */
+  apiKey?: string;
+  vhost?: string;
+  tls?: TlsOptions;
+  /**
+   * The `host:port` of the Fila listeners, for a broker that refuses HTTP upgrades. The client uses
+   * TLS for them if `tls` is set or the URL has `https`.
+   */
+  addresses?: readonly string[];
+  /** The client's name in lists of connections and in histories. */
+  name?: string;
+  /** The first middleware is the outermost. */
+  middleware?: readonly Middleware[];
+}
+
+/** The options of one job. An option that the queue would ignore fails the send. */
+export interface MessageOptions {
+  /** `""` means no tenant. Default: the tenant of the handler that sends the job. */
+  tenant?: Key;
+  delayMs?: number;
+  /** From 0 to 255; a higher one runs first. */
+  priority?: number;
+  /** The job expires after this time. */
+  ttlMs?: number;
+  /** What the job counts as in throttles that count cost. */
+  cost?: number;
+  /** The queue drops a later job with the same name, tenant and key, within its `dedup-window`. */
+  idempotencyKey?: Key;
+  headers?: Record<string, string>;
+}
+
+/** The options of `Jobs.send`. */
+export interface SendOptions extends MessageOptions, Abortable {
+  /** Returns a `handle` for `status` and `cancel`. */
+  track?: boolean;
+}
+
+/** A job that was sent with `track`. */
+export interface Tracked extends Sent {
+  /** Any SDK can use this text to find the job. */
+  handle: string;
+}
+
+/** A job as a Fila message. It survives `JSON.stringify`, so an outbox can store it. */
+export interface JobMessage {
+  queue: string;
+  /** The arguments as JSON. */
+  payload: string;
+  /** `tanda-job` has the job's name. */
+  headers: Record<string, string>;
+  /** The tenant. */
+  fairnessKey?: string;
+  idempotencyKey?: string;
+  delayMs?: number;
+}
+
+/** The options of `Jobs.sendBatch`. */
+export interface BatchOptions<Input, Final> extends Omit<MessageOptions, "idempotencyKey"> {
+  /** With a key for each job, the call is safe to repeat. */
+  idempotencyKey?: (args: Input) => Key;
+  /** The broker sends this job for the same tenant, once the batch has finished. */
+  final?: { job: JobDefinition<Final, unknown>; args: NoInfer<Final> };
+}
+
+/** The options of `Jobs.schedule`. Pass `cron` or `everyMs`. */
+export interface ScheduleOptions extends Omit<ScheduleSpec, "message"> {
+  tenant?: Key;
+}
+
+/** The options of `Jobs.start`. They apply to each queue. */
+export type JobWorkerOptions = Omit<WorkOptions, "signal">;
+
+/** One run of a job. */
+export interface Job {
+  /** The ID that `send` has returned. */
+  readonly id: string;
+  /** The current name of the definition. */
+  readonly name: string;
+  /** Empty if the job has no tenant. */
+  readonly tenant: string;
+  /** 1 for the first run. */
+  readonly attempt: number;
+  /** Whether a failure of this run fails the job for good. */
+  readonly isLastAttempt: boolean;
+  /** Aborted after `timeoutMs`, a lost lease, or the grace period of a shutdown. */
+  readonly signal: AbortSignal;
+  /** Values that the middleware and the handler share. Each run starts with an empty object. */
+  readonly context: Record<string, unknown>;
+  /** The message, with its `headers` and methods such as `postpone` and `coolDown`. */
+  readonly delivery: Delivery;
+}
+
+/** A definition with the function that runs it. `JobDefinition.handle` creates it. */
+export interface JobHandler {
+  readonly definition: JobDefinition<never, unknown>;
+  /** Decodes the arguments, and calls the function. */
+  run(job: Job): unknown;
+}
+
+/** Wraps each send and each run. A method must pass on the result or the error of `next`. */
+export interface Middleware {
+  /** `next` takes the message, or a copy with further headers. */
+  send?(message: JobMessage, next: (message: JobMessage) => Promise<Sent>): Promise<Sent>;
+  /** `next` decodes the arguments and runs the handler. */
+  run?(job: Job, next: () => Promise<void>): Promise<void>;
+}
+
+/** What `Jobs.status` has found. */
+export interface JobStatus {
+  /** `unknown` means that the queue has forgotten the job, or has never had it. */
+  state: "waiting" | "running" | "completed" | "failed" | "cancelled" | "unknown";
+  id?: string;
+  /** The error of the latest failed attempt, while the queue's history has it. */
+  error?: string;
+}
+
+/** The options of `Jobs.list`. */
+export interface ListOptions {
+  /** The most jobs to return. Default: 1,000. */
+  limit?: number;
+}
+
+/** A job in a list. */
+export interface ListedJob<Args> {
+  id: string;
+  tenant: string;
+  /** `undefined` if the arguments cannot be decoded. */
+  args: Args | undefined;
+  /** Why the job failed. */
+  error?: string;
+}

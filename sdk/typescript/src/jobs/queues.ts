@@ -1,0 +1,160 @@
+import { noop } from "../core/async.js";
+import { TandaError } from "../core/errors.js";
+import { hasCode } from "../fila/errors.js";
+import { PRIORITY_HEADER, TTL_HEADER } from "../fila/message.js";
+import { isRefusal, ManagementError } from "../management/errors.js";
+import { COST_HEADER, UNIQUE_HEADER, uniqueQueues } from "./definition.js";
+import { type Endpoint, isUnreachable } from "./endpoint.js";
+import type { JobMessage } from "./model.js";
+
+const CACHE_MS = 60_000;
+const NEW_QUEUE = {
+  "max-attempts": 35,
+  "retry-backoff": "exponential",
+  "retry-initial-ms": 1000,
+  "retry-max-ms": 3_600_000,
+  "retry-jitter": 20,
+  fairness: "time",
+  "priority-header": PRIORITY_HEADER,
+  "ttl-header": TTL_HEADER,
+  "batch-header": "tanda-batch",
+  "cost-header": COST_HEADER,
+};
+const UNIQUE = {
+  "ordering-key": [`header:${UNIQUE_HEADER}`],
+  "missing-ordering-key": "unordered",
+  debounce: 0,
+};
+/** The option that depends on each field of the route, and the queue's setting for it. */
+const FEATURES = {
+  priority_header: ["priority", `priority-header, such as ${PRIORITY_HEADER}`],
+  ttl_header: ["ttlMs", `ttl-header, such as ${TTL_HEADER}`],
+  cost_header: ["cost", `cost-header, such as ${COST_HEADER}`],
+  batch_header: ["a batch", "batch-header, such as tanda-batch"],
+  unique_header: ["unique", `ordering-key, such as header:${UNIQUE_HEADER}, and debounce`],
+  has_idempotency_keys: ["idempotencyKey or track", "dedup-key to the idempotency key"],
+} as const;
+const DEFAULT_HEADERS = [
+  ["priority_header", PRIORITY_HEADER],
+  ["ttl_header", TTL_HEADER],
+  ["cost_header", COST_HEADER],
+  ["unique_header", UNIQUE_HEADER],
+] as const;
+
+type Feature = keyof typeof FEATURES;
+
+/** The response of the route `job-settings`. */
+export type JobSettings = Record<Exclude<Feature, "has_idempotency_keys">, string | null> & {
+  max_attempts: number | null;
+  has_idempotency_keys: boolean;
+  lookup_needs_fairness_key: boolean;
+  dead_letter_queue: string | null;
+};
+
+/** Creates missing queues, and caches their settings. A broker before 0.1.5 reports none. */
+export class Queues {
+  readonly #endpoint: Endpoint;
+  readonly #cache = new Map<string, { settings: JobSettings | undefined; expiresAt: number }>();
+  readonly #reads = new Map<string, Promise<JobSettings | undefined>>();
+  readonly #creations = new Map<string, Promise<void>>();
+
+  constructor(endpoint: Endpoint) {
+    this.#endpoint = endpoint;
+  }
+
+  /** Runs `work`. If the queue is missing, this creates it and runs `work` once more. */
+  async creating<T>(queue: string, work: () => Promise<T>): Promise<T> {
+    try {
+      return await work();
+    } catch (error) {
+      if (!hasCode(error, "QueueNotFound") && !isRefusal(error, "queue_not_found")) throw error;
+    }
+    await shared(this.#creations, queue, () => this.#create(queue));
+    return work();
+  }
+
+  async settings(queue: string): Promise<JobSettings | undefined> {
+    const cached = this.#fresh(queue);
+    return cached ? cached.settings : this.read(queue);
+  }
+
+  /** Returns the cached settings at once, and refreshes old ones in the background. */
+  peek(queue: string): JobSettings | undefined {
+    const cached = this.#cache.get(queue);
+    if (!this.#fresh(queue)) {
+      // A request that keeps failing must not be repeated for each job.
+      if (cached) cached.expiresAt = performance.now() + CACHE_MS;
+      this.read(queue).catch(noop);
+    }
+    return cached?.settings;
+  }
+
+  read(queue: string): Promise<JobSettings | undefined> {
+    return shared(this.#reads, queue, async () => {
+      let settings = this.#cache.get(queue)?.settings;
+      try {
+        const path = `${this.#endpoint.queuePath(queue)}/job-settings`;
+        settings = await this.#endpoint.request<JobSettings>("GET", path);
+      } catch (error) {
+        if (isRefusal(error, "not_found")) settings = undefined;
+        else if (!settings || !isUnreachable(error)) throw error;
+      }
+      this.#cache.set(queue, { settings, expiresAt: performance.now() + CACHE_MS });
+      return settings;
+    });
+  }
+
+  /** Returns the settings, unless the queue would ignore one of `features`. */
+  async require(queue: string, features: Feature[]): Promise<JobSettings> {
+    const cached = this.#fresh(queue)?.settings;
+    if (cached && features.every((it) => cached[it])) return cached;
+    const settings = await this.read(queue);
+    const missing = features.find((it) => !settings?.[it]);
+    if (settings && !missing) return settings;
+    const [option, setting] = missing ? FEATURES[missing] : ["this call"];
+    if (!settings) throw new TandaError(`${option} needs Tanda 0.1.5 or later; upgrade the broker`);
+    throw new TandaError(`the queue "${queue}" would ignore ${option}; set its ${setting}`);
+  }
+
+  /** Moves the message's options from the default headers to those that its queue reads. */
+  async adapt(message: JobMessage): Promise<JobMessage> {
+    const used = DEFAULT_HEADERS.filter(([, name]) => name in message.headers);
+    const features: Feature[] = used.map(([feature]) => feature);
+    if (message.idempotencyKey) features.push("has_idempotency_keys");
+    if (features.length === 0) return message;
+    const settings = await this.require(message.queue, features);
+    if (used.every(([feature, name]) => settings[feature] === name)) return message;
+    const names = new Map<string, string | null>(used.map(([it, name]) => [name, settings[it]]));
+    const headers = Object.entries(message.headers).map(([it, text]) => [
+      names.get(it) ?? it,
+      text,
+    ]);
+    return { ...message, headers: Object.fromEntries(headers) };
+  }
+
+  #fresh(queue: string) {
+    const cached = this.#cache.get(queue);
+    return cached && performance.now() < cached.expiresAt ? cached : undefined;
+  }
+
+  async #create(queue: string): Promise<void> {
+    this.#cache.delete(queue);
+    const path = `${this.#endpoint.queuePath(queue)}/settings`;
+    const settings = { ...NEW_QUEUE, ...(uniqueQueues.has(queue) && UNIQUE) };
+    try {
+      await this.#endpoint.request("POST", path, undefined, settings);
+    } catch (error) {
+      if (isRefusal(error, "queue_exists")) return;
+      if (!isRefusal(error, "forbidden")) throw error;
+      const problem = `the queue "${queue}" is missing, and creating it needs the grant admin`;
+      throw new ManagementError(403, "forbidden", `${problem}; create it, or add that grant`);
+    }
+  }
+}
+
+/** Lets concurrent calls for one queue share a request. */
+function shared<T>(running: Map<string, Promise<T>>, queue: string, start: () => Promise<T>) {
+  const request = running.get(queue) ?? start().finally(() => running.delete(queue));
+  running.set(queue, request);
+  return request;
+}

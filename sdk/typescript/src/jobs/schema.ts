@@ -1,0 +1,23 @@
+/** A validator that implements Standard Schema 1, as those of Zod, Valibot and ArkType do. */
+export interface StandardSchema<Input, Output = Input> {
+  readonly "~standard": {
+    readonly validate: (value: unknown) => Result<Output> | Promise<Result<Output>>;
+    readonly types?: { readonly input: Input; readonly output: Output } | undefined;
+  };
+}
+
+type Result<Output> =
+  { readonly value: Output; readonly issues?: undefined } | { readonly issues: readonly Issue[] };
+
+interface Issue {
+  readonly message: string;
+  readonly path?: readonly (PropertyKey | { readonly key: PropertyKey })[] | undefined;
+}
+
+export function describeIssues(issues: readonly Issue[]): string {
+  const describe = ({ message, path = [] }: Issue) => {
+    const field = path.map((it) => String(typeof it === "object" ? it.key : it)).join(".");
+    return field ? `${field}: ${message}` : message;
+  };
+  return issues.map(describe).join("; ");
+}

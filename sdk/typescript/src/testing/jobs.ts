@@ -1,0 +1,63 @@
+import { errorText } from "../core/error-text.js";
+import { TandaError } from "../core/errors.js";
+import { checkResult } from "../fila/handler.js";
+import type { Dispatcher } from "../jobs/dispatcher.js";
+import { Jobs } from "../jobs/jobs.js";
+import type { JobHandler, JobsOptions } from "../jobs/model.js";
+import { TestDelivery } from "./delivery.js";
+import { Memory, type SentJob } from "./memory.js";
+
+/**
+ * A `Jobs` that records its sends, and runs them only in `drain`. It drops duplicates, but simulates
+ * no delays, retries, fairness or `unique`. It has neither `client` nor `management`.
+ */
+export class TestJobs extends Jobs {
+  /** The jobs in the order of their sends, including those that have run. */
+  readonly sent: SentJob[];
+  /** The schedules by name. They never send their jobs. */
+  readonly schedules: Memory["schedules"];
+
+  readonly #memory: Memory;
+
+  constructor(options: JobsOptions = {}) {
+    const memory = new Memory();
+    super(options, memory);
+    this.#memory = memory;
+    this.sent = memory.sent;
+    this.schedules = memory.schedules;
+  }
+
+  /**
+   * Runs each waiting job once, and then the jobs that those send, through the middleware. If a
+   * handler throws, its job fails and `drain` throws that error. A postponed job waits for the next
+   * call. Without `handlers`, the call uses those that were passed to `start`.
+   */
+  async drain(handlers?: readonly JobHandler[]): Promise<void> {
+    const dispatchers = handlers ? this.dispatchers(handlers) : [...this.#memory.dispatchers];
+    // The iteration also visits the jobs that the handlers add.
+    for (const job of this.sent) {
+      if (job.state !== "waiting") continue;
+      const dispatcher = dispatchers.find(
+        (it) => it.queue === job.message.queue && it.has(job.name),
+      );
+      if (!dispatcher) {
+        throw new TandaError(`the job "${job.name}" has no handler; pass one to drain`);
+      }
+      await run(job, dispatcher);
+    }
+  }
+}
+
+async function run(job: SentJob, dispatcher: Dispatcher): Promise<void> {
+  const delivery = new TestDelivery({ ...job.message, id: job.id });
+  job.state = "running";
+  try {
+    checkResult(await dispatcher.handle(delivery, new AbortController()));
+  } catch (error) {
+    Object.assign(job, { state: "failed", error: errorText(error) });
+    throw error;
+  }
+  const { kind = "ack" } = delivery.settlement ?? {};
+  if (job.state !== "running") return;
+  job.state = kind === "ack" ? "completed" : kind === "reject" ? "failed" : "waiting";
+}

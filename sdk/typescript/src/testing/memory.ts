@@ -1,0 +1,100 @@
+import { randomUUID } from "node:crypto";
+import { deferred } from "../core/async.js";
+import { TandaError } from "../core/errors.js";
+import { JOB_HEADER } from "../fila/message.js";
+import type { Sent } from "../fila/model.js";
+import type { Runnable } from "../fila/run.js";
+import type { Backend, Batch } from "../jobs/backend.js";
+import type { Dispatcher } from "../jobs/dispatcher.js";
+import type { JobMessage, JobStatus } from "../jobs/model.js";
+import { ManagementError } from "../management/errors.js";
+import type { ScheduleSpec } from "../management/model.js";
+
+/** A job that `TestJobs` has recorded. */
+export interface SentJob extends JobStatus {
+  id: string;
+  name: string;
+  tenant: string;
+  /** The arguments after their encoding as JSON. */
+  args: unknown;
+  message: JobMessage;
+}
+
+/** Keeps jobs in an array. */
+export class Memory implements Backend {
+  readonly sent: SentJob[] = [];
+  readonly schedules = new Map<string, ScheduleSpec & { job: JobMessage }>();
+  readonly dispatchers = new Set<Dispatcher>();
+
+  readonly lookup: Backend["lookup"] = {
+    status: async (reference) => {
+      const job = this.#find(reference);
+      if (!job) return { state: "unknown" };
+      return { state: job.state, id: job.id, ...(job.error && { error: job.error }) };
+    },
+    cancel: async (reference, force) => {
+      const job = this.#find(reference);
+      if (job?.state === "running" && !force) {
+        throw new ManagementError(409, "message_leased", "the job is running; pass force");
+      }
+      if (job?.state !== "waiting" && job?.state !== "running") return false;
+      job.state = "cancelled";
+      return true;
+    },
+    list: (queue, name, state) => this.#list(queue, name, state),
+  };
+
+  get management(): Backend["management"] {
+    // A getter that throws would break containers and test runners that inspect the object.
+    return undefined as never;
+  }
+
+  async client(): Promise<never> {
+    throw new TandaError("TestJobs has no Fila client; test this code with a broker");
+  }
+
+  async send(message: JobMessage): Promise<Sent> {
+    const original = message.idempotencyKey && this.#find(message);
+    if (original) return { id: original.id, duplicate: true };
+    const id = randomUUID();
+    const { headers, fairnessKey: tenant = "", payload } = message;
+    const name = headers[JOB_HEADER] ?? "";
+    this.sent.push({ id, name, tenant, args: JSON.parse(payload), state: "waiting", message });
+    return { id, duplicate: false };
+  }
+
+  async sendBatch({ messages, final, send }: Batch): Promise<void> {
+    for (const message of messages) await send(message);
+    if (final) await this.send(final);
+  }
+
+  async schedule(name: string, job: JobMessage, times: ScheduleSpec): Promise<void> {
+    this.schedules.set(name, { ...times, job });
+  }
+
+  async work(dispatcher: Dispatcher): Promise<Runnable> {
+    this.dispatchers.add(dispatcher);
+    const { promise, resolve } = deferred();
+    const stop = async () => {
+      this.dispatchers.delete(dispatcher);
+      resolve();
+    };
+    return { done: promise, subscriptionEnded: promise, stop };
+  }
+
+  async close(): Promise<void> {}
+
+  #find({ queue, idempotencyKey }: Partial<JobMessage>): SentJob | undefined {
+    return this.sent.find(
+      ({ message }) => message.queue === queue && message.idempotencyKey === idempotencyKey,
+    );
+  }
+
+  async *#list(queue: string, name: string, state: string) {
+    for (const job of this.sent) {
+      if (job.message.queue !== queue || job.name !== name || job.state !== state) continue;
+      const { id, tenant, message, error } = job;
+      yield { id, tenant, payload: message.payload, ...(error && { error }) };
+    }
+  }
+}

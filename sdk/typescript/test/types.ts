@@ -1,0 +1,39 @@
+// `make lint` compiles this file, and fails if the compiler accepts one of the marked mistakes.
+
+import { defineJob, type Jobs, type StandardSchema } from "../src/index.js";
+
+declare const jobs: Jobs;
+declare const schema: StandardSchema<{ at: string; width?: number }, { at: Date; width: number }>;
+
+const notify = defineJob<{ album: string; count: number }>("notify");
+const resize = defineJob("resize", { schema, unique: ({ at }) => at });
+const args = { album: "a", count: 1 };
+
+await jobs.send(notify, args);
+// @ts-expect-error A field has the wrong type.
+await jobs.send(notify, { album: 7, count: 1 });
+// @ts-expect-error A field is missing.
+await jobs.send(notify, { album: "a" });
+// @ts-expect-error A field is misspelled.
+await jobs.send(resize, { at: "2030", witdh: 1 });
+// @ts-expect-error A sender passes the schema's input.
+await jobs.send(resize, { at: new Date() });
+// @ts-expect-error The same types apply to a bare message.
+notify.message({ album: "a" });
+// @ts-expect-error They apply to a schedule.
+await jobs.schedule(notify, "daily", { album: "a" }, { cron: "@daily" });
+
+await jobs.sendBatch(resize, "b", [{ at: "2030" }], { final: { job: notify, args } });
+// @ts-expect-error An item is wrong.
+await jobs.sendBatch(resize, "b", [args]);
+// @ts-expect-error The final job lacks a field.
+await jobs.sendBatch(resize, "b", [], { final: { job: notify, args: { album: "a" } } });
+
+await jobs.run([resize.handle(({ at, width }) => at.getTime() + width), notify.handle(() => {})]);
+// @ts-expect-error A handler receives the schema's output.
+resize.handle((it: { at: string }) => it);
+(await jobs.list(resize, "failed"))[0]?.args?.at satisfies Date | undefined;
+
+await jobs.status((await jobs.send(notify, args, { track: true })).handle);
+// @ts-expect-error Only a tracked job has a handle.
+await jobs.status((await jobs.send(notify, args)).handle);
