@@ -19,12 +19,11 @@ use args::config_args;
 use commands::{
     acl, amaquet, backup, batch, bench, check_config, cluster, compact, completions, config,
     connection, consume, consumer, definitions, demo, doctor, exchange, health, key, man_pages,
-    message, migrate, permission, policy, queue, quota, redrive, repair, schedule, send, serve,
-    status, tenant, throttle, top, user, vhost,
+    message, migrate, permission, policy, queue, quota, rabbitmq_checks, redrive, repair, schedule,
+    send, serve, status, tenant, throttle, top, user, vhost,
 };
 use connect::{TargetArgs, credentials};
 use failure::Failure;
-use image::health_checks;
 
 const AFTER_HELP: &str = "\
 Exit codes: 0 success; 1 the broker refused or is unreachable; 2 wrong usage; 3 not found.
@@ -166,8 +165,10 @@ enum ServeCommand {
 /// Runs the command in the process's arguments. Only the `tanda` binary may call this.
 #[doc(hidden)]
 pub fn run() -> ExitCode {
-    if let Some(code) = health_checks::run_by_name() {
-        return code;
+    match rabbitmq_checks::parse_by_name() {
+        Some(Ok(check)) => return rabbitmq_checks::exit_code(block_on(check.run())),
+        Some(Err(code)) => return code,
+        None => {}
     }
     let (cli, after) = match parse_serve().map_or_else(command_line::parse, Ok) {
         Ok(parsed) => parsed,
@@ -222,7 +223,7 @@ pub fn run() -> ExitCode {
         Command::Status(args) => {
             return block_on(status::run(args, target)).unwrap_or_else(|it| it.report());
         }
-        Command::Health(args) => block_on(health::run(args, health_checks::follow_files(target))),
+        Command::Health(args) => block_on(health::run(args, rabbitmq_checks::follow_files(target))),
         Command::Completions(args) => completions::run(&args, command_line::definition::<Cli>()),
         Command::ManPages { directory } => {
             man_pages::run(&directory, command_line::definition::<Cli>())

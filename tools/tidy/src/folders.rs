@@ -54,6 +54,7 @@ pub const CLI: Order = Order {
         "output",
         "input",
         "connect",
+        "image",
         "args",
         "resources",
         "commands",

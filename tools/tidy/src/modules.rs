@@ -14,7 +14,11 @@ const GENERIC_NAMES: &[&str] = &[
 ];
 
 /// Folders with a workspace of their own.
-const OTHER_WORKSPACES: [&str; 2] = ["tools/fuzz/programs/", "tests/clients/lapin/"];
+const OTHER_WORKSPACES: [&str; 3] = [
+    "tools/fuzz/programs/",
+    "tools/protobuf-build/",
+    "tests/clients/lapin/",
+];
 
 /// Every Rust file outside of the other workspaces is compiled by some target.
 #[must_use]

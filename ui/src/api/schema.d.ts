@@ -7970,10 +7970,14 @@ export interface components {
             place: "delayed";
         } | components["schemas"]["Throttled"] | {
             head: string;
-            head_place: components["schemas"]["Location"];
+            head_place: {
+                [key: string]: unknown;
+            };
             place: "behind";
         } | components["schemas"]["Leased"] | components["schemas"]["Parked"] | {
-            first_place: components["schemas"]["Location"];
+            first_place: {
+                [key: string]: unknown;
+            };
             first_unclassified: string;
             place: "stopped";
         } | {

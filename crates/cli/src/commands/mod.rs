@@ -28,6 +28,7 @@ pub(crate) mod permission;
 pub(crate) mod policy;
 pub(crate) mod queue;
 pub(crate) mod quota;
+pub(crate) mod rabbitmq_checks;
 pub(crate) mod redrive;
 pub(crate) mod repair;
 pub(crate) mod schedule;

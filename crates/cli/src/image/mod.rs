@@ -1,8 +1,7 @@
-//! What lets the container image take the place of RabbitMQ's: its volume, its configuration files
-//! and its health checks.
+//! What lets the container image take the place of RabbitMQ's: its volume and its configuration
+//! files.
 
 pub(crate) mod config_files;
-pub(crate) mod health_checks;
 pub(crate) mod volume;
 
 use crate::connect::variable;

@@ -167,7 +167,7 @@ fn plant_references(api: &Api) {
     for (queue, settings) in [
         (
             "secret-full",
-            json!({"max-length": 0, "overflow": "reject-publish"}),
+            json!({"max-length": 1, "overflow": "reject-publish"}),
         ),
         ("secret-sink", json!({})),
         ("inbox", json!({})),
@@ -191,7 +191,7 @@ fn plant_references(api: &Api) {
     let definition = json!({"dead-letter-queue": "secret-sink"});
     api.put("policies/%2F/pages", &policy("^pages-new$", &definition));
     api.post("bindings/%2F/e/amq.fanout/q/secret-sink", &json!({}));
-    for queue in ["pages", "pages-old", "secret-source"] {
+    for queue in ["secret-full", "pages", "pages-old", "secret-source"] {
         publish(api, "%2F", queue, &json!({}));
     }
     for to in ["secret-full", "secret-sink"] {

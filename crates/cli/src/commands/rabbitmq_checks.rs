@@ -21,9 +21,9 @@ use tokio::{
 
 use crate::{
     args::config_args::ConfigArgs,
-    block_on,
     connect::{Protocol, Target, TargetArgs, decode},
     failure::Failure,
+    image::is_in_image,
     output::done,
     text::note,
 };
@@ -65,7 +65,7 @@ const COMMANDS: [(&str, &str); 24] = [
 /// RabbitMQ's health checks, for the Tanda broker in this container. Use `tanda` for all else.
 #[derive(Debug, Parser)]
 #[command(args_override_self = true)]
-struct Cli {
+pub(crate) struct CheckArgs {
     #[command(subcommand)]
     check: Check,
     /// Print nothing on success
@@ -116,33 +116,35 @@ enum Check {
     Protocol { protocol: String },
 }
 
-/// Runs a check if the program was started under one of RabbitMQ's names.
-pub(crate) fn run_by_name() -> Option<ExitCode> {
+/// Parses the arguments if the program was started under one of RabbitMQ's names. The error is the
+/// exit code; its message has been printed.
+pub(crate) fn parse_by_name() -> Option<Result<CheckArgs, ExitCode>> {
     let program = env::args_os().next()?;
     let name = Path::new(&program).file_name()?.to_str();
     let name = name.filter(|it| NAMES.contains(it))?;
-    let cli = match Cli::try_parse() {
-        Ok(cli) => cli,
-        Err(help) if help.kind() == ErrorKind::DisplayHelp => {
-            drop(help.print());
-            return Some(ExitCode::SUCCESS);
+    Some(CheckArgs::try_parse().map_err(|error| {
+        if error.kind() != ErrorKind::DisplayHelp {
+            // Clap's error would quote the arguments, which may be a password.
+            return refuse(name);
         }
-        // Clap's error would quote the arguments, which may be a password.
-        Err(_) => return Some(refuse(name)),
+        drop(error.print());
+        ExitCode::SUCCESS
+    }))
+}
+
+/// Prints a failure.
+pub(crate) fn exit_code(outcome: Result<(), Failure>) -> ExitCode {
+    let Err(failure) = outcome else {
+        return ExitCode::SUCCESS;
     };
-    Some(match block_on(cli.run()) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(failure) => {
-            note(&failure);
-            let is_usage = matches!(failure, Failure::Usage(_));
-            ExitCode::from(if is_usage { USAGE } else { UNAVAILABLE })
-        }
-    })
+    note(&failure);
+    let is_usage = matches!(failure, Failure::Usage(_));
+    ExitCode::from(if is_usage { USAGE } else { UNAVAILABLE })
 }
 
 /// In the image, points a target without an address at the HTTP listener that a file sets.
 pub(crate) fn follow_files(target: Target) -> Target {
-    let is_wanted = super::is_in_image() && !target.names_broker();
+    let is_wanted = is_in_image() && !target.names_broker();
     let loaded = is_wanted.then(|| ConfigArgs::default().load_options().ok());
     let address = loaded.flatten().and_then(|loaded| {
         let (.., source) = loaded.origins.iter().find(|it| it.0 == "http")?;
@@ -161,8 +163,8 @@ fn refuse(name: &str) -> ExitCode {
     ExitCode::from(USAGE)
 }
 
-impl Cli {
-    async fn run(self) -> Result<(), Failure> {
+impl CheckArgs {
+    pub(crate) async fn run(self) -> Result<(), Failure> {
         if let Some(node) = self.node.as_deref().filter(|it| !is_this_node(it)) {
             return Err(Failure::Usage(format!(
                 "{node:?} is another node; use `tanda health --ready --url http://HOST:15672`"

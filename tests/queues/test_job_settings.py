@@ -1,0 +1,35 @@
+"""The settings that the SDKs' named jobs read."""
+
+import pytest
+
+NONE = {
+    "max_attempts": 3,
+    "priority_header": None,
+    "ttl_header": None,
+    "cost_header": None,
+    "batch_header": None,
+    "unique_header": None,
+    "has_idempotency_keys": True,
+    "lookup_needs_fairness_key": False,
+}
+
+
+@pytest.mark.parametrize(
+    ("settings", "changed"),
+    [
+        ({}, {}),
+        ({"max-attempts": -1}, {"max_attempts": None}),
+        ({"priority-header": "p", "ttl-header": "t"}, {"priority_header": "p", "ttl_header": "t"}),
+        ({"priority-header": "p", "max-priority": 0}, {}),
+        ({"cost-header": "c", "batch-header": "b"}, {"cost_header": "c", "batch_header": "b"}),
+        ({"ordering-key": ["header:u"]}, {}),
+        ({"ordering-key": ["header:u"], "debounce": 0}, {"unique_header": "u"}),
+        ({"ordering-key": ["fairness-key"], "debounce": 0}, {}),
+        ({"dedup-key": ["header:d"]}, {"has_idempotency_keys": False}),
+        ({"dedup-key": ["idempotency-key", "fairness-key"]}, {"lookup_needs_fairness_key": True}),
+    ],
+)
+def test_a_header_is_shown_only_if_it_has_an_effect(broker, name, settings, changed):
+    broker.api("POST", f"queues/{name}/settings", settings)
+    expected = NONE | changed | {"dead_letter_queue": f"{name}.dlq"}
+    assert broker.api("GET", f"queues/{name}/job-settings") == expected
