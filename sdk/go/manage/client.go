@@ -10,6 +10,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"iter"
 	"log/slog"
 	"net/http"
 	"net/url"
@@ -46,8 +47,8 @@ type Client struct {
 }
 
 // New creates a client for an HTTP listener, such as "http://127.0.0.1:15672", or for those of a
-// cluster, as in "http://a:15672,b:15672". If a node is unreachable or cannot serve, the client tries
-// the next one. opts may be nil.
+// cluster, as in "http://a:15672,b:15672". If a node is unreachable or cannot serve, the client
+// tries the next one. opts may be nil.
 func New(baseURL string, opts *Options) (*Client, error) {
 	opts = cmp.Or(opts, &Options{})
 	api, err := newEndpoint(baseURL, opts)
@@ -68,6 +69,28 @@ func (c *Client) EnsureQueue(ctx context.Context, queue string, settings Setting
 // ApplyQueue is EnsureQueue, but updates the settings that differ, which undoes an operator's changes.
 func (c *Client) ApplyQueue(ctx context.Context, queue string, settings Settings) (created bool, err error) {
 	return c.ensure(ctx, queue, settings, true)
+}
+
+// CreateQueue is EnsureQueue, but accepts an existing queue with any settings.
+func (c *Client) CreateQueue(
+	ctx context.Context, queue string, settings Settings,
+) (created bool, err error) {
+	wanted, err := settings.complete()
+	if err != nil {
+		return false, err
+	}
+	r := request{method: http.MethodPost, path: c.path(queue, "settings"), body: wanted}
+	if err = c.api.call(ctx, r, &struct{}{}); errors.Is(err, Code("queue_exists")) {
+		return false, nil
+	}
+	return err == nil, err
+}
+
+// JobSettings returns the settings that producers and consumers may read. It needs broker 0.1.5.
+func (c *Client) JobSettings(ctx context.Context, queue string) (settings JobSettings, err error) {
+	r := request{method: http.MethodGet, path: c.path(queue, "job-settings")}
+	err = c.api.call(ctx, r, &settings)
+	return settings, err
 }
 
 // Pause stops a queue's deliveries for d, or until Resume if d is 0.
@@ -153,6 +176,33 @@ func (c *Client) Show(ctx context.Context, queue string, s Selector) (MessageInf
 // ShowWith is Show with options.
 func (c *Client) ShowWith(ctx context.Context, queue string, s Selector, opts ShowOptions) (MessageDetails, error) {
 	return c.message(ctx, c.lookup(http.MethodGet, queue, s, opts.query()))
+}
+
+// Peek iterates over a queue's messages, oldest first, without leasing them. An error is the last
+// item.
+func (c *Client) Peek(
+	ctx context.Context, queue string, opts PeekOptions,
+) iter.Seq2[PeekedMessage, error] {
+	return func(yield func(PeekedMessage, error) bool) {
+		r := request{method: http.MethodGet, path: c.path(queue, "messages"), query: opts.query()}
+		for {
+			var page messagePage
+			if err := c.api.call(ctx, r, &page); err != nil {
+				yield(PeekedMessage{}, err)
+				return
+			}
+			for _, response := range page.Messages {
+				m, err := response.message()
+				if !yield(PeekedMessage{ID: response.ID, Message: *m}, err) || err != nil {
+					return
+				}
+			}
+			if page.NextCursor == nil {
+				return
+			}
+			r.query.Set("cursor", *page.NextCursor)
+		}
+	}
 }
 
 // Cancel removes a message without dead-lettering it. It fails with [MessageLeased] while a consumer
@@ -389,16 +439,13 @@ func (c *Client) onJobBatch(ctx context.Context, method string, id JobBatchID, b
 }
 
 func (c *Client) ensure(ctx context.Context, queue string, named Settings, update bool) (created bool, err error) {
-	wanted, err := named.complete()
-	if err != nil {
-		return false, err
+	if created, err := c.CreateQueue(ctx, queue, named); created || err != nil {
+		return created, err
 	}
+	wanted, _ := named.complete() // CreateQueue has checked the settings.
 	var current struct{ Settings map[string]setting }
 	call := func(method string, body any) error {
 		return c.api.call(ctx, request{method: method, path: c.path(queue, "settings"), body: body}, &current)
-	}
-	if err := call(http.MethodPost, wanted); !errors.Is(err, Code("queue_exists")) {
-		return err == nil, err
 	}
 	if err := call(http.MethodGet, nil); err != nil {
 		return false, err

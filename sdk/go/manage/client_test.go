@@ -104,7 +104,8 @@ func TestOnlyARequestWithoutEffectMovesToTheNextHost(t *testing.T) {
 		first, _ := serve(t, `503 {"error":{"code":"`+answer+`"}}`)
 		second, requests := serve(t, "204", "204")
 		first.api.bases = append(first.api.bases, second.api.bases...)
-		if err := first.Resume(t.Context(), "q"); (err == nil) != moves || (len(requests) == 1) != moves {
+		err := first.Resume(t.Context(), "q")
+		if (err == nil) != moves || (len(requests) == 1) != moves {
 			t.Errorf("after %s: %v", answer, err)
 		}
 	}

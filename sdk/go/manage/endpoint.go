@@ -138,7 +138,9 @@ func (e *endpoint) callHost(
 	return decodeError(status, body)
 }
 
-func (e *endpoint) encode(ctx context.Context, target string, r request) (encoded *http.Request, err error) {
+func (e *endpoint) encode(
+	ctx context.Context, target string, r request,
+) (encoded *http.Request, err error) {
 	for _, segment := range r.path {
 		if err := checkSegment(segment); err != nil {
 			return nil, err

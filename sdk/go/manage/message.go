@@ -140,15 +140,9 @@ type Event struct {
 // messageResponse adds the fields whose JSON form differs from that of [MessageDetails].
 type messageResponse struct {
 	ID, Queue string
-	Message   *struct {
-		Message
-		Payload    string
-		Encoding   string    `json:"payload_encoding"`
-		EnqueuedAt timestamp `json:"enqueued_at_ms"`
-		DueAt      timestamp `json:"due_at_ms"`
-	}
-	HadLeft bool `json:"had_left"`
-	Outcome *struct {
+	Message   *queuedJSON
+	HadLeft   bool `json:"had_left"`
+	Outcome   *struct {
 		Outcome
 		At timestamp `json:"at_ms"`
 	}
@@ -173,12 +167,26 @@ func (r *messageResponse) info() (info MessageDetails, err error) {
 		e.Event.At = e.At.time()
 		info.History.Events = append(info.History.Events, e.Event)
 	}
-	if m := r.Message; m != nil {
-		info.Message = &m.Message
-		info.Message.EnqueuedAt, info.Message.DueAt = m.EnqueuedAt.time(), m.DueAt.time()
-		info.Message.Payload, err = decodePayload(m.Payload, m.Encoding)
+	if r.Message != nil {
+		info.Message, err = r.Message.message()
 	}
 	return info, err
+}
+
+// queuedJSON adds the fields whose JSON form differs from that of [Message].
+type queuedJSON struct {
+	Message
+	ID, Payload string
+	Encoding    string    `json:"payload_encoding"`
+	EnqueuedAt  timestamp `json:"enqueued_at_ms"`
+	DueAt       timestamp `json:"due_at_ms"`
+}
+
+func (q *queuedJSON) message() (m *Message, err error) {
+	m = &q.Message
+	m.EnqueuedAt, m.DueAt = q.EnqueuedAt.time(), q.DueAt.time()
+	m.Payload, err = decodePayload(q.Payload, q.Encoding)
+	return m, err
 }
 
 func decodePayload(text, encoding string) ([]byte, error) {

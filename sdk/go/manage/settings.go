@@ -20,6 +20,26 @@ import (
 // broker validates names and values.
 type Settings map[string]any
 
+// JobSettings says what a queue does with the options of a job. A name is empty if there is none.
+type JobSettings struct {
+	// MaxAttempts is 0 if the attempts are unlimited.
+	MaxAttempts    uint32 `json:"max_attempts"`
+	PriorityHeader string `json:"priority_header"`
+	TTLHeader      string `json:"ttl_header"`
+	CostHeader     string `json:"cost_header"`
+	BatchHeader    string `json:"batch_header"`
+	// UniqueHeader is the header that is the ordering key, if the queue also has debounce.
+	UniqueHeader string `json:"unique_header"`
+	// HasIdempotencyKeys means that a message's idempotency key identifies its duplicates.
+	HasIdempotencyKeys bool `json:"has_idempotency_keys"`
+	// LookupNeedsFairnessKey means that [ByKeys] must replace [ByIdempotencyKey].
+	LookupNeedsFairnessKey bool `json:"lookup_needs_fairness_key"`
+	// DeadLetterQueue is also empty if the client has no permission on that queue.
+	DeadLetterQueue string `json:"dead_letter_queue"`
+
+	_ struct{}
+}
+
 // setting is the broker's report of one setting.
 type setting struct {
 	Value      any
