@@ -51,7 +51,9 @@ type property struct{ Key, Value string }
 // authentication, such a node still completes the handshake.
 const readyPing = "\x00\x0btanda:ready"
 
-func dial(ctx context.Context, a *link.Attempt, token string, opts *Options, u *upgrade) (*conn, error) {
+func dial(
+	ctx context.Context, a *link.Attempt, token string, opts *Options, u *upgrade,
+) (*conn, error) {
 	secret := cmp.Or(token, string(opts.APIKey))
 	hello, err := filawire.Append(nil, handshake{protocolVersion, secret, capabilityCredit})
 	if err != nil {

@@ -50,10 +50,20 @@ func Postpone(delay time.Duration, err error) error { return &retryError{Postpon
 // CoolDown is [Postpone] for [Delivery.CoolDown].
 func CoolDown(delay time.Duration, err error) error { return &retryError{CooledDown, delay, err} }
 
-// isPostponement reports whether a handler's result uses no attempt.
-func isPostponement(result error) bool {
+// SettlementOf returns how a worker settles a message whose handler has returned result.
+func SettlementOf(result error) Settlement {
+	if result == nil {
+		return Settlement{Kind: Acked}
+	}
 	var retry *retryError
-	return errors.As(result, &retry) && retry.kind != Retried && !errors.Is(result, ErrPermanent)
+	switch reason := link.ErrorText(result); {
+	case errors.Is(result, ErrPermanent):
+		return Settlement{Kind: Rejected, Reason: reason}
+	case errors.As(result, &retry):
+		return Settlement{retry.kind, reason, retry.delay}
+	default:
+		return Settlement{Kind: Nacked, Reason: reason}
+	}
 }
 
 type retryError struct {

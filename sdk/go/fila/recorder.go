@@ -20,13 +20,16 @@ type Recorder struct {
 	settlement Settlement
 }
 
-// Settlement is what a [Recorder] has recorded.
+// Settlement is how a delivery is settled; see [Recorder] and [SettlementOf].
 type Settlement struct {
 	Kind   SettlementKind
 	Reason string
 	// Delay is set for [Retried], [Postponed] and [CooledDown].
 	Delay time.Duration
 }
+
+// IsPostponement reports whether the job runs again without having failed.
+func (s Settlement) IsPostponement() bool { return s.Kind == Postponed || s.Kind == CooledDown }
 
 // SettlementKind names the method of [Delivery] that settled it. It is empty before a settlement.
 type SettlementKind string

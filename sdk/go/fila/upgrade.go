@@ -38,7 +38,8 @@ func (u *upgrade) run(socket io.ReadWriter, addr, secret string) error {
 		return err
 	}
 	// The buffer cannot take a frame, because the broker is silent until the client's handshake.
-	response, err := http.ReadResponse(bufio.NewReader(io.LimitReader(socket, maxUpgradeResponse)), r)
+	buffered := bufio.NewReader(io.LimitReader(socket, maxUpgradeResponse))
+	response, err := http.ReadResponse(buffered, r)
 	if err != nil {
 		return fmt.Errorf("cannot read an HTTP response; check the URL's scheme and port: %w", err)
 	}
@@ -55,7 +56,7 @@ func upgradeRefusal(status int, body []byte) error {
 	message = fmt.Sprintf("%s (HTTP %d)", message, status)
 	switch {
 	case code == "upgrades_disabled", code == "protocol_disabled", code == "tls_required":
-		return &upgradeError{message + "; without upgrades, give the client the Fila listener's address"}
+		return &upgradeError{message + "; give the client the Fila listener's address"}
 	case status == http.StatusUnauthorized:
 		return &Error{Code: Unauthorized, Message: message}
 	case status == http.StatusForbidden:

@@ -3,7 +3,6 @@ package fila
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"sync"
@@ -88,6 +87,9 @@ func (c Consumer) StartWorker(ctx context.Context, queue string, opts *WorkOptio
 // one whose ctx ends first cancels the handlers.
 func (w *Worker) Shutdown(ctx context.Context) error { return w.loop.Shutdown(ctx) }
 
+// Stopping returns a channel that is closed once the worker takes no more messages.
+func (w *Worker) Stopping() <-chan struct{} { return w.loop.Stopping() }
+
 // Done returns a channel that is closed once the worker has stopped, after Shutdown or an error.
 func (w *Worker) Done() <-chan struct{} { return w.loop.Done() }
 
@@ -157,7 +159,7 @@ func (w *Worker) run(ctx context.Context, d *Delivery, finish func(cancelled boo
 
 	var result error
 	handle := func() error {
-		if result = w.handler(ctx, d); isPostponement(result) {
+		if result = w.handler(ctx, d); SettlementOf(result).IsPostponement() {
 			return nil // Neither the log nor the span shows a failure.
 		}
 		return result
@@ -197,23 +199,21 @@ func (w *Worker) settle(ctx context.Context, d *Delivery, send func(context.Cont
 
 // report settles d by its handler's result.
 func report(ctx context.Context, d *Delivery, result error) error {
-	if result == nil {
+	switch s := SettlementOf(result); {
+	case s.Kind == Acked:
 		return d.Ack(ctx)
-	}
-	var retry *retryError
-	switch reason := link.ErrorText(result); {
-	case errors.Is(result, ErrPermanent):
-		return d.Reject(ctx, reason)
-	case !errors.As(result, &retry):
-		return d.Nack(ctx, reason)
-	case retry.kind == Postponed:
-		return d.Postpone(ctx, retry.delay, reason)
-	case retry.kind == CooledDown:
-		return d.CoolDown(ctx, retry.delay, reason)
-	case reason == requeueReason: // A failure must use an attempt, whatever its text.
-		return d.Retry(ctx, retry.delay, " "+reason)
+	case s.Kind == Rejected:
+		return d.Reject(ctx, s.Reason)
+	case s.Kind == Nacked:
+		return d.Nack(ctx, s.Reason)
+	case s.Kind == Postponed:
+		return d.Postpone(ctx, s.Delay, s.Reason)
+	case s.Kind == CooledDown:
+		return d.CoolDown(ctx, s.Delay, s.Reason)
+	case s.Reason == requeueReason: // A failure must use an attempt, whatever its text.
+		return d.Retry(ctx, s.Delay, " "+s.Reason)
 	default:
-		return d.Retry(ctx, retry.delay, reason)
+		return d.Retry(ctx, s.Delay, s.Reason)
 	}
 }
 

@@ -14,7 +14,8 @@ func DecodeRefusal(body []byte) (code, message string) {
 	}
 	var inner struct{ Code, Message, Hint string }
 	if json.Unmarshal(body, &outer) != nil ||
-		json.Unmarshal(outer.Error, &inner) != nil && json.Unmarshal(outer.Error, &inner.Code) != nil {
+		json.Unmarshal(outer.Error, &inner) != nil &&
+			json.Unmarshal(outer.Error, &inner.Code) != nil {
 		return "", "the response is not a broker's; check the URL"
 	}
 	message = cmp.Or(inner.Message, outer.Reason, inner.Code)

@@ -114,7 +114,7 @@ func CallHandler(handler func() error, then func(Outcome)) {
 	outcome := Outcome{Err: errGoexit}
 	defer func() {
 		if v := recover(); v != nil {
-			outcome = Outcome{fmt.Errorf("panic: %v", v), []any{"stack", string(debug.Stack())}}
+			outcome.Err = Recovered(v)
 		}
 		then(outcome)
 	}()
@@ -122,15 +122,24 @@ func CallHandler(handler func() error, then func(Outcome)) {
 }
 
 // Outcome is how a handler ended. A panic and [runtime.Goexit] are errors.
-type Outcome struct {
-	Err   error
-	stack []any
-}
+type Outcome struct{ Err error }
 
 // LogFailure logs the error with attrs, and with the stack of a panic.
 func (o Outcome) LogFailure(log *slog.Logger, attrs ...any) {
-	log.With("error", Truncate(ErrorText(o.Err))).Error("the handler failed", append(attrs, o.stack...)...)
+	if p := (*panicError)(nil); errors.As(o.Err, &p) {
+		attrs = append(attrs, "stack", p.stack)
+	}
+	log.With("error", Truncate(ErrorText(o.Err))).Error("the handler failed", attrs...)
 }
+
+// Recovered converts the result of recover to an error, whose stack LogFailure logs.
+func Recovered(value any) error {
+	return &panicError{fmt.Sprintf("panic: %v", value), string(debug.Stack())}
+}
+
+type panicError struct{ text, stack string }
+
+func (e *panicError) Error() string { return e.text }
 
 // LogCancellation logs why a handler's context has ended.
 func LogCancellation(log *slog.Logger, cause error, attrs ...any) {
