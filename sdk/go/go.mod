@@ -7,6 +7,7 @@ require (
 	github.com/tinylib/msgp v1.6.5
 	go.opentelemetry.io/otel v1.41.0
 	go.opentelemetry.io/otel/trace v1.41.0
+	golang.org/x/sync v0.19.0
 )
 
 require (

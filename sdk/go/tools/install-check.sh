@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # Installs the module in both ways that the README describes, and runs the README's first example
-# against the broker in TANDA_ADDR and TANDA_HTTP_URL.
+# against the broker in TANDA_URL.
 set -euo pipefail
-: "${TANDA_ADDR:?}" "${TANDA_HTTP_URL:?}"
+: "${TANDA_URL:?}"
 sdk=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 work=$(mktemp -d)
 worker=
@@ -23,7 +23,8 @@ go -C "$sdk" mod download
 GOPROXY="file://$(go env GOMODCACHE)/cache/download,$(go env GOPROXY)"
 export GOPROXY GOMODCACHE="$work/modules"
 
-for source in "$sdk" "tanda.invalid/repo.git/sdk/go@$commit"; do
+git clone --quiet --depth 1 "file://$work/repo" "$work/tanda"
+for source in ../tanda/sdk/go "tanda.invalid/repo.git/sdk/go@$commit"; do
     cd "$(mktemp -d "$work/app.XXXX")"
     awk '/^```go$/ { inside = 1; next } inside && /^```$/ { exit } inside' "$sdk/README.md" >main.go
     go mod init example.com/app 2>/dev/null

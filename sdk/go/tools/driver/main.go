@@ -55,7 +55,7 @@ func main() {
 	running.Wait()
 	for _, handle := range handles.Range {
 		switch handle.(type) {
-		case *fila.Client, *firemq.Client:
+		case *fila.Client, *firemq.Client, *jobsHandle:
 			handle.(closer).Close(context.Background())
 		}
 	}
@@ -82,7 +82,10 @@ func run(ctx context.Context, a object) (object, error) {
 		}
 		return delivery, err
 	default:
-		for _, commands := range []map[string]command{fireCommands, filaCommands, workerCommands, manageCommands, jobBatchCommands} {
+		for _, commands := range []map[string]command{
+			fireCommands, filaCommands, workerCommands, manageCommands, jobBatchCommands,
+			jobsCommands, jobsWorkerCommands,
+		} {
 			if run := commands[op]; run != nil {
 				return run(ctx, a)
 			}

@@ -1,0 +1,34 @@
+package jobs
+
+import (
+	"bytes"
+	"fmt"
+
+	"tanda.invalid/tanda/fila"
+)
+
+// decode returns a permanent error if the payload does not fit.
+func decode[Args any](d *fila.Delivery, args *Args) error {
+	if err := d.JSON(args); err != nil {
+		return err
+	}
+	return fila.Permanent(checkArgs(d.Payload, args))
+}
+
+type validator interface{ Validate() error }
+
+func checkArgs[Args any](payload []byte, args *Args) error {
+	if !bytes.HasPrefix(bytes.TrimSpace(payload), []byte("{")) {
+		return fmt.Errorf("the arguments of type %T are no JSON object", *args)
+	}
+	v, ok := any(args).(validator)
+	if !ok { // Args may be a pointer.
+		v, ok = any(*args).(validator)
+	}
+	if ok {
+		if err := v.Validate(); err != nil {
+			return fmt.Errorf("the arguments are invalid: %w", err)
+		}
+	}
+	return nil
+}

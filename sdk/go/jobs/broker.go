@@ -1,0 +1,152 @@
+package jobs
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"log/slog"
+	"os"
+
+	"tanda.invalid/tanda"
+	"tanda.invalid/tanda/fila"
+	"tanda.invalid/tanda/internal/link"
+	"tanda.invalid/tanda/manage"
+)
+
+// broker stores jobs through a Fila client and a management client.
+type broker struct {
+	api    *manage.Client
+	fila   *connection
+	queues *queues
+	log    *slog.Logger
+	stop   context.CancelCauseFunc
+}
+
+func newBroker(url string, opts Options) (*broker, error) {
+	url = cmp.Or(url, os.Getenv("TANDA_URL"), "http://127.0.0.1:15672")
+	u, err := link.ParseURL(url)
+	if err != nil {
+		return nil, err
+	}
+	httpOpts := httpOptions(u, opts)
+	api, err := manage.New(u.Base(u.Hosts...), httpOpts)
+	if err != nil {
+		return nil, err
+	}
+	if u.TLS {
+		opts.TLS = cmp.Or(opts.TLS, &tls.Config{})
+	}
+	alive, stop := context.WithCancelCause(context.Background())
+	conn := &connection{alive: alive, opts: fila.Options{
+		APIKey: httpOpts.APIKey, Token: opts.Token, TLS: opts.TLS, Name: opts.Name,
+		Logger: opts.Logger, Resend: true,
+	}}
+	conn.dial = func(ctx context.Context, o *fila.Options) (*fila.Client, error) {
+		if opts.FilaAddrs != "" {
+			return fila.Dial(ctx, opts.FilaAddrs, o)
+		}
+		return fila.DialURL(ctx, url, opts.VHost, o)
+	}
+	log := link.Limited(cmp.Or(opts.Logger, slog.Default()))
+	return &broker{api, conn, &queues{api: api, alive: alive}, log, stop}, nil
+}
+
+func httpOptions(u link.URL, opts Options) *manage.Options {
+	o := &manage.Options{
+		APIKey: opts.APIKey, Token: opts.Token, VHost: opts.VHost, Logger: opts.Logger,
+	}
+	if u.TLS || opts.FilaAddrs == "" {
+		o.TLS = opts.TLS
+	}
+	switch {
+	case o.APIKey != "" || o.Token != nil:
+	case u.User != "":
+		o.Username, o.Password = u.User, fila.Secret(u.Password)
+	default:
+		o.APIKey = fila.Secret(cmp.Or(u.Password, os.Getenv("TANDA_API_KEY")))
+	}
+	return o
+}
+
+func (b *broker) send(ctx context.Context, m fila.Message) (receipt fila.Receipt, err error) {
+	client, err := b.fila.get(ctx)
+	if err != nil {
+		return receipt, err
+	}
+	err = b.queues.ensure(ctx, m.Queue, func() error {
+		adapted, err := b.adapt(ctx, m)
+		if err == nil {
+			receipt, err = client.Producer().Enqueue(ctx, adapted)
+		}
+		return err
+	})
+	return receipt, err
+}
+
+func (b *broker) sendBatch(ctx context.Context, batch batch) error {
+	client, err := b.fila.get(ctx)
+	if err != nil {
+		return err
+	}
+	var final *manage.FinalJob
+	if m := batch.final; m != nil {
+		// The broker would report a missing queue only after it has stored the other jobs.
+		err := b.queues.ensure(ctx, m.Queue, func() error {
+			if _, err := b.queues.read(ctx, m.Queue); err != nil {
+				return err
+			}
+			adapted, err := b.adapt(ctx, *m)
+			final = &manage.FinalJob{Queue: m.Queue, Payload: m.Payload, Headers: adapted.Headers}
+			return err
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return b.queues.ensure(ctx, batch.id.Queue, func() (err error) {
+		jobs := make([]fila.Message, len(batch.jobs))
+		for i, m := range batch.jobs {
+			if jobs[i], err = b.adapt(ctx, m); err != nil {
+				return err
+			}
+		}
+		_, err = b.api.SendJobBatch(ctx, client.Producer(), batch.id, jobs, final)
+		return err
+	})
+}
+
+func (b *broker) schedule(
+	ctx context.Context, name string, spec manage.ScheduleSpec, m fila.Message,
+) error {
+	return b.queues.ensure(ctx, m.Queue, func() error {
+		m, err := b.adapt(ctx, m)
+		if err != nil {
+			return err
+		}
+		headers := map[string]any{}
+		for name, value := range m.Headers {
+			headers[name] = value
+		}
+		spec.Message = manage.ScheduledMessage{
+			Payload: m.Payload, FairnessKey: m.FairnessKey, Headers: headers,
+		}
+		_, err = b.api.SetSchedule(ctx, m.Queue, name, spec)
+		return err
+	})
+}
+
+// adapt gives m the headers that its queue reads, and refuses an option that it would ignore.
+func (b *broker) adapt(ctx context.Context, m fila.Message) (adapted fila.Message, err error) {
+	if adapted = m; needsSettings(m) {
+		err = b.queues.require(ctx, m.Queue, func(s manage.JobSettings) (err error) {
+			adapted.Headers, err = headersFor(m, s)
+			return err
+		})
+	}
+	return adapted, err
+}
+
+func (b *broker) close(ctx context.Context) error {
+	b.stop(tanda.ErrClosed)
+	return b.fila.close(ctx)
+}

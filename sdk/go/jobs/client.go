@@ -1,0 +1,195 @@
+package jobs
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+
+	"tanda.invalid/tanda"
+	"tanda.invalid/tanda/fila"
+	"tanda.invalid/tanda/manage"
+)
+
+// Options configures a client. The zero value is ready to use.
+type Options struct {
+	// APIKey or Token replaces the URL's login. Without any of them, the client reads
+	// TANDA_API_KEY.
+	APIKey fila.Secret
+	Token  tanda.TokenFunc
+	// VHost defaults to the virtual host of the login.
+	VHost string
+	// TLS has the certificates for an https URL and for FilaAddrs.
+	TLS *tls.Config
+	// FilaAddrs is a list as for [fila.Dial], for a broker without HTTP upgrades. These connections
+	// use TLS if TLS is set or the URL has https. They accept no user, and ignore VHost.
+	FilaAddrs string
+	// Name identifies the client in lists of connections and in histories.
+	Name string
+	// Middleware wraps sends and runs. The first is the outermost.
+	Middleware []Middleware
+	// Logger receives outages and failures of handlers. Nil selects [slog.Default].
+	Logger *slog.Logger
+
+	_ struct{}
+}
+
+// Client sends and tracks jobs. It connects at its first use, and is safe for concurrent use.
+type Client struct {
+	backend    backend
+	broker     *broker // Nil in a fake.
+	middleware chain
+}
+
+// backend is a [broker], or the recorder of a [Fake].
+type backend interface {
+	send(ctx context.Context, m fila.Message) (fila.Receipt, error)
+	sendBatch(ctx context.Context, b batch) error
+	schedule(ctx context.Context, name string, spec manage.ScheduleSpec, m fila.Message) error
+}
+
+type batch struct {
+	id    manage.JobBatchID
+	jobs  []fila.Message
+	final *fila.Message
+}
+
+// Receipt confirms that the broker has stored a job.
+type Receipt struct {
+	fila.Receipt
+	// TrackingID is empty unless the job was sent with [Track] or [IdempotencyKey].
+	TrackingID TrackingID
+
+	_ struct{}
+}
+
+var errNoBroker = invalid("the client of a fake has no broker; use Fake.Drain and Definition.Sent")
+
+// NewClient does no I/O. url locates the broker's HTTP port as for [fila.DialURL]. If it is empty,
+// the client uses TANDA_URL, or else http://127.0.0.1:15672. opts may be nil.
+func NewClient(url string, opts *Options) (*Client, error) {
+	opts = cmp.Or(opts, &Options{})
+	b, err := newBroker(url, *opts)
+	if err != nil {
+		return nil, err
+	}
+	return &Client{b, b, opts.Middleware}, nil
+}
+
+// SendMessage is [Definition.Send] for a result of [Definition.Message].
+func (c *Client) SendMessage(ctx context.Context, m fila.Message) (Receipt, error) {
+	if m.Headers[NameHeader] == "" {
+		return Receipt{}, invalid("the header %s is missing; use Definition.Message", NameHeader)
+	}
+	if _, ok := m.Headers[uniqueHeader]; ok { // A relay need not know the definition.
+		uniqueQueues.Store(m.Queue, nil)
+	}
+	m.Headers = maps.Clone(m.Headers)
+	return c.send(ctx, m)
+}
+
+// Status needs the grant to consume from the job's queue and from its dead-letter queue. The queue
+// remembers a job for its dedup-window.
+func (c *Client) Status(ctx context.Context, id TrackingID) (State, error) {
+	queue, selector, err := c.locate(ctx, id)
+	var found manage.MessageDetails
+	if err == nil {
+		opts := manage.ShowOptions{Outcome: true, PayloadBytes: new(int)}
+		found, err = c.broker.api.ShowWith(ctx, queue, selector, opts)
+	}
+	if err != nil {
+		return Unknown, unlessGone(err)
+	}
+	return stateOf(found, queue), nil
+}
+
+// Cancel removes a job, and reports false if the job is gone. It fails with [manage.MessageLeased]
+// while the job runs.
+func (c *Client) Cancel(ctx context.Context, id TrackingID) (bool, error) {
+	return c.cancel(ctx, id, manage.CancelOptions{})
+}
+
+// ForceCancel is Cancel, but also removes a running job, whose worker then cancels the handler.
+func (c *Client) ForceCancel(ctx context.Context, id TrackingID) (bool, error) {
+	return c.cancel(ctx, id, manage.CancelOptions{Force: true})
+}
+
+// Manage returns a management client with the same URL and login. It is nil for a fake.
+func (c *Client) Manage() *manage.Client {
+	if c.broker == nil {
+		return nil
+	}
+	return c.broker.api
+}
+
+// Close waits for pending sends as [fila.Client.Close] does, and disconnects. Stop workers first.
+func (c *Client) Close(ctx context.Context) error {
+	if c.broker == nil {
+		return nil
+	}
+	return c.broker.close(ctx)
+}
+
+func (c *Client) send(ctx context.Context, m fila.Message) (Receipt, error) {
+	receipt, err := c.middleware.wrapSend(c.backend.send)(ctx, m)
+	if err != nil {
+		return Receipt{}, fmt.Errorf("sending the job %q: %w", m.Headers[NameHeader], err)
+	}
+	return Receipt{Receipt: receipt, TrackingID: trackingID(m)}, nil
+}
+
+func (c *Client) sendBatch(ctx context.Context, b batch) error {
+	wrapped := batch{id: b.id}
+	wrap := c.middleware.wrapSend
+	addJob := wrap(func(_ context.Context, m fila.Message) (fila.Receipt, error) {
+		wrapped.jobs = append(wrapped.jobs, m)
+		return fila.Receipt{}, nil
+	})
+	addFinal := wrap(func(_ context.Context, m fila.Message) (fila.Receipt, error) {
+		wrapped.final = &m
+		return fila.Receipt{}, nil
+	})
+	for _, m := range b.jobs {
+		if _, err := addJob(ctx, m); err != nil {
+			return err
+		}
+	}
+	if b.final != nil {
+		if _, err := addFinal(ctx, *b.final); err != nil {
+			return err
+		}
+	}
+	return c.backend.sendBatch(ctx, wrapped)
+}
+
+func (c *Client) cancel(ctx context.Context, id TrackingID, o manage.CancelOptions) (bool, error) {
+	queue, selector, err := c.locate(ctx, id)
+	if err == nil {
+		_, err = c.broker.api.CancelWith(ctx, queue, selector, o)
+	}
+	return err == nil, unlessGone(err)
+}
+
+func (c *Client) locate(ctx context.Context, id TrackingID) (string, manage.Selector, error) {
+	job, err := id.parse()
+	if err != nil {
+		return "", manage.Selector{}, err
+	} else if c.broker == nil {
+		return "", manage.Selector{}, errNoBroker
+	}
+	settings, err := c.broker.queues.settings(ctx, job.queue)
+	if settings.LookupNeedsFairnessKey {
+		return job.queue, manage.ByKeys(job.tenant, job.key), err
+	}
+	return job.queue, manage.ByIdempotencyKey(job.key), err
+}
+
+func unlessGone(err error) error {
+	if errors.Is(err, manage.MessageNotFound) || errors.Is(err, manage.QueueNotFound) {
+		return nil
+	}
+	return err
+}

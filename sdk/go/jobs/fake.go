@@ -1,0 +1,99 @@
+package jobs
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+
+	"tanda.invalid/tanda/fila"
+	"tanda.invalid/tanda/manage"
+)
+
+// Fake tests an application without a broker. It simulates neither time, fairness, retries nor
+// deduplication, and it ignores schedules.
+type Fake struct {
+	// Client records the jobs that it sends.
+	Client *Client
+
+	mu                    sync.Mutex
+	sent, pending, finals []fila.Message
+}
+
+// NewFake creates a fake whose client has this middleware.
+func NewFake(middleware ...Middleware) *Fake {
+	f := new(Fake)
+	f.Client = &Client{backend: f, middleware: middleware}
+	return f
+}
+
+// Messages returns all recorded jobs, in the order of their sends. See also [Definition.Sent].
+func (f *Fake) Messages() []fila.Message {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return slices.Clone(f.sent)
+}
+
+// Drain runs each recorded job once, including those that handlers send. The final jobs of batches
+// run last. Drain stops at the first error, and does not recover a panic. Create worker with the
+// fake's client.
+func (f *Fake) Drain(ctx context.Context, worker *Worker) error {
+	for ctx.Err() == nil {
+		m, ok := f.next()
+		if !ok {
+			return nil
+		}
+		name := m.Headers[NameHeader]
+		route, ok := worker.queues[m.Queue][name]
+		if !ok {
+			return noHandler(name)
+		}
+		if err := route.run(ctx, delivery(m), 0); err != nil {
+			return fmt.Errorf("running the job %q: %w", name, err)
+		}
+	}
+	return context.Cause(ctx)
+}
+
+func (f *Fake) next() (m fila.Message, ok bool) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, jobs := range []*[]fila.Message{&f.pending, &f.finals} {
+		if len(*jobs) > 0 {
+			m, *jobs = (*jobs)[0], (*jobs)[1:]
+			return m, true
+		}
+	}
+	return m, false
+}
+
+func (f *Fake) record(to *[]fila.Message, jobs ...fila.Message) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.sent, *to = append(f.sent, jobs...), append(*to, jobs...)
+}
+
+func (f *Fake) send(_ context.Context, m fila.Message) (receipt fila.Receipt, _ error) {
+	f.record(&f.pending, m)
+	rand.Read(receipt.ID[:])
+	return receipt, nil
+}
+
+func (f *Fake) sendBatch(_ context.Context, b batch) error {
+	if f.record(&f.pending, b.jobs...); b.final != nil {
+		f.record(&f.finals, *b.final)
+	}
+	return nil
+}
+
+func (*Fake) schedule(context.Context, string, manage.ScheduleSpec, fila.Message) error {
+	return nil
+}
+
+func delivery(m fila.Message) *fila.Delivery {
+	d := fila.NewRecorder(m.Payload).Delivery
+	d.Queue, d.Headers, d.FairnessKey = m.Queue, maps.Clone(m.Headers), m.FairnessKey
+	return d
+}

@@ -1,0 +1,98 @@
+package jobs
+
+import (
+	"context"
+	"errors"
+	"math"
+	"slices"
+	"testing"
+
+	"tanda.invalid/tanda"
+)
+
+type note struct {
+	Text string `json:"text"`
+}
+
+var errEmpty = errors.New("the text is empty")
+
+func (n *note) Validate() error {
+	if n.Text == "" {
+		return errEmpty
+	}
+	return nil
+}
+
+func TestDrainRunsChildrenAndThenTheFinalJobThroughTheMiddleware(t *testing.T) {
+	page := Define[note]("page")
+	child := Define[note]("child")
+	join := Define[note]("join", Queue("q"))
+	var runs []string
+	fake := NewFake(Middleware{Run: func(ctx context.Context, run *Run, next RunFunc) error {
+		runs = append(runs, run.Name+" for "+run.Tenant)
+		return next(ctx, run)
+	}})
+	worker, failure := NewWorker(fake.Client, nil), errors.New("no")
+	page.Handle(worker, func(ctx context.Context, job *Job[note]) error {
+		_, err := child.Send(ctx, fake.Client, job.Args)
+		return err
+	})
+	child.Handle(worker, func(context.Context, *Job[note]) error { return nil })
+	join.Handle(worker, func(context.Context, *Job[note]) error { return failure })
+
+	pages, final := []note{{"1"}, {"2"}}, join.Final(note{"all"})
+	options := []SendOption{Tenant("a"), IdempotencyKey("k")}
+	err := page.SendBatch(t.Context(), fake.Client, "b", pages, final, options...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := fake.Drain(t.Context(), worker); !errors.Is(err, failure) {
+		t.Error(err)
+	}
+	want := []string{"page for a", "page for a", "child for a", "child for a", "join for a"}
+	if !slices.Equal(runs, want) {
+		t.Error(runs)
+	}
+	if sent := child.Sent(fake); len(sent) != 2 || sent[1].Args != pages[1] {
+		t.Error(sent)
+	}
+	if key := fake.Messages()[1].IdempotencyKey; key != "4:page:1:a:k/1" {
+		t.Error(key)
+	}
+}
+
+func TestInvalidJobsAreNotSent(t *testing.T) {
+	fake := NewFake()
+	for i, err := range []error{
+		trySend(fake, note{}), trySend(fake, &note{}),
+		trySend(fake, (*note)(nil)), trySend(fake, []int{}),
+		trySend(fake, note{"x"}, TTL(0)), trySend(fake, note{"x"}, Cost(math.NaN())),
+	} {
+		if !errors.Is(err, tanda.ErrInvalid) || errors.Is(err, errEmpty) != (i < 2) {
+			t.Errorf("case %d: %v", i, err)
+		}
+	}
+	if sent := fake.Messages(); len(sent) > 0 {
+		t.Error(sent)
+	}
+}
+
+func trySend[Args any](fake *Fake, args Args, options ...SendOption) error {
+	_, err := Define[Args]("a").Send(context.Background(), fake.Client, args, options...)
+	return err
+}
+
+func TestTrackingIDHasTheQueueAndTheTenant(t *testing.T) {
+	fake := NewFake()
+	d := Define[note]("é", Queue("1:q"))
+	receipt, _ := d.Send(t.Context(), fake.Client, note{"x"}, Tenant("t:"), IdempotencyKey("k"))
+	id := receipt.TrackingID
+	if job, err := id.parse(); job != (trackedJob{"1:q", "t:", "2:é:2:t::k"}) {
+		t.Error(id, job, err)
+	}
+	for end := range len(id) - 1 {
+		if _, err := id[:end].parse(); !errors.Is(err, tanda.ErrInvalid) {
+			t.Errorf("%q was accepted", id[:end])
+		}
+	}
+}

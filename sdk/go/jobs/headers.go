@@ -1,0 +1,55 @@
+package jobs
+
+import (
+	"maps"
+
+	"tanda.invalid/tanda/fila"
+	"tanda.invalid/tanda/manage"
+)
+
+// optionHeader is the header of an option that has an effect only with a setting of the queue.
+type optionHeader struct {
+	option, setting     string
+	byDefault, forQueue string
+}
+
+func optionHeaders(s manage.JobSettings) [5]optionHeader {
+	return [...]optionHeader{
+		{"Priority", "a priority-header", fila.PriorityHeader, s.PriorityHeader},
+		{"TTL", "a ttl-header", fila.TTLHeader, s.TTLHeader},
+		{"Cost", "a cost-header", costHeader, s.CostHeader},
+		{"a batch", "a batch-header", batchHeader, s.BatchHeader},
+		{"Unique", "one header as its ordering-key, with debounce", uniqueHeader, s.UniqueHeader},
+	}
+}
+
+func needsSettings(m fila.Message) bool {
+	for _, h := range optionHeaders(manage.JobSettings{}) {
+		if _, ok := m.Headers[h.byDefault]; ok {
+			return true
+		}
+	}
+	return m.IdempotencyKey != ""
+}
+
+// headersFor returns the headers of m, with the names that its queue reads.
+func headersFor(m fila.Message, s manage.JobSettings) (map[string]string, error) {
+	const ignored = "the queue %q would ignore %s; it needs %s"
+	if m.IdempotencyKey != "" && !s.HasIdempotencyKeys {
+		const setting = "idempotency-key as its dedup-key"
+		return nil, invalid(ignored, m.Queue, "an idempotency key", setting)
+	}
+	headers := m.Headers
+	for _, h := range optionHeaders(s) {
+		switch value, ok := m.Headers[h.byDefault]; {
+		case !ok || h.forQueue == h.byDefault:
+		case h.forQueue == "":
+			return nil, invalid(ignored, m.Queue, h.option, h.setting)
+		default:
+			headers = maps.Clone(headers) // A repeated send starts from the default names again.
+			delete(headers, h.byDefault)
+			headers[h.forQueue] = value
+		}
+	}
+	return headers, nil
+}

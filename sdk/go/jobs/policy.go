@@ -1,0 +1,75 @@
+package jobs
+
+import (
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"tanda.invalid/tanda/fila"
+)
+
+// Option configures a definition.
+type Option func(*policy)
+
+// Queue selects the job's queue. The default is "jobs".
+func Queue(name string) Option { return func(p *policy) { p.queue = name } }
+
+// Attempts limits the runs of a job. The queue's max-attempts is the default and the ceiling.
+func Attempts(limit int) Option { return func(p *policy) { p.attempts = limit } }
+
+// Backoff replaces the queue's delay before a retry. The delay doubles from initial up to limit,
+// and jitter subtracts up to half of it.
+func Backoff(initial, limit time.Duration) Option {
+	return func(p *policy) { p.backoffInitial, p.backoffLimit = initial, limit }
+}
+
+// FormerNames lets workers and lists find the jobs that were sent before a renaming.
+func FormerNames(names ...string) Option {
+	return func(p *policy) { p.formerNames = append(p.formerNames, names...) }
+}
+
+// policy is the part of a definition that does not depend on the type of its arguments.
+type policy struct {
+	name, queue                  string
+	formerNames                  []string
+	attempts                     int // 0 leaves the limit to the queue.
+	backoffInitial, backoffLimit time.Duration
+}
+
+func (p *policy) names() []string { return append([]string{p.name}, p.formerNames...) }
+
+func (p *policy) check() error {
+	switch {
+	case p.queue == "", slices.Contains(p.names(), ""):
+		return errors.New("the name of a job or queue is empty")
+	case p.attempts < 0:
+		return fmt.Errorf("the attempts are %d, but must not be negative", p.attempts)
+	case p.backoffInitial < 0, p.backoffLimit < p.backoffInitial:
+		return fmt.Errorf("the backoff is from %v to %v; it must start between 0 and its limit",
+			p.backoffInitial, p.backoffLimit)
+	}
+	return nil
+}
+
+// apply converts a handler's result to the one that the Fila worker settles by.
+func (p *policy) apply(result error, attempt int) error {
+	switch kind := fila.SettlementOf(result).Kind; {
+	case kind != fila.Nacked && kind != fila.Retried:
+		return result
+	case p.attempts > 0 && attempt >= p.attempts:
+		return fila.Permanent(result)
+	case kind == fila.Nacked && p.backoffLimit > 0:
+		return fila.RetryAfter(p.backoff(attempt), result)
+	}
+	return result
+}
+
+func (p *policy) backoff(attempt int) time.Duration {
+	delay := p.backoffLimit
+	if doublings := max(attempt-1, 0); p.backoffInitial <= delay>>doublings {
+		delay = p.backoffInitial << doublings
+	}
+	return delay - rand.N(delay/2+1)
+}

@@ -1,0 +1,117 @@
+package jobs
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/singleflight"
+
+	"tanda.invalid/tanda"
+	"tanda.invalid/tanda/fila"
+	"tanda.invalid/tanda/manage"
+)
+
+const settingsLifetime = time.Minute
+
+// uniqueQueues has a key for each queue of which this process knows a unique job.
+var uniqueQueues sync.Map
+
+var errOldBroker = errors.New("this feature needs Tanda 0.1.5; upgrade the broker")
+
+// queues creates queues, and caches their settings.
+type queues struct {
+	api     *manage.Client
+	alive   context.Context
+	reading singleflight.Group
+	cache   sync.Map // From a queue's name to its cachedSettings.
+}
+
+type cachedSettings struct {
+	manage.JobSettings
+	expires time.Time
+}
+
+// ensure calls use, and once more after it has created the queue if that was missing.
+func (q *queues) ensure(ctx context.Context, queue string, use func() error) error {
+	err := use()
+	if !errors.Is(err, fila.QueueNotFound) && !errors.Is(err, manage.QueueNotFound) {
+		return err
+	}
+	q.cache.Delete(queue)
+	if _, err := q.api.CreateQueue(ctx, queue, initialSettings(queue)); isRefusedLogin(err) {
+		return fmt.Errorf("the queue %q is missing, and creating it needs the grant admin; "+
+			"add that grant, or create the queue first: %w", queue, err)
+	} else if err != nil {
+		return fmt.Errorf("the queue %q is missing, and creating it failed: %w", queue, err)
+	}
+	return use()
+}
+
+func isRefusedLogin(err error) bool {
+	var refusal *manage.Error
+	return errors.As(err, &refusal) &&
+		(refusal.Status == http.StatusUnauthorized || refusal.Status == http.StatusForbidden)
+}
+
+// initialSettings retries a job for about a day. All SDKs use these values.
+func initialSettings(queue string) manage.Settings {
+	settings := manage.Settings{
+		"max-attempts": 35, "retry-backoff": "exponential", "retry-initial-ms": time.Second,
+		"retry-max-ms": time.Hour, "retry-jitter": 20, "fairness": "time",
+		"priority-header": fila.PriorityHeader, "ttl-header": fila.TTLHeader,
+		"batch-header": batchHeader, "cost-header": costHeader,
+	}
+	if _, ok := uniqueQueues.Load(queue); ok {
+		settings["ordering-key"] = []string{"header:" + uniqueHeader}
+		settings["missing-ordering-key"] = "unordered"
+		settings["debounce"] = 0
+	}
+	return settings
+}
+
+// require passes the queue's settings to check. It reads them again before it accepts an error,
+// because an operator may just have added a setting.
+func (q *queues) require(
+	ctx context.Context, queue string, check func(manage.JobSettings) error,
+) error {
+	if settings, ok := q.cached(queue); ok && check(settings) == nil {
+		return nil
+	}
+	settings, err := q.read(ctx, queue)
+	if err != nil {
+		return err
+	}
+	return check(settings)
+}
+
+func (q *queues) settings(ctx context.Context, queue string) (manage.JobSettings, error) {
+	if settings, ok := q.cached(queue); ok {
+		return settings, nil
+	}
+	return q.read(ctx, queue)
+}
+
+func (q *queues) cached(queue string) (_ manage.JobSettings, isFresh bool) {
+	entry, _ := q.cache.Load(queue)
+	cached, ok := entry.(cachedSettings)
+	return cached.JobSettings, ok && time.Now().Before(cached.expires)
+}
+
+func (q *queues) read(ctx context.Context, queue string) (manage.JobSettings, error) {
+	return share(ctx, &q.reading, queue, func() (manage.JobSettings, error) {
+		settings, err := q.api.JobSettings(q.alive, queue)
+		if previous, ok := q.cache.Load(queue); ok && tanda.Retryable(err) {
+			settings, err = previous.(cachedSettings).JobSettings, nil
+		}
+		if err == nil {
+			q.cache.Store(queue, cachedSettings{settings, time.Now().Add(settingsLifetime)})
+		} else if errors.Is(err, manage.Code("not_found")) {
+			err = fmt.Errorf("%w, or check the URL: %w", errOldBroker, err)
+		}
+		return settings, err
+	})
+}

@@ -1,0 +1,77 @@
+package jobs
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"time"
+
+	"tanda.invalid/tanda/fila"
+	"tanda.invalid/tanda/internal/link"
+)
+
+// Job is one run of a job, with its arguments.
+type Job[Args any] struct {
+	Args Args
+	Run
+}
+
+// Run describes one run of a job.
+type Run struct {
+	// Name is the definition's current name, even if the job was sent with a former one.
+	Name, Tenant string
+	// Attempt is 1 for the first run. IsLast means that no retry follows a failure.
+	Attempt int
+	IsLast  bool
+	// Delivery has the job's ID and headers.
+	Delivery *fila.Delivery
+
+	_ struct{}
+}
+
+type route struct {
+	*policy
+	handle RunFunc // Includes the middleware.
+}
+
+// router passes the deliveries of one queue to their handlers.
+type router struct {
+	routes      map[string]route // By current and former name.
+	maxAttempts int              // The queue's limit, or 0.
+	log         *slog.Logger
+}
+
+func (r router) handle(ctx context.Context, d *fila.Delivery) (result error) {
+	name := d.Headers[NameHeader]
+	route, ok := r.routes[name]
+	if !ok {
+		// During a deployment, a newer worker may know the name.
+		r.log.Warn("postponing a job without a handler", "job", name, "queue", d.Queue, "id", d.ID)
+		return fila.Postpone(8*time.Second+rand.N(4*time.Second), noHandler(name))
+	}
+	attempt := int(d.Attempt)
+	if route.attempts > 0 && attempt > route.attempts {
+		return fila.Permanent(fmt.Errorf(
+			"the job %q has used its %d attempts; the last one may have crashed or timed out",
+			route.name, route.attempts))
+	}
+	defer func() {
+		if value := recover(); value != nil {
+			result = link.Recovered(value)
+		}
+		result = route.apply(result, attempt)
+	}()
+	return route.run(ctx, d, r.maxAttempts)
+}
+
+func (r route) run(ctx context.Context, d *fila.Delivery, maxAttempts int) error {
+	run := &Run{Name: r.name, Tenant: d.FairnessKey, Attempt: int(d.Attempt), Delivery: d}
+	run.IsLast = r.attempts > 0 && run.Attempt >= r.attempts ||
+		maxAttempts > 0 && run.Attempt >= maxAttempts
+	return r.handle(context.WithValue(ctx, runKey{}, run), run)
+}
+
+func noHandler(name string) error {
+	return fmt.Errorf("the worker has no handler for the job %q in the header %s", name, NameHeader)
+}

@@ -1,0 +1,152 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"sync"
+
+	"tanda.invalid/tanda/fila"
+	"tanda.invalid/tanda/jobs"
+	"tanda.invalid/tanda/manage"
+)
+
+type jobArgs struct {
+	Text  *string `json:"text"`
+	Count int64   `json:"count"`
+}
+
+func (a jobArgs) Validate() error {
+	if a.Text == nil {
+		return errors.New("text is required")
+	}
+	return nil
+}
+
+// jobsHandle is a client with its definitions and workers.
+type jobsHandle struct {
+	client      *jobs.Client
+	definitions sync.Map // By name.
+	workers     sync.Map // The keys are the workers.
+}
+
+func jobsOf(a object) *jobsHandle { return lookup[*jobsHandle](a, "jobs") }
+
+func (h *jobsHandle) definition(name string) *jobs.Definition[jobArgs] {
+	d, _ := h.definitions.Load(name)
+	return d.(*jobs.Definition[jobArgs])
+}
+
+func (h *jobsHandle) send(ctx context.Context, a object) (jobs.Receipt, error) {
+	d := h.definition(a.string("name"))
+	return d.Send(ctx, h.client, argsOf(a.object("args")), sendOptions(a)...)
+}
+
+func (h *jobsHandle) Close(ctx context.Context) error {
+	for w := range h.workers.Range {
+		w.(*jobsWorker).stop()
+	}
+	return h.client.Close(ctx)
+}
+
+var jobsCommands = map[string]command{
+	"jobs.open": func(_ context.Context, a object) (object, error) {
+		opts := &jobs.Options{
+			APIKey: fila.Secret(a.string("api_key")), TLS: a.tls(),
+			FilaAddrs: strings.Join(a.strings("addresses"), ","),
+		}
+		if a.bool("middleware") {
+			opts.Middleware = []jobs.Middleware{letterMiddleware("a"), letterMiddleware("b")}
+		}
+		client, err := jobs.NewClient(a.string("url"), opts)
+		return keep(a, "jobs", &jobsHandle{client: client}, err)
+	},
+	"jobs.define": func(_ context.Context, a object) (object, error) {
+		backoff := a.object("backoff")
+		d := jobs.Define[jobArgs](a.string("name"), jobs.Queue(a.string("queue")),
+			jobs.Attempts(a.int("attempts")), jobs.FormerNames(a.strings("former_names")...),
+			jobs.Backoff(backoff.ms("initial_ms"), backoff.ms("max_ms")))
+		if a.bool("unique") {
+			d = d.Unique(func(args jobArgs) string { return *args.Text })
+		}
+		jobsOf(a).definitions.Store(a.string("name"), d)
+		return nil, nil
+	},
+	"jobs.send": func(ctx context.Context, a object) (object, error) {
+		r, err := jobsOf(a).send(ctx, a)
+		return object{"id": r.ID.String(), "duplicate": r.Duplicate, "handle": r.TrackingID}, err
+	},
+	"jobs.message": func(ctx context.Context, a object) (object, error) {
+		d := jobsOf(a).definition(a.string("name"))
+		m, err := d.Message(ctx, argsOf(a.object("args")), sendOptions(a)...)
+		return object{
+			"queue": m.Queue, "payload": m.Payload, "headers": m.Headers,
+			"fairness_key": m.FairnessKey, "idempotency_key": m.IdempotencyKey,
+		}, err
+	},
+	"jobs.send_batch": func(ctx context.Context, a object) (object, error) {
+		h := jobsOf(a)
+		var final *jobs.Final
+		if f := a.object("final"); f != nil {
+			final = h.definition(f.string("name")).Final(argsOf(f.object("args")))
+		}
+		d, items := h.definition(a.string("name")), each(a.objects("items"), argsOf)
+		return nil, d.SendBatch(ctx, h.client, a.string("batch"), items, final, sendOptions(a)...)
+	},
+	"jobs.schedule": func(ctx context.Context, a object) (object, error) {
+		h, spec := jobsOf(a), manage.ScheduleSpec{Cron: a.string("cron")}
+		d, args := h.definition(a.string("name")), argsOf(a.object("args"))
+		return nil, d.Schedule(ctx, h.client, a.string("schedule"), spec, args, sendOptions(a)...)
+	},
+	"jobs.status": func(ctx context.Context, a object) (object, error) {
+		state, err := jobsOf(a).client.Status(ctx, jobs.TrackingID(a.string("handle")))
+		return object{"state": state}, err
+	},
+	"jobs.cancel": func(ctx context.Context, a object) (object, error) {
+		cancel := jobsOf(a).client.Cancel
+		if a.bool("force") {
+			cancel = jobsOf(a).client.ForceCancel
+		}
+		cancelled, err := cancel(ctx, jobs.TrackingID(a.string("handle")))
+		return object{"cancelled": cancelled}, err
+	},
+	"jobs.list": func(ctx context.Context, a object) (object, error) {
+		d := jobsOf(a).definition(a.string("name"))
+		list := d.Waiting
+		if a["state"] == "failed" {
+			list = d.Failed
+		}
+		found, err := list(ctx, jobsOf(a).client, 1000)
+		return object{"jobs": each(found, func(j jobs.Listed[jobArgs]) object {
+			return object{"id": j.ID, "args": j.Args, "tenant": j.Tenant}
+		})}, err
+	},
+	"jobs.close": func(ctx context.Context, a object) (object, error) {
+		return nil, jobsOf(a).Close(ctx)
+	},
+}
+
+func argsOf(a object) (args jobArgs) {
+	if text, ok := a["text"].(string); ok {
+		args.Text = &text
+	}
+	args.Count = int64(a.int("count"))
+	return args
+}
+
+func sendOptions(a object) (options []jobs.SendOption) {
+	for key, option := range map[string]jobs.SendOption{
+		"tenant":          jobs.Tenant(a.string("tenant")),
+		"delay_ms":        jobs.Delay(a.ms("delay_ms")),
+		"priority":        jobs.Priority(uint8(a.int("priority"))),
+		"ttl_ms":          jobs.TTL(a.ms("ttl_ms")),
+		"cost":            jobs.Cost(get[float64](a, "cost")),
+		"idempotency_key": jobs.IdempotencyKey(a.string("idempotency_key")),
+		"track":           jobs.Track(),
+	} {
+		if a[key] != nil && a[key] != false {
+			options = append(options, option)
+		}
+	}
+	return options
+}
