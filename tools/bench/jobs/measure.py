@@ -7,6 +7,7 @@ import re
 import signal
 import sys
 import time
+from dataclasses import replace
 from pathlib import Path
 
 import page
@@ -29,7 +30,9 @@ def main() -> None:
         if options.resume and name in results.series and len(results.series[name].runs) > index:
             continue
         start_s = time.monotonic()
-        metrics = workload.run(system, concurrency, options.seconds)
+        plain = replace(system, library=f"{system.library}-plain")
+        measured = plain if options.plain and not system.is_peer else system
+        metrics = workload.run(measured, concurrency, options.seconds)
         values = (f"{metric}={page.rounded(value)}" for metric, value in metrics.items())
         took_s = time.monotonic() - start_s
         print(f"run {index + 1}, {name}, {took_s:.1f} s:", *values, file=sys.stderr)
@@ -52,8 +55,12 @@ def parse_options() -> argparse.Namespace:
     add("--json", type=Path, help="keeps the results, and replaces only those that are measured")
     add("--resume", action="store_true", help="measures only the runs that --json lacks")
     add("--docs", type=Path, help="rewrites the comparison in this directory")
+    add("--plain", action="store_true", help="measures Tanda's Fila clients, without named jobs")
     add("--profile", required=True, help="the build profile that the page names")
-    return parser.parse_args()
+    options = parser.parse_args()
+    if options.plain and (options.json or options.docs):
+        parser.error("the saved results are those of named jobs; omit --json and --docs")
+    return options
 
 
 def method(options: argparse.Namespace) -> str:

@@ -9,7 +9,7 @@ import socket
 import subprocess
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, closing, contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from http.client import HTTPConnection
 from pathlib import Path
 
@@ -44,6 +44,8 @@ class Endpoint:
     # Asks the server for the number of jobs whose acknowledgement it has not received.
     unfinished: Callable[[], int]
     after_sending: Callable[[], object] = lambda: None
+    # Further environment variables of the producer and the worker.
+    env: dict[str, str] = field(default_factory=dict)
 
 
 class Tanda:
@@ -69,7 +71,7 @@ class Tanda:
                 api.request("GET", "/api/queues/%2F/jobs")
                 return int(json.load(api.getresponse())["messages"])
 
-            yield Endpoint(fila, unfinished)
+            yield Endpoint(fila, unfinished, env={"TANDA_URL": f"http://{http}"})
 
 
 @dataclass(frozen=True)

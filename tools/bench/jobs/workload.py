@@ -6,8 +6,11 @@ Each language has one program, whose arguments are `LIBRARY send|work ADDRESS CO
   one. The program then prints how many jobs it has sent since its start, which it numbers from 0.
 - `work` runs a worker until its input ends. It prints a line for each run of the handler, with the
   job's number and the microseconds from its send to its start.
+
+Tanda's libraries use named jobs and `TANDA_URL`. With the suffix `-plain`, they use only Fila.
 """
 
+import os
 import select
 import statistics
 import time
@@ -59,7 +62,8 @@ def run(system: System, concurrency: int, seconds: float) -> Metrics:
         def start(role: str, stdout: object) -> Process:
             arguments = [system.library, role, server.address, str(concurrency)]
             command = PROGRAMS[system.language] + arguments
-            return stack.enter_context(running(command, stdin=PIPE, stdout=stdout))
+            env = os.environ | server.env
+            return stack.enter_context(running(command, stdin=PIPE, stdout=stdout, env=env))
 
         producer = start("send", PIPE)
         warm = send(producer, concurrency, seconds * WARM_UP_SHARE)

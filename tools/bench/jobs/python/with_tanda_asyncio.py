@@ -1,40 +1,42 @@
-"""The SDK's asyncio client."""
+"""The SDK's asyncio jobs."""
 
 import asyncio
 from collections.abc import Iterator
 
-from tanda import fila
+import tanda
 
 from job import QUEUE, Job, commands, exit_after_input, handle
-from with_tanda_threads import message
+
+jobs = tanda.AsyncJobs()
 
 
-def send(address: str, _concurrency: int) -> None:
+@jobs.define("job", queue=QUEUE)
+async def run(_: tanda.AsyncJob, number: int, tenant: str, sent_us: int, padding: str) -> None:
+    handle(Job(number=number, tenant=tenant, sent_us=sent_us, padding=padding))
+
+
+def send(_address: str, _concurrency: int) -> None:
     sent = 0
 
-    async def sender(client: fila.AsyncClient, jobs: Iterator[Job]) -> None:
+    async def sender(own: Iterator[Job]) -> None:
         nonlocal sent
-        for job in jobs:
-            await client.producer.send(message(job))
+        for job in own:
+            await run.options(tenant=job["tenant"], idempotency_key=job["number"]).send(**job)
             sent += 1
 
-    async def run() -> None:
+    async def main() -> None:
         lines = commands()
-        async with fila.AsyncClient(address) as client:
+        async with jobs:
             while senders := await asyncio.to_thread(lambda: next(lines, None)):
-                await asyncio.gather(*(sender(client, jobs) for jobs in senders))
+                await asyncio.gather(*map(sender, senders))
                 print(sent, flush=True)
 
-    asyncio.run(run())
+    asyncio.run(main())
 
 
-def work(address: str, concurrency: int) -> None:
-    async def handler(delivery: fila.AsyncDelivery) -> None:
-        handle(delivery.json())
-
-    async def run() -> None:
-        async with fila.AsyncClient(address) as client:
-            await client.consumer.work(QUEUE, handler, concurrency=concurrency, timeout=60)
+def work(_address: str, concurrency: int) -> None:
+    async def main() -> None:
+        async with jobs.start(concurrency=concurrency, timeout=60):
             await asyncio.to_thread(exit_after_input)
 
-    asyncio.run(run())
+    asyncio.run(main())

@@ -1,23 +1,25 @@
-"""The SDK's blocking client."""
+"""The SDK's blocking jobs."""
 
-from tanda import fila
+import tanda
 
 from job import QUEUE, Job, exit_after_input, handle, send_on_threads
 
-
-def message(job: Job) -> fila.Message:
-    return fila.Message.json(QUEUE, job, fairness_key=job["tenant"], idempotency_key=job["number"])
+jobs = tanda.Jobs()
 
 
-def send(address: str, concurrency: int) -> None:
-    with fila.Client(address) as client:
-        send_on_threads(lambda job: client.producer.send(message(job)), concurrency)
+@jobs.define("job", queue=QUEUE)
+def run(_: tanda.Job, number: int, tenant: str, sent_us: int, padding: str) -> None:
+    handle(Job(number=number, tenant=tenant, sent_us=sent_us, padding=padding))
 
 
-def work(address: str, concurrency: int) -> None:
-    def handler(delivery: fila.Delivery) -> None:
-        handle(delivery.json())
+def send(_address: str, concurrency: int) -> None:
+    def send_one(job: Job) -> None:
+        run.options(tenant=job["tenant"], idempotency_key=job["number"]).send(**job)
 
-    with fila.Client(address) as client:
-        client.consumer.work(QUEUE, handler, concurrency=concurrency, timeout=60)
+    with jobs:
+        send_on_threads(send_one, concurrency)
+
+
+def work(_address: str, concurrency: int) -> None:
+    with jobs.start(concurrency=concurrency, timeout=60):
         exit_after_input()
