@@ -30,7 +30,9 @@ type library interface {
 
 func main() {
 	ctx := context.Background()
-	connect := map[string]func(context.Context, string) library{"tanda": newTanda, "asynq": newAsynq, "river": newRiver}
+	connect := map[string]func(context.Context, string) library{
+		"tanda": newTanda, "tanda-plain": newTandaPlain, "asynq": newAsynq, "river": newRiver,
+	}
 	lib := connect[os.Args[1]](ctx, os.Args[3])
 	if os.Args[2] == "send" {
 		send(ctx, lib)

@@ -5,28 +5,29 @@ import (
 	"strconv"
 	"time"
 
-	"tanda.invalid/tanda/fila"
+	"tanda.invalid/tanda/jobs"
 )
 
-type tandaLibrary struct{ client *fila.Client }
+var tandaJob = jobs.Define[job]("job")
 
-func newTanda(ctx context.Context, address string) library {
-	return tandaLibrary{must(fila.Dial(ctx, address, nil))}
+type tandaLibrary struct{ client *jobs.Client }
+
+// The client reads TANDA_URL, because the address is that of the Fila listener.
+func newTanda(context.Context, string) library {
+	return tandaLibrary{must(jobs.NewClient("", nil))}
 }
 
 func (l tandaLibrary) send(ctx context.Context, j job) {
-	message := must(fila.JSON("jobs", j))
-	message.FairnessKey = j.Tenant
-	message.IdempotencyKey = strconv.Itoa(j.Number)
-	must(l.client.Producer().Enqueue(ctx, message))
+	key := jobs.IdempotencyKey(strconv.Itoa(j.Number))
+	must(tandaJob.Send(ctx, l.client, j, jobs.Tenant(j.Tenant), key))
 }
 
 func (l tandaLibrary) startWorker(ctx context.Context, concurrency int, handle func(job)) {
-	opts := &fila.WorkOptions{Concurrency: concurrency, Timeout: time.Minute}
-	must(l.client.Consumer().StartWorker(ctx, "jobs", opts, func(_ context.Context, d *fila.Delivery) error {
-		var j job
-		check(d.JSON(&j))
-		handle(j)
+	opts := &jobs.WorkerOptions{Concurrency: concurrency, Timeout: time.Minute, IgnoreSignals: true}
+	worker := jobs.NewWorker(l.client, opts)
+	tandaJob.Handle(worker, func(_ context.Context, j *jobs.Job[job]) error {
+		handle(j.Args)
 		return nil
-	}))
+	})
+	go func() { check(worker.Run(ctx)) }()
 }
