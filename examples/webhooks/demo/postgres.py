@@ -8,15 +8,33 @@ import subprocess
 import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
 from .process import Process
 
+READY = "ready to accept connections"
+STOP = signal.SIGINT  # SIGTERM would wait for the clients.
+
+
+@dataclass(frozen=True)
+class Postgres:
+    server: Process
+    socket_directory: str
+
+    @property
+    def url(self) -> str:
+        return f"postgresql://postgres@/postgres?host={self.socket_directory}"
+
+    def restart(self) -> None:
+        self.server.stop(STOP)
+        self.server.start()
+        self.server.wait_for_log(READY)
+
 
 @contextmanager
-def temporary_postgres(log: Path) -> Iterator[str]:
-    """Start a cluster, and yield its URL."""
+def temporary_postgres(log: Path) -> Iterator[Postgres]:
     programs = find_programs()
     # TMPDIR can be too long for the path of a socket, or closed to the server's user.
     with tempfile.TemporaryDirectory(prefix="webhooks-postgres-", dir="/tmp") as directory:
@@ -35,10 +53,10 @@ def temporary_postgres(log: Path) -> Iterator[str]:
         command = [f"{programs}/postgres", "-D", "data", "-k", directory, *settings]
         server = Process(command, log, **options)
         try:
-            server.wait_for_log("ready to accept connections")
-            yield f"postgresql://postgres@/postgres?host={directory}"
+            server.wait_for_log(READY)
+            yield Postgres(server, directory)
         finally:
-            server.stop(signal.SIGINT)  # SIGTERM would wait for the clients.
+            server.stop(STOP)
 
 
 def find_programs() -> Path:

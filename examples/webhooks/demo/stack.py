@@ -35,12 +35,11 @@ class Stack:
         serve = [self._tanda, "serve", f"--http={http}", f"--fila={fila}", *unused]
         self.broker = self._start("broker", serve)
         postgres = temporary_postgres(self.directory / "postgres.log")
-        self.database_url = cleanup.enter_context(postgres)
+        self.database_url = cleanup.enter_context(postgres).url
 
         self._environment = self._environment | {
             "DATABASE_URL": self.database_url,
-            "TANDA_ADDR": fila,
-            "TANDA_HTTP_URL": self.broker_url,
+            "TANDA_URL": self.broker_url,
             "PYTHONPATH": str(ROOT),
         }
         app = [f"--listen={api}", "--call", "webhooks.api:create_app"]

@@ -1,83 +1,100 @@
 """Unit tests of the handlers. They need no broker, database or network."""
 
 from datetime import UTC, datetime
-from unittest.mock import Mock, create_autospec
+from unittest.mock import patch
 from uuid import uuid4
 
 import pytest
-from tanda import fila
-from tanda.fila.testing import FakeDelivery, Settlement
+from tanda.fila import PermanentError
+from tanda.jobs.testing import FakeJobs
 
 from webhooks.endpoint import EndpointError, Response, parse_retry_after
-from webhooks.handlers import Handlers
-from webhooks.store import Store, Webhook
+from webhooks.handlers import create_report, deliver, jobs, record_dead_letter
+from webhooks.store import Webhook
 
 WEBHOOK = Webhook(uuid4(), "http://127.0.0.1/acme", b"{}")
-JOB = fila.Message.json("webhooks", {"id": str(WEBHOOK.id)}, fairness_key="acme")
 
 
 @pytest.fixture
-def handlers():
-    store = create_autospec(Store, instance=True)
-    store.pending.return_value = WEBHOOK
-    return Handlers(store, post=Mock())
+def store():
+    with patch("webhooks.handlers.store", autospec=True) as store:
+        store.pending.return_value = WEBHOOK
+        yield store
 
 
-def test_an_accepted_webhook_is_recorded(handlers):
-    handlers.post.return_value = Response(204)
-    assert FakeDelivery(JOB).run(handlers.deliver) == Settlement("ack")
-    handlers.store.record_success.assert_called_once_with(WEBHOOK.id)
+@pytest.fixture
+def post():
+    with patch("webhooks.endpoint.post", autospec=True) as post:
+        yield post
+
+
+@pytest.fixture
+def fake(store, post):
+    with FakeJobs(jobs) as fake:
+        yield fake
+
+
+def test_an_accepted_webhook_is_recorded(fake, store, post):
+    post.return_value = Response(204)
+    deliver.send(WEBHOOK.id)
+    fake.drain()
+    store.record_success.assert_called_once_with(WEBHOOK.id)
 
 
 @pytest.mark.parametrize(
-    ("response", "settlement"),
-    [
-        (Response(503), Settlement("nack", "webhooks.endpoint.EndpointError: HTTP 503")),
-        (Response(302), Settlement("nack", "webhooks.endpoint.EndpointError: HTTP 302")),
-        (Response(410), Settlement("reject", "HTTP 410")),
-        (Response(429, retry_after_s=7), Settlement("cool_down", "HTTP 429", retry_after=7)),
-    ],
+    ("status", "error"), [(503, EndpointError), (302, EndpointError), (410, PermanentError)]
 )
-def test_the_status_decides_what_happens_to_the_job(handlers, response, settlement):
-    handlers.post.return_value = response
-    assert FakeDelivery(JOB).run(handlers.deliver) == settlement
-    handlers.store.record_error.assert_called_once_with(WEBHOOK.id, f"HTTP {response.status}")
+def test_the_status_decides_whether_the_job_is_retried(fake, store, post, status, error):
+    post.return_value = Response(status)
+    deliver.send(WEBHOOK.id)
+    with pytest.raises(error, match=f"HTTP {status}"):
+        fake.drain()
+    store.record_error.assert_called_once_with(WEBHOOK.id, f"HTTP {status}")
 
 
-def test_a_request_without_a_response_is_retried(handlers):
-    handlers.post.side_effect = EndpointError("no response")
-    assert FakeDelivery(JOB).run(handlers.deliver).action == "nack"
-    handlers.store.record_error.assert_called_once_with(WEBHOOK.id, "no response")
+def test_a_rate_limit_starts_a_cooldown(fake, post):
+    post.return_value = Response(429, retry_after_s=7)
+    deliver.send(WEBHOOK.id)
+    with patch("tanda.fila.Delivery.cool_down") as cool_down:
+        fake.drain()
+    cool_down.assert_called_once_with(7, "HTTP 429")
 
 
-def test_a_finished_webhook_is_not_sent_again(handlers):
-    handlers.store.pending.return_value = None
-    assert FakeDelivery(JOB, attempt=2).run(handlers.deliver) == Settlement("ack")
-    handlers.post.assert_not_called()
+def test_a_request_without_a_response_is_retried(fake, store, post):
+    post.side_effect = EndpointError("no response")
+    deliver.send(WEBHOOK.id)
+    with pytest.raises(EndpointError):
+        fake.drain()
+    store.record_error.assert_called_once_with(WEBHOOK.id, "no response")
 
 
-def test_a_job_is_retried_if_its_result_cannot_be_stored(handlers):
-    handlers.post.return_value = Response(200)
-    handlers.store.record_success.side_effect = ConnectionError
-    assert FakeDelivery(JOB).run(handlers.deliver).action == "nack"
+def test_a_finished_webhook_is_not_sent_again(fake, store, post):
+    store.pending.return_value = None
+    deliver.send(WEBHOOK.id)
+    fake.drain()
+    post.assert_not_called()
 
 
-@pytest.mark.parametrize("payload", ["not JSON", "[]", "{}", '{"id": 7}'])
-def test_a_malformed_job_is_not_retried(handlers, payload):
-    assert FakeDelivery(payload).run(handlers.deliver).action == "reject"
+def test_a_job_is_retried_if_its_result_cannot_be_stored(fake, store, post):
+    post.return_value = Response(200)
+    store.record_success.side_effect = ConnectionError
+    deliver.send(WEBHOOK.id)
+    with pytest.raises(ConnectionError):
+        fake.drain()
 
 
-def test_a_dead_letter_fails_its_webhook(handlers):
-    assert FakeDelivery(JOB).run(handlers.record_dead_letter) == Settlement("ack")
-    handlers.store.mark_failed.assert_called_once_with(WEBHOOK.id)
+def test_a_dead_letter_fails_its_webhook(fake, store):
+    record_dead_letter.send(WEBHOOK.id)
+    fake.drain()
+    store.mark_failed.assert_called_once_with(WEBHOOK.id)
 
 
-def test_a_report_ends_at_the_scheduled_time(handlers):
-    headers = {"x-scheduled-at": "1767232800000"}
-    delivery = FakeDelivery(fila.Message("reports", "{}", fairness_key="acme", headers=headers))
-    assert delivery.run(handlers.create_report) == Settlement("ack")
-    until = datetime(2026, 1, 1, 2, tzinfo=UTC)
-    handlers.store.create_report.assert_called_once_with("acme", until)
+def test_a_report_ends_at_the_scheduled_time(fake, store):
+    job = create_report.options(tenant="acme").message()
+    job.headers["x-scheduled-at"] = "1767232800000"
+    jobs.send_message(job)
+    fake.drain()
+    store.create_report.assert_called_once_with("acme", datetime(2026, 1, 1, 2, tzinfo=UTC))
 
 
 @pytest.mark.parametrize(

@@ -9,7 +9,8 @@ import urllib3
 
 from demo.process import wait_until
 from webhooks import outbox
-from webhooks.store import create_webhook
+from webhooks.api import create_webhook
+from webhooks.handlers import deliver
 
 TENANTS = ["acme", "globex", "initech"]
 # A transaction has an ID once it has locked a row.
@@ -93,13 +94,14 @@ def test_the_relay_continues_after_its_transaction_has_timed_out(stack, db):
 
 def test_refused_jobs_stay_in_the_outbox_and_block_no_others(stack, db):
     for _ in range(outbox.BATCH_SIZE):
-        outbox.enqueue(db, "missing-queue", tenant="acme", job={})
+        # The queue has no header for costs.
+        outbox.enqueue(db, deliver.options(cost=1).message(uuid4()))
     webhook_id = post(stack, "acme")
     stack.start("relay")
     stack.start("worker")
     wait_until(lambda: with_status(db, "delivered") == {webhook_id}, "the later job is done")
-    assert count(db, "outbox WHERE queue = 'missing-queue'") == outbox.BATCH_SIZE
-    db.execute("DELETE FROM outbox WHERE queue = 'missing-queue'")
+    assert count(db, "outbox WHERE tenant IS NULL") == outbox.BATCH_SIZE
+    db.execute("DELETE FROM outbox WHERE tenant IS NULL")
     wait_until_idle(stack, db)
 
 
@@ -130,7 +132,8 @@ def test_results_reach_the_api_and_the_report(stack, db, endpoints):
 def test_a_job_that_expires_fails_its_webhook(stack, db, endpoints):
     webhook_id = post(stack, "acme")
     db.execute("DELETE FROM outbox")
-    stack.tanda("send", "webhooks", "--header=tanda-ttl-ms=1", json.dumps({"id": webhook_id}))
+    headers = ["--header=tanda-job=deliver", "--header=tanda-ttl-ms=1"]
+    stack.tanda("send", "webhooks", *headers, json.dumps({"webhook_id": webhook_id}))
     wait_until(lambda: queue_length(stack) == 0, "the job has expired")
     stack.start("worker")
     wait_until(lambda: with_status(db, "failed") == {webhook_id}, "the webhook has failed")

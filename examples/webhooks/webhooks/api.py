@@ -1,22 +1,22 @@
 """The HTTP API. It uses only the database, so it also works while the broker is down."""
 
 from dataclasses import asdict
-from uuid import UUID
+from uuid import UUID, uuid4
 
 from flask import Flask, abort, request
 from flask.typing import ResponseReturnValue
+from psycopg import Connection
 from psycopg.errors import ForeignKeyViolation
 from werkzeug.exceptions import HTTPException
 
-from . import connect
-from .store import Store, create_webhook
+from . import outbox, store
+from .handlers import deliver
 
 
 def create_app() -> Flask:
     app = Flask(__name__)
     app.config["MAX_CONTENT_LENGTH"] = 256 * 1024
-    pool = connect.database(size=4)
-    store = Store(pool)
+    pool = store.pool()
 
     @app.post("/tenants/<tenant>/webhooks")
     def create(tenant: str) -> ResponseReturnValue:
@@ -41,3 +41,13 @@ def create_app() -> Flask:
         return {"error": error.description}, error.code or 500
 
     return app
+
+
+def create_webhook(db: Connection, tenant: str, body: bytes) -> UUID:
+    """Add a webhook and its job to the caller's transaction."""
+    webhook_id = uuid4()
+    db.execute(
+        "INSERT INTO webhooks (id, tenant, body) VALUES (%s, %s, %s)", (webhook_id, tenant, body)
+    )
+    outbox.enqueue(db, deliver.options(tenant=tenant).message(webhook_id))
+    return webhook_id

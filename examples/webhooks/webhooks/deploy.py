@@ -6,10 +6,8 @@ from dataclasses import dataclass
 from datetime import timedelta
 from pathlib import Path
 
-from tanda.management import Management
-
-from . import connect, queues
-from .store import Store
+from . import store
+from .handlers import create_report, deliver, jobs
 
 
 @dataclass(frozen=True)
@@ -26,24 +24,24 @@ def main() -> None:
     tables = tomllib.loads(parser.parse_args().tenants.read_text())
     tenants = [Tenant(name, **table) for name, table in tables.items()]
 
-    management = connect.management()
-    with connect.database(size=1) as pool:
-        store = Store(pool)
+    with store.pool():
         store.create_tables()
         for tenant in tenants:
             store.set_tenant(tenant.name, tenant.url)
-            configure_tenant(management, tenant)
+            configure_tenant(tenant)
 
 
-def configure_tenant(management: Management, tenant: Tenant) -> None:
-    management.limit_key(queues.WEBHOOKS, tenant.name, limit=tenant.concurrency)
-    management.set_schedule(
-        queues.REPORTS,
+def configure_tenant(tenant: Tenant) -> None:
+    jobs.management.limit_key(deliver.queue, tenant.name, limit=tenant.concurrency)
+    report = create_report.message()
+    jobs.management.set_schedule(
+        report.queue,
         tenant.name,
         cron="0 2 * * *",
         spread=timedelta(hours=1),  # Otherwise, all tenants' reports would be due together.
         fairness_key=tenant.name,
-        json={},
+        headers=report.headers,
+        payload=report.payload,
     )
 
 

@@ -8,7 +8,8 @@ import time
 
 import psycopg
 
-from . import connect, outbox
+from . import outbox, store
+from .handlers import jobs
 
 POLL_INTERVAL_S = 0.2
 
@@ -17,11 +18,11 @@ log = logging.getLogger(__name__)
 
 def main() -> None:
     logging.basicConfig(level=logging.INFO)
-    with connect.database(size=1) as pool, connect.broker("relay") as client:
+    with store.pool() as pool, jobs:
         while True:
             try:
                 with pool.connection() as db:
-                    sent = outbox.send_batch(db, client.producer)
+                    sent = outbox.send_batch(db, jobs)
             except psycopg.Error as error:
                 # PostgreSQL can also end a transaction that waits too long for the broker.
                 log.warning("the jobs stay in the outbox after a database error: %s", error)

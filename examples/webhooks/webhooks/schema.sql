@@ -26,8 +26,9 @@ CREATE TABLE IF NOT EXISTS reports (
 CREATE TABLE IF NOT EXISTS outbox (
     id uuid PRIMARY KEY DEFAULT gen_random_uuid(),
     queue text NOT NULL,
-    tenant text NOT NULL,
-    job jsonb NOT NULL,
+    tenant text,
+    headers jsonb NOT NULL,
+    payload bytea NOT NULL,
     send_at timestamptz NOT NULL DEFAULT now()
 );
 CREATE INDEX IF NOT EXISTS outbox_send_at ON outbox (send_at);

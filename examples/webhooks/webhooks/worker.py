@@ -2,24 +2,15 @@
 
 import logging
 
-from tanda import fila
-
-from . import connect, endpoint, queues
-from .handlers import Handlers
-from .store import Store
+from . import store
+from .handlers import jobs
 
 
 def main() -> None:
     logging.basicConfig(level=logging.INFO)
-    with connect.database(size=4) as pool, connect.broker("worker") as client:
-        handlers = Handlers(Store(pool), endpoint.post)
-        work = client.consumer.work
-        fila.run_workers(
-            work(queues.WEBHOOKS, handlers.deliver, concurrency=16, timeout=60),
-            work(queues.DEAD_LETTERS, handlers.record_dead_letter, timeout=60),
-            work(queues.REPORTS, handlers.create_report, timeout=600),
-            grace=20,  # Longer than a request, and shorter than the 30 s of Kubernetes.
-        )
+    with store.pool(), jobs:
+        # The grace period is longer than a request, and shorter than the 30 s of Kubernetes.
+        jobs.run(concurrency=16, timeout=120, grace=20)
 
 
 if __name__ == "__main__":
