@@ -6,7 +6,7 @@ unexport PYTHONPYCACHEPREFIX
 BIN := $(OUT)/venv/bin
 PYTHON := PYTHONPATH=$(CURDIR)/src $(BIN)/python
 
-.PHONY: setup fix lint test driver examples install-check
+.PHONY: setup fix lint test recipes driver examples install-check
 
 setup: $(OUT)/installed
 
@@ -26,6 +26,12 @@ lint: setup
 
 test: setup
 	$(BIN)/pytest
+
+# Runs the manual's recipes for Django and Sentry. It needs PostgreSQL, and the broker that TANDA names.
+# Without cached bytecode, each of their processes would compile Django.
+TANDA ?= ../../target/debug/tanda
+recipes: setup
+	PYTHONDONTWRITEBYTECODE= TANDA=$(abspath $(TANDA)) $(BIN)/pytest -c recipes/pytest.ini recipes $(ARGS)
 
 driver: setup
 	printf '#!/bin/sh\nunset PYTHONPYCACHEPREFIX\nexport PYTHONPATH="%s"\nexec "%s" -m driver "$$@"\n' \

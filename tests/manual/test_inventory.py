@@ -13,6 +13,9 @@ CELERY = "tests/queues/test_celery_recipe.py"
 BEAT = "tests/queues/test_celery_beat_recipe.py"
 BATCHES = "tests/queues/test_batches.py"
 DOCUMENTS = "tests/queues/test_documents_recipe.py"
+DJANGO = "sdk/python/recipes/test_django.py"
+NESTJS = "sdk/typescript/test/nestjs.test.js"
+SENTRY = "sdk/python/recipes/test_sentry.py"
 CONTAINERS = "tests/manual/test_containers.py"
 BACKUP = "crates/cli/tests/cli/backup.rs"
 # The page, an excerpt of the block, and the test that reads it from the page.
@@ -28,9 +31,21 @@ RUN_ELSEWHERE = [
     ("guides/recipes/celery-beat.md", "from celery import", BEAT),
     ("guides/recipes/celery-beat.md", "celery -A", BEAT),
     ("guides/recipes/celery-beat.md", "tanda schedule set", BEAT),
+    ("guides/recipes/django.md", "TASKS =", DJANGO),
+    ("guides/recipes/django.md", "def tenant_of", DJANGO),
+    ("guides/recipes/django.md", "def place_order", DJANGO),
+    ("guides/recipes/django.md", "manage.py", DJANGO),
+    ("guides/recipes/django.md", "class OrderTests", DJANGO),
     ("guides/recipes/documents.md", "tanda queue create", DOCUMENTS),
     ("guides/recipes/documents.md", "def progress", DOCUMENTS),
     ("guides/recipes/documents.md", "def assemble", DOCUMENTS),
+    ("guides/recipes/nestjs.md", "import { defineJob }", NESTJS),
+    ("guides/recipes/nestjs.md", "@Controller", NESTJS),
+    ("guides/recipes/nestjs.md", "@Injectable", NESTJS),
+    ("guides/recipes/nestjs.md", "@Module", NESTJS),
+    ("guides/recipes/nestjs.md", "@nestjs/testing", NESTJS),
+    ("guides/recipes/sentry.md", "class ReportToSentry", SENTRY),
+    ("guides/recipes/sentry.md", "def charge", SENTRY),
     ("guides/migrating.md", "set_parameter shovel", "tests/migration/test_rabbitmq.py"),
 ]
 # The same by reason, with the nearest check.

@@ -1,0 +1,18 @@
+"""The test appends the settings of the recipe."""
+
+import os
+
+import django
+
+SECRET_KEY = "test"
+INSTALLED_APPS = ["shop", *(["django_tasks"] if django.VERSION < (6,) else [])]
+DEFAULT_AUTO_FIELD = "django.db.models.AutoField"
+DATABASES = {
+    "default": {
+        "ENGINE": "django.db.backends.postgresql",
+        "HOST": os.environ["PGHOST"],
+        "NAME": "postgres",
+        "USER": "postgres",
+        "CONN_MAX_AGE": int(os.environ.get("CONN_MAX_AGE", "0")),
+    }
+}

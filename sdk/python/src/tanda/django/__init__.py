@@ -1,0 +1,9 @@
+"""A backend for Django's tasks. As an installed app, it adds the command `tanda_worker`.
+
+INSTALLED_APPS = [..., "tanda.django"]
+TASKS = {"default": {"BACKEND": "tanda.django.TandaBackend"}}
+"""
+
+from ._backend import TandaBackend
+
+__all__ = ["TandaBackend"]

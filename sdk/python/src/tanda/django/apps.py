@@ -1,0 +1,6 @@
+from django.apps import AppConfig
+
+
+class TandaConfig(AppConfig):
+    name = "tanda.django"
+    label = "tanda"
