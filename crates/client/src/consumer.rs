@@ -169,7 +169,12 @@ impl Subscribe {
     pub async fn open(self) -> Result<Subscription, RequestError> {
         check_all(&self.throttles)?;
         let handle = self.consumer.handle;
-        let (feed, reader) = feed::channel(&handle, self.queue, self.prefetch, self.messages_max);
+        let (feed, reader) = feed::channel(
+            &handle,
+            Arc::clone(&self.queue),
+            self.prefetch,
+            self.messages_max,
+        );
         let buffered_bytes = Arc::new(AtomicUsize::new(0));
         let new = Subscriber {
             feed,
@@ -182,9 +187,11 @@ impl Subscribe {
         let (reply, answer) = oneshot::channel();
         let retry = Retry::new(handle.shared.overload);
         handle.submit(Job::Subscribe(Box::new(SubscribeJob { new, reply, retry })))?;
-        answer
-            .await
-            .unwrap_or_else(|_dropped| Err(RequestError::closed(false)))?;
+        let answer = answer.await;
+        if let Err(mut error) = answer.unwrap_or_else(|_dropped| Err(RequestError::closed(false))) {
+            error.explain_missing(&self.queue);
+            return Err(error);
+        }
         Ok(Subscription::new(reader, buffered_bytes))
     }
 }

@@ -18,8 +18,8 @@ use crate::throttle::InvalidThrottle;
 pub struct Rejection {
     /// The error code.
     pub code: ErrorCode,
-    /// A human-readable description. For batch items, which carry only a code, it is the code's
-    /// name.
+    /// A human-readable description. For batch items, which carry only a code, it is usually the
+    /// code's name.
     pub message: String,
     /// Machine-readable details, such as `leader_addr`, including unknown keys. Empty for batch
     /// items.
@@ -207,6 +207,18 @@ impl RequestError {
             | Self::Unencodable(_)
             | Self::InvalidThrottle(_)
             | Self::OutcomeUnknown(_) => self,
+        }
+    }
+
+    /// Names the missing queue of a send or subscription, which the broker does not.
+    pub(crate) fn explain_missing(&mut self, queue: &str) {
+        if let Self::Rejected(rejection) = self
+            && rejection.code == ErrorCode::QueueNotFound
+        {
+            rejection.message = format!(
+                "the queue {queue:?} does not exist; create it first, for example with \
+                 Management::ensure_queue"
+            );
         }
     }
 

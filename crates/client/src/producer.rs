@@ -132,6 +132,7 @@ impl Producer {
             .inspect_err(|error| span.on_sent(Err(error)))?;
         Ok(Confirm {
             result: results,
+            queue: message.queue,
             span,
         })
     }
@@ -163,13 +164,14 @@ impl Producer {
             return Ok(BatchConfirm {
                 result: None,
                 refused,
+                queues: Vec::new(),
                 spans,
             });
         }
         let is_repeatable = messages
             .iter()
             .all(|message| message.idempotency_key.is_some());
-        drop(messages);
+        let queues = messages.into_iter().map(|it| it.queue).collect();
         let (reply, results) = Response::channel();
         self.enqueue(encoded, Responder::Many(reply), is_repeatable)
             .await
@@ -177,6 +179,7 @@ impl Producer {
         Ok(BatchConfirm {
             result: Some(results),
             refused,
+            queues,
             spans,
         })
     }
@@ -265,6 +268,7 @@ fn size_hint(message: &Message) -> usize {
 #[must_use = "await it to learn whether the message was stored"]
 pub struct Confirm {
     result: Response<Receipt, RequestError>,
+    queue: Arc<str>,
     span: Span,
 }
 
@@ -272,7 +276,10 @@ impl Future for Confirm {
     type Output = Result<Receipt, RequestError>;
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
-        let result = ready!(Pin::new(&mut self.result).poll(cx));
+        let mut result = ready!(Pin::new(&mut self.result).poll(cx));
+        if let Err(error) = &mut result {
+            error.explain_missing(&self.queue);
+        }
         self.span.on_sent(result.as_ref());
         Poll::Ready(result)
     }
@@ -286,6 +293,8 @@ pub struct BatchConfirm {
     /// `None`: nothing was sent.
     result: Option<Response<Vec<SendResult>, RequestError>>,
     refused: Vec<(usize, EncodeError)>,
+    /// One per message, unless nothing was sent.
+    queues: Vec<Arc<str>>,
     /// One per message.
     spans: Vec<Span>,
 }
@@ -303,6 +312,11 @@ impl Future for BatchConfirm {
         let mut results = results.unwrap_or_else(|error| vec![Err(error); sent]);
         for (at, error) in this.refused.drain(..) {
             results.insert(at.min(results.len()), Err(RequestError::Unencodable(error)));
+        }
+        for (queue, result) in this.queues.iter().zip(&mut results) {
+            if let Err(error) = result {
+                error.explain_missing(queue);
+            }
         }
         for (span, result) in this.spans.iter().zip(&results) {
             span.on_sent(result.as_ref());

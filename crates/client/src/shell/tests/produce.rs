@@ -87,9 +87,13 @@ async fn a_batch_has_a_result_for_each_message_in_order() {
         MessageId::from_bytes(id(0))
     );
     assert!(matches!(results[1], Err(RequestError::Unencodable(_))));
-    assert_eq!(
-        results[2].as_ref().unwrap_err().code(),
-        Some(ErrorCode::QueueNotFound)
+    let error = results[2].as_ref().unwrap_err();
+    assert_eq!(error.code(), Some(ErrorCode::QueueNotFound));
+    let cause = format!("the queue {:?} does not exist", message("1").queue());
+    let text = error.to_string();
+    assert!(
+        text.contains(&cause) && text.contains("ensure_queue"),
+        "{text}"
     );
 }
 
