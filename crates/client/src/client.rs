@@ -86,8 +86,8 @@ impl Client {
 #[must_use = "call connect() to create the client"]
 pub struct ClientBuilder {
     address: String,
-    tls: Option<Tls>,
-    config: TaskConfig<ConnectionConfig>,
+    pub(crate) tls: Option<Tls>,
+    pub(crate) config: TaskConfig<ConnectionConfig>,
     overload: OverloadRetry,
     failover_wait_ms: u64,
     name: String,

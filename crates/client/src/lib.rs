@@ -1,4 +1,7 @@
-//! The Rust client for Tanda, a message broker. It supports three protocols:
+//! The Rust client for Tanda, a message broker.
+//!
+//! For background jobs, start with the module `jobs`, which needs the feature `management`. The
+//! clients below it move messages, in three protocols:
 //!
 //! - the Fila Binary Protocol, described on this page;
 //! - FireMQ ([`fire`]): exchanges, bindings and queues, as in AMQP;
@@ -42,8 +45,8 @@
 //! | feature | adds |
 //! |---|---|
 //! | `json` | `Message::json` and `Delivery::json` |
-//! | `management` | `json`, and the module `management`: queue settings and job controls |
-//! | `opentelemetry` | `ClientBuilder::tracer_provider`: spans from the producer to the handler |
+//! | `management` | `json`, and the modules `jobs` and `management` |
+//! | `opentelemetry` | `jobs::Tracing` and `ClientBuilder::tracer_provider` |
 //!
 //! # Delivery guarantees
 //! A confirmed message is on the broker's disk. A delivered message is leased, and is redelivered
@@ -109,6 +112,8 @@ pub mod admin;
 pub mod amaquet;
 pub mod core;
 pub mod fire;
+#[cfg(feature = "management")]
+pub mod jobs;
 #[cfg(feature = "management")]
 pub mod management;
 

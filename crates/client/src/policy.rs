@@ -1,5 +1,6 @@
 //! Reconnect and retry policies.
 
+use std::hash::{BuildHasher, RandomState};
 use std::time::Duration;
 
 use crate::message::whole_ms;
@@ -138,6 +139,11 @@ impl Default for OverloadRetry {
 pub(crate) fn exponential_ms(initial_ms: u64, max_ms: u64, doublings: u32) -> u64 {
     let factor = 1_u64.checked_shl(doublings).unwrap_or(u64::MAX);
     initial_ms.saturating_mul(factor).min(max_ms)
+}
+
+/// Randomness for jitter. It is not security-sensitive, so std's hash seed is enough.
+pub(crate) fn random() -> u64 {
+    RandomState::new().hash_one(0_u8)
 }
 
 #[cfg(test)]

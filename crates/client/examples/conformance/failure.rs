@@ -3,6 +3,7 @@
 use std::fmt::Display;
 
 use serde_json::{Value, json};
+use tanda_client::jobs::JobError;
 use tanda_client::management::{ManagementError, SendJobBatchError};
 use tanda_client::{ConnectError, RequestError, SubscriptionError, WorkerError, fire};
 
@@ -109,6 +110,19 @@ impl From<SendJobBatchError> for Failure {
             SendJobBatchError::Send(error) => error.into(),
             SendJobBatchError::Check(error) | SendJobBatchError::Close(error) => error.into(),
         }
+    }
+}
+
+impl From<JobError> for Failure {
+    fn from(error: JobError) -> Self {
+        if let JobError::Request(error) = error {
+            return error.into();
+        }
+        if let JobError::Management(error) = error {
+            return error.into();
+        }
+        let is_lost = matches!(error, JobError::Connect(_) | JobError::Closed);
+        Self::of_request(&error, None, is_lost).set("retryable", error.retryable())
     }
 }
 

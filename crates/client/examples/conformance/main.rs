@@ -8,6 +8,8 @@ mod fila;
 mod fire;
 mod handles;
 mod job_batch;
+mod jobs;
+mod jobs_worker;
 mod manage;
 mod schedule;
 mod token;
@@ -32,6 +34,7 @@ struct Driver {
     fire: fire::Clients,
     workers: worker::Workers,
     managers: manage::Managers,
+    jobs: jobs::Clients,
 }
 
 impl Driver {
@@ -39,6 +42,7 @@ impl Driver {
         let op = command.text("op");
         match op.split_once('.') {
             Some(("fire", op)) => self.fire.execute(op, command).await,
+            Some(("jobs", op)) => Box::pin(self.jobs.execute(op, command)).await,
             Some(("token", "set")) => Ok(token::set(command)),
             Some(("manage", op)) => self.managers.execute(&self.fila, op, command).await,
             Some(("fila" | "trace", op)) => self.fila.execute(op, command).await,
@@ -71,6 +75,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         });
     }
     runtime.block_on(async {
+        driver.jobs.close_all().await;
         driver.fila.close_all().await;
         driver.fire.close_all().await;
     });

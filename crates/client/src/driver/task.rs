@@ -1,7 +1,6 @@
 //! The task behind a client: the connection loop, timers and reconnection.
 
 use std::future::{Future, poll_fn};
-use std::hash::{BuildHasher, RandomState};
 use std::pin::{Pin, pin};
 use std::task::{Context, Poll};
 use std::time::Duration;
@@ -17,6 +16,7 @@ use super::handle::TaskSender;
 use super::renewer::Renewer;
 use super::stream::BufferedStream;
 use super::{ConnectionCore, Driver, Loss, OpenError, Protocol, TaskCommand};
+use crate::policy::random;
 use crate::state::ConnectionState;
 
 /// Commands processed per loop iteration.
@@ -421,9 +421,4 @@ impl<P: Protocol> Waiting<'_, P> {
         })
         .await
     }
-}
-
-/// Randomness for reconnect jitter. It is not security-sensitive, so std's hash seed is enough.
-fn random() -> u64 {
-    RandomState::new().hash_one(0_u8)
 }

@@ -19,13 +19,13 @@ use crate::token::TokenCache;
 #[must_use = "call build() to create the client"]
 pub struct ManagementBuilder {
     url: String,
-    api_key: Option<String>,
-    login: Option<(String, String)>,
-    tokens: Option<TokenCache>,
-    vhost: Option<String>,
-    tls: Option<Tls>,
+    pub(crate) api_key: Option<String>,
+    pub(crate) login: Option<(String, String)>,
+    pub(crate) tokens: Option<TokenCache>,
+    pub(crate) vhost: Option<String>,
+    pub(crate) tls: Option<Tls>,
     timeout: Duration,
-    log: Option<Log>,
+    pub(crate) log: Option<Log>,
 }
 
 impl ManagementBuilder {

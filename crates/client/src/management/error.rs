@@ -75,7 +75,7 @@ impl ManagementError {
     }
 
     /// Reads an error in Tanda's or RabbitMQ's format.
-    pub(super) fn of_response(status: StatusCode, body: &[u8]) -> Self {
+    pub(crate) fn of_response(status: StatusCode, body: &[u8]) -> Self {
         let body: Value = serde_json::from_slice(body).unwrap_or_default();
         let text = |pointers: [&str; 2]| pointers.iter().find_map(|it| body.pointer(it)?.as_str());
         let message = text(["/error/message", "/reason"])

@@ -1,9 +1,11 @@
 //! JSON requests over HTTP/1.1.
 
+use std::io;
 use std::time::Duration;
 
 use bytes::Bytes;
 use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST, HeaderValue};
+use hyper::http::request::Builder;
 use hyper::{Method, Request, StatusCode};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -19,9 +21,9 @@ use crate::token::{Token, TokenCache};
 const RESPONSE_BYTES_MAX: usize = 16 << 20;
 
 #[derive(Debug)]
-pub(super) struct Http {
+pub(crate) struct Http {
     /// `host:port`.
-    pub(super) address: String,
+    pub(crate) address: String,
     /// The `Host` header.
     pub(super) host: String,
     /// The URL's path, without a trailing slash.
@@ -61,24 +63,14 @@ impl Http {
         }
     }
 
-    pub(super) async fn call<T: DeserializeOwned>(
+    pub(crate) async fn call<T: DeserializeOwned>(
         &self,
         method: Method,
         path: &str,
         body: Option<Value>,
     ) -> Result<T, ManagementError> {
-        let mut request = Request::builder()
-            .method(method)
-            .uri([&self.prefix, path].concat())
-            .header(HOST, &self.host)
-            .header(CONTENT_TYPE, "application/json");
-        if let Some(authorization) = &self.authorization {
-            request = request.header(AUTHORIZATION, authorization);
-        }
-        let token = Box::pin(self.token()).await?;
-        if let Some(token) = &token {
-            request = request.header(AUTHORIZATION, format!("Bearer {}", token.reveal()));
-        }
+        let (request, token) = self.request(method, path).await?;
+        let request = request.header(CONTENT_TYPE, "application/json");
         let body = body.map_or_else(Bytes::new, |it| it.to_string().into());
         let request = request.body(body).map_err(|error| {
             ManagementError::InvalidArgument(format!("cannot create the request: {error}"))
@@ -105,6 +97,34 @@ impl Http {
         })
     }
 
+    /// Starts a request with the login, and returns the token that it carries.
+    pub(crate) async fn request(
+        &self,
+        method: Method,
+        path: &str,
+    ) -> Result<(Builder, Option<Token>), ManagementError> {
+        let mut request = Request::builder()
+            .method(method)
+            .uri([&self.prefix, path].concat())
+            .header(HOST, &self.host);
+        if let Some(authorization) = &self.authorization {
+            request = request.header(AUTHORIZATION, authorization);
+        }
+        let token = Box::pin(self.token()).await?;
+        if let Some(token) = &token {
+            request = request.header(AUTHORIZATION, format!("Bearer {}", token.reveal()));
+        }
+        Ok((request, token))
+    }
+
+    pub(crate) async fn dial(&self) -> io::Result<Box<dyn Stream>> {
+        let mut tcp = TcpDial::new(self.address.clone());
+        Ok(match self.tls.clone() {
+            None => Box::new(tcp.dial().await?),
+            Some(tls) => Box::new(TlsDial { tcp, tls }.dial().await?),
+        })
+    }
+
     async fn token(&self) -> Result<Option<Token>, ManagementError> {
         let Some(tokens) = &self.tokens else {
             return Ok(None);
@@ -118,12 +138,8 @@ impl Http {
 
     async fn send(&self, request: Request<Bytes>) -> Result<(StatusCode, Bytes), ManagementError> {
         let (is_change, mut is_connected) = (request.method() != Method::GET, false);
-        let mut tcp = TcpDial::new(self.address.clone());
         let response = async {
-            let stream: Box<dyn Stream> = match self.tls.clone() {
-                None => Box::new(tcp.dial().await?),
-                Some(tls) => Box::new(TlsDial { tcp, tls }.dial().await?),
-            };
+            let stream = self.dial().await?;
             is_connected = true;
             let mut connection = Connection::open(stream).await?;
             connection.fetch(request, RESPONSE_BYTES_MAX).await

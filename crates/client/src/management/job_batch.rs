@@ -111,7 +111,7 @@ pub struct JobBatch {
 }
 
 impl JobBatch {
-    pub(super) fn require_complete(&self, stored: u64) -> Result<(), ManagementError> {
+    pub(crate) fn require_complete(&self, stored: u64) -> Result<(), ManagementError> {
         if self.total >= stored {
             return Ok(());
         }

@@ -62,9 +62,9 @@ pub use settings::IfDifferent;
 /// retries nothing. The methods list the [codes](ManagementError::code) of their particular errors.
 #[derive(Debug, Clone)]
 pub struct Management {
-    http: Arc<Http>,
+    pub(crate) http: Arc<Http>,
     /// Percent-encoded.
-    vhost: Option<Arc<str>>,
+    pub(crate) vhost: Option<Arc<str>>,
     log: Log,
 }
 
@@ -495,7 +495,7 @@ impl Management {
         answer.await.map(|IgnoredAny| ())
     }
 
-    fn path(&self, queue: &str, route: &str) -> Result<String, ManagementError> {
+    pub(crate) fn path(&self, queue: &str, route: &str) -> Result<String, ManagementError> {
         let queue = segment("queue", queue)?;
         Ok(match &self.vhost {
             Some(vhost) => format!("/api/tanda/vhosts/{vhost}/queues/{queue}/{route}"),

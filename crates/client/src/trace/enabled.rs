@@ -10,7 +10,7 @@ use opentelemetry::{Context, KeyValue};
 use super::propagation::{TRACEPARENT, extract, inject};
 use crate::{Delivery, ErrorCode, Message, Receipt, RequestError};
 
-const MESSAGE_ID: &str = "messaging.message.id";
+pub(crate) const MESSAGE_ID: &str = "messaging.message.id";
 
 /// `None` if the client has no tracer provider. The feature must not take `UnwindSafe` from the
 /// public types.
@@ -38,7 +38,9 @@ impl Tracer {
             .start_with_context(&tracer.0, &parent);
         let context = parent.with_span(span);
         if !has_context {
-            inject(context.span().span_context(), message);
+            inject(context.span().span_context(), |name, value| {
+                message.set_header(name, value)
+            });
         }
         Span(Some(context))
     }
@@ -48,23 +50,21 @@ impl Tracer {
             return Span(None);
         };
         let parent = extract(|name| delivery.header(name)).unwrap_or_default();
-        let attributes = vec![
-            KeyValue::new(MESSAGE_ID, delivery.id().to_string()),
-            KeyValue::new("messaging.tanda.attempt", i64::from(delivery.attempt())),
-        ];
-        let span = builder(
-            "process",
-            delivery.queue(),
-            delivery.fairness_key(),
-            attributes,
-        )
-        .with_kind(SpanKind::Consumer)
-        .start_with_context(&tracer.0, &parent);
+        let span = process_builder(delivery).start_with_context(&tracer.0, &parent);
         Span(Some(parent.with_span(span)))
     }
 }
 
-fn builder(
+pub(crate) fn process_builder(delivery: &Delivery) -> SpanBuilder {
+    let attributes = vec![
+        KeyValue::new(MESSAGE_ID, delivery.id().to_string()),
+        KeyValue::new("messaging.tanda.attempt", i64::from(delivery.attempt())),
+    ];
+    let key = delivery.fairness_key();
+    builder("process", delivery.queue(), key, attributes).with_kind(SpanKind::Consumer)
+}
+
+pub(crate) fn builder(
     operation: &'static str,
     queue: &str,
     fairness_key: &str,

@@ -3,9 +3,9 @@
 #[cfg(not(feature = "opentelemetry"))]
 mod disabled;
 #[cfg(feature = "opentelemetry")]
-mod enabled;
+pub(crate) mod enabled;
 #[cfg(feature = "opentelemetry")]
-mod propagation;
+pub(crate) mod propagation;
 
 #[cfg(not(feature = "opentelemetry"))]
 pub(crate) use disabled::{Span, Tracer};

@@ -4,26 +4,24 @@
 use opentelemetry::trace::{SpanContext, TraceContextExt};
 use opentelemetry::{Context, SpanId, TraceFlags, TraceId};
 
-use crate::Message;
-
 pub(super) const TRACEPARENT: &str = "traceparent";
 const TRACESTATE: &str = "tracestate";
 
-pub(super) fn inject(span: &SpanContext, message: &mut Message) {
+pub(crate) fn inject(span: &SpanContext, mut set_header: impl FnMut(String, String)) {
     if !span.is_valid() {
         return;
     }
     let flags = u8::from(span.is_sampled());
     let parent = format!("00-{}-{}-{flags:02x}", span.trace_id(), span.span_id());
-    message.set_header(TRACEPARENT.to_owned(), parent);
+    set_header(TRACEPARENT.to_owned(), parent);
     let state = span.trace_state().header();
     if !state.is_empty() {
-        message.set_header(TRACESTATE.to_owned(), state);
+        set_header(TRACESTATE.to_owned(), state);
     }
 }
 
 /// Returns `None` if `traceparent` is absent or invalid (section 3.2).
-pub(super) fn extract<'a>(header: impl Fn(&str) -> Option<&'a str>) -> Option<Context> {
+pub(crate) fn extract<'a>(header: impl Fn(&str) -> Option<&'a str>) -> Option<Context> {
     let mut fields = header(TRACEPARENT)?.trim().split('-');
     let is_hex = |it: &str| it.bytes().all(|it| matches!(it, b'0'..=b'9' | b'a'..=b'f'));
     let mut hex = |digits| fields.next().filter(|it| it.len() == digits && is_hex(it));
@@ -52,9 +50,9 @@ mod tests {
 
     fn forwarded(parent: &str, state: &str) -> Option<Vec<String>> {
         let context = extract(|name| Some(if name == TRACEPARENT { parent } else { state }))?;
-        let mut message = Message::to("q");
-        inject(context.span().span_context(), &mut message);
-        Some(message.headers.into_iter().map(|it| it.1).collect())
+        let mut values = Vec::new();
+        inject(context.span().span_context(), |_, value| values.push(value));
+        Some(values)
     }
 
     #[test]

@@ -2,16 +2,14 @@
 
 use std::fmt::{self, Display};
 use std::future::Future;
-use std::io;
 use std::panic::resume_unwind;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::signal;
 use tokio::task::JoinSet;
 
-use super::{SHUTDOWN_TIMEOUT, Shutdown, Worker, WorkerError};
+use super::{SHUTDOWN_TIMEOUT, Shutdown, Signals, Worker, WorkerError};
 use crate::delivery::Delivery;
 
 type Run = Pin<Box<dyn Future<Output = Result<(), WorkerError>> + Send>>;
@@ -77,8 +75,7 @@ impl WorkerGroup {
     /// # Errors
     /// Returns the first error of a worker, or fails if the signals cannot be handled.
     pub async fn run(self) -> Result<(), WorkerError> {
-        let failed = |error: io::Error| WorkerError::Signals(error.to_string());
-        let mut signals = Signals::new().map_err(failed)?;
+        let mut signals = Signals::install()?;
         let (mut result, mut grace) = (Ok(()), self.shutdown_timeout);
         let mut running: JoinSet<_> = self.starts.into_iter().map(|it| it(grace)).collect();
         loop {
@@ -108,41 +105,5 @@ impl fmt::Debug for WorkerGroup {
         f.debug_struct("WorkerGroup")
             .field("workers", &self.starts.len())
             .finish_non_exhaustive()
-    }
-}
-
-#[cfg(unix)]
-struct Signals([signal::unix::Signal; 2]);
-
-#[cfg(unix)]
-impl Signals {
-    fn new() -> io::Result<Self> {
-        use signal::unix::{SignalKind, signal};
-        let terminate = signal(SignalKind::terminate())?;
-        Ok(Self([terminate, signal(SignalKind::interrupt())?]))
-    }
-
-    async fn next(&mut self) {
-        let [terminate, interrupt] = &mut self.0;
-        tokio::select! {
-            _ = terminate.recv() => {}
-            _ = interrupt.recv() => {}
-        }
-    }
-}
-
-#[cfg(not(unix))]
-struct Signals;
-
-#[cfg(not(unix))]
-impl Signals {
-    fn new() -> io::Result<Self> {
-        Ok(Self)
-    }
-
-    async fn next(&mut self) {
-        if signal::ctrl_c().await.is_err() {
-            std::future::pending::<()>().await;
-        }
     }
 }

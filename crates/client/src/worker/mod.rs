@@ -4,6 +4,7 @@ mod failure;
 mod group;
 mod processor;
 mod shutdown;
+mod signals;
 mod test_job;
 
 use std::fmt::Display;
@@ -23,12 +24,15 @@ use crate::shell::linger::Linger;
 use crate::throttle::Throttle;
 pub use failure::{CancelCause, HandlerError, PermanentError};
 pub use group::WorkerGroup;
-use processor::Processor;
+#[cfg(feature = "management")]
+pub(crate) use processor::Retry;
+use processor::{Processor, RetryRule};
 pub use shutdown::Shutdown;
+pub(crate) use signals::Signals;
 pub use test_job::{JobOutcome, TestJob};
 
 const RENEW_INTERVAL: Duration = Duration::from_secs(5);
-const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(30);
+pub(crate) const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a shutdown that has timed out waits for the broker to requeue the messages.
 const REQUEUE_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -203,6 +207,20 @@ impl Worker {
         F: Future<Output = Result<(), E>> + Send + 'static,
         E: Display + 'static,
     {
+        self.run_with_retry(shutdown, handler, None).await
+    }
+
+    pub(crate) async fn run_with_retry<H, F, E>(
+        self,
+        shutdown: Shutdown,
+        handler: H,
+        retry: Option<RetryRule>,
+    ) -> Result<(), WorkerError>
+    where
+        H: Fn(Arc<Delivery>) -> F + Send + Sync + 'static,
+        F: Future<Output = Result<(), E>> + Send + 'static,
+        E: Display + 'static,
+    {
         if self.timeout == Some(Duration::ZERO) {
             return Err(WorkerError::ZeroDuration("timeout"));
         }
@@ -217,6 +235,7 @@ impl Worker {
         };
         let mut processor =
             Processor::new(handler, self.concurrency, self.timeout, self.renew_interval);
+        processor.retry = retry;
         // The other handlers need a thread during the wait, and a larger prefetch must be refilled
         // before it is empty.
         if Handle::current().metrics().num_workers() > 1 && prefetch == u32::from(self.concurrency)

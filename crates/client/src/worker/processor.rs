@@ -27,12 +27,22 @@ pub(super) struct Processor<H> {
     timeout: Option<Duration>,
     renew_interval: Duration,
     pub(super) linger: Option<Linger>,
+    pub(super) retry: Option<RetryRule>,
     /// One permit per running handler. Closed at shutdown, so that no further handler starts.
     pub(super) slots: Semaphore,
     /// Lets one handler start at a time.
     turn: Mutex<()>,
     /// Set when the shutdown times out.
     pub(super) is_cancelled: watch::Sender<bool>,
+}
+
+pub(super) type RetryRule = Box<dyn Fn(&Delivery) -> Retry + Send + Sync>;
+
+/// What follows a handler's failure. The default leaves that to the queue.
+#[derive(Default)]
+pub(crate) struct Retry {
+    pub(crate) is_exhausted: bool,
+    pub(crate) delay: Option<Duration>,
 }
 
 enum Outcome {
@@ -59,6 +69,7 @@ where
             timeout,
             renew_interval,
             linger: None,
+            retry: None,
             slots: Semaphore::new(concurrency.into()),
             turn: Mutex::new(()),
             is_cancelled: watch::Sender::new(false),
@@ -98,7 +109,8 @@ where
         }
         // The first poll queues the settlement. The credit follows it without waiting for the
         // reply, so that the broker commits both together.
-        let (settled, ()) = tokio::join!(settle(&delivery, outcome), async { delivery.release() });
+        let settle = settle(&delivery, outcome, self.retry.as_ref());
+        let (settled, ()) = tokio::join!(settle, async { delivery.release() });
         if let Err(error) = settled {
             log(&delivery, "cannot settle a message", error);
         }
@@ -147,12 +159,21 @@ where
     }
 }
 
-async fn settle(delivery: &Delivery, outcome: Outcome) -> Result<(), RequestError> {
+async fn settle(
+    delivery: &Delivery,
+    outcome: Outcome,
+    retry: Option<&RetryRule>,
+) -> Result<(), RequestError> {
     match outcome {
         Outcome::Done => delivery.ack().await,
         Outcome::Failed(mut error) => {
             error.truncate(error.floor_char_boundary(u16::MAX.into()));
-            delivery.nack(&error).await
+            let retry = retry.map(|rule| rule(delivery)).unwrap_or_default();
+            match retry.delay {
+                _ if retry.is_exhausted => delivery.reject(&error).await,
+                Some(delay) => delivery.retry_after(delay, &error).await,
+                None => delivery.nack(&error).await,
+            }
         }
         Outcome::Rejected(error) => delivery.reject(&error).await,
         Outcome::Interrupted => delivery.retry_after(Duration::ZERO, REQUEUE_ERROR).await,

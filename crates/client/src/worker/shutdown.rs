@@ -28,7 +28,7 @@ impl Shutdown {
         (self.grace_ends_at).send_modify(|it| *it = Some(it.map_or(new, |old| old.min(new))));
     }
 
-    pub(super) async fn begun(&self) {
+    pub(crate) async fn begun(&self) {
         // `self` is a sender, so the channel stays open.
         drop(
             self.grace_ends_at

@@ -1,0 +1,200 @@
+//! The client for named jobs.
+
+use std::fmt;
+use std::sync::Arc;
+
+use serde::de::DeserializeOwned;
+
+use super::broker::Broker;
+use super::fake::Recorder;
+use super::list::{self, List};
+use super::middleware::{Chain, NextSend};
+use super::tracking::random_key;
+use super::{
+    Batch, Definition, JobError, JobHandle, JobMessage, JobState, JobWorker, JobsBuilder,
+    ListedJob, NewJob, Tracked,
+};
+use crate::Receipt;
+use crate::log::Log;
+use crate::management::{CancelOptions, ScheduleSpec};
+
+/// Sends, tracks and runs named jobs. Cheap to clone; clones share the connection.
+///
+/// The client connects at first use, and tries again at the next use if that fails. It creates a
+/// missing queue, which needs the grant `admin`, and never changes an existing one.
+#[derive(Clone)]
+pub struct Jobs(pub(super) Arc<Shared>);
+
+pub(super) struct Shared {
+    backend: Backend,
+    pub(super) middleware: Chain,
+    pub(super) log: Log,
+}
+
+pub(super) enum Backend {
+    Broker(Box<Broker>),
+    Fake(Arc<Recorder>),
+}
+
+impl Jobs {
+    /// Creates a client from `TANDA_URL` and `TANDA_API_KEY`, without contacting the broker.
+    ///
+    /// # Errors
+    /// Fails if a variable is invalid.
+    pub fn from_env() -> Result<Self, JobError> {
+        Self::builder().build()
+    }
+
+    /// Returns a builder for custom settings.
+    pub fn builder() -> JobsBuilder {
+        JobsBuilder::default()
+    }
+
+    pub(super) fn new(backend: Backend, middleware: Chain, log: Log) -> Self {
+        Self(Arc::new(Shared {
+            backend,
+            middleware,
+            log,
+        }))
+    }
+
+    /// Sends a job, and waits until it is on disk.
+    ///
+    /// # Errors
+    /// Fails if the job is invalid, the broker refuses it, or its outcome is unknown.
+    pub async fn send(&self, job: NewJob) -> Result<Receipt, JobError> {
+        self.send_message(job.message()?).await
+    }
+
+    /// Sends the result of [`NewJob::message`] through the middleware, such as an outbox's row.
+    ///
+    /// # Errors
+    /// Those of [`send`](Self::send).
+    pub async fn send_message(&self, message: JobMessage) -> Result<Receipt, JobError> {
+        let next = NextSend::new(&self.0.middleware, &self.0.backend);
+        next.send(message).await
+    }
+
+    /// Sends a job and returns its handle. A job without an idempotency key gets a random one.
+    ///
+    /// # Errors
+    /// Those of [`send`](Self::send).
+    pub async fn send_tracked(&self, mut job: NewJob) -> Result<Tracked, JobError> {
+        if job.idempotency_key.is_none() {
+            job.idempotency_key = Some(random_key()?);
+        }
+        let message = job.message()?;
+        let handle = JobHandle::of(&message);
+        let receipt = self.send_message(message).await?;
+        Ok(Tracked { receipt, handle })
+    }
+
+    /// Sends the jobs of a batch, and closes it. If all have idempotency keys, the call is safe to
+    /// repeat within the queue's `dedup-window`.
+    ///
+    /// # Errors
+    /// Those of [`send`](Self::send). If a send fails, the call does not close the batch.
+    pub async fn send_batch(&self, batch: Batch) -> Result<(), JobError> {
+        let batch = batch.encode()?;
+        match &self.0.backend {
+            Backend::Broker(broker) => Box::pin(batch.send(self, broker)).await,
+            Backend::Fake(recorder) => Box::pin(batch.record(self, recorder)).await,
+        }
+    }
+
+    /// Creates or changes the schedule `name`, which sends `job` at set times. An application can
+    /// call this at every start. Set a priority or TTL in `times`. No middleware runs.
+    ///
+    /// # Errors
+    /// Fails if the times or the job are invalid, or the broker refuses the request.
+    pub async fn schedule(
+        &self,
+        name: &str,
+        times: ScheduleSpec,
+        job: NewJob,
+    ) -> Result<(), JobError> {
+        let message = job.deferred_message("scheduled job")?;
+        match &self.0.backend {
+            Backend::Broker(broker) => Box::pin(broker.schedule(name, times, &message)).await,
+            Backend::Fake(_) => Ok(()),
+        }
+    }
+
+    /// Returns the state of a tracked job. The queue remembers it for its `dedup-window`.
+    ///
+    /// # Errors
+    /// Fails without the grant to consume from the queue and its dead-letter queue.
+    pub async fn status(&self, handle: &JobHandle) -> Result<JobState, JobError> {
+        handle.state(self.broker()?).await
+    }
+
+    /// Removes a tracked job, and returns `false` if it has already ended.
+    ///
+    /// # Errors
+    /// `message_leased` if the job is running.
+    pub async fn cancel(&self, handle: &JobHandle) -> Result<bool, JobError> {
+        let options = CancelOptions::default();
+        handle.cancel(self.broker()?, options).await
+    }
+
+    /// Like [`cancel`](Self::cancel), but also removes a running job, whose worker then cancels the
+    /// handler.
+    ///
+    /// # Errors
+    /// Fails if the broker refuses the request.
+    pub async fn force_cancel(&self, handle: &JobHandle) -> Result<bool, JobError> {
+        let options = CancelOptions::default().force();
+        handle.cancel(self.broker()?, options).await
+    }
+
+    /// Lists up to `limit` of a definition's waiting jobs, oldest first.
+    ///
+    /// # Errors
+    /// Fails without the grant to consume from the queue.
+    pub async fn waiting<A: DeserializeOwned>(
+        &self,
+        definition: Definition<A>,
+        limit: usize,
+    ) -> Result<Vec<ListedJob<A>>, JobError> {
+        list::read(self.broker()?, &definition.spec, List::Waiting, limit).await
+    }
+
+    /// Lists up to `limit` of a definition's jobs in the dead-letter queue, oldest first.
+    ///
+    /// # Errors
+    /// Fails without a dead-letter queue, or without the grant to consume from it.
+    pub async fn failed<A: DeserializeOwned>(
+        &self,
+        definition: Definition<A>,
+        limit: usize,
+    ) -> Result<Vec<ListedJob<A>>, JobError> {
+        list::read(self.broker()?, &definition.spec, List::Failed, limit).await
+    }
+
+    /// Returns a worker without handlers.
+    pub fn worker(&self) -> JobWorker {
+        JobWorker::new(self.clone())
+    }
+
+    /// Closes the Fila connection of all clones, as [`Client::close`](crate::Client::close) does.
+    pub async fn close(&self) {
+        if let Backend::Broker(broker) = &self.0.backend {
+            broker.close().await;
+        }
+    }
+
+    pub(super) fn broker(&self) -> Result<&Broker, JobError> {
+        match &self.0.backend {
+            Backend::Broker(broker) => Ok(broker),
+            Backend::Fake(_) => Err(JobError::Invalid(
+                "this call needs a broker; with a fake, use Fake::sent and Fake::drain".to_owned(),
+            )),
+        }
+    }
+}
+
+impl fmt::Debug for Jobs {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Jobs").finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,130 @@
+//! The definition of a job.
+
+use std::fmt;
+use std::iter::once;
+use std::time::Duration;
+
+use serde::Serialize;
+
+use super::{Batch, NewJob};
+
+/// The name, queue and retries of a job whose arguments are an `A`. Declare it as a `const` that
+/// the senders and workers share. For a name from the configuration, use [`String::leak`].
+///
+/// `A` must serialize as a JSON object, so a job without arguments has a type such as
+/// `struct Cleanup {}`. The compiler checks the arguments:
+///
+/// ```
+/// # use tanda_client::jobs::Definition;
+/// # #[derive(serde::Serialize)] struct Resize { width: u32 }
+/// const RESIZE: Definition<Resize> = Definition::new("resize");
+/// let job = RESIZE.job(&Resize { width: 200 });
+/// ```
+///
+/// ```compile_fail,E0308
+/// # use tanda_client::jobs::Definition;
+/// # #[derive(serde::Serialize)] struct Resize { width: u32 }
+/// # #[derive(serde::Serialize)] struct Crop { width: u32 }
+/// const RESIZE: Definition<Resize> = Definition::new("resize");
+/// let job = RESIZE.job(&Crop { width: 200 });
+/// ```
+#[must_use]
+pub struct Definition<A> {
+    pub(super) spec: Spec,
+    pub(super) unique: Option<fn(&A) -> String>,
+}
+
+/// The part of a definition that does not depend on the type of its arguments.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Spec {
+    pub(super) name: &'static str,
+    pub(super) queue: &'static str,
+    former_names: &'static [&'static str],
+    pub(super) attempts: Option<u32>,
+    /// The initial delay and the maximum.
+    pub(super) backoff: Option<(Duration, Duration)>,
+}
+
+impl<A> Definition<A> {
+    /// Defines a job in the queue `jobs`.
+    pub const fn new(name: &'static str) -> Self {
+        let spec = Spec {
+            name,
+            queue: "jobs",
+            former_names: &[],
+            attempts: None,
+            backoff: None,
+        };
+        Self { spec, unique: None }
+    }
+
+    /// Sets the queue.
+    pub const fn queue(mut self, queue: &'static str) -> Self {
+        self.spec.queue = queue;
+        self
+    }
+
+    /// Limits the number of runs, including the first; 0 counts as 1. The queue's `max-attempts`
+    /// is the default and the ceiling.
+    pub const fn attempts(mut self, attempts: u32) -> Self {
+        self.spec.attempts = Some(if attempts == 0 { 1 } else { attempts });
+        self
+    }
+
+    /// Replaces the queue's retry delay with one that doubles from `initial` up to `max`. Jitter
+    /// shortens it by up to half.
+    pub const fn backoff(mut self, initial: Duration, max: Duration) -> Self {
+        self.spec.backoff = Some((initial, max));
+        self
+    }
+
+    /// Lets workers and lists also accept the jobs that were sent under these names.
+    pub const fn former_names(mut self, names: &'static [&'static str]) -> Self {
+        self.spec.former_names = names;
+        self
+    }
+
+    /// Runs the jobs with the same tenant and key one at a time. Of those that are sent while one
+    /// is ready, running or retrying, only the latest runs next.
+    ///
+    /// The queue must be created for this: see [`JobsBuilder::define`](super::JobsBuilder::define).
+    pub const fn unique(mut self, key: fn(&A) -> String) -> Self {
+        self.unique = Some(key);
+        self
+    }
+
+    /// Encodes the arguments of one job. The call that takes the job reports an encoding error.
+    pub fn job(self, args: &A) -> NewJob
+    where
+        A: Serialize,
+    {
+        let unique_key = self.unique.map(|key| key(args));
+        NewJob::new(&self.spec, serde_json::to_string(args), unique_key)
+    }
+
+    /// Creates an empty batch in this definition's queue.
+    pub fn batch(self, name: impl Into<String>) -> Batch {
+        Batch::new(self.spec.queue, self.unique.is_some(), name.into())
+    }
+}
+
+impl Spec {
+    pub(super) fn names(&self) -> impl Iterator<Item = &'static str> + use<> {
+        once(self.name).chain(self.former_names.iter().copied())
+    }
+}
+
+// A derive would require these traits of `A`.
+impl<A> Clone for Definition<A> {
+    fn clone(&self) -> Self {
+        *self
+    }
+}
+
+impl<A> Copy for Definition<A> {}
+
+impl<A> fmt::Debug for Definition<A> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.spec.fmt(f)
+    }
+}

@@ -1,0 +1,122 @@
+//! Runs a delivery's handler by the job's name, and decides on its retry.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::BoxFuture;
+use serde::de::DeserializeOwned;
+
+use super::definition::Spec;
+use super::job::CURRENT;
+use super::message::NAME_HEADER;
+use super::{Definition, Job, JobRun, Jobs, NextRun};
+use crate::message::whole_ms;
+use crate::policy::{exponential_ms, random};
+use crate::worker::Retry;
+use crate::{Delivery, HandlerError, PermanentError};
+
+/// During a deployment, a newer worker should get a job whose name this one does not know.
+const UNKNOWN_DELAY_MS_MIN: u64 = 8_000;
+const UNKNOWN_JITTER_MS: u64 = 4_000;
+
+type Running = BoxFuture<'static, Result<(), HandlerError>>;
+/// Decodes the arguments, and starts the application's handler.
+type Call = Box<dyn Fn(JobRun) -> Result<Running, PermanentError> + Send + Sync>;
+
+pub(super) struct Handler {
+    pub(super) spec: Spec,
+    pub(super) is_unique: bool,
+    pub(super) call: Call,
+}
+
+impl Handler {
+    pub(super) fn new<A, F>(
+        definition: Definition<A>,
+        handler: impl Fn(Job<A>) -> F + Send + Sync + 'static,
+    ) -> Self
+    where
+        A: DeserializeOwned,
+        F: Future<Output = Result<(), HandlerError>> + Send + 'static,
+    {
+        let call = move |run: JobRun| -> Result<Running, PermanentError> {
+            // serde would also fill a struct from an array.
+            if !run.delivery.payload().trim_ascii_start().starts_with(b"{") {
+                return Err(PermanentError::new("the arguments are not a JSON object"));
+            }
+            let args = run.delivery.json()?;
+            Ok(Box::pin(handler(Job { args, run })))
+        };
+        Self {
+            spec: definition.spec,
+            is_unique: definition.unique.is_some(),
+            call: Box::new(call),
+        }
+    }
+}
+
+/// The handlers of one queue.
+#[derive(Clone)]
+pub(super) struct Dispatcher {
+    pub(super) jobs: Jobs,
+    /// By their current and former names.
+    pub(super) handlers: BTreeMap<&'static str, Arc<Handler>>,
+    pub(super) max_attempts: Option<u32>,
+}
+
+impl Dispatcher {
+    pub(super) async fn run(&self, delivery: Arc<Delivery>) -> Result<(), HandlerError> {
+        let Some(handler) = self.handler(&delivery) else {
+            return Box::pin(self.postpone_unknown(&delivery)).await;
+        };
+        let Spec { name, attempts, .. } = handler.spec;
+        let attempt = delivery.attempt();
+        if let Some(attempts) = attempts.filter(|it| attempt > *it) {
+            let problem = format!("the job {name:?} has used all of its {attempts} attempts");
+            return Err(PermanentError::new(problem).into());
+        }
+        let mut limits = attempts.into_iter().chain(self.max_attempts);
+        let job = JobRun {
+            name,
+            is_last_attempt: limits.any(|limit| attempt >= limit),
+            delivery: Arc::clone(&delivery),
+            jobs: self.jobs.clone(),
+        };
+        CURRENT
+            .scope(delivery, NextRun::new(&job, handler).run())
+            .await
+    }
+
+    /// Applies to errors, panics and timeouts alike.
+    pub(super) fn retry(&self, delivery: &Delivery) -> Retry {
+        let Some(Handler { spec, .. }) = self.handler(delivery) else {
+            return Retry::default();
+        };
+        let attempt = delivery.attempt();
+        let delay = spec.backoff.map(|(initial, max)| {
+            let ms = exponential_ms(whole_ms(initial), whole_ms(max), attempt.saturating_sub(1));
+            Duration::from_millis(ms - random() % (ms / 2 + 1))
+        });
+        let is_exhausted = spec.attempts.is_some_and(|limit| attempt >= limit);
+        Retry {
+            is_exhausted,
+            delay,
+        }
+    }
+
+    fn handler(&self, delivery: &Delivery) -> Option<&Handler> {
+        Some(self.handlers.get(delivery.header(NAME_HEADER)?)?)
+    }
+
+    async fn postpone_unknown(&self, delivery: &Delivery) -> Result<(), HandlerError> {
+        let reason = match delivery.header(NAME_HEADER) {
+            Some(name) => format!("the worker has no handler for the job {name:?}"),
+            None => format!("the message has no header {NAME_HEADER} with a job's name"),
+        };
+        let (queue, id) = (delivery.queue(), delivery.id());
+        let detail = format!("queue {queue:?}, message {id}: {reason}");
+        self.jobs.0.log.write("postponing an unknown job", detail);
+        let delay = Duration::from_millis(UNKNOWN_DELAY_MS_MIN + random() % UNKNOWN_JITTER_MS);
+        Ok(delivery.postpone(delay, &reason).await?)
+    }
+}

@@ -1,0 +1,139 @@
+//! Records and runs jobs without a broker.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use serde::de::DeserializeOwned;
+
+use super::client::Backend;
+use super::dispatch::Dispatcher;
+use super::middleware::Chain;
+use super::{Definition, JobMessage, JobWorker, Jobs};
+use crate::log::Log;
+use crate::{HandlerError, MessageId, Receipt, TestJob};
+
+/// Replaces the broker in tests, from [`JobsBuilder::fake`](super::JobsBuilder::fake).
+///
+/// The fake records each send after its middleware and encoding. It simulates no time, fairness,
+/// retries or duplicates. Its schedules send nothing, and its tracking and lists fail.
+///
+/// ```
+/// # use tanda_client::jobs::{Definition, Jobs};
+/// # #[derive(Debug, PartialEq, serde::Serialize, serde::Deserialize)]
+/// # struct Resize { width: u32 }
+/// # const RESIZE: Definition<Resize> = Definition::new("resize");
+/// # tokio::runtime::Runtime::new().unwrap().block_on(async {
+/// let fake = Jobs::builder().fake();
+/// fake.jobs().send(RESIZE.job(&Resize { width: 200 })).await?;
+/// assert_eq!(fake.sent(RESIZE)?, [Resize { width: 200 }]);
+///
+/// let worker = fake.jobs().worker().handle(RESIZE, |_job| async { Ok(()) });
+/// assert_eq!(fake.drain(&worker).await?, 1);
+/// # Ok::<_, tanda_client::HandlerError>(()) }).unwrap();
+/// ```
+#[derive(Debug, Clone)]
+#[must_use]
+pub struct Fake {
+    jobs: Jobs,
+    recorder: Arc<Recorder>,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Recorder(Mutex<Recorded>);
+
+#[derive(Debug, Default)]
+struct Recorded {
+    messages: Vec<JobMessage>,
+    /// The number of messages that have run.
+    drained: usize,
+}
+
+impl Fake {
+    pub(super) fn new(middleware: Chain, log: Log) -> Self {
+        let recorder = Arc::new(Recorder::default());
+        let jobs = Jobs::new(Backend::Fake(Arc::clone(&recorder)), middleware, log);
+        Self { jobs, recorder }
+    }
+
+    /// The client for the code under test.
+    #[must_use]
+    pub const fn jobs(&self) -> &Jobs {
+        &self.jobs
+    }
+
+    /// Returns all sent messages in order, including those that have run.
+    #[must_use]
+    pub fn messages(&self) -> Vec<JobMessage> {
+        self.recorder.lock().messages.clone()
+    }
+
+    /// Returns the arguments of a definition's sent jobs, including those that have run.
+    ///
+    /// # Errors
+    /// Fails if a worker could not decode them.
+    pub fn sent<A: DeserializeOwned>(
+        &self,
+        definition: Definition<A>,
+    ) -> serde_json::Result<Vec<A>> {
+        let spec = definition.spec;
+        let messages = self.messages().into_iter();
+        let own = messages.filter(|it| it.queue == spec.queue && it.name() == spec.name);
+        own.map(|it| serde_json::from_str(&it.payload)).collect()
+    }
+
+    /// Runs each sent job once with the worker's handlers and middleware, and also the jobs that
+    /// they send. Returns the number of runs.
+    ///
+    /// # Errors
+    /// Stops at the first job that has no handler, or whose handler fails or panics. A handler's
+    /// error is returned unchanged. The next call continues after that job.
+    pub async fn drain(&self, worker: &JobWorker) -> Result<usize, HandlerError> {
+        let dispatchers = worker.dispatchers()?;
+        let mut runs = 0;
+        while let Some(message) = self.recorder.next() {
+            let (name, queue) = (message.name(), message.queue.as_str());
+            let dispatcher = dispatchers.get(queue);
+            let Some(dispatcher) = dispatcher.filter(|it| it.handlers.contains_key(name)) else {
+                let problem = format!("the job {name:?} in the queue {queue:?} has no handler");
+                return Err(format!("{problem}; add one to the worker").into());
+            };
+            Box::pin(run(dispatcher, &message)).await?;
+            runs += 1;
+        }
+        Ok(runs)
+    }
+}
+
+async fn run(dispatcher: &Dispatcher, message: &JobMessage) -> Result<(), HandlerError> {
+    let result = &Mutex::new(None);
+    let handler = |delivery| async move {
+        let ended = dispatcher.run(delivery).await;
+        *result.lock().unwrap_or_else(PoisonError::into_inner) = Some(ended);
+        Ok::<_, HandlerError>(())
+    };
+    let job = TestJob::new(message.to_message(message.headers.clone()));
+    job.run(handler).await;
+    let result = result.lock().unwrap_or_else(PoisonError::into_inner).take();
+    result.unwrap_or_else(|| Err(format!("the job {:?} panicked", message.name()).into()))
+}
+
+impl Recorder {
+    pub(super) fn record(&self, message: JobMessage) -> Receipt {
+        let mut recorded = self.lock();
+        recorded.messages.push(message);
+        Receipt {
+            id: MessageId::from_bytes((recorded.messages.len() as u128).to_be_bytes()),
+            duplicate: false,
+        }
+    }
+
+    fn next(&self) -> Option<JobMessage> {
+        let mut recorded = self.lock();
+        let message = recorded.messages.get(recorded.drained)?.clone();
+        recorded.drained += 1;
+        Some(message)
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Recorded> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

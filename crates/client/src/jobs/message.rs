@@ -1,0 +1,75 @@
+//! The format of a job's message.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::Message;
+
+pub(super) const NAME_HEADER: &str = "tanda-job";
+pub(super) const PRIORITY_HEADER: &str = "tanda-priority";
+pub(super) const TTL_HEADER: &str = "tanda-ttl-ms";
+pub(super) const COST_HEADER: &str = "tanda-cost";
+pub(super) const BATCH_HEADER: &str = "tanda-batch";
+pub(super) const UNIQUE_HEADER: &str = "tanda-unique";
+
+/// An encoded job, as middleware sees it and an outbox stores it.
+///
+/// Its options are in headers with the default names, such as `tanda-priority`.
+/// [`Jobs::send_message`](super::Jobs::send_message) replaces those with the queue's names.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct JobMessage {
+    /// The target queue.
+    pub queue: String,
+    /// The arguments, as a JSON object.
+    pub payload: String,
+    /// The header `tanda-job` has the job's name.
+    pub headers: BTreeMap<String, String>,
+    /// The tenant; empty if the job has none.
+    pub fairness_key: String,
+    /// The sender's key, prefixed with the job's name and tenant.
+    pub idempotency_key: Option<String>,
+    /// The delay after the enqueue.
+    pub delay_ms: Option<u64>,
+}
+
+impl JobMessage {
+    /// The job's name.
+    #[must_use]
+    pub fn name(&self) -> &str {
+        self.headers.get(NAME_HEADER).map_or("", String::as_str)
+    }
+
+    pub(super) fn is_unique(&self) -> bool {
+        self.headers.contains_key(UNIQUE_HEADER)
+    }
+
+    pub(super) fn to_message(&self, headers: BTreeMap<String, String>) -> Message {
+        let mut message = Message::to(self.queue.as_str()).payload(self.payload.clone());
+        message.headers = headers.into_iter().collect();
+        if !self.fairness_key.is_empty() {
+            message = message.fairness_key(self.fairness_key.as_str());
+        }
+        if let Some(key) = &self.idempotency_key {
+            message = message.idempotency_key(key.as_str());
+        }
+        if let Some(delay_ms) = self.delay_ms {
+            message = message.delay(Duration::from_millis(delay_ms));
+        }
+        message
+    }
+}
+
+/// Prefixes a key unambiguously, because all jobs of a queue share its keys.
+pub(super) fn scoped(name: &str, tenant: &str, key: &str) -> String {
+    format!("{}:{name}:{}:{tenant}:{key}", name.len(), tenant.len())
+}
+
+/// Splits `LENGTH:TEXT:REST` into the text and the rest.
+pub(super) fn split_prefixed(text: &str) -> Option<(&str, &str)> {
+    let (length, rest) = text.split_once(':')?;
+    let (first, rest) = rest.split_at_checked(length.parse().ok()?)?;
+    Some((first, rest.strip_prefix(':')?))
+}

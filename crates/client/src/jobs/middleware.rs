@@ -1,0 +1,145 @@
+//! Code that wraps every send and every run.
+
+use std::fmt;
+use std::sync::Arc;
+
+use futures_util::future::BoxFuture;
+
+use super::client::Backend;
+use super::dispatch::Handler;
+use super::{JobError, JobMessage, JobRun};
+use crate::{HandlerError, Receipt};
+
+/// Wraps sends and runs, on the sender's or the handler's task. Both methods are optional.
+///
+/// To pass a value to the handler, run `next` in the scope of a [`tokio::task_local`]. A panic, a
+/// timeout or a cancellation drops the future of `run`.
+///
+/// ```
+/// use tanda_client::HandlerError;
+/// use tanda_client::jobs::{JobRun, Middleware, NextRun};
+///
+/// struct ReportFailures;
+///
+/// impl Middleware for ReportFailures {
+///     async fn run(&self, job: &JobRun, next: NextRun<'_>) -> Result<(), HandlerError> {
+///         let result = next.run().await;
+///         result.inspect_err(|error| eprintln!("{} failed: {error}", job.name()))
+///     }
+/// }
+/// ```
+pub trait Middleware: Send + Sync + 'static {
+    /// Wraps a send, and may change its message.
+    fn send(
+        &self,
+        message: JobMessage,
+        next: NextSend<'_>,
+    ) -> impl Future<Output = Result<Receipt, JobError>> + Send {
+        next.send(message)
+    }
+
+    /// Wraps the decoding of the arguments and the handler. Its result settles the job.
+    fn run(
+        &self,
+        _job: &JobRun,
+        next: NextRun<'_>,
+    ) -> impl Future<Output = Result<(), HandlerError>> + Send {
+        next.run()
+    }
+}
+
+/// The remaining middleware and the send.
+pub struct NextSend<'a> {
+    rest: &'a [Arc<dyn DynMiddleware>],
+    backend: &'a Backend,
+}
+
+impl<'a> NextSend<'a> {
+    pub(super) const fn new(rest: &'a [Arc<dyn DynMiddleware>], backend: &'a Backend) -> Self {
+        Self { rest, backend }
+    }
+
+    /// Continues the send.
+    ///
+    /// # Errors
+    /// Returns the error of the next middleware, or of the send.
+    pub async fn send(self, message: JobMessage) -> Result<Receipt, JobError> {
+        match (self.rest.split_first(), self.backend) {
+            (Some((first, rest)), _) => first.send(message, Self { rest, ..self }).await,
+            (None, Backend::Broker(broker)) => Box::pin(broker.send(&message)).await,
+            (None, Backend::Fake(recorder)) => Ok(recorder.record(message)),
+        }
+    }
+}
+
+/// The remaining middleware and the handler.
+pub struct NextRun<'a> {
+    rest: &'a [Arc<dyn DynMiddleware>],
+    job: &'a JobRun,
+    handler: &'a Handler,
+}
+
+impl<'a> NextRun<'a> {
+    pub(super) fn new(job: &'a JobRun, handler: &'a Handler) -> Self {
+        let rest = &job.jobs.0.middleware;
+        Self { rest, job, handler }
+    }
+
+    /// Continues the run.
+    ///
+    /// # Errors
+    /// Returns the error of the next middleware, or of the handler.
+    pub async fn run(self) -> Result<(), HandlerError> {
+        match self.rest.split_first() {
+            Some((first, rest)) => first.run(self.job, Self { rest, ..self }).await,
+            None => (self.handler.call)(self.job.clone())?.await,
+        }
+    }
+}
+
+impl fmt::Debug for NextSend<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("NextSend").finish_non_exhaustive()
+    }
+}
+
+impl fmt::Debug for NextRun<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("NextRun").finish_non_exhaustive()
+    }
+}
+
+pub(super) type Chain = Vec<Arc<dyn DynMiddleware>>;
+
+/// [`Middleware`] with boxed futures, because a trait object cannot return `impl Future`.
+pub(super) trait DynMiddleware: Send + Sync {
+    fn send<'a>(
+        &'a self,
+        message: JobMessage,
+        next: NextSend<'a>,
+    ) -> BoxFuture<'a, Result<Receipt, JobError>>;
+
+    fn run<'a>(
+        &'a self,
+        job: &'a JobRun,
+        next: NextRun<'a>,
+    ) -> BoxFuture<'a, Result<(), HandlerError>>;
+}
+
+impl<M: Middleware> DynMiddleware for M {
+    fn send<'a>(
+        &'a self,
+        message: JobMessage,
+        next: NextSend<'a>,
+    ) -> BoxFuture<'a, Result<Receipt, JobError>> {
+        Box::pin(Middleware::send(self, message, next))
+    }
+
+    fn run<'a>(
+        &'a self,
+        job: &'a JobRun,
+        next: NextRun<'a>,
+    ) -> BoxFuture<'a, Result<(), HandlerError>> {
+        Box::pin(Middleware::run(self, job, next))
+    }
+}

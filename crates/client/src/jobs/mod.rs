@@ -1,0 +1,69 @@
+//! Named jobs with typed arguments, in the format that all of Tanda's SDKs share.
+//!
+//! A [`Definition`] names a job, [`Jobs`] sends it, and a [`JobWorker`] runs its handler. In tests,
+//! a [`Fake`] replaces the broker.
+//!
+//! ```no_run
+//! use serde::{Deserialize, Serialize};
+//! use tanda_client::jobs::{Definition, Jobs};
+//!
+//! #[derive(Serialize, Deserialize)]
+//! struct Resize {
+//!     width: u32,
+//! }
+//! const RESIZE: Definition<Resize> = Definition::new("resize").queue("media").attempts(5);
+//!
+//! # async fn example() -> Result<(), tanda_client::jobs::JobError> {
+//! let jobs = Jobs::from_env()?;
+//! jobs.send(RESIZE.job(&Resize { width: 200 }).tenant("acme")).await?;
+//!
+//! let worker = jobs.worker().handle(RESIZE, |job| async move {
+//!     println!("resizing to {} for {}", job.args.width, job.tenant());
+//!     Ok(())
+//! });
+//! worker.concurrency(8).run().await
+//! # }
+//! ```
+
+mod batch;
+mod broker;
+mod builder;
+mod cached;
+mod client;
+mod definition;
+mod dispatch;
+mod error;
+mod fake;
+mod hosts;
+mod job;
+mod list;
+mod message;
+mod middleware;
+mod new_job;
+mod queues;
+mod settings;
+#[cfg(feature = "opentelemetry")]
+mod tracing;
+mod tracking;
+mod upgrade;
+mod url;
+mod worker;
+
+#[cfg(test)]
+mod tests;
+
+pub use batch::Batch;
+pub use builder::JobsBuilder;
+pub use client::Jobs;
+pub use definition::Definition;
+pub use error::JobError;
+pub use fake::Fake;
+pub use job::{Job, JobRun};
+pub use list::ListedJob;
+pub use message::JobMessage;
+pub use middleware::{Middleware, NextRun, NextSend};
+pub use new_job::NewJob;
+#[cfg(feature = "opentelemetry")]
+pub use tracing::Tracing;
+pub use tracking::{JobHandle, JobState, Tracked};
+pub use worker::JobWorker;

@@ -1,0 +1,137 @@
+//! A job and the options of its send.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use super::definition::Spec;
+use super::job::current_tenant;
+use super::message::{
+    COST_HEADER, NAME_HEADER, PRIORITY_HEADER, TTL_HEADER, UNIQUE_HEADER, scoped,
+};
+use super::{JobError, JobMessage};
+use crate::message::whole_ms;
+
+/// A job that has not been sent, from [`Definition::job`](super::Definition::job).
+///
+/// If the queue would ignore an option, the send fails and names the missing setting.
+#[derive(Debug, Clone)]
+#[must_use = "pass the job to Jobs::send"]
+pub struct NewJob {
+    name: &'static str,
+    queue: &'static str,
+    payload: Result<String, String>,
+    unique_key: Option<String>,
+    headers: BTreeMap<String, String>,
+    delay: Option<Duration>,
+    pub(super) tenant: Option<String>,
+    pub(super) idempotency_key: Option<String>,
+}
+
+impl NewJob {
+    pub(super) fn new(
+        spec: &Spec,
+        payload: serde_json::Result<String>,
+        unique_key: Option<String>,
+    ) -> Self {
+        Self {
+            name: spec.name,
+            queue: spec.queue,
+            payload: payload.map_err(|error| error.to_string()),
+            unique_key,
+            headers: BTreeMap::new(),
+            delay: None,
+            tenant: None,
+            idempotency_key: None,
+        }
+    }
+
+    /// Sets the tenant; the empty text means none. By default, a job that is sent on a handler's
+    /// task has that handler's tenant. A task that the handler spawns does not inherit it.
+    pub fn tenant(mut self, tenant: impl Into<String>) -> Self {
+        self.tenant = Some(tenant.into());
+        self
+    }
+
+    /// Delays the first run.
+    pub const fn delay(mut self, delay: Duration) -> Self {
+        self.delay = Some(delay);
+        self
+    }
+
+    /// Sets the priority; higher ones run first.
+    pub fn priority(self, priority: u8) -> Self {
+        self.header(PRIORITY_HEADER, priority.to_string())
+    }
+
+    /// Lets the job expire if it still waits after `ttl`.
+    pub fn ttl(self, ttl: Duration) -> Self {
+        self.header(TTL_HEADER, whole_ms(ttl).to_string())
+    }
+
+    /// Sets the job's cost, for throttles that count cost.
+    pub fn cost(self, cost: u64) -> Self {
+        self.header(COST_HEADER, cost.to_string())
+    }
+
+    /// Lets the queue discard later jobs with the same name, tenant and key during its
+    /// `dedup-window`, even after this one has completed. The client resends such a job after a
+    /// reconnect.
+    pub fn idempotency_key(mut self, key: impl Into<String>) -> Self {
+        self.idempotency_key = Some(key.into());
+        self
+    }
+
+    /// Sets a header of the message.
+    pub fn header(mut self, name: impl Into<String>, value: impl Into<String>) -> Self {
+        self.headers.insert(name.into(), value.into());
+        self
+    }
+
+    /// Returns the job's message without I/O, so that a transaction can store it in an outbox.
+    ///
+    /// # Errors
+    /// Fails if the arguments do not serialize as a JSON object.
+    pub fn message(self) -> Result<JobMessage, JobError> {
+        let name = self.name;
+        let invalid =
+            |problem: &str| JobError::Invalid(format!("cannot encode the job {name:?}: {problem}"));
+        let payload = self.payload.map_err(|problem| invalid(&problem))?;
+        if !payload.starts_with('{') {
+            return Err(invalid(
+                "its arguments are not a JSON object; use a struct with braces",
+            ));
+        }
+        let tenant = self.tenant.unwrap_or_else(current_tenant);
+        let mut headers = self.headers;
+        headers.insert(NAME_HEADER.to_owned(), name.to_owned());
+        headers.insert("content-type".to_owned(), "application/json".to_owned());
+        if let Some(key) = self.unique_key {
+            headers.insert(UNIQUE_HEADER.to_owned(), scoped(name, &tenant, &key));
+        }
+        Ok(JobMessage {
+            queue: self.queue.to_owned(),
+            payload,
+            headers,
+            idempotency_key: self.idempotency_key.map(|key| scoped(name, &tenant, &key)),
+            fairness_key: tenant,
+            delay_ms: self.delay.map(whole_ms),
+        })
+    }
+
+    /// Returns the message of a job that the broker stores later. `role` names it in the error.
+    pub(super) fn deferred_message(self, role: &str) -> Result<JobMessage, JobError> {
+        let options = [
+            ("a delay", self.delay.is_some()),
+            ("an idempotency key", self.idempotency_key.is_some()),
+            ("a priority", self.headers.contains_key(PRIORITY_HEADER)),
+            ("a TTL", self.headers.contains_key(TTL_HEADER)),
+        ];
+        match options.into_iter().find(|(_, is_set)| *is_set) {
+            None => self.message(),
+            Some((option, _)) => Err(JobError::Invalid(format!(
+                "the {role} {:?} has {option}, which the broker would ignore; remove that option",
+                self.name
+            ))),
+        }
+    }
+}

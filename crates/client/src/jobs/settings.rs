@@ -1,0 +1,116 @@
+//! The queue settings on which the options of a job depend.
+
+use std::collections::BTreeMap;
+
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::message::{BATCH_HEADER, COST_HEADER, PRIORITY_HEADER, TTL_HEADER, UNIQUE_HEADER};
+use super::{JobError, JobMessage};
+
+/// The broker's `job-settings` of a queue.
+#[derive(Debug, Default, Deserialize)]
+pub(super) struct Settings {
+    /// The broker has no such route, so the other fields are unknown.
+    #[serde(skip)]
+    is_unsupported: bool,
+    pub(super) max_attempts: Option<u32>,
+    priority_header: Option<String>,
+    ttl_header: Option<String>,
+    cost_header: Option<String>,
+    batch_header: Option<String>,
+    unique_header: Option<String>,
+    has_idempotency_keys: bool,
+    pub(super) lookup_needs_fairness_key: bool,
+    pub(super) dead_letter_queue: Option<String>,
+}
+
+impl Settings {
+    pub(super) fn unsupported() -> Self {
+        Self {
+            is_unsupported: true,
+            ..Self::default()
+        }
+    }
+
+    /// The settings of a new queue. Its retries last about a day.
+    pub(super) fn of_new_queue(is_unique: bool) -> Value {
+        let mut settings = json!({
+            "max-attempts": 35,
+            "retry-backoff": "exponential",
+            "retry-initial-ms": 1000,
+            "retry-max-ms": 3_600_000,
+            "retry-jitter": 20,
+            "fairness": "time",
+            "priority-header": PRIORITY_HEADER,
+            "ttl-header": TTL_HEADER,
+            "batch-header": BATCH_HEADER,
+            "cost-header": COST_HEADER,
+        });
+        if let Some(settings) = settings.as_object_mut().filter(|_| is_unique) {
+            let key = json!([format!("header:{UNIQUE_HEADER}")]);
+            settings.insert("ordering-key".to_owned(), key);
+            settings.insert("missing-ordering-key".to_owned(), "unordered".into());
+            settings.insert("debounce".to_owned(), 0.into());
+        }
+        settings
+    }
+
+    pub(super) fn are_needed_for(message: &JobMessage) -> bool {
+        let is_option = |header: &String| Self::default().option(header).is_some();
+        message.idempotency_key.is_some() || message.headers.keys().any(is_option)
+    }
+
+    /// Fails if the queue would ignore an option of the message.
+    pub(super) fn check(&self, message: &JobMessage) -> Result<(), JobError> {
+        let mut options = message.headers.keys().filter_map(|it| self.option(it));
+        let setting = match options.find(|(name, _)| name.is_none()) {
+            Some((_, setting)) => setting,
+            None if message.idempotency_key.is_none() || self.has_idempotency_keys => return Ok(()),
+            None => "a dedup-key with the idempotency key",
+        };
+        self.require_support(setting)?;
+        Err(JobError::Invalid(format!(
+            "the queue {:?} would ignore an option of this job; give it {setting}, or use \
+             another queue",
+            message.queue
+        )))
+    }
+
+    /// Checks the message, and returns its headers under the queue's names.
+    pub(super) fn headers(
+        &self,
+        message: &JobMessage,
+    ) -> Result<BTreeMap<String, String>, JobError> {
+        self.check(message)?;
+        let renamed = message.headers.iter().map(|(header, value)| {
+            let name = self.option(header).and_then(|(name, _)| name);
+            (name.unwrap_or(header).clone(), value.clone())
+        });
+        Ok(renamed.collect())
+    }
+
+    pub(super) fn require_support(&self, what: &str) -> Result<(), JobError> {
+        if self.is_unsupported {
+            let problem = format!("checking for {what} needs Tanda 0.1.5; upgrade the broker");
+            return Err(JobError::Invalid(problem));
+        }
+        Ok(())
+    }
+
+    /// For the default header of an option: the queue's header, and the setting that names it.
+    fn option(&self, header: &str) -> Option<(Option<&String>, &'static str)> {
+        let (name, setting) = match header {
+            PRIORITY_HEADER => (&self.priority_header, "a priority-header"),
+            TTL_HEADER => (&self.ttl_header, "a ttl-header"),
+            COST_HEADER => (&self.cost_header, "a cost-header"),
+            BATCH_HEADER => (&self.batch_header, "a batch-header"),
+            UNIQUE_HEADER => (
+                &self.unique_header,
+                "an ordering-key of one header, with debounce",
+            ),
+            _ => return None,
+        };
+        Some((name.as_ref(), setting))
+    }
+}

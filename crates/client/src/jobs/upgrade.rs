@@ -1,0 +1,83 @@
+//! Carries Fila over a connection to the HTTP API.
+
+use std::io;
+use std::time::Duration;
+
+use bytes::Bytes;
+use hyper::header::{CONNECTION, UPGRADE};
+use hyper::upgrade::Upgraded;
+use hyper::{Method, StatusCode};
+use hyper_util::rt::TokioIo;
+use tanda_http::{Connection, read_body};
+use tokio::time::timeout;
+
+use super::hosts::Hosts;
+use crate::management::{Management, ManagementError};
+use crate::{Dial, shared_error};
+
+/// The time that each host has for its upgrade.
+pub(super) const TIMEOUT: Duration = Duration::from_secs(5);
+const ERROR_BYTES_MAX: usize = 64 << 10;
+
+type Stream = TokioIo<Upgraded>;
+
+/// The HTTP request carries the login and the virtual host.
+pub(super) struct UpgradeDial(pub(super) Hosts);
+
+impl Dial for UpgradeDial {
+    type Stream = Stream;
+
+    async fn dial(&mut self) -> io::Result<Stream> {
+        let attempt = |host: Management| async move {
+            let address = &host.http.address;
+            match timeout(TIMEOUT, upgrade(&host)).await {
+                Ok(Err(error)) if shared_error::is_retryable(&error) => {
+                    Err(io::Error::other(format!("{address}: {error}")))
+                }
+                Ok(result) => result,
+                Err(_elapsed) => Err(io::Error::other(format!(
+                    "{address}: no response within {TIMEOUT:?}"
+                ))),
+            }
+        };
+        self.0.try_each(shared_error::is_retryable, attempt).await
+    }
+}
+
+async fn upgrade(host: &Management) -> io::Result<Stream> {
+    let query = host.vhost.as_ref().map(|it| format!("?vhost={it}"));
+    let path = format!("/api/tanda/upgrade{}", query.unwrap_or_default());
+    let request = host.http.request(Method::GET, &path).await;
+    let (request, _token) = request.map_err(io::Error::other)?;
+    let request = request
+        .header(CONNECTION, "upgrade")
+        .header(UPGRADE, "fila");
+    let request = request.body(Bytes::new()).map_err(io::Error::other)?;
+    let connection = Connection::open(host.http.dial().await?).await;
+    let mut connection = connection.map_err(io::Error::other)?;
+    let response = connection.send(request).await.map_err(io::Error::other)?;
+    let status = response.status();
+    if status != StatusCode::SWITCHING_PROTOCOLS {
+        let body = read_body(response.into_body(), ERROR_BYTES_MAX).await;
+        return Err(refusal(status, &body.unwrap_or_default()));
+    }
+    let upgraded = hyper::upgrade::on(response).await;
+    Ok(TokioIo::new(upgraded.map_err(io::Error::other)?))
+}
+
+fn refusal(status: StatusCode, body: &[u8]) -> io::Error {
+    let error = ManagementError::of_response(status, body);
+    if status.is_server_error() || error.retryable() {
+        return io::Error::other(error);
+    }
+    let text = match error.code().unwrap_or_default() {
+        "upgrades_disabled" | "protocol_disabled" | "tls_required" | "upgrade_required"
+        | "not_found" | "" => format!(
+            "the HTTP port does not serve Fila: {error}; pass the Fila listener's address to \
+             JobsBuilder::fila_address"
+        ),
+        _ => error.to_string(),
+    };
+    // This kind stops the reconnects.
+    io::Error::new(io::ErrorKind::PermissionDenied, text)
+}
