@@ -175,3 +175,19 @@ for (const [protocol, open] of Object.entries(LISTENING)) {
     await end();
   });
 }
+
+test("a client whose timers are throttled pings when a frame arrives", async (t) => {
+  let now = 0;
+  t.mock.method(performance, "now", () => now);
+  t.mock.timers.enable({ apis: ["setInterval"] });
+  const { connection, socket } = await openFire();
+  const pingsAfter = async (ms) => {
+    now += ms;
+    for (const _ of [1, 2]) connection.receiveBytes(frame("firemq", "flow on"));
+    await turn();
+    return socket.sent.filter((it) => readFrame(it).op === Op.ping).length;
+  };
+  assert.equal(await pingsAfter(1), 0);
+  assert.equal(await pingsAfter(connection.heartbeatMs), 1);
+  assert.equal(await pingsAfter(1), 1);
+});

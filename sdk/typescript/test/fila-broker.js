@@ -11,6 +11,7 @@ import * as wire from "../dist/esm/fila/protocol.js";
 import { TIMEOUTS } from "./support.js";
 
 const CALLS = { ...wire };
+const QUEUE_NOT_FOUND = 1;
 const MESSAGE_NOT_FOUND = 2;
 
 export class Broker {
@@ -95,7 +96,11 @@ export class Broker {
     },
     enqueue: (messages) => {
       this.enqueued.push(...messages);
-      return { results: messages.map(() => ({ id: randomUUID() })), hints: [] };
+      const errnoOf = ({ queue }) => (queue === "missing" ? QUEUE_NOT_FOUND : 0);
+      return {
+        results: messages.map((it) => ({ errno: errnoOf(it), id: randomUUID() })),
+        hints: [],
+      };
     },
     ack: (items) => this.#forLeases(items, (lease) => this.#settle(lease, `ack ${lease.text}`)),
     nack: (items) =>

@@ -1,8 +1,10 @@
 import assert from "node:assert/strict";
+import { execFile } from "node:child_process";
 import { once } from "node:events";
 import { createServer } from "node:http";
 import { text } from "node:stream/consumers";
 import { test } from "node:test";
+import { promisify } from "node:util";
 import { Management } from "tanda-client";
 
 /** Answers requests in turn, each with a JSON value or by a function. */
@@ -17,7 +19,7 @@ async function serve(t, answers, options) {
   await once(server.listen(0, "127.0.0.1"), "listening");
   t.after(() => server.close());
   const url = `http://127.0.0.1:${server.address().port}/mq/`;
-  return { requests, management: new Management(url, { vhost: "/", ...options }) };
+  return { url, requests, management: new Management(url, { vhost: "/", ...options }) };
 }
 
 test("invalid arguments send nothing", async (t) => {
@@ -150,4 +152,18 @@ test("setSchedule converts common values", async (t) => {
       { every_ms: 1000, message: { payload: "w6k=", payload_encoding: "base64" } },
     ],
   );
+});
+
+// Only Deno has applied the proxy, so run this with RUNTIME=deno after a change of the HTTP agent.
+test("a request and its key bypass the environment's proxy", async (t) => {
+  const broker = await serve(t, [{ purged: 0 }]);
+  const proxy = await serve(t, [{ purged: 0 }]);
+  const client = new URL("../dist/esm/management/client.js", import.meta.url);
+  const program = `import("${client}").then(({ Management }) =>
+    new Management("${broker.url}", { apiKey: "key" }).purge("q"))`;
+  const { RUNTIME = process.execPath } = process.env;
+  const variables = { NODE_USE_ENV_PROXY: "1", http_proxy: proxy.url, HTTP_PROXY: proxy.url };
+  const env = { PATH: process.env.PATH, DENO_NO_UPDATE_CHECK: "1", ...variables };
+  await promisify(execFile)(RUNTIME, [RUNTIME.endsWith("deno") ? "eval" : "-e", program], { env });
+  assert.deepEqual([broker.requests.length, proxy.requests], [1, []]);
 });

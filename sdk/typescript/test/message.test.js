@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Delivery } from "../dist/esm/fila/delivery.js";
 import { prepare } from "../dist/esm/fila/message.js";
+import { Broker } from "./fila-broker.js";
 
 test("JSON, priority and TTL go into a copy of the message", () => {
   const given = { json: null, priority: 0, ttlMs: 0.1, headers: Object.freeze({ ttl: "7" }) };
@@ -44,4 +45,16 @@ test("a computed delay may be negative or have a fraction", () => {
   for (const delayMs of [NaN, Infinity, -Infinity, "5"]) {
     assert.throws(() => delayOf(delayMs), RangeError);
   }
+});
+
+test("the errors of a send name the missing queue or the invalid header", async (t) => {
+  const { producer } = await new Broker().connect(t);
+  await assert.rejects(producer.send({ queue: "missing", json: 1 }), {
+    code: "QueueNotFound",
+    message: /"missing" does not exist; .*ensureQueue/,
+  });
+  const headers = { tenant: "a", retries: 3 };
+  await assert.rejects(producer.send({ queue: "q", json: 1, headers }), {
+    message: 'headers["retries"] has the type number; pass a string',
+  });
 });

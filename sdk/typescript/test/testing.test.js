@@ -35,3 +35,11 @@ test("run settles as a worker does", async () => {
     assert.deepEqual(await new TestDelivery({ payload: "x" }).run(handler, signal), settlement);
   }
 });
+
+test("run throws a handler's failed assertion", async () => {
+  const ofJest = Object.assign(new Error("expect(received).toBe(expected)"), { matcherResult: {} });
+  for (const error of [new assert.AssertionError({ message: "wrong" }), ofJest]) {
+    const run = new TestDelivery({ json: 1 }).run(() => Promise.reject(error));
+    await assert.rejects(run, (thrown) => thrown === error);
+  }
+});

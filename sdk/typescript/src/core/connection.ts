@@ -53,6 +53,8 @@ export abstract class Connection implements Target {
   #timer: ReturnType<typeof setInterval> | undefined;
   #silentTicks = 0;
   #wroteSinceRead = false;
+  #wroteAt = 0;
+  #pingIfIdle: (() => void) | undefined;
 
   constructor({ address, ip }: Target, timeouts: Timeouts) {
     this.address = address;
@@ -98,6 +100,7 @@ export abstract class Connection implements Target {
     this.#wroteSinceRead = false;
     try {
       this.onFrame(frame);
+      this.#pingIfIdle?.();
     } catch (cause) {
       const message = `${this.address} sent an invalid frame: ${messageOf(cause)}`;
       this.destroy(cause instanceof TandaError ? cause : new ProtocolError(message, { cause }));
@@ -163,6 +166,16 @@ export abstract class Connection implements Target {
     }, timeoutMs / TICKS_PER_TIMEOUT);
   }
 
+  /**
+   * Also pings when a frame arrives, if the client has not written for `idleMs`. A browser runs the
+   * timers of a hidden tab only once a minute, and a broker that is delivering sends no ping.
+   */
+  protected pingOnReceipt(idleMs: number, ping: () => void): void {
+    this.#pingIfIdle = () => {
+      if (this.#out.length === 0 && performance.now() - this.#wroteAt >= idleMs) ping();
+    };
+  }
+
   /** Ends the connection if `reply` is overdue, as the two sides may then disagree on its state. */
   protected setDeadline(reply: Promise<unknown>): void {
     const timeoutMs = this.#timeouts.requestTimeoutMs;
@@ -202,6 +215,7 @@ export abstract class Connection implements Target {
     const frames = this.#out.take();
     if (frames.length === 0 || this.error) return;
     this.#wroteSinceRead = true;
+    this.#wroteAt = performance.now();
     this.#transport?.write(frames);
   }
 }

@@ -3,7 +3,7 @@ import { ClosedError, type TandaError, withUnknownOutcome } from "../core/errors
 import type { Cluster } from "./cluster.js";
 import { list, raw } from "./codec.js";
 import type { FilaConnection } from "./connection.js";
-import { FilaError, invalidFrame, leaseLost } from "./errors.js";
+import { invalidFrame, leaseLost, refusedItem } from "./errors.js";
 import type { Lease } from "./lease.js";
 import { type BatchCall, encode } from "./protocol.js";
 
@@ -149,7 +149,7 @@ export class Batcher<Item extends { queue: string }, Result> {
       results.forEach((result, index) => {
         const entry = entries[index] as Entry<Result>;
         if (result.errno === 0) entry.resolve(result);
-        else fail(entry, new FilaError(result.errno, `queue "${entry.queue}" refused the request`));
+        else fail(entry, refusedItem(result.errno, entry.queue));
       });
     } catch (error) {
       for (const entry of entries) fail(entry, error);

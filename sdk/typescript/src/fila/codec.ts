@@ -174,8 +174,10 @@ export function struct<T extends object>(fields: { [K in keyof T]: Codec<T[K]> }
 
 const pair: Codec<[string, string]> = {
   read: (input) => [string.read(input), string.read(input)],
-  write(output, strings, field) {
-    for (const each of strings ?? []) string.write(output, each, field);
+  write(output, [name, value] = ["", ""], field) {
+    string.write(output, name, field);
+    // Only an error needs the longer description.
+    string.write(output, value, typeof value === "string" ? field : `${field}["${name}"]`);
   },
 };
 

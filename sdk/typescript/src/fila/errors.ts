@@ -60,6 +60,18 @@ export class FilaError extends BrokerError<FilaErrorCode> {
   }
 }
 
+/** The error for one item of a batch, for which the broker sends only a number. */
+export function refusedItem(errno: number, queue: string): FilaError {
+  if (NAMES[errno - 1] === "QueueNotFound") return queueNotFound(queue);
+  return new FilaError(errno, `queue "${queue}" refused the request`);
+}
+
+export function queueNotFound(queue: string): FilaError {
+  const advice = "create it with Management.ensureQueue, or use Jobs, which creates its queues";
+  const message = `the queue "${queue}" does not exist; ${advice}`;
+  return new FilaError(NAMES.indexOf("QueueNotFound") + 1, message);
+}
+
 export function invalidFrame(message: string): FilaError {
   return new FilaError(NAMES.indexOf("InvalidFrame") + 1, message);
 }

@@ -4,7 +4,7 @@ import { Inbox } from "../core/subscription.js";
 import { type Cluster, isFailover } from "./cluster.js";
 import type { Stream } from "./connection.js";
 import { Delivery } from "./delivery.js";
-import { hasCode } from "./errors.js";
+import { hasCode, queueNotFound } from "./errors.js";
 import type { Leases } from "./leases.js";
 import type { Throttle } from "./model.js";
 
@@ -50,7 +50,9 @@ export class Subscriber {
       .catch((error) => this.inbox.end(this.#cluster.link.failure ?? error))
       .then(unregister)
       .then(onEnd);
-    await abortable(first, signal);
+    await abortable(first, signal).catch((error) => {
+      throw hasCode(error, "QueueNotFound") ? queueNotFound(this.#queue) : error;
+    });
   }
 
   async #follow(first: Stream): Promise<void> {

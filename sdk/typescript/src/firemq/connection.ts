@@ -153,7 +153,9 @@ export class FireConnection extends Connection {
     // A message that was published over another protocol can exceed `max_frame`.
     this.inboundMax = INBOUND_BYTES_MAX;
     this.heartbeatMs = 1000 * Math.min(header.uint("heartbeat"), HEARTBEAT_SECONDS_MAX);
-    this.keepAlive(2 * this.heartbeatMs, () => this.send(Op.ping, {}));
+    const ping = () => this.send(Op.ping, {});
+    this.keepAlive(2 * this.heartbeatMs, ping);
+    if (this.heartbeatMs > 0) this.pingOnReceipt(this.heartbeatMs / 2, ping);
     this.#welcome.resolve();
     this.#welcome = undefined;
   }

@@ -11,6 +11,7 @@ import type { ManagementOptions } from "./model.js";
 const RESPONSE_BYTES_MAX = 16 * 1024 * 1024;
 /** Tries each address of a name, even if the process has turned that default off. */
 const EVERY_ADDRESS = { autoSelectFamily: true };
+const NO_PROXY: object = { keepAlive: false, maxCachedSessions: 0, proxyEnv: {} };
 
 /** Exchanges JSON with one HTTP listener. It does not use `fetch`, which takes no TLS options. */
 export class Http {
@@ -33,8 +34,9 @@ export class Http {
     this.#options = {
       ...EVERY_ADDRESS,
       ...nodeTlsOptions(options.tls ?? {}),
-      // A connection per request needs no `close`, and bypasses the proxy of the global agent.
-      agent: false,
+      // A connection per request needs no `close`. The empty `proxyEnv` is for Deno, where every
+      // other agent uses the environment's proxy under NODE_USE_ENV_PROXY.
+      agent: new (this.#url.protocol === "https:" ? https : http).Agent(NO_PROXY),
       headers: { "content-type": "application/json", ...authorization(options) },
     };
   }

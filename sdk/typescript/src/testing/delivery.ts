@@ -56,7 +56,7 @@ export class TestDelivery extends Delivery {
 
   /**
    * Calls `handler`, and settles the delivery by its result as a worker does. Aborting `signal`
-   * stands for the end of a shutdown's grace period.
+   * stands for the end of a shutdown's grace period. A failed assertion in the handler is thrown.
    */
   async run(handler: Handler, signal = new AbortController().signal): Promise<Settlement> {
     checkHandler(handler);
@@ -67,12 +67,20 @@ export class TestDelivery extends Delivery {
     try {
       checkResult(await handler(this, signal));
     } catch (error) {
+      if (isFailedAssertion(error)) throw error;
       settle = () => settleFailure(this, error);
+    } finally {
+      unregister();
     }
-    unregister();
     if (!this.settled) await (signal.aborted ? this.requeue() : settle());
     return this.settlement as Settlement;
   }
+}
+
+/** Node, Deno, Chai and Vitest use this name. The errors of Jest and Bun have none of their own. */
+function isFailedAssertion(error: unknown): boolean {
+  const { name, message, matcherResult } = Object(error);
+  return name === "AssertionError" || !!matcherResult || /^expect\(/.test(message);
 }
 
 class Recorder implements LeaseRequests {

@@ -1,0 +1,13 @@
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { test } from "node:test";
+
+const read = (path) => JSON.parse(readFileSync(new URL(path, import.meta.url), "utf8"));
+const manifest = read("../package.json");
+
+test('every subpath has types under "module": "commonjs", which ignores exports', () => {
+  for (const [path, files] of Object.entries(manifest.exports).slice(1)) {
+    const types = files.require.replace(/\.js$/, ".d.ts");
+    assert.deepEqual(manifest.typesVersions?.["*"][path.slice(2)], [types]);
+  }
+});
