@@ -18,6 +18,7 @@ fix: setup
 
 lint: setup
 	$(BIN)/biome ci --error-on-warnings
+	node test/nestjs-page.js
 	$(BIN)/tsc --project test
 
 build: setup
@@ -35,6 +36,7 @@ driver: build
 
 examples: build
 	for example in examples/*.js; do echo "$$example"; timeout 30 node "$$example" || exit 1; done
+	TANDA_RECIPE_URL="$$TANDA_HTTP_URL" node --test test/nestjs.test.js
 
 install-check: setup
 	node scripts/install-check.js

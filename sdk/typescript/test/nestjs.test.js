@@ -1,0 +1,47 @@
+// Runs the code of the recipe for NestJS. With TANDA_RECIPE_URL, it also uses a broker.
+
+import assert from "node:assert/strict";
+import { writeFileSync } from "node:fs";
+import { createRequire } from "node:module";
+import { test } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
+import { Logger } from "@nestjs/common";
+import { NestFactory } from "@nestjs/core";
+import { FOLDER, files } from "./nestjs-page.js";
+
+// An import would scan the compiler's whole source for its exports.
+const ts = createRequire(import.meta.url)("typescript");
+const compilerOptions = {
+  target: "es2022",
+  module: "es2022",
+  experimentalDecorators: true,
+  emitDecoratorMetadata: true,
+};
+for (const { name, code } of files) {
+  const { outputText } = ts.transpileModule(code, { compilerOptions });
+  writeFileSync(new URL(name.replace(/\.ts$/, ".js"), FOLDER), outputText);
+}
+
+const load = (name) => import(new URL(name, FOLDER));
+const { AppModule } = await load("app.module.js");
+const { AlbumsController } = await load("albums.controller.js");
+await load("albums.spec.js");
+
+const url = process.env.TANDA_RECIPE_URL;
+
+if (url) test("the application runs its jobs in a broker", { timeout: 60_000 }, withBroker);
+
+async function withBroker(t) {
+  process.env.TANDA_URL = url;
+  const app = await NestFactory.createApplicationContext(AppModule, { logger: ["warn", "error"] });
+  t.after(() => app.close());
+  const { mock } = t.mock.method(Logger.prototype, "log", () => {});
+  const albums = app.get(AlbumsController);
+  const album = `${Date.now()}`;
+  const { handle } = await albums.start("acme", album);
+  while ((await albums.status(handle)).state !== "completed" || mock.callCount() < 2) {
+    await sleep(20, undefined, { signal: t.signal });
+  }
+  const lines = mock.calls.map((call) => call.arguments[0]).sort();
+  assert.deepEqual(lines, [`resizing ${album}-1 for acme`, `resizing ${album}-2 for acme`]);
+}
