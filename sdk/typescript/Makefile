@@ -1,4 +1,5 @@
-# `examples` and `install-check` need a broker: TANDA_ADDR, TANDA_HTTP_URL and TANDA_FIREMQ_URL.
+# `examples` and `install-check` need a broker: TANDA_URL, TANDA_ADDR, TANDA_HTTP_URL and
+# TANDA_FIREMQ_URL.
 
 DRIVER := ../../target/sdk/typescript/driver
 README := $(dir $(DRIVER))readme
@@ -36,7 +37,7 @@ driver: build
 
 examples: build
 	for example in examples/*.js; do echo "$$example"; timeout 30 node "$$example" || exit 1; done
-	TANDA_RECIPE_URL="$$TANDA_HTTP_URL" node --test test/nestjs.test.js
+	TANDA_RECIPE_URL="$$TANDA_URL" node --test test/nestjs.test.js
 
 install-check: setup
 	node scripts/install-check.js

@@ -1,4 +1,5 @@
 // Builds dist/ as ESM and CommonJS. `--no-types` skips the declarations, which take most of the time.
+// `--copy-to-root` is for an installation from a git URL, which packs the repository's root.
 
 import { execFileSync } from "node:child_process";
 import { cpSync, rmSync, writeFileSync } from "node:fs";
@@ -22,3 +23,6 @@ for (const format of ["esm", "cjs"]) {
   });
 }
 writeFileSync("dist/cjs/package.json", '{ "type": "commonjs" }\n');
+// The root's manifest has no type, which would apply to every script in the repository.
+writeFileSync("dist/esm/package.json", '{ "type": "module", "sideEffects": false }\n');
+if (process.argv.includes("--copy-to-root")) cpSync("dist", "../../dist", { recursive: true });

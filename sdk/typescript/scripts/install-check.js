@@ -17,10 +17,7 @@ import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { pathToFileURL } from "node:url";
 
-assert.ok(
-  process.env.TANDA_ADDR && process.env.TANDA_HTTP_URL,
-  "set TANDA_ADDR and TANDA_HTTP_URL",
-);
+assert.ok(process.env.TANDA_ADDR && process.env.TANDA_URL, "set TANDA_ADDR and TANDA_URL");
 
 const run = (cwd, command, ...args) =>
   execFileSync(command, args, { cwd, stdio: ["ignore", "inherit", "inherit"] });
@@ -28,9 +25,11 @@ const [, example] = /```js\n(.*?)```/s.exec(readFileSync("README.md", "utf8"));
 const tsc = resolve("node_modules/.bin/tsc");
 
 const USAGE = `
-import { connect, type Sent } from "tanda-client";
+import { connect, defineJob, type Sent } from "tanda-client";
 import { connect as connectFire } from "tanda-client/firemq";
-import { TestDelivery } from "tanda-client/testing";
+import { TestDelivery, TestJobs } from "tanda-client/testing";
+// @ts-expect-error The argument has the wrong type.
+export const sent = new TestJobs().send(defineJob<{ to: string }>("mail"), { to: 1 });
 export const settlement = new TestDelivery({ json: 1, fairnessKey: 7 }).run((job) => job.ack());
 export async function use(): Promise<Sent> {
   for await (const delivery of await (await connectFire()).subscribe("q")) delivery.ack();
@@ -53,20 +52,13 @@ async function check(folder, source) {
     "empty.cjs": EMPTY,
     "usage.mts": USAGE,
     "usage.cts": USAGE,
+    "usage.ts": USAGE,
   };
   for (const [name, text] of Object.entries(files)) writeFileSync(join(folder, name), text);
   run(folder, "npm", "install", "--no-audit", "--no-fund", "--prefer-offline", source);
-  run(
-    folder,
-    tsc,
-    "--noEmit",
-    "--strict",
-    "--module",
-    "nodenext",
-    "--skipDefaultLibCheck",
-    "usage.mts",
-    "usage.cts",
-  );
+  const strict = ["--noEmit", "--strict", "--target", "es2022", "--skipDefaultLibCheck"];
+  run(folder, tsc, ...strict, "--module", "nodenext", "usage.mts", "usage.cts");
+  run(folder, tsc, ...strict, "--module", "commonjs", "usage.ts");
 
   const isInstalled = (path) => existsSync(join(folder, "node_modules", path));
   assert.ok(isInstalled("tanda-client/LICENSE-MIT") && isInstalled("tanda-client/LICENSE-APACHE"));
@@ -86,28 +78,11 @@ async function check(folder, source) {
   console.log(`the README's example ran from ${source}`);
 }
 
-/** Clones the repository and adds a branch whose root is this folder, as `git subtree` does. */
-function splitBranch(folder) {
-  const clone = join(folder, "tanda.git");
-  run("../..", "git", "clone", "--quiet", "--bare", "--shared", ".", clone);
-  const identity = ["-c", "user.name=check", "-c", "user.email=check@example.com"];
-  const args = [...identity, "commit-tree", "-m", "Split", "HEAD:sdk/typescript"];
-  run(
-    clone,
-    "git",
-    "branch",
-    "--force",
-    "typescript",
-    `${execFileSync("git", args, { cwd: clone })}`.trim(),
-  );
-  return clone;
-}
-
 const temporary = mkdtempSync(join(tmpdir(), "tanda-client-"));
 try {
   run(".", "npm", "pack", "--silent", "--pack-destination", temporary);
   await check(join(temporary, "tarball"), join(temporary, readdirSync(temporary)[0]));
-  await check(join(temporary, "git"), `git+${pathToFileURL(splitBranch(temporary))}#typescript`);
+  await check(join(temporary, "git"), `git+${pathToFileURL(resolve("../.."))}`);
 } finally {
   rmSync(temporary, { recursive: true });
 }
