@@ -76,7 +76,7 @@ select_tests() {
         sdks+=' typescript' drivers+=' --sdk typescript --sdk typescript-platform'
         can_run 'sdk/typescript in a browser' chromium && drivers+=' --sdk typescript-chromium'
     fi
-    can_run examples/webhooks python postgres
+    can_run 'examples/webhooks, sdk/python/recipes' python postgres
     can_run 'sdk/python, sdk/conformance, tests/*' python || return 0
     sdks+=' python' drivers+=' --sdk python --sdk python-asyncio'
     pytest_needs faketime amaquet test_clock.py
@@ -167,6 +167,7 @@ test_applications() {
     has python || return 0
     step conformance "${make[@]}" -C sdk/conformance test ARGS="$drivers"
     ! has postgres || step example "${make[@]}" test-example
+    ! has postgres || step recipes "${make[@]}" -C sdk/python recipes
 }
 
 interrupt() {
