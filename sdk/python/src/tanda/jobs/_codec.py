@@ -66,15 +66,16 @@ class Decoders:
 
     def fields(self, hints: Mapping[str, Any], required: Collection[str]) -> Decoder:
         """Decode an object into a dict of the known fields."""
-        decoders = [(name, self.of(hint)) for name, hint in hints.items()]
+        decoders = [(name, hint, self.of(hint)) for name, hint in hints.items()]
 
         def decode(value: Any) -> dict[str, Any]:
             _require(value, dict)
             result = {}
-            for name, decoder in decoders:
+            for name, hint, decoder in decoders:
                 if name in value:
                     try:
-                        result[name] = decoder(value[name])
+                        item = value[name]
+                        result[name] = item if type(item) is hint else decoder(item)
                     except _MISMATCH as error:
                         raise ValueError(f"{name}: {error}") from None
                 elif name in required:
@@ -88,7 +89,7 @@ class Decoders:
         if kind in (Any, object):
             return lambda it: it
         if kind in (str, int, bool, NoneType):
-            return lambda it: it if type(it) is kind else _require(it, kind)
+            return lambda it: _require(it, kind)
         if kind is float:
             return lambda it: float(_require(it, float, int))
         if kind is timedelta:

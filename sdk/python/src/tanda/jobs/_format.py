@@ -13,7 +13,7 @@ UNIQUE_HEADER = "tanda-unique"
 
 def scoped(name: str, tenant: str, key: str) -> str:
     """The jobs and tenants of a queue share its keys, so each key gets an unambiguous prefix."""
-    return _prefix(name) + _prefix(tenant) + key
+    return f"{len(name.encode())}:{name}:{len(tenant.encode())}:{tenant}:{key}"
 
 
 class Handle(NamedTuple):
@@ -35,11 +35,7 @@ class Handle(NamedTuple):
 
     @staticmethod
     def text(queue: str, key: str) -> str:
-        return _prefix(queue) + key
-
-
-def _prefix(text: str) -> str:
-    return f"{len(text.encode())}:{text}:"
+        return f"{len(queue.encode())}:{queue}:{key}"
 
 
 def _split(data: bytes) -> tuple[str, bytes]:

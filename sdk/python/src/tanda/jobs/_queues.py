@@ -67,12 +67,15 @@ class Queues:
 
     def adapt_cached(self, message: Message) -> Message | None:
         """Like `adapt`, but return None instead of making a request."""
-        if message.idempotency_key is None and _HEADERS.keys().isdisjoint(message.headers or ()):
+        is_plain = _HEADERS.keys().isdisjoint(message.headers or ())
+        if is_plain and message.idempotency_key is None:
             return message
         read_at, settings = self._cache.get(message.queue, (0, None))
-        if settings is None or read_at < monotonic() - MAX_AGE or _lack(message, settings):
+        if settings is None or read_at < monotonic() - MAX_AGE:
             return None
-        return _renamed(message, settings)
+        if is_plain and settings.has_idempotency_keys:
+            return message
+        return None if _lack(message, settings) else _renamed(message, settings)
 
     def adapt(self, message: Message) -> Message:
         """Give a message the headers that its queue reads, or refuse an option that it ignores."""

@@ -21,7 +21,7 @@ from ._worker import WorkerOptions
 class Sent:
     """The broker's confirmation of a job."""
 
-    __slots__ = ("_receipt", "duplicate", "handle")
+    __slots__ = ("_key", "_queue", "_receipt", "duplicate")
 
     def __init__(self, message: Message, receipt: Receipt | None) -> None:
         if receipt is None:
@@ -29,9 +29,13 @@ class Sent:
         self._receipt = receipt
         self.duplicate = receipt.duplicate
         """Whether the queue already had the idempotency key, and so has not stored the job."""
-        key = message.idempotency_key
-        self.handle = "" if key is None else Handle.text(message.queue, str(key))
+        self._queue = message.queue
+        self._key = message.idempotency_key
+
+    @property
+    def handle(self) -> str:
         """For `status` and `cancel`, in any SDK. Empty without `track` or an idempotency key."""
+        return "" if self._key is None else Handle.text(self._queue, str(self._key))
 
     @property
     def id(self) -> UUID:

@@ -1,6 +1,5 @@
 """What a definition says about its job, and the messages that follow from that."""
 
-import copy
 import inspect
 import math
 from collections.abc import Callable, Mapping, Sequence
@@ -121,8 +120,8 @@ class BaseDefinition(Generic[P]):
     def options(self, **options: Unpack[SendOptions]) -> Self:
         """Return a copy of the definition whose jobs have these options; see `SendOptions`."""
         check_names(options, SendOptions)
-        result = copy.copy(self)
-        result._options = self._options | options
+        result = object.__new__(type(self))  # `copy.copy` is slow, and each send may get here.
+        vars(result).update(vars(self), _options=self._options | options)
         return result
 
     def message(self, /, *args: P.args, **kwargs: P.kwargs) -> Message:
@@ -140,7 +139,8 @@ def require_name(what: str, value: object) -> str:
 
 
 def check_names(options: Mapping[str, object], known: type) -> None:
-    if unknown := options.keys() - known.__annotations__:
+    if not options.keys() <= known.__annotations__.keys():
+        unknown = options.keys() - known.__annotations__
         raise TypeError(
             f"{min(unknown)!r} is not an option; use {', '.join(known.__annotations__)}"
         )
