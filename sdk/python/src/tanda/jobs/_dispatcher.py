@@ -1,7 +1,7 @@
 """Runs each delivery of a queue with the handler of its name."""
 
 import random
-from collections.abc import Iterable, Sequence
+from collections.abc import Awaitable, Iterable, Sequence
 from functools import partial
 from math import inf
 
@@ -9,7 +9,7 @@ from .._log import Log
 from ..fila import AsyncDelivery, Delivery, PermanentError
 from ..fila._handler import run_async, run_blocking
 from ._format import NAME_HEADER
-from ._job import D, Job, current_tenant
+from ._job import AsyncJob, D, Job, current_tenant
 from ._middleware import Middleware, nested, nested_async
 from ._queues import QueueSettings
 from ._spec import Spec
@@ -37,31 +37,28 @@ class Dispatcher:
                 text = "the job %s has %s attempts, but max-attempts of the queue %s is %s"
                 self._log.warning(text, spec.name, attempts, self.queue, ceiling)
 
-    def handle(self, delivery: Delivery) -> None:
+    def handle(self, delivery: Delivery) -> object:
         if (spec := self._specs.get(delivery.headers.get(NAME_HEADER, ""))) is None:
-            delivery.postpone(*self._postponement(delivery))
-            return
+            return delivery.postpone(*self._postponement(delivery))
         delivery._inner._retries = spec.retries
         job = self._begin(spec, delivery)
-        handler = partial(spec.handler, **job.args)
         if not self._middleware:
-            run_blocking(handler, job)
-            return
+            return spec.handler(job, **job.args)
         with nested(it.run(job) for it in self._middleware):
-            run_blocking(handler, job)
+            run_blocking(partial(spec.handler, **job.args), job)
+        return None
 
-    async def handle_async(self, delivery: AsyncDelivery) -> None:
+    def handle_async(self, delivery: AsyncDelivery) -> Awaitable[object]:
+        """Not a coroutine function, which saves a coroutine for each job."""
         if (spec := self._specs.get(delivery.headers.get(NAME_HEADER, ""))) is None:
-            await delivery.postpone(*self._postponement(delivery))
-            return
+            return delivery.postpone(*self._postponement(delivery))
         delivery._retries = spec.retries
         job = self._begin(spec, delivery)
-        handler = partial(spec.handler, **job.args)
-        if not self._middleware:
-            await run_async(handler, job)
-            return
+        return self._run_wrapped(spec, job) if self._middleware else spec.handler(job, **job.args)
+
+    async def _run_wrapped(self, spec: Spec, job: AsyncJob) -> None:
         async with nested_async(it.run(job) for it in self._middleware):
-            await run_async(handler, job)
+            await run_async(partial(spec.handler, **job.args), job)
 
     def _begin(self, spec: Spec, delivery: D) -> Job[D]:
         attempts = spec.retries.attempts

@@ -17,6 +17,7 @@ from uuid import UUID, uuid4
 from .._arguments import Duration, Key, to_key
 from .._errors import TandaError
 from ..fila import Message, Receipt
+from ..fila._handler import run_async, run_blocking
 from ..fila.testing import AsyncFakeDelivery, FakeDelivery
 from ..management import JobBatch
 from ._asyncio import AsyncJobs
@@ -168,7 +169,7 @@ class FakeJobs(_Fake):
         for job, dispatcher in self._waiting():
             delivery = FakeDelivery(job.message)
             with _running(job, delivery):
-                contextvars.copy_context().run(dispatcher.handle, delivery)
+                contextvars.copy_context().run(run_blocking, dispatcher.handle, delivery)
 
 
 class AsyncFakeJobs(_Fake):
@@ -182,7 +183,7 @@ class AsyncFakeJobs(_Fake):
         for job, dispatcher in self._waiting():
             delivery = AsyncFakeDelivery(job.message)
             with _running(job, delivery):
-                await asyncio.create_task(dispatcher.handle_async(delivery))
+                await asyncio.create_task(run_async(dispatcher.handle_async, delivery))
 
 
 @contextmanager
