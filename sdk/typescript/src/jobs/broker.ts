@@ -24,6 +24,10 @@ export class Broker implements Backend {
   readonly #onStatus: JobsOptions["onStatus"];
   readonly #closed = new AbortController();
   #client: Promise<FilaClient> | undefined;
+  /** The result of `#client`. */
+  #connected: FilaClient | undefined;
+  /** The sends that wait for the connection or for settings. */
+  #preparing = 0;
 
   constructor(options: JobsOptions, log: Log) {
     this.#endpoint = new Endpoint(options);
@@ -40,7 +44,7 @@ export class Broker implements Backend {
     if (this.#client) return this.#client;
     // After a failed connection or a refused login, the next use connects again.
     const forget = () => {
-      if (this.#client === client) this.#client = undefined;
+      if (this.#client === client) this.#client = this.#connected = undefined;
     };
     const client: Promise<FilaClient> = this.#endpoint.connect({
       signal,
@@ -49,16 +53,20 @@ export class Broker implements Backend {
         this.#onStatus?.(status);
       },
     });
-    client.catch(forget);
+    client.then((it) => {
+      this.#connected = it;
+    }, forget);
     this.#client = client;
     return client;
   }
 
   send(message: JobMessage, signal?: AbortSignal): Promise<Sent> {
-    const sent = this.#queues.creating(message.queue, async () => {
-      const { producer } = await this.client();
-      return producer.send(await this.#queues.adapt(message), signal && { signal });
-    });
+    const sent = this.#queues.creating(message.queue, () =>
+      // The usual case avoids the CPU time of further promises. It must not overtake another send.
+      this.#connected && this.#preparing === 0 && this.#queues.accepts(message)
+        ? this.#connected.producer.send(message, signal && { signal })
+        : this.#prepareAndSend(message, signal),
+    );
     return abortable(sent, signal);
   }
 
@@ -101,6 +109,16 @@ export class Broker implements Backend {
   async close(timeoutMs: number): Promise<void> {
     this.#closed.abort(new ClosedError());
     await this.#client?.then((client) => client.close({ timeoutMs }), noop);
+  }
+
+  async #prepareAndSend(message: JobMessage, signal: AbortSignal | undefined): Promise<Sent> {
+    this.#preparing++;
+    try {
+      const { producer } = await this.client();
+      return producer.send(await this.#queues.adapt(message), signal && { signal });
+    } finally {
+      this.#preparing--;
+    }
   }
 
   async #work(

@@ -63,14 +63,11 @@ export class Queues {
   }
 
   /** Runs `work`. If the queue is missing, this creates it and runs `work` once more. */
-  async creating<T>(queue: string, work: () => Promise<T>): Promise<T> {
-    try {
-      return await work();
-    } catch (error) {
+  creating<T>(queue: string, work: () => Promise<T>): Promise<T> {
+    return work().catch((error) => {
       if (!hasCode(error, "QueueNotFound") && !isRefusal(error, "queue_not_found")) throw error;
-    }
-    await shared(this.#creations, queue, () => this.#create(queue));
-    return work();
+      return shared(this.#creations, queue, () => this.#create(queue)).then(work);
+    });
   }
 
   async settings(queue: string): Promise<JobSettings | undefined> {
@@ -118,18 +115,24 @@ export class Queues {
 
   /** Moves the message's options from the default headers to those that its queue reads. */
   async adapt(message: JobMessage): Promise<JobMessage> {
+    if (this.accepts(message)) return message;
     const used = DEFAULT_HEADERS.filter(([, name]) => name in message.headers);
     const features: Feature[] = used.map(([feature]) => feature);
     if (message.idempotencyKey) features.push("has_idempotency_keys");
-    if (features.length === 0) return message;
     const settings = await this.require(message.queue, features);
-    if (used.every(([feature, name]) => settings[feature] === name)) return message;
     const names = new Map<string, string | null>(used.map(([it, name]) => [name, settings[it]]));
     const headers = Object.entries(message.headers).map(([it, text]) => [
       names.get(it) ?? it,
       text,
     ]);
     return { ...message, headers: Object.fromEntries(headers) };
+  }
+
+  /** Whether the cache shows that the message needs no change. */
+  accepts({ queue, headers, idempotencyKey }: JobMessage): boolean {
+    const settings = this.#fresh(queue)?.settings;
+    if (idempotencyKey && !settings?.has_idempotency_keys) return false;
+    return DEFAULT_HEADERS.every(([it, name]) => !(name in headers) || settings?.[it] === name);
   }
 
   #fresh(queue: string) {
