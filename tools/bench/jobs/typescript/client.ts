@@ -18,7 +18,24 @@ interface Library {
 const QUEUE = "jobs";
 const PADDING = "x".repeat(960);
 
-async function tanda(address: string): Promise<Library> {
+/** Named jobs, on the broker that TANDA_URL names. */
+async function tanda(): Promise<Library> {
+  const { defineJob, Jobs } = await import("tanda-client");
+  const definition = defineJob<Job>("job", { queue: QUEUE });
+  const jobs = new Jobs();
+  return {
+    send: (job) =>
+      jobs.send(definition, job, { tenant: job.tenant, idempotencyKey: `j${job.number}` }),
+    work: (concurrency, handle) =>
+      jobs.start([definition.handle(async (job) => handle(job))], {
+        concurrency,
+        timeoutMs: 60_000,
+      }).ready,
+  };
+}
+
+/** The Fila client, without the job layer. */
+async function tandaPlain(address: string): Promise<Library> {
   const { connect } = await import("tanda-client");
   const { producer, consumer } = await connect(address);
   return {
@@ -81,6 +98,7 @@ function nowUs(): number {
 }
 
 const [name, role, address, concurrency] = process.argv.slice(2);
-const library = await (name === "tanda" ? tanda : bullmq)(address);
+const libraries: Record<string, typeof bullmq> = { tanda, "tanda-plain": tandaPlain, bullmq };
+const library = await libraries[name](address);
 await (role === "send" ? send(library) : work(library, Number(concurrency)));
 process.exit();
