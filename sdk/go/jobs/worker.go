@@ -95,7 +95,7 @@ func (w *Worker) subscribe(ctx context.Context, queue string) (*fila.Worker, err
 		return nil, err
 	}
 	settings, err := b.queues.read(ctx, queue)
-	if isRefusedLogin(err) { // A user without a management tag may still consume.
+	if isRefusedLogin(err) { // The subscription decides whether this login may consume.
 		b.log.Warn("cannot read max-attempts, so IsLast ignores it", "queue", queue, "error", err)
 	} else if err != nil && !errors.Is(err, errOldBroker) {
 		return nil, err
@@ -103,8 +103,9 @@ func (w *Worker) subscribe(ctx context.Context, queue string) (*fila.Worker, err
 	r := router{w.queues[queue], int(settings.MaxAttempts), b.log}
 	for name, route := range r.routes {
 		if name == route.name && r.maxAttempts > 0 && route.attempts > r.maxAttempts {
-			b.log.Warn("the queue's max-attempts is below a job's attempts; raise it", "queue", queue,
-				"max-attempts", r.maxAttempts, "job", name, "attempts", route.attempts)
+			b.log.Warn("the queue's max-attempts is below a job's attempts; raise it",
+				"queue", queue, "max-attempts", r.maxAttempts,
+				"job", name, "attempts", route.attempts)
 		}
 	}
 	opts := &fila.WorkOptions{Concurrency: w.opts.Concurrency, Timeout: w.opts.Timeout}
