@@ -1,5 +1,6 @@
 /**
- * OpenTelemetry spans for jobs and the Fila client. Only this entry point needs `@opentelemetry/api`.
+ * OpenTelemetry spans for jobs and the Fila client. Only this entry point needs
+ * `@opentelemetry/api`.
  * @module
  */
 

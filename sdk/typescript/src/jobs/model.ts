@@ -27,8 +27,8 @@ export interface JobOptions<Input, Args = Input> {
 /** The options of `Jobs`. */
 export interface JobsOptions extends Pick<ClientOptions, "token" | "log" | "onStatus" | "waitMs"> {
   /**
-   * The HTTP listeners, as `http[s]://[USER:PASSWORD@]HOST:PORT[,HOST:PORT...][/PREFIX]`. A password
-   * without a user is an API key. Default: `TANDA_URL`, or else `http://127.0.0.1:15672`.
+   * The HTTP listeners, as `http[s]://[USER:PASSWORD@]HOST:PORT[,HOST:PORT...][/PREFIX]`. A
+   * password without a user is an API key. Default: `TANDA_URL`, or `http://127.0.0.1:15672`.
    */
   url?: string;
   /** Default: `TANDA_API_KEY`, unless there is another login. */

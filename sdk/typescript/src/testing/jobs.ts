@@ -8,8 +8,8 @@ import { TestDelivery } from "./delivery.js";
 import { Memory, type SentJob } from "./memory.js";
 
 /**
- * A `Jobs` that records its sends, and runs them only in `drain`. It drops duplicates, but simulates
- * no delays, retries, fairness or `unique`. It has neither `client` nor `management`.
+ * A `Jobs` that records its sends, and runs them only in `drain`. It drops duplicates, but
+ * simulates no delays, retries, fairness or `unique`. Calls of `client` and `management` fail.
  */
 export class TestJobs extends Jobs {
   /** The jobs in the order of their sends, including those that have run. */

@@ -7,6 +7,7 @@ import type { Runnable } from "../fila/run.js";
 import type { Backend, Batch } from "../jobs/backend.js";
 import type { Dispatcher } from "../jobs/dispatcher.js";
 import type { JobMessage, JobStatus } from "../jobs/model.js";
+import { Management } from "../management/client.js";
 import { ManagementError } from "../management/errors.js";
 import type { ScheduleSpec } from "../management/model.js";
 
@@ -44,14 +45,8 @@ export class Memory implements Backend {
     list: (queue, name, state) => this.#list(queue, name, state),
   };
 
-  get management(): Backend["management"] {
-    // A getter that throws would break containers and test runners that inspect the object.
-    return undefined as never;
-  }
-
-  async client(): Promise<never> {
-    throw new TandaError("TestJobs has no Fila client; test this code with a broker");
-  }
+  readonly management = new Management({ request: needsBroker }, {});
+  readonly client = needsBroker;
 
   async send(message: JobMessage): Promise<Sent> {
     const original = message.idempotencyKey && this.#find(message);
@@ -97,4 +92,8 @@ export class Memory implements Backend {
       yield { id, tenant, payload: message.payload, ...(error && { error }) };
     }
   }
+}
+
+async function needsBroker(): Promise<never> {
+  throw new TandaError("TestJobs has no lower-level clients; test this code with a broker");
 }
