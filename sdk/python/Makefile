@@ -1,4 +1,4 @@
-# `examples` and `install-check` use the broker that TANDA_ADDR, TANDA_HTTP_URL and
+# `examples` and `install-check` use the broker that TANDA_URL, TANDA_ADDR, TANDA_HTTP_URL and
 # TANDA_FIREMQ_URL name.
 OUT := $(abspath ../../target/sdk/python)
 # A cache prefix would hide the bytecode of the standard library and of the installed tools.

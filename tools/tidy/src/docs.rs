@@ -75,9 +75,10 @@ fn prose(text: &str) -> impl Iterator<Item = (usize, &str)> {
 fn links(text: &str) -> Vec<(usize, &str)> {
     let mut found = Vec::new();
     for (index, line) in prose(text) {
-        let targets = line
-            .split("](")
-            .skip(1)
+        // Code such as Go's `Define[Args](name)` is no link.
+        let outside_code = line.split('`').step_by(2);
+        let targets = outside_code
+            .flat_map(|it| it.split("](").skip(1))
             .filter_map(|rest| rest.split(')').next());
         found.extend(targets.map(|target| (index, target)));
     }

@@ -118,6 +118,10 @@ pub(crate) fn explain(error: &RequestError) -> String {
     if let RequestError::InvalidThrottle(_) | RequestError::OutcomeUnknown(_) = error {
         return error.to_string();
     }
+    // The client's own advice is for Rust programs.
+    if let Some(code @ ErrorCode::QueueNotFound) = error.code() {
+        return format!("{hint} ({code})");
+    }
     match error
         .metadata()
         .and_then(|metadata| metadata.get(LEADER_ADDR))

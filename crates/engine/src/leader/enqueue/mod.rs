@@ -2,6 +2,7 @@
 
 pub(crate) mod admission;
 mod blocked;
+mod due;
 mod growth;
 pub(crate) mod import;
 mod job_batch;

@@ -1,13 +1,13 @@
 //! Adds messages to queues and to the log.
 
 use bytes::Bytes;
-use tanda_model::content::due_time::DueTime;
 use tanda_model::ids::QueueIndex;
 use tanda_model::manage::messages::EventKind;
-use tanda_model::{Lsn, MessageId, Millis, PublishError, PublishResult};
+use tanda_model::{Lsn, MessageId, PublishError, PublishResult};
 
 use super::Inbound;
 use super::admission::{Admitter, Target};
+use super::due::due_of;
 use super::job_batch::{NamedJobBatch, is_blocked};
 use super::key_weight::{kept_weight, message_weight};
 use super::open_record::SharedBody;
@@ -15,7 +15,6 @@ use crate::leader::context::Cx;
 use crate::leader::core::LeaderCore;
 use crate::leader::delivery::trim::Trimmer;
 use crate::leader::queue::activity::key_matches::KeyMatches;
-use crate::leader::queue::activity::timing::TimingWatch;
 use crate::leader::queue::incoming::{Incoming, MessageKeys, Origin};
 use crate::leader::queue::ordering::bursts::Successor;
 use crate::leader::store::RECORD_BYTES;
@@ -121,7 +120,7 @@ impl Writer<'_> {
         let (is_transient, is_spilled) = self.begin_message(cx, index, new, shared.as_deref());
         let id = self.inbound.ids.next(cx.now);
         let at = id.enqueued_at();
-        let due = self.due_of(index, new, at);
+        let due = due_of(self.core, index, new, at);
         let (queue, config) = (self.core.queue(index), self.core.config());
         let position = queue.next_position();
         let (key, ttl_ms) = (new.fairness_key_in(queue), new.ttl_ms_in(queue));
@@ -204,24 +203,6 @@ impl Writer<'_> {
             self.finish_store(cx);
         }
         (is_transient, is_spilled)
-    }
-
-    /// The later of a new message's delay and its `due-header`.
-    #[inline]
-    fn due_of(&mut self, index: QueueIndex, new: &Incoming<'_>, now: Millis) -> Option<Millis> {
-        let delayed = (new.delay_ms > 0).then(|| now.after_ms(new.delay_ms));
-        match new.due_time_in(self.core.queue(index)) {
-            DueTime::Absent => delayed,
-            DueTime::At(wall) => {
-                TimingWatch::on_valid_due_time(self.core.queue_mut(index));
-                let due = self.core.config().wall_offset.to_own(wall);
-                delayed.max((due > now).then_some(due))
-            }
-            DueTime::Invalid => {
-                TimingWatch::on_invalid_due_time(self.core.queue_mut(index), now);
-                delayed
-            }
-        }
     }
 
     /// Whether a new message stays in memory only, and whether it is transient but goes to the log

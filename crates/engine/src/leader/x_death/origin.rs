@@ -28,8 +28,8 @@ impl Origins {
     }
 
     /// The content for a return to `queue`. It has the exchange and routing key that it had there,
-    /// if the broker recorded them. It loses its attributes, so its next dead-lettering starts a new
-    /// history and is not a cycle.
+    /// if the broker recorded them. It loses its attributes, so its next dead-lettering starts a
+    /// new history and is not a cycle.
     pub(crate) fn restore(content: Content<'_>, queue: &str) -> Vec<u8> {
         let deaths = Authorship::of(content).history(content).deaths;
         let death = deaths.iter().find(|it| !it.is_foreign && it.queue == queue);
