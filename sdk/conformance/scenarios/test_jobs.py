@@ -1,6 +1,8 @@
 """Named jobs: their format, queues, options and connection."""
 
 import json
+import threading
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import pytest
 
@@ -58,6 +60,12 @@ def test_an_idempotency_key_belongs_to_one_name_and_tenant(jobs, name):
     )
     has(message.ok(), queue=name, fairness_key="acmé", idempotency_key="2:é:5:acmé:k")
     has(message.ok()["headers"], **{"tanda-job": "é", "tanda-priority": "3"})
+
+
+def test_an_empty_idempotency_key_drops_no_job(jobs, name):
+    jobs.define("a", name)
+    for _ in range(2):
+        assert not (jobs.try_send("a", idempotency_key="").outcome().get("ok") or {}).get("duplicate")
 
 
 def test_an_option_that_the_queue_would_ignore_fails(jobs, broker, name):
@@ -188,6 +196,7 @@ def test_producers_and_workers_need_only_their_own_grant(open_jobs, broker, name
     broker.api(f"tanda/queues/{name}/settings", "POST", {"max-attempts": 1, "priority-header": "p"})
     producer.send("a", priority=1, idempotency_key="k")
     has(consumer.start("a").run(), is_last=True)
+    assert "dead-letter" in consumer.call("list", name="a", state="failed").error()["message"]
     broker.wait_for(name, depth=0, in_flight=0)
 
 
@@ -211,6 +220,37 @@ def test_jobs_are_defined_while_the_broker_is_down(open_jobs, broker, name):
     finally:
         late.close()
         down.close()
+
+
+def test_a_worker_outlasts_a_proxy_that_has_no_backend(open_jobs, broker, name):
+    class NotFound(BaseHTTPRequestHandler):
+        def do_GET(self):
+            refused.append(self.path)
+            self.send_error(404)
+
+    refused, is_up = [], False
+    with ThreadingHTTPServer(("127.0.0.1", 0), NotFound) as server:
+        threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
+        proxy = Proxy(lambda: broker.ports["http"] if is_up else server.server_port)
+        try:
+            jobs, sender = open_jobs(url_of(proxy.port)), open_jobs(url_of(broker))
+            for it in (jobs, sender):
+                it.define("a", name)
+            worker = jobs.start("a")
+            # First at the worker's start, and then when it reconnects.
+            for _ in range(2):
+                until(lambda: refused, "the proxy refuses the worker")
+                is_up = True
+                sender.send("a")
+                worker.run()
+                broker.wait_for(name, depth=0, in_flight=0)
+                refused.clear()
+                is_up = False
+                proxy.cut()
+            jobs.call("close").ok()
+        finally:
+            proxy.close()
+            server.shutdown()
 
 
 def test_without_upgrades_the_error_asks_for_an_address(open_jobs, broker_without_upgrades, name):

@@ -42,6 +42,15 @@ def test_a_definition_has_its_own_attempts_and_backoff(jobs, broker, name):
     assert max(due) - min(due) > 100, "the delays have no jitter"
 
 
+def test_a_timeout_follows_the_definitions_attempts_and_backoff(jobs, broker, name):
+    broker.api(f"tanda/queues/{name}/settings", "POST", {"retry-initial-ms": LONG_MS})
+    jobs.define("hangs", name, attempts=2, backoff=AT_ONCE)
+    jobs.send("hangs")
+    jobs.start("hangs", concurrency=2, timeout_ms=20)
+    broker.wait_for(f"{name}.dlq", depth=1)
+    has(messages(broker, f"{name}.dlq")[0]["dead_letter"], reason="rejected")
+
+
 def test_the_queues_attempts_stay_the_ceiling(jobs, broker, name):
     broker.api(f"tanda/queues/{name}/settings", "POST", {"max-attempts": 1})
     jobs.define("eager", name, attempts=5)

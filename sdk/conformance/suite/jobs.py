@@ -35,15 +35,15 @@ class Jobs:
     def wait_for(self, handle: str, state: str) -> None:
         until(lambda: self.state(handle) == state, f"the job is {state}")
 
-    def start(self, *names: str, concurrency: int = 1) -> "JobWorker":
-        return JobWorker(self, list(names), concurrency)
+    def start(self, *names: str, **options: Any) -> "JobWorker":
+        return JobWorker(self, list(names), {"concurrency": 1} | options)
 
 
 class JobWorker:
-    def __init__(self, jobs: Jobs, names: list[str], concurrency: int) -> None:
+    def __init__(self, jobs: Jobs, names: list[str], options: Json) -> None:
         self.driver, self.handle = jobs.driver, jobs.driver.handle("w")
         self._taken = 0
-        self.starting = jobs.call("start", worker=self.handle, names=names, concurrency=concurrency)
+        self.starting = jobs.call("start", worker=self.handle, names=names, **options)
 
     def runs(self) -> list[Json]:
         return self.driver.select("run", worker=self.handle)

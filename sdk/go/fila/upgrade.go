@@ -61,7 +61,9 @@ func upgradeRefusal(status int, body []byte) error {
 		return &Error{Code: Unauthorized, Message: message}
 	case status == http.StatusForbidden:
 		return &Error{Code: Forbidden, Message: message}
-	case status == http.StatusTooManyRequests, status >= http.StatusInternalServerError:
+	case status == http.StatusTooManyRequests, status >= http.StatusInternalServerError,
+		// A proxy can answer with any status while the broker restarts.
+		code == "" && status != http.StatusUpgradeRequired:
 		return fmt.Errorf("the upgrade to Fila failed: %s", message)
 	}
 	return &upgradeError{message}

@@ -57,6 +57,7 @@ type Worker struct {
 	opts     WorkOptions
 	tracer   Tracer
 	timedOut error
+	rule     link.TimeoutRule // May be nil.
 	// slots bounds the handlers, because deliveries can exceed the prefetch after a reconnect.
 	slots chan struct{}
 	log   *slog.Logger
@@ -78,6 +79,7 @@ func (c Consumer) StartWorker(ctx context.Context, queue string, opts *WorkOptio
 	}
 	w := &Worker{handler: handler, opts: *opts, tracer: c.client.tracer, slots: slots, log: c.client.pool.Log.With("queue", queue)}
 	w.timedOut = fmt.Errorf("%w of %v", ErrTimeout, opts.Timeout)
+	w.rule = link.TimeoutRuleOf(ctx)
 	w.loop = link.StartWorker(ctx, w.log, sub, w.process)
 	return w, nil
 }
@@ -112,6 +114,9 @@ func (w *Worker) process(ctx context.Context, stopping <-chan struct{}, d *Deliv
 		case cancelled && err == ErrShutdown:
 			w.settle(ctx, d, requeue)
 		default:
+			if cancelled && w.rule != nil {
+				err = w.rule(d.Headers, int(d.Attempt), err)
+			}
 			w.settle(ctx, d, func(ctx context.Context, d *Delivery) error { return report(ctx, d, err) })
 		}
 	})

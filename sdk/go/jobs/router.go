@@ -65,6 +65,14 @@ func (r router) handle(ctx context.Context, d *fila.Delivery) (result error) {
 	return route.run(ctx, d, r.maxAttempts)
 }
 
+// onTimeout applies the definition's attempts and backoff, although the handler has not returned.
+func (r router) onTimeout(headers map[string]string, attempt int, timeout error) error {
+	if route, ok := r.routes[headers[NameHeader]]; ok {
+		return route.apply(timeout, attempt)
+	}
+	return timeout
+}
+
 func (r route) run(ctx context.Context, d *fila.Delivery, maxAttempts int) error {
 	run := &Run{Name: r.name, Tenant: d.FairnessKey, Attempt: int(d.Attempt), Delivery: d}
 	run.IsLast = r.attempts > 0 && run.Attempt >= r.attempts ||

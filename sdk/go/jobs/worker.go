@@ -109,5 +109,5 @@ func (w *Worker) subscribe(ctx context.Context, queue string) (*fila.Worker, err
 		}
 	}
 	opts := &fila.WorkOptions{Concurrency: w.opts.Concurrency, Timeout: w.opts.Timeout}
-	return client.Consumer().StartWorker(ctx, queue, opts, r.handle)
+	return client.Consumer().StartWorker(link.WithTimeoutRule(ctx, r.onTimeout), queue, opts, r.handle)
 }

@@ -7,4 +7,8 @@ import pytest
 def no_thread_is_left():
     before = threading.enumerate()
     yield
+    # `close` does not wait for a handler that has timed out.
+    for thread in set(threading.enumerate()) - set(before):
+        if thread.name.startswith("tanda-worker"):
+            thread.join(30)
     assert threading.enumerate() == before

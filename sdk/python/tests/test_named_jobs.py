@@ -5,6 +5,7 @@ import enum
 import os
 import subprocess
 import sys
+import time
 from collections.abc import AsyncIterator, Iterator
 from contextlib import asynccontextmanager, contextmanager
 from contextvars import ContextVar
@@ -23,6 +24,7 @@ from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanE
 
 import tanda
 from tanda.jobs import Definition, Middleware, Send
+from tanda.jobs._failure import SharedFailure
 from tanda.jobs.testing import AsyncFakeJobs, FakeJobs
 from tanda.jobs.tracing import Tracing
 
@@ -201,6 +203,30 @@ def test_asyncio_takes_asynchronous_middleware() -> None:
 
     asyncio.run(main())
     assert seen == [(1, "7", "count"), (0, "7", "count")]
+
+
+def test_a_handler_without_async_fails_for_good() -> None:
+    jobs = tanda.AsyncJobs()
+    plain = jobs.define("plain")(lambda job: None)
+
+    async def main() -> None:
+        with AsyncFakeJobs(jobs) as fake:
+            await plain.send()
+            await fake.drain()
+
+    with pytest.raises(tanda.PermanentError, match="async def"):
+        asyncio.run(main())
+
+
+def test_only_callers_that_were_waiting_share_a_failure() -> None:
+    failure, began = SharedFailure(), time.monotonic() - 1
+    lost = tanda.ConnectionLostError("no answer")
+    with pytest.raises(tanda.ConnectionLostError), failure.attempt(began):
+        raise lost
+    with pytest.raises(tanda.ConnectionLostError), failure.attempt(began):
+        pytest.fail("the waiter has repeated the attempt")
+    with failure.attempt(time.monotonic()):
+        pass
 
 
 @pytest.mark.parametrize("with_baggage", [False, True])

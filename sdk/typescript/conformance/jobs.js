@@ -52,10 +52,10 @@ const commands = (driver) => ({
     cancelled: await jobs.cancel(handle, { force }),
   }),
   list: async ({ jobs }, job, { state }) => ({ jobs: await jobs.list(job, state) }),
-  start: (opened, _, { worker, names, concurrency }) => {
+  start: (opened, _, { worker, names, concurrency, timeoutMs }) => {
     const run = handler(driver, opened, worker);
     const handlers = names.map((name) => opened.definitions.get(name).handle(run));
-    const started = opened.jobs.start(handlers, { concurrency });
+    const started = opened.jobs.start(handlers, { concurrency, timeoutMs });
     driver.handles.set(worker, started);
     started.done.catch(({ message }) => driver.emit({ event: "failed", worker, message }));
   },

@@ -104,7 +104,10 @@ test("a value that does not fit names its field, and leaves no bytes behind", ()
     () => encode({ fairnessKey: "é".repeat(40_000) }),
     /fairnessKey has the length 80000/,
   );
-  assert.throws(() => encode({ headers: { a: 1 } }), /TypeError: headers has the type number/);
+  assert.throws(
+    () => encode({ headers: { a: 1 } }),
+    /TypeError: headers\["a"\] has the type number/,
+  );
   assert.throws(() => encode({ payload: {} }), TypeError);
   assert.equal(hex(encode()), plain);
 });

@@ -53,6 +53,9 @@ impl Workers {
         };
         let concurrency = command.number("concurrency").unwrap_or(1);
         let mut worker = client.jobs().worker().concurrency(concurrency);
+        if let Some(limit) = command.duration("timeout_ms") {
+            worker = worker.timeout(limit);
+        }
         for name in command.texts("names") {
             let handler = handler.clone();
             worker = worker.handle(client.definition(name)?, move |job| {

@@ -101,6 +101,11 @@ impl NewJob {
                 "its arguments are not a JSON object; use a struct with braces",
             ));
         }
+        if self.idempotency_key.as_deref() == Some("") {
+            return Err(invalid(
+                "its idempotency key is empty, so all such jobs would be duplicates; omit the key",
+            ));
+        }
         let tenant = self.tenant.unwrap_or_else(current_tenant);
         let mut headers = self.headers;
         headers.insert(NAME_HEADER.to_owned(), name.to_owned());

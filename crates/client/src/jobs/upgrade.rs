@@ -67,7 +67,10 @@ async fn upgrade(host: &Management) -> io::Result<Stream> {
 
 fn refusal(status: StatusCode, body: &[u8]) -> io::Error {
     let error = ManagementError::of_response(status, body);
-    if status.is_server_error() || error.retryable() {
+    // A proxy can answer with any status while the broker restarts.
+    let is_of_proxy =
+        error.code().is_none_or(str::is_empty) && !matches!(status.as_u16(), 401 | 403 | 426);
+    if status.is_server_error() || error.retryable() || is_of_proxy {
         return io::Error::other(error);
     }
     let text = match error.code().unwrap_or_default() {

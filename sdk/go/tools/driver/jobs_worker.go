@@ -24,7 +24,7 @@ var jobsWorkerCommands = map[string]command{
 		h := jobsOf(a)
 		worker := jobs.NewWorker(h.client, &jobs.WorkerOptions{
 			Concurrency: a.int("concurrency"), ShutdownTimeout: 100 * time.Millisecond,
-			IgnoreSignals: true,
+			IgnoreSignals: true, Timeout: a.ms("timeout_ms"),
 		})
 		for _, name := range a.strings("names") {
 			h.definition(name).Handle(worker, jobHandler(a))

@@ -157,7 +157,12 @@ async def list_jobs(context: Context, jobs: _Handle, name: str, state: str) -> o
 
 
 async def start(
-    context: Context, jobs: _Handle, worker: str, names: list[str], concurrency: int
+    context: Context,
+    jobs: _Handle,
+    worker: str,
+    names: list[str],
+    concurrency: int,
+    timeout_ms: int | None = None,
 ) -> None:
     async def report() -> None:
         try:
@@ -168,7 +173,8 @@ async def start(
     instance = jobs.create()
     definitions = {it: jobs.define(instance, it, worker) for it in jobs.declared}
     only = [definitions[it] for it in names]
-    started = instance.start(only=only, concurrency=concurrency, grace=0.1)
+    timeout = timeout_ms / 1000 if timeout_ms else None
+    started = instance.start(only=only, concurrency=concurrency, grace=0.1, timeout=timeout)
     context.handles[worker] = started, context.commands.create_task(report())
 
 

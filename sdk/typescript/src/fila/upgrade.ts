@@ -70,8 +70,9 @@ function afterResponse(receiver: Receiver, onOpen: () => void): Receiver {
 
 function upgradeError(address: string, status: number, body: object | undefined): TandaError {
   const error = refusal(address, status, body);
-  // A proxy answers like this while the broker restarts, so the client must keep reconnecting.
-  if (status >= 500 && !error.retryable) return new ConnectionError(error.message);
+  // A proxy can answer with any status while the broker restarts, so the client keeps reconnecting.
+  const isOfProxy = !(body && "error" in body) && ![401, 403, 426].includes(status);
+  if ((status >= 500 || isOfProxy) && !error.retryable) return new ConnectionError(error.message);
   const needsAddress = status === 426 || isRefusal(error, ...UNAVAILABLE);
   return needsAddress ? refusal(address, status, body, ADVICE) : error;
 }

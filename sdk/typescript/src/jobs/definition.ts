@@ -91,6 +91,9 @@ export class JobDefinition<Input, Args = Input> {
     const tenant = tenantOf(options.tenant);
     const scope = (what: string, key: Key) => scoped(name, tenant, keyText(what, key));
     const { priority, ttlMs, delayMs, cost, idempotencyKey } = options;
+    if (idempotencyKey === "") {
+      throw new TypeError("idempotencyKey is empty, so all such jobs would be duplicates; omit it");
+    }
     const headers: Record<string, string> = Object.assign({}, options.headers);
     headers["content-type"] = "application/json";
     headers[JOB_HEADER] = name;

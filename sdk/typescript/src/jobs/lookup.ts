@@ -1,4 +1,5 @@
 import { Buffer } from "node:buffer";
+import { TandaError } from "../core/errors.js";
 import type { Management } from "../management/client.js";
 import { isRefusal } from "../management/errors.js";
 import type { LookupOptions, MessageInfo } from "../management/model.js";
@@ -106,7 +107,12 @@ export class Lookup {
   }
 
   async #deadLetterQueue(queue: string) {
-    return (await this.#queues.require(queue, []).catch(ignoreGone))?.dead_letter_queue;
+    const settings = await this.#queues.require(queue, []).catch(ignoreGone);
+    if (!settings || settings.dead_letter_queue) return settings?.dead_letter_queue;
+    throw new TandaError(
+      `the queue ${JSON.stringify(queue)} has no dead-letter queue that this login may read; ` +
+        "set dead-letter-queue, or add the grant to consume from it",
+    );
   }
 
   async #wholePayload(queue: string, id: string, payloadBytes: number) {

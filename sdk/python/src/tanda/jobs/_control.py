@@ -11,7 +11,7 @@ from urllib.parse import urlencode
 from uuid import UUID
 
 from .._arguments import Key, require_count, to_key
-from .._errors import InvalidArgumentError, ManagementError
+from .._errors import InvalidArgumentError, ManagementError, TandaError
 from ..fila import Message
 from ..management import Management
 from ._format import NAME_HEADER, Handle
@@ -119,6 +119,11 @@ class Control:
         query = {} if tenant is None else {"fairness_key": to_key("tenant", tenant)}
         try:
             queue = self._settings(spec.queue).dead_letter_queue if failed else spec.queue
+            if queue is None:
+                raise TandaError(
+                    f"the queue {spec.queue!r} has no dead-letter queue that this login may read; "
+                    "set dead-letter-queue, or add the grant to consume from it"
+                )
             found = (
                 stored(spec, UUID(it["id"]), it["fairness_key"], b64decode(it["payload"]))
                 for name in spec.names
@@ -131,9 +136,9 @@ class Control:
                 raise
             return []
 
-    def _peek(self, queue: str | None, filters: dict[str, str]) -> Iterator[Any]:
+    def _peek(self, queue: str, filters: dict[str, str]) -> Iterator[Any]:
         query = filters | {"limit": _PAGE_SIZE, "payload_bytes": _PAYLOAD_BYTES}
-        while queue is not None:
+        while True:
             path = f"{self._management._path(queue)}/messages?encoding=base64&{urlencode(query)}"
             messages, query["cursor"] = self._management._http.fetch(
                 "GET", path, lambda it: (it["messages"], it["next_cursor"])

@@ -54,11 +54,11 @@ class Dispatcher:
             return delivery.postpone(*self._postponement(delivery))
         delivery._retries = spec.retries
         job = self._begin(spec, delivery)
-        return self._run_wrapped(spec, job) if self._middleware else spec.handler(job, **job.args)
+        return self._run_wrapped(spec, job) if self._middleware else _start(spec, job)
 
     async def _run_wrapped(self, spec: Spec, job: AsyncJob) -> None:
         async with nested_async(it.run(job) for it in self._middleware):
-            await run_async(partial(spec.handler, **job.args), job)
+            await run_async(partial(_start, spec), job)
 
     def _begin(self, spec: Spec, delivery: D) -> Job[D]:
         attempts = spec.retries.attempts
@@ -81,3 +81,10 @@ class Dispatcher:
         reason = f"no handler for the job {name!r}" if name else f"no header {NAME_HEADER}"
         self._log.warning("postponing %s: %s", delivery, reason)
         return random.uniform(*_UNKNOWN_DELAY), reason
+
+
+def _start(spec: Spec, job: AsyncJob) -> Awaitable[object]:
+    result: Awaitable[object] | None = spec.handler(job, **job.args)
+    if result is None:  # It has done its work, which a retry would repeat.
+        raise PermanentError(f"the handler of {spec.name!r} has returned None; use `async def`")
+    return result

@@ -10,6 +10,7 @@ from .._options import PRIORITY_HEADER, TTL_HEADER
 from ..fila import ErrorCode, Message
 from ..management import Management
 from ..management._records import decode_record
+from ._failure import SharedFailure
 from ._format import BATCH_HEADER, COST_HEADER, UNIQUE_HEADER
 
 MAX_AGE = 60
@@ -61,6 +62,7 @@ class Queues:
         self.with_unique: set[str] = set()
         """The queues that need an ordering key when they are created."""
         self._management = management
+        self._failure = SharedFailure()
         self._cache: dict[str, tuple[float, QueueSettings | None]] = {}
         # Each process has its own locks, because another thread may hold one at a fork.
         self._locks: dict[tuple[int, str], threading.Lock] = {}
@@ -102,13 +104,15 @@ class Queues:
 
     def settings(self, queue: str, since: float) -> QueueSettings | None:
         """Return settings that were read after the monotonic time `since`, if the broker is up."""
+        began = monotonic()
         with self._locks.setdefault((os.getpid(), queue), threading.Lock()):
             cached = self._cache.get(queue)
             if cached and cached[0] >= since:
                 return cached[1]
             start = monotonic()
             try:
-                settings = self._read(queue)
+                with self._failure.attempt(began):
+                    settings = self._read(queue)
             except TandaError as error:
                 if not (cached and error.retryable):
                     self._cache.pop(queue, None)

@@ -4,6 +4,7 @@ import asyncio
 import os
 import threading
 from collections.abc import Callable
+from time import monotonic
 from typing import Any, TypeVar
 
 from .._arguments import Duration
@@ -12,6 +13,7 @@ from .._options import State
 from ..fila import AsyncClient, Client, Message, Receipt
 from ..management import AsyncManagement, JobBatch, Management
 from ._batch import Batch
+from ._failure import SharedFailure
 from ._queues import Queues, is_missing_queue
 
 T = TypeVar("T")
@@ -23,6 +25,7 @@ class Sender:
         self._management = management
         self._queues = queues
         self._client: Client | None = None
+        self._failure = SharedFailure()
         # Each process has its own lock, because another thread may hold it at a fork.
         self._locks: dict[int, threading.RLock] = {}
 
@@ -30,10 +33,12 @@ class Sender:
         """Return a connected client. One that has stopped for good is replaced."""
         if (client := self._client) and client.state is not State.CLOSED:
             return client
+        began = monotonic()
         with self._locks.setdefault(os.getpid(), threading.RLock()):
             if (previous := self._client) and previous.state is not State.CLOSED:
                 return previous
-            client = self._client = Client(**self._arguments)
+            with self._failure.attempt(began):
+                client = self._client = Client(**self._arguments)
         if previous:  # Its handlers may need the lock before they end.
             previous.close(0)
         return client
@@ -65,6 +70,7 @@ class AsyncSender:
         self._queues = queues
         self._clients: dict[asyncio.AbstractEventLoop, AsyncClient] = {}
         self._locks: dict[asyncio.AbstractEventLoop, asyncio.Lock] = {}
+        self._failure = SharedFailure()
 
     async def client(self) -> AsyncClient:
         loop = asyncio.get_running_loop()
@@ -73,9 +79,11 @@ class AsyncSender:
         for ended in [it for it in list(self._locks) if it.is_closed()]:
             self._clients.pop(ended, None)
             self._locks.pop(ended, None)
+        began = monotonic()
         async with self._locks.setdefault(loop, asyncio.Lock()):
             if (client := self._clients.get(loop)) is None or client.state is State.CLOSED:
-                client = self._clients[loop] = await AsyncClient(**self._arguments).connect()
+                with self._failure.attempt(began):
+                    client = self._clients[loop] = await AsyncClient(**self._arguments).connect()
             return client
 
     async def send(self, message: Message) -> Receipt:

@@ -9,7 +9,7 @@ from typing import Any, Generic, Self, TypedDict, TypeVar
 
 from .. import fila
 from .._arguments import Duration, to_seconds
-from .._errors import TandaError
+from .._errors import ManagementError, TandaError
 from .._log import Log
 from ._dispatcher import Dispatcher
 from ._queues import MAX_AGE, Queues, is_missing_queue
@@ -55,7 +55,11 @@ class _Supervisor(Generic[W]):
             worker.stop(self._grace)
 
     def _retry_delay(self, error: TandaError) -> float:
-        if not error.retryable:
+        # A proxy can answer with any status while the broker restarts.
+        is_of_proxy = (
+            isinstance(error, ManagementError) and not error.code and error.status not in (401, 403)
+        )
+        if not (error.retryable or is_of_proxy):
             raise error
         self._log.warning("waiting for the broker: %s", error)
         self._delay = min(2 * self._delay, _LONGEST_DELAY)
