@@ -25,6 +25,18 @@ case "$level $* " in
 *" opt-level=1 "*) set -- "$@" -C no-prepopulate-passes -C "passes=$passes" -C llvm-args=-fast-isel ;;
 esac
 
+# Tanda's own assertions stay. The standard library's checks of its unsafe code only cost time.
+case " $* " in
+*" crates/"* | *" tools/"*)
+    set -- "$@" -C debug-assertions=off -C overflow-checks=on --cfg debug_assertions -A explicit_builtin_cfgs_in_flags
+    ;;
+esac
+
+# The tests start the binary thousands of times, and relocations are a sixth of each start.
+case "$(uname) $* " in
+Linux*" --crate-name tanda "*) set -- "$@" -C relocation-model=static ;;
+esac
+
 case "${TANDA_CLIPPY:-0} $* " in
 1*" tools/bench/"*)
     # No test runs the load generator, so it needs no machine code.

@@ -2,7 +2,7 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use serde_json::{Map, Value};
+use serde_json::Value;
 
 use crate::{
     partial::MissingNode,
@@ -135,7 +135,7 @@ pub enum Location {
         head: String,
         /// A location. Generators of clients refuse a schema that refers to itself here.
         #[serde(rename = "head_place")]
-        #[schemars(with = "Map<String, Value>")]
+        #[schemars(with = "Value")]
         head_location: Box<Self>,
     },
     Leased(Leased),
@@ -145,7 +145,7 @@ pub enum Location {
         first_unclassified: String,
         /// A location.
         #[serde(rename = "first_place")]
-        #[schemars(with = "Map<String, Value>")]
+        #[schemars(with = "Value")]
         first_location: Box<Self>,
     },
     /// Waiting for the `on_failure` script.

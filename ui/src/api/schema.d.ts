@@ -7970,14 +7970,10 @@ export interface components {
             place: "delayed";
         } | components["schemas"]["Throttled"] | {
             head: string;
-            head_place: {
-                [key: string]: unknown;
-            };
+            head_place: unknown;
             place: "behind";
         } | components["schemas"]["Leased"] | components["schemas"]["Parked"] | {
-            first_place: {
-                [key: string]: unknown;
-            };
+            first_place: unknown;
             first_unclassified: string;
             place: "stopped";
         } | {

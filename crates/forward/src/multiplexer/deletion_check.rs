@@ -1,6 +1,8 @@
 //! Asks each group whether one of its final jobs needs a queue, before a deletion that must lose
 //! nothing. The queue's own group does not know the batches of the others.
 
+use core::task::Poll;
+
 use tanda_model::manage::job_batches::NEEDED_BY_FINAL_JOB;
 use tanda_model::manage::work::ListFinalJobQueues;
 use tanda_model::{
@@ -13,8 +15,9 @@ use super::forwarders::Cx;
 #[derive(Debug)]
 pub(super) struct DeletionCheck {
     question: Request,
-    /// The groups that have not answered. The last one has the question.
-    groups: Vec<GroupId>,
+    unasked: Vec<GroupId>,
+    unanswered: usize,
+    refusal: Option<Event>,
 }
 
 impl DeletionCheck {
@@ -41,34 +44,43 @@ impl DeletionCheck {
         let groups = cx.forwarders.groups();
         (Feature::FinalJobChecks.is_in(cx.cluster_version) && groups.len() > 1).then(|| {
             let (reply, request) = (*reply, question.into_request());
-            let question = Request::Admin { reply, request };
-            Box::new(Self { question, groups })
+            Box::new(Self {
+                question: Request::Admin { reply, request },
+                unanswered: groups.len(),
+                unasked: groups,
+                refusal: None,
+            })
         })
     }
 
-    /// The next question and its group; `None` when the deletion may be sent.
-    pub(super) fn next(&self) -> Option<(GroupId, Request)> {
-        Some((*self.groups.last()?, self.question.clone()))
+    /// The question, and the groups that must still get it.
+    pub(super) fn take_questions(&mut self) -> (Request, Vec<GroupId>) {
+        (self.question.clone(), core::mem::take(&mut self.unasked))
     }
 
-    pub(super) const fn is_open(&self) -> bool {
-        !self.groups.is_empty()
-    }
-
-    /// Returns the client's reply if the deletion must not be sent.
-    pub(super) fn on_reply(&mut self, token: u32, event: Event) -> Option<Event> {
-        self.groups.pop();
-        let mut names = None;
-        if let Event::Admin { reply, .. } = event {
-            names = ListFinalJobQueues::from_reply(*reply);
+    /// After the last reply, returns the client's reply if the deletion must not be sent.
+    pub(super) fn on_reply(&mut self, event: Event) -> Poll<Option<Event>> {
+        let token = self.question.reply_to().map_or(0, |it| it.token);
+        self.refusal = self.refusal.take().or_else(|| refusal(token, event));
+        self.unanswered -= 1;
+        match self.unanswered {
+            0 => Poll::Ready(self.refusal.take()),
+            _ => Poll::Pending,
         }
-        let Some(mut names) = names else {
-            let outcome = Outcome::NotExecuted;
-            return Some(Event::Unavailable { token, outcome });
-        };
-        let text = format!("queue '{}' {NEEDED_BY_FINAL_JOB}", names.pop_first()?);
-        let error = TopologyError::new(TopologyCode::PreconditionFailed, text);
-        let reply = Box::new(AdminReply::QueueRemoved(Err(error)));
-        Some(Event::Admin { token, reply })
     }
+}
+
+fn refusal(token: u32, event: Event) -> Option<Event> {
+    let mut names = None;
+    if let Event::Admin { reply, .. } = event {
+        names = ListFinalJobQueues::from_reply(*reply);
+    }
+    let Some(mut names) = names else {
+        let outcome = Outcome::NotExecuted;
+        return Some(Event::Unavailable { token, outcome });
+    };
+    let text = format!("queue '{}' {NEEDED_BY_FINAL_JOB}", names.pop_first()?);
+    let error = TopologyError::new(TopologyCode::PreconditionFailed, text);
+    let reply = Box::new(AdminReply::QueueRemoved(Err(error)));
+    Some(Event::Admin { token, reply })
 }

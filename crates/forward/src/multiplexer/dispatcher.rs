@@ -1,6 +1,7 @@
 //! Sends a connection's accepted operations to their groups, and handles the groups' events.
 
 use std::collections::BTreeMap;
+use std::task::Poll;
 
 use tanda_model::{
     AttachedConsumer, ConnLimits, ConnRequest, ConsumerState, Event, Feature, GroupId,
@@ -171,9 +172,12 @@ impl Dispatcher {
         else {
             return;
         };
-        if let Some((group, question)) = it.check.as_ref().and_then(|it| it.next()) {
+        if let Some((question, groups)) = it.check.as_mut().map(|it| it.take_questions()) {
             self.pipeline.set_waiting(number, false);
-            return self.send(cx, group, number, question);
+            for group in groups {
+                self.send(cx, group, number, question.clone());
+            }
+            return;
         }
         // Without a leader, the request waits in the forwarder. The check is repeated when the
         // reply arrives.
@@ -318,11 +322,14 @@ impl Dispatcher {
                 }
                 self.advance_batch(cx, number);
             }
-            Some(Work::Single(it)) if it.check.as_ref().is_some_and(|it| it.is_open()) => {
-                let token = it.request.reply_to().map_or(0, |it| it.token);
-                match it.check.as_mut().and_then(|it| it.on_reply(token, event)) {
-                    Some(refusal) => self.answer(cx, number, refusal),
-                    None => self.pipeline.set_waiting(number, true),
+            Some(Work::Single(it)) if it.check.is_some() => {
+                match it.check.as_mut().map(|it| it.on_reply(event)) {
+                    Some(Poll::Ready(Some(refusal))) => self.answer(cx, number, refusal),
+                    Some(Poll::Ready(None)) => {
+                        it.check = None;
+                        self.pipeline.set_waiting(number, true);
+                    }
+                    Some(Poll::Pending) | None => {}
                 }
             }
             Some(Work::Single(it)) if is_misdirected(&event) => {

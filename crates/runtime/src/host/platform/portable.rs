@@ -109,6 +109,8 @@ mod tests {
         assert_eq!(boot(), None);
         allow_huge_pages(true);
         limit_tcp_backoff(std::os::fd::AsFd::as_fd(&io::stdin()), Duration::ZERO);
+        overwrite_in_place(&File::open("/dev/null").unwrap());
+        assert!(!is_copied_on_write(Path::new("/")));
         assert!(map_huge_page(2 << 20).is_none());
         unmap_program_pages();
         assert_eq!((anonymous_bytes(), allows_huge_pages()), (None, false));
