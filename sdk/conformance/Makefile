@@ -4,6 +4,7 @@ CARGO ?= cargo
 # The SDKs that have a Makefile of their own.
 SDKS ?= go typescript python
 export PYTHONPYCACHEPREFIX := $(ROOT)/target/sdk/conformance/pycache
+export PYTHONDONTWRITEBYTECODE :=
 
 .PHONY: setup lint fix drivers test all
 

@@ -33,11 +33,14 @@ TANDA ?= ../../target/debug/tanda
 recipes: setup
 	PYTHONDONTWRITEBYTECODE= TANDA=$(abspath $(TANDA)) $(BIN)/pytest -c recipes/pytest.ini recipes $(ARGS)
 
+# The scenarios start hundreds of drivers, which must not each compile the SDK.
+CACHED := PYTHONDONTWRITEBYTECODE= PYTHONPYCACHEPREFIX="$(OUT)/pycache"
+
 driver: setup
-	printf '#!/bin/sh\nunset PYTHONPYCACHEPREFIX\nexport PYTHONPATH="%s"\nexec "%s" -m driver "$$@"\n' \
+	printf '#!/bin/sh\nexport $(CACHED) PYTHONPATH="%s"\nexec "%s" -m driver "$$@"\n' \
 		'$(CURDIR)/src:$(CURDIR)/tools' '$(BIN)/python' > $(OUT)/driver
 	awk '/^```/ && inside { exit } inside; /^```python/ { inside = 1 }' README.md > $(OUT)/readme.py
-	printf '#!/bin/sh\nunset PYTHONPYCACHEPREFIX\nexport PYTHONPATH="%s"\nexec "%s" -u "$$0.py"\n' \
+	printf '#!/bin/sh\nexport $(CACHED) PYTHONPATH="%s"\nexec "%s" -u "$$0.py"\n' \
 		'$(CURDIR)/src' '$(BIN)/python' > $(OUT)/readme
 	chmod +x $(OUT)/driver $(OUT)/readme
 
