@@ -10,7 +10,7 @@ use serde::de::IgnoredAny;
 
 use super::cached::Cached;
 use super::hosts::{Hosts, is_unavailable};
-use super::settings::Settings;
+use super::settings::{Settings, TYPE_SETTING};
 use super::{JobError, JobMessage};
 use crate::management::ManagementError;
 
@@ -111,7 +111,19 @@ impl Queue {
     }
 
     async fn create(&self) -> Result<(), JobError> {
-        let settings = Settings::of_new_queue(self.is_unique.load(Ordering::Relaxed));
+        match self.define(true).await {
+            Err(JobError::Management(ManagementError::Rejected {
+                status: 400,
+                message,
+                ..
+            })) if message.contains(TYPE_SETTING) => {}
+            result => return result,
+        }
+        self.define(false).await
+    }
+
+    async fn define(&self, has_types: bool) -> Result<(), JobError> {
+        let settings = Settings::of_new_queue(self.is_unique.load(Ordering::Relaxed), has_types);
         let created = self
             .hosts
             .request(&Method::POST, &self.name, "settings", Some(&settings));

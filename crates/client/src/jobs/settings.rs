@@ -5,8 +5,13 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::message::{BATCH_HEADER, COST_HEADER, PRIORITY_HEADER, TTL_HEADER, UNIQUE_HEADER};
+use super::message::{
+    BATCH_HEADER, COST_HEADER, NAME_HEADER, PRIORITY_HEADER, TTL_HEADER, UNIQUE_HEADER,
+};
 use super::{JobError, JobMessage};
+
+/// A broker before 0.1.5, or a cluster that is not finalized, refuses this setting by name.
+pub(super) const TYPE_SETTING: &str = "type-header";
 
 /// The broker's `job-settings` of a queue.
 #[derive(Debug, Default, Deserialize)]
@@ -34,7 +39,7 @@ impl Settings {
     }
 
     /// The settings of a new queue. Its retries last about a day.
-    pub(super) fn of_new_queue(is_unique: bool) -> Value {
+    pub(super) fn of_new_queue(is_unique: bool, has_types: bool) -> Value {
         let mut settings = json!({
             "max-attempts": 35,
             "retry-backoff": "exponential",
@@ -47,6 +52,9 @@ impl Settings {
             "batch-header": BATCH_HEADER,
             "cost-header": COST_HEADER,
         });
+        if let Some(settings) = settings.as_object_mut().filter(|_| has_types) {
+            settings.insert(TYPE_SETTING.to_owned(), NAME_HEADER.into());
+        }
         if let Some(settings) = settings.as_object_mut().filter(|_| is_unique) {
             let key = json!([format!("header:{UNIQUE_HEADER}")]);
             settings.insert("ordering-key".to_owned(), key);
