@@ -9,6 +9,7 @@ import pytest
 from suite.broker import API_KEY
 from suite.checks import LONG_MS, has, until
 from suite.driver import COMMANDS, WEBSOCKET_ONLY
+from suite.http_peer import http_peer
 from suite.jobs import url_of
 from suite.proxy import Proxy
 
@@ -21,6 +22,7 @@ CREATED = {
     "ttl-header": "tanda-ttl-ms",
     "batch-header": "tanda-batch",
     "cost-header": "tanda-cost",
+    "type-header": "tanda-job",
     "max-in-flight-per-key": None,
     "debounce": None,
 }
@@ -46,6 +48,18 @@ def test_a_send_creates_the_queue_and_stores_an_ordinary_message(jobs, broker, n
     assert json.loads(message["payload"]) == {"text": "é", "count": 2}
     expected = {"tanda-job": "résumé", "content-type": "application/json", "tanda-cost": "30"}
     has(message["headers"], **expected, **{"tanda-ttl-ms": str(LONG_MS)})
+
+
+def test_a_queue_is_created_without_a_type_header_that_the_broker_refuses(open_jobs, broker, name):
+    refusal = {"error": {"code": "bad_request", "message": "'type-header' needs cluster version 5"}}
+    with http_peer((400, refusal), (201, {})) as (url, requests):
+        jobs = open_jobs(url, addresses=[f"127.0.0.1:{broker.ports['fila']}"])
+        jobs.define("a", name)
+        # The peer creates nothing, so the broker still lacks the queue.
+        jobs.try_send("a").error()
+    first, second = (it.body for it in requests)
+    assert "type-header" not in second
+    assert first == second | {"type-header": "tanda-job"}
 
 
 def test_an_idempotency_key_belongs_to_one_name_and_tenant(jobs, name):

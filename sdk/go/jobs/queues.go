@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"strings"
 	"sync"
 	"time"
 
@@ -42,13 +43,24 @@ func (q *queues) ensure(ctx context.Context, queue string, use func() error) err
 		return err
 	}
 	q.cache.Delete(queue)
-	if _, err := q.api.CreateQueue(ctx, queue, initialSettings(queue)); isRefusedLogin(err) {
+	if err := q.create(ctx, queue); isRefusedLogin(err) {
 		return fmt.Errorf("the queue %q is missing, and creating it needs the grant admin; "+
 			"add that grant, or create the queue first: %w", queue, err)
 	} else if err != nil {
 		return fmt.Errorf("the queue %q is missing, and creating it failed: %w", queue, err)
 	}
 	return use()
+}
+
+func (q *queues) create(ctx context.Context, queue string) error {
+	settings := initialSettings(queue)
+	_, err := q.api.CreateQueue(ctx, queue, settings)
+	// A broker before 0.1.5, or a cluster that is not finalized, refuses this setting by name.
+	if errors.Is(err, manage.Code("bad_request")) && strings.Contains(err.Error(), "type-header") {
+		delete(settings, "type-header")
+		_, err = q.api.CreateQueue(ctx, queue, settings)
+	}
+	return err
 }
 
 func isRefusedLogin(err error) bool {
@@ -63,7 +75,7 @@ func initialSettings(queue string) manage.Settings {
 		"max-attempts": 35, "retry-backoff": "exponential", "retry-initial-ms": time.Second,
 		"retry-max-ms": time.Hour, "retry-jitter": 20, "fairness": "time",
 		"priority-header": fila.PriorityHeader, "ttl-header": fila.TTLHeader,
-		"batch-header": batchHeader, "cost-header": costHeader,
+		"batch-header": batchHeader, "cost-header": costHeader, "type-header": NameHeader,
 	}
 	if _, ok := uniqueQueues.Load(queue); ok {
 		settings["ordering-key"] = []string{"header:" + uniqueHeader}

@@ -1,7 +1,7 @@
 import { noop } from "../core/async.js";
 import { TandaError } from "../core/errors.js";
 import { hasCode } from "../fila/errors.js";
-import { PRIORITY_HEADER, TTL_HEADER } from "../fila/message.js";
+import { JOB_HEADER, PRIORITY_HEADER, TTL_HEADER } from "../fila/message.js";
 import { isRefusal, ManagementError } from "../management/errors.js";
 import { COST_HEADER, UNIQUE_HEADER, uniqueQueues } from "./definition.js";
 import { type Endpoint, isUnreachable } from "./endpoint.js";
@@ -144,8 +144,13 @@ export class Queues {
     this.#cache.delete(queue);
     const path = `${this.#endpoint.queuePath(queue)}/settings`;
     const settings = { ...NEW_QUEUE, ...(uniqueQueues.has(queue) && UNIQUE) };
+    const define = (body: object) => this.#endpoint.request("POST", path, undefined, body);
     try {
-      await this.#endpoint.request("POST", path, undefined, settings);
+      await define({ ...settings, "type-header": JOB_HEADER }).catch((error) => {
+        // A broker before 0.1.5, or a cluster that is not finalized, refuses it by name.
+        if (!isRefusal(error, "bad_request") || !String(error).includes("type-header")) throw error;
+        return define(settings);
+      });
     } catch (error) {
       if (isRefusal(error, "queue_exists")) return;
       if (!isRefusal(error, "forbidden")) throw error;

@@ -2,6 +2,7 @@
 
 import os
 import threading
+from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from time import monotonic
 
@@ -11,7 +12,7 @@ from ..fila import ErrorCode, Message
 from ..management import Management
 from ..management._records import decode_record
 from ._failure import SharedFailure
-from ._format import BATCH_HEADER, COST_HEADER, UNIQUE_HEADER
+from ._format import BATCH_HEADER, COST_HEADER, NAME_HEADER, UNIQUE_HEADER
 
 MAX_AGE = 60
 
@@ -130,9 +131,8 @@ class Queues:
     def create(self, queue: str) -> None:
         self._cache.pop(queue, None)
         settings = _NEW_QUEUE | (_UNIQUE if queue in self.with_unique else {})
-        path = f"{self._management._path(queue)}/settings"
         try:
-            self._management._http.request("POST", path, settings)
+            self._define(queue, settings)
         except ManagementError as error:
             if error.code == "forbidden":
                 text = f"the queue {queue!r} is missing, and creating it needs the grant admin"
@@ -140,6 +140,16 @@ class Queues:
                 raise ManagementError(f"{text}; {advice}", error.status, error.code) from error
             if error.code != "queue_exists":
                 raise
+
+    def _define(self, queue: str, settings: Mapping[str, object]) -> None:
+        path = f"{self._management._path(queue)}/settings"
+        try:
+            self._management._http.request("POST", path, {**settings, "type-header": NAME_HEADER})
+        except ManagementError as error:
+            # A broker before 0.1.5, or a cluster that is not finalized, refuses it by name.
+            if error.status != 400 or "type-header" not in str(error):
+                raise
+            self._management._http.request("POST", path, settings)
 
     def _note(self, message: Message) -> None:
         """An outbox's relay sends messages whose definitions it does not know."""
