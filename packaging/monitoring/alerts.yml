@@ -5,6 +5,25 @@
 groups:
   - name: tanda
     rules:
+      # Stopped workers cause no waits to be counted, so the second part looks at the oldest job.
+      # Only the attention list knows whether a queue needs a consumer.
+      - alert: TandaQuietTenantsWait
+        expr: >-
+          (
+            histogram_quantile(0.95, sum without (instance, pod, class) (
+              rate(tanda_queue_wait_seconds_bucket{class="quiet",queue!~".*\\.dlq"}[10m])
+            )) > 60
+            or max without (instance, pod) (last_over_time((
+              tanda_queue_oldest_message_age_seconds > 60 and tanda_queue_demand > 0
+              and rate(tanda_queue_messages_delivered_total[5m]) == 0
+              and ignoring (state, code) tanda_queue_attention{state="stuck"} > 0
+            )[3m:30s]))
+          )
+          unless max without (instance, pod) (last_over_time(tanda_queue_paused[3m])) == 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: Tenants without a backlog wait over a minute. Add or restart workers, and run `tanda status`.
       - alert: TandaDown
         expr: up{job="tanda"} == 0
         for: 1m

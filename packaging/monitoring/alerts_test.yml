@@ -2,6 +2,150 @@
 rule_files: [alerts.yml]
 evaluation_interval: 1m
 tests:
+  # There are too few workers. The leader changes after 40 minutes.
+  - interval: 1m
+    input_series:
+      - series: 'tanda_queue_wait_seconds_bucket{instance="a",queue="jobs",class="quiet",le="60.0"}'
+        values: 0+60x20 1200x19 stale
+      - series: 'tanda_queue_wait_seconds_bucket{instance="a",queue="jobs",class="quiet",le="300.0"}'
+        values: 0+60x40 stale
+      - series: 'tanda_queue_wait_seconds_bucket{instance="a",queue="jobs",class="quiet",le="+Inf"}'
+        values: 0+60x40 stale
+      - series: 'tanda_queue_wait_seconds_bucket{instance="b",queue="jobs",class="quiet",le="60.0"}'
+        values: _x42 0x20
+      - series: 'tanda_queue_wait_seconds_bucket{instance="b",queue="jobs",class="quiet",le="300.0"}'
+        values: _x42 0+60x20
+      - series: 'tanda_queue_wait_seconds_bucket{instance="b",queue="jobs",class="quiet",le="+Inf"}'
+        values: _x42 0+60x20
+    alert_rule_test:
+      - {eval_time: 20m, alertname: TandaQuietTenantsWait}
+      - eval_time: 43m
+        alertname: TandaQuietTenantsWait
+        exp_alerts:
+          - exp_labels: {severity: warning, queue: jobs}
+            exp_annotations:
+              summary: Tenants without a backlog wait over a minute. Add or restart workers, and run `tanda status`.
+      - eval_time: 60m
+        alertname: TandaQuietTenantsWait
+        exp_alerts:
+          - exp_labels: {severity: warning, queue: jobs}
+            exp_annotations:
+              summary: Tenants without a backlog wait over a minute. Add or restart workers, and run `tanda status`.
+  # All workers stop. The leader changes after 40 minutes.
+  - interval: 1m
+    input_series:
+      - series: 'tanda_queue_wait_seconds_bucket{instance="a",queue="jobs",class="quiet",le="60.0"}'
+        values: 0+60x20 1200x19 stale
+      - series: 'tanda_queue_wait_seconds_bucket{instance="a",queue="jobs",class="quiet",le="300.0"}'
+        values: 0+60x20 1200x19 stale
+      - series: 'tanda_queue_wait_seconds_bucket{instance="a",queue="jobs",class="quiet",le="+Inf"}'
+        values: 0+60x20 1200x19 stale
+      - series: 'tanda_queue_oldest_message_age_seconds{instance="a",queue="jobs"}'
+        values: 0x20 60+60x19 stale
+      - series: 'tanda_queue_demand{instance="a",queue="jobs"}'
+        values: 5x40 stale
+      - series: 'tanda_queue_messages_delivered_total{instance="a",queue="jobs"}'
+        values: 0+60x20 1200x19 stale
+      - series: 'tanda_queue_attention{instance="a",queue="jobs",state="stuck",code="no_consumer"}'
+        values: _x22 1x18 stale
+      - series: 'tanda_queue_oldest_message_age_seconds{instance="b",queue="jobs"}'
+        values: _x42 1320+60x20
+      - series: 'tanda_queue_demand{instance="b",queue="jobs"}'
+        values: _x42 5x20
+      - series: 'tanda_queue_messages_delivered_total{instance="b",queue="jobs"}'
+        values: _x42 0x20
+      - series: 'tanda_queue_attention{instance="b",queue="jobs",state="stuck",code="no_consumer"}'
+        values: _x42 1x20
+    alert_rule_test:
+      - {eval_time: 20m, alertname: TandaQuietTenantsWait}
+      - eval_time: 43m
+        alertname: TandaQuietTenantsWait
+        exp_alerts:
+          - exp_labels: {severity: warning, queue: jobs}
+            exp_annotations:
+              summary: Tenants without a backlog wait over a minute. Add or restart workers, and run `tanda status`.
+      - eval_time: 60m
+        alertname: TandaQuietTenantsWait
+        exp_alerts:
+          - exp_labels: {severity: warning, queue: jobs}
+            exp_annotations:
+              summary: Tenants without a backlog wait over a minute. Add or restart workers, and run `tanda status`.
+  # No quiet tenant waits for a worker in these queues.
+  - interval: 1m
+    input_series:
+      # One tenant has a long backlog.
+      - series: 'tanda_queue_wait_seconds_bucket{queue="backlog",class="quiet",le="60.0"}'
+        values: 0+60x60
+      - series: 'tanda_queue_wait_seconds_bucket{queue="backlog",class="quiet",le="300.0"}'
+        values: 0+60x60
+      - series: 'tanda_queue_wait_seconds_bucket{queue="backlog",class="quiet",le="+Inf"}'
+        values: 0+60x60
+      - series: 'tanda_queue_wait_seconds_bucket{queue="backlog",class="backlogged",le="60.0"}'
+        values: 0x60
+      - series: 'tanda_queue_wait_seconds_bucket{queue="backlog",class="backlogged",le="300.0"}'
+        values: 0+60x60
+      - series: 'tanda_queue_wait_seconds_bucket{queue="backlog",class="backlogged",le="+Inf"}'
+        values: 0+60x60
+      - series: 'tanda_queue_oldest_message_age_seconds{queue="backlog"}'
+        values: 0+60x60
+      - series: 'tanda_queue_demand{queue="backlog"}'
+        values: 5x60
+      - series: 'tanda_queue_messages_delivered_total{queue="backlog"}'
+        values: 0+120x60
+      - series: 'tanda_queue_attention{queue="backlog",state="growing",code="growing"}'
+        values: _x21 1x40
+      # A single job has waited long.
+      - series: 'tanda_queue_wait_seconds_bucket{queue="once",class="quiet",le="60.0"}'
+        values: 0x60
+      - series: 'tanda_queue_wait_seconds_bucket{queue="once",class="quiet",le="300.0"}'
+        values: 0x20 1x40
+      - series: 'tanda_queue_wait_seconds_bucket{queue="once",class="quiet",le="+Inf"}'
+        values: 0x20 1x40
+      # The queue is paused while it holds a job, or its only tenant is paused.
+      - series: 'tanda_queue_oldest_message_age_seconds{queue="paused"}'
+        values: 0+60x60
+      - series: 'tanda_queue_demand{queue="paused"}'
+        values: 5x60
+      - series: 'tanda_queue_messages_delivered_total{queue="paused"}'
+        values: 7x60
+      - series: 'tanda_queue_attention{queue="paused",state="stuck",code="paused"}'
+        values: _x21 1x40
+      - series: 'tanda_queue_paused{queue="paused"}'
+        values: 1x60
+      - series: 'tanda_queue_oldest_message_age_seconds{queue="tenant"}'
+        values: 0+60x60
+      - series: 'tanda_queue_demand{queue="tenant"}'
+        values: 0x60
+      - series: 'tanda_queue_messages_delivered_total{queue="tenant"}'
+        values: 7x60
+      - series: 'tanda_queue_attention{queue="tenant",state="stuck",code="paused"}'
+        values: _x21 1x40
+      # A program polls a dead-letter queue, and nothing reads another.
+      - series: 'tanda_queue_wait_seconds_bucket{queue="jobs.dlq",class="quiet",le="60.0"}'
+        values: 0x60
+      - series: 'tanda_queue_wait_seconds_bucket{queue="jobs.dlq",class="quiet",le="300.0"}'
+        values: 0+60x60
+      - series: 'tanda_queue_wait_seconds_bucket{queue="jobs.dlq",class="quiet",le="+Inf"}'
+        values: 0+60x60
+      - series: 'tanda_queue_oldest_message_age_seconds{queue="failed"}'
+        values: 0+60x60
+      - series: 'tanda_queue_demand{queue="failed"}'
+        values: 5x60
+      - series: 'tanda_queue_messages_delivered_total{queue="failed"}'
+        values: 7x60
+      - series: 'tanda_queue_attention{queue="failed",state="failing",code="dead_letters"}'
+        values: _x21 1x40
+      # The broker lists neither a delay queue nor one with `needs-consumer: false`.
+      - series: 'tanda_queue_oldest_message_age_seconds{queue="delay"}'
+        values: 0+60x60
+      - series: 'tanda_queue_demand{queue="delay"}'
+        values: 5x60
+      - series: 'tanda_queue_messages_delivered_total{queue="delay"}'
+        values: 7x60
+    promql_expr_test:
+      - expr: count_over_time(ALERTS{alertname="TandaQuietTenantsWait",alertstate="firing"}[1h])
+        eval_time: 60m
+        exp_samples: []
   - interval: 1m
     input_series:
       - series: 'up{job="tanda"}'
