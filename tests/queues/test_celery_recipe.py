@@ -66,6 +66,8 @@ def test_short_tasks_finish_while_no_long_task_does(start_broker, flag, running)
     with worker(broker) as log:
         until(lambda: counts(broker) == (20 - running, running), "only the long tasks are left")
     assert re.findall("acme|globex", log.read_text()) == ["globex"] * 20
+    types = broker.api("GET", "queues/celery/times")["types"]
+    assert [(it["name"], it["completed"]) for it in types] == [("tasks.export", 20)]
 
 
 PARENT = """
