@@ -2,10 +2,15 @@
 
 const whole = new Intl.NumberFormat("en");
 const short = new Intl.NumberFormat("en", { notation: "compact", maximumFractionDigits: 1 });
-const dateTime = new Intl.DateTimeFormat(undefined, { dateStyle: "medium", timeStyle: "medium" });
+const dateTime = new Intl.DateTimeFormat(undefined, {
+  dateStyle: "medium",
+  timeStyle: "long",
+  hourCycle: "h23",
+});
 
 export const count = (value: number) => whole.format(value);
 export const compact = (value: number) => short.format(value);
+/** In the browser's zone, which the text names. */
 export const time = (unixMs: number) => dateTime.format(unixMs);
 
 export function plural(value: number, noun: string): string {
@@ -41,6 +46,22 @@ export function duration(ms: number): string {
   if (!first) return `${Math.max(Math.round(ms), 0)} ms`;
   const rest = second ? Math.floor((ms % first[1]) / second[1]) : 0;
   return `${Math.floor(ms / first[1])} ${first[0]}${rest ? ` ${rest} ${second?.[0]}` : ""}`;
+}
+
+const LAST_BUCKET_MS = 6 * 3_600_000;
+
+/** The broker reports a percentile as the upper bound of its bucket. */
+export function percentile(ms?: number | null): string {
+  if (ms == null) return "–";
+  if (ms > LAST_BUCKET_MS) return `> ${duration(LAST_BUCKET_MS)}`;
+  return `≤ ${ms >= 1000 && ms < 60_000 ? `${ms / 1000} s` : duration(ms)}`;
+}
+
+/** A leader counts in its memory, so each view says when its counts began. */
+export function countedSince(unixMs?: number | null): string {
+  return unixMs
+    ? `The broker has counted since ${time(unixMs)}.`
+    : "The broker has counted no delivery yet.";
 }
 
 export function relative(unixMs: number): string {

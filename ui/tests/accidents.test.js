@@ -56,7 +56,7 @@ test("a job that a delay queue has returned is no dead letter on any page", asyn
   await page.getByText("No dead letters found").waitFor();
   await ui.go("queues", "/", "jobs", "messages", job?.id ?? "");
   await ui.button("Cancel message").waitFor();
-  assert.equal(await ui.button("Retry").count(), 0);
+  assert.equal(await ui.button("Redrive").count(), 0);
   const explanation = await broker.api("GET", "/api/tanda/queues/jobs/explain");
   assert.doesNotMatch(JSON.stringify(explanation), /holds dead letters/);
 

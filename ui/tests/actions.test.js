@@ -227,9 +227,9 @@ test("a failed message shows its attempts, and is released and cancelled", async
   await checkPage();
   await ui.act("Release");
   await events.getByText("Released").waitFor();
-  await assertNoButtons("Release", "Retry");
+  await assertNoButtons("Release", "Redrive");
   await ui.act("Cancel message");
-  await page.getByText("The message has left retries.").waitFor();
+  await page.getByText("The job has left retries.").waitFor();
   await assertNoButtons("Cancel message");
   assert.deepEqual(await peek("retries"), []);
 });
@@ -262,10 +262,10 @@ test("one group of dead letters is redriven, and another is removed", async () =
   assert.deepEqual(await payloads(DEAD), [MARKUP, MARKUP]);
 });
 
-test("a dead letter is found from its source queue, and retried alone", async () => {
+test("a dead letter is found from its source queue, and redriven alone", async () => {
   const [older, newer] = (await peek(DEAD)).map((it) => it.id);
   await search(JOBS, "ID", newer ?? "");
-  await ui.act("Retry");
+  await ui.act("Redrive");
   await ui.region("Timeline").getByText("Redriven").waitFor();
   assert.deepEqual(
     (await peek(DEAD)).map((it) => it.id),
@@ -450,7 +450,7 @@ test("a user who may only read is offered nothing that needs another permission"
   await assertNoButtons("Redrive", "Delete", "Publish");
   await group(MARKUP).getByRole("link", { name: MARKUP }).click();
   await ui.button("Cancel message").waitFor();
-  await assertNoButtons("Retry");
+  await assertNoButtons("Redrive");
 });
 
 test("a binding can be added once the account may use both ends", async () => {
@@ -470,7 +470,7 @@ test("a monitoring user sees no content and is offered no change", async () => {
   await logInAs("monitor", "monitoring", "");
   await ui.go("queues", "/", DEAD, "messages", (await peek(DEAD))[0]?.id ?? "");
   await page.getByText("need the read permission").waitFor();
-  await assertNoButtons("Cancel message", "Retry");
+  await assertNoButtons("Cancel message", "Redrive");
   await ui.go("queues", "/", JOBS, "redrive");
   await page.getByText("You may not read the messages").waitFor();
   await ui.link("Settings").click();

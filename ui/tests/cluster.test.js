@@ -83,13 +83,20 @@ test("actions that need a finalized upgrade appear only after it", async (contex
     [["mail", "settings"], "max-attempts", ["Edit", "Pause"]],
     [["mail", "tenants", "acme"], "second", ["Limit and weight", "Pause", "Remove messages"]],
     [["mail", "redrive"], "max_attempts", ["Redrive", "Remove"]],
-    [["mail.dlq", "messages", id], /During the upgrade/, ["Cancel message", "Retry"]],
+    [["mail.dlq", "messages", id], /During the upgrade/, ["Cancel message", "Redrive"]],
   ];
   for (const [path, text, buttons] of pages) {
     await ui.go("queues", "/", ...path);
     await page.getByText(text).first().waitFor();
     for (const it of buttons) assert.equal(await ui.button(it).count(), 0, `${path}: ${it}`);
   }
+  await ui.go("queues", "/", "mail");
+  await ui.region("Consumers").getByText("No consumers").waitFor();
+  for (const it of [ui.region("Times"), ui.link("Running jobs"), ui.link("Events")]) {
+    assert.equal(await it.count(), 0);
+  }
+  await ui.link("Tenants").click();
+  await page.getByText("The list of tenants appears once").waitFor();
   await ui.go("queues");
   await ui.button("Create queue").click();
   await page.getByLabel("max-length", { exact: true }).waitFor({ state: "attached" });

@@ -63,7 +63,8 @@ test("a queue named <script> is created, published to, explained and browsed", a
 });
 
 test("a queue's charts open with the last hour, in which a gap has no value", async (context) => {
-  const isHistory = (/** @type {URL} */ url) => url.searchParams.get("age") === "3600";
+  const isHistory = (/** @type {URL} */ url) =>
+    url.pathname.endsWith("/history") && url.searchParams.get("age") === "3600";
   // A test cannot wait for an hour, so it adds old samples to the broker's answer.
   await page.route(isHistory, async (route) => {
     const { pathname, search } = new URL(route.request().url());
@@ -110,7 +111,7 @@ test("a queue's page shows retries, outcomes and each tenant's failures", async 
   await once(broker.spawn("consume", name, "--count=1", "--exec=false"), "exit");
   await publish(name, "later", { headers: { "x-delay": hour } });
   await publish(name, "expires", { expiration: "0" });
-  for (const [label, value] of Object.entries({ Total: "2", Retrying: "1", Scheduled: "1" })) {
+  for (const [label, value] of Object.entries({ Total: "2", Retrying: "1", Delayed: "1" })) {
     await charted("Depths over time", label, value);
   }
   await charted("Outcomes over time", "Dropped", "1 total");

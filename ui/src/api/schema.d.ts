@@ -4048,6 +4048,54 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/tanda/events": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get: {
+            parameters: {
+                query?: {
+                    age?: string;
+                    limit?: string;
+                    queue?: string;
+                    vhost?: string;
+                };
+                header?: never;
+                path?: never;
+                cookie?: never;
+            };
+            requestBody?: never;
+            responses: {
+                "2XX": {
+                    headers: {
+                        "x-tanda-partial"?: string;
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Events"];
+                    };
+                };
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["ErrorResponse"];
+                    };
+                };
+            };
+        };
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/api/tanda/health": {
         parameters: {
             query?: never;
@@ -4099,7 +4147,9 @@ export interface paths {
         };
         get: {
             parameters: {
-                query?: never;
+                query?: {
+                    age?: string;
+                };
                 header?: never;
                 path?: never;
                 cookie?: never;
@@ -4426,6 +4476,52 @@ export interface paths {
                     };
                     content: {
                         "application/json": components["schemas"]["Quota"];
+                    };
+                };
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["ErrorResponse"];
+                    };
+                };
+            };
+        };
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/tanda/running": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get: {
+            parameters: {
+                query?: {
+                    limit?: string;
+                    queue?: string;
+                    vhost?: string;
+                };
+                header?: never;
+                path?: never;
+                cookie?: never;
+            };
+            requestBody?: never;
+            responses: {
+                "2XX": {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["RunningJobs"];
                     };
                 };
                 default: {
@@ -6640,6 +6736,51 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/tanda/vhosts/{vhost}/queues/{name}/times": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get: {
+            parameters: {
+                query?: never;
+                header?: never;
+                path: {
+                    name: string;
+                    vhost: string;
+                };
+                cookie?: never;
+            };
+            requestBody?: never;
+            responses: {
+                "2XX": {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["QueueTimes"];
+                    };
+                };
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["ErrorResponse"];
+                    };
+                };
+            };
+        };
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/api/tanda/vhosts/{vhost}/store": {
         parameters: {
             query?: never;
@@ -6714,6 +6855,55 @@ export interface paths {
                     };
                     content: {
                         "application/json": components["schemas"]["StoredValue"];
+                    };
+                };
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["ErrorResponse"];
+                    };
+                };
+            };
+        };
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/tanda/vhosts/{vhost}/tenants": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get: {
+            parameters: {
+                query?: {
+                    fairness_key?: string;
+                    limit?: string;
+                    queue?: string;
+                    sort?: string;
+                };
+                header?: never;
+                path: {
+                    vhost: string;
+                };
+                cookie?: never;
+            };
+            requestBody?: never;
+            responses: {
+                "2XX": {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["TenantList"];
                     };
                 };
                 default: {
@@ -7577,6 +7767,7 @@ export interface components {
             oldest_enqueued_at_ms: number;
             queues: string[];
             reason: string;
+            types?: components["schemas"]["DeadLetterType"][];
         };
         DeadLetterGroups: {
             examined: number;
@@ -7596,6 +7787,11 @@ export interface components {
             has_consumers: boolean;
             has_hidden: boolean;
             queues: string[];
+        };
+        DeadLetterType: {
+            count: number;
+            header: string;
+            name: string;
         };
         DeliveryDurability: ("committed" | "fast") | string;
         DeliveryJournal: {
@@ -7672,6 +7868,28 @@ export interface components {
         ErrorResponse: {
             error?: components["schemas"]["Error"] | null;
             reason: string;
+        };
+        Event: {
+            actor: string | null;
+            at_ms: number;
+            changes: components["schemas"]["EventChange"][];
+            fairness_key: string | null;
+            kind: components["schemas"]["EventKind"];
+            queue: string | null;
+            summary: string;
+            vhost: string | null;
+        };
+        EventChange: {
+            after: string | null;
+            before: string | null;
+            name: string;
+        };
+        EventKind: ("settings" | "policy" | "definitions" | "pause" | "resume" | "limit" | "purge" | "redrive" | "removal" | "alarm_start" | "alarm_end" | "leader" | "finding_start" | "finding_end") | string;
+        Events: {
+            events: components["schemas"]["Event"][];
+            missing_nodes?: components["schemas"]["MissingNode"][];
+            omitted: number;
+            since_ms: number;
         };
         Exchange: {
             arguments: unknown;
@@ -7881,6 +8099,15 @@ export interface components {
             total: number;
         };
         JobBatchState: ("open" | "closed" | "finished" | "cancelled") | string;
+        JobType: {
+            completed: number;
+            dead_lettered: number;
+            delivered: number;
+            failed: number;
+            name: string;
+            run: components["schemas"]["RecentPercentiles"];
+            wait: components["schemas"]["RecentPercentiles"];
+        };
         KeyControls: {
             cooldown: components["schemas"]["Cooldown"] | null;
             in_flight: number;
@@ -7946,6 +8173,16 @@ export interface components {
             redrives: components["schemas"]["Job"][];
         };
         ListedQueue: components["schemas"]["Queue2"] | components["schemas"]["DownQueue"];
+        ListedTenant: {
+            completed: number;
+            dead_letters: number;
+            failed: number;
+            in_flight: number;
+            key: string;
+            oldest_wait_ms: number;
+            wait: components["schemas"]["RecentPercentiles"];
+            waiting: number;
+        };
         Listener: {
             ip_address: string;
             node: string;
@@ -8071,6 +8308,7 @@ export interface components {
                 [key: string]: unknown;
             };
             id: string;
+            job_type?: string | null;
             payload: string;
             payload_bytes: number;
             payload_encoding: components["schemas"]["Encoding"];
@@ -8403,6 +8641,12 @@ export interface components {
             ends_at_ms: number | null;
             started_at_ms: number;
         };
+        Percentiles: {
+            count: number;
+            p50_ms: number | null;
+            p95_ms: number | null;
+            p99_ms: number | null;
+        };
         Permission: {
             configure: string;
             read: string;
@@ -8543,6 +8787,14 @@ export interface components {
             retrying: number | null;
             throttled: number;
         };
+        QueueTimes: {
+            backlogged_wait: components["schemas"]["RecentPercentiles"];
+            quiet_wait: components["schemas"]["RecentPercentiles"];
+            run: components["schemas"]["RecentPercentiles"];
+            since_ms: number | null;
+            type_header: string | null;
+            types: components["schemas"]["JobType"][];
+        };
         QueueTotals: {
             message_bytes: number;
             messages: number;
@@ -8583,6 +8835,10 @@ export interface components {
             count: number;
             key: string;
             last_at_ms: number;
+        };
+        RecentPercentiles: {
+            last_day: components["schemas"]["Percentiles"];
+            last_hour: components["schemas"]["Percentiles"];
         };
         Reclaim: {
             copied_bytes: number;
@@ -8640,6 +8896,23 @@ export interface components {
             routed: boolean;
             truncated: boolean;
             watches: number;
+        };
+        RunningJob: {
+            attempt: number;
+            client_name: string | null;
+            connection: string | null;
+            consumer_tag: string | null;
+            fairness_key: string;
+            id: string;
+            job_type: string | null;
+            queue: string;
+            running_ms: number;
+            vhost: string;
+        };
+        RunningJobs: {
+            jobs: components["schemas"]["RunningJob"][];
+            omitted: number;
+            warnings: string[];
         };
         RunningMessage: {
             age_ms: number;
@@ -8871,6 +9144,13 @@ export interface components {
             job_time: components["schemas"]["Durations"];
             messages: number;
             waiting_time: components["schemas"]["Durations"];
+        };
+        TenantList: {
+            omitted: number;
+            since_ms: number | null;
+            tenants: components["schemas"]["ListedTenant"][];
+            vhost: string;
+            warnings: string[];
         };
         TenantMessages: {
             dead_letter_queues: string[];

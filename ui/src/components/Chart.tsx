@@ -17,11 +17,22 @@ export interface Series<T> {
   summary?(samples: T[]): string;
 }
 
-interface Props<T> {
+export interface Mark {
+  at_ms: number;
+  text: string;
+}
+
+export interface Timeline<T> {
+  samples: T[];
+  /** The longest regular time between two samples. */
+  stepMs: number;
+  marks: Mark[];
+}
+
+interface Props<T> extends Timeline<T> {
   label: string;
   /** Must be a constant, because the chart is rebuilt when it changes. */
   series: Series<T>[];
-  samples: T[];
   stacked?: boolean;
   /** The legend starts with the sum of the series. */
   total?: boolean;
@@ -31,12 +42,13 @@ interface Props<T> {
 const HEIGHT = 190;
 const SPAN_SECONDS_MIN = 10;
 /** Samples that are further apart are not joined, because the time between them is unknown. */
-const GAP_MS = 15_000;
+const GAP_STEPS = 1.5;
+const INSET = { top: 10, right: 24, bottom: 28, left: 40 };
 const clock = new Intl.DateTimeFormat(undefined, { timeStyle: "medium", hourCycle: "h23" });
 
 export function Chart<T extends { at_ms: number }>(props: Props<T>) {
-  const { series, samples, stacked = false } = props;
-  const points = useMemo(() => withGaps(samples), [samples]);
+  const { series, samples, stepMs, stacked = false } = props;
+  const points = useMemo(() => withGaps(samples, stepMs * GAP_STEPS), [samples, stepMs]);
   const element = useRef<HTMLDivElement>(null);
   const [plot, setPlot] = useState<uPlot>();
   const [pointed, setPointed] = useState<number | null>(null);
@@ -76,10 +88,42 @@ export function Chart<T extends { at_ms: number }>(props: Props<T>) {
   return (
     <figure class="chart" aria-label={props.label}>
       <Legend {...props} sample={point?.sample} />
-      <div ref={element} class="plot" />
-      {pointed !== null && point && <time class="muted small">at {clock.format(point.at_ms)}</time>}
+      <div class="plot-frame">
+        <div ref={element} class="plot" />
+        <Marks {...props} />
+      </div>
+      {pointed !== null && point && <time class="muted small">{format.time(point.at_ms)}</time>}
     </figure>
   );
+}
+
+function Marks({ samples, marks }: Timeline<{ at_ms: number }>) {
+  const [first, last] = [samples[0], samples.at(-1)];
+  if (!first || !last) return null;
+  const [start, end] = rangeOf(first.at_ms / 1000, last.at_ms / 1000);
+  const inset = Object.values(INSET)
+    .map((it) => `${it}px`)
+    .join(" ");
+  // An event can be newer than the last sample.
+  const leftOf = (it: Mark) => `${Math.min((it.at_ms / 1000 - start) / (end - start), 1) * 100}%`;
+  return (
+    <div class="marks" style={{ inset }}>
+      {marks
+        .filter((it) => it.at_ms / 1000 >= start)
+        .map((it, index) => (
+          <span
+            key={index}
+            role="img"
+            title={`${format.time(it.at_ms)} · ${it.text}`}
+            style={{ left: leftOf(it) }}
+          />
+        ))}
+    </div>
+  );
+}
+
+function rangeOf(first: number | undefined, end = Date.now() / 1000): [number, number] {
+  return [Math.min(first ?? end, end - SPAN_SECONDS_MIN), end];
 }
 
 function Legend<T>({ series, samples, sample, total, unit }: Props<T> & { sample?: T | null }) {
@@ -122,13 +166,11 @@ function sumOf<T>(series: Series<T>[], sample?: T | null): number | null {
   return values.length > 0 ? values.reduce((sum, it) => sum + it) : null;
 }
 
-function withGaps<T extends { at_ms: number }>(samples: T[]) {
+function withGaps<T extends { at_ms: number }>(samples: T[], gapMs: number) {
   return samples.flatMap((sample, index): { at_ms: number; sample: T | null }[] => {
     const point = { at_ms: sample.at_ms, sample };
     const sinceMs = sample.at_ms - (samples[index - 1] ?? sample).at_ms;
-    return sinceMs > GAP_MS
-      ? [{ at_ms: sample.at_ms - sinceMs / 2, sample: null }, point]
-      : [point];
+    return sinceMs > gapMs ? [{ at_ms: sample.at_ms - sinceMs / 2, sample: null }, point] : [point];
   });
 }
 
@@ -156,31 +198,26 @@ function optionsOf<T>(parent: HTMLElement, series: Series<T>[], stacked: boolean
   return {
     width: parent.clientWidth,
     height: HEIGHT,
-    padding: [10, 24, 0, 0],
+    padding: [INSET.top, INSET.right, 0, 0],
     legend: { show: false },
     cursor: { y: false, drag: { x: false }, points: { show: false } },
     series: [{}, ...lines],
     bands: stacked ? lines.slice(1).map((_, index) => ({ series: [index + 1, index + 2] })) : [],
     scales: {
-      x: {
-        range: ({ data: [times] }) => {
-          const end = times[times.length - 1] ?? Date.now() / 1000;
-          return [Math.min(times[0] ?? end, end - SPAN_SECONDS_MIN), end];
-        },
-      },
+      x: { range: ({ data: [times] }) => rangeOf(times[0], times[times.length - 1]) },
       y: { range: (_, __, max) => [0, Math.max((max ?? 0) * 1.1, 4)] },
     },
     axes: [
       {
         ...axis,
-        size: 28,
+        size: INSET.bottom,
         space: 90,
         grid: { show: false },
         values: (_, ticks) => ticks.map((at) => clock.format(at * 1000)),
       },
       {
         ...axis,
-        size: 40,
+        size: INSET.left,
         space: 36,
         grid: { stroke: color("line"), width: 1 },
         values: (_, ticks) => ticks.map(format.compact),

@@ -3,6 +3,8 @@ const CIRCLE = "M12 3a9 9 0 1 0 0 18 9 9 0 0 0 0-18z";
 const PATHS = {
   overview: "M3 12h4l3-7 4 14 3-7h4",
   queue: "M4 6h16M4 12h16M4 18h10",
+  running: `${CIRCLE}M10 8.5l5.5 3.5-5.5 3.5z`,
+  event: `${CIRCLE}M12 7v5l3 2`,
   exchange: "M3 12h6l5-6h7M9 12l5 6h7M18 3l3 3-3 3M18 15l3 3-3 3",
   connection: "M9 3v5M15 3v5M6 8h12v4a6 6 0 0 1-12 0zM12 18v3",
   cluster: "M9 3h6v5H9zM3 16h6v5H3zM15 16h6v5h-6zM12 8v4M6 16v-4h12v4",

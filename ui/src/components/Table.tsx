@@ -23,6 +23,8 @@ export interface TableProps<T> {
   columns: (Column<T> | false | undefined)[];
   rowKey(row: T): string;
   empty: ComponentChildren;
+  /** A remark below the rows. */
+  note?: ComponentChildren;
 }
 
 export function Table<T>(
@@ -51,24 +53,27 @@ export function Table<T>(
     );
   };
   return (
-    <div class="table">
-      <table>
-        <thead>
-          <tr>{columns.map(heading)}</tr>
-        </thead>
-        <tbody>
-          {rows.map((row) => (
-            <tr key={props.rowKey(row)}>
-              {columns.map((column) => (
-                <td key={column.label} class={classOf(column)}>
-                  {column.cell(row)}
-                </td>
-              ))}
-            </tr>
-          ))}
-        </tbody>
-      </table>
-    </div>
+    <>
+      <div class="table">
+        <table>
+          <thead>
+            <tr>{columns.map(heading)}</tr>
+          </thead>
+          <tbody>
+            {rows.map((row) => (
+              <tr key={props.rowKey(row)}>
+                {columns.map((column) => (
+                  <td key={column.label} class={classOf(column)}>
+                    {column.cell(row)}
+                  </td>
+                ))}
+              </tr>
+            ))}
+          </tbody>
+        </table>
+      </div>
+      {props.note && <p class="note">{props.note}</p>}
+    </>
   );
 }
 

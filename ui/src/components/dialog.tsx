@@ -52,6 +52,8 @@ interface FormProps {
   title: string;
   /** The label of the submit button. */
   submit: string;
+  /** The label of the button that closes the dialog. */
+  close?: string;
   danger?: boolean;
   /** Returns a message that reports success, or the dialog to show next. */
   run(values: Values): Promise<string | VNode>;
@@ -74,7 +76,7 @@ function FormDialog(props: FormProps) {
       <form class="stack" onSubmit={onSubmit}>
         {props.children}
         <Failure message={error} />
-        <DialogFooter>
+        <DialogFooter close={props.close}>
           <button type="submit" class={props.danger ? "danger solid" : "primary"} aria-busy={busy}>
             {props.submit}
           </button>

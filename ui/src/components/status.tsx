@@ -21,6 +21,16 @@ export function Notice(props: {
   );
 }
 
+export function Warnings({ texts = [] }: { texts?: string[] }) {
+  return (
+    <>
+      {texts.map((text) => (
+        <Notice key={text} tone="warning" title={text} />
+      ))}
+    </>
+  );
+}
+
 export function Failure({ message }: { message?: string }) {
   return message ? (
     <div role="alert">

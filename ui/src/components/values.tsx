@@ -10,11 +10,16 @@ export function Badge({ tone, children }: { tone?: Tone; children: ComponentChil
   return <span class={`badge ${tone ?? ""}`}>{children}</span>;
 }
 
-export function Stat(props: { label: string; value: ComponentChildren }) {
+export function Stat(props: {
+  label: string;
+  value: ComponentChildren;
+  children?: ComponentChildren;
+}) {
   return (
     <div class="stat">
       <div class="stat-label">{props.label}</div>
       <div class="stat-value">{props.value}</div>
+      {props.children && <div class="muted small">{props.children}</div>}
     </div>
   );
 }

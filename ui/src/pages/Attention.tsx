@@ -19,6 +19,7 @@ import { href, hrefWith, setFilters, useFilters } from "../state/route";
 import { account } from "../state/session";
 import { useStore } from "../state/store";
 import { type QueueAccess, useAccess } from "./queue/access";
+import { Sentence } from "./queue/Sentence";
 
 type Attention = Schemas["Attention"];
 type Item = Schemas["AttentionItem"];
@@ -108,7 +109,7 @@ function Row({ item }: { item: Item }) {
           </span>
         </div>
         <p>
-          {item.cause} {otherProblems(item)}
+          <Sentence text={item.cause} queue={access?.read && queue} /> {otherProblems(item)}
         </p>
         <p class="muted small">
           <Prose text={item.advice} />
@@ -155,6 +156,7 @@ const OTHER_PROBLEMS: Record<string, string> = {
   unmatched_key: "A key setting also matches no message.",
   due_header_invalid: "Some due times are also invalid.",
   endless_postponement: "A job is also postponed without end.",
+  late_acknowledgements: "A consumer also acknowledges jobs in groups.",
   cooling_down: "A tenant is also cooling down.",
   final_job_waiting: "The final job of a batch also waits.",
   cost_missing: "Some jobs also have no cost.",

@@ -14,18 +14,20 @@ import { Vhosts } from "../pages/admin/Vhosts";
 import { Cluster } from "../pages/Cluster";
 import { Connection } from "../pages/Connection";
 import { Connections } from "../pages/Connections";
+import { Events } from "../pages/events/Events";
 import { Exchange } from "../pages/exchange/Exchange";
 import { Exchanges } from "../pages/exchange/Exchanges";
 import { Overview } from "../pages/Overview";
 import { Policies } from "../pages/policy/Policies";
 import { PolicyPage } from "../pages/policy/PolicyPage";
 import { queuePage } from "../pages/queue/routes";
+import { Running } from "../pages/Running";
 import { StoredKey } from "../pages/StoredKey";
 import { StoredKeys } from "../pages/StoredKeys";
 import { Throttle } from "../pages/Throttle";
 import { Throttles } from "../pages/Throttles";
+import { TenantList } from "../pages/tenant/TenantList";
 import { TenantReport } from "../pages/tenant/TenantReport";
-import { TenantSearchPage } from "../pages/tenant/TenantSearch";
 import { Vhost } from "../pages/Vhost";
 import type { Account } from "../state/session";
 
@@ -35,6 +37,8 @@ interface Section {
   icon: IconName;
   group?: string;
   needs?: "can_monitor" | "can_set_policies" | "is_administrator";
+  /** The cluster version that the page needs. */
+  since?: number;
   /** Takes the segments after `path`. */
   page(...segments: string[]): VNode;
 }
@@ -50,10 +54,24 @@ const SECTIONS: Section[] = [
     page: queuePage,
   },
   {
+    path: "running",
+    label: "Running jobs",
+    icon: "running",
+    since: 5,
+    page: (vhost, queue) => <Running {...{ vhost, queue }} />,
+  },
+  {
     path: "tenants",
     label: "Tenants",
     icon: "tenant",
-    page: (vhost, name) => (name ? <TenantReport {...{ vhost, name }} /> : <TenantSearchPage />),
+    page: (vhost, name) => (name ? <TenantReport {...{ vhost, name }} /> : <TenantList />),
+  },
+  {
+    path: "events",
+    label: "Events",
+    icon: "event",
+    since: 5,
+    page: (vhost, queue) => <Events {...{ vhost, queue }} />,
   },
   {
     path: "exchanges",
@@ -134,7 +152,9 @@ const SECTIONS: Section[] = [
 ];
 
 export function sectionsOf(account: Account): Section[] {
-  return SECTIONS.filter(({ needs }) => !needs || account[needs]);
+  return SECTIONS.filter(
+    ({ needs, since = 0 }) => (!needs || account[needs]) && (account.cluster_version ?? 0) >= since,
+  );
 }
 
 export function CurrentPage({ account, segments }: { account: Account; segments: string[] }) {

@@ -40,5 +40,5 @@ export const hasVersion3 = () => (account().cluster_version ?? 0) >= 3;
 /** Batches, overrides and the report of a tenant in all queues need cluster version 4. */
 export const hasVersion4 = () => (account().cluster_version ?? 0) >= 4;
 
-/** Blocking a batch needs cluster version 5. */
+/** Blocking a batch, job times and events need cluster version 5. */
 export const hasVersion5 = () => (account().cluster_version ?? 0) >= 5;

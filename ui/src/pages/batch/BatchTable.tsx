@@ -101,7 +101,7 @@ function Cancel({ queue, batch }: Props) {
   };
   const title = `Cancel ${name}${fairness_key && ` of ${fairness_key}`}?`;
   return (
-    <Action label="Cancel batch" title={title} run={run} danger>
+    <Action label="Cancel batch" close="Keep batch" title={title} run={run} danger>
       <p>
         {isUnfinished(batch)
           ? `The broker removes ${format.plural(pending, "waiting or running job")}, and stores no final job.`

@@ -22,16 +22,16 @@ export function MessageActions({ keepsId, ...props }: MessageProps & { keepsId: 
   const { queue, message } = props;
   const { id, state, due_at_ms: due } = message;
   const origin = originOf(props);
-  const mayRetry = useMay("write", queue.vhost, origin ? [origin] : []);
+  const mayRedrive = useMay("write", queue.vhost, origin ? [origin] : []);
   const isDelayed = state === "delayed" || (BLOCKED.includes(state) && (due ?? 0) > Date.now());
   return (
     <>
       {!IN_USE.includes(state) && <Cancel {...props} />}
       {isDelayed && <Release {...props} />}
-      {origin && mayRetry && REDRIVABLE.includes(state) && (
+      {origin && mayRedrive && REDRIVABLE.includes(state) && (
         <JobAction
-          label="Retry"
-          title="Retry this message?"
+          label="Redrive"
+          title="Redrive this message?"
           kind={REDRIVE}
           queue={queue}
           filter={{ id }}

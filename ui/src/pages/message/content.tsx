@@ -66,11 +66,12 @@ export function Details({ message, queue, error }: MessageProps & { error?: stri
     <Facts
       rows={[
         ["ID", <code key="id">{message.id}</code>],
+        ["Type", message.job_type],
         ["Dead-letter reason", dead?.reason],
         ["Last error", error],
         ["Came from", dead?.queue && <QueueLink vhost={vhost} name={dead.queue} />],
         ["Enqueued", format.time(message.enqueued_at_ms)],
-        ["Due", due && `${format.time(due)} (${format.relative(due)})`],
+        ["Delayed until", due && `${format.time(due)} (${format.relative(due)})`],
         ["Exchange", exchange && <Link to={["exchanges", vhost, exchange]} />],
         ["Routing key", message.routing_key],
         ["Fairness key", tenant && <TenantLink queue={queue} name={tenant} />],

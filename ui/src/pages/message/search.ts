@@ -16,6 +16,7 @@ export function searchUrl(queue: QueueId, filters: Filters): string {
     reason,
     error,
     no_error,
+    type,
   } = filters;
   const query = { contains, fairness_key, header, state, reason, error };
   const path = "/api/tanda/vhosts/{vhost}/queues/{name}/messages";
@@ -23,6 +24,7 @@ export function searchUrl(queue: QueueId, filters: Filters): string {
   return (
     urlOf(path, queue, { ...query, payload_bytes: PAYLOAD_BYTES }) +
     (id ? `&header=${encodeURIComponent(`amqp.message_id:${id}`)}` : "") +
+    (type ? `&header=${encodeURIComponent(type)}` : "") +
     (no_error ? "&error=" : "")
   );
 }

@@ -1,40 +1,78 @@
-// A queue's charts, tenants and consumers. All counts beside a chart come from its own samples.
+// A queue's times, findings, charts, types, tenants and consumers. All counts beside a chart come
+// from its own samples.
 
 import type { QueueInfo } from "../../api/objects";
+import { useApi } from "../../api/polling";
 import { Chart } from "../../components/Chart";
 import { Card } from "../../components/layout";
 import * as format from "../../format";
-import { hasVersion3 } from "../../state/session";
+import { href } from "../../state/route";
+import { hasVersion3, hasVersion5 } from "../../state/session";
+import { DAY, HOUR, PeriodBar, useAge, useMarks } from "../period";
 import { RATES, STATES } from "../states";
 import { Tenants } from "../tenant/Tenants";
+import type { QueueAccess } from "./access";
 import { Consumers } from "./Consumers";
+import { Findings } from "./Findings";
 import { useHistory } from "./history";
 import { Ledger, OutcomeChart } from "./Outcomes";
+import { isUnexplained, QueueAttention, SAME_FINDING } from "./QueueAttention";
+import { JobTypes, TimeStats } from "./Times";
 
-export function Activity({ queue, mayInspect }: { queue: QueueInfo; mayInspect: boolean }) {
-  const { samples, ledger } = useHistory(queue);
-  const age = queue.oldest_message_age_ms;
-  const oldest = age == null ? "" : ` · oldest waiting: ${format.duration(age)}`;
+const AGES = [HOUR, DAY];
+
+export function Activity({ queue, access }: { queue: QueueInfo; access?: QueueAccess }) {
+  const { vhost, name, attention } = queue;
+  const mayInspect = Boolean(access?.inspect);
+  const age = useAge(AGES);
+  const period = age === DAY ? "last_day" : "last_hour";
+  const { ledger, ...history } = useHistory(queue, age);
+  const timeline = { ...history, marks: useMarks({ vhost, queue: name, age }) };
+  const hasTimes =
+    hasVersion5() && (mayInspect || access?.read) && !access?.automatic_dead_letter_queue;
+  const path = "/api/tanda/vhosts/{vhost}/queues/{name}/times";
+  const times = useApi(path, hasTimes ? queue : null, { everyMs: 4000 }).data;
+  const oldestMs = queue.oldest_message_age_ms;
+  const oldest = oldestMs == null ? "" : ` · oldest waiting: ${format.duration(oldestMs)}`;
   const rates = (
     <Card title="Message rates">
-      <Chart label="Rates over time" series={RATES} samples={samples} unit={format.rate} />
+      <Chart label="Rates over time" series={RATES} {...timeline} unit={format.rate} />
     </Card>
   );
   return (
     <>
+      <PeriodBar ages={AGES} since={history.samples[0]?.at_ms}>
+        {hasTimes && <a href={href("running", vhost, name)}>Running jobs</a>}
+        {hasVersion5() && <a href={href("events", vhost, name)}>Events</a>}
+      </PeriodBar>
+      {hasTimes && <TimeStats times={times} period={period} />}
+      {access && attention && (
+        <QueueAttention queue={queue} when={(it) => !mayInspect || isUnexplained(it)} />
+      )}
+      {mayInspect && (
+        <Findings
+          queue={queue}
+          needsAttention={Boolean(attention)}
+          hasVerdict={Boolean(attention && isUnexplained(attention))}
+          repeated={SAME_FINDING[attention?.code ?? ""]}
+        />
+      )}
       <div class="columns">
         <Card title="Where messages are" aside={format.bytes(queue.message_bytes) + oldest}>
           <Chart
             label="Depths over time"
             series={STATES}
-            samples={samples}
+            {...timeline}
             unit={format.count}
             stacked
             total
           />
         </Card>
-        {hasVersion3() ? <OutcomeChart samples={samples} /> : rates}
+        {hasVersion3() ? <OutcomeChart {...timeline} /> : rates}
       </div>
+      {times && (
+        <JobTypes queue={queue} times={times} period={period} mayRead={Boolean(access?.read)} />
+      )}
       {mayInspect && <Tenants queue={queue} />}
       <Consumers queue={queue} mayInspect={mayInspect} />
       {hasVersion3() && (

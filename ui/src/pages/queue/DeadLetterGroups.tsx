@@ -1,4 +1,4 @@
-// Dead letters grouped by reason and error, with a redrive and a removal for each group.
+// Dead letters grouped by reason and error, and then by job type, with a redrive and a removal for each.
 
 import type { ComponentChildren } from "preact";
 import { useMay } from "../../api/access";
@@ -9,7 +9,7 @@ import { Card } from "../../components/layout";
 import { MessageLink, QueueLink } from "../../components/links";
 import { Empty, Failure, Loaded, Notice } from "../../components/status";
 import { type Column, Table } from "../../components/Table";
-import { Time } from "../../components/values";
+import { Badge, Time } from "../../components/values";
 import * as format from "../../format";
 import { hrefWith } from "../../state/route";
 import { isFinalized } from "../../state/session";
@@ -20,6 +20,9 @@ import type { QueueId } from "./Queue";
 
 type GroupPage = Schemas["DeadLetterGroups"];
 type Group = GroupPage["groups"][number];
+type JobType = Schemas["DeadLetterType"];
+/** With `part`, the row covers only that type of its group. */
+type Row = Group & { part?: JobType };
 /** `header` limits a shared dead-letter target to the dead letters of one queue. */
 type Scope = { queue: QueueId; header?: string };
 
@@ -27,21 +30,39 @@ const GROUPS_MAX = 100;
 /** The broker lists no more origins of a group. */
 const ORIGINS_MAX = 5;
 const keyOf = (it: Group) => JSON.stringify([it.reason, it.error]);
+const filterOf = (it?: JobType) => it && `${it.header}:${it.name}`;
 const sum = (values: number[]) => values.reduce((a, b) => a + b, 0);
 
 /** The groups of all pages, largest first. */
 function merge(pages: GroupPage[]): Group[] {
   const all = new Map<string, Group>();
   for (const it of pages.flatMap((page) => page.groups)) {
-    const known = all.get(keyOf(it)) ?? { ...it, count: 0 };
+    const known = all.get(keyOf(it)) ?? { ...it, count: 0, types: [] };
     all.set(keyOf(it), {
       ...known,
       count: known.count + it.count,
       queues: [...new Set([...known.queues, ...it.queues])],
+      types: mergeTypes([...(known.types ?? []), ...(it.types ?? [])]),
       oldest_enqueued_at_ms: Math.min(known.oldest_enqueued_at_ms, it.oldest_enqueued_at_ms),
     });
   }
   return [...all.values()].sort((a, b) => b.count - a.count);
+}
+
+function mergeTypes(types: JobType[]): JobType[] {
+  const all = new Map<string | undefined, JobType>();
+  for (const it of types) {
+    all.set(filterOf(it), { ...it, count: it.count + (all.get(filterOf(it))?.count ?? 0) });
+  }
+  return [...all.values()].sort((a, b) => b.count - a.count);
+}
+
+/** The type of all of a group's dead letters, if they have the same. */
+const soleTypeOf = ({ types, count }: Group) => types?.find((it) => it.count === count);
+
+function rowsOf(group: Group): Row[] {
+  const parts = soleTypeOf(group) ? [] : (group.types ?? []);
+  return [group, ...parts.map((part) => ({ ...group, part }))];
 }
 
 export function DeadLetterGroups(props: {
@@ -89,8 +110,8 @@ export function DeadLetterGroups(props: {
       <Loaded from={scan}>
         {() => (
           <Table
-            rows={groups}
-            rowKey={keyOf}
+            rows={groups.flatMap(rowsOf)}
+            rowKey={(it) => keyOf(it) + filterOf(it.part)}
             columns={columnsOf(
               { queue, header },
               isFinalized() && (source.kind !== "self" || scan.isComplete),
@@ -109,34 +130,50 @@ function columnsOf(
   { queue, header }: Scope,
   hasActions: boolean,
   mayBeLive: (group: Group) => boolean,
-): Column<Group>[] {
-  const messagesOf = ({ reason, error }: Group) =>
+): Column<Row>[] {
+  const messagesOf = ({ reason, error, part }: Row) =>
     hrefWith(["queues", queue.vhost, queue.name, "messages"], {
       header,
+      type: filterOf(part),
       reason,
       ...(error ? { error } : { no_error: "true" }),
     });
   return [
-    { label: "Error", cell: (it) => <Cause group={it} queue={queue} /> },
+    {
+      label: "Error",
+      cell: (it) =>
+        it.part ? (
+          <p class="part">
+            <TypeBadge type={it.part} />
+          </p>
+        ) : (
+          <Cause group={it} queue={queue} />
+        ),
+    },
     {
       label: "From",
       minor: true,
       cell: (it) =>
+        !it.part &&
         it.queues.map((name) => (
           <div key={name}>
             <QueueLink vhost={queue.vhost} name={name} />
           </div>
         )),
     },
-    { label: "Oldest", minor: true, cell: (it) => <Time at={it.oldest_enqueued_at_ms} /> },
+    {
+      label: "Oldest",
+      minor: true,
+      cell: (it) => !it.part && <Time at={it.oldest_enqueued_at_ms} />,
+    },
     {
       label: "Count",
       numeric: true,
       cell: (it) =>
         isFinalized() ? (
-          <a href={messagesOf(it)}>{format.count(it.count)}</a>
+          <a href={messagesOf(it)}>{format.count((it.part ?? it).count)}</a>
         ) : (
-          format.count(it.count)
+          format.count((it.part ?? it).count)
         ),
     },
     {
@@ -149,13 +186,18 @@ function columnsOf(
   ];
 }
 
-function Cause({ group, queue }: { group: Group; queue: QueueId }) {
+function TypeBadge({ type }: { type?: JobType }) {
+  return type ? <Badge>{type.name || <em>no type</em>}</Badge> : null;
+}
+
+function Cause({ group, queue }: { group: Row; queue: QueueId }) {
   const { error, example_error: example } = group;
   return (
     <div>
       <MessageLink queue={queue} id={group.example_id}>
         {error || <em>no error reported</em>}
-      </MessageLink>
+      </MessageLink>{" "}
+      <TypeBadge type={group.part ?? soleTypeOf(group)} />
       <p class="muted small">
         {group.reason}
         {example && example !== error && ` · for example: ${example.slice(0, 200)}`}
@@ -164,15 +206,12 @@ function Cause({ group, queue }: { group: Group; queue: QueueId }) {
   );
 }
 
-function Actions({
-  group,
-  queue,
-  header,
-  mayRemove,
-}: Scope & { group: Group; mayRemove: boolean }) {
+function Actions({ group, queue, header, mayRemove }: Scope & { group: Row; mayRemove: boolean }) {
   const origins = group.queues.filter((it) => it !== queue.name);
   const mayRedrive = useMay("write", queue.vhost, origins);
-  const filter = { reason: group.reason, error: group.error, header: header ? [header] : [] };
+  const headers = [header, filterOf(group.part)].filter((it) => it !== undefined);
+  const filter = { reason: group.reason, error: group.error, header: headers };
+  const subject = group.part ? "this type of the group" : "this group";
   const children = (
     <>
       <Cause group={group} queue={queue} />
@@ -187,9 +226,11 @@ function Actions({
   return (
     <>
       {mayRedrive && (
-        <JobAction label="Redrive" title="Redrive this group?" kind={REDRIVE} {...job} />
+        <JobAction label="Redrive" title={`Redrive ${subject}?`} kind={REDRIVE} {...job} />
       )}
-      {mayRemove && <JobAction label="Remove" title="Remove this group?" kind={REMOVAL} {...job} />}
+      {mayRemove && (
+        <JobAction label="Remove" title={`Remove ${subject}?`} kind={REMOVAL} {...job} />
+      )}
     </>
   );
 }

@@ -5,31 +5,44 @@ import type { Schemas } from "../../api/client";
 import { useApi } from "../../api/polling";
 import { batchesHref, consumerHref, missedSchedulesHref, queueHref } from "../../components/links";
 import { Loaded, Notice } from "../../components/status";
-import { Prose, type Tone } from "../../components/values";
+import type { Tone } from "../../components/values";
 import { href } from "../../state/route";
 import { account } from "../../state/session";
-import { useAccess } from "./access";
+import { Advice } from "./Advice";
+import { type QueueAccess, useAccess } from "./access";
 import type { QueueId } from "./Queue";
+import { Sentence } from "./Sentence";
 
 type Finding = Schemas["Finding"];
 
 const TONES: Record<string, Tone> = { ok: "ok", warning: "warning", critical: "critical" };
 const isWarning = (it: Finding) => it.severity === "warning" || it.severity === "critical";
 
-/** Shows every warning and throttle, and the most important of the other findings. */
+/** Shows every warning and throttle. Without a verdict, it adds the first of the other findings. */
 export function Findings(props: {
   queue: QueueId;
   message?: string;
+  needsAttention?: boolean;
+  /** The page already says what is wrong with the queue. */
+  hasVerdict?: boolean;
   /** The code of a finding that the page already shows in other words. */
   repeated?: string;
 }) {
   const { queue, message, repeated } = props;
   const path = "/api/tanda/vhosts/{vhost}/queues/{name}/explain";
   const explanation = useApi(path, queue, { query: { message }, everyMs: 4000 });
-  const mayRead = Boolean(useAccess(queue)?.read);
+  const access = useAccess(queue);
+  const mayRead = Boolean(access?.read);
   const [showsAll, setShowsAll] = useState(false);
-  const all = explanation.data?.findings ?? [];
-  const minor = all.filter((it) => !isWarning(it) && it.object?.kind !== "throttle").slice(1);
+  const findings = explanation.data?.findings ?? [];
+  const hasWarning = findings.some(isWarning);
+  // "No action is needed" describes one moment, and must not contradict a problem.
+  const all = findings.filter(
+    (it) => it.severity !== "ok" || !(props.needsAttention || hasWarning),
+  );
+  const others = all.filter((it) => !isWarning(it) && it.object?.kind !== "throttle");
+  // The finding about an ordering group adds its error and next attempt to a verdict.
+  const minor = others.slice(props.hasVerdict && !others[0]?.message_id ? 0 : 1);
   const folded = all.filter((it) => it.code === repeated || minor.includes(it));
   return (
     <section class="findings" aria-label="Explanation">
@@ -38,7 +51,13 @@ export function Findings(props: {
           all
             .filter((it) => showsAll || !folded.includes(it))
             .map((it, index) => (
-              <FindingNotice key={index} finding={it} link={linkOf(it, queue, mayRead)} />
+              <FindingNotice
+                key={index}
+                finding={it}
+                queue={queue}
+                access={access}
+                link={linkOf(it, queue, mayRead)}
+              />
             ))
         }
       </Loaded>
@@ -54,19 +73,26 @@ export function Findings(props: {
 /** Backticks mark commands only in the advice, because the other sentences quote clients' text. */
 export function FindingNotice(props: {
   finding: Pick<Finding, "severity" | "cause" | "ends" | "advice">;
+  queue: QueueId;
+  /** Without it, the notice has no advice and links no message. */
+  access?: QueueAccess;
   /** A label and an address. */
   link?: [string, string];
 }) {
   const { severity, cause, ends, advice } = props.finding;
+  const { queue, access } = props;
+  const readable = access?.read && queue;
   const [headline = "", ...details] = cause.split(/(?<=\.) (?=[A-Z])/);
   const [label, to] = props.link ?? [];
   const link = to && to !== location.hash && <a href={to}>{label}</a>;
   return (
-    <Notice tone={TONES[severity] ?? "info"} title={headline}>
-      <p>{[...details, ends].join(" ")}</p>
-      {(advice || link) && (
+    <Notice tone={TONES[severity] ?? "info"} title={<Sentence text={headline} queue={readable} />}>
+      <p>
+        <Sentence text={[...details, ends].join(" ")} queue={readable} />
+      </p>
+      {access && (advice || link) && (
         <p class="muted">
-          {advice && <Prose text={advice} />} {link}
+          {advice && <Advice text={advice} queue={queue} access={access} />} {link}
         </p>
       )}
     </Notice>

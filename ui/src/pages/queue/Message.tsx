@@ -8,6 +8,7 @@ import { QueueLink } from "../../components/links";
 import { Loaded, Notice } from "../../components/status";
 import { account, isFinalized } from "../../state/session";
 import { Details, lastErrorOf, originOf, PAYLOAD_BYTES, Payload, State } from "../message/content";
+import { Departed } from "../message/Departed";
 import { MessageActions } from "../message/MessageActions";
 import { Timeline } from "../message/Timeline";
 import { Findings } from "./Findings";
@@ -59,6 +60,7 @@ function ReadableMessage({ queue, id }: Props) {
   const isAutomatic = Boolean(access?.automatic_dead_letter_queue);
   const held = current && { queue: holder, message: current };
   const origin = held && originOf(held);
+  const unknown = details.error?.status === 404 && details.error;
   const mayInspect = access?.configure || account().can_monitor;
   return (
     <Page
@@ -73,33 +75,38 @@ function ReadableMessage({ queue, id }: Props) {
       }
       actions={held && access && <MessageActions {...held} keepsId={isAutomatic} />}
     >
-      <Loaded from={details}>
-        {({ message, history }) => (
-          <>
-            {!held && <Notice tone="info" title={`The message has left ${holder.name}.`} />}
-            {held && !origin && mayInspect && <Findings queue={holder} message={id} />}
-            <div class="columns">
-              <Timeline
-                queue={isAutomatic && origin ? { ...holder, name: origin } : holder}
-                history={history}
-                message={current}
-              />
-              {message && (
-                <Card title="Content" aside={!held && "as last seen"}>
-                  <div class="stack">
-                    <Payload message={message} />
-                    <Details
-                      error={lastErrorOf(message, history)}
-                      message={message}
-                      queue={holder}
-                    />
-                  </div>
-                </Card>
+      {unknown && <Departed queue={queue} error={unknown} wasSeen={Boolean(details.data)} />}
+      {(details.data || !unknown) && (
+        <Loaded from={details}>
+          {({ message, history }) => (
+            <>
+              {!held && !unknown && (
+                <Notice tone="info" title={`The job has left ${holder.name}.`} />
               )}
-            </div>
-          </>
-        )}
-      </Loaded>
+              {held && !origin && mayInspect && <Findings queue={holder} message={id} />}
+              <div class="columns">
+                <Timeline
+                  queue={isAutomatic && origin ? { ...holder, name: origin } : holder}
+                  history={history}
+                  message={current}
+                />
+                {message && (
+                  <Card title="Content" aside={!held && "as last seen"}>
+                    <div class="stack">
+                      <Payload message={message} />
+                      <Details
+                        error={lastErrorOf(message, history)}
+                        message={message}
+                        queue={holder}
+                      />
+                    </div>
+                  </Card>
+                )}
+              </div>
+            </>
+          )}
+        </Loaded>
+      )}
     </Page>
   );
 }

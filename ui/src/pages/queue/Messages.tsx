@@ -11,11 +11,12 @@ import { Icon } from "../../components/Icon";
 import { Card } from "../../components/layout";
 import { MessageLink } from "../../components/links";
 import { Empty, Failure, Loaded } from "../../components/status";
-import { Time } from "../../components/values";
+import { Badge, Time } from "../../components/values";
 import * as format from "../../format";
 import { type Filters, hrefWith, navigate, setFilters, useFilters } from "../../state/route";
-import { isFinalized } from "../../state/session";
+import { hasVersion5, isFinalized } from "../../state/session";
 import { Details, lastErrorOf, type MessageProps, Payload, State } from "../message/content";
+import { TrackingHint } from "../message/Departed";
 import { FoundMessage } from "../message/FoundMessage";
 import { findMessage, searchUrl } from "../message/search";
 import { stateWord } from "../states";
@@ -35,6 +36,8 @@ export function Messages({
   deadLetterQueue?: string | null;
 }) {
   const filters = useFilters();
+  const [ended, setEnded] = useState<Schemas["MessageDetails"]>();
+  const outcome = filters.message && ended && <FoundMessage vhost={queue.vhost} details={ended} />;
   const url = searchUrl(queue, filters);
   const mayRead = useMay("read", queue.vhost, deadLetterQueue ? [deadLetterQueue] : []);
   const aside = deadLetterQueue && mayRead && (
@@ -44,15 +47,23 @@ export function Messages({
   );
   return (
     <Card title="Messages" aside={aside} flush>
-      <SearchForm queue={queue} filters={filters} />
-      <Results key={url} queue={queue} url={url} />
+      <SearchForm queue={queue} filters={filters} onEnded={setEnded} />
+      {outcome ? (
+        <div class="card-body">{outcome}</div>
+      ) : (
+        <Results key={url} queue={queue} url={url} id={filters.message} />
+      )}
     </Card>
   );
 }
 
-function SearchForm({ queue, filters }: { queue: QueueId; filters: Filters }) {
+function SearchForm(props: {
+  queue: QueueId;
+  filters: Filters;
+  onEnded(details?: Schemas["MessageDetails"]): void;
+}) {
+  const { queue, filters, onEnded } = props;
   const form = useRef<HTMLFormElement>(null);
-  const [ended, setEnded] = useState<Schemas["MessageDetails"]>();
   // A link or Back can change the filters while the form stays on the page.
   useLayoutEffect(() => {
     for (const name of FIELDS) {
@@ -65,7 +76,7 @@ function SearchForm({ queue, filters }: { queue: QueueId; filters: Filters }) {
     const key = values.text("fairness_key");
     const found = id && isFinalized() ? await findMessage(queue, id, key) : undefined;
     // Only a lookup by key has the outcome, so the message's page could not show it.
-    setEnded(found?.outcome ? found : undefined);
+    onEnded(found?.outcome ? found : undefined);
     if (found && !found.outcome)
       return navigate("queues", queue.vhost, queue.name, "messages", found.id);
     setFilters({ ...Object.fromEntries(FIELDS.map((it) => [it, values.text(it)])), message: id });
@@ -88,11 +99,14 @@ function SearchForm({ queue, filters }: { queue: QueueId; filters: Filters }) {
         The ID can be {isFinalized() && "the broker's, an idempotency key or "}a message_id.
         Browsing changes no message.
       </p>
-      {ended && filters.message && <FoundMessage vhost={queue.vhost} details={ended} />}
       {group.length > 0 && (
         <p class="actions">
           Only dead letters with <code>{group.join(": ")}</code>
-          <button type="button" onClick={() => setFilters({ reason: "", error: "", no_error: "" })}>
+          {filters.type && <code>{filters.type}</code>}
+          <button
+            type="button"
+            onClick={() => setFilters({ reason: "", error: "", no_error: "", type: "" })}
+          >
             Show all
           </button>
         </p>
@@ -102,19 +116,31 @@ function SearchForm({ queue, filters }: { queue: QueueId; filters: Filters }) {
   );
 }
 
-function Results({ queue, url }: { queue: QueueId; url: string }) {
+function Results({ queue, url, id }: { queue: QueueId; url: string; id?: string }) {
   const [wanted, setWanted] = useState(BATCH);
   const messagesOf = (pages: MessagePage[] = []) => pages.flatMap((it) => it.messages);
   const scan = useScan<MessagePage>(url, (pages) => messagesOf(pages).length < wanted);
   const messages = messagesOf(scan.data);
+  const isTimed = hasVersion5() && messages.some((it) => it.state === "leased");
+  const query = { vhost: queue.vhost, queue: queue.name, limit: 1000 };
+  const running = useApi("/api/tanda/running", isTimed ? {} : null, { query, everyMs: 0 }).data;
+  const runningMs = (id: string) => running?.jobs.find((it) => it.id === id)?.running_ms;
   if (scan.isComplete && messages.length === 0)
-    return <Empty icon="queue" title="No messages found" />;
+    return (
+      <Empty icon="queue" title="No messages found">
+        {id && (
+          <>
+            The job has left {queue.name}, or never existed. <TrackingHint queue={queue} />
+          </>
+        )}
+      </Empty>
+    );
   return (
     <Loaded from={scan}>
       {() => (
         <>
           {messages.map((it) => (
-            <Row key={it.cursor} message={it} queue={queue} />
+            <Row key={it.cursor} message={it} queue={queue} runningMs={runningMs(it.id)} />
           ))}
           <Failure message={scan.error?.message} />
           <div class="pager">
@@ -138,7 +164,7 @@ function Results({ queue, url }: { queue: QueueId; url: string }) {
 }
 
 /** A row opens in place, because a busy queue loses the message before its page can load. */
-function Row(props: MessageProps) {
+function Row({ runningMs, ...props }: MessageProps & { runningMs?: number }) {
   const { message, queue } = props;
   const [isOpen, setOpen] = useState(false);
   // Only the history has the error of a message that awaits a retry.
@@ -160,9 +186,17 @@ function Row(props: MessageProps) {
             <State {...props} />
           </span>
           <span>{message.fairness_key || message.routing_key}</span>
-          <span class="preview">{message.payload.slice(0, 200)}</span>
+          <span class="preview">
+            {message.job_type && <Badge>{message.job_type}</Badge>} {message.payload.slice(0, 200)}
+          </span>
           <span class="muted minor">
-            <Time at={message.enqueued_at_ms} />
+            {runningMs === undefined ? (
+              <>
+                enqueued <Time at={message.enqueued_at_ms} />
+              </>
+            ) : (
+              `running for ${format.duration(runningMs)}`
+            )}
           </span>
           {failure && <span class="last-error">{failure}</span>}
         </summary>

@@ -1,7 +1,7 @@
 // Where the messages of a queue went: recently as a chart, and over the queue's life by reason.
 
 import type { Schemas } from "../../api/client";
-import { Chart, type Series } from "../../components/Chart";
+import { Chart, type Series, type Timeline } from "../../components/Chart";
 import { Card } from "../../components/layout";
 import { Facts } from "../../components/values";
 import * as format from "../../format";
@@ -26,8 +26,8 @@ const OUTCOMES = [
   outcome("Refused", "violet", "refused"),
 ];
 
-export function OutcomeChart({ samples }: { samples: Sample[] }) {
-  const known = samples.filter((it) => it.outcomes);
+export function OutcomeChart(timeline: Timeline<Sample>) {
+  const known = timeline.samples.filter((it) => it.outcomes);
   const spanMs = (known.at(-1)?.at_ms ?? 0) - (known[0]?.at_ms ?? 0);
   const aside = spanMs > 0 && `totals of the last ${format.duration(spanMs)}`;
   return (
@@ -35,7 +35,7 @@ export function OutcomeChart({ samples }: { samples: Sample[] }) {
       <Chart
         label="Outcomes over time"
         series={OUTCOMES}
-        samples={samples}
+        {...timeline}
         unit={format.rate}
         stacked
       />

@@ -1,11 +1,11 @@
-// The page of one queue: the explanation, then a tab for each task.
+// The page of one queue: a tab for each task. Nothing above the tabs changes its height.
 
 import type { Schemas } from "../../api/client";
 import { isRunning, type ListedQueue, type QueueInfo } from "../../api/objects";
 import { itemsOf, useApi } from "../../api/polling";
 import { Card, Page, Tabs } from "../../components/layout";
 import { PolicyLink, QueueLink } from "../../components/links";
-import { Empty, Loaded, Notice } from "../../components/status";
+import { Empty, Loaded, Warnings } from "../../components/status";
 import { Table } from "../../components/Table";
 import { Badge, Prose } from "../../components/values";
 import { hasVersion3, hasVersion4, isFinalized } from "../../state/session";
@@ -15,10 +15,8 @@ import { Publish } from "../Publish";
 import { Schedules } from "../schedule/Schedules";
 import { Activity } from "./Activity";
 import { type QueueAccess, useAccess } from "./access";
-import { Findings } from "./Findings";
 import { Messages } from "./Messages";
 import { PauseOrResume } from "./Pause";
-import { isUnexplained, QueueAttention, SAME_FINDING } from "./QueueAttention";
 import { QueueState } from "./QueueState";
 import { RedriveTab } from "./RedriveTab";
 import { Delete, Purge } from "./removals";
@@ -65,23 +63,13 @@ export function Queue({ vhost, name, tab }: QueueId & { tab: string }) {
             <Unavailable queue={queue} />
           ) : (
             <>
-              {access && queue.attention && (
-                <QueueAttention queue={id} when={(it) => !mayInspect || isUnexplained(it)} />
-              )}
-              {mayInspect && (
-                <Findings queue={id} repeated={SAME_FINDING[queue.attention?.code ?? ""]} />
-              )}
-              {report.data?.warnings?.map((text) => (
-                <Notice key={text} tone="warning" title={`Warning: ${text}.`} />
-              ))}
               <Tabs
                 base={["queues", vhost, name]}
                 labels={tabs.filter((label) => typeof label === "string")}
                 current={tab}
               />
-              {tab === "" && (
-                <Activity key={JSON.stringify(id)} queue={queue} mayInspect={mayInspect} />
-              )}
+              <Warnings texts={report.data?.warnings?.map((text) => `Warning: ${text}.`)} />
+              {tab === "" && <Activity key={JSON.stringify(id)} queue={queue} access={access} />}
               {tab === "messages" && mayRead && (
                 <Messages queue={id} deadLetterQueue={report.data?.dead_letter_queue} />
               )}
@@ -146,7 +134,9 @@ function Unavailable({ queue }: { queue: Exclude<ListedQueue, QueueInfo> }) {
 function Traits({ queue, report }: { queue: QueueInfo; report?: Schemas["Settings"] }) {
   return (
     <div class="badges">
-      <QueueState queue={queue} />
+      <span class="verdict">
+        <QueueState queue={queue} isBrief />
+      </span>
       <Badge>virtual host {queue.vhost}</Badge>
       <Badge>{String(report?.settings["queue-type"]?.value ?? queue.type)}</Badge>
       {report?.parent && (

@@ -11,6 +11,8 @@ type Item = Schemas["AttentionItem"];
 /** The explanation describes one moment, so it lacks the causes that show only over time. */
 const OVER_TIME = [
   "slow_tenant",
+  "consumer_not_acking",
+  "late_acknowledgements",
   "poison_message",
   "growing",
   "retrying",
@@ -30,7 +32,7 @@ const OVER_TIME = [
 /** These causes quote a count from the broker's last pass, which the page shows newer values of. */
 const COUNTING = ["dropping", "refusing", "dead_lettering", "failing_tenant"];
 
-export const isUnexplained = (item: Item) => OVER_TIME.includes(item.code);
+export const isUnexplained = (item: { code: string }) => OVER_TIME.includes(item.code);
 
 /** For an attention code, the code of the explanation's finding about the same problem. */
 export const SAME_FINDING: Record<string, string> = {
@@ -50,6 +52,14 @@ export function QueueAttention({ queue, when }: { queue: QueueId; when(item: Ite
   if (!item || !when(item)) return null;
   const at = COUNTING.includes(item.code) && list?.sampled_at_ms;
   const age = at ? `The count is ${format.duration(Math.max(Date.now() - at, 1000))} old. ` : "";
-  const finding = { ...item, severity: toneOf(item.state), ends: age + otherProblems(item) };
-  return <FindingNotice finding={finding} link={access && remedyOf(item, access)} />;
+  const ends = `The problem began ${format.relative(Math.min(item.since_ms, Date.now() - 1000))}. ${age}${otherProblems(item)}`;
+  const finding = { ...item, severity: toneOf(item.state), ends };
+  return (
+    <FindingNotice
+      finding={finding}
+      queue={queue}
+      access={access}
+      link={access && remedyOf(item, access)}
+    />
+  );
 }

@@ -4,17 +4,19 @@ import * as format from "../../format";
 import { Since, toneOf } from "../Attention";
 
 /** The queue's state in the attention list, or else what it is doing. */
-export function QueueState({ queue }: { queue: ListedQueue }) {
+export function QueueState({ queue, isBrief }: { queue: ListedQueue; isBrief?: boolean }) {
   if (!isRunning(queue)) return <Badge tone="critical">unavailable</Badge>;
   const { attention, state } = queue;
   if (!attention) return <Badge tone={state === "paused" ? "warning" : undefined}>{state}</Badge>;
   return (
     <>
       <Badge tone={toneOf(attention.state)}>{attention.state}</Badge>
-      <p class="muted small">
-        {attention.code !== attention.state && format.words(attention.code)}{" "}
-        <Since at={attention.since_ms} />
-      </p>
+      {!isBrief && (
+        <p class="muted small">
+          {attention.code !== attention.state && format.words(attention.code)}{" "}
+          <Since at={attention.since_ms} />
+        </p>
+      )}
     </>
   );
 }

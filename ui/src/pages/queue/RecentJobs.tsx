@@ -32,7 +32,7 @@ export function RecentJobs(props: {
   // The groups of dead letters are not polled, so they are counted again when the jobs end.
   useEffect(() => (isChanging ? refresh : undefined), [isChanging]);
   return (
-    <Card title="Recent jobs">
+    <Card title="Recent redrives and removals">
       <Loaded from={redrives}>
         {() =>
           jobs.length === 0 ? (
@@ -101,7 +101,7 @@ function Progress({ job, queue }: { job: Job; queue: QueueId }) {
             {format.percent(job.examined / (job.total || 1))}
           </Bar>
           <button type="button" onClick={cancel}>
-            Cancel
+            Stop
           </button>
         </>
       )}

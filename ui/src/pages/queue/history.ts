@@ -1,23 +1,19 @@
-// A queue's last hour. Only its recent part is reloaded often.
+// A queue's history. Only its recent part is reloaded often.
 
 import { useMemo } from "preact/hooks";
-import type { Schemas } from "../../api/client";
 import { useApi } from "../../api/polling";
+import { joined } from "../period";
 import type { QueueId } from "./Queue";
 
-export type History = Schemas["QueueHistory"];
-
 const PATH = "/api/tanda/vhosts/{vhost}/queues/{name}/history";
-const HOUR = { query: { age: 3600, step: 10 }, everyMs: 60_000 };
+const STEPS = 360;
 const RECENT = { query: { age: 120, step: 5 } };
 
-export function useHistory(queue: QueueId): History {
-  const hour = useApi(PATH, queue, HOUR).data;
+/** `age` is in seconds. */
+export function useHistory(queue: QueueId, age: number) {
+  const step = age / STEPS;
+  const all = useApi(PATH, queue, { query: { age, step }, everyMs: 60_000 }).data;
   const recent = useApi(PATH, queue, RECENT).data;
-  return useMemo(() => {
-    const samples = recent?.samples ?? [];
-    const start = samples[0]?.at_ms ?? Number.POSITIVE_INFINITY;
-    const older = hour?.samples.filter((it) => it.at_ms < start) ?? [];
-    return { ...(recent ?? hour), samples: [...older, ...samples] };
-  }, [hour, recent]);
+  const samples = useMemo(() => joined(all?.samples, recent?.samples), [all, recent]);
+  return { samples, ledger: (recent ?? all)?.ledger, stepMs: step * 1000 };
 }

@@ -31,7 +31,7 @@ export function QueueDetails({ vhost, tenant, row }: Props) {
       <div class="findings">
         {row.findings.map((it, index) => (
           // The advice names commands for what this page has as links and buttons.
-          <FindingNotice key={index} finding={{ ...it, advice: null }} />
+          <FindingNotice key={index} finding={it} queue={queue} />
         ))}
         {!row.controls && row.waiting > 0 && (
           <p class="muted">

@@ -12,7 +12,7 @@ import { Loaded, Notice } from "../../components/status";
 import { Badge, Stat } from "../../components/values";
 import * as format from "../../format";
 import { href } from "../../state/route";
-import { hasVersion3, hasVersion4, isFinalized } from "../../state/session";
+import { hasVersion3, hasVersion4, hasVersion5, isFinalized } from "../../state/session";
 import { useAccess } from "../queue/access";
 import { JobAction } from "../queue/JobAction";
 import { REMOVAL } from "../queue/jobs";
@@ -25,6 +25,7 @@ import { type Means, MeanValue, meanDuration, useMeans } from "./jobs";
 import { type Summary, summaryOf } from "./summary";
 import { TenantMessages, useTenantMessages } from "./TenantMessages";
 import { Failing, inFlightText, shareText } from "./Tenants";
+import { Waits } from "./Waits";
 
 /** A key has an entry for each priority. `top` also lists a key that has only deliveries. */
 const PRIORITIES = 256;
@@ -83,6 +84,9 @@ export function Tenant({ queue, name }: { queue: QueueId; name: string }) {
       )}
       {access && !inspected && (
         <p class="muted">A tenant's metrics need the configure permission or the monitoring tag.</p>
+      )}
+      {(inspected || read) && hasVersion5() && (
+        <Waits vhost={queue.vhost} queue={queue.name} tenant={name} />
       )}
       {read && hasVersion3() && <DeadLetters queue={queue} tenant={name} />}
       {read && <TenantMessages queue={queue} tenant={name} from={leased} kind="leased" />}

@@ -75,7 +75,19 @@ export function TenantMessages(props: {
             rows={messages}
             rowKey={(it) => it.id}
             columns={[
-              { label: "ID", cell: (it) => <MessageLink queue={queue} id={it.id} /> },
+              {
+                label: "ID",
+                cell: (it) => (
+                  <>
+                    <MessageLink queue={queue} id={it.id} />{" "}
+                    {it.job_type && (
+                      <span>
+                        <Badge>{it.job_type}</Badge>
+                      </span>
+                    )}
+                  </>
+                ),
+              },
               kind === "dead"
                 ? { label: "Error", cell: (it) => it.dead_letter?.error || it.dead_letter?.reason }
                 : { label: "State", cell: (it) => <Badge>{stateWord(it.state)}</Badge> },

@@ -1,18 +1,22 @@
-// Opens the page of a tenant. The broker keeps no list of tenants, so the key must be exact.
+// Opens the page of a tenant by its exact key.
 
 import { useSubmit } from "../../components/form";
-import { Card, Page } from "../../components/layout";
 import { scope, vhostNames } from "../../state/preferences";
 import { navigate } from "../../state/route";
 import { account } from "../../state/session";
 import { useStore } from "../../state/store";
 
-export function TenantSearch() {
+/** The virtual hosts to choose from. `preferred` is undefined until they are known. */
+export function useVhosts() {
   const all = useStore(vhostNames);
   const vhosts = scope.value ? [scope.value] : all;
-  const preferred = account().grants_vhost ?? "/";
+  return { vhosts, preferred: vhosts.find((it) => it === account().grants_vhost) ?? vhosts[0] };
+}
+
+export function TenantSearch() {
+  const { vhosts, preferred = account().grants_vhost ?? "/" } = useVhosts();
   const { onSubmit } = useSubmit((values) =>
-    navigate("tenants", values.text("vhost") || vhosts[0] || preferred, values.text("key")),
+    navigate("tenants", values.text("vhost") || preferred, values.text("key")),
   );
   return (
     <form class="inline-search" onSubmit={onSubmit}>
@@ -36,21 +40,5 @@ export function TenantSearch() {
       )}
       <button type="submit">Find tenant</button>
     </form>
-  );
-}
-
-export function TenantSearchPage() {
-  return (
-    <Page title="Tenants">
-      <Card>
-        <div class="stack">
-          <p class="muted">
-            Enter a tenant's exact fairness key to see its backlog, dead letters, limits and
-            schedules in all queues of a virtual host.
-          </p>
-          <TenantSearch />
-        </div>
-      </Card>
-    </Page>
   );
 }

@@ -41,6 +41,12 @@ export function Tenants({ queue }: { queue: QueueId }) {
             rows={keys.some(Boolean) ? keys.map((key) => summaryOf(key, data, controls)) : []}
             rowKey={(it) => it.key}
             columns={columnsOf(queue, data, workerShare, means)}
+            note={
+              <span class="minor">
+                The fair share is what a tenant's weight entitles it to, among the tenants that have
+                work. Compare it with the column before it.
+              </span>
+            }
             empty={
               <Empty icon="user" title="No tenant has messages here">
                 Messages with a fairness key, such as the header <code>x-fairness-key</code>, take
@@ -152,7 +158,7 @@ function shareColumns(
     minor: true,
     cell: (it) => shareText(it[field]),
   });
-  const due = column("Due", "dueShare");
+  const due = column("Fair share", "dueShare");
   return stats.fairness === "time"
     ? [time, due]
     : [time, column(stats.fairness === "cost" ? "Cost" : "Deliveries", "receivedShare"), due];

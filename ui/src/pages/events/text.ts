@@ -1,0 +1,16 @@
+import type { Schemas } from "../../api/client";
+
+type Event = Schemas["Event"];
+
+/** The most events that the broker returns. */
+export const EVENTS_MAX = 1000;
+
+export function changesOf({ changes }: Event): string[] {
+  return changes.map((it) => `${it.name}: ${it.before ?? "default"} → ${it.after ?? "default"}`);
+}
+
+export function textOf(event: Event): string {
+  const { queue, fairness_key, summary, actor } = event;
+  const parts = [queue, fairness_key, summary, ...changesOf(event), actor && `by ${actor}`];
+  return parts.filter(Boolean).join(" · ");
+}

@@ -1,0 +1,103 @@
+// The top tenants of a virtual host, across its queues.
+
+import type { Schemas } from "../../api/client";
+import { useApi } from "../../api/polling";
+import { Card, Page } from "../../components/layout";
+import { Empty, Loaded, Warnings } from "../../components/status";
+import { type Column, Table } from "../../components/Table";
+import { Count, Link } from "../../components/values";
+import * as format from "../../format";
+import { setFilters, useFilters } from "../../state/route";
+import { hasVersion5 } from "../../state/session";
+import { TenantSearch, useVhosts } from "./TenantSearch";
+
+type Tenant = Schemas["ListedTenant"];
+
+const SORTS = ["backlog", "wait", "failures"];
+
+export function TenantList() {
+  const { vhosts, preferred: vhost } = useVhosts();
+  const hint = vhosts.length > 1 ? ". Select another in the menu." : "";
+  return (
+    <Page
+      title="Tenants"
+      subtitle={vhost && `Virtual host ${vhost}${hint}`}
+      actions={<TenantSearch />}
+    >
+      {hasVersion5() ? (
+        vhost && <Top vhost={vhost} />
+      ) : (
+        <Empty icon="tenant" title="Enter a tenant's exact fairness key">
+          The list of tenants appears once the upgrade of the cluster is complete.
+        </Empty>
+      )}
+    </Page>
+  );
+}
+
+function Top({ vhost }: { vhost: string }) {
+  const filters = useFilters();
+  const sort = SORTS.find((it) => it === filters.sort) ?? "backlog";
+  const options = { query: { sort }, everyMs: 4000 };
+  const list = useApi("/api/tanda/vhosts/{vhost}/tenants", { vhost }, options);
+  return (
+    <Loaded from={list}>
+      {({ tenants, omitted, since_ms, warnings }) => (
+        <>
+          <Warnings texts={warnings} />
+          <Card flush>
+            <Table
+              rows={tenants}
+              rowKey={(it) => it.key}
+              columns={columnsOf(vhost)}
+              order={{ sort, reverse: true }}
+              onOrder={(it) => setFilters({ sort: it.sort })}
+              empty={
+                <Empty icon="tenant" title="No tenant has had jobs">
+                  A job names its tenant in its fairness key.
+                </Empty>
+              }
+              note={[
+                omitted > 0 && `The list omits ${format.plural(omitted, "tenant")}. `,
+                "The wait is the 95th percentile of the last hour. ",
+                format.countedSince(since_ms),
+              ]}
+            />
+          </Card>
+        </>
+      )}
+    </Loaded>
+  );
+}
+
+function columnsOf(vhost: string): Column<Tenant>[] {
+  const count = (label: string, value: (it: Tenant) => number, sort?: string) => ({
+    label,
+    sort,
+    numeric: true,
+    minor: !sort,
+    cell: (it: Tenant) => <Count value={value(it)} />,
+  });
+  return [
+    {
+      label: "Tenant",
+      cell: ({ key }) => (key ? <Link to={["tenants", vhost, key]} /> : <em>no fairness key</em>),
+    },
+    count("Backlog", (it) => it.waiting, "backlog"),
+    count("In flight", (it) => it.in_flight),
+    {
+      label: "Wait",
+      sort: "wait",
+      numeric: true,
+      cell: ({ wait, oldest_wait_ms: ms }) => (
+        <>
+          {format.percentile(wait.last_hour.p95_ms)}
+          {ms > 0 && <p class="muted small">oldest {format.duration(ms)}</p>}
+        </>
+      ),
+    },
+    count("Completed", (it) => it.completed),
+    count("Failures", (it) => it.failed, "failures"),
+    count("Dead letters", (it) => it.dead_letters),
+  ];
+}
