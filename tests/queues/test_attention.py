@@ -115,6 +115,11 @@ def test_a_consumer_that_never_acks(clients: Clients, prefetch: int, is_alone: b
         if not is_alone:
             clients.amqp.basic_consume("jobs", print, auto_ack=True)
         item = listed(broker, "consumer_not_acking", lambda: clients.publish("jobs", "x"))
+
+        def state() -> str:
+            return listed(broker, item["code"], lambda: clients.publish("jobs", "x"))["state"]
+
+        until(lambda: state() == ("stuck" if is_alone else "slow"), "flowing work is not stuck")
         (found,) = until(lambda: clients.http("GET", "connections?name=billing"), "it is listed")
         named = having(consumer="hung", connection=found["name"], client_name="Billing worker")
         until(lambda: listed(broker, item["code"])["subject"] == named, "the consumer is named")

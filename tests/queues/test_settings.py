@@ -23,6 +23,7 @@ EVERY_SETTING = {
     "single-active-consumer": True,
     "needs-consumer": False,
     "max-wait": HOUR_MS,
+    "type-header": "kind",
     "expect-drops": True,
     "visibility-timeout": 45_000,
     "consumer-timeout": HOUR_MS,

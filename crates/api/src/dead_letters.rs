@@ -7,6 +7,8 @@ use serde::{Deserialize, Serialize};
 
 const GROUPS_MAX: usize = 100;
 const QUEUES_MAX: usize = 5;
+const TYPES_MAX: usize = 20;
+const COUNTED_TYPES_MAX: usize = 100;
 
 /// `GET .../queues/{name}/dead-letters`: the groups in one part of a queue.
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
@@ -49,6 +51,18 @@ pub struct DeadLetterGroup {
     /// Up to five of the queues that the messages came from.
     pub queues: Vec<String>,
     pub oldest_enqueued_at_ms: u64,
+    /// Up to 20 job types, largest first; absent without a `type-header`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub types: Vec<DeadLetterType>,
+}
+
+/// The dead letters of one type in a group. The filter `header=HEADER:NAME` selects them.
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct DeadLetterType {
+    pub header: String,
+    pub name: String,
+    pub count: u64,
 }
 
 impl DeadLetterGroups {
@@ -56,6 +70,10 @@ impl DeadLetterGroups {
     pub fn keep_largest(&mut self) {
         self.groups.sort_by_key(|it| Reverse(it.count));
         self.groups.truncate(GROUPS_MAX);
+        for group in &mut self.groups {
+            group.types.sort_by_key(|it| Reverse(it.count));
+            group.types.truncate(TYPES_MAX);
+        }
         let grouped = self.groups.iter().map(|it| it.count).sum();
         self.ungrouped = self.examined.saturating_sub(grouped);
     }
@@ -68,6 +86,15 @@ impl DeadLetterGroups {
         };
         group.count += new.count;
         group.oldest_enqueued_at_ms = group.oldest_enqueued_at_ms.min(new.oldest_enqueued_at_ms);
+        for new in new.types {
+            let has_room = group.types.len() < COUNTED_TYPES_MAX;
+            let mut types = group.types.iter_mut();
+            match types.find(|it| it.name == new.name && it.header == new.header) {
+                Some(known) => known.count += new.count,
+                None if has_room => group.types.push(new),
+                None => {}
+            }
+        }
         for queue in new.queues {
             if group.queues.len() < QUEUES_MAX && !group.queues.contains(&queue) {
                 group.queues.push(queue);

@@ -23,6 +23,9 @@ pub struct Message {
     /// The `cursor` of the page that follows this message.
     pub cursor: String,
     pub state: State,
+    /// The value of the queue's `type-header`; absent without one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub job_type: Option<String>,
     pub fairness_key: String,
     pub weight: u32,
     pub priority: u8,

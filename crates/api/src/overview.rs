@@ -103,7 +103,7 @@ pub struct ExchangeType {
     pub enabled: bool,
 }
 
-/// `GET /api/tanda/history`: up to ten minutes, lost at a restart.
+/// `GET /api/tanda/history`: up to a day, lost at a restart.
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct History {

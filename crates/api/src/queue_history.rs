@@ -17,6 +17,7 @@ pub struct QueueHistory {
 }
 
 /// One queue at one time. Rates are per second over the preceding 10 seconds, or null if unknown.
+/// With an `age` above an hour, they are over the preceding step.
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct QueueHistorySample {

@@ -18,9 +18,9 @@ use clap::{Parser, Subcommand};
 use args::config_args;
 use commands::{
     acl, amaquet, backup, batch, bench, check_config, cluster, compact, completions, config,
-    connection, consume, consumer, definitions, demo, doctor, exchange, health, key, man_pages,
-    message, migrate, permission, policy, queue, quota, rabbitmq_checks, redrive, repair, schedule,
-    send, serve, status, tenant, throttle, top, user, vhost,
+    connection, consume, consumer, definitions, demo, doctor, events, exchange, health, key,
+    man_pages, message, migrate, permission, policy, queue, quota, rabbitmq_checks, redrive,
+    repair, schedule, send, serve, status, tenant, throttle, top, user, vhost,
 };
 use connect::{TargetArgs, credentials};
 use failure::Failure;
@@ -55,10 +55,10 @@ enum Command {
     /// Manage queues and their settings, and look at their messages.
     #[command(subcommand)]
     Queue(queue::QueueCommand),
-    /// Show one message with its history, cancel it, or end its delay.
+    /// List running jobs; show one message with its history, cancel it, or end its delay.
     #[command(subcommand)]
     Message(message::MessageCommand),
-    /// Show, pause, resume or remove one fairness key in all queues.
+    /// List tenants; show, pause, resume or remove one in all queues.
     #[command(subcommand)]
     Tenant(tenant::TenantCommand),
     /// Close, show, cancel or list batches of jobs.
@@ -139,6 +139,8 @@ enum Command {
     Demo(demo::DemoArgs),
     /// List what needs attention: stuck, failing and growing queues, and alerts.
     Status(status::StatusArgs),
+    /// List recent changes: settings, policies, pauses, purges, alarms, leaders and findings.
+    Events(events::EventsArgs),
     /// Check the broker's health.
     Health(health::HealthArgs),
     /// Print a shell completion script.
@@ -217,6 +219,7 @@ pub fn run() -> ExitCode {
         Command::Vhost(command) => block_on(vhost::run(command, target)),
         Command::Definitions(command) => block_on(definitions::run(command, target)),
         Command::Migrate(args) => block_on(migrate::run(*args, target)),
+        Command::Events(args) => block_on(events::run(args, target)),
         Command::Top(args) => block_on(top::run(args, target)),
         Command::Bench(args) => block_on(bench::run(args, target)),
         Command::Demo(args) => block_on(demo::run(args, target)),

@@ -67,6 +67,7 @@ pub(crate) fn resolve(
         wall_offset: batch.wall_offset,
         lease_expires_at: batch.lease_expires_at,
         throttled: batch.throttled,
+        has_types: false,
         delivery_count: batch.delivery_count,
         items: lost,
         keys: batch.keys.clone(),

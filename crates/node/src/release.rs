@@ -91,6 +91,9 @@ impl<D: Disk> Releaser<'_, D> {
         if batch.throttled {
             self.engine.released(self.store.engine_now(), batch);
         }
+        if batch.has_types {
+            self.engine.conditions().on_contents(batch);
+        }
         self.counters.released_messages += batch.items.len() as u64;
     }
 

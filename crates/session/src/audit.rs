@@ -1,4 +1,4 @@
-//! Audit events: API key changes and denied access.
+//! Audit events: changes of API keys and queues, and denied access.
 //!
 //! Sessions return events as values; the driver adds the peer's address and logs them. They never
 //! contain secrets.
@@ -24,6 +24,17 @@ pub struct AuditEvent {
     pub object: String,
     /// The result.
     pub outcome: AuditOutcome,
+    /// What was requested of the queue `object`, and the queue's virtual host.
+    pub request: Option<(QueueAction, String)>,
+}
+
+/// A change of a queue that a messaging protocol can request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[expect(missing_docs, reason = "the names are enough")]
+pub enum QueueAction {
+    Purge,
+    Redrive,
+    UpdateQueue,
 }
 
 /// The result of an audited operation.
@@ -31,6 +42,8 @@ pub struct AuditEvent {
 pub enum AuditOutcome {
     /// The operation succeeded.
     Done,
+    /// The operation was permitted, and has been passed to the queue's leader.
+    Requested,
     /// The operation was rejected for this reason.
     Refused(&'static str),
     /// The peer lacks the permission. Peers control how often this occurs, so rate-limit its
@@ -58,6 +71,7 @@ impl AuditEvent {
             action: action.into(),
             object: object.get(..end).unwrap_or_default().to_owned(),
             outcome,
+            request: None,
         }
     }
 
@@ -72,7 +86,7 @@ impl AuditEvent {
     #[must_use]
     pub const fn is_denial(&self) -> bool {
         match self.outcome {
-            AuditOutcome::Done | AuditOutcome::Refused(_) => false,
+            AuditOutcome::Done | AuditOutcome::Requested | AuditOutcome::Refused(_) => false,
             AuditOutcome::Forbidden | AuditOutcome::Denied(_) | AuditOutcome::TokenDenied(_) => {
                 true
             }

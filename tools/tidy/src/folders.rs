@@ -147,7 +147,14 @@ pub const RUNTIME: Order = Order {
 /// The modules of `login`.
 pub const LOGIN: Order = Order {
     parent: &["login"],
-    children: &["audit", "keyed_semaphore", "keys", "oauth", "users"],
+    children: &[
+        "event_log",
+        "audit",
+        "keyed_semaphore",
+        "keys",
+        "oauth",
+        "users",
+    ],
     ..RUNTIME
 };
 

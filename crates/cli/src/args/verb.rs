@@ -130,7 +130,7 @@ mod tests {
         ("quota", "create"),
         ("acl", "create list delete"),
         // A tenant is only a key of messages, and the broker keeps no list of them.
-        ("tenant", "create list update delete"),
+        ("tenant", "create update delete"),
         // These are not collections.
         ("cluster", "create list update delete"),
         ("repair", "create list update delete"),

@@ -18,6 +18,7 @@ pub(crate) mod consumer;
 pub(crate) mod definitions;
 pub(crate) mod demo;
 pub(crate) mod doctor;
+pub(crate) mod events;
 pub(crate) mod exchange;
 pub(crate) mod health;
 pub(crate) mod key;

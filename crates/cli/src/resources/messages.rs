@@ -129,6 +129,7 @@ pub(crate) fn lines(message: &Message) -> Vec<String> {
             lines.push(format!("  {name:<13} {value}"));
         }
     };
+    field("type", message.job_type.as_deref().unwrap_or_default());
     field("due", &message.due_at_ms.map(utc).unwrap_or_default());
     field("fairness key", &message.fairness_key);
     field("exchange", &message.exchange);

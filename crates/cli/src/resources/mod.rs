@@ -13,3 +13,4 @@ pub(crate) mod losses;
 pub(crate) mod message_details;
 pub(crate) mod messages;
 pub(crate) mod throttles;
+pub(crate) mod times;

@@ -39,7 +39,10 @@ fn http(broker: &Broker, request: &str, body: &Value) -> String {
 fn scrape() -> String {
     let options = ["--metrics-queues-max", "2", "--metrics-keys-max", "1"];
     let broker = Broker::start_with(temp_path(), &options);
-    let arguments = json!({"x-fairness-key": "tenant", "x-dead-letter-exchange": "amq.fanout"});
+    let arguments = json!({
+        "x-fairness-key": "tenant", "x-type-header": "tenant",
+        "x-dead-letter-exchange": "amq.fanout",
+    });
     for path in ["a%22%5Cb", "second", "third"] {
         http(
             &broker,
@@ -179,7 +182,8 @@ fn the_dashboard_shows_queues_whichever_node_reports_them() {
         });
     let series = metric_names(&text).into_iter().flat_map(|name| {
         [("a", "1+1x10 stale"), ("b", "_x11 1+1x10")].map(|(node, values)| {
-            let labels = format!(r#"job="tanda",instance="{node}",vhost="/",queue="q""#);
+            let queue = r#"vhost="/",queue="q",class="quiet",le="+Inf""#;
+            let labels = format!(r#"job="tanda",instance="{node}",{queue}"#);
             json!({"series": format!("{name}{{{labels}}}"), "values": values})
         })
     });

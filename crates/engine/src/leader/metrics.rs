@@ -85,8 +85,8 @@ impl Metrics {
 
     /// Counts a message that was taken for a consumer.
     #[inline]
-    pub(crate) fn on_taken(&self, queue: &mut Queue, slot: Slot) {
-        Jobs::on_delivery(queue, self.now, slot, &self.hasher);
+    pub(crate) fn on_taken(&self, queue: &mut Queue, slot: Slot, bytes_max: usize) {
+        Jobs::on_delivery(queue, self.now, slot, &self.hasher, bytes_max);
     }
 
     /// Counts a batch of publishes. One that waits for its script counts as accepted.

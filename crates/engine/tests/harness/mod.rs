@@ -398,10 +398,25 @@ impl Harness {
                     let contents = batch.items.iter().map(|it| Data::Content(it.at));
                     self.journal.reads.delivered.extend(contents);
                     self.engine.released(self.now, batch);
+                    if batch.has_types {
+                        self.show_contents(batch.clone());
+                    }
                 }
                 _ => {}
             }
         }
+    }
+
+    /// Does what a node does for a queue with job types.
+    fn show_contents(&mut self, mut batch: DeliveryBatch) {
+        for item in &mut batch.items {
+            if item.at != tanda_model::DeliveryItem::RESOLVED {
+                let content = self.journal.content(item.at, item.len).unwrap_or_default();
+                (item.chunk, item.start) = (batch.chunks.len().try_into().unwrap(), 0);
+                batch.chunks.push(content.into());
+            }
+        }
+        self.engine.conditions().on_contents(&batch);
     }
 
     /// Runs the engine until idle.

@@ -195,6 +195,10 @@ fn cursor(request: &mut AdminRequest) -> Option<&mut u32> {
     | Work(work::Request::SampleVhostMemory(work::SampleVhostMemory { from }))
     | Work(work::Request::SampleLargeQueues(work::SampleLargeQueues { from }))
     | Work(work::Request::SampleTenant(work::SampleTenant { from, .. }))
+    | Work(work::Request::SampleTimes(work::SampleTimes { from, .. }))
+    | Work(work::Request::SampleRunning(work::SampleRunning { from, .. }))
+    | Work(work::Request::SampleTenants(work::SampleTenants { from, .. }))
+    | Work(work::Request::SampleLateAcks(work::SampleLateAcks { from }))
     | Work(work::Request::SampleWork(work::SampleWork { from, .. }))
     | Consumers(consumers::Request::ListConsumers(consumers::ListConsumers {
         from: consumers::Cursor { queue: from, .. },
@@ -236,6 +240,10 @@ pub(super) fn continue_list(reply: &mut AdminReply, group: GroupId, next: Option
     | Work(work::Reply::SampleLargeQueues(monitor::Slice { next, .. }))
     | Work(work::Reply::SampleJobBatches(monitor::Slice { next, .. }))
     | Work(work::Reply::SampleTenant(monitor::Slice { next, .. }))
+    | Work(work::Reply::SampleTimes(monitor::Slice { next, .. }))
+    | Work(work::Reply::SampleRunning(monitor::Slice { next, .. }))
+    | Work(work::Reply::SampleTenants(monitor::Slice { next, .. }))
+    | Work(work::Reply::SampleLateAcks(monitor::Slice { next, .. }))
     | Work(work::Reply::SampleWork(monitor::Slice { next, .. }))
     | Monitor(monitor::Reply::SampleQueues(monitor::Slice { next, .. })) = &mut **reply
     {

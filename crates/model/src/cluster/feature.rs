@@ -158,6 +158,8 @@ features! {
     BlockedBatches since 5,
     /// A restore can ask which jobs a queue knows by their deduplication keys.
     KnownJobs since 5,
+    /// Requests can read the times, types and tenants of [`crate::manage::times`].
+    JobTimes since 5,
 }
 
 impl Feature {

@@ -386,6 +386,7 @@ impl AdminRequest {
                 manage::Request::JobBatches(it) => it.queue(),
                 Work(manage::work::Request::ShowWork(it)) => (it.vhost, &it.name),
                 Work(manage::work::Request::ShowJobs(it)) => (it.vhost, &it.name),
+                Work(manage::work::Request::ShowTimes(it)) => (it.vhost, &it.name),
                 Work(manage::work::Request::ShowShares(it)) => (it.vhost, &it.name),
                 Import(manage::import::Request::ImportMessages(it)) => (it.batch.vhost, &it.name),
                 Import(manage::import::Request::CheckImport(it)) => (it.vhost, &it.name),

@@ -28,7 +28,7 @@ pub use envelope::Envelope;
 use fila::Fila;
 use serde::{Deserialize, Serialize};
 use tanda_base::encode::put_short;
-use tanda_wire::amqp::Properties;
+use tanda_wire::amqp::{Properties, Value};
 use tanda_wire::mapping::{FireMessage, write_fila_headers_of_amqp, write_fila_headers_of_fire};
 
 use self::fila::Pairs;
@@ -121,6 +121,21 @@ impl<'a> Content<'a> {
                 found.map(|(_, value)| Cow::Owned(value.to_vec()))
             }
         }
+    }
+
+    /// Like [`Self::header`], but does not convert the other headers to find an AMQP text.
+    #[must_use]
+    #[inline]
+    pub fn text_header(self, name: &str) -> Option<Cow<'a, [u8]>> {
+        if self.form == Form::Amqp
+            && !name.starts_with("amqp.")
+            && let Ok(properties) = Properties::decode(self.properties())
+            && let Some(Ok(Some(Value::LongString(text)))) =
+                properties.headers().map(|it| it.find(name.as_bytes()))
+        {
+            return Some(Cow::Borrowed(text.as_bytes()));
+        }
+        self.header(name.as_bytes())
     }
 
     /// Returns exchange and routing key without parsing the rest.

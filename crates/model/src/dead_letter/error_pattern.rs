@@ -5,6 +5,18 @@ const CODE_PREFIXES: [&str; 8] = [
     "code", "errno", "error", "http", "returned", "smtp", "sqlstate", "status",
 ];
 const CODE_BYTES_MAX: usize = 5;
+const NUMBER_MARKS: [char; 4] = ['.', ',', ':', '-'];
+const UNITS: [&str; 9] = [
+    "ms",
+    "milliseconds",
+    "s",
+    "seconds",
+    "bytes",
+    "kb",
+    "mb",
+    "items",
+    "rows",
+];
 const UUID_BYTES: usize = 36;
 
 /// The error with `*` for each ID and number. A pattern is its own pattern, so a filter accepts
@@ -20,7 +32,8 @@ pub fn error_pattern(error: &str) -> String {
             rest.bytes().take_while(u8::is_ascii_alphanumeric).count()
         };
         let (token, after) = rest.split_at(len.max(first.len_utf8()));
-        let is_code = expects_code && len <= CODE_BYTES_MAX;
+        let before = error.get(..error.len() - rest.len()).unwrap_or_default();
+        let is_code = expects_code && len <= CODE_BYTES_MAX || is_status(before, token, after);
         let is_masked = starts_with_uuid(token) || is_variable(token) && !is_code;
         pattern.push_str(if is_masked { "*" } else { token });
         if len > 0 {
@@ -31,6 +44,27 @@ pub fn error_pattern(error: &str) -> String {
         rest = after;
     }
     pattern
+}
+
+/// Whether a token is a status code of HTTP or SMTP, and not a quantity or a part of a number.
+fn is_status(before: &str, token: &str, after: &str) -> bool {
+    let is_known = token.len() == 3
+        && matches!(
+            token.parse::<u16>(),
+            Ok(301..=308 | 400..=431 | 450..=455 | 499..=511 | 520..=530 | 550..=554)
+        );
+    if !is_known {
+        return false;
+    }
+    let is_digit = |it: char| it.is_ascii_digit();
+    let mut words = after
+        .trim_start_matches(' ')
+        .split(|it: char| !it.is_ascii_alphabetic());
+    let unit = words.next().unwrap_or_default();
+    !before.ends_with(['#', '/', '_', '$'])
+        && !(before.strip_suffix(NUMBER_MARKS)).is_some_and(|it| it.ends_with(is_digit))
+        && !(after.strip_prefix(NUMBER_MARKS)).is_some_and(|it| it.starts_with(is_digit))
+        && !UNITS.iter().any(|it| it.eq_ignore_ascii_case(unit))
 }
 
 fn starts_with_uuid(text: &str) -> bool {

@@ -71,6 +71,7 @@ pub mod settings;
 pub mod shares;
 pub mod tenant;
 pub mod throttles;
+pub mod times;
 pub mod work;
 
 /// A management request.

@@ -11,9 +11,10 @@ use super::monitor::Slice;
 use super::outcomes::JobReport;
 use super::shares::ShareReport;
 use super::tenant::TenantSample;
+use super::times::{LateAcks, QueueRows, QueueTimes, RunningRow, TenantOrder, TenantRow};
 use crate::cost::CostFaults;
 use crate::throttle::faults::ThrottleFaults;
-use crate::{MessageId, QueueNotFound, StateKind, VhostId};
+use crate::{MessageId, QueueId, QueueNotFound, StateKind, VhostId};
 
 /// The most cooldowns in a [`WorkReport`].
 pub const REPORTED_COOLDOWNS_MAX: usize = 1024;
@@ -105,6 +106,64 @@ family! { Work:
         /// Selects one queue.
         name: Option<String>,
     } -> BTreeSet<String>;
+    /// Reports the times of one queue. This and the next four need [`crate::Feature::JobTimes`].
+    ShowTimes {
+        /// The virtual host.
+        vhost: VhostId,
+        /// The queue's name.
+        name: String,
+    } -> Result<Box<QueueTimes>, QueueNotFound>;
+    /// Like [`super::monitor::SampleQueues`], for the times of some queues.
+    SampleTimes {
+        /// 0, or the `next` of the previous slice.
+        from: u32,
+        /// The queues.
+        queues: BTreeSet<QueueId>,
+        /// The most types of each queue.
+        types_max: usize,
+    } -> Slice<Vec<QueueTimes>>;
+    /// Like [`super::monitor::SampleQueues`], for the oldest leases of each queue.
+    SampleRunning {
+        /// 0, or the `next` of the previous slice.
+        from: u32,
+        /// The queues.
+        scope: QueueScope,
+        /// The most leases of each queue.
+        limit: usize,
+    } -> Slice<Vec<QueueRows<RunningRow>>>;
+    /// Like [`super::monitor::SampleQueues`], for the first tenants of each queue.
+    SampleTenants {
+        /// 0, or the `next` of the previous slice.
+        from: u32,
+        /// The queues.
+        scope: QueueScope,
+        /// Which tenants come first.
+        order: TenantOrder,
+        /// Selects one fairness key.
+        key: Option<String>,
+    } -> Slice<Vec<QueueRows<TenantRow>>>;
+    /// Like [`super::monitor::SampleQueues`], for the queues that have [`LateAcks`].
+    SampleLateAcks {
+        /// 0, or the `next` of the previous slice.
+        from: u32,
+    } -> Slice<Vec<LateAcks>>;
+}
+
+/// Selects the queues that match every field.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct QueueScope {
+    /// The virtual host.
+    pub vhost: Option<VhostId>,
+    /// The queue's name.
+    pub name: Option<String>,
+}
+
+impl QueueScope {
+    /// Whether a queue is selected.
+    #[must_use]
+    pub fn includes(&self, vhost: VhostId, name: &str) -> bool {
+        self.vhost.is_none_or(|it| it == vhost) && self.name.as_ref().is_none_or(|it| it == name)
+    }
 }
 
 /// The queues of a [`SampleWork`].
@@ -229,6 +288,22 @@ impl Reply {
             Self::SampleVhostMemory(slice) => slice.part.len() * KEY_BYTES,
             Self::SampleLargeQueues(slice) => slice.part.len() * KEY_BYTES,
             Self::ListFinalJobQueues(names) => names.len() * KEY_BYTES,
+            Self::ShowTimes(it) => it.as_ref().map_or(0, |it| (it.types.len() + 2) * KEY_BYTES),
+            Self::SampleTimes(slice) => {
+                slice
+                    .part
+                    .iter()
+                    .map(|it| it.types.len() + 2)
+                    .sum::<usize>()
+                    * KEY_BYTES
+            }
+            Self::SampleRunning(slice) => {
+                slice.part.iter().map(|it| it.rows.len()).sum::<usize>() * KEY_BYTES
+            }
+            Self::SampleTenants(slice) => {
+                slice.part.iter().map(|it| it.rows.len()).sum::<usize>() * KEY_BYTES
+            }
+            Self::SampleLateAcks(slice) => slice.part.len() * KEY_BYTES,
             Self::SampleTenant(slice) => slice.part.len() * KEY_BYTES,
             Self::SampleTimingFaults(slice) => size_of_val(slice.part.as_slice()),
             Self::SampleWork(slice) => size_of_val(slice.part.as_slice()),

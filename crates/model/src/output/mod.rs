@@ -174,6 +174,9 @@ pub struct DeliveryBatch {
     pub keys: Vec<u8>,
     /// The batch is charged to throttles: call `Engine::released` when it is sent.
     pub throttled: bool,
+    /// The queue counts job types: call `Conditions::on_contents` once the contents are read.
+    #[serde(skip)]
+    pub has_types: bool,
     /// What consumers receive as `x-delivery-count`.
     pub delivery_count: DeliveryCount,
     /// Buffers holding the contents. The node adds those stored in the log.

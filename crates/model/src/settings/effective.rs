@@ -105,6 +105,7 @@ pub struct QueueSettings {
     /// `None` if nothing counts costs.
     pub costs: Option<Arc<CostRule>>,
     pub history: HistoryMode,
+    pub type_header: Option<Arc<str>>,
     pub throttles: Option<Arc<Vec<ThrottleSpec>>>,
     pub durability: DeliveryDurability,
     pub reclaim_grace_ms: u64,
@@ -177,6 +178,7 @@ impl QueueSettings {
             shares_time: from.is(S::Fairness, "time"),
             costs: costs(from).map(Arc::new),
             history: history_mode(from),
+            type_header: header(from, S::TypeHeader),
             throttles: throttles(from),
             durability: match from.is(S::Durability, "fast") {
                 true => DeliveryDurability::Fast,

@@ -260,6 +260,8 @@ settings! {
         /// The queue needs attention once a due message has waited this long, and not for shorter
         /// waits.
         MaxWait = "max-wait", duration(1), PLAIN, since: 3;
+        /// The header with a job's type. The queue then counts and times each type.
+        TypeHeader = "type-header", Header, PLAIN, since: 5, is_inherited: true;
         /// The queue needs no attention when messages expire, overflow or are rejected.
         ExpectDrops = "expect-drops", Flag, PLAIN, since: 3, defaults: [Is(false); 3];
         /// How long a Fila or Amaquet consumer may hold a message without extending its lease.

@@ -3,6 +3,7 @@
 pub mod counts;
 pub mod expired_queues;
 pub mod explanation;
+pub mod histogram;
 pub mod ledger;
 pub mod meter;
 

@@ -431,7 +431,7 @@ options! {
 
     /// Maximum queues with their own series in `/metrics`: half the longest, half the busiest.
     metrics_queues_max: u32 = "metrics.queues_max", "500", "0" ..= "10000";
-    /// Maximum fairness keys per queue with their own series in `/metrics`.
+    /// Maximum tenants, and job types, per queue with their own series in `/metrics`.
     metrics_keys_max: u32 = "metrics.keys_max", "10", "0" ..= "200";
     /// How long a queue must be stuck or failing until `tanda status` and the web UI list it. The
     /// setting `max-wait` gives a single queue its own limit on waiting.

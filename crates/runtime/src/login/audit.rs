@@ -1,20 +1,25 @@
-//! The audit log: changes to credentials and denied requests. Its lines start with `audit:`, have
-//! the target `audit`, ignore `log.level` and never contain secrets.
+//! The audit log: changes and denied requests. Its lines start with `audit:`, have the
+//! target `audit`, ignore `log.level` and never contain secrets.
 
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use tanda_session::audit::{AuditEvent, AuditOutcome};
+use tanda_api::event::{Event, EventKind};
+use tanda_session::audit::{AuditEvent, AuditOutcome, QueueAction};
 use tokio::time::Instant;
 
-use crate::{listen::ClientAddr, logging::AUDIT_TARGET};
+use super::event_log::{self, EventLog};
+use crate::{clock::Clock, listen::ClientAddr, logging::AUDIT_TARGET};
 
 /// Rate limit for logging denials, since peers can cause any number of them.
 const DENIALS_PER_SECOND: u32 = 10;
 
 /// The audit log, which limits the rate of its denial lines.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct Audit {
+    /// The changes that operators can list.
+    pub events: EventLog,
+    clock: Clock,
     denials: Mutex<Denials>,
 }
 
@@ -27,8 +32,37 @@ struct Denials {
 }
 
 impl Audit {
+    /// A memory limit of 0 is none.
+    #[must_use]
+    pub fn new(clock: Clock, memory_limit_bytes: u64) -> Self {
+        Self {
+            events: EventLog::new(memory_limit_bytes),
+            clock,
+            denials: Mutex::default(),
+        }
+    }
+
+    /// Adds an event that happens now to [`Self::events`].
+    pub fn record(&self, event: Event) {
+        let at_ms = self.clock.wall_now().0;
+        self.events.push(Event { at_ms, ..event });
+    }
+
     /// Logs an event, unless it is a denial over the rate limit.
     pub fn note(&self, peer: Option<ClientAddr>, event: &AuditEvent) {
+        let change = event.request.as_ref().map(|(action, vhost)| {
+            let (kind, summary) = match action {
+                QueueAction::Purge => (EventKind::Purge, "requested a purge"),
+                QueueAction::Redrive => (EventKind::Redrive, "requested a redrive"),
+                QueueAction::UpdateQueue => (EventKind::Settings, "requested other settings"),
+            };
+            Event::new(kind, summary).of_queue(vhost, &event.object)
+        });
+        self.note_change(peer, event, change);
+    }
+
+    /// Like [`Self::note`], and records the change unless it was refused.
+    pub fn note_change(&self, peer: Option<ClientAddr>, event: &AuditEvent, change: Option<Event>) {
         let untold = if event.is_denial() {
             let mut denials = self.denials.lock();
             let Some(untold) = denials.note(Instant::now()) else {
@@ -38,7 +72,15 @@ impl Audit {
         } else {
             0
         };
-        write(peer, event);
+        let change = change.map(event_log::shortened);
+        write(peer, event, change.as_ref().and_then(Event::changes_text));
+        if let (Some(change), AuditOutcome::Done | AuditOutcome::Requested) =
+            (change, event.outcome)
+        {
+            let key = event.by.as_ref().map(|it| it.name.to_string());
+            let actor = key.or_else(|| event.user.clone());
+            self.record(Event { actor, ..change });
+        }
         if untold > 0 {
             tracing::info!(target: AUDIT_TARGET, untold, "audit: denials that were not logged");
         }
@@ -53,6 +95,8 @@ pub struct Attempt<'a> {
     pub peer: Option<ClientAddr>,
     /// The event, with the outcome that applies unless the attempt succeeds.
     pub event: AuditEvent,
+    /// What a success changes.
+    pub change: Option<Event>,
 }
 
 impl Attempt<'_> {
@@ -64,17 +108,18 @@ impl Attempt<'_> {
 
 impl Drop for Attempt<'_> {
     fn drop(&mut self) {
-        self.audit.note(self.peer, &self.event);
+        (self.audit).note_change(self.peer, &self.event, self.change.take());
     }
 }
 
-fn write(peer: Option<ClientAddr>, event: &AuditEvent) {
+fn write(peer: Option<ClientAddr>, event: &AuditEvent, changes: Option<String>) {
     let AuditEvent {
         by,
         user,
         action,
         object,
         outcome,
+        request: _,
     } = event;
     let proxy_address = peer.and_then(|it| it.proxy).map(|it| it.to_string());
     let peer = peer.map_or_else(|| "-".to_owned(), |peer| peer.addr.to_string());
@@ -86,6 +131,7 @@ fn write(peer: Option<ClientAddr>, event: &AuditEvent) {
     let user = user.as_deref().unwrap_or_default();
     let (outcome, reason) = match outcome {
         AuditOutcome::Done => ("done", ""),
+        AuditOutcome::Requested => ("requested", ""),
         AuditOutcome::Refused(reason) => ("refused", *reason),
         AuditOutcome::Forbidden => ("forbidden", ""),
         AuditOutcome::Denied(error) => ("denied", error.reason()),
@@ -101,6 +147,7 @@ fn write(peer: Option<ClientAddr>, event: &AuditEvent) {
         object = &**object,
         outcome,
         reason,
+        changes,
         "audit: {action}"
     );
 }

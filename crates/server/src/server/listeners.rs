@@ -4,6 +4,7 @@ use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use tanda_management::http;
 use tanda_model::VhostId;
+use tanda_runtime::login::audit::Audit;
 use tanda_runtime::{
     client::LocalClient,
     clock::{Clock, ClockWatcher},
@@ -247,7 +248,7 @@ impl ListenerDeps {
                 self.shard.connection_bytes(),
             ),
             authenticator: Arc::clone(&self.authenticator),
-            audit: Arc::default(),
+            audit: Arc::new(Audit::new(self.clock.clone(), self.config.memory_limit.0)),
             registry: Arc::default(),
         }
     }

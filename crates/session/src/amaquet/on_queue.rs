@@ -21,6 +21,7 @@ use super::message::{Address, append, write_message};
 use super::queue_replies::{GivenId, no_queue};
 use super::queue_settings;
 use crate::Actor;
+use crate::audit::QueueAction;
 
 impl Link {
     /// Starts a queue command.
@@ -71,6 +72,7 @@ impl Link {
                     count: it.count,
                     reclassify: Reclassify::All,
                 };
+                self.audit_request(QueueAction::Redrive, &it.queue.0);
                 self.ask(admitted, Call::Redrive(text(&it.queue.0)), request)
             }
             Command::QueueDelete(it) => {

@@ -12,6 +12,7 @@ use super::names;
 use super::open::{CallOrigin, Open};
 use super::pending::Call;
 use crate::amqp_family::{AmqpFamily, topology};
+use crate::audit::QueueAction;
 use crate::login::Permission;
 
 impl Open {
@@ -174,6 +175,7 @@ impl Open {
     ) -> Result<(), Fault> {
         let name = self.queue_name(number, purge.queue)?;
         link.authorize(Permission::Read, "queue", &name)?;
+        link.audit_request(QueueAction::Purge, &name);
         let vhost = link.access.vhost;
         let to = CallOrigin::new(number, queue::Purge::ID, purge.no_wait);
         let request = AdminRequest::Purge { vhost, name };

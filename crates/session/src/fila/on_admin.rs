@@ -1,5 +1,6 @@
 //! Admin requests for queues and runtime configuration.
 
+use crate::audit::QueueAction;
 use tanda_model::{AdminRequest, ConfigRequest};
 use tanda_wire::fila::ErrorCode;
 use tanda_wire::fila::config::{GetConfig, ListConfig, SetConfig};
@@ -40,6 +41,7 @@ pub(super) fn on_update_queue(link: &mut Link, call: &RawRequest) {
     };
     match queue_settings::changes(&frame) {
         Ok(changes) => {
+            link.audit_request(QueueAction::UpdateQueue, frame.queue);
             let (name, changes) = (frame.queue.to_owned(), Box::new(changes));
             link.ask(
                 call.request_id,
@@ -116,6 +118,7 @@ pub(super) fn on_redrive(link: &mut Link, call: &RawRequest) {
             return link.outbound.body(call.request_id, &result);
         }
     };
+    link.audit_request(QueueAction::Redrive, frame.dlq_queue);
     let (name, count) = (frame.dlq_queue.to_owned(), frame.count);
     link.ask(
         call.request_id,

@@ -17,6 +17,7 @@ use super::link::Link;
 use super::open::Open;
 use super::pending::{Call, Waiting};
 use crate::amqp_family::{AmqpFamily, topology};
+use crate::audit::QueueAction;
 use crate::login::Permission;
 use crate::permits::has_script;
 
@@ -119,6 +120,7 @@ impl Open {
     ) -> Result<(), Fault> {
         let name = name(purge.name)?;
         link.authorize(Permission::Read, "queue", &name)?;
+        link.audit_request(QueueAction::Purge, &name);
         let vhost = link.access.vhost;
         self.call(
             link,

@@ -9,7 +9,7 @@ use tanda_model::{
 
 use super::{Access, KeyAccess, Protocol};
 use crate::access_token::TokenError;
-use crate::audit::{AuditEvent, AuditOutcome};
+use crate::audit::{AuditEvent, AuditOutcome, QueueAction};
 use crate::outflow::Outflow;
 use crate::quota::Admission;
 use crate::requests::Requests;
@@ -172,6 +172,16 @@ impl<P: Protocol> Link<P> {
         if !event.is_denial() || self.audit.len() < DENIALS_MAX {
             self.audit.push(event);
         }
+    }
+
+    #[cold]
+    pub(crate) fn audit_request(&mut self, action: QueueAction, queue: &str) {
+        let status = P::status(self, None);
+        let event = AuditEvent::new(None, format!("{action:?}"), queue, AuditOutcome::Requested);
+        self.audit(AuditEvent {
+            request: Some((action, status.vhost)),
+            ..event.by_user(Some(&status.user))
+        });
     }
 
     /// Audits the reason for a rejected login, which the peer is not told.

@@ -71,6 +71,8 @@ impl Queue {
             ],
             Self::Tenants => vec![
                 (Setting::Fairness, "time".into()),
+                // Every job has a new type.
+                (Setting::TypeHeader, GROUP_HEADER.into()),
                 (Setting::MaxInFlightPerKey, 1_u64.into()),
                 (Setting::CooldownAfter, 1_u64.into()),
                 (Setting::CooldownInitial, 50_u64.into()),

@@ -18,11 +18,12 @@ pub(crate) const PRIORITY_HEADER: &str = "priority";
 /// The fairness keys that get controls; `None` is the whole queue.
 pub(crate) const CONTROLLED: [Option<&str>; 5] =
     [None, Some(""), Some("0"), Some("1"), Some("script-0")];
-/// The pair test draws these from own streams, so that they change no seed of the other tests.
+/// The pair test and the ageing test set these themselves, so that they change no other seed.
 pub(crate) const DRAWN_SEPARATELY: &[Setting] = &[
     Setting::BatchHeader,
     Setting::BatchRetention,
     Setting::CostHeader,
+    Setting::TypeHeader,
 ];
 
 /// A source queue with its dead-letter targets.
@@ -196,7 +197,7 @@ impl Family {
             S::RetryJitter => random.between(0, 100).into(),
             S::DueHeader => DUE_HEADER.into(),
             S::TtlHeader => TTL_HEADER.into(),
-            S::PriorityHeader | S::CostHeader => PRIORITY_HEADER.into(),
+            S::PriorityHeader | S::CostHeader | S::TypeHeader => PRIORITY_HEADER.into(),
             S::Fairness => random.one_of(&["deliveries", "time"]).into(),
             S::FairnessKey => GROUP_HEADER.into(),
             S::DedupKey if random.one_in(4) => key(random, TAG_HEADER, KeyKind::IdempotencyKey),

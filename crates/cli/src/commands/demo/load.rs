@@ -9,7 +9,7 @@ use tokio::{
     time::{MissedTickBehavior, interval, sleep},
 };
 
-use super::{JOBS, ORDERS, REPORTS, WEBHOOKS};
+use super::{JOBS, ORDERS, REPORTS, TYPE_HEADER, WEBHOOKS};
 use crate::{
     connect::{HttpClient, Target},
     failure::Failure,
@@ -101,13 +101,17 @@ fn messages(tick: u64) -> Vec<Message> {
             );
         }
     }
-    let order =
-        message(ORDERS, "acme", "charge", tick).header("account", format!("A-{}", tick % 7));
+    let task = if tick % 200 == 10 {
+        "invoice"
+    } else {
+        "charge"
+    };
+    let order = message(ORDERS, "acme", task, tick).header("account", format!("A-{}", tick % 7));
     all.push(match tick % 200 {
-        0 | 100 => order.header("fail", format!("order {tick}: the card has expired")),
+        0 | 100 => order.header("fail", format!("order #{tick}: the card has expired")),
         10 => order.header(
             "fail",
-            format!("order {tick}: the tax service returned 503"),
+            format!("order #{tick}: the tax service answered 503"),
         ),
         _ => order,
     });
@@ -116,7 +120,8 @@ fn messages(tick: u64) -> Vec<Message> {
 
 fn message(queue: &str, tenant: &str, task: &str, tick: u64) -> Message {
     let payload = json!({"task": task, "tenant": tenant, "tick": tick}).to_string();
-    Message::to(queue).fairness_key(tenant).payload(payload)
+    let message = Message::to(queue).fairness_key(tenant);
+    message.header(TYPE_HEADER, task).payload(payload)
 }
 
 fn webhook(tenant: &str, tick: u64) -> Message {

@@ -5,6 +5,7 @@ mod load;
 use std::time::Duration;
 
 use clap::Args;
+use hyper::Method;
 use serde_json::json;
 use tanda_client::{
     Client, ErrorCode, PropertyKey,
@@ -17,6 +18,7 @@ use crate::{
     failure::Failure,
     input::StopSignals,
     output::{self, Output},
+    text::note,
 };
 
 const JOBS: &str = "tanda-demo.jobs";
@@ -25,6 +27,7 @@ const ORDERS: &str = "tanda-demo.orders";
 const REPORTS: &str = "tanda-demo.reports";
 const AUDIT: &str = "tanda-demo.audit";
 const EVENTS: &str = "tanda-demo.events";
+const TYPE_HEADER: &str = "task";
 
 /// Each queue and what it shows.
 const QUEUES: [(&str, &str); 5] = [
@@ -70,6 +73,7 @@ pub(crate) async fn run(args: DemoArgs, mut target: Target) -> Result<(), Failur
     let http = target.http()?;
     http.check_broker().await?;
     create_queues(&client).await?;
+    count_types(&http, vhost.as_deref()).await?;
     let exchange = create_exchange(&http, vhost.as_deref()).await?;
     announce(&target)?;
 
@@ -107,6 +111,25 @@ async fn create_queues(client: &Client) -> Result<(), Failure> {
     Ok(())
 }
 
+/// The changes are also the demo's first events. An older broker runs the demo without types.
+async fn count_types(http: &HttpClient, vhost: Option<&str>) -> Result<(), Failure> {
+    let change = json!({"type-header": TYPE_HEADER});
+    for queue in [JOBS, REPORTS, WEBHOOKS, ORDERS] {
+        let path = format!("{}/settings", queue_path(vhost, queue));
+        match http.call_recent(Method::PATCH, &path, Some(&change)).await {
+            Ok(_) => {}
+            Err(Failure::Refused(cause)) => {
+                note(format_args!(
+                    "warning: the demo shows no job types: {cause}"
+                ));
+                break;
+            }
+            Err(failure) => return Err(failure),
+        }
+    }
+    Ok(())
+}
+
 /// Creates the exchange and its queue in the virtual host of the other queues. Returns the
 /// exchange's path.
 async fn create_exchange(http: &HttpClient, vhost: Option<&str>) -> Result<String, Failure> {
@@ -137,6 +160,9 @@ fn announce(target: &Target) -> Result<(), Failure> {
     for (name, shows) in QUEUES {
         out.line(format_args!("  {name:<21}{shows}"))?;
     }
+    out.line(
+        "Try `tanda message running`, `tanda tenant list`, `tanda queue show` and `tanda events`.",
+    )?;
     out.line("After a minute or two, the overview and `tanda status` list what needs attention.")?;
     out.flush()
 }

@@ -3,7 +3,7 @@
 use clap::Args;
 use hyper::Method;
 use serde_json::json;
-use tanda_api::dead_letters::DeadLetterGroups;
+use tanda_api::dead_letters::{DeadLetterGroup, DeadLetterGroups};
 
 use crate::{
     connect::{HttpClient, Target, decode, queue_path, segment},
@@ -91,16 +91,13 @@ fn print(all: DeadLetterGroups, name: &str, holder: &str, is_json: bool) -> Resu
              dead-letter target."
         ))?;
     } else {
-        let mut table = Table::new(&["COUNT", "FROM", "REASON", "ERROR"], &[]);
-        for group in all.groups {
-            table.row([
-                grouped(group.count),
-                group.queues.join(", "),
-                group.reason,
-                group.error,
-            ]);
+        out.table(&table(&all.groups))?;
+        if let Some(it) = all.groups.iter().flat_map(|it| &it.types).next() {
+            out.line(format_args!(
+                "--header {}=TYPE selects one type.",
+                it.header
+            ))?;
         }
-        out.table(&table)?;
         if holder != name {
             out.line(format_args!(
                 "These dead letters are in the queue {holder:?}."
@@ -114,4 +111,31 @@ fn print(all: DeadLetterGroups, name: &str, holder: &str, is_json: bool) -> Resu
         }
     }
     out.flush()
+}
+
+/// With types, each type of a group has its own row.
+fn table(groups: &[DeadLetterGroup]) -> Table {
+    let has_types = groups.iter().any(|it| !it.types.is_empty());
+    let mut rows = Vec::new();
+    for group in groups {
+        rows.extend(group.types.iter().map(|it| (it.count, &*it.name, group)));
+        let rest = group
+            .count
+            .saturating_sub(group.types.iter().map(|it| it.count).sum());
+        rows.extend((rest > 0).then_some((rest, "-", group)));
+    }
+    rows.sort_by_key(|it| std::cmp::Reverse(it.0));
+    let mut headings = vec!["COUNT", "FROM", "TYPE", "REASON", "ERROR"];
+    headings.retain(|it| has_types || *it != "TYPE");
+    let mut table = Table::new(&headings, &[]);
+    for (count, name, group) in rows {
+        let mut cells = vec![grouped(count), group.queues.join(", ")];
+        cells.extend(has_types.then(|| name.to_owned()));
+        table.row(
+            cells
+                .into_iter()
+                .chain([group.reason.clone(), group.error.clone()]),
+        );
+    }
+    table
 }

@@ -18,6 +18,7 @@ use crate::{
         effective_settings::Effective,
         health,
         throttles::{limits, summaries, summary_json},
+        times,
     },
     text::{Table, counted, grouped, key_parts, printable, timestamps},
 };
@@ -46,6 +47,7 @@ pub(super) async fn run(args: ShowArgs, mut target: Target) -> Result<(), Failur
     let controls = api.read(&format!("{path}/controls")).await?;
     let stats_path = format!("{}/stats", queue_path(Some(&details.vhost), &name));
     let stats: Stats = decode(&api.read(&stats_path).await?)?;
+    let times = times::read(&api, &format!("{path}/times")).await?;
     let throttles = summaries(&stats.throttles);
     let mut keys = stats.fairness_keys;
     keys.sort_by(|a, b| b.pending.cmp(&a.pending).then_with(|| a.key.cmp(&b.key)));
@@ -54,6 +56,7 @@ pub(super) async fn run(args: ShowArgs, mut target: Target) -> Result<(), Failur
         if let Some(fields) = response.as_object_mut() {
             fields.extend(declaration.0);
             fields.insert("settings".to_owned(), json!(settings.0.settings));
+            fields.extend(times.map(|it| ("times".to_owned(), it)));
             fields.insert("controls".to_owned(), controls);
             let keys = keys.iter().map(key_json).collect();
             fields.insert("fairness_keys".to_owned(), keys);
@@ -72,6 +75,9 @@ pub(super) async fn run(args: ShowArgs, mut target: Target) -> Result<(), Failur
     out.section(&settings.table())?;
     if let Some(ledger) = &details.ledger {
         out.section(&ledger::table(ledger))?;
+    }
+    if let Some(it) = &times {
+        times::print_queue(&mut out, &decode(it)?)?;
     }
     let controls = decode(&controls)?;
     print_controls(&mut out, &controls)?;

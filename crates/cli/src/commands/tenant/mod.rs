@@ -1,6 +1,7 @@
 //! `tanda tenant`. The commands that change a tenant call the routes of each of its queues.
 
 mod client;
+mod list;
 mod pause;
 mod remove;
 mod show;
@@ -11,6 +12,8 @@ use crate::{connect::Target, failure::Failure};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum TenantCommand {
+    /// List the tenants with the largest backlog, the longest wait or the most failures.
+    List(list::ListArgs),
     /// Show a tenant's backlog and why it waits, dead letters, limits, batches and schedules.
     Show(show::ShowArgs),
     /// Stop delivering a tenant's messages in all queues.
@@ -41,6 +44,7 @@ fn parse_key(text: &str) -> Result<String, &'static str> {
 
 pub(crate) async fn run(command: TenantCommand, target: Target) -> Result<(), Failure> {
     match command {
+        TenantCommand::List(args) => list::run(args, target).await,
         TenantCommand::Show(args) => show::run(args, target).await,
         TenantCommand::Pause(args) => pause::pause(args, target).await,
         TenantCommand::Resume(tenant) => pause::resume(tenant, target).await,

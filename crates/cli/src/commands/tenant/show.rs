@@ -1,7 +1,9 @@
 //! `tanda tenant show`.
 
 use clap::{Args, builder::NonEmptyStringValueParser};
+use serde_json::json;
 use tanda_api::tenant::{Tenant, TenantControls, TenantMessages, TenantQueue};
+use tanda_api::times::{RecentPercentiles, TenantList};
 use tanda_text::{durations::rough, grouped};
 
 use super::{KeyArg, client::TenantClient};
@@ -9,12 +11,14 @@ use crate::{
     connect::{Target, decode, segment},
     failure::Failure,
     output::{Output, json_or_text},
-    resources::{message_details, throttles::overrides_table},
+    resources::{message_details, throttles::overrides_table, times},
     text::{Table, counted, note},
 };
 
 /// The queues that one sentence names.
 const NAMED_MAX: usize = 5;
+/// The broker has no times of a longer key.
+const TIMED_KEY_BYTES_MAX: usize = 255;
 
 #[derive(Args, Debug)]
 pub(crate) struct ShowArgs {
@@ -30,11 +34,32 @@ pub(super) async fn run(args: ShowArgs, mut target: Target) -> Result<(), Failur
     if let Some(key) = args.idempotency_key {
         return find_job(&client, &key, target.json).await;
     }
-    let response = client.read("").await?;
+    let mut response = client.read("").await?;
     let tenant: Tenant = decode(&response)?;
-    json_or_text(target.json, &response, |out| print(out, &tenant))?;
+    let wait = read_wait(&client, &tenant.vhost).await?;
+    if let Some((fields, wait)) = response.as_object_mut().zip(wait) {
+        fields.insert("wait".to_owned(), json!(wait));
+    }
+    json_or_text(target.json, &response, |out| {
+        print(out, &tenant)?;
+        out.section(&times::table(&[("wait", wait.unwrap_or_default())]))
+    })?;
     warn_of(&tenant.unavailable_queues, "these queues are unavailable");
     Ok(())
+}
+
+async fn read_wait(
+    client: &TenantClient,
+    vhost: &str,
+) -> Result<Option<RecentPercentiles>, Failure> {
+    if client.key.len() > TIMED_KEY_BYTES_MAX {
+        return Ok(None);
+    }
+    let (vhost, key) = (segment(vhost), segment(&client.key));
+    let path = format!("/api/tanda/vhosts/{vhost}/tenants?fairness_key={key}");
+    let response = times::read(&client.api, &path).await?;
+    let list: Option<TenantList> = response.as_ref().map(decode).transpose()?;
+    Ok(list.and_then(|it| Some(it.tenants.first()?.wait)))
 }
 
 async fn find_job(client: &TenantClient, key: &str, is_json: bool) -> Result<(), Failure> {

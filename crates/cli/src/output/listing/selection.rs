@@ -81,7 +81,7 @@ impl<'a> Filter<'a> {
         let ((name, text), accepted) = first.unwrap_or((("name", condition), None));
         let (column, text) = (column(listing, name)?, text.trim());
         let (number, expected) = match listing.headings().nth(column) {
-            Some("AGE" | "OLDEST") => (
+            Some("AGE" | "OLDEST" | "HOUR" | "DAY") => (
                 crate::text::parse_ms(text).ok().map(i128::from),
                 "a duration, like 5min",
             ),

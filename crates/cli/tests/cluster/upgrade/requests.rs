@@ -94,10 +94,19 @@ const OLD: &[(&str, &str)] = &[
 ];
 
 /// Requests that need a cluster version which the previous release lacks.
-pub(super) const NEW: &[(&str, &str)] = &[(
-    "PUT /api/tanda/throttles/calls/limits",
-    r#"{"limits":[{"max_deliveries":20,"window_ms":1000}],"counts":"deliveries"}"#,
-)];
+pub(super) const NEW: &[(&str, &str)] = &[
+    (
+        "PUT /api/tanda/throttles/calls/limits",
+        r#"{"limits":[{"max_deliveries":20,"window_ms":1000}],"counts":"deliveries"}"#,
+    ),
+    (
+        "PATCH /api/tanda/queues/old-created/settings",
+        r#"{"type-header":"kind"}"#,
+    ),
+    ("GET /api/tanda/queues/old-created/times", ""),
+    ("GET /api/tanda/running", ""),
+    ("GET /api/tanda/tenants", ""),
+];
 
 pub(super) fn create_queue(cluster: &Cluster) {
     cluster.retry(0, "queue create old-created --max-attempts 2");

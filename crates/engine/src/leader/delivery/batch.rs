@@ -18,6 +18,7 @@ pub(crate) fn new_batch(
         queue: std::sync::Arc::clone(&queue.identity().name),
         leased_at,
         lease_expires_at,
+        has_types: queue.settings().type_header.is_some(),
         delivery_count: match queue.settings() {
             it if !it.delivery_count_header => DeliveryCount::Off,
             it if it.counts_only_failures => DeliveryCount::Failures,

@@ -4,6 +4,7 @@ use tanda_model::{DeliveryBatch, Feature, Millis};
 
 use crate::leader::core::LeaderCore;
 use crate::leader::settle::late::LateDelivery;
+use crate::leader::store::accounting::Accounting;
 use crate::leader::store::guard::Guarded;
 use crate::throttle::unsent::UnsentTokens;
 
@@ -36,6 +37,13 @@ impl Conditions<'_> {
         core.throttles.tokens.as_mut().map_or(0, |it| {
             now.until(it.lead.on_committed(now, batch.leased_at))
         })
+    }
+
+    /// Shows the contents of a delivery with [`DeliveryBatch::has_types`], before it is sent.
+    pub fn on_contents(&mut self, batch: &DeliveryBatch) {
+        if let Some(index) = self.core.index_of(batch.queue_id) {
+            Accounting::new(&mut self.core.change()).on_contents(index, batch);
+        }
     }
 
     /// Reports that a throttled delivery could be sent now. Returns `false` if its tokens have

@@ -87,20 +87,7 @@ impl JobSearch<'_> {
         let (queue, lanes) = (self.queue, &self.queue.lanes);
         let some = lanes.some(0, VISITS_MAX).0.map(|(lane, _)| lane);
         let all = some.chain(lanes.ring_fronts());
-        all.filter(|it| lanes.has_ready_in(*it))
-            .filter_map(move |lane| {
-                let since = match lanes.head_of(&queue.entries, lane) {
-                    Taken::Message(slot) => due_since(queue, slot),
-                    Taken::InPage(_) => {
-                        let page = lanes.page_to_load(queue, lane, Subset::All);
-                        page.filter(|it| it.id_times != PageRef::ANY_TIME)?
-                            .id_times
-                            .0
-                    }
-                    Taken::Nothing => return None,
-                };
-                Some((since, lane))
-            })
+        all.filter_map(move |lane| Some((ready_since(queue, lane)?, lane)))
     }
 
     fn blocking_job(&self) -> Option<RunningJob> {
@@ -151,7 +138,27 @@ impl JobSearch<'_> {
     }
 }
 
-fn shortened(key: &str) -> String {
+/// Since when the first ready message of a lane has been due. In a page, this includes its delay.
+pub(super) fn ready_since(queue: &Queue, lane: u32) -> Option<Millis> {
+    let lanes = &queue.lanes;
+    match lanes
+        .has_ready_in(lane)
+        .then(|| lanes.head_of(&queue.entries, lane))?
+    {
+        Taken::Message(slot) => Some(due_since(queue, slot)),
+        Taken::InPage(_) => {
+            let page = lanes.page_to_load(queue, lane, Subset::All);
+            Some(
+                page.filter(|it| it.id_times != PageRef::ANY_TIME)?
+                    .id_times
+                    .0,
+            )
+        }
+        Taken::Nothing => None,
+    }
+}
+
+pub(super) fn shortened(key: &str) -> String {
     let len = key.floor_char_boundary(CONTROLLED_KEY_BYTES_MAX);
     key.get(..len).unwrap_or_default().to_owned()
 }

@@ -25,6 +25,7 @@ mod tenant;
 mod tenant_backlog;
 mod throttle_faults;
 pub(crate) mod throttles;
+mod times;
 mod vhost_memory;
 pub(crate) mod work;
 

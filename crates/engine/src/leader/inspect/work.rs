@@ -2,8 +2,8 @@
 
 use tanda_model::manage::monitor::Slice;
 use tanda_model::manage::work::{
-    Demand, REPORTED_COOLDOWNS_MAX, Reply, Request, SampleWork, Selection, ShowWork, WorkReport,
-    WorkSample, WorkStats,
+    Demand, QueueScope, REPORTED_COOLDOWNS_MAX, Reply, Request, SampleWork, Selection, ShowWork,
+    WorkReport, WorkSample, WorkStats,
 };
 use tanda_model::{Millis, QueueNotFound};
 
@@ -15,6 +15,7 @@ use super::sampler::{QUEUE_COST, SLICE_BUDGET};
 use super::shares;
 use super::tenant::TenantSearch;
 use super::throttle_faults::ThrottleCheck;
+use super::times::TimeReports;
 use crate::leader::context::Cx;
 use crate::leader::core::LeaderCore;
 use crate::leader::queue::Queue;
@@ -39,6 +40,7 @@ impl<'a> WorkQueries<'a> {
         Self { core, now, spent }
     }
 
+    #[expect(clippy::too_many_lines, reason = "one arm for each request")]
     pub(crate) fn on_request(&mut self, cx: &mut Cx<'_>, request: &Request) -> Reply {
         match request {
             Request::ShowWork(it) => Reply::ShowWork(self.show(cx, it)),
@@ -74,6 +76,30 @@ impl<'a> WorkQueries<'a> {
                 Reply::SampleJobBatches(self.faults(it.from, |queue, now| {
                     JobBatchReports::new(queue, now).problems()
                 }))
+            }
+            Request::ShowTimes(it) => {
+                let index = self.core.find_in(it.vhost, &it.name).ok_or(QueueNotFound);
+                let core = self.core;
+                Reply::ShowTimes(
+                    index.map(|it| Box::new(self.of(core.queue(it)).times(usize::MAX))),
+                )
+            }
+            Request::SampleTimes(it) => Reply::SampleTimes(self.reports(it.from, |mut of| {
+                let is_wanted = it.queues.contains(&of.queue.identity().id);
+                (is_wanted && of.queue.placement().is_here()).then(|| of.times(it.types_max))
+            })),
+            Request::SampleRunning(it) => {
+                let consumers = &self.core.consumers;
+                Reply::SampleRunning(self.reports(it.from, |mut of| {
+                    is_in(&it.scope, of.queue).then(|| of.running(consumers, it.limit))?
+                }))
+            }
+            Request::SampleTenants(it) => Reply::SampleTenants(self.reports(it.from, |mut of| {
+                is_in(&it.scope, of.queue).then(|| of.tenants(it.order, it.key.as_deref()))?
+            })),
+            Request::SampleLateAcks(it) => {
+                let consumers = &self.core.consumers;
+                Reply::SampleLateAcks(self.reports(it.from, |of| of.late_acks(consumers)))
             }
             Request::ShowShares(it) => {
                 let index = self.core.find_in(it.vhost, &it.name).ok_or(QueueNotFound);
@@ -149,13 +175,29 @@ impl<'a> WorkQueries<'a> {
         from: u32,
         report: impl Fn(&Queue, Millis) -> Option<T>,
     ) -> Slice<Vec<T>> {
+        self.reports(from, |of| report(of.queue, of.now))
+    }
+
+    const fn of<'q>(&'q mut self, queue: &'q Queue) -> TimeReports<'q> {
+        TimeReports {
+            queue,
+            now: self.now,
+            spent: &mut self.spent,
+        }
+    }
+
+    fn reports<T>(
+        &mut self,
+        from: u32,
+        report: impl Fn(TimeReports<'_>) -> Option<T>,
+    ) -> Slice<Vec<T>> {
         let mut indexes = from..self.core.queues().end();
         let mut part = Vec::new();
         while self.spent < SLICE_BUDGET
             && let Some(index) = indexes.next()
         {
             let queue = self.core.queues().get(index).filter(|it| it.is_listed());
-            let faults = queue.and_then(|it| report(it, self.now));
+            let faults = queue.and_then(|it| report(self.of(it)));
             self.spent += if faults.is_some() { QUEUE_COST } else { 1 };
             part.extend(faults);
         }
@@ -187,6 +229,10 @@ impl<'a> WorkQueries<'a> {
         self.spent += count.visited * LANE_COST;
         demand
     }
+}
+
+fn is_in(scope: &QueueScope, queue: &Queue) -> bool {
+    scope.includes(queue.identity().vhost, &queue.identity().name)
 }
 
 /// A key with nothing to try counts only while its cooldown runs.

@@ -1,5 +1,5 @@
-//! Forgets the history of a fairness key, its ended job batches, and the deduplication keys of its
-//! finished messages.
+//! Forgets the history and times of a fairness key, its ended job batches, and the deduplication
+//! keys of its finished messages.
 
 use core::ops::Range;
 
@@ -8,6 +8,7 @@ use tanda_model::ids::QueueIndex;
 use tanda_model::manage::messages::{ForgetTenant, Forgotten, Reply};
 
 use crate::leader::context::Cx;
+use crate::leader::queue::activity::Activity;
 use crate::leader::store::QueueStore;
 use crate::leader::store::dedup_keys::DedupKeys;
 use crate::leader::store::job_batches::JobBatchLog;
@@ -65,6 +66,9 @@ impl Forgetting {
             .forget(parts.queue.identity().id, &self.request.fairness_key, count);
         let is_done =
             self.key_slots.is_empty() && self.job_batches.is_empty() && self.histories_left == 0;
+        if is_done && !self.request.dry_run {
+            Activity::forget_key(parts.queue, &self.request.fairness_key);
+        }
         is_done.then(|| Reply::ForgetTenant(Ok(self.counts)).into())
     }
 

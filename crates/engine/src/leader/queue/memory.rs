@@ -4,6 +4,7 @@ use tanda_base::collections::{IncrementalMap, ShrinkIfSparse};
 use tanda_model::Millis;
 
 use super::Queue;
+use super::activity::job_types::JobTypes;
 use super::behind_due::BehindDue;
 use super::browse::windows::Windows;
 use super::consumers::turns::Turns;
@@ -99,6 +100,7 @@ impl Queue {
         self.throttled.free_if(Throttled::is_unused);
         self.body_lens.free_if(BodyLens::is_unused);
         self.consumers.trim();
+        JobTypes::shrink(self);
     }
 }
 
@@ -107,6 +109,7 @@ impl ShrinkIfSparse for Queue {
         self.state.shrink_if_sparse();
         self.lanes.shrink_if_sparse();
         self.leases.shrink_if_sparse();
+        JobTypes::shrink(self);
         self.throttled.shrink_if_sparse();
         if let Some(it) = self.paged.allocated_mut() {
             it.stalled.shrink_if_sparse();

@@ -6,6 +6,7 @@ use tanda_model::settings::{PolicyValues, QueueSettings, Resolver};
 use tanda_model::{AppliedPolicy, Defaults, Millis, Ordering, Overflow, ThrottleSpec};
 
 use super::Queue;
+use super::activity::job_types::JobTypes;
 use super::activity::timing::TimingWatch;
 use super::dead_letters::rules::DeadLetterRules;
 use super::lanes::oldest::Subset;
@@ -144,6 +145,9 @@ impl Queue {
         }
         if before.due_header != self.settings().due_header {
             TimingWatch::on_due_header_changed(self);
+        }
+        if before.type_header != self.settings().type_header {
+            JobTypes::on_header_changed(self);
         }
         if self.pending_dead_letters.is_allocated() {
             let settings = self.settings().clone();

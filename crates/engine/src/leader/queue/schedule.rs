@@ -369,6 +369,9 @@ impl Queue {
         if let Some(next) = self.groups.advance(&mut self.state.entries, group) {
             let due = self.behind_due.remove(&next);
             self.make_ready_or_delayed(next, due);
+            if due.is_none() {
+                (self.lanes).set_held_back(self.state.entries.at(next).lane);
+            }
         }
     }
 

@@ -16,6 +16,7 @@ use crate::leader::context::Cx;
 use crate::leader::core::LeaderCore;
 use crate::leader::queue::Queue;
 use crate::leader::queue::activity::Activity;
+use crate::leader::queue::activity::job_types::JobTypes;
 use crate::leader::queue::activity::jobs::Jobs;
 use crate::leader::queue::activity::tally::JobEnd;
 use crate::leader::queue::leases::retry::RetryRules;
@@ -119,6 +120,7 @@ impl LeaseOutcomes<'_> {
             }
             Settlement::Ack if lease.holder == Holder::NO_ACK => {
                 queue.end_lease(item.id);
+                JobTypes::on_sent(queue, now, slot);
                 scratch.sent.push(slot);
             }
             Settlement::Ack => {
@@ -288,6 +290,7 @@ impl LeaseOutcomes<'_> {
             scratch.causes.push(slot, reason, error);
         }
         scratch.dead.push(slot);
+        JobTypes::on_failed_for_good(self.core.queue_mut(index), slot);
         Accounting::new(self.core).on_dead_letters(index, reason, 1);
         Recorder::new(self.core, index).record(&[slot], EventKind::DeadLettered(reason));
     }

@@ -6,11 +6,16 @@ use tanda_model::{DeadLetterReason, DeliveryBatch, Limit, PublishError};
 
 use super::QueueStore;
 use crate::leader::queue::Queue;
+use crate::leader::queue::activity::job_types::JobTypes;
 use crate::leader::queue::incoming::Incoming;
 use crate::leader::queue::pages::residency::Residency;
 use crate::leader::quota::PlannedBytes;
 use crate::state::queue::entries::Slot;
 use crate::state::queues::QueueRole;
+
+/// All queues share this fraction of the memory limit for types, and as much for tenants' waits.
+const TIMES_DIVISOR: usize = 64;
+const TIMES_BYTES_MIN: usize = 48 << 10;
 
 /// Counts a queue's traffic, and adds the queue to the totals or removes it from them.
 #[derive(derive_more::Constructor)]
@@ -30,8 +35,30 @@ impl Accounting<'_> {
 
     #[inline]
     pub(crate) fn on_taken(&mut self, index: QueueIndex, slot: Slot) {
+        let bytes_max = self.times_bytes_max();
         let queue = self.store.state.queues.at_mut(index);
-        self.store.metrics.on_taken(queue, slot);
+        self.store.metrics.on_taken(queue, slot, bytes_max);
+    }
+
+    pub(crate) fn on_contents(&mut self, index: QueueIndex, batch: &DeliveryBatch) {
+        let bytes_max = self.times_bytes_max();
+        let queue = self.store.state.queues.at_mut(index);
+        let memory_bytes = |it: &Queue| JobTypes::of(it).map(JobTypes::memory_bytes);
+        let before = memory_bytes(queue);
+        JobTypes::on_contents(queue, batch, bytes_max);
+        if memory_bytes(queue) != before {
+            self.count_queue(index);
+        }
+    }
+
+    /// The memory from which a queue takes no further type, and no further tenant's waits.
+    #[inline]
+    pub(super) fn times_bytes_max(&self) -> usize {
+        let limit = match usize::try_from(self.store.config.memory_limit_bytes) {
+            Ok(limit @ 1..) => limit,
+            Ok(0) | Err(_) => usize::MAX,
+        };
+        (limit / TIMES_DIVISOR / self.store.state.queues.len().max(1)).max(TIMES_BYTES_MIN)
     }
 
     pub(crate) fn on_delivery(&mut self, index: QueueIndex, how: Counter, batch: &DeliveryBatch) {

@@ -11,11 +11,13 @@ use tanda_model::{
 };
 
 use super::QueueStore;
+use super::accounting::Accounting;
 use super::dedup_keys::DedupKeys;
 use super::ledgers::Ledgers;
 use super::recorder::Recorder;
 use crate::leader::context::Cx;
 use crate::leader::paging::prefetch::Prefetcher;
+use crate::leader::queue::activity::job_types::JobTypes;
 use crate::leader::queue::activity::timing::TimingWatch;
 use crate::leader::queue::leases::retry::RetryRules;
 use crate::leader::x_death::death::Reason;
@@ -305,6 +307,8 @@ impl Messages<'_> {
         self.store
             .metrics
             .on_dead_letters(queue, reason.public(), slots.len());
+        let bytes_max = Accounting::new(self.store).times_bytes_max();
+        JobTypes::on_dead_letters(self.store.queue_mut(index), cx, slots, bytes_max);
         Recorder::new(self.store, index).record(slots, EventKind::DeadLettered(reason.public()));
         self.set_aside(index, slots, reason);
     }

@@ -81,6 +81,7 @@ pub(super) const CASES: &[Case] = &[
         [("true", "a"), ("false", "a b")],
         two_workers,
     ),
+    (S::TypeHeader, "", [("t", "x"), ("other", "")], job_type),
     (
         S::VisibilityTimeout,
         "retry-backoff=none",
@@ -417,6 +418,12 @@ fn every_type_but_quorum_can_be_temporary() {
         b.unsubscribe(worker);
         assert!(!b.exists(CLIENT, "durable=false") && !b.exists(CLIENT, "auto-delete=true"));
     }
+}
+
+fn job_type(b: &mut Broker) -> String {
+    b.send(&[job("a").header("t", "x")]);
+    b.worker("w", "jobs", Some(1));
+    super::times::times(b).types.remove(0).name
 }
 
 fn with_queue(way: Way, queue_type: QueueType, pairs: &str) -> Broker {

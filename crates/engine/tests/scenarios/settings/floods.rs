@@ -42,11 +42,12 @@ type Flood = (&'static str, usize, Named, fn(&mut Host<'_>, usize));
 
 /// The settings of `jobs`, enough steps to exceed the limit, the status, and one step.
 #[rustfmt::skip]
-const FLOODS: [Flood; 15] = [
+const FLOODS: [Flood; 16] = [
     ("batch-header=n", 60, Named::Memory(StateKind::JobBatches), |it, n| it.run(n, "jobs", ACK)),
     ("dedup-key=n", 500, Named::Memory(StateKind::DedupKeys), |it, n| it.run(n, "jobs", ACK)),
     ("cost-header=c throttles=api:5/86400000:n", 100, Named::Buckets,
         |it, n| it.run(n, "jobs", ACK)),
+    ("type-header=n", 100, Named::Nowhere, |it, n| it.run(n, "jobs", ACK)),
     ("history=all", 100, Named::Nowhere, |it, n| it.run(n, "jobs", ACK)),
     ("", 100, Named::Memory(StateKind::EmptyQueues), |it, n| it.fail_tenants(n)),
     ("", 2_000, Named::Memory(StateKind::EmptyQueues), |it, n| _ = it.define(&n.to_string(), "")),

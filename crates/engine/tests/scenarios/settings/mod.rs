@@ -35,6 +35,7 @@ mod stuck_overflow;
 mod tenant_keys;
 mod tenant_shares;
 mod throttle_conflicts;
+mod times;
 mod trials;
 mod two_throttles;
 mod update_order;

@@ -6,6 +6,7 @@ use axum::{
     extract::{FromRequestParts, Request},
     http::{StatusCode, request::Parts},
 };
+use tanda_api::event::Event;
 use tanda_model::{Permission, Subject};
 use tanda_runtime::{listen::ClientAddr, login::audit::Attempt};
 use tanda_session::audit::{AuditEvent, AuditOutcome};
@@ -32,6 +33,8 @@ pub(crate) struct AuthContext {
     pub(crate) principal: Principal,
     /// The user whose password was verified, even if the request has full access without it.
     pub(crate) login: Option<String>,
+    /// The event that goes with the next audit record.
+    pub(super) change: Option<Box<Event>>,
 }
 
 impl<S: Sync> FromRequestParts<S> for AuthContext {
@@ -95,6 +98,14 @@ impl AuthContext {
         self.check(self.principal.is_superadmin(), action, "")
     }
 
+    /// The same caller, whose audit records carry an event.
+    pub(crate) fn changing(&self, event: Event) -> Self {
+        Self {
+            change: Some(Box::new(event)),
+            ..self.clone()
+        }
+    }
+
     /// Writes a successful action to the audit log.
     pub(crate) fn audit_success(&self, action: &str, object: &str) {
         self.note(action, object, AuditOutcome::Done);
@@ -107,6 +118,7 @@ impl AuthContext {
             audit: &self.state.audit,
             peer: self.peer,
             event: self.event(action, object, outcome),
+            change: self.change.as_deref().cloned(),
         }
     }
 
@@ -162,7 +174,8 @@ impl AuthContext {
 
     fn note(&self, action: &str, object: &str, outcome: AuditOutcome) {
         let event = self.event(action, object, outcome);
-        self.state.audit.note(self.peer, &event);
+        let change = self.change.as_deref().cloned();
+        self.state.audit.note_change(self.peer, &event, change);
     }
 
     fn event(&self, action: &str, object: &str, outcome: AuditOutcome) -> AuditEvent {

@@ -90,6 +90,7 @@ pub(crate) async fn authenticate(
                 peer,
                 login: login.or_else(|| Some(principal.stored_user()?.name.to_string())),
                 principal,
+                change: None,
             };
             if let Err(problem) = auth.require_tag(&request) {
                 return problem.into_response();

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use axum::http::StatusCode;
 use serde::Deserialize;
+use tanda_api::event::Event;
 use tanda_model::{
     Caller, Feature, Grant, Permission as Granted, Subject, TopologyError, VhostId,
     manage::{monitor::SampleQueue, settings::ShowCreator},
@@ -47,6 +48,12 @@ impl Scope {
             action,
             object,
         }
+    }
+
+    /// Lets the audit record carry an event of a queue.
+    pub(crate) fn changing(self, queue: &str, event: Event) -> Self {
+        let auth = self.auth.changing(event.of_queue(&self.vhost, queue));
+        Self { auth, ..self }
     }
 
     pub(crate) fn permits(&self) -> Permits<'_> {

@@ -8,6 +8,7 @@ use axum::{
     http::StatusCode,
     response::{IntoResponse, Response},
 };
+use tanda_api::event::{Event, EventKind};
 use tanda_api::{
     Error,
     definitions::{Export, ImportError, ImportReport},
@@ -104,6 +105,10 @@ async fn import(
         true => |it: Error| ImportError::Code(it.code),
         false => ImportError::Object,
     };
+    let auth = auth.changing(Event {
+        vhost: vhost.clone(),
+        ..Event::new(EventKind::Definitions, "imported definitions")
+    });
     auth.audit_success("ImportDefinitions", &vhost.unwrap_or_default());
     if dialect == Dialect::RabbitMq && report.rejected.is_empty() {
         for skipped in &report.skipped {

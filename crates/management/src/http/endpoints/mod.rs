@@ -7,6 +7,7 @@ pub(crate) mod cluster;
 pub(crate) mod compaction;
 pub(crate) mod connections;
 mod definitions;
+pub(crate) mod events;
 pub(crate) mod health;
 pub(crate) mod history;
 mod job_batches;
@@ -23,11 +24,13 @@ mod policies;
 pub(crate) mod queues;
 mod quotas;
 mod routing;
+mod running;
 mod runtime_config;
 mod schedules;
 mod scripts;
 mod store;
 mod tenant;
+mod tenant_list;
 mod throttle_limits;
 mod throttles;
 pub(crate) mod ui;
@@ -49,6 +52,7 @@ const MODULES: &[fn(&mut Routes)] = &[
     connections::routes,
     queues::controls::routes,
     definitions::routes,
+    events::routes,
     health::checks::routes,
     job_batches::routes,
     keys::routes,
@@ -67,10 +71,12 @@ const MODULES: &[fn(&mut Routes)] = &[
     queues::list::routes,
     queues::settings::routes,
     queues::routes,
+    running::routes,
     runtime_config::routes,
     schedules::routes,
     store::routes,
     tenant::routes,
+    tenant_list::routes,
     throttle_limits::routes,
     throttles::routes,
     routing::routes,

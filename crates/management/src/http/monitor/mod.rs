@@ -2,6 +2,7 @@
 
 pub(crate) mod attention;
 pub(crate) mod broker_history;
+mod observer;
 pub(crate) mod queue_history;
 mod sample_copy;
 mod sampler;
@@ -14,6 +15,7 @@ pub(crate) use self::sampler::QueueKey;
 use self::{
     attention::{AttentionMonitor, Updater},
     broker_history::BrokerHistory,
+    observer::Observer,
     queue_history::QueueHistory,
     sampler::Sampler,
 };
@@ -40,6 +42,7 @@ impl Monitor {
     pub(crate) fn start(self: &Arc<Self>, tasks: &mut JoinSet<()>) {
         tasks.spawn(sampler::sample_totals(Arc::clone(self)));
         tasks.spawn(Updater(Arc::clone(self)).run());
+        tasks.spawn(Observer::new(Arc::clone(self)).run());
         tasks.spawn(Sampler::new(Arc::clone(self)).run());
     }
 }

@@ -1,13 +1,15 @@
-//! The counters and gauges of one scrape.
+//! The counters, gauges and histograms of one scrape.
 
 use std::{fmt, sync::Arc};
 
 use prometheus_client::{
     collector::Collector,
-    encoding::{DescriptorEncoder, EncodeMetric, MetricEncoder, prometheus_text},
+    encoding::{DescriptorEncoder, EncodeMetric, MetricEncoder, NoLabelSet, prometheus_text},
     metrics::{MetricType, counter::ConstCounter, gauge::ConstGauge},
     registry::Registry,
 };
+
+use tanda_model::stats::histogram::Histogram;
 
 use crate::http::protocol::Problem;
 
@@ -22,6 +24,8 @@ pub(crate) struct Family {
     pub(crate) name: &'static str,
     help: &'static str,
     series: Vec<(Arc<Labels>, f64)>,
+    /// A family that has one has no other series.
+    histograms: Vec<(Labels, Histogram)>,
 }
 
 impl Families {
@@ -52,8 +56,39 @@ impl Families {
 
 impl Family {
     pub(crate) const fn new(name: &'static str, help: &'static str) -> Self {
-        let series = Vec::new();
-        Self { name, help, series }
+        Self {
+            name,
+            help,
+            series: Vec::new(),
+            histograms: Vec::new(),
+        }
+    }
+
+    pub(crate) fn add_histogram(&mut self, labels: Labels, histogram: &Histogram) {
+        self.histograms.push((labels, histogram.clone()));
+    }
+
+    fn encode_histograms(&self, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
+        let seconds = |ms| match ms {
+            u64::MAX => f64::MAX,
+            ms => ms as f64 / 1000.0,
+        };
+        let kind = MetricType::Histogram;
+        let mut metric = encoder.encode_descriptor(self.name, self.help, None, kind)?;
+        for (labels, it) in &self.histograms {
+            let buckets: Vec<_> = it
+                .buckets()
+                .map(|(ms, count)| (seconds(ms), count))
+                .collect();
+            let mut series = metric.encode_family(labels)?;
+            series.encode_histogram::<NoLabelSet>(
+                seconds(it.total_ms),
+                it.count(),
+                &buckets,
+                None,
+            )?;
+        }
+        Ok(())
     }
 
     pub(crate) fn add(&mut self, labels: impl Into<Arc<Labels>>, value: f64) {
@@ -71,6 +106,10 @@ impl Family {
 impl Collector for Families {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
         for family in &self.0 {
+            if !family.histograms.is_empty() {
+                family.encode_histograms(&mut encoder)?;
+                continue;
+            }
             // The encoder appends the suffix of a counter.
             let counter = family.name.strip_suffix("_total");
             let kind = counter.map_or(MetricType::Gauge, |_| MetricType::Counter);

@@ -2,6 +2,7 @@
 
 pub(crate) mod activity;
 mod body;
+pub(crate) mod changes;
 pub(crate) mod cookie;
 pub(crate) mod long_key;
 mod pagination;

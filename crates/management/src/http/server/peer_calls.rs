@@ -8,7 +8,7 @@ use tokio::task::JoinSet;
 
 use crate::blocking;
 use crate::http::endpoints::{
-    compaction, connections, history, node_metrics, nodes, overview::node_totals, queues,
+    compaction, connections, events, history, node_metrics, nodes, overview::node_totals, queues,
 };
 use crate::http::peers::{
     Call,
@@ -52,6 +52,7 @@ async fn dispatch(state: Arc<ApiState>, request: Request) -> Result<Bytes, Strin
         connections::FindConnection,
         connections::ListRows,
         connections::ShowChannel,
+        events::ReadEvents,
         history::ReadHistory,
         tasks::FindTask,
         tasks::ListTasks,

@@ -75,7 +75,8 @@ fn passes<'a, 'b, B: Body<'a>, R: Body<'b>>(peer: &mut Peer, body: &B, refusal: 
     let asked = peer.requests().len();
     assert_ne!((answer.len(), asked), (0, 0), "{:?}", B::OPCODE);
     assert_ne!(answer, frame_of(5, refusal), "{:?}", B::OPCODE);
-    assert!(peer.session.take_audit().is_empty());
+    let audit = peer.session.take_audit();
+    assert!(audit.iter().all(|it| it.outcome == AuditOutcome::Requested));
 }
 
 fn forbid(code: &mut ErrorCode) {

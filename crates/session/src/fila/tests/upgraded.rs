@@ -49,7 +49,8 @@ fn needs<'a>(lowest: Role, request: &impl Body<'a>) {
         peer.request();
         peer.call(5, request);
         assert_eq!(peer.requests().is_empty(), role < lowest, "{role:?}");
-        let denied = peer.session.take_audit().pop().and_then(|it| it.user);
+        let denied = peer.session.take_audit().pop().filter(|it| it.is_denial());
+        let denied = denied.and_then(|it| it.user);
         assert_eq!(denied.as_deref(), (role < lowest).then_some("anna"));
     }
 }

@@ -6,12 +6,15 @@ use ahash::RandomState;
 use tanda_model::cost::CostReport;
 use tanda_model::manage::outcomes::{JobCounts, KeyJobs};
 use tanda_model::manage::shares::WorkerTime;
+use tanda_model::manage::times::{Periods, QueueTimes, TenantRow};
 use tanda_model::{Millis, Settlement};
 
 use super::Activity;
 use super::costs::CostWatch;
+use super::job_types::JobTypes;
 use super::served_keys::ServedKeys;
 use super::tally::{JobEnd, Tally};
+use super::times::{FirstWait, Times};
 use crate::leader::queue::Queue;
 use crate::leader::queue::leases::Lease;
 use crate::state::queue::entries::{Location, Slot};
@@ -27,6 +30,8 @@ pub(crate) struct Jobs {
     unkeyed: Tally,
     pub(super) keys: Option<Box<ServedKeys>>,
     pub(super) costs: Option<Box<CostWatch>>,
+    pub(super) types: Option<Box<JobTypes>>,
+    times: Times,
 }
 
 impl JobEnd {
@@ -63,23 +68,33 @@ impl Jobs {
 
     /// Call after the message was taken, and before its delivery replaces its due time.
     #[inline]
-    pub(crate) fn on_delivery(queue: &mut Queue, now: Millis, slot: Slot, hasher: &RandomState) {
-        let entry = queue.entries.at(slot);
-        let is_first = entry.deliveries == 0 && entry.failures == 0 && entry.redrives == 0;
-        let wait_ms = is_first.then(|| due_since(queue, slot).until(now));
-        let needs_ack = entry.location == Location::Leased;
+    pub(crate) fn on_delivery(
+        queue: &mut Queue,
+        now: Millis,
+        slot: Slot,
+        hasher: &RandomState,
+        bytes_max: usize,
+    ) {
+        let wait = FirstWait::take(queue, now, slot);
+        let wait_ms = wait.map(|it| it.ms);
+        let needs_ack = queue.entries.at(slot).location == Location::Leased;
         let Some((jobs, key)) = Self::with_key(queue, now, slot) else {
             return;
         };
         jobs.all.on_delivery(now, wait_ms, needs_ack);
+        jobs.times.on_delivery(now, wait);
         let own = if key.is_empty() {
             Some(&mut jobs.unkeyed)
         } else {
             let new = || Box::new(ServedKeys::new(hasher.clone()));
-            jobs.keys.get_or_insert_with(new).add(now, key)
+            let keys = jobs.keys.get_or_insert_with(new);
+            keys.add(now, key, wait_ms, bytes_max)
         };
         if let Some(it) = own {
             it.on_delivery(now, wait_ms, needs_ack);
+        }
+        if queue.settings().type_header.is_some() {
+            JobTypes::on_taken(queue, slot, wait_ms);
         }
     }
 
@@ -142,6 +157,12 @@ impl Jobs {
             }
         };
         count(&mut jobs.all);
+        if let Some(ms) = run_ms {
+            jobs.times.on_end(now, ms);
+        }
+        if let Some(types) = &mut jobs.types {
+            types.on_end(now, lease.slot, end, run_ms);
+        }
         let own = match key.is_empty() {
             true => Some(&mut jobs.unkeyed),
             false => jobs.keys.as_mut().and_then(|it| it.find(now, key, end)),
@@ -158,6 +179,46 @@ impl Jobs {
         }
         let jobs = queue.activity.as_mut()?.jobs.get_or_insert_default();
         Some((jobs, queue.state.key_of(slot)))
+    }
+
+    /// `None` unless the queue has had an event.
+    pub(super) fn start(queue: &mut Queue) -> Option<&mut Self> {
+        Some(queue.activity.as_mut()?.jobs.get_or_insert_default())
+    }
+
+    pub(crate) fn times(&self, now: Millis) -> QueueTimes {
+        self.times.read(now)
+    }
+
+    /// The counts and waits of the counted keys, or of one. The empty key has the queue's waits if
+    /// no job had a key.
+    pub(crate) fn tenants(&self, now: Millis, key: Option<&str>) -> Vec<(&str, TenantRow)> {
+        let row = |tally: &Tally, waits: Periods| TenantRow {
+            completed: tally.counts().completed,
+            failed: tally.counts().failed,
+            wait_last_hour: waits.last_hour,
+            wait_last_day: waits.last_day,
+            age_ms: self.times.age_ms(now).unwrap_or(0),
+            ..TenantRow::default()
+        };
+        let is_wanted = |name: &str| key.is_none_or(|it| it == name);
+        let keyed = self.keys.iter().flat_map(|it| it.waits());
+        let keyed = keyed.filter(|it| is_wanted(it.0));
+        let keyed = keyed.map(|(name, tally, waits)| (name, row(tally, waits.read(now))));
+        let mut rows: Vec<_> = keyed.collect();
+        if is_wanted("") && self.unkeyed.counts() != JobCounts::ZERO {
+            let mut waits = Periods::default();
+            let all = self.keys.is_none().then(|| self.times(now));
+            for it in all
+                .iter()
+                .flat_map(|it| [&it.quiet_wait, &it.backlogged_wait])
+            {
+                waits.last_hour += &it.last_hour;
+                waits.last_day += &it.last_day;
+            }
+            rows.push(("", row(&self.unkeyed, waits)));
+        }
+        rows
     }
 
     pub(crate) fn counts(&self) -> JobCounts {
@@ -221,7 +282,8 @@ impl Jobs {
         let keys = self.keys.as_ref();
         let (count, bytes) = keys.map_or((0, 0), |it| (it.len(), it.memory_bytes()));
         let costs = self.costs.as_deref().map_or(0, size_of_val);
-        size_of::<Self>() + bytes + costs + self.all.extra_bytes(count + 2)
+        let times = self.times.heap_bytes + self.types.as_deref().map_or(0, JobTypes::memory_bytes);
+        size_of::<Self>() + bytes + costs + times + self.all.extra_bytes(count + 2)
     }
 }
 

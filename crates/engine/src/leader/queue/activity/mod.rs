@@ -2,10 +2,13 @@
 
 mod busy_time;
 pub(crate) mod costs;
+pub(crate) mod job_types;
 pub(crate) mod jobs;
 pub(crate) mod key_matches;
+mod recent;
 mod served_keys;
 pub(crate) mod tally;
+mod times;
 pub(crate) mod timing;
 pub(crate) mod trend;
 
@@ -86,6 +89,8 @@ pub(crate) struct Activity {
     rare: Option<Box<RareCounts>>,
     /// The history of the messages is complete from this time on.
     history_since: Millis,
+    /// When a pause or limit last stopped the whole queue; [`Millis::NEVER`] while one does.
+    held_until: Millis,
     jobs: Option<Box<Jobs>>,
     key_matches: Option<Box<KeyMatches>>,
     timing: Option<Box<TimingWatch>>,
@@ -108,6 +113,7 @@ impl Activity {
             rare: None,
             history_since: now,
             trend: Trend::new(now, Level::of(queue)),
+            held_until: Millis(0),
             jobs: None,
             key_matches: None,
             timing: None,
@@ -135,8 +141,13 @@ impl Activity {
     #[inline]
     pub(crate) fn on_change(queue: &mut Queue, now: Millis) {
         let level = Level::of(queue);
+        let is_held = times::is_held(queue);
         if let Some(activity) = &mut queue.activity {
             activity.trend.set(now, level);
+            activity.held_until = match is_held {
+                true => Millis::NEVER,
+                false => activity.held_until.min(now),
+            };
         }
     }
 
@@ -149,6 +160,14 @@ impl Activity {
 
     pub(crate) fn has_served_keys(&self) -> bool {
         self.jobs.as_ref().is_some_and(|it| it.keys.is_some())
+    }
+
+    /// Drops the counts and waits of a fairness key.
+    pub(crate) fn forget_key(queue: &mut Queue, key: &str) {
+        let jobs = queue.activity.as_mut().and_then(|it| it.jobs.as_mut());
+        if let Some(keys) = jobs.and_then(|it| it.keys.as_mut()) {
+            keys.forget(key);
+        }
     }
 
     /// The `top` keys by recent deliveries.

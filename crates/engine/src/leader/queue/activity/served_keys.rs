@@ -8,6 +8,7 @@ use tanda_model::manage::outcomes::COUNTED_KEYS_MAX;
 use tanda_model::stats::meter::WINDOW_MS;
 use tanda_model::{Meter, Millis, Reading};
 
+use super::recent::RecentTimes;
 use super::tally::{JobEnd, Tally};
 
 /// Only a failure gives a key one of the remaining places.
@@ -15,10 +16,14 @@ const KEYS_MAX: usize = 200;
 /// Longer keys are not counted individually.
 const KEY_BYTES_MAX: usize = 255;
 
+/// The deliveries, jobs and waits of one key.
+type Counted = (Meter, Tally, RecentTimes);
+
 #[derive(Debug)]
 pub(super) struct ServedKeys {
-    keys: HashMap<Box<str>, Box<(Meter, Tally)>, RandomState>,
+    keys: HashMap<Box<str>, Box<Counted>, RandomState>,
     key_bytes: usize,
+    wait_bytes: usize,
     /// All deliveries with a key, including keys that are not in the table.
     keyed: Meter,
     /// Until then, a full table takes no new key.
@@ -30,40 +35,58 @@ impl ServedKeys {
         Self {
             keys: HashMap::with_hasher(hasher),
             key_bytes: 0,
+            wait_bytes: 0,
             keyed: Meter::default(),
             evicts_at: Millis(0),
         }
     }
 
-    /// Counts one delivery, and returns the key's jobs if the key has a place.
-    pub(super) fn add(&mut self, now: Millis, key: &str) -> Option<&mut Tally> {
+    /// Counts one delivery, and returns the key's jobs if the key has a place. Beyond `bytes_max`,
+    /// no further key gets its waits counted.
+    pub(super) fn add(
+        &mut self,
+        now: Millis,
+        key: &str,
+        wait_ms: Option<u64>,
+        bytes_max: usize,
+    ) -> Option<&mut Tally> {
         self.keyed.add(now, 1);
-        let (meter, tally) = self.find_or_add(now, key, KEYS_MAX)?;
+        let ((meter, tally, waits), bytes) = self.find_or_add(now, key, KEYS_MAX)?;
         meter.add(now, 1);
+        if let Some(ms) = wait_ms.filter(|_| *bytes < bytes_max || !waits.is_empty()) {
+            waits.add(now, ms, bytes);
+        }
         Some(tally)
     }
 
     /// The jobs of a key in which one ends.
     pub(super) fn find(&mut self, now: Millis, key: &str, end: JobEnd) -> Option<&mut Tally> {
         let found = match end {
-            JobEnd::Failed => self.find_or_add(now, key, COUNTED_KEYS_MAX)?,
+            JobEnd::Failed => self.find_or_add(now, key, COUNTED_KEYS_MAX)?.0,
             JobEnd::Completed | JobEnd::Deferred => self.keys.get_mut(key)?,
         };
         Some(&mut found.1)
     }
 
+    /// Also returns the memory of all waits.
     #[inline]
-    fn find_or_add(&mut self, now: Millis, key: &str, most: usize) -> Option<&mut (Meter, Tally)> {
+    fn find_or_add(
+        &mut self,
+        now: Millis,
+        key: &str,
+        most: usize,
+    ) -> Option<(&mut Counted, &mut usize)> {
         if self.keys.len() >= most && now >= self.evicts_at && !self.keys.contains_key(key) {
             self.evict(now);
         }
         if self.keys.len() >= most || key.len() > KEY_BYTES_MAX {
-            return self.keys.get_mut(key).map(|it| &mut **it);
+            return Some((self.keys.get_mut(key)?, &mut self.wait_bytes));
         }
-        Some(self.keys.entry_ref(key).or_insert_with(|| {
+        let counted = self.keys.entry_ref(key).or_insert_with(|| {
             self.key_bytes += key.len();
             Box::default()
-        }))
+        });
+        Some((counted, &mut self.wait_bytes))
     }
 
     /// Keeps the keys with the most failures in a row, and then the fastest. A busy key soon takes
@@ -80,6 +103,14 @@ impl ServedKeys {
         let room = 3 * QUARTER - self.keys.len();
         self.keys.extend(keys.into_iter().rev().take(room));
         self.key_bytes = self.keys.keys().map(|key| key.len()).sum();
+        self.wait_bytes = self.keys.values().map(|it| it.2.heap_bytes()).sum();
+    }
+
+    pub(super) fn forget(&mut self, key: &str) {
+        if let Some(counted) = self.keys.remove(key) {
+            self.key_bytes -= key.len();
+            self.wait_bytes -= counted.2.heap_bytes();
+        }
     }
 
     /// Every key in no particular order, and the empty key with the rest of `all` deliveries.
@@ -102,13 +133,19 @@ impl ServedKeys {
         self.keys.iter().map(|(key, it)| (&**key, &it.1))
     }
 
+    /// In no particular order.
+    pub(super) fn waits(&self) -> impl Iterator<Item = (&str, &Tally, &RecentTimes)> {
+        self.keys.iter().map(|(key, it)| (&**key, &it.1, &it.2))
+    }
+
     pub(super) fn len(&self) -> usize {
         self.keys.len()
     }
 
     pub(super) fn memory_bytes(&self) -> usize {
         let table = self.keys.capacity() * size_of::<(Box<str>, usize)>();
-        size_of::<Self>() + table + self.keys.len() * size_of::<(Meter, Tally)>() + self.key_bytes
+        let counted = self.keys.len() * size_of::<Counted>();
+        size_of::<Self>() + table + counted + self.key_bytes + self.wait_bytes
     }
 }
 
@@ -124,9 +161,9 @@ mod tests {
         let mut now = Millis(0);
         for step in 0..30_000_u64 {
             now = Millis(step);
-            keys.add(now, &step.to_string());
+            keys.add(now, &step.to_string(), Some(1), usize::MAX);
             if step >= 1000 && step % 10 == 0 {
-                keys.add(now, "busy");
+                keys.add(now, "busy", Some(1), usize::MAX);
             }
             if step % 7000 == 999 {
                 let tally = keys.find(now, "failing", JobEnd::Failed).unwrap();

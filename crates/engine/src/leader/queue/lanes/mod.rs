@@ -58,6 +58,8 @@ pub(crate) struct Lane {
     pub(in crate::leader::queue) held: bool,
     /// A page was unreadable, so the lane is off its ring until the retry.
     stalled: bool,
+    /// The next message has waited behind another one, or for a pause, limit or ordering group.
+    is_held_back: bool,
 }
 
 impl Lane {
@@ -75,6 +77,7 @@ impl Lane {
         blocked: false,
         held: false,
         stalled: false,
+        is_held_back: false,
     };
 
     pub(super) const fn is_on_ring(&self) -> bool {
@@ -322,6 +325,21 @@ impl Lanes {
         let end = next.saturating_add(budget);
         let some = (next..end).map_while(|lane| Some((lane, self.lane(lane)?)));
         (some, (end < self.lanes.end()).then_some(end))
+    }
+
+    /// Returns whether the message just delivered was held back, and notes that of the next.
+    #[inline]
+    pub(in crate::leader::queue) fn pass_held_back(&mut self, lane: u32) -> bool {
+        let state = self.lanes.get_mut(lane);
+        state.is_some_and(|it| core::mem::replace(&mut it.is_held_back, it.ready > 0))
+    }
+
+    pub(in crate::leader::queue) fn set_held_back(&mut self, lane: u32) {
+        self.at_mut(lane).is_held_back = true;
+    }
+
+    pub(in crate::leader::queue) fn has_other_priority(&self, priority: u8) -> bool {
+        self.rings.iter().any(|it| it.priority != priority)
     }
 
     /// Prepares a lane for messages.

@@ -253,6 +253,7 @@ impl Lanes {
             self.unlink(ring, lane);
         }
         self.at_mut(lane).blocked = true;
+        self.set_held_back(lane);
         self.blocked_ready += u64::from(ready);
     }
 

@@ -8,6 +8,7 @@ use tanda_model::Millis;
 
 use super::account::MS;
 use super::accounts::Accounts;
+use super::ack_pattern::Acks;
 use super::concurrency::Operation;
 use super::streak::Streak;
 use super::worker::{End, Worker};
@@ -28,6 +29,7 @@ pub(super) struct JobTimes {
     /// The memory of the workers' histories.
     history_bytes: usize,
     pub(super) streak: Streak,
+    pub(super) late_acks: Option<(u64, Acks, Millis)>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -53,6 +55,7 @@ impl JobTimes {
             ended: Vec::new(),
             history_bytes: 0,
             streak: Streak::default(),
+            late_acks: None,
         }
     }
 
@@ -113,7 +116,16 @@ impl JobTimes {
                 continue;
             };
             self.history_bytes -= worker.concurrency.memory_bytes();
+            let first = times.len();
             self.streak = end_jobs(worker, now, of_consumer, accounts, &mut times);
+            let ended = times.get(first..).unwrap_or_default();
+            let is_in_order =
+                worker.concurrency.jobs() == 1 && ended.iter().all(|it| it.end == End::Finished);
+            match worker.acks.add(now, ended, is_in_order) {
+                Some(Acks::Timely) => _ = self.late_acks.take_if(|it| it.0 == consumer),
+                Some(acks) => self.late_acks = Some((consumer, acks, now)),
+                None => {}
+            }
             self.history_bytes += worker.concurrency.memory_bytes();
             if worker.open.is_empty() {
                 self.on_idle(consumer);

@@ -5,6 +5,7 @@
 
 mod account;
 mod accounts;
+pub(crate) mod ack_pattern;
 mod concurrency;
 pub(crate) mod cooldown;
 mod debts;
@@ -28,6 +29,7 @@ use tanda_base::collections::ShrinkIfSparse;
 use tanda_model::{EngineConfig, FrameLimit, Millis};
 
 use self::account::Standing;
+use self::ack_pattern::Acks;
 use self::cooldown::{Cooldowns, Outcome};
 use self::lease_counts::LeaseCounts;
 pub(crate) use self::limits::TenantLimits;
@@ -69,6 +71,11 @@ impl Tenants {
     /// With time fairness: when a leased job began to run; `None` while it waits in a buffer.
     pub(super) fn running_since(&self, slot: Slot) -> Option<Millis> {
         self.ranking.as_ref()?.times.running_since(slot)
+    }
+
+    /// The last consumer that was found to acknowledge late, how it does, and when that was.
+    pub(crate) fn late_acks(&self) -> Option<(u64, Acks, Millis)> {
+        self.ranking.as_ref()?.times.late_acks
     }
 
     /// With a ranking: the lanes in the order of their next turns.

@@ -5,6 +5,7 @@ use std::collections::VecDeque;
 use tanda_base::collections::ShrinkIfSparse;
 use tanda_model::Millis;
 
+use super::ack_pattern::AckPattern;
 use super::concurrency::{Concurrency, Operation};
 
 #[derive(Debug, Default)]
@@ -16,6 +17,7 @@ pub(super) struct Worker {
     /// The last extension of a lease, which shows that the worker was still running.
     pub(super) extended_at: Millis,
     pub(super) concurrency: Concurrency,
+    pub(super) acks: AckPattern,
 }
 
 /// How a lease has ended.

@@ -5,6 +5,8 @@ use axum::{
     http::StatusCode,
     response::{IntoResponse, Response},
 };
+use tanda_api::definitions::apply::{ChangeAction, ObjectChange};
+use tanda_api::event::{Event, EventKind};
 use tanda_api::{
     definitions::Export,
     definitions::apply::{ApplyReport, CONFIRM_ALL},
@@ -18,6 +20,8 @@ use crate::definitions::{
     apply::{ApplyRequest, Keep, Plan, PruneOptions},
 };
 use crate::http::auth::AuthContext;
+use crate::http::auth::scope::audit_name;
+use crate::http::protocol::changes::change;
 use crate::http::protocol::{Json, Problem, Query, bad};
 use crate::http::route_table::Routes;
 use crate::http::state::Api;
@@ -111,7 +115,44 @@ async fn apply(
             .map_err(|it| incomplete(&it))
     });
     let report = auth.audited(ACTION, &name, execution).await?;
+    for event in report.changes.iter().filter_map(event_of) {
+        let queue = event.queue.as_ref().zip(event.vhost.as_ref());
+        let object = queue.map_or_else(
+            || event.summary.clone(),
+            |(queue, vhost)| audit_name(vhost, queue),
+        );
+        auth.changing(event).audit_success(ACTION, &object);
+    }
     Ok(Json(report).into_response())
+}
+
+/// The event of a changed queue, and of any change of a policy.
+fn event_of(it: &ObjectChange) -> Option<Event> {
+    let event = match it.object.strip_prefix("queue ") {
+        Some(name) if it.action == ChangeAction::Update => Event {
+            queue: Some(serde_json::from_str(name).ok()?),
+            ..Event::new(EventKind::Settings, "applied other settings")
+        },
+        _ if it
+            .object
+            .trim_start_matches("operator ")
+            .starts_with("policy ") =>
+        {
+            let is_cleared = it.action == ChangeAction::Delete;
+            let verb = if is_cleared { "cleared" } else { "set" };
+            Event::new(EventKind::Policy, format!("{verb} {}", it.object))
+        }
+        _ => return None,
+    };
+    let changes = it
+        .fields
+        .iter()
+        .filter_map(|it| change(&it.name, &it.before, &it.after));
+    Some(Event {
+        vhost: it.vhost.clone(),
+        changes: changes.collect(),
+        ..event
+    })
 }
 
 /// A misspelled `dry_run` or `keep` must not lead to a deletion.

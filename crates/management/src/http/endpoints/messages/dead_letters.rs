@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use axum::extract::{Query, rejection::QueryRejection};
 use tanda_api::{
-    dead_letters::{DeadLetterGroup, DeadLetterGroups},
+    dead_letters::{DeadLetterGroup, DeadLetterGroups, DeadLetterType},
     message::Filter,
 };
 use tanda_model::{
@@ -12,7 +12,7 @@ use tanda_model::{
     manage::browse::{Peek, Peeked},
 };
 
-use super::{QueuePath, ReadableQueue, browse, filter, peek};
+use super::{QueuePath, ReadableQueue, browse, filter, job_types::TypeHeaders, peek};
 use crate::blocking;
 use crate::http::auth::AuthContext;
 use crate::http::protocol::{Answer, Json, Parameter, bad};
@@ -25,6 +25,7 @@ pub(super) const PARAMETERS: &[Parameter] = &[
     peek::ORIGIN,
 ];
 
+const TYPE_BYTES_MAX: usize = 128;
 const PAGE_MESSAGES: usize = 2000;
 /// A request ends with the page that reaches one of these limits.
 const PAGES_MAX: usize = 10;
@@ -50,6 +51,7 @@ pub(super) async fn groups(
     }
     let filter = filter::read(&state, filter)?;
     let (mut tally, started) = (DeadLetterGroups::default(), Instant::now());
+    let mut types = TypeHeaders::new(queue.vhost, &queue.name);
     for _ in 0..PAGES_MAX {
         let has_budget = tally.groups.len() < GROUPS_MAX && started.elapsed() < TIME_MAX;
         let Some(from) = next.filter(|_| has_budget) else {
@@ -66,17 +68,29 @@ pub(super) async fn groups(
         let page = browse(&state, request).await?;
         let page = page.map_err(|error| queue.problem(error))?;
         next = page.next;
-        tally = blocking::run(move || count(tally, page.messages)).await?;
+        types.load(&state, &page.messages).await?;
+        let types = types.clone();
+        tally = blocking::run(move || count(tally, &types, page.messages)).await?;
     }
     tally.keep_largest();
     tally.next_cursor = next.map(|it| it.to_string());
     Ok(Json(tally))
 }
 
-fn count(mut tally: DeadLetterGroups, messages: Vec<Peeked>) -> DeadLetterGroups {
+fn count(
+    mut tally: DeadLetterGroups,
+    types: &TypeHeaders,
+    messages: Vec<Peeked>,
+) -> DeadLetterGroups {
     for message in messages {
         tally.examined += 1;
         let enqueued_at = message.enqueued_at();
+        let job_type = types.of(&message).filter(|it| it.1.len() <= TYPE_BYTES_MAX);
+        let job_type = job_type.map(|(header, name)| DeadLetterType {
+            header: header.to_owned(),
+            name,
+            count: 1,
+        });
         let Some(cause) = message.dead_letter else {
             continue;
         };
@@ -88,6 +102,7 @@ fn count(mut tally: DeadLetterGroups, messages: Vec<Peeked>) -> DeadLetterGroups
             example_error: cause.error,
             queues: vec![cause.queue],
             oldest_enqueued_at_ms: enqueued_at.0,
+            types: Vec::from_iter(job_type),
         });
     }
     tally

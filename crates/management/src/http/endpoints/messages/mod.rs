@@ -4,6 +4,7 @@ mod dead_letters;
 mod filter;
 mod get;
 mod import;
+mod job_types;
 mod peek;
 mod redrive;
 mod removal;
@@ -14,12 +15,14 @@ mod tasks;
 mod tenant_history;
 
 use std::sync::Arc;
+use tanda_text::counted;
 
 use axum::{
     extract::{Path, RawQuery},
     http::StatusCode,
 };
 use serde::Deserialize;
+use tanda_api::event::{Event, EventKind};
 use tanda_api::message::{Get, Got};
 use tanda_model::{
     AdminCall, Permission, PurgeQueueError, QueueDetails, QueueNotFound, VhostId,
@@ -176,11 +179,16 @@ async fn purge(state: Api, auth: AuthContext, path: QueuePath, query: RawQuery) 
                 .await?
         }
     };
-    purged.map_err(|error| match error {
+    let count = purged.map_err(|error| match error {
         PurgeQueueError::NotFound => queue.not_found(),
         PurgeQueueError::Exclusive => queue.exclusive(),
     })?;
     let details = if forgets { ", forget keys" } else { "" };
+    let event = Event::new(
+        EventKind::Purge,
+        format!("purged {}", counted(count, "job")),
+    );
+    let auth = auth.changing(event.of_queue(&queue.vhost_name, &queue.name));
     auth.audit_success("purge", &format!("{}{details}", queue.audit_name()));
     Ok(StatusCode::NO_CONTENT)
 }

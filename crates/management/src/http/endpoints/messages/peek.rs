@@ -12,7 +12,7 @@ use tanda_model::{
     manage::browse::{MessageState, Peek, Peeked},
 };
 
-use super::{QueuePath, ReadableQueue, browse, filter};
+use super::{QueuePath, ReadableQueue, browse, filter, job_types::TypeHeaders};
 use crate::http::auth::AuthContext;
 use crate::http::protocol::{Answer, Json, Parameter, Problem, bad, long_key};
 use crate::http::queries::content::{self, properties_and_headers};
@@ -85,9 +85,13 @@ pub(super) async fn peek(
     };
     let page = browse(&state, request).await?;
     let page = page.map_err(|error| queue.problem(error))?;
+    let mut types = TypeHeaders::new(queue.vhost, &queue.name);
+    types.load(&state, &page.messages).await?;
     let messages = page.messages.into_iter();
     Ok(Json(Page {
-        messages: messages.map(|it| message(it, &options.encoding)).collect(),
+        messages: messages
+            .map(|it| message(it, &types, &options.encoding))
+            .collect(),
         next_cursor: page.next.map(|it| it.to_string()),
     }))
 }
@@ -151,16 +155,18 @@ fn number(name: &str, text: &str, range: RangeInclusive<usize>) -> Result<usize,
     })
 }
 
-pub(super) fn message(peeked: Peeked, encoding: &Encoding) -> Message {
+pub(super) fn message(peeked: Peeked, types: &TypeHeaders, encoding: &Encoding) -> Message {
     let content = Content::new(peeked.form, peeked.content.as_deref().unwrap_or_default());
     let shown = content.payload().unwrap_or_default();
     let truncated = (shown.len() as u64) < peeked.payload_bytes;
     let (payload, payload_encoding) = content::payload(shown, truncated, encoding);
+    let job_type = types.of(&peeked).map(|it| it.1);
     let (properties, headers) = properties_and_headers(content, &peeked);
     Message {
         id: peeked.id.to_string(),
         cursor: (peeked.position + 1).to_string(),
         state: filter::api_state(peeked.state),
+        job_type,
         fairness_key: peeked.fairness_key,
         weight: peeked.weight,
         priority: peeked.priority,

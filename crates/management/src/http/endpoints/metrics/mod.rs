@@ -10,6 +10,7 @@ mod plugin;
 mod queues;
 mod quotas;
 mod selection;
+mod times;
 mod work;
 
 use std::{sync::Arc, time::Duration};
@@ -181,5 +182,6 @@ async fn top_queues(state: &ApiState, auth: &AuthContext) -> Result<TopQueues, P
     .await?;
     let keys_max = settings::count(state.config.metrics_keys_max);
     top.read_keys(&state.client, keys_max).await?;
+    top.read_times(&state.client, keys_max).await?;
     Ok(top)
 }

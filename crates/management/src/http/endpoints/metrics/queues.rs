@@ -1,25 +1,31 @@
 //! Metrics of the longest and busiest queues, and of their busiest fairness keys.
 
-use std::{cmp::Reverse, collections::BTreeMap};
+use std::{
+    cmp::Reverse,
+    collections::{BTreeMap, BTreeSet},
+};
 
 use tanda_model::{
-    ClusterView, Ledger,
+    ClusterView, Feature, Ledger,
     manage::{
         controls::ControlSummary,
         monitor::{Counter, Depths, QueueSample, Readings, SERVED_QUEUES_MAX, Served, ServedKeys},
-        work::WorkStats,
+        times::QueueTimes,
+        work::{SampleTimes, WorkStats},
     },
 };
 use tanda_runtime::client::{ClientError, LocalClient};
 
 use super::{
     ledgers::{self, LedgerRow},
+    times,
     work::{self, WorkRow},
 };
 use crate::http::prometheus::{
     counter_history::{CounterHistory, CounterOrigin},
     families::{Families, Labels},
 };
+use crate::http::queries::scan::QueueScan;
 use crate::http::views::queue_rows::QueueRow;
 
 /// The queues that have series of their own.
@@ -33,6 +39,8 @@ pub(super) struct TopQueues {
     unavailable: Vec<Listed>,
     /// Includes those without series.
     unavailable_count: u64,
+    /// The most queues with series, which is also the limit for the job types of all.
+    max: usize,
 }
 
 struct Listed {
@@ -42,6 +50,8 @@ struct Listed {
     ledger: Option<Ledger>,
     work: Option<WorkStats>,
     served: Served,
+    /// `None` if the queue is unused or unavailable, or the cluster is not finalized.
+    times: Option<QueueTimes>,
     /// `None` if the counters are unknown, or cannot be attributed to one leader.
     source: Option<CounterOrigin>,
 }
@@ -172,6 +182,7 @@ impl TopQueues {
             listed: rows.iter().take(max).map(Listed::new).collect(),
             unavailable: unavailable.iter().take(max).map(Listed::new).collect(),
             unavailable_count: unavailable.len() as u64,
+            max,
         }
     }
 
@@ -197,6 +208,33 @@ impl TopQueues {
             for (queue, served) in chunk.iter_mut().zip(served) {
                 queue.served = served;
             }
+        }
+        Ok(())
+    }
+
+    pub(super) async fn read_times(
+        &mut self,
+        client: &LocalClient,
+        types_max: usize,
+    ) -> Result<(), ClientError> {
+        // A queue that has never had work needs no series of zeros.
+        let used = self.listed.iter().map(|it| &it.sample).filter(|it| {
+            it.depths.messages + it.depths.consumers + it.readings().deliver_get().total > 0
+        });
+        let queues: BTreeSet<_> = used.map(|it| it.id).collect();
+        if queues.is_empty() {
+            return Ok(());
+        }
+        let request = |from| SampleTimes {
+            from,
+            queues: queues.clone(),
+            types_max,
+        };
+        let mut scan = QueueScan::begin(client).await;
+        let found = scan.list(Feature::JobTimes, request).await?;
+        let mut found: BTreeMap<_, _> = found.into_iter().map(|it| (it.id, it)).collect();
+        for queue in &mut self.listed {
+            queue.times = found.remove(&queue.sample.id);
         }
         Ok(())
     }
@@ -248,6 +286,9 @@ impl TopQueues {
         });
         self.add_counters(out, history);
         self.add_keys(out, history);
+        let used = self.listed.iter();
+        let used = used.filter_map(|it| Some((it.labels(None), it.times.as_ref()?)));
+        times::add(out, &used.collect::<Vec<_>>(), self.max);
     }
 
     fn add_counters(&self, out: &mut Families, history: &mut CounterHistory) {
@@ -343,6 +384,7 @@ impl Listed {
             ledger: row.ledger.cloned(),
             work: row.work.copied(),
             served: Served::default(),
+            times: None,
             source: (!row.is_unavailable).then_some(CounterOrigin {
                 queue,
                 group,

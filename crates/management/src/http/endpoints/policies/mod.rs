@@ -11,6 +11,7 @@ use axum::{
     http::StatusCode,
 };
 use serde_json::{Map, Value};
+use tanda_api::event::{Event, EventKind};
 use tanda_api::policy::{Policy, PolicyDryRun, PolicyStatus, Target};
 use tanda_model::{
     AppliedPolicy, PolicyKind, VhostId, VhostInfo,
@@ -26,6 +27,7 @@ use crate::admin::Admin;
 use crate::http::access;
 use crate::http::auth::AuthContext;
 use crate::http::principal;
+use crate::http::protocol::changes;
 use crate::http::protocol::{
     EmptyAnswer, Json, Problem, bad, no_vhost, object, put_status, refused,
 };
@@ -212,9 +214,10 @@ impl Policies {
         let info = vhosts::find(&self.state, vhost).await?;
         let entry = self.read_entry(info.id, name, body).await?;
         self.check_entry(&action, &info, &entry).await?;
+        let auth = self.changing(&info, entry.id().1, Some(&entry)).await;
         let result = store::set(&mut self.state.client.clone(), info.id, vec![entry]).await?;
         let is_new = result.map_err(|error| refused(error, || no_vhost(vhost)))?;
-        self.auth.audit_success(&action, &object);
+        auth.audit_success(&action, &object);
         Ok(put_status(is_new))
     }
 
@@ -222,6 +225,7 @@ impl Policies {
         let (action, object) = self.authorize("Clear", vhost, &name)?;
         let info = vhosts::find(&self.state, vhost).await?;
         self.authority(&action, &info).check(&name, None).await?;
+        let auth = self.changing(&info, &name, None).await;
         let request = ClearPolicy {
             vhost: info.id,
             kind: self.kind,
@@ -230,8 +234,42 @@ impl Policies {
         if !self.state.client.ask(request).await? {
             return Err(not_found(&name));
         }
-        self.auth.audit_success(&action, &object);
+        auth.audit_success(&action, &object);
         Ok(StatusCode::NO_CONTENT)
+    }
+
+    /// The caller, with an event unless the policy stays as it is.
+    async fn changing(
+        &self,
+        vhost: &VhostInfo,
+        name: &str,
+        after: Option<&PolicyEntry>,
+    ) -> AuthContext {
+        let before = self.stored(vhost.id, name).await.ok();
+        let fields = |entry: Option<&PolicyEntry>| {
+            let json = entry.map(|it| policy::to_json(None, it));
+            json.map_or_else(Map::new, |it| {
+                let mut fields = it.definition;
+                fields.insert("pattern".to_owned(), it.pattern.into());
+                fields.insert("apply-to".to_owned(), it.apply_to.into());
+                fields.insert("priority".to_owned(), it.priority.into());
+                fields
+            })
+        };
+        let changes = changes::between(&fields(before.as_ref()), &fields(after));
+        if changes.is_empty() {
+            return self.auth.clone();
+        }
+        let verb = if after.is_some() { "set" } else { "cleared" };
+        let kind = match self.kind {
+            PolicyKind::Regular => "policy",
+            PolicyKind::Operator => "operator policy",
+        };
+        self.auth.changing(Event {
+            vhost: Some(vhost.name.clone()),
+            changes,
+            ..Event::new(EventKind::Policy, format!("{verb} {kind} {name:?}"))
+        })
     }
 
     async fn try_set(

@@ -1,6 +1,7 @@
 //! Pauses queues and fairness keys, and sets the limits and weights of single keys.
 
 use std::collections::BTreeMap;
+use tanda_text::durations;
 
 use axum::{
     body::Bytes,
@@ -9,6 +10,7 @@ use axum::{
 };
 use serde::de::DeserializeOwned;
 use serde_json::Value;
+use tanda_api::event::{Event, EventKind};
 use tanda_api::{
     Field, controls as api,
     controls::{Controls, KeyControls, LimitRequest, PauseRequest, ResumeRequest},
@@ -23,6 +25,7 @@ use crate::http::auth::{
     AuthContext,
     scope::{QueuePath, Scope},
 };
+use crate::http::protocol::changes::change;
 use crate::http::protocol::{
     Answer, Json, Problem, Query, bad, long_key, no_query, object, refused, text,
 };
@@ -238,6 +241,7 @@ impl<'a> ControlEdit<'a> {
         // The key comes last, because the audit log truncates long text.
         let mut details: String = changes.iter().copied().map(audit_value).collect();
         details.extend(key.as_ref().map(|key| format!(", fairness key {key}")));
+        let event = self.event_of(key.as_deref(), &changes).await?;
         let request = SetControl {
             vhost: self.vhost,
             name: name.clone(),
@@ -248,8 +252,39 @@ impl<'a> ControlEdit<'a> {
             let outcome = self.state.client.ask(request).await?;
             outcome.map_err(|error| refused(error, || Problem::queue_not_found(name)))
         };
-        self.scope.audited(&details, change).await?;
+        let scope = self.scope.changing(name, event);
+        scope.audited(&details, change).await?;
         Ok(StatusCode::NO_CONTENT)
+    }
+
+    async fn event_of(
+        &self,
+        key: Option<&str>,
+        changes: &[ControlChange],
+    ) -> Result<Event, Problem> {
+        let mut event = match changes {
+            [ControlChange::Pause(None)] => Event::new(EventKind::Pause, "paused deliveries"),
+            [ControlChange::Pause(Some(ms))] => {
+                let summary = format!("paused deliveries for {}", durations::exact(*ms));
+                Event::new(EventKind::Pause, summary)
+            }
+            [ControlChange::Resume] => Event::new(EventKind::Resume, "resumed deliveries"),
+            _ => Event::new(EventKind::Limit, "changed a tenant's limits"),
+        };
+        if event.kind == EventKind::Limit {
+            let report = report_with_key(self.state, self.vhost, &self.name, key).await?;
+            let own = report.keys.iter().find(|it| Some(&*it.key) == key);
+            event.changes.extend(changes.iter().filter_map(|it| {
+                let (name, before, after) = match *it {
+                    ControlChange::Limit(after) => ("limit", own.and_then(|it| it.limit), after),
+                    ControlChange::Weight(after) => ("weight", own.and_then(|it| it.weight), after),
+                    ControlChange::Pause(_) | ControlChange::Resume => return None,
+                };
+                change(name, &before.into(), &after.into())
+            }));
+        }
+        event.fairness_key = key.map(str::to_owned);
+        Ok(event)
     }
 }
 

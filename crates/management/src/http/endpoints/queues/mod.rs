@@ -15,6 +15,7 @@ mod recent;
 pub(crate) mod samples;
 pub(super) mod settings;
 mod shares;
+mod times;
 
 use axum::{
     body::Bytes,
@@ -22,6 +23,7 @@ use axum::{
     http::StatusCode,
     response::{IntoResponse, Response},
 };
+use tanda_api::event::{Event, EventKind};
 use tanda_api::{
     explain::Explanation,
     queue::{Details, List, Purged, Stats},
@@ -33,6 +35,7 @@ use tanda_model::{
     manage::{messages::ForgettingPurge, monitor::ServedKeys},
 };
 use tanda_runtime::client::ClientError;
+use tanda_text::counted;
 
 use self::{
     explain::Viewer,
@@ -76,6 +79,7 @@ pub(super) fn routes(routes: &mut Routes) {
         .post(&format!("{any}/purge"), "Purge a queue", purge)
         .query(&[FORGET_KEY]);
     demand::routes(routes);
+    times::routes(routes);
     recent::routes(routes);
     let summary = "Show fairness keys and throttles";
     routes
@@ -277,6 +281,11 @@ async fn purge(
         ),
     })?;
     let details = if forgets { ", forget keys" } else { "" };
+    let event = Event::new(
+        EventKind::Purge,
+        format!("purged {}", counted(count, "job")),
+    );
+    let auth = auth.changing(event.of_queue(&vhost, &name));
     auth.audit_success("purge", &format!("{}{details}", queue.audit_name));
     Ok(Json(Purged { purged: count }))
 }

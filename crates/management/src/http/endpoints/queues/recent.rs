@@ -10,7 +10,9 @@ use crate::http::auth::{AuthContext, scope::QueuePath};
 use crate::http::cluster;
 use crate::http::monitor::{
     QueueKey,
-    queue_history::{RETENTION_MS, outcomes::OutcomeTotals, point::Point, timeline::Timeline},
+    queue_history::{
+        HOUR_MS, RETENTION_MS, outcomes::OutcomeTotals, point::Point, timeline::Timeline,
+    },
 };
 use crate::http::protocol::{Answer, Json, Problem, Query, bad_query};
 use crate::http::queries::work;
@@ -30,8 +32,14 @@ pub(super) fn routes(routes: &mut Routes) {
     ] {
         let summary = "Show a queue's recent states, rates and outcomes";
         routes.get(path, summary, show).query(&[
-            ("age", "The seconds to return; 3600 by default and at most"),
-            ("step", "The seconds between samples; 10 by default"),
+            (
+                "age",
+                "The seconds to return; 3600 by default, and at most 86400",
+            ),
+            (
+                "step",
+                "The seconds between samples; by default 10, or a 360th of a longer age",
+            ),
         ]);
     }
 }
@@ -54,7 +62,7 @@ async fn show(
     let jobs = work::jobs(&state, queue.vhost, &name).await?;
     let outcomes = jobs.map(|it| it.outcomes);
     let present = Point::of(&sample, leader, now).with_outcomes(outcomes.as_ref());
-    let age_ms = period.age_ms + RATE_WINDOW_MS;
+    let age_ms = period.age_ms + period.rate_window_ms();
     let timeline = longest_timeline(&state, QueueKey::of(&sample), age_ms).await?;
     let wall_now = state.clock.wall_offset().to_wall(now);
     let samples = blocking::run(move || {
@@ -80,8 +88,11 @@ struct Period {
 impl Period {
     fn read(query: &Query<'_>) -> Result<Self, Problem> {
         let ms = |seconds: usize| (seconds as u64).saturating_mul(1000).min(RETENTION_MS);
-        let age_ms = query.number("age")?.map_or(RETENTION_MS, ms);
-        let step_ms = query.number("step")?.map_or(STEP_MS_DEFAULT, ms);
+        let age_ms = query.number("age")?.map_or(HOUR_MS, ms);
+        let default_ms = STEP_MS_DEFAULT * age_ms.div_ceil(HOUR_MS);
+        let step_ms = query.number("step")?.map_or(default_ms, ms);
+        // A client may ask for all that there is with any high age.
+        let age_ms = age_ms.min(HOUR_MS.max(step_ms * STEPS_MAX));
         if age_ms / step_ms > STEPS_MAX {
             return Err(bad_query(format!(
                 "age is {}, but the maximum is {STEPS_MAX} times step ({})",
@@ -90,6 +101,13 @@ impl Period {
             )));
         }
         Ok(Self { age_ms, step_ms })
+    }
+
+    fn rate_window_ms(self) -> u64 {
+        match self.age_ms > HOUR_MS {
+            true => self.step_ms.max(RATE_WINDOW_MS),
+            false => RATE_WINDOW_MS,
+        }
     }
 
     /// The first known values, those at each multiple of the step, and the present ones.
@@ -101,12 +119,14 @@ impl Period {
         times.extend(steps.map(|it| it * self.step_ms).chain([now_ms]));
         times.dedup();
         let points = times.into_iter().filter_map(|it| timeline.at(it));
-        points.map(|it| describe(timeline, &it)).collect()
+        points
+            .map(|it| describe(timeline, &it, self.rate_window_ms()))
+            .collect()
     }
 }
 
-fn describe(timeline: &Timeline, point: &Point) -> QueueHistorySample {
-    let base = timeline.first_since(point.at_ms.saturating_sub(RATE_WINDOW_MS));
+fn describe(timeline: &Timeline, point: &Point, window_ms: u64) -> QueueHistorySample {
+    let base = timeline.first_since(point.at_ms.saturating_sub(window_ms));
     let base = base.filter(|it| it.at_ms + RATE_WINDOW_MS_MIN <= point.at_ms);
     let rate = |total: &dyn Fn(&Point) -> Option<u64>| {
         let base = base.as_ref()?;

@@ -13,7 +13,7 @@ use tanda_runtime::clock::Clock;
 use super::history::longest_timeline;
 use crate::http::monitor::{
     QueueKey,
-    queue_history::{QueueHistory, RETENTION_MS, point::Point, timeline::Timeline},
+    queue_history::{HOUR_MS, QueueHistory, point::Point, timeline::Timeline},
 };
 use crate::http::protocol::{Columns, Pages, Parameter, Problem, Query, Row, SortKey, bad_query};
 use crate::http::state::ApiState;
@@ -79,7 +79,7 @@ impl SampleRequest {
         state: &ApiState,
         row: &QueueRow<'_>,
     ) -> Result<Queue, Problem> {
-        let timeline = longest_timeline(state, QueueKey::of(row.sample), RETENTION_MS).await?;
+        let timeline = longest_timeline(state, QueueKey::of(row.sample), HOUR_MS).await?;
         let timeline = self.complete(timeline, row);
         let mut queue = row.running();
         self.add_to(&mut queue, &timeline);

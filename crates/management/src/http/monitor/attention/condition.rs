@@ -43,6 +43,9 @@ pub(crate) enum Cause {
     DeadLettersWaiting,
     PoisonMessage,
     ConsumerNotAcking,
+    /// A few deliveries are overdue, while other jobs complete.
+    LongJobs,
+    LateAcks,
     NoConsumer,
     NotDelivering,
     DeadLetters,
@@ -134,6 +137,8 @@ impl Cause {
             Self::DeadLettersWaiting => (State::Stuck, "dead_letters_waiting"),
             Self::PoisonMessage => (State::Stuck, "poison_message"),
             Self::ConsumerNotAcking => (State::Stuck, "consumer_not_acking"),
+            Self::LongJobs => (State::Slow, "consumer_not_acking"),
+            Self::LateAcks => (State::Failing, "late_acknowledgements"),
             Self::NoConsumer => (State::Stuck, "no_consumer"),
             Self::NotDelivering => (State::Stuck, "not_delivering"),
             Self::StarvedTenant => (State::Stuck, "starved_tenant"),

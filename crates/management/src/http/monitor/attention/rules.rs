@@ -37,8 +37,7 @@ impl Rules<'_> {
             self.inspected(|it| &it.poison)
                 .filter(|_| trend.depths.behind > 0),
             self.slow_tenant(),
-            self.inspected(|it| &it.overdue)
-                .filter(|_| trend.depths.unacked > 0),
+            self.overdue(),
             trend.stall.and_then(|it| self.stall(it)),
             self.starved_tenant(),
             (self.inspected(|it| &it.failing)).filter(|it| it.cause == Cause::FailingTenant),
@@ -128,6 +127,23 @@ impl Rules<'_> {
         let since = self.trend.unsent_since?;
         let is_confirmed = self.inspection()?.has_unsent_dead_letters;
         is_confirmed.then(|| Cause::DeadLettersWaiting.since(since))
+    }
+
+    /// A few long jobs that block no tenant or ordering group do not stop a queue whose other jobs
+    /// complete.
+    fn overdue(&self) -> Option<Condition> {
+        let trend = self.trend;
+        let mut found = (self.inspected(|it| &it.overdue)).filter(|_| trend.depths.unacked > 0)?;
+        let held = (found.subject.as_ref()).map_or(trend.depths.unacked, |it| it.messages);
+        if held <= RUNNING_JOBS_MAX
+            && trend.depths.behind == 0
+            && found.names().is_none_or(|it| it.fairness_key.is_none())
+            && trend.jobs.completed_at > found.since
+            && !self.has_lasted(trend.jobs.completed_at, self.threshold_ms)
+        {
+            found.cause = Cause::LongJobs;
+        }
+        Some(found)
     }
 
     fn slow_tenant(&self) -> Option<Condition> {

@@ -23,7 +23,7 @@ use super::{
     trend::Trend,
     work_problems::WorkProblems,
 };
-use crate::http::monitor::{Monitor, QueueKey, sampler::Round};
+use crate::http::monitor::{Monitor, QueueKey, observer::observe_findings, sampler::Round};
 use crate::http::queries::scan::QueueScan;
 use crate::{collections::CollectTree, listing};
 
@@ -92,8 +92,10 @@ impl Updater {
         offload(round.queues + unavailable.len(), move || {
             let attention = &monitor.attention;
             fill(&mut snapshot, attention, inspections, unavailable, problems);
-            // The previous snapshot is freed after the lock is released.
-            let _previous = std::mem::replace(&mut *attention.snapshot.lock(), Arc::new(snapshot));
+            // This reference frees the previous snapshot after the lock is released.
+            let previous = attention.snapshot();
+            observe_findings(&monitor, &previous, &snapshot);
+            *attention.snapshot.lock() = Arc::new(snapshot);
         })
         .await
     }

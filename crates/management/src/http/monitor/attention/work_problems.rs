@@ -5,8 +5,10 @@ use std::{cmp::Reverse, collections::BTreeMap, sync::Arc, time::Duration};
 
 use tanda_api::attention::AttentionSubject;
 use tanda_model::Feature;
+use tanda_model::manage::times::LateAcks;
 use tanda_model::manage::work::{
-    SampleJobBatches, SampleThrottleFaults, SampleTimingFaults, Selection, WorkStats,
+    SampleJobBatches, SampleLateAcks, SampleThrottleFaults, SampleTimingFaults, Selection,
+    WorkStats,
 };
 use tokio::time::{Instant, timeout_at};
 
@@ -93,8 +95,8 @@ impl WorkProblems {
         Some(all)
     }
 
-    /// Adds the faults of times, costs, throttles and batches. `None` if the broker does not
-    /// answer.
+    /// Adds the faults of times, costs, throttles, acknowledgements and batches. `None` if the
+    /// broker does not answer.
     pub(super) async fn add_independent(
         all: &mut BTreeMap<QueueName, Self>,
         monitor: &Monitor,
@@ -120,6 +122,25 @@ impl WorkProblems {
         for faults in found.await.ok()? {
             let conditions = timing_faults::conditions(&faults, now, threshold_ms);
             conditions.for_each(|it| add(faults.vhost, &faults.name, it));
+        }
+        let found = scan.list(Feature::JobTimes, |from| SampleLateAcks { from });
+        for LateAcks {
+            vhost,
+            name,
+            consumer,
+        } in found.await.ok()?
+        {
+            let subject = Subject {
+                names: AttentionSubject {
+                    consumer: consumer.tag.as_deref().map(str::to_owned),
+                    ..AttentionSubject::default()
+                },
+                conn: consumer.conn,
+                ..Subject::default()
+            };
+            let mut condition = Cause::LateAcks.since(now);
+            condition.subject = Some(Arc::new(subject));
+            add(vhost, &name, condition);
         }
         let found = scan.list(Feature::JobBatches, |from| SampleJobBatches { from });
         for summary in found.await.ok()? {

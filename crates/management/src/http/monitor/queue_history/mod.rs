@@ -1,4 +1,4 @@
-//! An hour of each queue's lengths, counters and outcomes. Documented in
+//! A day of each queue's lengths, counters and outcomes. Documented in
 //! `docs/operations/monitoring.md`.
 
 pub(crate) mod outcomes;
@@ -16,14 +16,16 @@ use tanda_model::Millis;
 use self::{point::Point, series::Series, timeline::Timeline};
 use super::sampler::{QueueKey, Round, SampledSlice};
 
-pub(crate) const RETENTION_MS: u64 = 3_600_000;
+pub(crate) const RETENTION_MS: u64 = 24 * HOUR_MS;
+/// Older points have a lower resolution.
+pub(crate) const HOUR_MS: u64 = 3_600_000;
 /// The queues that change share this much, or a part of a low memory limit.
 const BUDGET_BYTES_MAX: usize = 32 << 20;
 const MEMORY_LIMIT_DIVISOR: usize = 32;
 /// Every queue may use this much, whatever the others do.
 const SERIES_BYTES_MIN: usize = 128;
-/// About an hour of a busy queue at the shortest interval.
-const SERIES_BYTES_MAX: usize = 16 << 10;
+/// About a day of a busy queue at the shortest interval.
+const SERIES_BYTES_MAX: usize = 32 << 10;
 
 #[derive(Debug)]
 pub(crate) struct QueueHistory {

@@ -2,13 +2,16 @@
 
 use tanda_model::Millis;
 
-use super::{RETENTION_MS, point::Point};
+use super::{HOUR_MS, RETENTION_MS, point::Point};
 use crate::http::monitor::sampler::Round;
 
 /// How often expired points are removed.
 const EXPIRY_INTERVAL_MS: u64 = 300_000;
 /// The first spacing of a series that is too long: a little over two of the shortest intervals.
 const SPACING_MS_MIN: u64 = 11_000;
+/// The spacing before the last hour is at least this long, and this multiple of that in the hour.
+const OLD_SPACING_MS_MIN: u64 = 300_000;
+const OLD_SPACING_FACTOR: u64 = 64;
 
 #[derive(Clone, Debug)]
 pub(super) struct Series {
@@ -76,12 +79,14 @@ impl Series {
     fn compact(&mut self, bytes_max: usize) {
         let mut points = self.stored();
         let start_ms = self.seen_at.0.saturating_sub(RETENTION_MS);
-        // The last expired point has the values at the start of the hour.
+        // The last expired point has the values at the start of the day.
         let expired = points.partition_point(|it| it.at_ms <= start_ms);
         points.drain(..expired.saturating_sub(1));
+        let hour_ms = self.seen_at.0.saturating_sub(HOUR_MS);
+        points = thinned(&points, hour_ms, 0);
         let (mut bytes, mut spacing_ms) = (encode(points.iter().rev()), SPACING_MS_MIN);
         while bytes.len() > bytes_max / 4 * 3 && points.len() > 2 {
-            points = thinned(&points, spacing_ms);
+            points = thinned(&points, hour_ms, spacing_ms);
             bytes = encode(points.iter().rev());
             spacing_ms = spacing_ms.saturating_mul(2);
         }
@@ -114,10 +119,16 @@ fn encode<'a>(newest_first: impl IntoIterator<Item = &'a Point>) -> Vec<u8> {
 }
 
 /// Drops each point whose neighbours are within `spacing_ms` of each other. Both ends of a long
-/// quiet time thus remain.
-fn thinned(points: &[Point], spacing_ms: u64) -> Vec<Point> {
+/// quiet time thus remain. Points before `hour_ms` have a longer spacing.
+fn thinned(points: &[Point], hour_ms: u64, spacing_ms: u64) -> Vec<Point> {
+    let old_spacing_ms = OLD_SPACING_MS_MIN.max(spacing_ms.saturating_mul(OLD_SPACING_FACTOR));
     let mut kept: Vec<Point> = Vec::new();
     for point in points {
+        let spacing_ms = if point.at_ms <= hour_ms {
+            old_spacing_ms
+        } else {
+            spacing_ms
+        };
         if let [.., before, _] = kept.as_slice()
             && point.at_ms.saturating_sub(before.at_ms) <= spacing_ms
         {

@@ -198,9 +198,9 @@ fn a_moved_queue_keeps_its_history_without_the_partial_copy() {
 fn quiet_and_deleted_queues_release_their_memory() {
     let mut rounds = Rounds::new(1 << 20);
     (0..100).for_each(|it| rounds.next(vec![queue(1, it, it)]));
-    (0..800).for_each(|_| rounds.next(vec![queue(1, 3, 100)]));
+    (0..17_400).for_each(|_| rounds.next(vec![queue(1, 3, 100)]));
     assert!(rounds.bytes() <= 16, "{}", rounds.bytes());
-    assert_eq!(rounds.length(1, 900), Some(3));
+    assert_eq!(rounds.length(1, 1200), Some(3));
     (0..2).for_each(|_| rounds.next(vec![]));
     assert_eq!(rounds.bytes(), 0);
 }
@@ -219,6 +219,21 @@ fn busy_queues_share_the_budget_and_still_cover_the_hour() {
         let point = timeline.at(seconds * 1000).unwrap();
         assert_eq!(point.counters[0], seconds * 100);
         assert!(seconds - point.lengths[0] * 5 <= 360, "{point:?}");
+    }
+}
+
+#[test]
+fn a_busy_queue_has_a_day_of_history_and_every_sample_of_the_hour() {
+    let mut rounds = Rounds::new(1 << 20);
+    (1..=18_000).for_each(|it| rounds.next(vec![queue(1, it, it * 500)]));
+    assert!(rounds.bytes() <= 12 << 10, "{}", rounds.bytes());
+    let timeline = rounds.timeline(1);
+    assert_eq!(timeline.at(2_000_000), None);
+    for seconds in (3600..=90_000).step_by(35) {
+        let point = timeline.at(seconds * 1000).unwrap();
+        let lag_s = seconds - point.lengths[0] * 5;
+        assert_eq!(point.counters[0], seconds * 100);
+        assert!(lag_s <= if seconds > 86_400 { 0 } else { 300 }, "{point:?}");
     }
 }
 

@@ -45,7 +45,8 @@ impl Sentences<'_> {
             Cause::FinalJobWaiting { jobs } => self.final_job_waiting(jobs),
             Cause::JobBatchIdle { batches } => self.job_batch_idle(batches),
             Cause::PoisonMessage => self.poison_message(),
-            Cause::ConsumerNotAcking => self.consumer_not_acking(),
+            Cause::ConsumerNotAcking | Cause::LongJobs => self.consumer_not_acking(),
+            Cause::LateAcks => self.late_acks(),
             Cause::SlowTenant { .. } => self.slow_tenant(),
             Cause::DeadLetters => self.dead_letters(),
             Cause::Growing { from } => self.growing(from),
@@ -290,6 +291,28 @@ impl Sentences<'_> {
             format!(
                 "If that client hangs, restart it or close its connection. If its jobs take this \
                  long, {update} allows them more time."
+            ),
+        )
+    }
+
+    fn late_acks(&self) -> (String, String) {
+        let subject = self.subject;
+        let tag = subject.consumer.as_deref().map(quoted);
+        let consumer = tag.map_or_else(|| "A consumer".to_owned(), |it| format!("Consumer {it}"));
+        let client = subject
+            .client_name
+            .as_deref()
+            .or(subject.connection.as_deref());
+        let client = client.map_or_else(String::new, |it| format!(" of connection {}", quoted(it)));
+        let update = self.command("queue update", None, " --fairness deliveries");
+        (
+            format!(
+                "{consumer}{client} acknowledges jobs in groups, so time fairness cannot measure \
+                 how long each has run."
+            ),
+            format!(
+                "Have it acknowledge each job when that job ends. Otherwise {update} shares \
+                 deliveries instead of time."
             ),
         )
     }

@@ -23,6 +23,7 @@ use self::{
     lookup::Lookup,
     options::{Identifier, Options},
 };
+use super::job_types::TypeHeaders;
 use super::{IdPath, QueuePath, ReadableQueue, peek};
 use crate::collections::CollectTree;
 use crate::http::auth::AuthContext;
@@ -259,6 +260,11 @@ impl<'a> MessageRequest<'a> {
             true => (Clients::default(), Missing::default()),
             false => Clients::find(self.state, conns).await?,
         };
+        let mut types = TypeHeaders::new(self.queue.vhost, &self.queue.name);
+        if let Some(it) = &report.message {
+            // A change has already happened, so a failed read must not report it as failed.
+            drop(types.load(self.state, std::slice::from_ref(&**it)).await);
+        }
         let events = history
             .events
             .into_iter()
@@ -267,7 +273,7 @@ impl<'a> MessageRequest<'a> {
             id: report.id.to_string(),
             message: report
                 .message
-                .map(|it| peek::message(*it, &self.options.encoding)),
+                .map(|it| peek::message(*it, &types, &self.options.encoding)),
             history: MessageHistory {
                 since_ms: history.since.map(|it| it.0),
                 omitted: history.omitted,

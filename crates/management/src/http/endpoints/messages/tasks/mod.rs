@@ -7,6 +7,7 @@ use std::sync::Arc;
 use axum::{body::Bytes, extract::Path, http::StatusCode};
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
+use tanda_api::event::{Event, EventKind};
 use tanda_api::redrive::{Job as Task, State};
 use tanda_model::{MessageId, manage::browse::OpenRedrive};
 
@@ -84,6 +85,15 @@ impl<S: Steps> Plan<S> {
         };
         let (entry, missing) = tasks::register(&state, S::KIND, queue.vhost, task).await?;
         if !self.dry_run {
+            let kind = match S::KIND {
+                TaskKind::Redrive => EventKind::Redrive,
+                TaskKind::Removal => EventKind::Removal,
+            };
+            let event = Event {
+                fairness_key: entry.task().fairness_key,
+                ..Event::new(kind, format!("started a {}", S::KIND))
+            };
+            let auth = auth.changing(event.of_queue(&queue.vhost_name, &queue.name));
             auth.audit_success(&S::KIND.to_string(), &audit_object);
         }
         let task = entry.task();

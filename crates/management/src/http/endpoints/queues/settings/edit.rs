@@ -1,6 +1,7 @@
 //! Authorizes and applies one request that creates or changes a queue.
 
 use axum::http::StatusCode;
+use tanda_api::event::{Event, EventKind};
 use tanda_api::policy::Loss;
 use tanda_model::{
     CreateQueueError, Feature, Subject, UpdateQueueError, VhostId, VhostInfo,
@@ -12,7 +13,7 @@ use tanda_session::{Permits, login::Permission};
 use tanda_wire::amqp::{Table, Value};
 
 use crate::http::auth::{AuthContext, scope::Scope};
-use crate::http::protocol::{Problem, bad};
+use crate::http::protocol::{Problem, bad, changes::change};
 use crate::http::state::ApiState;
 use crate::{
     definitions::{Refusal, policy::preview},
@@ -88,6 +89,7 @@ impl<'a> Edit<'a> {
                 .then_some(name),
             None => None,
         };
+        let event = event_of(&changes, &current);
         let (client, vhost, name) = (&self.state.client, self.vhost, self.name.to_owned());
         let Err(error) = client
             .ask(ChangeSettings {
@@ -97,7 +99,10 @@ impl<'a> Edit<'a> {
             })
             .await?
         else {
-            self.scope.audit_success();
+            match event {
+                Some(event) => self.scope.changing(self.name, event).audit_success(),
+                None => self.scope.audit_success(),
+            }
             return Ok(());
         };
         if let Some(name) = created {
@@ -279,6 +284,23 @@ fn complete_route(changes: &mut Changes, current: &QueueDefinition) {
     {
         changes.0.push((other, current.values.get(other).cloned()));
     }
+}
+
+/// `None` if every setting keeps its value.
+fn event_of(changes: &Changes, current: &QueueDefinition) -> Option<Event> {
+    let changes = changes.0.iter().filter_map(|(setting, after)| {
+        let before = settings::json::value(current.values.get(*setting));
+        change(
+            setting.name(),
+            &before,
+            &settings::json::value(after.as_ref()),
+        )
+    });
+    let event = Event {
+        changes: changes.collect(),
+        ..Event::new(EventKind::Settings, "changed settings")
+    };
+    (!event.changes.is_empty()).then_some(event)
 }
 
 fn refused(refusal: Refusal) -> Problem {

@@ -1,5 +1,7 @@
 //! `tanda message`.
 
+mod running;
+
 use clap::{ArgGroup, Args, Subcommand, builder::NonEmptyStringValueParser};
 use hyper::Method;
 use tanda_api::message::MessageDetails;
@@ -41,6 +43,8 @@ pub(crate) enum MessageCommand {
     },
     /// End a message's delay or retry backoff now.
     Release(MessageArgs),
+    /// List the jobs that workers hold, longest first.
+    Running(running::RunningArgs),
 }
 
 /// Selects one message.
@@ -112,6 +116,7 @@ pub(crate) async fn run(command: MessageCommand, target: Target) -> Result<(), F
                 )
                 .await
         }
+        MessageCommand::Running(args) => running::run(args, target).await,
         MessageCommand::Release(message) => {
             let print =
                 |it: &MessageDetails| vec![format!("released message {} of {}", it.id, it.queue)];

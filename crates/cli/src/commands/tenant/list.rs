@@ -1,0 +1,95 @@
+//! `tanda tenant list`.
+
+use clap::{Args, builder::NonEmptyStringValueParser};
+use hyper::Method;
+use serde_json::json;
+use tanda_api::times::TenantList;
+use tanda_text::durations;
+
+use crate::{
+    connect::{Target, decode, segment},
+    failure::Failure,
+    output::{Cell, Listing, Selection, cells},
+    resources::times::bound,
+    text::{counted, note, timestamps},
+};
+
+#[derive(Args, Debug)]
+#[command(after_help = "\
+OLDEST is how long the tenant's oldest ready job has been due. HOUR and DAY are the 95th percentiles
+of its waits, rounded up to a bucket.")]
+pub(crate) struct ListArgs {
+    /// List only the tenants of this queue
+    #[arg(value_parser = NonEmptyStringValueParser::new())]
+    queue: Option<String>,
+    /// List the 100 tenants that have the most of this, or 1,000 with one of the flags below
+    #[arg(long, default_value = "backlog", value_parser = ["backlog", "wait", "failures"])]
+    by: String,
+    #[command(flatten)]
+    selection: Selection,
+}
+
+pub(super) async fn run(args: ListArgs, mut target: Target) -> Result<(), Failure> {
+    let vhost = target
+        .take_vhost()
+        .map(|it| format!("/vhosts/{}", segment(&it)));
+    let queue = args.queue.map(|it| format!("&queue={}", segment(&it)));
+    let path = format!(
+        "/api/tanda{}/tenants?sort={}&limit={}{}",
+        vhost.unwrap_or_default(),
+        args.by.to_lowercase(),
+        if args.selection.is_given() { 1000 } else { 100 },
+        queue.unwrap_or_default()
+    );
+    let response = target.http()?.call_recent(Method::GET, &path, None).await?;
+    let list: TenantList = decode(&response)?;
+    listing(&list).print(&args.selection, target.json)?;
+    if list.omitted > 0 {
+        let more = counted(list.omitted, "more tenant");
+        note(format_args!("the list omits {more}"));
+    }
+    if let Some(since) = list.since_ms.filter(|_| !target.json).map(timestamps::utc) {
+        note(format_args!("deliveries are counted since {since}"));
+    }
+    for warning in &list.warnings {
+        note(format_args!("warning: {warning}"));
+    }
+    Ok(())
+}
+
+fn listing(list: &TenantList) -> Listing {
+    let numbers = &[
+        "WAITING",
+        "IN FLIGHT",
+        "COMPLETED",
+        "FAILED",
+        "DEAD",
+        "OLDEST",
+        "HOUR",
+        "DAY",
+    ];
+    let mut listing = Listing::new(&["TENANT"], numbers);
+    for it in &list.tenants {
+        let name = if it.key.is_empty() { "(none)" } else { &it.key };
+        let counts = [
+            it.waiting,
+            it.in_flight,
+            it.completed,
+            it.failed,
+            it.dead_letters,
+        ];
+        let time =
+            |ms: Option<u64>, text| ms.map_or_else(|| None.into(), |ms| Cell::number(ms, text));
+        let oldest_ms = Some(it.oldest_wait_ms).filter(|it| *it > 0);
+        let oldest = time(oldest_ms, durations::rough(it.oldest_wait_ms));
+        let waits =
+            [it.wait.last_hour, it.wait.last_day].map(|it| time(it.p95_ms, bound(it.p95_ms)));
+        let numbers = counts
+            .map(Cell::from)
+            .into_iter()
+            .chain([oldest])
+            .chain(waits);
+        listing.add(json!(it), cells([name.to_owned()], numbers));
+    }
+    listing
+}

@@ -1,0 +1,84 @@
+//! Finds the types of the messages that a request has read.
+
+use std::collections::BTreeMap;
+
+use tanda_model::{
+    Content, Feature, VhostId,
+    manage::browse::Peeked,
+    settings::{Setting, SettingValue},
+};
+
+use crate::http::protocol::Problem;
+use crate::http::state::ApiState;
+use crate::settings::{self, effective_value};
+
+/// The queues whose settings one request reads.
+const QUEUES_MAX: usize = 8;
+
+/// The `type-header` of a queue. Without one, a dead letter has that of the queue that it left.
+#[derive(Clone, Debug)]
+pub(super) struct TypeHeaders {
+    vhost: VhostId,
+    queue: String,
+    by_queue: BTreeMap<String, Option<String>>,
+}
+
+impl TypeHeaders {
+    pub(super) fn new(vhost: VhostId, queue: &str) -> Self {
+        Self {
+            vhost,
+            queue: queue.to_owned(),
+            by_queue: BTreeMap::new(),
+        }
+    }
+
+    /// Reads the settings that these messages need.
+    pub(super) async fn load(&mut self, state: &ApiState, all: &[Peeked]) -> Result<(), Problem> {
+        if all.is_empty() || !state.client.supports(Feature::JobTimes) {
+            return Ok(());
+        }
+        let mut queues = vec![self.queue.clone()];
+        queues.extend(
+            all.iter()
+                .filter_map(|it| Some(it.dead_letter.as_ref()?.queue.clone())),
+        );
+        for queue in queues {
+            if self.own().is_some() || self.by_queue.len() == QUEUES_MAX {
+                break;
+            }
+            if !self.by_queue.contains_key(&queue) {
+                let (client, defaults) = (&mut state.client.clone(), state.queue_defaults());
+                // The list is still useful while the group of a source is unavailable.
+                let report = match settings::report(client, self.vhost, &queue, &defaults).await {
+                    Err(_) if queue != self.queue => None,
+                    report => report?,
+                };
+                let value = report
+                    .as_ref()
+                    .and_then(|it| effective_value(it, Setting::TypeHeader));
+                let part = value
+                    .and_then(SettingValue::to_key)
+                    .and_then(|mut it| it.pop());
+                self.by_queue.insert(queue, part.map(|it| it.name));
+            }
+        }
+        Ok(())
+    }
+
+    /// The name of a message's type header, and its value.
+    pub(super) fn of(&self, message: &Peeked) -> Option<(&str, String)> {
+        let of_origin = || {
+            self.by_queue
+                .get(&message.dead_letter.as_ref()?.queue)?
+                .as_deref()
+        };
+        let header = self.own().or_else(of_origin)?;
+        let content = Content::new(message.form, message.content.as_deref()?);
+        let value = content.text_header(header)?;
+        Some((header, String::from_utf8_lossy(&value).into_owned()))
+    }
+
+    fn own(&self) -> Option<&str> {
+        self.by_queue.get(&self.queue)?.as_deref()
+    }
+}
