@@ -33,6 +33,7 @@ RULES = [
     (ALL, "queues|exchanges|bindings|store|connections|channels|consumers", MANAGEMENT),
     ("get", "overview|attention|access|queue-settings|extensions|deprecated-features", MANAGEMENT),
     ("get", "health/checks|healthchecks|aliveness-test|version|tenants", MANAGEMENT),
+    ("get", "running|events", MANAGEMENT),
     ("post", "session|scripts/check", MANAGEMENT),
 ]
 

@@ -31,7 +31,7 @@ OTHERS = {
     "test_fila_job_batches.py has them": "GET batches(/{batch})?|POST batches/{batch}/(close|cancel)",
     "RabbitMQ's API": "GET bindings|DELETE contents|POST get",
     "configuration": r"\w+ (settings|schedules).*",
-    "monitoring": "GET (consumers|demand|explain|history|stats|messages|dead-letters|dead-letter-targets)",
+    "monitoring": "GET (consumers|demand|explain|history|stats|times|messages|dead-letter(s|-targets))",
     "an operator's recovery": r"\w+ (redrives|restore|import).*",
     "an operator's removal of a tenant": "DELETE tenants/{key}/history",
 }
