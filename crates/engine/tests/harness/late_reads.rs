@@ -57,11 +57,15 @@ impl LateReads {
 
     pub(super) fn on_read(&mut self, data: Data) {
         self.count += usize::from(self.step_start.is_some());
-        if let (ReadMode::LateOnly, Some(start)) = (self.mode, self.step_start) {
-            let is_new = matches!(data, Data::Content(at) if at >= start);
-            let is_cached = self.cached.contains(&data) || self.delivered.contains(&data);
-            assert!(is_new || is_cached, "reading {data:?} blocks the shard");
-        }
+        assert!(!self.blocks(data), "reading {data:?} blocks the shard");
+    }
+
+    pub(super) fn blocks(&self, data: Data) -> bool {
+        let (ReadMode::LateOnly, Some(start)) = (self.mode, self.step_start) else {
+            return false;
+        };
+        let is_new = matches!(data, Data::Content(at) if at >= start);
+        !(is_new || self.cached.contains(&data) || self.delivered.contains(&data))
     }
 
     pub(crate) fn is_busy(&self) -> bool {

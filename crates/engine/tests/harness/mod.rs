@@ -130,6 +130,10 @@ impl Journal for MemJournal {
         Some(PageSlot(u32::try_from(slot).unwrap()))
     }
 
+    fn cached_range(&mut self, at: Lsn, _: u32) -> Option<core::ops::Range<u64>> {
+        (!self.reads.blocks(Data::Content(at))).then_some(0..u64::MAX)
+    }
+
     fn read_page(&mut self, slot: PageSlot, into: &mut Vec<u8>) -> bool {
         self.reads.on_read(Data::Page(slot));
         into.clear();

@@ -262,6 +262,7 @@ impl Queue {
                     (S::BatchHeader, GROUP_HEADER.into()),
                     (S::BatchRetention, 1000.into()),
                     (S::CostHeader, GROUP_HEADER.into()),
+                    (S::TypeHeader, GROUP_HEADER.into()),
                 ],
             ),
             (

@@ -5,6 +5,7 @@ use tanda_model::Millis;
 
 use super::Queue;
 use super::activity::job_types::JobTypes;
+use super::activity::jobs::Jobs;
 use super::behind_due::BehindDue;
 use super::browse::windows::Windows;
 use super::consumers::turns::Turns;
@@ -100,7 +101,7 @@ impl Queue {
         self.throttled.free_if(Throttled::is_unused);
         self.body_lens.free_if(BodyLens::is_unused);
         self.consumers.trim();
-        JobTypes::shrink(self);
+        Jobs::trim(self);
     }
 }
 

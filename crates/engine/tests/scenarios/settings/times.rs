@@ -143,6 +143,21 @@ fn a_job_that_a_pause_or_limit_holds_is_not_quiet_but_the_next_one_is() {
 }
 
 #[test]
+fn the_jobs_without_a_key_keep_their_counts_when_keys_appear() {
+    let mut b = Broker::with_settings("");
+    b.worker_as("w", "jobs", None, LeaseMode::NoAck);
+    for message in [job("1"), job("2").key("acme"), job("3")] {
+        b.send(&[message]);
+        b.advance(5000);
+    }
+    let rows = tenants(&mut b, TenantOrder::Wait).rows;
+    let mut counts: Vec<_> = rows.iter().map(|it| (&*it.key, it.completed)).collect();
+    counts.sort_unstable();
+    assert_eq!(counts, [("", 2), ("acme", 1)]);
+    assert_eq!(classes(&mut b), (3, 0));
+}
+
+#[test]
 fn a_forgotten_tenant_leaves_the_list() {
     let mut b = Broker::with_settings("");
     b.worker_as("w", "jobs", None, LeaseMode::NoAck);

@@ -26,8 +26,9 @@ const REPORTED_LEASES_MAX: usize = 16_384;
 #[derive(Debug, Default)]
 pub(crate) struct Jobs {
     all: Tally,
-    /// Kept apart, so that a message without a key needs no lookup.
-    unkeyed: Tally,
+    /// Kept apart, so that a message without a key needs no lookup. Until a job has a key, it is
+    /// the same as `all`.
+    unkeyed: Option<Box<Tally>>,
     pub(super) keys: Option<Box<ServedKeys>>,
     pub(super) costs: Option<Box<CostWatch>>,
     pub(super) types: Option<Box<JobTypes>>,
@@ -84,7 +85,7 @@ impl Jobs {
         jobs.all.on_delivery(now, wait_ms, needs_ack);
         jobs.times.on_delivery(now, wait);
         let own = if key.is_empty() {
-            Some(&mut jobs.unkeyed)
+            jobs.unkeyed.as_deref_mut()
         } else {
             let new = || Box::new(ServedKeys::new(hasher.clone()));
             let keys = jobs.keys.get_or_insert_with(new);
@@ -108,7 +109,7 @@ impl Jobs {
         let (jobs, key) = Self::with_key(queue, now, slot)?;
         jobs.all.add_cost(now, cost);
         let own = match key.is_empty() {
-            true => Some(&mut jobs.unkeyed),
+            true => jobs.unkeyed.as_deref_mut(),
             false => jobs
                 .keys
                 .as_mut()
@@ -127,7 +128,7 @@ impl Jobs {
             .keys
             .iter()
             .flat_map(|it| it.tallies())
-            .chain([("", &self.unkeyed)]);
+            .chain([("", self.unkeyed())]);
         let mut keys: Vec<_> = all.map(|(key, it)| (key.to_owned(), rate(it))).collect();
         keys.sort_unstable();
         CostReport {
@@ -164,7 +165,7 @@ impl Jobs {
             types.on_end(now, lease.slot, end, run_ms);
         }
         let own = match key.is_empty() {
-            true => Some(&mut jobs.unkeyed),
+            true => jobs.unkeyed.as_deref_mut(),
             false => jobs.keys.as_mut().and_then(|it| it.find(now, key, end)),
         };
         if let Some(it) = own {
@@ -178,7 +179,23 @@ impl Jobs {
             Activity::of(queue, now);
         }
         let jobs = queue.activity.as_mut()?.jobs.get_or_insert_default();
-        Some((jobs, queue.state.key_of(slot)))
+        let key = queue.state.key_of(slot);
+        if jobs.unkeyed.is_none() && !key.is_empty() {
+            jobs.unkeyed = Some(Box::new(jobs.all.clone()));
+        }
+        Some((jobs, key))
+    }
+
+    fn unkeyed(&self) -> &Tally {
+        self.unkeyed.as_deref().unwrap_or(&self.all)
+    }
+
+    /// Shrinks the statistics of a queue that has no messages.
+    pub(crate) fn trim(queue: &mut Queue) {
+        if let Some(jobs) = queue.activity.as_mut().and_then(|it| it.jobs.as_mut()) {
+            jobs.times.pack();
+        }
+        JobTypes::shrink(queue);
     }
 
     /// `None` unless the queue has had an event.
@@ -193,12 +210,13 @@ impl Jobs {
     /// The counts and waits of the counted keys, or of one. The empty key has the queue's waits if
     /// no job had a key.
     pub(crate) fn tenants(&self, now: Millis, key: Option<&str>) -> Vec<(&str, TenantRow)> {
+        let times = self.times(now);
         let row = |tally: &Tally, waits: Periods| TenantRow {
             completed: tally.counts().completed,
             failed: tally.counts().failed,
             wait_last_hour: waits.last_hour,
             wait_last_day: waits.last_day,
-            age_ms: self.times.age_ms(now).unwrap_or(0),
+            age_ms: times.age_ms.unwrap_or(0),
             ..TenantRow::default()
         };
         let is_wanted = |name: &str| key.is_none_or(|it| it == name);
@@ -206,17 +224,15 @@ impl Jobs {
         let keyed = keyed.filter(|it| is_wanted(it.0));
         let keyed = keyed.map(|(name, tally, waits)| (name, row(tally, waits.read(now))));
         let mut rows: Vec<_> = keyed.collect();
-        if is_wanted("") && self.unkeyed.counts() != JobCounts::ZERO {
+        if is_wanted("") && self.unkeyed().counts() != JobCounts::ZERO {
             let mut waits = Periods::default();
-            let all = self.keys.is_none().then(|| self.times(now));
-            for it in all
-                .iter()
-                .flat_map(|it| [&it.quiet_wait, &it.backlogged_wait])
-            {
-                waits.last_hour += &it.last_hour;
-                waits.last_day += &it.last_day;
+            if self.keys.is_none() {
+                for it in [&times.quiet_wait, &times.backlogged_wait] {
+                    waits.last_hour += &it.last_hour;
+                    waits.last_day += &it.last_day;
+                }
             }
-            rows.push(("", row(&self.unkeyed, waits)));
+            rows.push(("", row(self.unkeyed(), waits)));
         }
         rows
     }
@@ -232,7 +248,7 @@ impl Jobs {
     /// The last delivery of a key, if the key is counted.
     pub(crate) fn delivered_at(&self, key: &str) -> Option<Millis> {
         let own = match key.is_empty() {
-            true => &self.unkeyed,
+            true => self.unkeyed(),
             false => self.keys.as_ref()?.tally(key)?,
         };
         Some(own.delivered_at)
@@ -240,7 +256,7 @@ impl Jobs {
 
     /// The counted keys of a queue, by name.
     pub(crate) fn by_key(&self, queue: &Queue, now: Millis) -> Vec<KeyJobs> {
-        let unkeyed = Some(("", &self.unkeyed)).filter(|it| it.1.counts() != JobCounts::ZERO);
+        let unkeyed = Some(("", self.unkeyed())).filter(|it| it.1.counts() != JobCounts::ZERO);
         let all = self.keys.iter().flat_map(|it| it.tallies()).chain(unkeyed);
         let describe = |(key, it): (&str, &Tally)| KeyJobs {
             key: key.to_owned(),
@@ -260,7 +276,7 @@ impl Jobs {
         };
         let ended = |it: &Tally| it.busy().unwrap_or_default();
         let mut all = ended(&jobs.all);
-        let mut keys = BTreeMap::from([("", ended(&jobs.unkeyed))]);
+        let mut keys = BTreeMap::from([("", ended(jobs.unkeyed()))]);
         let keyed = jobs.keys.iter().flat_map(|it| it.tallies());
         keys.extend(keyed.map(|(key, it)| (key, ended(it))));
         for (_, lease) in queue.leases.iter().take(REPORTED_LEASES_MAX) {
@@ -282,8 +298,10 @@ impl Jobs {
         let keys = self.keys.as_ref();
         let (count, bytes) = keys.map_or((0, 0), |it| (it.len(), it.memory_bytes()));
         let costs = self.costs.as_deref().map_or(0, size_of_val);
-        let times = self.times.heap_bytes + self.types.as_deref().map_or(0, JobTypes::memory_bytes);
-        size_of::<Self>() + bytes + costs + times + self.all.extra_bytes(count + 2)
+        let types = self.types.as_deref().map_or(0, JobTypes::memory_bytes);
+        let tallies =
+            self.unkeyed.as_deref().map_or(0, size_of_val) + self.all.extra_bytes(count + 2);
+        size_of::<Self>() + bytes + costs + types + tallies + self.times.heap_bytes()
     }
 }
 

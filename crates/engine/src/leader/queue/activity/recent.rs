@@ -1,5 +1,6 @@
 //! A histogram that also knows its last hour and its last day.
 
+use serde::{Deserialize, Serialize};
 use tanda_model::Millis;
 use tanda_model::manage::times::Periods;
 use tanda_model::stats::histogram::Histogram;
@@ -11,7 +12,7 @@ const HOUR_STEP_MS: u64 = HOUR_MS / 4;
 const DAY_STEP_MS: u64 = 4 * HOUR_MS;
 
 /// Small, because a queue has one for each of its recent tenants.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct RecentTimes {
     total: Histogram,
     /// The start of the step that has the last duration.

@@ -16,8 +16,8 @@ pub(crate) enum JobEnd {
     Deferred,
 }
 
-/// Small, because every queue that was ever used has two.
-#[derive(Debug, Default)]
+/// Small, because every queue that was ever used has one.
+#[derive(Clone, Debug, Default)]
 pub(super) struct Tally {
     completed: u64,
     wait: Durations,
@@ -30,7 +30,7 @@ pub(super) struct Tally {
 
 /// What most queues never need: the jobs that ended without an acknowledgement, worker time and
 /// costs.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 struct Details {
     failed: u64,
     deferred: u64,

@@ -1,5 +1,6 @@
 //! The waits and run times of a whole queue.
 
+use serde::{Deserialize, Serialize};
 use tanda_model::Millis;
 use tanda_model::manage::times::QueueTimes;
 
@@ -8,14 +9,21 @@ use crate::leader::queue::Queue;
 use crate::leader::queue::tenants::TenantLimits;
 use crate::state::queue::entries::Slot;
 
-#[derive(Debug, Default)]
-pub(super) struct Times {
+#[derive(Debug)]
+pub(super) enum Times {
+    Live(Box<Histograms>),
+    /// The serialized histograms of an empty queue, which take a fifth of the memory.
+    Packed(Box<[u8]>),
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(super) struct Histograms {
     /// The first delivery.
     since: Option<Millis>,
     quiet_wait: RecentTimes,
     backlogged_wait: RecentTimes,
     run: RecentTimes,
-    pub(super) heap_bytes: usize,
+    heap_bytes: usize,
 }
 
 /// The time until a job's first delivery.
@@ -61,35 +69,74 @@ pub(super) fn is_held(queue: &Queue) -> bool {
     queue.throttled.is_closed() || queue.tenants.is_some() && !TenantLimits(queue).is_open()
 }
 
+impl Default for Times {
+    fn default() -> Self {
+        Self::Packed(Box::default())
+    }
+}
+
 impl Times {
     #[inline]
     pub(super) fn on_delivery(&mut self, now: Millis, wait: Option<FirstWait>) {
-        self.since.get_or_insert(now);
-        if let Some(FirstWait { ms, is_quiet }) = wait {
-            let times = match is_quiet {
-                true => &mut self.quiet_wait,
-                false => &mut self.backlogged_wait,
-            };
-            times.add(now, ms, &mut self.heap_bytes);
-        }
+        self.change(|it| {
+            it.since.get_or_insert(now);
+            if let Some(FirstWait { ms, is_quiet }) = wait {
+                let times = match is_quiet {
+                    true => &mut it.quiet_wait,
+                    false => &mut it.backlogged_wait,
+                };
+                times.add(now, ms, &mut it.heap_bytes);
+            }
+        });
     }
 
     #[inline]
     pub(super) fn on_end(&mut self, now: Millis, run_ms: u64) {
-        self.run.add(now, run_ms, &mut self.heap_bytes);
+        self.change(|it| it.run.add(now, run_ms, &mut it.heap_bytes));
     }
 
-    pub(super) fn age_ms(&self, now: Millis) -> Option<u64> {
-        self.since.map(|it| it.until(now))
+    pub(super) fn pack(&mut self) {
+        if let Self::Live(histograms) = self
+            && let Ok(bytes) = postcard::to_stdvec(histograms)
+        {
+            *self = Self::Packed(bytes.into());
+        }
     }
 
     pub(super) fn read(&self, now: Millis) -> QueueTimes {
-        QueueTimes {
-            age_ms: self.age_ms(now),
-            quiet_wait: self.quiet_wait.read(now),
-            backlogged_wait: self.backlogged_wait.read(now),
-            run: self.run.read(now),
+        let read = |it: &Histograms| QueueTimes {
+            age_ms: it.since.map(|since| since.until(now)),
+            quiet_wait: it.quiet_wait.read(now),
+            backlogged_wait: it.backlogged_wait.read(now),
+            run: it.run.read(now),
             ..QueueTimes::default()
+        };
+        match self {
+            Self::Live(histograms) => read(histograms),
+            Self::Packed(bytes) => read(&unpack(bytes)),
         }
     }
+
+    pub(super) const fn heap_bytes(&self) -> usize {
+        match self {
+            Self::Live(histograms) => size_of::<Histograms>() + histograms.heap_bytes,
+            Self::Packed(bytes) => bytes.len(),
+        }
+    }
+
+    #[inline]
+    fn change(&mut self, change: impl FnOnce(&mut Histograms)) {
+        if let Self::Packed(bytes) = self {
+            *self = Self::Live(unpack(bytes));
+        }
+        if let Self::Live(histograms) = self {
+            change(histograms);
+        }
+    }
+}
+
+/// There are no bytes before the first delivery.
+#[cold]
+fn unpack(bytes: &[u8]) -> Box<Histograms> {
+    postcard::from_bytes(bytes).unwrap_or_default()
 }

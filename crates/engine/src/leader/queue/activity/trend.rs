@@ -10,18 +10,19 @@ use crate::leader::queue::Queue;
 /// The state of a queue between two changes.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Level {
-    /// All, ready and unacknowledged messages.
-    depths: [u64; 3],
+    /// All, ready and unacknowledged messages. They wrap, because only their changes matter.
+    depths: [u32; 3],
     /// Messages are ready, and no consumer can take one.
     is_saturated: bool,
 }
 
 impl Level {
     #[inline]
+    #[expect(clippy::cast_possible_truncation, reason = "the depths wrap")]
     pub(crate) fn of(queue: &Queue) -> Self {
         let ready = queue.ready();
         Self {
-            depths: [queue.messages(), ready, queue.in_flight()],
+            depths: [queue.messages(), ready, queue.in_flight()].map(|it| it as u32),
             is_saturated: ready > 0 && (queue.consumers.live().is_empty() || !queue.can_deliver()),
         }
     }
@@ -40,8 +41,8 @@ pub(crate) struct Trend {
 #[derive(Clone, Copy, Debug)]
 struct Window {
     /// The depths at its start.
-    depths: [u64; 3],
-    saturated_ms: u64,
+    depths: [u32; 3],
+    saturated_ms: u32,
 }
 
 impl Trend {
@@ -75,10 +76,10 @@ impl Trend {
         let mut rates = [0.0; 3];
         let changes = level.depths.into_iter().zip(self.window_before.depths);
         for (rate, (depth, before)) in rates.iter_mut().zip(changes) {
-            *rate = (depth as f64 - before as f64) * 1000.0 / span_ms;
+            *rate = f64::from(depth.wrapping_sub(before).cast_signed()) * 1000.0 / span_ms;
         }
         let saturated_ms = self.window_before.saturated_ms + self.window.saturated_ms;
-        (rates, (1.0 - saturated_ms as f64 / span_ms).max(0.0))
+        (rates, (1.0 - f64::from(saturated_ms) / span_ms).max(0.0))
     }
 
     fn advance(&mut self, start: Millis) {
@@ -94,9 +95,9 @@ impl Trend {
         self.window_end = start.after_ms(WINDOW_MS);
     }
 
-    const fn saturated_ms(&self, from: Millis, to: Millis) -> u64 {
+    fn saturated_ms(&self, from: Millis, to: Millis) -> u32 {
         if self.level.is_saturated {
-            from.until(to)
+            from.until(to).try_into().unwrap_or(0)
         } else {
             0
         }
@@ -111,7 +112,7 @@ const fn window_start(now: Millis) -> Millis {
 mod tests {
     use super::*;
 
-    const fn level(depth: u64, is_saturated: bool) -> Level {
+    const fn level(depth: u32, is_saturated: bool) -> Level {
         Level {
             depths: [depth, depth, 0],
             is_saturated,
