@@ -1,6 +1,6 @@
 # The benchmarks; docs/internals/benchmarking.md describes them.
 
-.PHONY: bench bench-aged bench-peers bench-jobs bench-migrate bench-workers bench-attention
+.PHONY: bench bench-aged bench-release bench-peers bench-jobs bench-migrate bench-workers bench-attention
 
 ##@ Benchmarks
 
@@ -12,6 +12,12 @@ VOLUME_MIB ?= 2048
 bench-aged: ## disk reclaim under ten volumes of traffic; VOLUME_MIB=N sets the volume's size
 	$(CARGO) build --profile $(PROFILE) -p tanda-cli -p tanda-bench
 	env -u CARGO $(BUILT)/tanda-bench --only aged/ --runs 1 --volume-mib $(VOLUME_MIB) $(OPTIONS)
+
+bench-release: PREVIOUS = target/releases/$(PREVIOUS_COMMIT)-$(PROFILE)/tanda
+bench-release: ## instructions for each message, beside the previous release's; needs Valgrind; PREVIOUS names a ready binary
+	test -x $(PREVIOUS) || CARGO="$(CARGO)" tests/build-release.sh $(PREVIOUS_COMMIT) $(PREVIOUS) $(PROFILE)
+	$(CARGO) build --profile $(PROFILE) -p tanda-cli -p tanda-bench
+	env -u CARGO $(BUILT)/tanda-bench release $(abspath $(PREVIOUS)) --runs 1 $(OPTIONS)
 
 PEERS := target/peers
 ARGS ?= --json $(PEERS)/results.json --docs docs

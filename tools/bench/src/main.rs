@@ -103,6 +103,11 @@ enum Action {
     Routes,
     /// Compare Tanda with RabbitMQ, NATS JetStream and Redis.
     Peers(compare::Options),
+    /// Compare the instructions for each message with those of another broker. Needs Valgrind.
+    Release {
+        /// The other broker's binary, built with the same profile.
+        previous: PathBuf,
+    },
     /// List all workloads and cases.
     List,
 }
@@ -153,7 +158,14 @@ fn run(args: &Args) -> Result<ExitCode, BenchError> {
             };
             return comparison.run().map(exit_code);
         }
-        measure(&lab, runs, args.only.as_deref(), &mut report)
+        if let Some(Action::Release { previous }) = &args.command {
+            let only = args.only.as_deref().unwrap_or_default();
+            (0..runs)
+                .try_for_each(|_| workloads::release::run(&lab, previous, only, &mut report))?;
+            0
+        } else {
+            measure(&lab, runs, args.only.as_deref(), &mut report)
+        }
     };
     print(&report.table())?;
     if let Some(path) = &args.json {

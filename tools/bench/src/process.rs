@@ -3,6 +3,11 @@
 use std::fs;
 use std::time::Duration;
 
+use rustix::io::Errno;
+use rustix::process::{Pid, Signal, kill_process};
+
+use crate::error::BenchError;
+
 /// A process that is measured: the server, or this program itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Process {
@@ -17,6 +22,14 @@ impl Process {
     /// This program.
     pub(crate) fn own() -> Self {
         Self::new(std::process::id())
+    }
+
+    /// Sends a signal, and returns the process's ID.
+    pub(crate) fn signal(self, signal: Signal) -> Result<u32, BenchError> {
+        let pid = Pid::from_raw(self.pid.cast_signed()).ok_or(Errno::SRCH);
+        pid.and_then(|it| kill_process(it, signal))
+            .map(|()| self.pid)
+            .map_err(BenchError::os("sending a signal to the server"))
     }
 
     /// User and system time of all its threads so far, in steps of a clock tick (10 ms); `None`

@@ -22,6 +22,7 @@ mod latency;
 mod lookup;
 mod memory;
 mod monitoring;
+pub(crate) mod release;
 mod schedules;
 mod scripts;
 mod single;

@@ -1,7 +1,13 @@
-//! Confirm latency with one message in flight, compared with a commit of the bare log.
+//! Confirm latency with one message in flight, compared with its limit: a commit of the bare log
+//! and a bare round trip.
 //!
-//! Both write to the same file system in alternating sub-second turns, so that a disk slowdown
-//! affects both.
+//! The broker and the log write to the same file system in alternating sub-second turns, so that a
+//! disk slowdown affects both.
+
+use std::io::{self, Read, Write};
+use std::net::{Ipv4Addr, TcpListener, TcpStream};
+use std::thread;
+use std::time::{Duration, Instant};
 
 use super::{Workload, only_one};
 use crate::bare_log::BareLog;
@@ -44,6 +50,7 @@ fn run(lab: &Lab, _: &str) -> Result<Vec<CaseResult>, BenchError> {
     log.commit_latency(PAYLOAD_BYTES, lab.scale.warm_up, &mut commits)?;
     commits.clear();
 
+    let mut round_trips = Latencies::new()?;
     let mut confirms = Latencies::new()?;
     let meter = Meter::start(server.process);
     let before = pump.counters.confirmed;
@@ -57,6 +64,8 @@ fn run(lab: &Lab, _: &str) -> Result<Vec<CaseResult>, BenchError> {
         pump.run(lab.scale.measure / TURNS, Goal::Time)?;
         confirms.merge(&pump.counters.confirms);
         log.commit_latency(PAYLOAD_BYTES, lab.scale.measure / TURNS, &mut commits)?;
+        echo(lab.scale.measure / TURNS, &mut round_trips)
+            .map_err(BenchError::io("measuring a bare round trip"))?;
     }
     let lap = meter.lap();
     let confirmed = pump.counters.confirmed - before;
@@ -65,6 +74,9 @@ fn run(lab: &Lab, _: &str) -> Result<Vec<CaseResult>, BenchError> {
     result.push("commit_p50_us", commits.micros(50.0));
     let ratio = confirms.micros(50.0) / commits.micros(50.0).max(1e-9);
     result.push("p50_of_commit", ratio);
+    result.push("round_trip_p50_us", round_trips.micros(50.0));
+    let limit = commits.micros(50.0) + round_trips.micros(50.0);
+    result.push("p50_of_limit", confirms.micros(50.0) / limit.max(1e-9));
     result.push("confirm_p10_us", confirms.micros(10.0));
     result.push("commit_p10_us", commits.micros(10.0));
     let ratio = confirms.micros(10.0) / commits.micros(10.0).max(1e-9);
@@ -77,4 +89,27 @@ fn run(lab: &Lab, _: &str) -> Result<Vec<CaseResult>, BenchError> {
     );
     settle(lab, &mut pump)?;
     Ok(vec![result])
+}
+
+/// Measures round trips to a thread that returns each message over a loopback connection.
+fn echo(time: Duration, latencies: &mut Latencies) -> io::Result<()> {
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
+    let mut client = TcpStream::connect(listener.local_addr()?)?;
+    let (server, _) = listener.accept()?;
+    thread::spawn(move || -> io::Result<()> {
+        let mut message = [0; PAYLOAD_BYTES];
+        loop {
+            (&server).read_exact(&mut message)?;
+            (&server).write_all(&message)?;
+        }
+    });
+    let mut message = [7; PAYLOAD_BYTES];
+    let began = Instant::now();
+    while began.elapsed() < time {
+        let at = Instant::now();
+        client.write_all(&message)?;
+        client.read_exact(&mut message)?;
+        latencies.record(at.elapsed());
+    }
+    Ok(())
 }
