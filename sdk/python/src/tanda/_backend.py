@@ -19,10 +19,15 @@ T = TypeVar("T")
 class Backend(Generic[C, A, T]):
     """An asyncio client `C` on its thread, with a pipeline for items `A` with results `T`."""
 
-    def __init__(self, client: C, submit: Callable[[A, Future[T]], Awaitable[None]]) -> None:
+    def __init__(
+        self,
+        client: C,
+        submit: Callable[[A, Future[T]], Awaitable[None]],
+        try_submit: Callable[[A, Future[T]], bool] | None = None,
+    ) -> None:
         self.client = client
         self.portal = Portal()
-        self.pipeline = Pipeline(self.portal, submit)
+        self.pipeline = Pipeline(self.portal, submit, try_submit)
         self._has_connected = False
 
     def connect(self) -> None:

@@ -15,6 +15,7 @@ from ._socket import connect
 
 _TICKS_PER_TIMEOUT = 8
 _CLOSE_TIMEOUT = 1
+_READ_SIZE = 256 << 10
 
 
 class Receiver(Protocol):
@@ -23,7 +24,7 @@ class Receiver(Protocol):
     def on_lost(self, error: TandaError) -> None: ...
 
 
-class Link(asyncio.Protocol):
+class Link(asyncio.BufferedProtocol):
     """Joins the writes of one loop iteration, and detects a silent peer."""
 
     _transport: asyncio.Transport
@@ -40,6 +41,8 @@ class Link(asyncio.Protocol):
         self.writable.set()
         self._loop = asyncio.get_running_loop()
         self._closed = asyncio.Event()
+        self._input = memoryview(bytearray(_READ_SIZE))
+        """asyncio would map and unmap a buffer of this size for each read."""
         self._output: list[bytes | bytearray] = []
         self._flush_scheduled = False
         self._corked = False
@@ -142,12 +145,15 @@ class Link(asyncio.Protocol):
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = cast(asyncio.Transport, transport)
 
-    def data_received(self, data: bytes) -> None:
+    def get_buffer(self, _sizehint: int) -> memoryview:
+        return self._input
+
+    def buffer_updated(self, nbytes: int) -> None:
         self._ticks_since_read = 0
         self._wrote_since_read = False
         if self.error is None:
             try:
-                self._receive(data)
+                self._receive(bytes(self._input[:nbytes]))
             except TandaError as error:
                 self._flush()
                 self.abort(error)

@@ -17,6 +17,7 @@ from ._fork import inherited_error
 from ._future import Future, reject
 from ._gevent import confined_to_greenlet
 from ._inbox import Inbox
+from ._loop import new_loop
 from ._options import State
 
 P = ParamSpec("P")
@@ -37,7 +38,7 @@ class Portal:
         self._pid = os.getpid()
         self._lock = threading.RLock()  # Reentrant, because a signal handler may call the client.
         self._stop = asyncio.Event()
-        self._loop = asyncio.new_event_loop()
+        self._loop = new_loop()
         self._thread = threading.Thread(target=self._serve, name="tanda", daemon=True)
         self._thread.start()
 
@@ -76,6 +77,15 @@ class Portal:
                 coroutine.close()
                 raise ClosedError("the client is closed")
             return asyncio.run_coroutine_threadsafe(coroutine, self._loop)
+
+    def call(self, callback: Callable[[], None]) -> None:
+        """Like `spawn`, for a function."""
+        if self.inherited:
+            raise inherited_error()
+        with self._lock:
+            if self.closed:
+                raise ClosedError("the client is closed")
+            self._loop.call_soon_threadsafe(callback)
 
     def post(self, callback: Callable[..., object], *args: object) -> None:
         """Call `callback` on the loop without waiting, unless the portal is closed or inherited."""
@@ -164,11 +174,21 @@ class InnerClient(Protocol):
 
 
 class Pipeline(Generic[A, T]):
-    """Passes items from any thread to `submit` in order, with one wake-up for many items."""
+    """Passes items from any thread to `submit` in order, with one wake-up for many items.
 
-    def __init__(self, portal: Portal, submit: Callable[[A, Future[T]], Awaitable[None]]) -> None:
+    `try_submit` takes an item that need not wait, which saves a task.
+    """
+
+    def __init__(
+        self,
+        portal: Portal,
+        submit: Callable[[A, Future[T]], Awaitable[None]],
+        try_submit: Callable[[A, Future[T]], bool] | None = None,
+    ) -> None:
         self._portal = portal
         self._submit = submit
+        self._try_submit = try_submit
+        self._task: asyncio.Task[None] | None = None
         self._queue: deque[tuple[A, Future[T]]] = deque()
         self._turn = asyncio.Lock()
         self._flushes = 0
@@ -208,13 +228,30 @@ class Pipeline(Generic[A, T]):
     def _schedule(self) -> None:
         flushes = self._flushes
         try:
-            self._portal.spawn(self._flush())
+            self._portal.call(self._on_scheduled)
         except ClosedError as error:
             # Other threads may have queued items for this flush.
             self._fail_queued(error)
             raise
         # Only now, because a signal handler or another thread must not rely on an interrupted call.
         self._scheduled_at = flushes
+
+    def _on_scheduled(self) -> None:
+        if self._try_submit and not self._turn.locked():
+            self._flushes += 1
+            while entry := self._pop():
+                if not self._try_submit(*entry):
+                    self._queue.appendleft(entry)
+                    break
+            else:
+                return
+        self._task = asyncio.create_task(self._flush())
+
+    def _pop(self) -> tuple[A, Future[T]] | None:
+        try:
+            return self._queue.popleft() if self._queue else None
+        except IndexError:  # After a close, another thread fails the items.
+            return None
 
     def _fail_queued(self, error: TandaError) -> None:
         with suppress(IndexError):  # Another thread may be doing the same.

@@ -84,8 +84,8 @@ class Batcher(Generic[T]):
         self,
         item: Item,
         future: AnyFuture[T],
-        lease: Lease | None,
-        on_sent: Callable[[], None] | None,
+        lease: Lease | None = None,
+        on_sent: Callable[[], None] | None = None,
     ) -> bool:
         """Like `submit`, but return False instead of waiting or raising."""
         if self._router.supervisor.error or not self.window.try_acquire(len(item[1])):

@@ -65,7 +65,8 @@ class Client:
                 **options,
             )
             client.consumer._pacer = None  # No handler runs on this client's loop.
-            return Backend(client, client.producer._batcher.submit)
+            batcher = client.producer._batcher
+            return Backend(client, batcher.submit, batcher.try_submit)
 
         self._backends = Backends(create)
         self.producer = Producer(self._backends)
