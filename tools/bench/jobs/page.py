@@ -40,11 +40,19 @@ def libraries(results: Results) -> str:
     rows = {
         system: [
             " and ".join(sorted({it.version for it in results.of(system)})),
-            "is synced to disk" if system.server.syncs else "**can be lost if power fails**",
+            risk(system),
         ]
         for system in measured(results)
     }
     return "\n".join([*methods, "", table(["version", "a confirmed job"], rows, "---")])
+
+
+def risk(system: System) -> str:
+    if system.server.syncs:
+        return "is synced to disk"
+    if system.is_peer:
+        return "**can be lost if power fails**"
+    return "is synced to disk, but **a crash can repeat the latest deliveries**"
 
 
 def runs(values: list[dict[str, float]]) -> str:
@@ -67,17 +75,18 @@ def medians(results: Results, **titles: str) -> str:
 
 
 def ratios(results: Results) -> str:
-    def cell(system: System, concurrency: int, syncs: bool) -> str:
-        compared = [system, *(it for it in system.peers() if it.server.syncs == syncs)]
-        own, *peers = (results.median(it, concurrency, "complete_per_s") or 0 for it in compared)
-        return f"{own / max(peers):.1f}" if own and all(peers) else "–"
+    def cell(system: System, concurrency: int, metric: str) -> str:
+        peers = (it for it in system.peers() if it.server.syncs == system.server.syncs)
+        own, *others = (results.median(it, concurrency, metric) or 0 for it in (system, *peers))
+        return f"{own / max(others):.1f}" if own and all(others) else "–"
 
+    metrics = "complete_per_s", "send_per_s"
     rows = {
-        system: [cell(system, it, syncs) for syncs in (True, False) for it in CONCURRENCIES]
+        system: [cell(system, it, metric) for metric in metrics for it in CONCURRENCIES]
         for system in measured(results)
         if not system.is_peer
     }
-    return table(by_concurrency(["peer syncs,", "peer does not,"]), rows)
+    return table(by_concurrency(["completing", "sending"]), rows)
 
 
 def measured(results: Results) -> list[System]:

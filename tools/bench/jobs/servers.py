@@ -12,6 +12,7 @@ from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass, field
 from http.client import HTTPConnection
 from pathlib import Path
+from typing import ClassVar
 
 import psycopg
 import redis
@@ -26,6 +27,7 @@ HOST = "127.0.0.1"
 
 # The settings of the example application, which docs/guides/production.md recommends.
 QUEUE_SETTINGS = {
+    "type-header": "tanda-job",
     "max-attempts": 25,
     "retry-initial-ms": 5_000,
     "retry-max-ms": 600_000,
@@ -48,9 +50,11 @@ class Endpoint:
     env: dict[str, str] = field(default_factory=dict)
 
 
+@dataclass(frozen=True)
 class Tanda:
-    syncs = True
-    program = os.environ.get("TANDA", "tanda")
+    # Whether the queue syncs its leases. It always syncs before a confirm.
+    syncs: bool
+    program: ClassVar = os.environ.get("TANDA", "tanda")
 
     def version(self) -> str:
         return version_of(self.program)
@@ -65,7 +69,8 @@ class Tanda:
             closing(HTTPConnection(http)) as api,
         ):
             management = Management(f"http://{http}")
-            when_ready(process, lambda: management.ensure_queue("jobs", QUEUE_SETTINGS), TandaError)
+            settings = QUEUE_SETTINGS | {"durability": "committed" if self.syncs else "fast"}
+            when_ready(process, lambda: management.ensure_queue("jobs", settings), TandaError)
 
             def unfinished() -> int:
                 api.request("GET", "/api/queues/%2F/jobs")

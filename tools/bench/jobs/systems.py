@@ -30,6 +30,8 @@ class System:
     @property
     def name(self) -> str:
         suffix = f"-{self.server.appendfsync}" if isinstance(self.server, Redis) else ""
+        if self.server == Tanda(syncs=False):
+            suffix = "-fast"
         return f"{self.language.lower()}/{self.library}{suffix}"
 
     @property
@@ -60,15 +62,22 @@ def on_redis(language: str, title: str, *unfinished: str) -> list[System]:
     ]
 
 
+def on_tanda(language: str, library: str = "tanda", title: str = "Tanda") -> list[System]:
+    return [
+        System(language, library, title, Tanda(syncs=True)),
+        System(language, library, f"{title}, `fast`", Tanda(syncs=False)),
+    ]
+
+
 SYSTEMS = [
-    System("TypeScript", "tanda", "Tanda", Tanda()),
+    *on_tanda("TypeScript"),
     *on_redis("TypeScript", "BullMQ", "LLEN bull:jobs:wait", "LLEN bull:jobs:active"),
-    System("Rust", "tanda", "Tanda", Tanda()),
-    System("Go", "tanda", "Tanda", Tanda()),
+    *on_tanda("Rust"),
+    *on_tanda("Go"),
     System("Go", "river", "River", Postgres()),
     *on_redis("Go", "asynq", "LLEN asynq:{default}:pending", "LLEN asynq:{default}:active"),
-    System("Python", "tanda-threads", "Tanda, threads", Tanda()),
-    System("Python", "tanda-asyncio", "Tanda, asyncio", Tanda()),
+    *on_tanda("Python", "tanda-threads", "Tanda, threads"),
+    *on_tanda("Python", "tanda-asyncio", "Tanda, asyncio"),
     *on_redis("Python", "Dramatiq", "HLEN dramatiq:default.msgs"),
     *on_redis("Python", "Celery", "LLEN celery", "HLEN unacked"),
 ]
