@@ -160,9 +160,8 @@ fn run(args: &Args) -> Result<ExitCode, BenchError> {
         }
         if let Some(Action::Release { previous }) = &args.command {
             let only = args.only.as_deref().unwrap_or_default();
-            (0..runs)
-                .try_for_each(|_| workloads::release::run(&lab, previous, only, &mut report))?;
-            0
+            let run = |_| workloads::release::run(&lab, previous, only, &mut report);
+            (0..runs).map(run).sum::<Result<_, _>>()?
         } else {
             measure(&lab, runs, args.only.as_deref(), &mut report)
         }

@@ -14,7 +14,7 @@ use tanda_test_support::jobs;
 use tokio::task::JoinSet;
 
 use super::flood;
-use crate::cluster::{Cluster, poll};
+use crate::cluster::{NODES, check_replicas, poll, start_node};
 use crate::error::BenchError;
 use crate::flood::amqp::Amqp;
 use crate::flood::firemq::Fire;
@@ -81,26 +81,36 @@ impl Case {
     }
 }
 
-/// Measures each case once with the lab's broker and with `previous`.
+/// Measures each case with the lab's broker and with `previous`. Returns the number of failures.
 pub(crate) fn run(
     lab: &Lab,
     previous: &Path,
     only: &str,
     report: &mut Report,
-) -> Result<(), BenchError> {
+) -> Result<u32, BenchError> {
     let previous = Counter::new(lab, previous)?;
     let current = Counter::new(lab, lab.binary()?)?;
-    for case in CASES.iter().filter(|it| it.name.contains(only)) {
-        eprint_text(&format!("release/{}\n", case.name));
+    let compare = |case: &Case| {
         let before = previous.per_message(case)?;
         let after = current.per_message(case)?;
         let mut result = CaseResult::new(case.name);
         result.push("previous_instructions", before);
         result.push("current_instructions", after);
         result.push("change_percent", (after / before - 1.0) * 100.0);
-        report.add("release", vec![result]);
+        Ok::<_, BenchError>(result)
+    };
+    let mut failed = 0;
+    for case in CASES.iter().filter(|it| it.name.contains(only)) {
+        eprint_text(&format!("release/{}\n", case.name));
+        match compare(case) {
+            Ok(result) => report.add("release", vec![result]),
+            Err(error) => {
+                failed += 1;
+                eprint_text(&format!("  failed: {error}\n"));
+            }
+        }
     }
-    Ok(())
+    Ok(failed)
 }
 
 /// Runs one binary under Cachegrind.
@@ -137,8 +147,7 @@ impl Counter {
     /// The instructions of all nodes.
     fn count(&self, case: &Case, messages: u64) -> Result<f64, BenchError> {
         let nodes = if case.is_cluster {
-            let Cluster { leader, followers } = Cluster::start(&self.lab, &[])?;
-            [leader].into_iter().chain(followers).collect()
+            self.start_cluster()?
         } else {
             vec![self.lab.server()?]
         };
@@ -150,6 +159,18 @@ impl Counter {
         let pids = pids.collect::<Result<Vec<_>, _>>()?;
         let counts = pids.into_iter().map(|it| poll(&self.lab, || self.read(it)));
         counts.sum()
+    }
+
+    /// Accepts any leader, because Valgrind delays the start of a node enough for an election.
+    fn start_cluster(&self) -> Result<Vec<Server>, BenchError> {
+        let mut nodes = Vec::new();
+        for _ in 0..NODES {
+            nodes.push(start_node(&self.lab, &[], nodes.first())?);
+        }
+        for node in &nodes {
+            poll(&self.lab, || check_replicas(node, NODES))?;
+        }
+        Ok(nodes)
     }
 
     fn read(&self, pid: u32) -> Result<f64, BenchError> {
