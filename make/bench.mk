@@ -1,4 +1,4 @@
-# The benchmarks; docs/internals/benchmarking.md describes them.
+# The benchmarks; docs/development/internals/benchmarking.md describes them.
 
 .PHONY: bench bench-aged bench-release bench-peers bench-jobs bench-migrate bench-workers bench-attention
 

@@ -1,4 +1,4 @@
-"""Lists the kinds of the records in a fixture, as docs/formats describes its files."""
+"""Lists the kinds of the records in a fixture, as docs/development/formats describes its files."""
 
 import struct
 import tarfile

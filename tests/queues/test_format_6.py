@@ -81,7 +81,7 @@ def check_schedules(clients, suffix):
 
 
 def test_the_fixtures_have_every_kind_of_record():
-    page = (ROOT / "docs/formats/records.md").read_text()
+    page = (ROOT / "docs/development/formats/records.md").read_text()
     table = page[page.index("## Kinds") : page.index("**Positions**")]
     documented = {int(kind): name for kind, name in re.findall(r"(?m)^\| (\d+) \| (\w+)", table)}
     # Version 6 adds no kind to the records of a corrected clock or of a deleted queue.

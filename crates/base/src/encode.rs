@@ -1,5 +1,6 @@
-//! Encodes the header and the primitive fields of log records (docs/formats/records.md). All
-//! integers are big-endian. [`Reader`](crate::Reader) decodes them.
+//! Encodes the header and the primitive fields of log records
+//! (docs/development/formats/records.md). All integers are big-endian. [`Reader`](crate::Reader)
+//! decodes them.
 
 use crate::Millis;
 

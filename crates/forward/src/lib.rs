@@ -1,5 +1,5 @@
 //! Forwards the requests of a node's connections to the leader of a cluster, and the leader's
-//! events back (docs/internals/forwarding.md).
+//! events back (docs/development/internals/forwarding.md).
 //!
 //! ```text
 //!  connections ─ Request ─► Forwarder ─ Upstream ───► Gateway ─ Request ─► Engine

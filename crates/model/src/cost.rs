@@ -1,5 +1,5 @@
 //! The cost of a job, and what the engine reports about costs
-//! ([ADR 44](../../../docs/adr/0044-costs.md)).
+//! ([ADR 44](../../../docs/development/adr/0044-costs.md)).
 
 use serde::{Deserialize, Serialize};
 

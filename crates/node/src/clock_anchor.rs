@@ -61,7 +61,7 @@ impl ClockAnchor {
         })
     }
 
-    /// The `Clock` record of a backup (docs/formats/records.md).
+    /// The `Clock` record of a backup (docs/development/formats/records.md).
     #[must_use]
     pub fn to_record(&self) -> Vec<u8> {
         let [engine, wall] = [self.engine, self.machine.wall].map(|it| it.0.to_be_bytes());

@@ -1,5 +1,5 @@
 //! The delivery journal, which keeps the latest deliveries of fast queues across a process kill
-//! (docs/formats/deliveries.md).
+//! (docs/development/formats/deliveries.md).
 //!
 //! A fast queue sends a delivery before its record is durable, so a kill could lose the fact that
 //! the message was delivered. The record is therefore also written here first, in one write per

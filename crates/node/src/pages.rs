@@ -1,5 +1,5 @@
 //! The page file, which stores index pages in fixed-size, checksummed slots
-//! (docs/formats/pages.md).
+//! (docs/development/formats/pages.md).
 //!
 //! A slot that a snapshot may reference is not reused until a snapshot without it is published.
 //! Pages written since the newest snapshot began are in no snapshot, so their slots are reusable at

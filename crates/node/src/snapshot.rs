@@ -1,4 +1,4 @@
-//! Schedules, writes and publishes snapshots (docs/formats/record-stream.md).
+//! Schedules, writes and publishes snapshots (docs/development/formats/record-stream.md).
 //!
 //! Takes log positions and records from the node, and returns background jobs.
 

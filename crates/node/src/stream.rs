@@ -1,4 +1,4 @@
-//! The record stream format of snapshots and backups (docs/formats/record-stream.md).
+//! The record stream format of snapshots and backups (docs/development/formats/record-stream.md).
 //!
 //! A stream is a header, chunks of opaque records with chained checksums, and an end marker.
 

@@ -21,7 +21,7 @@
 //! - [`Log::open`] recovers: it truncates a torn tail, rejects corruption, replays every record and
 //!   begins a new epoch.
 //!
-//! `docs/formats/log.md` specifies the on-disk format and recovery.
+//! `docs/development/formats/log.md` specifies the on-disk format and recovery.
 //!
 //! A caller that writes snapshots opens the log at a snapshot's position and advances the start
 //! with [`Log::set_start`]. Segments before the start stay readable until [`Log::free_segment`].

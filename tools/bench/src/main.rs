@@ -1,7 +1,7 @@
 //! `tanda-bench`: a load generator and workloads that measure a server over TCP.
 //!
 //! It does not use the client library, which must not be the bottleneck.
-//! `docs/internals/benchmarking.md` explains each metric.
+//! `docs/development/internals/benchmarking.md` explains each metric.
 //!
 //! ```text
 //!  workloads ──> lab ──> server (process, directory)

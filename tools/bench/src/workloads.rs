@@ -1,4 +1,4 @@
-//! The workloads, one per file. `docs/internals/benchmarking.md` describes them.
+//! The workloads, one per file. `docs/development/internals/benchmarking.md` describes them.
 
 mod amaquet;
 mod amqp;

@@ -2,7 +2,7 @@
 //! violated.
 //!
 //! `programs/` runs the targets under libFuzzer. This crate's tests replay the stored inputs and
-//! small mutations of them without it (`docs/internals/fuzzing.md`).
+//! small mutations of them without it (`docs/development/internals/fuzzing.md`).
 //!
 //! ```text
 //!  corpus/, regressions/, seeds::all ──► tests/replay/ ────► targets

@@ -1,7 +1,7 @@
 //! Fault injection: the kinds of fault and their rates.
 //!
-//! Only faults that the broker guarantees to survive belong here. `docs/internals/simulator.md`
-//! lists them with their guarantees.
+//! Only faults that the broker guarantees to survive belong here.
+//! `docs/development/internals/simulator.md` lists them with their guarantees.
 
 use std::io::ErrorKind;
 

@@ -13,8 +13,8 @@
 //! ```
 //!
 //! A run has a fault phase and a healing phase, in which everything is drained and counted.
-//! `docs/internals/simulator.md` lists the guarantees under each fault and shows how to replay a
-//! seed.
+//! `docs/development/internals/simulator.md` lists the guarantees under each fault and shows how to
+//! replay a seed.
 
 pub mod ageing;
 mod canary;

@@ -1,16 +1,16 @@
 //! Protocol requirements and the tests that cover them.
 //!
-//! `docs/conformance/<protocol>.toml` lists the requirements by section, each with its tests, and
-//! the page next to it is generated from that list. A requirement without a test is a finding, as
-//! is a test that does not exist. Unmet requirements are marked `missing` and listed first on the
-//! page.
+//! `docs/development/conformance/<protocol>.toml` lists the requirements by section, each with its
+//! tests, and the page next to it is generated from that list. A requirement without a test is a
+//! finding, as is a test that does not exist. Unmet requirements are marked `missing` and listed
+//! first on the page.
 
 use crate::Finding;
 use crate::tree::SourceFile;
 use std::collections::BTreeSet;
 
 /// The directory of the lists and their generated pages.
-pub const FOLDER: &str = "docs/conformance/";
+pub const FOLDER: &str = "docs/development/conformance/";
 
 /// The requirements of one protocol document.
 #[derive(Debug)]

@@ -4,7 +4,7 @@ use crate::Finding;
 use crate::tree::{SourceFile, resolve};
 use std::collections::BTreeSet;
 
-const ADR_FOLDER: &str = "docs/adr/";
+const ADR_FOLDER: &str = "docs/development/adr/";
 
 /// Every relative link of a Markdown file leads to a file, folder or heading of the repository.
 #[must_use]
@@ -112,7 +112,7 @@ pub fn missing_tests(path: &str, page: &str, files: &[SourceFile]) -> Vec<Findin
     findings
 }
 
-/// Every ADR is listed in `docs/adr/README.md` and has a unique number.
+/// Every ADR is listed in `docs/development/adr/README.md` and has a unique number.
 #[must_use]
 pub fn adr_index(files: &[SourceFile]) -> Vec<Finding> {
     let index_path = format!("{ADR_FOLDER}README.md");
@@ -190,22 +190,22 @@ mod tests {
     fn a_decision_that_is_not_listed_is_found() {
         let files = [
             SourceFile::new(
-                "docs/adr/README.md",
+                "docs/development/adr/README.md",
                 "[one](0001-one.md) [same](0001-same.md) [x](x.md)",
             ),
-            SourceFile::new("docs/adr/0001-one.md", ""),
-            SourceFile::new("docs/adr/0001-same.md", ""),
-            SourceFile::new("docs/adr/0002-two.md", ""),
-            SourceFile::new("docs/adr/x.md", ""),
+            SourceFile::new("docs/development/adr/0001-one.md", ""),
+            SourceFile::new("docs/development/adr/0001-same.md", ""),
+            SourceFile::new("docs/development/adr/0002-two.md", ""),
+            SourceFile::new("docs/development/adr/x.md", ""),
         ];
         let findings = adr_index(&files);
         let paths: Vec<&str> = findings.iter().map(|found| found.path.as_str()).collect();
         assert_eq!(
             paths,
             [
-                "docs/adr/0001-same.md",
-                "docs/adr/0002-two.md",
-                "docs/adr/x.md"
+                "docs/development/adr/0001-same.md",
+                "docs/development/adr/0002-two.md",
+                "docs/development/adr/x.md"
             ]
         );
     }

@@ -285,7 +285,7 @@ pub fn listed(packages: &[Package], short_list: &[String]) -> Vec<Finding> {
             .iter()
             .filter(|name| !name.starts_with("tanda-"));
         for name in foreign.filter(|name| !short_list.contains(name)) {
-            let what = format!("{name} is not in the table of docs/adr/0003; add it with reasons");
+            let what = format!("{name} is not in the table of ADR 3; add it with reasons");
             findings.push(Finding::whole(&package.folder, what));
         }
     }

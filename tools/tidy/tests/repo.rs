@@ -107,7 +107,7 @@ fn crates_below_server_link_no_runtime_and_no_randomness() {
 #[test]
 fn crates_below_server_use_the_short_list() {
     let files = files();
-    let adr = text(&files, "docs/adr/0003-dependencies-below-server.md");
+    let adr = text(&files, "docs/development/adr/0003-dependencies-below-server.md");
     assert_none(&layers::listed(&packages(), &layers::short_list(adr)));
 }
 
@@ -178,7 +178,7 @@ fn no_link_is_broken() {
 
 #[test]
 fn the_tests_of_the_invariants_exist() {
-    let (files, path) = (files(), "docs/internals/invariants.md");
+    let (files, path) = (files(), "docs/development/internals/invariants.md");
     assert_none(&docs::missing_tests(path, text(&files, path), &files));
 }
 

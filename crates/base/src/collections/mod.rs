@@ -6,7 +6,8 @@
 //! fixed limit instead.
 //!
 //! Removals free memory, whichever elements remain. A container's `RESERVE` is the number of unused
-//! elements that it may keep however few it holds (docs/adr/0039-memory-follows-live-state.md).
+//! elements that it may keep however few it holds
+//! (docs/development/adr/0039-memory-follows-live-state.md).
 
 mod chunk;
 mod deque;

@@ -1,6 +1,6 @@
-//! Data groups (docs/internals/groups.md). Each is a Raft group of its own, with a [`Member`] on
-//! every node that has a replica. The configuration of the meta group says which nodes those should
-//! be.
+//! Data groups (docs/development/internals/groups.md). Each is a Raft group of its own, with a
+//! [`Member`] on every node that has a replica. The configuration of the meta group says which
+//! nodes those should be.
 //!
 //! [`Member`]: crate::Member
 

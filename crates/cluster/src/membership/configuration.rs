@@ -1,4 +1,4 @@
-//! The members of a cluster, as its log stores them (docs/formats/replication.md).
+//! The members of a cluster, as its log stores them (docs/development/formats/replication.md).
 
 use crate::groups::GroupPlan;
 use std::collections::BTreeMap;

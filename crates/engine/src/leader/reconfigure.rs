@@ -1,5 +1,5 @@
 //! Applies changed settings and policies to queues and exchanges
-//! ([ADR 11](../../../../docs/adr/0011-policies.md)).
+//! ([ADR 11](../../../../docs/development/adr/0011-policies.md)).
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! API key records (docs/formats/records.md).
+//! API key records (docs/development/formats/records.md).
 
 use std::sync::Arc;
 

@@ -1,5 +1,5 @@
 //! The deduplication keys of a `Remembered` record, and how their messages left
-//! ([ADR 42](../../../../docs/adr/0042-key-outcomes.md)).
+//! ([ADR 42](../../../../docs/development/adr/0042-key-outcomes.md)).
 
 use core::num::NonZeroU8;
 

@@ -1,4 +1,4 @@
-//! The log record format (docs/formats/records.md).
+//! The log record format (docs/development/formats/records.md).
 //!
 //! Every record has a 26-byte header; the rest depends on its kind. All integers are big-endian.
 //! Writers append to a reused buffer; readers borrow and never panic.

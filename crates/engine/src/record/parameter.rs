@@ -1,5 +1,5 @@
 //! The `Parameter` record, and the values of the components that the engine interprets
-//! (docs/formats/records.md).
+//! (docs/development/formats/records.md).
 
 use bytes::Bytes;
 use tanda_model::manage::policy::{PolicyEntry, QueueTypes, ThrottleOverride};

@@ -1,4 +1,4 @@
-//! Runtime configuration records (docs/formats/records.md).
+//! Runtime configuration records (docs/development/formats/records.md).
 
 use tanda_model::{ConfigChange, ConfigScope, Millis, QueueId, ReplayError, VhostId};
 

@@ -1,5 +1,5 @@
 //! The messages of one queue in a backup, and the batches in which they return to a broker
-//! (docs/formats/record-stream.md).
+//! (docs/development/formats/record-stream.md).
 
 use std::ops::Range;
 

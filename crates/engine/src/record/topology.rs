@@ -1,4 +1,4 @@
-//! Records of virtual hosts, exchanges and bindings (docs/formats/records.md).
+//! Records of virtual hosts, exchanges and bindings (docs/development/formats/records.md).
 
 use bytes::Bytes;
 use tanda_model::ids::ExchangeId;

@@ -1,4 +1,4 @@
-//! User and permission records (docs/formats/records.md).
+//! User and permission records (docs/development/formats/records.md).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -197,7 +197,7 @@ pub fn inline_contents(
     Ok(inlined)
 }
 
-/// The name of a record's kind (docs/formats/records.md); for reports.
+/// The name of a record's kind (docs/development/formats/records.md); for reports.
 #[must_use]
 pub fn record_kind(record: &[u8]) -> String {
     match record.first() {

@@ -1,5 +1,5 @@
 //! Snapshots: the replicated state at one log position, taken in slices while it changes
-//! ([ADR 5](../../../../docs/adr/0005-snapshots-pages-cold-segments.md)).
+//! ([ADR 5](../../../../docs/development/adr/0005-snapshots-pages-cold-segments.md)).
 //!
 //! Messages, schedules, job batches and unexpired deduplication keys are copied as they were
 //! ([`super::queue::snapshot`]), and so is key-value data. The rest, such as policies, users and

@@ -1,4 +1,5 @@
-//! The page format (docs/formats/pages.md): the header of all pages, and the entries of lane pages.
+//! The page format (docs/development/formats/pages.md): the header of all pages, and the entries of
+//! lane pages.
 //!
 //! The page file adds a checksum; this module checks only that a page is the expected one.
 

@@ -1,5 +1,5 @@
 //! The allotments of a data group: tokens that it may use once in every window for as long as it
-//! renews them ([ADR 6](../../../../docs/adr/0006-throttles.md#several-groups)).
+//! renews them ([ADR 6](../../../../docs/development/adr/0006-throttles.md#several-groups)).
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,5 @@
-//! The job that goes next in each bucket ([ADR 44](../../../../docs/adr/0044-costs.md)).
+//! The job that goes next in each bucket
+//! ([ADR 44](../../../../docs/development/adr/0044-costs.md)).
 //!
 //! A job that does not fit *claims* its bucket. Other jobs then get only the capacity beyond the
 //! claimed amount, so cheap jobs cannot keep the bucket too full for a costly one.

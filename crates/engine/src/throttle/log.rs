@@ -1,5 +1,5 @@
-//! Throttle records: charges, refunds, releases and snapshot state (docs/formats/records.md, kind
-//! 18).
+//! Throttle records: charges, refunds, releases and snapshot state
+//! (docs/development/formats/records.md, kind 18).
 //!
 //! A charge is logged with its lease, before the delivery is sent. The send time is logged later,
 //! as an upper bound for all charges up to a position. Recovery counts a charge at that bound, or

@@ -1,5 +1,5 @@
 //! Throttles: named delivery rate limits, declared by subscribers and counted in buckets ([ADR
-//! 6](../../../../docs/adr/0006-throttles.md)).
+//! 6](../../../../docs/development/adr/0006-throttles.md)).
 //!
 //! This module has the declarations, buckets and histories. Waiting messages are tracked per queue
 //! (`leader::queue::throttled`).

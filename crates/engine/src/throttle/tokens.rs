@@ -1,5 +1,5 @@
 //! The tokens of a data group. Unless the group owns a throttle, its buckets have capacity only
-//! while they hold tokens from the meta group (docs/internals/groups.md).
+//! while they hold tokens from the meta group (docs/development/internals/groups.md).
 
 use std::collections::{BTreeMap, BTreeSet};
 

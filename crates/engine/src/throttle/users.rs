@@ -1,5 +1,5 @@
 //! The tenants that use each bucket that counts cost. A job above the bucket's limit waits aside
-//! while another tenant does ([ADR 44](../../../../docs/adr/0044-costs.md)).
+//! while another tenant does ([ADR 44](../../../../docs/development/adr/0044-costs.md)).
 
 use std::collections::BTreeMap;
 

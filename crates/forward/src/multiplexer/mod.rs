@@ -1,5 +1,5 @@
 //! Sends each request of a node's connections to the groups that must handle it, and joins their
-//! replies (docs/internals/groups.md).
+//! replies (docs/development/internals/groups.md).
 //!
 //! The node's replica of the meta group tells a connection where a queue is. A group that does not
 //! serve the queue refuses a request without effect. The connection then finds the queue again, if

@@ -1,5 +1,5 @@
 //! What a key of the published dialect stores beside its body. The encoding is part of the log's
-//! format (`docs/formats/records.md`), so variants and fields may only be appended.
+//! format (`docs/development/formats/records.md`), so variants and fields may only be appended.
 
 use serde::{Deserialize, Serialize};
 use tanda_base::encode::put_long;

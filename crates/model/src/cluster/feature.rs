@@ -1,4 +1,4 @@
-//! What each cluster version adds (docs/formats/versions.md).
+//! What each cluster version adds (docs/development/formats/versions.md).
 
 /// The newest cluster version of this release.
 pub const CLUSTER_VERSION: u16 = 5;

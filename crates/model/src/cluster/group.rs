@@ -1,5 +1,5 @@
 //! Groups: the sets of queues that have an engine, a log and a leader of their own
-//! (docs/internals/groups.md).
+//! (docs/development/internals/groups.md).
 
 use core::fmt;
 use std::sync::Arc;

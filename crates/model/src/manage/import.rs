@@ -34,7 +34,7 @@ family! { Import:
         vhost: VhostId,
         /// The queue's name.
         name: String,
-        /// The encoded messages (docs/formats/record-stream.md).
+        /// The encoded messages (docs/development/formats/record-stream.md).
         batch: Bytes,
         /// The messages that [`FindMessages`] has found. They count as present.
         found: Vec<MessageId>,

@@ -1,5 +1,5 @@
 //! Closes, cancels and lists the job batches of a queue
-//! ([ADR 45](../../../../docs/adr/0045-job-batches.md)). These requests need
+//! ([ADR 45](../../../../docs/development/adr/0045-job-batches.md)). These requests need
 //! [`crate::Feature::JobBatches`].
 
 use std::sync::Arc;

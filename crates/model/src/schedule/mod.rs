@@ -1,5 +1,5 @@
 //! Schedules, which store a message in their queue at set times
-//! ([ADR 35](../../../../docs/adr/0035-schedules.md)). All their times are wall times.
+//! ([ADR 35](../../../../docs/development/adr/0035-schedules.md)). All their times are wall times.
 
 mod calendar;
 mod pattern;

@@ -1,5 +1,5 @@
 //! What the part `fairness-key` means in an ordering or deduplication key
-//! ([ADR 29](../../../../docs/adr/0029-keys.md)).
+//! ([ADR 29](../../../../docs/development/adr/0029-keys.md)).
 
 use tanda_wire::amqp::{Array, ShortStr, Table, TableWriter, Value};
 

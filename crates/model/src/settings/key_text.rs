@@ -1,4 +1,4 @@
-//! One text in a key, and how it is read ([ADR 29](../../../../docs/adr/0029-keys.md)).
+//! One text in a key, and how it is read ([ADR 29](../../../../docs/development/adr/0029-keys.md)).
 
 use tanda_wire::amqp::{ShortStr, Table, TableWriter, Value};
 

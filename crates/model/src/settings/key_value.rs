@@ -1,5 +1,5 @@
 //! Converts the keys in settings between the forms that are written, stored and exported
-//! ([ADR 29](../../../../docs/adr/0029-keys.md)).
+//! ([ADR 29](../../../../docs/development/adr/0029-keys.md)).
 
 use core::convert::Infallible;
 

@@ -1,4 +1,4 @@
-//! The settings of queues ([ADR 17](../../../../docs/adr/0017-queue-settings.md)).
+//! The settings of queues ([ADR 17](../../../../docs/development/adr/0017-queue-settings.md)).
 //!
 //! Requests change a stored [`QueueDefinition`]. A [`Resolver`] combines it with the queue's
 //! policies and defaults into the [`QueueSettings`] that the engine reads.

@@ -1,4 +1,4 @@
-//! The records that only a cluster's member writes (docs/formats/replication.md).
+//! The records that only a cluster's member writes (docs/development/formats/replication.md).
 
 use bytes::Bytes;
 

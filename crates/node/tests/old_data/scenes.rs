@@ -250,7 +250,7 @@ pub(crate) fn truncated() -> MemDisk {
     disk
 }
 
-/// The start in the newest segment's header (docs/formats/log.md).
+/// The start in the newest segment's header (docs/development/formats/log.md).
 fn claimed_start(disk: &MemDisk) -> u64 {
     let contents = disk
         .names()

@@ -1,4 +1,5 @@
-//! The file from which engine time continues after a restart (`docs/formats/data-directory.md`).
+//! The file from which engine time continues after a restart
+//! (`docs/development/formats/data-directory.md`).
 
 use std::{io, path::Path};
 

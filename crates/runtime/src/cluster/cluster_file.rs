@@ -1,5 +1,5 @@
-//! The file that names a data directory's cluster (`docs/formats/data-directory.md`). It outlasts
-//! damage to the log, so that the node can return to that cluster.
+//! The file that names a data directory's cluster (`docs/development/formats/data-directory.md`).
+//! It outlasts damage to the log, so that the node can return to that cluster.
 
 use std::{fmt, fs, io, path::Path};
 

@@ -1,5 +1,5 @@
-//! The directories of a node's data groups (`docs/formats/data-directory.md`). Each is a data
-//! directory of its own, with its own log ID.
+//! The directories of a node's data groups (`docs/development/formats/data-directory.md`). Each is
+//! a data directory of its own, with its own log ID.
 
 use std::{
     collections::BTreeMap,

@@ -1,4 +1,5 @@
-//! Fills an empty data directory, for a restore or a salvage (docs/formats/data-directory.md).
+//! Fills an empty data directory, for a restore or a salvage
+//! (docs/development/formats/data-directory.md).
 //!
 //! The directory may be a mount point, and its parent may be read-only, so the files are staged in
 //! a subdirectory. A placeholder identity keeps brokers out until the real one replaces it.

@@ -1,7 +1,7 @@
 //! The data directory: its lock and its identity.
 //!
-//! Layout (`docs/formats/data-directory.md`): `identity` holds the log's ID, `shard-0/` the log,
-//! and `node-key` the key that authenticates the node.
+//! Layout (`docs/development/formats/data-directory.md`): `identity` holds the log's ID, `shard-0/`
+//! the log, and `node-key` the key that authenticates the node.
 
 use std::{
     fs::{self, File, OpenOptions},

@@ -44,7 +44,7 @@ impl Seed {
     }
 }
 
-/// The header of a batch. Layout in `docs/formats/log.md`, "Batch".
+/// The header of a batch. Layout in `docs/development/formats/log.md`, "Batch".
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct BatchHeader {
     pub(crate) epoch: u64,

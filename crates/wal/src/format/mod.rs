@@ -1,4 +1,5 @@
-//! The on-disk format of segment headers and batches, specified in `docs/formats/log.md`.
+//! The on-disk format of segment headers and batches, specified in
+//! `docs/development/formats/log.md`.
 
 mod batch;
 mod checksums;

@@ -30,7 +30,7 @@ pub(crate) enum SlotState {
     },
 }
 
-/// The header of a slot file. Layout in `docs/formats/log.md`, "Segment header".
+/// The header of a slot file. Layout in `docs/development/formats/log.md`, "Segment header".
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct SegmentHeader {
     pub(crate) log_id: u128,

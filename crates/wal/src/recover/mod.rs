@@ -2,7 +2,7 @@
 //!
 //! The order of steps matters: after a crash at any point, the next attempt must find the same
 //! records. Nothing that the old log may need is overwritten until the new segment's header is
-//! synced. See `docs/formats/log.md`, "Recovery".
+//! synced. See `docs/development/formats/log.md`, "Recovery".
 
 mod carry;
 mod chain;

@@ -1,5 +1,5 @@
-//! A small log encoded by hand from `docs/formats/log.md`, with a separate encoder and CRC32C, so
-//! that neither the writer nor the reader can drift from the specification.
+//! A small log encoded by hand from `docs/development/formats/log.md`, with a separate encoder and
+//! CRC32C, so that neither the writer nor the reader can drift from the specification.
 
 use tanda_wal::mem_disk::MemDisk;
 

@@ -26,7 +26,7 @@ pub(super) const PACE: Duration = Duration::from_millis(1);
 /// The pause between attempts to use a broker that is not ready.
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
 
-/// What the clients do. `docs/internals/benchmarking.md` describes each.
+/// What the clients do. `docs/development/internals/benchmarking.md` describes each.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Scenario {
     Confirm {

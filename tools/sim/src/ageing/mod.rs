@@ -1,5 +1,5 @@
 //! The ageing test: after months of use, each member must need about as much as that of a new
-//! broker with the same live state (`docs/internals/simulator.md`).
+//! broker with the same live state (`docs/development/internals/simulator.md`).
 
 mod application;
 mod batches;

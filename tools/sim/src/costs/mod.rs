@@ -1,5 +1,5 @@
 //! The cost test: jobs of different costs compete for throttles, while an operator holds some back,
-//! changes limits and declarations, and restarts nodes (`docs/internals/simulator.md`).
+//! changes limits and declarations, and restarts nodes (`docs/development/internals/simulator.md`).
 
 mod buckets;
 pub(crate) mod meter;

@@ -1,5 +1,5 @@
 //! The differential test: runs one script without faults on a single node and on groups, and
-//! compares what happens to each message (`docs/internals/simulator.md`).
+//! compares what happens to each message (`docs/development/internals/simulator.md`).
 
 mod audit;
 mod channel;

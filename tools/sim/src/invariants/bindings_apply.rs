@@ -1,6 +1,6 @@
 //! A publish that follows a confirmed bind or unbind sees it, on any node.
 //!
-//! Source: `docs/internals/invariants.md`, "Clusters".
+//! Source: `docs/development/internals/invariants.md`, "Clusters".
 
 use tanda_model::PublishResult;
 

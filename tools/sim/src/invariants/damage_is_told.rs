@@ -1,7 +1,7 @@
 //! Disk corruption either fails recovery or affects no needed data. It is never treated as missing
 //! data.
 //!
-//! Source: `docs/formats/log.md`, "Errors".
+//! Source: `docs/development/formats/log.md`, "Errors".
 
 use tanda_model::MessageStatus;
 use tanda_node::OpenError;

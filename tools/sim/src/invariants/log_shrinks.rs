@@ -1,8 +1,8 @@
 //! Once all messages are gone and their deduplication windows have passed, the disk holds only a
 //! few segments, the settings and preallocated files.
 //!
-//! Source: `docs/formats/records.md`; `docs/formats/pages.md`; `docs/formats/deliveries.md`;
-//! `docs/operations/recovery.md`.
+//! Source: `docs/development/formats/records.md`; `docs/development/formats/pages.md`;
+//! `docs/development/formats/deliveries.md`; `docs/operations/recovery.md`.
 
 use tanda_node::NodeStats;
 

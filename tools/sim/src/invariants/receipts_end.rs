@@ -1,6 +1,6 @@
 //! Once all messages are gone, no queue keeps a receipt for a dead letter or a redriven message.
 //!
-//! Source: `docs/adr/0026-letters-and-receipts.md`.
+//! Source: `docs/development/adr/0026-letters-and-receipts.md`.
 
 use crate::failure::{Check, ensure};
 

@@ -1,7 +1,7 @@
 //! The broker reopens and becomes idle after every fault that it guarantees to survive.
 //!
-//! Source: `docs/formats/log.md`, "Recovery" and "Errors": a torn tail is not corruption; a failed
-//! write or sync poisons the log until restart; a full disk is an alarm.
+//! Source: `docs/development/formats/log.md`, "Recovery" and "Errors": a torn tail is not
+//! corruption; a failed write or sync poisons the log until restart; a full disk is an alarm.
 
 use tanda_node::{NodeStats, OpenError};
 

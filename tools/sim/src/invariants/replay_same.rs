@@ -1,7 +1,7 @@
 //! The same files yield the same state, however often they are opened.
 //!
-//! Source: `docs/formats/log.md`, "Recovery": replay is deterministic, and an interrupted recovery
-//! can be repeated.
+//! Source: `docs/development/formats/log.md`, "Recovery": replay is deterministic, and an
+//! interrupted recovery can be repeated.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,5 @@
 //! The batch test: job batches keep exact counts and store each final job once, through crashes,
-//! snapshots, leader changes and moves (`docs/internals/simulator.md`).
+//! snapshots, leader changes and moves (`docs/development/internals/simulator.md`).
 
 mod application;
 mod disruption;

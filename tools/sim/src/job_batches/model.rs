@@ -1,7 +1,7 @@
 //! Derives the counts of each batch from the locations of its jobs, and checks the broker's reports
 //! and final jobs against them.
 //!
-//! Source: `docs/adr/0045-job-batches.md`.
+//! Source: `docs/development/adr/0045-job-batches.md`.
 
 use std::collections::{BTreeMap, BTreeSet};
 

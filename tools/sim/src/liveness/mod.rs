@@ -1,5 +1,5 @@
 //! The liveness phase: only a majority is healed, and every group with a healthy majority must
-//! serve the clients of the healthy nodes (`docs/internals/simulator.md`).
+//! serve the clients of the healthy nodes (`docs/development/internals/simulator.md`).
 
 mod client;
 mod minority;

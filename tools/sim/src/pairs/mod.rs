@@ -1,5 +1,5 @@
 //! The pair test: combines every setting, consumer mode and operator action with every other, and
-//! accounts for each message after each step (`docs/internals/simulator.md`).
+//! accounts for each message after each step (`docs/development/internals/simulator.md`).
 
 mod batches;
 mod config;

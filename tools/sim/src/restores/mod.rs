@@ -1,5 +1,5 @@
 //! The restore test: interrupted and repeated restores of a queue leave each job of the backup in
-//! that queue or its dead-letter queue, once (`docs/internals/simulator.md`).
+//! that queue or its dead-letter queue, once (`docs/development/internals/simulator.md`).
 
 mod backup;
 mod operator;

@@ -1,5 +1,5 @@
 //! Counts the round trips and the sequential syncs of operations in a cluster without faults
-//! (`docs/internals/round-trips.md`).
+//! (`docs/development/internals/round-trips.md`).
 //!
 //! Computation takes no simulated time. If only the links or only the syncs are slow, an
 //! operation's duration is therefore a multiple of their delay.

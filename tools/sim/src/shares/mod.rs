@@ -1,5 +1,5 @@
 //! The share test: workers run the jobs of many tenants, each of which must get its weighted
-//! max-min share (`docs/internals/simulator.md`).
+//! max-min share (`docs/development/internals/simulator.md`).
 
 mod backlog;
 mod batches;

@@ -1,11 +1,11 @@
-//! Holds each operation to its budget in `docs/internals/round-trips.md`.
+//! Holds each operation to its budget in `docs/development/internals/round-trips.md`.
 
 #![expect(clippy::unwrap_used, reason = "a test may panic")]
 
 use tanda_model::CLUSTER_VERSION;
 use tanda_sim::round_trips::{Cost, Meter, OPERATIONS, ThrottledRun};
 
-const PAGE: &str = include_str!("../../../../docs/internals/round-trips.md");
+const PAGE: &str = include_str!("../../../../docs/development/internals/round-trips.md");
 
 /// The rows of the page's table.
 fn budgets() -> Vec<(&'static str, Cost)> {
@@ -53,8 +53,8 @@ fn each_operation_costs_exactly_its_budget() {
         .collect();
     assert!(
         rows.is_empty(),
-        "these costs differ from docs/internals/round-trips.md; remove the added steps, or lower \
-         the budget of an operation that has become cheaper:\n{}",
+        "these costs differ from docs/development/internals/round-trips.md; remove the added \
+         steps, or lower the budget of an operation that has become cheaper:\n{}",
         rows.join("\n")
     );
     let listed: Vec<_> = budgets().iter().map(|it| it.0).collect();

@@ -1,5 +1,5 @@
 //! Detaches the connections of a cluster node, and attaches them again
-//! (docs/internals/forwarding.md).
+//! (docs/development/internals/forwarding.md).
 //!
 //! A new leader treats every connection of its predecessor as detached. The records of leases and
 //! of each queue's clients tell it what to keep.

@@ -1,4 +1,4 @@
-//! The engine's part in a broker with several groups (docs/internals/groups.md).
+//! The engine's part in a broker with several groups (docs/development/internals/groups.md).
 //!
 //! The meta group knows every queue, but holds the messages of temporary queues only. Engines call
 //! each other through [`calls`]. Each other module is one protocol, with both of its sides.

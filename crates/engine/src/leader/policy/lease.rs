@@ -1,5 +1,5 @@
 //! The time during which a data group may act on its copy of the policies
-//! ([ADR 28](../../../../../docs/adr/0028-policy-leases.md)).
+//! ([ADR 28](../../../../../docs/development/adr/0028-policy-leases.md)).
 
 use tanda_model::{EngineConfig, Feature, Millis, NODE_LEASE_MS};
 

@@ -1,5 +1,5 @@
 //! Compiles policies and matches them to objects ([ADR
-//! 11](../../../../../docs/adr/0011-policies.md)).
+//! 11](../../../../../docs/development/adr/0011-policies.md)).
 //!
 //! Only the policies are replicated. The leader derives from them the effective configuration of
 //! each object: at startup, when the object is created, and in slices when a policy changes.

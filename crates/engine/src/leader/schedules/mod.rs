@@ -1,5 +1,5 @@
 //! Stores the messages of schedules when they are due
-//! ([ADR 35](../../../../../docs/adr/0035-schedules.md)).
+//! ([ADR 35](../../../../../docs/development/adr/0035-schedules.md)).
 
 pub(crate) mod admin;
 pub(crate) mod duplicate;

@@ -1,5 +1,5 @@
 //! Mixed pages: waiting messages of any lanes of a queue, each with its complete state
-//! (docs/formats/pages.md).
+//! (docs/development/formats/pages.md).
 
 use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Unbounded};

@@ -1,4 +1,5 @@
-//! Changes the broker to match a document ([ADR 43](../../../../../docs/adr/0043-apply.md)).
+//! Changes the broker to match a document
+//! ([ADR 43](../../../../../docs/development/adr/0043-apply.md)).
 //!
 //! A [`Plan`] reduces the document to the entries that differ from the broker. It tries them on an
 //! engine in memory, so that an invalid entry changes nothing.

@@ -1,4 +1,5 @@
-//! `GET /api/tanda/backup`: streams everything that is confirmed (docs/formats/record-stream.md).
+//! `GET /api/tanda/backup`: streams everything that is confirmed
+//! (docs/development/formats/record-stream.md).
 //!
 //! The broker cannot reclaim the data that a running backup needs, so a client that stops reading
 //! is disconnected after a timeout.

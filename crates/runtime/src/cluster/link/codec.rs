@@ -1,4 +1,4 @@
-//! The bytes that a link carries inside TLS (`docs/formats/links.md`). It does no I/O.
+//! The bytes that a link carries inside TLS (`docs/development/formats/links.md`). It does no I/O.
 
 use bytes::{Buf, Bytes, BytesMut};
 use ring::hmac;

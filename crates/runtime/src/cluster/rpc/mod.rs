@@ -1,5 +1,5 @@
 //! Calls between the servers of a cluster's nodes, over links that may lose or repeat packets.
-//! Documented in `docs/formats/calls.md`.
+//! Documented in `docs/development/formats/calls.md`.
 //!
 //! The caller repeats each step until it is answered. The called node runs a request once, and
 //! keeps the reply while the caller fetches it, one part at a time.

@@ -1,5 +1,5 @@
 //! Grants policy leases, and holds the reply to a change until each data group has applied it or
-//! lost its lease ([ADR 28](../../../../../../docs/adr/0028-policy-leases.md)).
+//! lost its lease ([ADR 28](../../../../../../docs/development/adr/0028-policy-leases.md)).
 
 use std::collections::{BTreeMap, VecDeque};
 

@@ -1,5 +1,5 @@
 //! The cooldowns of a queue's fairness keys
-//! ([ADR 34](../../../../../../docs/adr/0034-cooldowns.md)).
+//! ([ADR 34](../../../../../../docs/development/adr/0034-cooldowns.md)).
 //!
 //! ```text
 //! counting ─ cooldown-after failures ─► cooling ─ time ─► trial ─ ack ─► counting

@@ -1,5 +1,5 @@
 //! Orders lanes by what their keys have been charged, in place of the turns of a ring
-//! ([ADR 36](../../../../../../docs/adr/0036-shares.md)).
+//! ([ADR 36](../../../../../../docs/development/adr/0036-shares.md)).
 //!
 //! A key's *round* is its charge divided by its weight, and the lowest round goes next. Each
 //! priority is a *tier* with its own rounds. With `priority-scope: key` there is only one tier.

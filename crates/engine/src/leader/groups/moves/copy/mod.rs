@@ -1,5 +1,5 @@
 //! Copies a queue to another group while its source serves it
-//! ([ADR 20](../../../../../../../docs/adr/0020-copy-before-pause.md)).
+//! ([ADR 20](../../../../../../../docs/development/adr/0020-copy-before-pause.md)).
 
 pub(crate) mod pace;
 mod reader;
