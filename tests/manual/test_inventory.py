@@ -22,7 +22,7 @@ BACKUP = "crates/cli/tests/cli/backup.rs"
 RUN_ELSEWHERE = [
     ("guides/batches.md", "from celery import", BATCHES),
     ("guides/batches.md", "celery -A", BATCHES),
-    ("guides/recipes/cancel.md", "def cancel_upload", "tests/queues/test_removals.py"),
+    ("guides/jobs.md", "def cancel_upload", "tests/queues/test_removals.py"),
     ("guides/recipes/celery.md", "from celery import", CELERY),
     ("guides/recipes/celery.md", "from tasks import", CELERY),
     ("guides/recipes/celery.md", "--fairness time", CELERY),

@@ -1,4 +1,4 @@
-"""Concurrent removals, and the code of docs/guides/recipes/cancel.md."""
+"""Concurrent removals, and the code of docs/guides/jobs.md."""
 
 import re
 import runpy
@@ -19,7 +19,7 @@ def manage(broker: FullBroker) -> Management:
 def test_the_recipe_cancels_one_upload_which_can_start_again(
     broker: FullBroker, clients: Clients, tmp_path: Path
 ) -> None:
-    page = (ROOT / "docs/guides/recipes/cancel.md").read_text()
+    page = (ROOT / "docs/guides/jobs.md").read_text()
     source = tmp_path / "recipe.py"
     source.write_text(re.findall("```python(.*?)```", page, re.DOTALL)[0])
     recipe = runpy.run_path(str(source))

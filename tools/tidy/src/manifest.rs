@@ -6,7 +6,7 @@ use crate::layers::is_deterministic;
 use crate::tree::{SourceFile, resolve};
 use crate::workspace::Package;
 
-/// The crates that users may depend on or install, as `docs/guides/sdks.md` lists them.
+/// The crates that users may depend on or install, as `docs/reference/sdks.md` lists them.
 const PUBLIC: &[&str] = &["tanda-cli", "tanda-client", "tanda-server", "tanda-wire"];
 const DETERMINISTIC_CLIPPY: &str = "crates/clippy-deterministic.toml";
 const INTERNAL_NOTICE: &str = "Internal: no stable API.";

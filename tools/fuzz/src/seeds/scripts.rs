@@ -65,11 +65,10 @@ const BROKEN: [&str; 10] = [
 pub(super) fn all() -> Vec<Seed> {
     let pages = [
         include_str!("../../docs/reference/scripts.md"),
-        include_str!("../../docs/guides/recipes/tenant-fairness.md"),
-        include_str!("../../docs/guides/recipes/weighted-tiers.md"),
+        include_str!("../../docs/guides/sharing-workers.md"),
         include_str!("../../docs/guides/recipes/per-account-order.md"),
         include_str!("../../docs/guides/recipes/poison-messages.md"),
-        include_str!("../../docs/guides/recipes/rate-limited-api.md"),
+        include_str!("../../docs/guides/costs.md"),
     ];
     let blocks = pages
         .into_iter()
