@@ -83,6 +83,8 @@ select_tests() {
     pytest_needs faketime queues test_batches.py::test_an_idle_batch_is_listed
     pytest_needs haproxy queues test_proxy_protocol.py::test_the_{connection_list,audit_log}
     pytest_needs node tokens test_provider.py
+    pytest_needs node manual test_guides.py::test_the_typescript_program
+    pytest_needs go manual test_guides.py::test_the_go_program
     pytest_needs curl manual test_{access,integrations}.py test_development.py::test_the_example_page
     pytest_needs prometheus manual test_integrations.py::test_prometheus
     pytest_needs nginx manual test_integrations.py::test_nginx
