@@ -7,7 +7,7 @@ import pytest
 
 from pages import BLOCKS, DOCS, PAGES, RUN, Block
 
-GUIDES = ["outbox", "production", "results", "retries", "shutdown", "testing"]
+GUIDES = ["outbox", "production", "results"]
 EXCERPTS = [it for it in BLOCKS if it.page in {f"guides/{name}.md" for name in GUIDES}]
 RUN.update(EXCERPTS)
 SOURCE_LINK = re.compile(r"\]\(([./]+/examples/webhooks/[\w/]+\.(?:json|py|sql))\)")

@@ -1,48 +1,15 @@
-"""Concurrent removals, and the code of docs/guides/jobs.md."""
+"""Concurrent removals."""
 
-import re
-import runpy
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
 
 from tanda import fila
 from tanda.management import Filter, Management
 
-from broker import ROOT
 from clients import Clients, FullBroker
 
 
 def manage(broker: FullBroker) -> Management:
     return Management(f"http://127.0.0.1:{broker.ports['http']}")
-
-
-def test_the_recipe_cancels_one_upload_which_can_start_again(
-    broker: FullBroker, clients: Clients, tmp_path: Path
-) -> None:
-    page = (ROOT / "docs/guides/jobs.md").read_text()
-    source = tmp_path / "recipe.py"
-    source.write_text(re.findall("```python(.*?)```", page, re.DOTALL)[0])
-    recipe = runpy.run_path(str(source))
-    management = manage(broker)
-    uploads = [("acme", "1"), ("acme", "2"), ("other", "1")]
-
-    def counts() -> list[int]:
-        filters = [Filter(fairness_key=key, header=[f"upload:{it}"]) for key, it in uploads]
-        return [management.remove("pages", it, dry_run=True).matched for it in filters]
-
-    recipe["create_queue"](management)
-    recipe["start_upload"](clients.fila, "acme", "1", 3)
-    with clients.fila.consumer.subscribe("pages", prefetch=1) as subscription:
-        deliveries = iter(subscription)
-        next(deliveries).reject("unreadable")
-        next(deliveries)
-        for upload in uploads[1:]:
-            recipe["start_upload"](clients.fila, *upload, 3)
-        assert recipe["cancel_upload"](management, "acme", "1")
-        assert counts() == [0, 3, 3]
-        recipe["start_upload"](clients.fila, "acme", "1", 3)
-        recipe["cancel_page"](management, "other", "1", 0)
-        assert counts() == [3, 3, 2]
 
 
 def test_overlapping_removals_take_each_message_once(

@@ -4,3 +4,9 @@ import { setTimeout } from "node:timers/promises";
 export async function until(condition: () => boolean | Promise<boolean>): Promise<void> {
   while (!(await condition())) await setTimeout(10);
 }
+
+/** Sends signals to this process once the condition holds, to end a call of `run`. */
+export async function signalWhen(condition: () => Promise<boolean>, ...signals: NodeJS.Signals[]) {
+  await until(condition);
+  for (const signal of signals) process.kill(process.pid, signal);
+}

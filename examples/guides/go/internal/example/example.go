@@ -4,6 +4,7 @@ package example
 import (
 	"context"
 	"log"
+	"os"
 	"time"
 
 	"tanda.invalid/tanda/jobs"
@@ -36,6 +37,16 @@ func Until(condition func() bool) {
 	for !condition() {
 		time.Sleep(10 * time.Millisecond)
 	}
+}
+
+// SignalWhen sends signals to this process once the condition holds, to end a worker's Run.
+func SignalWhen(condition func() bool, signals ...os.Signal) {
+	go func() {
+		Until(condition)
+		for _, signal := range signals {
+			Check(Must(os.FindProcess(os.Getpid())).Signal(signal))
+		}
+	}()
 }
 
 // Check ends the program after an error.

@@ -1,0 +1,88 @@
+// The code of docs/guides/named-jobs.md.
+package main
+
+import (
+	"context"
+	"fmt"
+	"syscall"
+
+	"tanda.invalid/guides/internal/example"
+	"tanda.invalid/tanda/jobs"
+	"tanda.invalid/tanda/manage"
+)
+
+type ResizeArgs struct {
+	Asset string `json:"asset"`
+	Width int    `json:"width"`
+}
+
+var Resize = jobs.Define[ResizeArgs]("resize", jobs.Queue("media"))
+
+func resize(ctx context.Context, job *jobs.Job[ResizeArgs]) error {
+	fmt.Printf("resizing %s to %d for %s\n", job.Args.Asset, job.Args.Width, job.Tenant)
+	return nil
+}
+
+type ScanArgs struct {
+	Library string `json:"library"`
+}
+
+var Scan = jobs.Define[ScanArgs]("scan", jobs.Queue("libraries")).
+	Unique(func(args ScanArgs) string { return args.Library })
+
+func main() { example.Check(run(context.Background())) }
+
+func run(ctx context.Context) error {
+	client, err := jobs.NewClient("", nil)
+	if err != nil {
+		return err
+	}
+	defer client.Close(ctx)
+
+	_, err = Resize.Send(ctx, client, ResizeArgs{Asset: "a1", Width: 200}, jobs.Tenant("acme"))
+	if err != nil {
+		return err
+	}
+
+	sent, err := Resize.Send(ctx, client, ResizeArgs{Asset: "a2", Width: 200}, jobs.Track())
+	if err != nil {
+		return err
+	}
+	state, err := client.Status(ctx, sent.TrackingID)
+	if err != nil {
+		return err
+	}
+	fmt.Println(state) // waiting
+	_, err = client.Cancel(ctx, sent.TrackingID)
+	if err != nil {
+		return err
+	}
+
+	status := func(it jobs.Receipt) jobs.State {
+		return example.Must(client.Status(ctx, it.TrackingID))
+	}
+	var scans [3]jobs.Receipt
+	for i := range scans {
+		scans[i] = example.Must(Scan.Send(ctx, client, ScanArgs{Library: "photos"}, jobs.Track()))
+	}
+	scanner := jobs.NewWorker(client, nil)
+	Scan.Handle(scanner, func(context.Context, *jobs.Job[ScanArgs]) error { return nil })
+	stop := example.Start(ctx, scanner)
+	example.Until(func() bool { return status(scans[2]) == jobs.Completed })
+	stop()
+
+	// A job without a key has no handle, so a dry run counts it.
+	example.SignalWhen(func() bool {
+		tenant := "acme"
+		filter, dryRun := manage.Filter{FairnessKey: &tenant}, &manage.RemoveOptions{DryRun: true}
+		return example.Must(client.Manage().Remove(ctx, "media", filter, dryRun)).Matched == 0
+	}, syscall.SIGTERM)
+
+	worker := jobs.NewWorker(client, &jobs.WorkerOptions{Concurrency: 8})
+	Resize.Handle(worker, resize)
+	err = worker.Run(ctx)
+
+	fmt.Println("tracked job:", status(sent))
+	fmt.Println("scans:", status(scans[0]), status(scans[1]), status(scans[2]))
+	return err
+}

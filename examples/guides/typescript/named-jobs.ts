@@ -1,0 +1,39 @@
+import { defineJob, Jobs } from "tanda-client";
+import { signalWhen, until } from "./wait.js";
+
+const jobs = new Jobs();
+
+const resize = defineJob<{ asset: string; width: number }>("resize", { queue: "media" });
+const handler = resize.handle(({ asset, width }, job) => {
+  console.log(`resizing ${asset} to ${width} for ${job.tenant}`);
+});
+
+const scan = defineJob<{ library: string }>("scan", {
+  queue: "libraries",
+  unique: ({ library }) => library,
+});
+
+await jobs.send(resize, { asset: "a1", width: 200 }, { tenant: "acme" });
+
+const { handle } = await jobs.send(resize, { asset: "a2", width: 200 }, { track: true });
+console.log((await jobs.status(handle)).state); // waiting
+await jobs.cancel(handle);
+
+const scans: string[] = [];
+while (scans.length < 3) {
+  scans.push((await jobs.send(scan, { library: "photos" }, { track: true })).handle);
+}
+const states = () => Promise.all(scans.map(async (it) => (await jobs.status(it)).state));
+const scanner = jobs.start([scan.handle(() => {})]);
+await until(async () => (await states())[2] === "completed");
+await scanner.stop();
+
+// A job without a key has no handle, so a dry run counts it.
+const count = () => jobs.management.remove("media", { fairnessKey: "acme" }, { dryRun: true });
+void signalWhen(async () => (await count()).matched === 0, "SIGTERM");
+
+await jobs.run([handler], { concurrency: 8 });
+
+console.log("tracked job:", (await jobs.status(handle)).state);
+console.log("scans:", ...(await states()));
+await jobs.close();
