@@ -368,9 +368,9 @@ def test_permissions_and_the_audit_log(start_broker: Start) -> None:
     assert re.search('CancelBatch .*user="worker" object="q, batch doc.*outcome="done"', log)
 
 
-def test_the_celery_example_of_the_guide(start_broker: Start) -> None:
+def test_the_celery_recipe(start_broker: Start) -> None:
     broker = start_broker()
-    page = (ROOT / "docs/guides/batches.md").read_text()
+    page = (ROOT / "docs/guides/recipes/celery-batches.md").read_text()
     save_files(broker, page)
     broker.tanda(*command("tanda policy .*", page)[1:])
     python(broker, *command("python .*", page)[1:])

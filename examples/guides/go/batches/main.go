@@ -1,0 +1,73 @@
+// The code of docs/guides/batches.md.
+package main
+
+import (
+	"context"
+	"fmt"
+
+	"tanda.invalid/guides/internal/example"
+	"tanda.invalid/tanda/jobs"
+	"tanda.invalid/tanda/manage"
+)
+
+type Page struct {
+	Number int `json:"page"`
+}
+
+type Document struct {
+	Upload string `json:"upload"`
+}
+
+var (
+	Convert  = jobs.Define[Page]("convert", jobs.Queue("pages"))
+	Assemble = jobs.Define[Document]("assemble", jobs.Queue("documents"))
+)
+
+func send(ctx context.Context, client *jobs.Client, upload string) error {
+	pages := []Page{{Number: 1}, {Number: 2}, {Number: 3}}
+	final := Assemble.Final(Document{Upload: upload})
+	return Convert.SendBatch(ctx, client, upload, pages, final, jobs.Tenant("acme"))
+}
+
+func printProgress(ctx context.Context, client *jobs.Client, upload string) error {
+	id := manage.JobBatchID{Queue: "pages", FairnessKey: "acme", Name: upload}
+	batch, err := client.Manage().JobBatch(ctx, id)
+	if err != nil {
+		return err
+	}
+	fmt.Printf("%d of %d jobs have ended\n", batch.Total-batch.Pending, batch.Total)
+	return nil
+}
+
+func cancel(ctx context.Context, client *jobs.Client, upload string) error {
+	id := manage.JobBatchID{Queue: "pages", FairnessKey: "acme", Name: upload}
+	batch, err := client.Manage().CancelJobBatch(ctx, id)
+	if err != nil {
+		return err
+	}
+	fmt.Printf("%s is %s\n", batch.Name, batch.State)
+	return nil
+}
+
+func main() { example.Main(run) }
+
+func run(ctx context.Context, client *jobs.Client) error {
+	example.Check(send(ctx, client, "doc-7"))
+	example.Check(printProgress(ctx, client, "doc-7"))
+
+	assembled := make(chan string, 1)
+	worker := jobs.NewWorker(client, nil)
+	Convert.Handle(worker, func(context.Context, *jobs.Job[Page]) error { return nil })
+	Assemble.Handle(worker, func(_ context.Context, job *jobs.Job[Document]) error {
+		failed := job.Delivery.Headers["x-batch-failed"]
+		assembled <- fmt.Sprintf("assembled %s, with %s failed pages", job.Args.Upload, failed)
+		return nil
+	})
+	stop := example.Start(ctx, worker)
+	fmt.Println(<-assembled)
+	stop()
+	example.Check(printProgress(ctx, client, "doc-7"))
+
+	example.Check(send(ctx, client, "doc-9"))
+	return cancel(ctx, client, "doc-9")
+}

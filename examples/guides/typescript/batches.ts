@@ -1,0 +1,41 @@
+// The code of docs/guides/batches.md.
+
+import { defineJob, Jobs } from "tanda-client";
+
+const convert = defineJob<{ page: number }>("convert", { queue: "pages" });
+const assemble = defineJob<{ upload: string }>("assemble", { queue: "documents" });
+const jobs = new Jobs();
+
+async function send(upload: string): Promise<void> {
+  const pages = [{ page: 1 }, { page: 2 }, { page: 3 }];
+  const final = { job: assemble, args: { upload } };
+  await jobs.sendBatch(convert, upload, pages, { tenant: "acme", final });
+}
+
+async function printProgress(upload: string): Promise<void> {
+  const batch = await jobs.management.jobBatch("pages", upload, { fairnessKey: "acme" });
+  console.log(`${batch.total - batch.pending} of ${batch.total} jobs have ended`);
+}
+
+async function cancel(upload: string): Promise<void> {
+  const batch = await jobs.management.cancelJobBatch("pages", upload, { fairnessKey: "acme" });
+  console.log(`${batch.name} is ${batch.state}`);
+}
+
+await send("doc-7");
+await printProgress("doc-7");
+
+const assembled = new AbortController();
+const handlers = [
+  convert.handle(() => {}),
+  assemble.handle(({ upload }, job) => {
+    console.log(`assembled ${upload}, with ${job.delivery.headers["x-batch-failed"]} failed pages`);
+    assembled.abort();
+  }),
+];
+await jobs.run(handlers, { signal: assembled.signal });
+await printProgress("doc-7");
+
+await send("doc-9");
+await cancel("doc-9");
+await jobs.close();
