@@ -46,12 +46,12 @@ func run(ctx context.Context, client *jobs.Client) error {
 
 	for _, status := range []string{"410", "429", "503"} {
 		sent := example.Must(Deliver.Send(ctx, client, Webhook{URL: "/" + status}, jobs.Tenant(status)))
-		var job manage.MessageDetails
+		var job manage.MessageInfo
 		example.Until(func() bool {
 			job = example.Must(client.Manage().Show(ctx, "webhooks", manage.ByID(sent.ID.String())))
 			return len(job.History.Events) > 0
 		})
-		fmt.Printf("HTTP %s: %s\n", status, job.History.Events[0].Event)
+		fmt.Printf("HTTP %s: %s\n", status, job.History.Events[0].Kind)
 	}
 	return nil
 }
