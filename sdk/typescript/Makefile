@@ -31,7 +31,7 @@ test: build
 driver: build
 	mkdir -p $(dir $(DRIVER))
 	printf '#!/bin/sh\nexec node --experimental-websocket "%s" "$$@"\n' "$(CURDIR)/conformance/main.js" >$(DRIVER)
-	awk '/^```js$$/ { inside = 1; next } inside && /^```$$/ { exit } inside' README.md >$(README).js
+	awk '/^```/ && inside { exit } inside; /^```/ { inside = 1 }' README.md | $(BIN)/esbuild --loader=ts >$(README).js
 	printf '#!/bin/sh\ncd "%s" && exec node --input-type=module <"%s"\n' "$(CURDIR)" "$(abspath $(README)).js" >$(README)
 	chmod +x $(DRIVER) $(README)
 

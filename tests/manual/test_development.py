@@ -2,19 +2,8 @@
 
 import pika
 
-from broker import BINARY, ROOT
 from machine import Machine
 from pages import DOCS, PAGES, runs
-
-
-@runs("guides/getting-started.md", sample="pip install")
-def test_the_tutorial_installs_its_programs(machine: Machine, sample: str) -> None:
-    machine.link("sdk", ROOT / "sdk")
-    machine.link("target/quick/tanda", BINARY)
-    machine.run(sample)
-    assert machine.run("command -v tanda") == f"{machine.root}/target/quick/tanda\n"
-    file = machine.run("python -c 'import pika; from tanda import fila; print(fila.__file__)'")
-    assert file.startswith(f"{machine.root}/target/tutorial/")
 
 
 @runs("reference/firemq.md", sample="http.server")

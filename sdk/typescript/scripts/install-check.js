@@ -16,12 +16,13 @@ import {
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { pathToFileURL } from "node:url";
+import { transformSync } from "esbuild";
 
 assert.ok(process.env.TANDA_ADDR && process.env.TANDA_URL, "set TANDA_ADDR and TANDA_URL");
 
 const run = (cwd, command, ...args) =>
   execFileSync(command, args, { cwd, stdio: ["ignore", "inherit", "inherit"] });
-const [, example] = /```js\n(.*?)```/s.exec(readFileSync("README.md", "utf8"));
+const [, example] = /```typescript\n(.*?)```/s.exec(readFileSync("README.md", "utf8"));
 const tsc = resolve("node_modules/.bin/tsc");
 
 const USAGE = `
@@ -48,7 +49,7 @@ async function check(folder, source) {
   mkdirSync(folder);
   const files = {
     "package.json": "{}",
-    "worker.mjs": example,
+    "worker.mjs": transformSync(example, { loader: "ts" }).code,
     "empty.cjs": EMPTY,
     "usage.mts": USAGE,
     "usage.cts": USAGE,
