@@ -63,6 +63,8 @@ def installed(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Machine]:
         npm = machine.start(f"cd {PROJECT}\n{NPM}")
         run(machine, PIP)
         run(machine, GO)
+        # Otherwise the compiler could use up the time in which a worker must start.
+        run(machine, "go build tanda.invalid/tanda/jobs")
         assert npm.wait(300) == 0, machine.read(npm, "err")
         yield machine
     shutil.rmtree(root)
