@@ -38,7 +38,8 @@ pub fn broken_links(files: &[SourceFile]) -> Vec<Finding> {
     findings
 }
 
-fn link_targets(files: &[SourceFile]) -> BTreeSet<String> {
+/// Every file and folder, and each heading as `path#anchor`.
+pub(crate) fn link_targets(files: &[SourceFile]) -> BTreeSet<String> {
     let mut known = BTreeSet::from([String::new()]);
     for file in files {
         known.insert(file.path.clone());
@@ -55,7 +56,7 @@ fn link_targets(files: &[SourceFile]) -> BTreeSet<String> {
 }
 
 /// The anchor that GitHub gives a line, if it is a heading.
-fn anchor(line: &str) -> Option<String> {
+pub(crate) fn anchor(line: &str) -> Option<String> {
     let title = line.strip_prefix('#')?.trim_start_matches('#').trim();
     let mut anchor = title.to_lowercase().replace(' ', "-");
     anchor.retain(|c| c.is_alphanumeric() || ['-', '_'].contains(&c));

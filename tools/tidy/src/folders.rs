@@ -55,6 +55,7 @@ pub const CLI: Order = Order {
         "input",
         "connect",
         "image",
+        "help",
         "args",
         "resources",
         "commands",

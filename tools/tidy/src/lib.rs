@@ -21,6 +21,7 @@ mod imports;
 pub mod layers;
 pub mod manifest;
 pub mod modules;
+pub mod page_paths;
 pub mod ratchet;
 pub mod sizes;
 pub mod tree;

@@ -32,7 +32,7 @@ impl SourceFile {
     }
 }
 
-/// The file types whose contents are read; other files are listed by path only.
+/// The file types whose contents are read. Of other files, only those of the packaging are read.
 pub const TEXT_ENDINGS: &[&str] = &[
     ".rs", ".md", ".toml", ".sh", ".py", ".go", ".js", ".ts", ".tsx", ".css", ".html", ".txt",
     "Makefile", ".mk", ".ci/run",
@@ -72,8 +72,7 @@ fn read_folder(folder: &Path, prefix: &str, files: &mut Vec<SourceFile>) -> io::
                 read_folder(&entry.path(), &format!("{path}/"), files)?;
             }
         } else if kind.is_file() {
-            let is_text = TEXT_ENDINGS.iter().any(|ending| path.ends_with(ending));
-            let text = if is_text && !path.starts_with(GENERATED_FOLDER) {
+            let text = if is_text(&path) && !path.starts_with(GENERATED_FOLDER) {
                 String::from_utf8(fs::read(entry.path())?).ok()
             } else {
                 None
@@ -82,6 +81,11 @@ fn read_folder(folder: &Path, prefix: &str, files: &mut Vec<SourceFile>) -> io::
         }
     }
     Ok(())
+}
+
+fn is_text(path: &str) -> bool {
+    let mut endings = TEXT_ENDINGS.iter().chain(&[".yaml", "Dockerfile"]);
+    path.starts_with("packaging/") || endings.any(|ending| path.ends_with(ending))
 }
 
 /// Cargo marks its output directory with `CACHEDIR.TAG`, whatever `CARGO_TARGET_DIR` names it.

@@ -8,8 +8,8 @@ use tanda_tidy::ratchet::{RATCHET_PATH, Ratchet};
 use tanda_tidy::tree::{self, SourceFile};
 use tanda_tidy::workspace::{self, Package};
 use tanda_tidy::{
-    Finding, advice, disabled_tests, dispatch, docs, folders, layers, manifest, modules, sizes,
-    words,
+    Finding, advice, disabled_tests, dispatch, docs, folders, layers, manifest, modules,
+    page_paths, sizes, words,
 };
 
 fn root() -> PathBuf {
@@ -107,7 +107,10 @@ fn crates_below_server_link_no_runtime_and_no_randomness() {
 #[test]
 fn crates_below_server_use_the_short_list() {
     let files = files();
-    let adr = text(&files, "docs/development/adr/0003-dependencies-below-server.md");
+    let adr = text(
+        &files,
+        "docs/development/adr/0003-dependencies-below-server.md",
+    );
     assert_none(&layers::listed(&packages(), &layers::short_list(adr)));
 }
 
@@ -174,6 +177,11 @@ fn module_names_are_specific() {
 #[test]
 fn no_link_is_broken() {
     assert_none(&docs::broken_links(&files()));
+}
+
+#[test]
+fn the_pages_that_sources_name_exist() {
+    assert_none(&page_paths::missing(&files()));
 }
 
 #[test]
