@@ -25,8 +25,8 @@ export PROPTEST_RNG_SEED ?= 1
 
 .PHONY: run broker cluster example help
 .PHONY: test check test-broker test-build test-example conformance sim fuzz
-.PHONY: clients programs lapin setup-sdks setup-example sdks ui
-.PHONY: lint lint-broker lint-clippy lint-docs lint-sdks lint-peers lint-containers lint-dependencies verify fix
+.PHONY: clients programs lapin setup-sdks setup-example sdks ui docs docs-serve rust-reference
+.PHONY: lint lint-broker lint-clippy lint-docs lint-sdks lint-peers lint-site lint-containers lint-dependencies verify fix
 
 ##@ Running
 
@@ -155,6 +155,23 @@ lapin:
 	RUSTC_WORKSPACE_WRAPPER= CARGO_PROFILE_DEV_DEBUG=0 \
 		$(CARGO) build --quiet --locked --manifest-path tests/clients/lapin/Cargo.toml --target-dir $(CLIENTS)/lapin
 
+##@ Manual
+
+SITE := $(MAKE) --no-print-directory -C site
+# With its own target directory, the output has no other crates.
+RUST_REFERENCE := $(TARGET_DIR)/reference
+DOCS_PORT ?= 8000
+
+docs: rust-reference ## build the manual and the SDKs' references into target/docs, and check their links
+	$(SITE) build RUSTDOC_OUTPUT="$(abspath $(RUST_REFERENCE))/doc"
+
+docs-serve: ## serve what `make docs` has built at http://127.0.0.1:8000, or at DOCS_PORT
+	@test -d target/docs || { echo "target/docs does not exist; run make docs first" >&2; false; }
+	python3 -m http.server --bind 127.0.0.1 --directory target/docs $(DOCS_PORT)
+
+rust-reference:
+	RUSTDOCFLAGS="-D warnings" $(CARGO) doc -p tanda-client -p tanda-wire --no-deps --target-dir $(RUST_REFERENCE)
+
 ##@ Lint
 
 BENCH_JOBS := $(MAKE) --no-print-directory -C tools/bench/jobs
@@ -164,27 +181,30 @@ SCRIPTS := .ci/run tests/run.sh sdk/go/tools/install-check.sh tests/install-tool
 	packaging/helm/check.sh packaging/licenses.sh tools/bench/peers/install.sh $(addprefix packaging/debian/,postinst prerm postrm) \
 	tests/build-release.sh tests/platforms.sh tests/released-programs.sh tests/rustc-wrapper.sh crates/cli/tests/cluster/upgrade/workload.sh
 
-lint: lint-broker lint-clippy lint-docs lint-sdks lint-peers ## format, linters and documentation, warnings are errors
+lint: lint-broker lint-clippy lint-docs lint-sdks lint-peers lint-site ## format, linters and documentation, warnings are errors
 
 lint-sdks:
 	$(call in_each,$(SDKS) conformance,lint)
 	$(EXAMPLE) lint
+	$(MAKE) -C examples/guides lint
 	$(BENCH_JOBS) lint
 	for folder in $(TYPED_PYTHON); do (cd $$folder && "$(CURDIR)/target/sdk/python/venv/bin/mypy") || exit; done
 
 lint-peers:
 	$(BENCH_JOBS) lint-types
 
+lint-site:
+	$(SITE) lint
+
 # Lint links nothing, so this replaces the build script that compiles Luau.
 WITHOUT_LUAU = --config 'target.$(shell rustc --print host-tuple).lua.rustc-link-lib=[]'
 
-lint-broker: $(CLIENTS)/installed ui/node_modules/installed
+lint-broker: $(CLIENTS)/installed ui/node_modules/installed rust-reference
 	$(CARGO) fmt --all --check
 	shellcheck $(SCRIPTS)
 	$(CLIENTS)/bin/ruff check --no-cache $(PYTHON)
 	$(CLIENTS)/bin/ruff format --no-cache --check $(PYTHON)
 	npm run --silent --prefix ui check
-	RUSTDOCFLAGS="-D warnings" $(CARGO) doc -p tanda-client -p tanda-wire --no-deps
 
 # CI runs clippy as the compiler of the tests instead.
 lint-clippy:
@@ -213,6 +233,8 @@ fix: $(CLIENTS)/installed ui/node_modules/installed ## format, and apply the fix
 	npm run --silent --prefix ui fix
 	$(call in_each,$(SDKS) conformance,fix)
 	$(EXAMPLE) fix
+	$(MAKE) -C examples/guides fix
+	$(SITE) fix
 	$(BENCH_JOBS) fix
 	$(CARGO) fmt --all
 	$(CARGO) clippy $(WITHOUT_LUAU) $(WORKSPACE) --all-targets --fix --allow-dirty --allow-staged
