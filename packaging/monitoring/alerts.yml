@@ -142,7 +142,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: The queue has messages, and its consumers have left.
+          summary: The queue has jobs, and its consumers have left.
       - alert: TandaMessagesParked
         expr: max without (instance, pod) (last_over_time(tanda_queue_messages_parked[3m])) > 0
         for: 10m
@@ -156,7 +156,7 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: Messages keep failing. Run `tanda queue peek` on the dead-letter queue.
+          summary: Jobs keep failing. Run `tanda queue peek` on the dead-letter queue.
       - alert: TandaUnroutableMessages
         expr: >-
           sum without (instance, pod) (

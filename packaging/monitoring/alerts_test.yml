@@ -301,7 +301,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, queue: jobs}
             exp_annotations:
-              summary: The queue has messages, and its consumers have left.
+              summary: The queue has jobs, and its consumers have left.
   - interval: 1m
     input_series:
       - series: 'tanda_queue_messages_parked{queue="jobs"}'
@@ -327,7 +327,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, reason: rejected}
             exp_annotations:
-              summary: Messages keep failing. Run `tanda queue peek` on the dead-letter queue.
+              summary: Jobs keep failing. Run `tanda queue peek` on the dead-letter queue.
   - interval: 1m
     input_series:
       - series: 'rabbitmq_global_messages_unroutable_dropped_total'

@@ -139,7 +139,7 @@ function pages(ui) {
     "queue-bindings": () => queue("audit", "bindings"),
     "queue-publish": () => ui.button("Publish").click(),
     "queue-messages": () => queue("orders.dlq", "messages"),
-    message: () => ui.region("Messages").locator("a[href*='/messages/']").first().click(),
+    message: () => ui.region("Jobs").locator("a[href*='/messages/']").first().click(),
     "queue-redrive": () => queue("orders.dlq", "redrive"),
     "queue-redrive-group": () => ui.button("Redrive").click(),
     "queue-missing": () => queue("missing"),

@@ -55,7 +55,7 @@ test("a job that a delay queue has returned is no dead letter on any page", asyn
   await ui.go("queues", "/", "retry", "redrive");
   await page.getByText("No dead letters found").waitFor();
   await ui.go("queues", "/", "jobs", "messages", job?.id ?? "");
-  await ui.button("Cancel message").waitFor();
+  await ui.button("Cancel job").waitFor();
   assert.equal(await ui.button("Redrive").count(), 0);
   const explanation = await broker.api("GET", "/api/tanda/queues/jobs/explain");
   assert.doesNotMatch(JSON.stringify(explanation), /holds dead letters/);
@@ -65,7 +65,7 @@ test("a job that a delay queue has returned is no dead letter on any page", asyn
   await arrivals("jobs", 2);
   await ui.go("queues", "/", "jobs", "redrive");
   await ui.button("Dry run").click();
-  await page.getByText("1 message would move").waitFor();
+  await page.getByText("1 job would move").waitFor();
 });
 
 test("a removal warns that expired messages may be delayed jobs", async () => {
@@ -90,7 +90,7 @@ test("a removal from a declared NAME.dlq spares the dead letters of other queues
   await ui.go("queues", "/", "orders", "redrive");
   await ui.heading("orders");
   await ui.button("Remove").click();
-  await dialog.getByText("1 message would be removed").waitFor();
+  await dialog.getByText("1 job would be removed").waitFor();
 });
 
 test("adding a virtual host does not change one of that name", async () => {

@@ -100,7 +100,7 @@ test("a schedule is created, edited, run, paused and deleted", async () => {
   await ui.fill({ "Cron pattern": "@yearly", "Time zone": "Europe/Berlin" });
   await confirm("Save");
   const { message, ...before } = await broker.api("GET", path);
-  await ui.act("Edit", { "Fairness key": "acme" }, "Save");
+  await ui.act("Edit", { Tenant: "acme" }, "Save");
   const after = { ...before, message: { ...message, fairness_key: "acme", ttl_ms: 90_000 } };
   assert.deepEqual(await broker.api("GET", path), after);
   await ui.act("Run");
@@ -150,7 +150,7 @@ test("a bucket of a throttle that counts cost gets an override, and loses it", a
   await cli("consume", "llm", "--count=1", "--ack");
   await ui.go("throttles", "/", "tokens");
   await page.getByText("70 of 100 per hour").waitFor();
-  const fields = { "Value of fairness key": MARKUP, "Total cost": "500", Window: "1h" };
+  const fields = { Tenant: MARKUP, "Total cost": "500", Window: "1h" };
   await ui.act("Set override", fields, "Save");
   await page.getByText("70 of 500 per hour").waitFor();
   await checkPage();
@@ -204,14 +204,14 @@ test("a search continues past empty pages, and its filter survives a reload", as
   const searches = { "Payload contains": "needle", Header: `shop:${MARKUP}`, ID: "order-7" };
   for (const [label, text] of Object.entries(searches)) {
     await search("long", label, text);
-    await page.getByText("1 message found").waitFor();
+    await page.getByText("1 job found").waitFor();
   }
   await page.reload();
   await page.getByText("needle").waitFor();
   assert.equal(await page.getByLabel("ID", { exact: true }).inputValue(), "order-7");
   await search("long", "Payload contains", "x");
   await ui.button("Find more").click();
-  await page.getByText("40 messages so far").waitFor();
+  await page.getByText("40 jobs so far").waitFor();
 });
 
 test("a failed message shows its attempts, and is released and cancelled", async () => {
@@ -228,9 +228,9 @@ test("a failed message shows its attempts, and is released and cancelled", async
   await ui.act("Release");
   await events.getByText("Released").waitFor();
   await assertNoButtons("Release", "Redrive");
-  await ui.act("Cancel message");
+  await ui.act("Cancel job");
   await page.getByText("The job has left retries.").waitFor();
-  await assertNoButtons("Cancel message");
+  await assertNoButtons("Cancel job");
   assert.deepEqual(await peek("retries"), []);
 });
 
@@ -245,16 +245,16 @@ test("one group of dead letters is redriven, and another is removed", async () =
   await fail(JOBS, ["order 1234 timed out", "order 5678 timed out", "spam", MARKUP, MARKUP]);
   await ui.go("queues", "/", JOBS, "redrive");
   await group("timed out").getByRole("link", { name: "2", exact: true }).click();
-  await page.getByText("2 messages found").waitFor();
+  await page.getByText("2 jobs found").waitFor();
   await page.goBack();
   await group(MARKUP).waitFor();
   await checkPage();
   await group("timed out").getByRole("button", { name: "Redrive" }).click();
-  await dialog.getByText("2 messages would move").waitFor();
+  await dialog.getByText("2 jobs would move").waitFor();
   await confirm("Redrive");
   await group("timed out").waitFor({ state: "detached" });
   await group("spam").getByRole("button", { name: "Remove" }).click();
-  await dialog.getByText("1 message would be removed").waitFor();
+  await dialog.getByText("1 job would be removed").waitFor();
   await checkPage();
   await confirm("Remove");
   await group("spam").waitFor({ state: "detached" });
@@ -291,10 +291,10 @@ test("a removal from a shared target spares other queues, live messages and late
   await ui.go("queues", "/", "own", "redrive");
   await group("expired").getByRole("link", { name: "1", exact: true }).waitFor();
   await ui.button("Remove").click();
-  await dialog.getByText("1 message would be removed").waitFor();
+  await dialog.getByText("1 job would be removed").waitFor();
   await expire("own", "late");
   await confirm("Remove");
-  await page.locator("article", { hasText: "1 message removed" }).waitFor();
+  await page.locator("article", { hasText: "1 job removed" }).waitFor();
   assert.deepEqual(await payloads("shared"), ["late", "live", "other"]);
 });
 
@@ -350,11 +350,11 @@ test("a lower limit states its losses, and a changed field needs a new preview",
   await ui.region("Limits").getByRole("button", { name: "Edit" }).click();
   await ui.fill({ "max-length": "1" });
   await ui.button("Preview").dblclick();
-  await dialog.getByText("can remove up to 2 messages from 1 queue").waitFor();
+  await dialog.getByText("can remove up to 2 jobs from 1 queue").waitFor();
   await checkPage();
   await ui.fill({ "max-length": "3" });
   await ui.button("Preview").click();
-  await dialog.getByText("removes no stored message").waitFor();
+  await dialog.getByText("removes no stored job").waitFor();
   await confirm("Save");
   await page.getByRole("row", { name: /^max-length .* 3 queue/ }).waitFor();
   assert.equal((await peek("mail-a")).length, 3);
@@ -371,7 +371,7 @@ test("a new policy previews its queues, and is shown on them", async () => {
   await ui.fill({ Pattern: "^mail-" });
   await ui.button("Preview").click();
   await dialog.getByRole("row", { name: `mail-<b> none ${MARKUP} 0` }).waitFor();
-  await dialog.getByText("can remove up to 1 message from 1 queue").waitFor();
+  await dialog.getByText("can remove up to 1 job from 1 queue").waitFor();
   await checkPage();
   assert.deepEqual(await broker.api("GET", "/api/policies"), []);
   await confirm("Save");
@@ -410,14 +410,14 @@ test("deleting a queue or a virtual host states the messages that go with it", a
   await ui.go("queues", "/", JOBS);
   await ui.heading(JOBS);
   await ui.button("Delete").click();
-  await dialog.getByText("removes 3 messages").waitFor();
+  await dialog.getByText("removes 3 jobs").waitFor();
   await dialog.getByText(`${DEAD} is deleted too, with 1 dead letter.`).waitFor();
   await broker.api("PUT", "/api/vhosts/shop", {});
   await broker.api("PUT", "/api/queues/shop/orders", { durable: true });
   await publish("orders", "x", {}, "shop");
   await ui.go("vhosts");
   await page.getByRole("row", { name: "shop" }).getByRole("button", { name: "Delete" }).click();
-  await dialog.getByText("removes 1 message").waitFor();
+  await dialog.getByText("removes 1 job").waitFor();
   await ui.fill({ "Type its name to confirm": "shop" });
   await confirm("Delete");
   await ui.link("shop").waitFor({ state: "detached" });
@@ -449,7 +449,7 @@ test("a user who may only read is offered nothing that needs another permission"
   await ui.button("Remove").waitFor();
   await assertNoButtons("Redrive", "Delete", "Publish");
   await group(MARKUP).getByRole("link", { name: MARKUP }).click();
-  await ui.button("Cancel message").waitFor();
+  await ui.button("Cancel job").waitFor();
   await assertNoButtons("Redrive");
 });
 
@@ -470,9 +470,9 @@ test("a monitoring user sees no content and is offered no change", async () => {
   await logInAs("monitor", "monitoring", "");
   await ui.go("queues", "/", DEAD, "messages", (await peek(DEAD))[0]?.id ?? "");
   await page.getByText("need the read permission").waitFor();
-  await assertNoButtons("Cancel message", "Redrive");
+  await assertNoButtons("Cancel job", "Redrive");
   await ui.go("queues", "/", JOBS, "redrive");
-  await page.getByText("You may not read the messages").waitFor();
+  await page.getByText("You may not read the jobs").waitFor();
   await ui.link("Settings").click();
   await ui.region("Limits").waitFor();
   await assertNoButtons("Edit", "Purge", "Delete", "Publish");

@@ -177,7 +177,7 @@ test("a user sees only the incidents of the queues that it may read", async (con
   await user.logIn("reader", "secret");
   await user.page.getByText("1 queue needs attention").waitFor();
   await user.go("queues", "/", "renders", "tenants", SLOW_TENANT);
-  await user.region("Messages in flight").getByText("slow").first().waitFor();
+  await user.region("Jobs in flight").getByText("slow").first().waitFor();
   for (const name of ["Pause", "Limit and weight"])
     assert.equal(await user.button(name).count(), 0);
   assert.deepEqual(user.problems, []);
@@ -189,7 +189,7 @@ test("a slow tenant is limited", async () => {
     await stat("In flight", /^[45]$/);
     await stat("Share of worker time", /^([89]\d|100)%/);
     await click(ui.button("Limit and weight"));
-    await page.getByLabel("Most messages in flight").click();
+    await page.getByLabel("Most jobs in flight").click();
     await page.keyboard.type("1");
     await click(confirm("Save"));
   });
@@ -208,12 +208,12 @@ test("a tenant is paused, weighted, emptied and resumed", async () => {
   await ui.act("Limit and weight", { Weight: "3" }, "Save");
   await page.getByText("weight 3").waitFor();
   await stat("In flight", "1 of 1");
-  await ui.button("Remove messages").click();
+  await ui.button("Remove jobs").click();
   await page
     .getByRole("dialog")
-    .getByText(`${backlog.toLocaleString("en")} messages`)
+    .getByText(`${backlog.toLocaleString("en")} jobs`)
     .waitFor();
-  await confirm("Remove messages").click();
+  await confirm("Remove jobs").click();
   await stat("Backlog", "0");
   await ui.act("Resume");
   await ui.button("Pause").waitFor();
@@ -225,9 +225,9 @@ test("a tenant is paused, weighted, emptied and resumed", async () => {
 
 test("a poison message at the head of an ordering group is cancelled", async () => {
   assert.deepEqual(ledger.done, []);
-  await remedy("ledger", "Open the message", async () => {
-    await click(ui.button("Cancel message"));
-    await click(confirm("Cancel message"));
+  await remedy("ledger", "Open the job", async () => {
+    await click(ui.button("Cancel job"));
+    await click(confirm("Cancel job"));
   });
   await eventually(() => ledger.done, ["second", "third"]);
 });
@@ -281,7 +281,7 @@ test("a tenant's name leads to its redriven job in four clicks", async () => {
     .getByRole("row", { name: "exit code 3" });
   await letters.getByText("invoice 7").waitFor();
   assert.equal(await letters.count(), 1);
-  assert.equal(await page.getByText("No messages").count(), 0);
+  assert.equal(await page.getByText("No jobs").count(), 0);
 
   await ui.go("");
   const clicks = await countClicks();

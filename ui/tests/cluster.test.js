@@ -81,9 +81,9 @@ test("actions that need a finalized upgrade appear only after it", async (contex
   /** @type {[string[], string | RegExp, string[]][]} A page, its last part to load, its buttons. */
   const pages = [
     [["mail", "settings"], "max-attempts", ["Edit", "Pause"]],
-    [["mail", "tenants", "acme"], "second", ["Limit and weight", "Pause", "Remove messages"]],
+    [["mail", "tenants", "acme"], "second", ["Limit and weight", "Pause", "Remove jobs"]],
     [["mail", "redrive"], "max_attempts", ["Redrive", "Remove"]],
-    [["mail.dlq", "messages", id], /During the upgrade/, ["Cancel message", "Redrive"]],
+    [["mail.dlq", "messages", id], /During the upgrade/, ["Cancel job", "Redrive"]],
   ];
   for (const [path, text, buttons] of pages) {
     await ui.go("queues", "/", ...path);

@@ -54,7 +54,7 @@ test("a queue named <script> is created, published to, explained and browsed", a
     .first()
     .waitFor();
   await ui.region("Tenants").getByText(SCRIPT).waitFor();
-  await ui.link("Messages").click();
+  await ui.link("Jobs").click();
   await page.locator("summary").click();
   assert.equal(await page.locator("pre").textContent(), MARKUP);
   await page.getByText(`${MARKUP}: ${MARKUP}`).waitFor();
@@ -84,7 +84,7 @@ test("a queue's charts open with the last hour, in which a gap has no value", as
   await ready.getByText("42").waitFor();
   await chart.locator(".u-over").hover();
   await ready.getByText("–").waitFor();
-  await ui.link("Messages").click();
+  await ui.link("Jobs").click();
 });
 
 /** Waits for a value in a chart's legend. @param {string} name @param {string} label @param {string} value */
@@ -142,7 +142,7 @@ test("the overview's charts end with its totals, however old the last sample is"
   await charted("Depths over time", "Total", "1");
   const pairs = await page.evaluate(() =>
     [
-      ["Messages", "Total"],
+      ["Jobs", "Total"],
       ["Published", "Published"],
     ].map((labels) =>
       [".stat", ".legend li"].map((selector, index) => {
@@ -199,12 +199,12 @@ test("a page of another origin cannot write with the session", async (context) =
 
 test("a purge needs confirmation, and Escape returns the focus", async () => {
   await ui.button("Purge").press("Enter");
-  await page.getByRole("dialog").getByText("1 message").waitFor();
+  await page.getByRole("dialog").getByText("1 job").waitFor();
   await page.keyboard.press("Escape");
   await page.locator("button:focus", { hasText: "Purge" }).waitFor();
   assert.equal(await depth(SCRIPT), 1);
   await ui.act("Purge");
-  await page.getByText("No messages found").waitFor();
+  await page.getByText("No jobs found").waitFor();
   assert.equal(await depth(SCRIPT), 0);
 });
 
@@ -239,10 +239,10 @@ test("a dry run moves nothing, and the redrive moves what it reported", async ()
   }
   await page.getByLabel("Payload contains").fill("retry");
   await ui.button("Dry run").click();
-  await page.getByText("2 messages would move").waitFor();
+  await page.getByText("2 jobs would move").waitFor();
   assert.equal(await depth("work"), 0);
   await ui.act("Start redrive");
-  await page.locator("article", { hasText: "2 messages moved" }).getByText("done").waitFor();
+  await page.locator("article", { hasText: "2 jobs moved" }).getByText("done").waitFor();
   assert.deepEqual([await depth("work"), await depth("dead")], [2, 1]);
 });
 
@@ -261,9 +261,9 @@ async function redriveOne(queue, destination = "") {
   await ui.button("Dry run").click();
   await ui.button("Start redrive").waitFor();
   const latest = page.locator("article").first();
-  await latest.getByText("1 message would move").waitFor();
+  await latest.getByText("1 job would move").waitFor();
   await ui.act("Start redrive");
-  await latest.filter({ hasText: "1 message moved" }).getByText("done").waitFor();
+  await latest.filter({ hasText: "1 job moved" }).getByText("done").waitFor();
 }
 
 test("a Fila queue's tab redrives its dead-letter queue, and no live message", async () => {
@@ -303,7 +303,7 @@ test("a queue without dead letters offers none of its messages", async () => {
   await page.getByText("1 skipped: they are not dead letters").waitFor();
   await page.getByLabel("Destination").fill("spare");
   await ui.button("Dry run").click();
-  await page.getByRole("alert").getByText("may hold live messages").waitFor();
+  await page.getByRole("alert").getByText("may hold live jobs").waitFor();
   assert.equal(await ui.button("Start redrive").count(), 0);
 });
 
@@ -410,8 +410,8 @@ test("all warnings are visible, and a tenant's page counts only its own messages
   await page.locator(".stat", { hasText: /^Backlog2$/ }).waitFor();
   await ui.go("queues", "/", "many-110", "tenants", "");
   await page.locator(".stat", { hasText: /^Backlog1$/ }).waitFor();
-  await ui.act("Remove messages");
-  await ui.region("Oldest waiting messages").getByText("Nothing is waiting").waitFor();
+  await ui.act("Remove jobs");
+  await ui.region("Oldest waiting jobs").getByText("Nothing is waiting").waitFor();
   assert.equal(await depth("many-110"), 2);
 });
 
@@ -451,7 +451,7 @@ test("a restricted user sees only what it may do, until its password changes", a
   await ui.link("Queues").click();
   await page.getByText("1 queue", { exact: true }).waitFor();
   await ui.link("work").click();
-  await ui.link("Messages").click();
+  await ui.link("Jobs").click();
   await page.getByText("retry 1").waitFor();
   await ui.link("Redrive").click();
   await page.getByText("that you may read").waitFor();

@@ -89,12 +89,12 @@ test("a running job shows its time, and leads to its cancellation", async () => 
   await follow(ui.link("Running jobs"));
   await row(/ billing acme worker <img.* 1 \d+ m?s$/).waitFor();
   await ui.link(TYPE).click();
-  await ui.button("Cancel message").waitFor();
+  await ui.button("Cancel job").waitFor();
   await page.locator(".crumb").click();
   await page.getByText(/^running for \d/).waitFor();
   await page.locator("summary").getByText(TYPE).waitFor();
-  await follow(ui.link("Running jobs"), ui.link(TYPE), ui.button("Cancel message"));
-  await dialog.getByRole("button", { name: "Cancel message" }).click();
+  await follow(ui.link("Running jobs"), ui.link(TYPE), ui.button("Cancel job"));
+  await dialog.getByRole("button", { name: "Cancel job" }).click();
   await page.getByText("The job has left billing.").waitFor();
 });
 
@@ -124,21 +124,21 @@ test("one type of a group of dead letters is removed", async () => {
   const letters = ui.region("Dead letters by error");
   const invoices = letters.getByRole("row", { name: `${TYPE} 2` });
   await follow(queueLink("billing"), row(TYPE).getByRole("link"), invoices.getByRole("link"));
-  await page.getByText("2 messages found").waitFor();
+  await page.getByText("2 jobs found").waitFor();
   await page.goBack();
   await invoices.getByRole("button", { name: "Remove" }).click();
-  await dialog.getByText("2 messages would be removed").waitFor();
+  await dialog.getByText("2 jobs would be removed").waitFor();
   await dialog.getByRole("button", { name: "Remove" }).click();
   await invoices.waitFor({ state: "detached" });
   await letters.getByRole("row", { name: /mail .* 1 Redrive/ }).waitFor();
 });
 
 test("a completed job is found by its key, and its ID explains how to track jobs", async () => {
-  await follow(queueLink("billing"), ui.link("Messages"));
+  await follow(queueLink("billing"), ui.link("Jobs"));
   await page.getByLabel("ID", { exact: true }).fill("7");
   await ui.button("Search").click();
   await page.getByText("a consumer acknowledged it").waitFor();
-  assert.equal(await page.getByText("No messages found").count(), 0);
+  assert.equal(await page.getByText("No jobs found").count(), 0);
   await page.getByLabel("ID", { exact: true }).fill(completed);
   await ui.button("Search").click();
   await page.getByText("The job has left billing, or never existed.").waitFor();
@@ -171,7 +171,7 @@ test("a queue has one verdict, which links to its remedy and leaves the tabs in 
   context.after(() => page.setViewportSize({ width: 1360, height: 860 }));
   await ui.go("queues", "/", "open");
   await page.setViewportSize({ width: 390, height: 800 });
-  await page.getByText("has not acknowledged 1 message").waitFor();
+  await page.getByText("has not acknowledged 1 job").waitFor();
   await page.locator(".verdict", { hasText: "stuck" }).waitFor();
   await ui.link("the setting max-wait").waitFor();
   const tabs = page.getByRole("navigation", { name: "Sections" });

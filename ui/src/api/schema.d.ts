@@ -5244,6 +5244,7 @@ export interface paths {
                     fairness_key?: string;
                     limit?: string;
                     state?: string;
+                    tenant?: string;
                 };
                 header?: never;
                 path: {
@@ -5291,6 +5292,7 @@ export interface paths {
             parameters: {
                 query?: {
                     fairness_key?: string;
+                    tenant?: string;
                 };
                 header?: never;
                 path: {
@@ -5342,6 +5344,7 @@ export interface paths {
                 query?: {
                     block?: string;
                     fairness_key?: string;
+                    tenant?: string;
                 };
                 header?: never;
                 path: {
@@ -5437,6 +5440,7 @@ export interface paths {
             parameters: {
                 query?: {
                     fairness_key?: string;
+                    tenant?: string;
                 };
                 header?: never;
                 path: {
@@ -5686,6 +5690,7 @@ export interface paths {
                     payload_bytes?: string;
                     reason?: string;
                     state?: string;
+                    tenant?: string;
                 };
                 header?: never;
                 path: {
@@ -5737,6 +5742,7 @@ export interface paths {
                     fairness_key?: string;
                     outcome?: string;
                     payload_bytes?: string;
+                    tenant?: string;
                 };
                 header?: never;
                 path: {
@@ -5776,6 +5782,7 @@ export interface paths {
                     fairness_key?: string;
                     force?: string;
                     forget_key?: string;
+                    tenant?: string;
                 };
                 header?: never;
                 path: {
@@ -5827,6 +5834,7 @@ export interface paths {
                     encoding?: string;
                     fairness_key?: string;
                     payload_bytes?: string;
+                    tenant?: string;
                 };
                 header?: never;
                 path: {
@@ -6223,6 +6231,7 @@ export interface paths {
                     fairness_key?: string;
                     limit?: string;
                     missed?: string;
+                    tenant?: string;
                 };
                 header?: never;
                 path: {
@@ -6699,6 +6708,7 @@ export interface paths {
             parameters: {
                 query?: {
                     fairness_key?: string;
+                    tenant?: string;
                     top?: string;
                 };
                 header?: never;
@@ -6889,6 +6899,7 @@ export interface paths {
                     limit?: string;
                     queue?: string;
                     sort?: string;
+                    tenant?: string;
                 };
                 header?: never;
                 path: {

@@ -80,7 +80,7 @@ function PlanDialog({ children: fields, ...props }: Props) {
           </div>
         )}
         <div class="stack" aria-live="polite">
-          {plan ? plan.effects : busy && <p class="muted">Counting messages…</p>}
+          {plan ? plan.effects : busy && <p class="muted">Counting jobs…</p>}
         </div>
         <Failure message={error} />
         <DialogFooter close={props.close}>

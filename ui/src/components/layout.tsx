@@ -55,22 +55,25 @@ export function Card(props: {
   );
 }
 
-/** Links to the sections of a page. The first one is the default. */
-export function Tabs(props: { base: string[]; labels: string[]; current: string }) {
+/** Links to the sections of a page. */
+export function Tabs(props: {
+  base: string[];
+  /** By route segment, which is empty for the default section. A tab without a label is hidden. */
+  labels: Record<string, ComponentChildren>;
+  current: string;
+}) {
+  const shown = Object.entries(props.labels).filter(([, label]) => label);
   return (
     <nav class="tabs" aria-label="Sections">
-      {props.labels.map((label, index) => {
-        const tab = index === 0 ? "" : label.toLowerCase();
-        return (
-          <a
-            key={label}
-            href={tab ? href(...props.base, tab) : href(...props.base)}
-            aria-current={tab === props.current ? "page" : undefined}
-          >
-            {label}
-          </a>
-        );
-      })}
+      {shown.map(([tab, label]) => (
+        <a
+          key={tab}
+          href={tab ? href(...props.base, tab) : href(...props.base)}
+          aria-current={tab === props.current ? "page" : undefined}
+        >
+          {label}
+        </a>
+      ))}
     </nav>
   );
 }

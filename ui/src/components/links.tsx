@@ -37,7 +37,7 @@ export function QueueLink(props: Named & Labelled) {
 }
 
 export function TenantLink({ queue, name }: { queue: Named; name: string }) {
-  return <Name to={queueHref(queue, "tenants", name)}>{name || <em>no fairness key</em>}</Name>;
+  return <Name to={queueHref(queue, "tenants", name)}>{name || <em>no tenant</em>}</Name>;
 }
 
 export function MessageLink({ queue, id, children }: Labelled & { queue: Named; id: string }) {

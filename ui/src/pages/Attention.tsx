@@ -150,10 +150,10 @@ function QuotaRow({ quota }: { quota: Schemas["AttentionQuota"] }) {
 }
 
 const OTHER_PROBLEMS: Record<string, string> = {
-  dropping: "The queue also drops messages.",
+  dropping: "The queue also drops jobs.",
   refusing: "The queue also refuses publishes.",
-  dead_lettering: "The queue also dead-letters many messages.",
-  unmatched_key: "A key setting also matches no message.",
+  dead_lettering: "The queue also dead-letters many jobs.",
+  unmatched_key: "A key setting also matches no job.",
   due_header_invalid: "Some due times are also invalid.",
   endless_postponement: "A job is also postponed without end.",
   late_acknowledgements: "A consumer also acknowledges jobs in groups.",
@@ -198,7 +198,7 @@ export function remedyOf(item: Item, access: QueueAccess): [string, string] | un
   if (consumer != null) return ["Open the consumer", consumerHref(queue, consumer, connection)];
   // A failing tenant's last message is only an example.
   if (message_id && access.read && item.code !== "failing_tenant") {
-    return ["Open the message", queueHref(queue, "messages", message_id)];
+    return ["Open the job", queueHref(queue, "messages", message_id)];
   }
   if (fairness_key != null) return ["Open the tenant", queueHref(queue, "tenants", fairness_key)];
   if (!account().can_monitor) return undefined;

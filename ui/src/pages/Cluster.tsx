@@ -156,7 +156,7 @@ function Drain({ node: { id, draining } }: { node: Member }) {
     <Action label={draining ? "End drain" : "Drain"} title={title} run={run}>
       <p>
         A drained node hands its groups over, and leads only if no other node can. It still stores
-        messages and serves clients.
+        jobs and serves clients.
       </p>
     </Action>
   );

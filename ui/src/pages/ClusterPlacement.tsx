@@ -95,7 +95,7 @@ function Queues({ cluster }: { cluster: Cluster }) {
 function Progress({ of: it }: { of: Schemas["MoveProgress"] }) {
   return (
     <p class="muted small">
-      {format.count(it.messages_copied)} of {format.plural(it.messages, "message")} copied
+      {format.count(it.messages_copied)} of {format.plural(it.messages, "job")} copied
       {it.paused && "; the queue is paused"}
     </p>
   );

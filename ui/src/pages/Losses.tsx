@@ -9,7 +9,7 @@ const SHOWN = 20;
 /** `hidden` counts further queues that would lose messages, and that the account may not see. */
 export function Losses({ losses, hidden = 0 }: { losses: Schemas["Loss"][]; hidden?: number }) {
   if (losses.length + hidden === 0)
-    return <Notice tone="ok" title="The change removes no stored message." />;
+    return <Notice tone="ok" title="The change removes no stored job." />;
   const largestFirst = losses.toSorted(
     (a, b) => (b.discarded ?? 0) - (a.discarded ?? 0) || b.messages - a.messages,
   );
@@ -17,9 +17,7 @@ export function Losses({ losses, hidden = 0 }: { losses: Schemas["Loss"][]; hidd
   const total = losses.reduce((sum, it) => sum + it.messages, 0);
   // Several losses of one queue may overlap, so they have no total.
   const amount =
-    hidden === 0 && queues === losses.length
-      ? `up to ${format.plural(total, "message")}`
-      : "messages";
+    hidden === 0 && queues === losses.length ? `up to ${format.plural(total, "job")}` : "jobs";
   return (
     <Notice
       tone="critical"
@@ -31,7 +29,7 @@ export function Losses({ losses, hidden = 0 }: { losses: Schemas["Loss"][]; hidd
       {losses.length > SHOWN && <p>The list omits {format.count(losses.length - SHOWN)} more.</p>}
       {hidden > 0 && (
         <p>
-          Uncounted messages would be lost in {format.plural(hidden, "queue")} that you may not see.
+          Uncounted jobs would be lost in {format.plural(hidden, "queue")} that you may not see.
         </p>
       )}
     </Notice>

@@ -21,7 +21,7 @@ export function Publish(props: { vhost: string; exchange?: string; queue?: strin
     const path = "/api/exchanges/{vhost}/{name}/publish";
     const { routed } = await send("post", path, { vhost, name: exchange }, { body });
     if (!routed) throw new Error("The message matched no binding, so the broker discarded it.");
-    return "The message was published.";
+    return `The ${queue === undefined ? "message" : "job"} was published.`;
   };
   return (
     <Action label="Publish" title={`Publish to ${queue ?? exchange}`} run={run} primary>

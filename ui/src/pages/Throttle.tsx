@@ -14,7 +14,8 @@ import { keyText, limitText } from "./Throttles";
 export function Throttle({ vhost, name }: { vhost?: string; name: string }) {
   const state = useApi("/api/tanda/throttles/{name}", { name }, { query: { vhost } });
   const throttle = state.data?.throttle;
-  const each = throttle?.key.length ? ` for each value of ${keyText(throttle.key)}` : "";
+  const key = keyText(throttle?.key ?? []);
+  const each = key && ` for each ${key === "tenant" ? "" : "value of "}${key}`;
   const most = throttle?.counts === "cost" ? "A total cost of at most" : "At most";
   const subtitle = throttle && `${most} ${throttle.limits.map(limitText).join(" and ")}${each}.`;
   return (
@@ -23,7 +24,7 @@ export function Throttle({ vhost, name }: { vhost?: string; name: string }) {
         {(data) => (
           <>
             <div class="card stats">
-              <Stat label="Waiting messages" value={format.count(data.waiting)} />
+              <Stat label="Waiting jobs" value={format.count(data.waiting)} />
               <Stat label="Active buckets" value={format.count(data.active_buckets)} />
               <Stat label="Buckets at their limit" value={format.count(data.buckets_at_limit)} />
               <Stat label="Queues" value={format.count(data.queue_count)} />
@@ -89,7 +90,7 @@ function Buckets({ state }: { state: Schemas["ThrottleState"] }) {
     },
   };
   return (
-    <Card title="Buckets" aside="most waiting messages first" flush>
+    <Card title="Buckets" aside="most waiting jobs first" flush>
       <Table
         rows={state.buckets}
         rowKey={(it) => JSON.stringify([it.shared, it.values])}
@@ -98,7 +99,7 @@ function Buckets({ state }: { state: Schemas["ThrottleState"] }) {
             label: "Bucket",
             cell: (it) => (
               <span class="name">
-                {it.shared ? "messages without the key" : it.values.join(", ") || "all messages"}
+                {it.shared ? "jobs without the key" : it.values.join(", ") || "all jobs"}
               </span>
             ),
           },

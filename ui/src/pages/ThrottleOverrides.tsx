@@ -13,7 +13,7 @@ import { keyText, limitText } from "./Throttles";
 
 type Override = Schemas["ThrottleOverride"];
 
-const bucketText = ({ bucket }: Override) => bucket.join(", ") || "all messages";
+const bucketText = ({ bucket }: Override) => bucket.join(", ") || "all jobs";
 
 function save({ vhost, throttle: name, bucket, limits }: Override) {
   const request = { body: { bucket, limits }, query: { vhost: vhost ?? undefined } };
@@ -67,7 +67,12 @@ export function SetOverride({ throttle }: { throttle: Schemas["ThrottleState"]["
   return (
     <Action label="Set override" title="Override the limits of a bucket" submit="Save" run={run}>
       {key.map((part, index) => (
-        <Input key={index} name={`part-${index}`} label={`Value of ${keyText([part])}`} required />
+        <Input
+          key={index}
+          name={`part-${index}`}
+          label={part.kind === "fairness_key" ? "Tenant" : `Value of ${keyText([part])}`}
+          required
+        />
       ))}
       <Input name="limit" label={counts === "cost" ? "Total cost" : "Deliveries"} required />
       <Input name="window" label="Window" initial="1 min" required />

@@ -15,7 +15,8 @@ export function limitText(limit: Schemas["ThrottleLimit"]): string {
 }
 
 export function keyText(parts: Schemas["KeyPart"][]): string {
-  return parts.map(({ kind, name }) => `${format.words(kind)} ${name}`.trim()).join(", ");
+  const noun = (kind: string) => (kind === "fairness_key" ? "tenant" : format.words(kind));
+  return parts.map(({ kind, name }) => `${noun(kind)} ${name}`.trim()).join(", ");
 }
 
 export function Throttles() {

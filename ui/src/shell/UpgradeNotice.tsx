@@ -19,8 +19,8 @@ export function UpgradeNotice() {
   return (
     <Notice tone="info" title="The upgrade of the cluster is not complete.">
       <p>
-        Pauses, limits, removals, single messages and changes of queue settings are unavailable.
-        Upgrade every node, and run <code>tanda cluster finalize</code>.
+        Pauses, limits, removals, single jobs and changes of queue settings are unavailable. Upgrade
+        every node, and run <code>tanda cluster finalize</code>.
       </p>
     </Notice>
   );

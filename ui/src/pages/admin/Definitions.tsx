@@ -47,7 +47,7 @@ function Export() {
     <Card title="Export">
       <form class="stack" onSubmit={onSubmit}>
         <p>
-          The file contains queues, exchanges, bindings, policies and schedules, but no messages.
+          The file contains queues, exchanges, bindings, policies and schedules, but no jobs.
           {!scope.value && " It also contains users and their password hashes, so keep it private."}
         </p>
         <Failure message={error} />

@@ -23,7 +23,7 @@ const LIMITS: Record<string, { label: string; show(value: number): string }> = {
   "max-channels": { label: "Channels", show: format.count },
   "max-queues": { label: "Queues", show: format.count },
   "max-stored-bytes": { label: "Stored bytes", show: format.bytes },
-  "max-publish-rate": { label: "Messages per second", show: format.count },
+  "max-publish-rate": { label: "Jobs per second", show: format.count },
 };
 
 const labelOf = (it: Limit) => LIMITS[it.name]?.label ?? it.name;
@@ -86,7 +86,7 @@ function Edit({ kind, name: owner, limits }: Subject & { limits: Limit[] }) {
   return (
     <Action label="Set limits" submit="Save" title={`Quota of ${owner}`} run={run}>
       <p class="muted">
-        An empty field means no limit, and 0 allows nothing. A lower limit removes no message.
+        An empty field means no limit, and 0 allows nothing. A lower limit removes no job.
         {kind !== "vhost" &&
           " Queues and stored bytes count for the account that created the queue."}
       </p>

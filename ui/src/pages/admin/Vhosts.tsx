@@ -24,7 +24,7 @@ export function Vhosts() {
         columns={[
           { label: "Name", sort: "name", cell: (it) => <Link to={["vhosts", it.name]} /> },
           { label: "Description", minor: true, cell: (it) => <p>{it.description}</p> },
-          { label: "Messages", numeric: true, cell: (it) => <Count value={it.messages} /> },
+          { label: "Jobs", numeric: true, cell: (it) => <Count value={it.messages} /> },
           { label: "Tags", minor: true, cell: (it) => <Tags tags={it.tags} /> },
           { label: "Default queue type", minor: true, cell: (it) => it.default_queue_type },
           {
@@ -46,7 +46,7 @@ export function Vhosts() {
 function Uncounted({ vhost }: { vhost: VhostInfo }) {
   if (!vhost.unavailable_queues) return null;
   const queues = format.plural(vhost.unavailable_queues, "unavailable queue");
-  return <Notice tone="warning" title={`The messages of ${queues} are not counted.`} />;
+  return <Notice tone="warning" title={`The jobs of ${queues} are not counted.`} />;
 }
 
 function Edit({ vhost }: { vhost?: VhostInfo }) {
@@ -103,10 +103,9 @@ function Delete({ name }: { name: string }) {
     const effects = (
       <>
         <p>
-          Deleting the virtual host removes{" "}
-          <strong>{format.plural(vhost.messages, "message")}</strong>, including dead letters, and
-          all its queues, exchanges, policies and stored keys. The broker revokes the API keys bound
-          to it, and closes its connections. You cannot undo this.
+          Deleting the virtual host removes <strong>{format.plural(vhost.messages, "job")}</strong>,
+          including dead letters, and all its queues, exchanges, policies and stored keys. The
+          broker revokes the API keys bound to it, and closes its connections. You cannot undo this.
         </p>
         <Uncounted vhost={vhost} />
         <Input name="name" label="Type its name to confirm" required />

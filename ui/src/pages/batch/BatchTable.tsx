@@ -35,7 +35,7 @@ export function BatchTable(props: {
       columns={[
         { label: "Batch", cell: (it) => <Name queue={queue} batch={it} /> },
         {
-          label: "Fairness key",
+          label: "Tenant",
           cell: ({ fairness_key: key }) => key && <TenantLink queue={queue} name={key} />,
         },
         { label: "Progress", cell: (it) => <Progress batch={it} /> },

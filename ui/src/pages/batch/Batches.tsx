@@ -33,20 +33,19 @@ export function Batches({ queue, mayCancel }: { queue: QueueId; mayCancel: boole
       </Empty>
     ) : (
       <Empty icon="queue" title="No batches">
-        A message joins a batch if it has the header that the setting <code>batch-header</code>{" "}
-        names.
+        A job joins a batch if it has the header that the setting <code>batch-header</code> names.
       </Empty>
     );
   return (
     <Card title="Batches" flush>
       <div class="toolbar">
         <Search
-          label="Fairness key"
+          label="Tenant"
           value={fairness_key}
           onSearch={(text) => filter({ fairness_key: text })}
         />
         <Search
-          label="Name, with its key"
+          label="Name, with its tenant"
           value={batch}
           onSearch={(text) => filter({ batch: text })}
         />

@@ -1,4 +1,5 @@
 import type { Schemas } from "../../api/client";
+import { shownName } from "../queue/settingValues";
 
 type Event = Schemas["Event"];
 
@@ -6,7 +7,9 @@ type Event = Schemas["Event"];
 export const EVENTS_MAX = 1000;
 
 export function changesOf({ changes }: Event): string[] {
-  return changes.map((it) => `${it.name}: ${it.before ?? "default"} → ${it.after ?? "default"}`);
+  return changes.map(
+    (it) => `${shownName(it.name)}: ${it.before ?? "default"} → ${it.after ?? "default"}`,
+  );
 }
 
 export function textOf(event: Event): string {

@@ -28,7 +28,7 @@ export function TrackingHint({ queue }: { queue: QueueId }) {
   return (
     <>
       To track a job, send it with an idempotency key, and search for that key in{" "}
-      <a href={queueHref(queue, "messages")}>the Messages tab</a>. With{" "}
+      <a href={queueHref(queue, "messages")}>the Jobs tab</a>. With{" "}
       <a href={queueHref(queue, "settings")}>the setting</a> <code>history: all</code>, a queue also
       keeps the timelines of its recent successful jobs.
     </>

@@ -18,7 +18,7 @@ export function FoundMessage({
   return (
     <p>
       {message && <State queue={queue} message={message} />}
-      {outcome && <Badge>{format.words(outcome.kind)}</Badge>} Message{" "}
+      {outcome && <Badge>{format.words(outcome.kind)}</Badge>} Job{" "}
       {hasPage ? <MessageLink queue={queue} id={id} /> : id} {message ? "is in" : "left"}{" "}
       <QueueLink {...queue} />
       {outcome && (

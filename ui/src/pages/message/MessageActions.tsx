@@ -31,7 +31,7 @@ export function MessageActions({ keepsId, ...props }: MessageProps & { keepsId: 
       {origin && mayRedrive && REDRIVABLE.includes(state) && (
         <JobAction
           label="Redrive"
-          title="Redrive this message?"
+          title="Redrive this job?"
           kind={REDRIVE}
           queue={queue}
           filter={{ id }}
@@ -39,7 +39,7 @@ export function MessageActions({ keepsId, ...props }: MessageProps & { keepsId: 
           onDone={() => keepsId && navigate("queues", queue.vhost, origin, "messages", id)}
           primary
         >
-          <p>The consumers of {origin} receive the message again.</p>
+          <p>The consumers of {origin} receive the job again.</p>
         </JobAction>
       )}
     </>
@@ -56,18 +56,18 @@ function Cancel({ queue, message: { id, state } }: MessageProps) {
       { ...queue, id },
       { query: { force: true, forget_key: forgetsKey(values) } },
     );
-    return "The message was cancelled.";
+    return "The job was cancelled.";
   };
   const effects = (
     <>
       <p>
-        Cancelling removes <strong>1 message</strong> from {queue.name} without dead-lettering it.
-        Messages that wait behind it continue. You cannot undo this.
+        Cancelling removes <strong>1 job</strong> from {queue.name} without dead-lettering it. Jobs
+        that wait behind it continue. You cannot undo this.
       </p>
       <p>
         {state === "leased"
-          ? "A consumer holds the message. Its"
-          : "If a consumer takes the message meanwhile, its"}{" "}
+          ? "A consumer holds the job. Its"
+          : "If a consumer takes the job meanwhile, its"}{" "}
         lease ends, but the consumer may still finish its work.
       </p>
       <ForgetKey />
@@ -75,9 +75,9 @@ function Cancel({ queue, message: { id, state } }: MessageProps) {
   );
   return (
     <PlannedAction
-      label="Cancel message"
-      close="Keep message"
-      title="Cancel this message?"
+      label="Cancel job"
+      close="Keep job"
+      title="Cancel this job?"
       plan={async () => ({ effects, run })}
       danger
     />
@@ -88,11 +88,11 @@ function Release({ queue, message: { id, attempts } }: MessageProps) {
   const run = async () => {
     const path = "/api/tanda/vhosts/{vhost}/queues/{name}/messages/{id}/release";
     await send("post", path, { ...queue, id });
-    return "The message was released.";
+    return "The job was released.";
   };
   return (
-    <Action label="Release" title="Release this message?" run={run} primary>
-      <p>The message stops waiting for its {attempts > 0 ? "retry backoff" : "delay"}.</p>
+    <Action label="Release" title="Release this job?" run={run} primary>
+      <p>The job stops waiting for its {attempts > 0 ? "retry backoff" : "delay"}.</p>
     </Action>
   );
 }

@@ -22,7 +22,7 @@ const EVENTS: Record<string, [label: string, tone: Tone]> = {
   released: ["Released", "info"],
   cancelled: ["Cancelled", "warning"],
   postponed: ["Postponed", "info"],
-  replaced: ["Replaced by a later message", "warning"],
+  replaced: ["Replaced by a later job", "warning"],
 };
 const OF_ATTEMPT = ["delivered", "acked", "nacked", "rejected", "returned", "lease_expired"];
 

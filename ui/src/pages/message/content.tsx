@@ -74,7 +74,7 @@ export function Details({ message, queue, error }: MessageProps & { error?: stri
         ["Delayed until", due && `${format.time(due)} (${format.relative(due)})`],
         ["Exchange", exchange && <Link to={["exchanges", vhost, exchange]} />],
         ["Routing key", message.routing_key],
-        ["Fairness key", tenant && <TenantLink queue={queue} name={tenant} />],
+        ["Tenant", tenant && <TenantLink queue={queue} name={tenant} />],
         ["Priority", message.priority || undefined],
         ["Failed deliveries", message.attempts],
         ["Redrives", message.redrives || undefined],

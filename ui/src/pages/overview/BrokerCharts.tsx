@@ -42,7 +42,7 @@ export function BrokerCharts({ overview, isScoped }: { overview: Overview; isSco
         {hasVersion5() && <a href={href("events")}>Events</a>}
       </PeriodBar>
       <div class="columns">
-        <Card title={`Where messages are${scope}`} aside={aside}>
+        <Card title={`Where jobs are${scope}`} aside={aside}>
           <Chart
             label="Depths over time"
             series={STATES}
@@ -52,7 +52,7 @@ export function BrokerCharts({ overview, isScoped }: { overview: Overview; isSco
             total
           />
         </Card>
-        <Card title={`Message rates${scope}`} aside={aside}>
+        <Card title={`Job rates${scope}`} aside={aside}>
           <Chart label="Rates over time" series={RATES} {...timeline} unit={format.rate} />
         </Card>
       </div>

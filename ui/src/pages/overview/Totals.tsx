@@ -12,7 +12,7 @@ export function Totals({ overview }: { overview: Schemas["Overview"] }) {
   return (
     <div class="card stats">
       <Stat
-        label={unavailable ? "Messages, at least" : "Messages"}
+        label={unavailable ? "Jobs, at least" : "Jobs"}
         value={format.count(overview.queue_totals.messages)}
       />
       <Stat label="Published" value={format.rate(overview.message_stats.publish_details?.rate)} />
@@ -37,7 +37,7 @@ export function VhostTotals({ vhost }: { vhost: string }) {
   );
   const options = { query: { page: 1, page_size: 1 }, everyMs: 2 * TOTALS_MS };
   const counts = {
-    [totals?.unavailable_queues ? "Messages, at least" : "Messages"]: totals?.messages,
+    [totals?.unavailable_queues ? "Jobs, at least" : "Jobs"]: totals?.messages,
     "In flight": totals?.messages_unacknowledged,
     Queues: lengthOf(useApi("/api/queues/{vhost}", { vhost }, options)),
     Exchanges: lengthOf(useApi("/api/exchanges/{vhost}", { vhost }, options)),

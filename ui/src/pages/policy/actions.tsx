@@ -121,7 +121,7 @@ function planOf(dryRun: Schemas["PolicyDryRun"], run: Plan["run"]): Plan {
               { label: "Queue", cell: (it) => <span class="name">{it.name}</span> },
               { label: "Policy now", minor: true, cell: (it) => name(it.policy_before) },
               { label: "Policy after", cell: (it) => name(it.policy_after) },
-              { label: "Messages", numeric: true, cell: (it) => <Count value={it.messages} /> },
+              { label: "Jobs", numeric: true, cell: (it) => <Count value={it.messages} /> },
             ]}
             empty={null}
           />

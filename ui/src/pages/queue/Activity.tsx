@@ -35,7 +35,7 @@ export function Activity({ queue, access }: { queue: QueueInfo; access?: QueueAc
   const oldestMs = queue.oldest_message_age_ms;
   const oldest = oldestMs == null ? "" : ` · oldest waiting: ${format.duration(oldestMs)}`;
   const rates = (
-    <Card title="Message rates">
+    <Card title="Job rates">
       <Chart label="Rates over time" series={RATES} {...timeline} unit={format.rate} />
     </Card>
   );
@@ -58,7 +58,7 @@ export function Activity({ queue, access }: { queue: QueueInfo; access?: QueueAc
         />
       )}
       <div class="columns">
-        <Card title="Where messages are" aside={format.bytes(queue.message_bytes) + oldest}>
+        <Card title="Where jobs are" aside={format.bytes(queue.message_bytes) + oldest}>
           <Chart
             label="Depths over time"
             series={STATES}

@@ -11,13 +11,13 @@ import { Sentence } from "./Sentence";
 /** The findings on the page are the output of this command. */
 const EXPLAIN = /(?<=^|\. )`tanda queue explain [^`]*`[^.`]*\./g;
 
-/** The tabs that need the read permission. */
-const TABS: Record<string, string> = {
-  "queue peek": "Messages",
-  "queue dead-letters": "Redrive",
-  redrive: "Redrive",
-  "schedule list": "Schedules",
-  "schedule run": "Schedules",
+/** The label and route segment of the tabs that need the read permission. */
+const TABS: Record<string, [string, string]> = {
+  "queue peek": ["Jobs", "messages"],
+  "queue dead-letters": ["Redrive", "redrive"],
+  redrive: ["Redrive", "redrive"],
+  "schedule list": ["Schedules", "schedules"],
+  "schedule run": ["Schedules", "schedules"],
 };
 const ON_JOB: Record<string, string> = {
   "message show": "the job's page",
@@ -57,7 +57,7 @@ function actionOf(
   const queue = { vhost, name };
   if (onJob) return link(onJob, argument && queueHref(queue, "messages", argument));
   const tab = access.read && TABS[verb];
-  if (tab) return link(`the ${tab} tab`, queueHref(queue, tab.toLowerCase()));
+  if (tab) return link(`the ${tab[0]} tab`, queueHref(queue, tab[1]));
   if (verb === "queue show") return link("the Settings tab", queueHref(queue, "settings"));
   if (!access.configure || !isFinalized()) return undefined;
   if (verb === "queue resume") return <PauseOrResume queue={queue} tenant={tenant} isPaused />;
@@ -75,11 +75,11 @@ function actionOf(
 /** Undefined for a name with escapes or a leading dash, whose command stays as it is. */
 function parse(command: string) {
   const words: string[] = command.match(/(?:'[^']*'|\\'|[^ '])+/g) ?? [];
-  if (words.some((it) => /^(\$|--$|--fairness-key=)/.test(it))) return undefined;
+  if (words.some((it) => /^(\$|--$|--tenant=)/.test(it))) return undefined;
   const values = words.map((it) => it.replace(/'([^']*)'|\\(')/g, "$1$2"));
   const start = words[1] === "redrive" ? 2 : 3;
   const [name, argument, value] = values.slice(start);
-  const key = words.indexOf("--fairness-key");
+  const key = words.indexOf("--tenant");
   const tenant = key < 0 ? undefined : values[key + 1];
   return { verb: words.slice(1, start).join(" "), name, argument, value, tenant };
 }

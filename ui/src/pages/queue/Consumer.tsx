@@ -84,7 +84,7 @@ function Details({ consumer: it }: { consumer: Schemas["Consumer"] }) {
             ["State", <ConsumerState key="state" consumer={it} />],
             ["Queue", <QueueLink key="queue" {...queue} />],
             ["Connection", <ConsumerConnection key="connection" consumer={it} />],
-            ["Oldest message", oldest && mayRead && <MessageLink queue={queue} id={oldest.id} />],
+            ["Oldest job", oldest && mayRead && <MessageLink queue={queue} id={oldest.id} />],
             ["Channel", channel.number || undefined],
             ["Node", channel.node],
             ["Protocol", it.protocol],

@@ -35,7 +35,7 @@ function Demand({ queue }: { queue: QueueId }) {
   const demand = useApi("/api/tanda/vhosts/{vhost}/queues/{name}", queue).data?.demand;
   if (!demand) return null;
   return (
-    <span title="The messages that would be in flight now with unlimited consumers">
+    <span title="The jobs that would be in flight now with unlimited consumers">
       demand {!demand.exact && "at most "}
       {format.count(demand.demand)}
     </span>

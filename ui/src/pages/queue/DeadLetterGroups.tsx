@@ -92,7 +92,7 @@ export function DeadLetterGroups(props: {
   const examined = sum(pages.map((it) => it.examined));
   const others = examined - sum(groups.map((it) => it.count));
   const aside = scan.isRunning ? (
-    `Counting: ${format.plural(examined, "message")} so far`
+    `Counting: ${format.plural(examined, "job")} so far`
   ) : (
     <button type="button" onClick={refresh}>
       Count again
@@ -103,7 +103,7 @@ export function DeadLetterGroups(props: {
       <div class="card-body stack">
         {props.children}
         {groups.length > 0 && others > 0 && (
-          <p class="muted">The groups below omit {format.plural(others, "message")}.</p>
+          <p class="muted">The groups below omit {format.plural(others, "job")}.</p>
         )}
         <Failure message={scan.data && scan.error?.message} />
       </div>
@@ -216,8 +216,8 @@ function Actions({ group, queue, header, mayRemove }: Scope & { group: Row; mayR
     <>
       <Cause group={group} queue={queue} />
       {group.reason === "expired" && !queue.name.endsWith(".dlq") && (
-        <Notice tone="warning" title={`These messages may be live jobs of ${queue.name}.`}>
-          <p>A delay queue forwards its messages by letting them expire.</p>
+        <Notice tone="warning" title={`These dead letters may be live jobs of ${queue.name}.`}>
+          <p>A delay queue forwards its jobs by letting them expire.</p>
         </Notice>
       )}
     </>

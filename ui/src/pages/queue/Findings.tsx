@@ -16,6 +16,7 @@ import { Sentence } from "./Sentence";
 type Finding = Schemas["Finding"];
 
 const TONES: Record<string, Tone> = { ok: "ok", warning: "warning", critical: "critical" };
+const NOUNS: Record<string, string> = { fairness_key: "tenant", message: "job" };
 const isWarning = (it: Finding) => it.severity === "warning" || it.severity === "critical";
 
 /** Shows every warning and throttle. Without a verdict, it adds the first of the other findings. */
@@ -108,13 +109,13 @@ function linkOf(finding: Finding, queue: QueueId, mayRead: boolean): [string, st
   const { message_id: head } = finding;
   const { kind = "", name = "" } = head ? { kind: "message", name: head } : (finding.object ?? {});
   const { can_monitor, can_set_policies } = account();
-  const noun = kind === "fairness_key" ? "tenant" : kind;
+  const noun = NOUNS[kind] ?? kind;
   const pages: Record<string, string | false | undefined> = {
     queue: name !== queue.name && href("queues", queue.vhost, name),
     exchange: href("exchanges", queue.vhost, name || "amq.default"),
     tenant: queueHref(queue, "tenants", name),
     consumer: consumerHref(queue, name),
-    message: mayRead && queueHref(queue, "messages", name),
+    job: mayRead && queueHref(queue, "messages", name),
     redrive: mayRead && queueHref(queue, "redrive"),
     connection: href("connections", name),
     throttle: can_monitor && href("throttles", queue.vhost, name),

@@ -32,7 +32,7 @@ export function Message({ queue, id }: Props) {
               title={
                 isFinalized()
                   ? `The content and history need the read permission on ${queue.name}.`
-                  : "During the upgrade, only the queue's Messages tab shows the content."
+                  : "During the upgrade, only the queue's Jobs tab shows the content."
               }
             />
           </>

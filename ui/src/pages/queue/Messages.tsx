@@ -46,7 +46,7 @@ export function Messages({
     </a>
   );
   return (
-    <Card title="Messages" aside={aside} flush>
+    <Card title="Jobs" aside={aside} flush>
       <SearchForm queue={queue} filters={filters} onEnded={setEnded} />
       {outcome ? (
         <div class="card-body">{outcome}</div>
@@ -89,7 +89,7 @@ function SearchForm(props: {
         <Input name="message" label="ID" />
         <Input name="payload" label="Payload contains" />
         <Input name="header" label="Header" placeholder="name:value" />
-        <Input name="fairness_key" label="Fairness key" />
+        <Input name="fairness_key" label="Tenant" />
         <Select name="state" label="State" options={STATES} labelOf={stateWord} placeholder="any" />
         <button type="submit" aria-busy={busy}>
           Search
@@ -97,7 +97,7 @@ function SearchForm(props: {
       </div>
       <p class="muted small">
         The ID can be {isFinalized() && "the broker's, an idempotency key or "}a message_id.
-        Browsing changes no message.
+        Browsing changes no job.
       </p>
       {group.length > 0 && (
         <p class="actions">
@@ -127,7 +127,7 @@ function Results({ queue, url, id }: { queue: QueueId; url: string; id?: string 
   const runningMs = (id: string) => running?.jobs.find((it) => it.id === id)?.running_ms;
   if (scan.isComplete && messages.length === 0)
     return (
-      <Empty icon="queue" title="No messages found">
+      <Empty icon="queue" title="No jobs found">
         {id && (
           <>
             The job has left {queue.name}, or never existed. <TrackingHint queue={queue} />
@@ -146,7 +146,7 @@ function Results({ queue, url, id }: { queue: QueueId; url: string; id?: string 
           <div class="pager">
             <span class="muted" role="status">
               {scan.isRunning && "Searching: "}
-              {format.plural(messages.length, "message")} {scan.isComplete ? "found" : "so far"}
+              {format.plural(messages.length, "job")} {scan.isComplete ? "found" : "so far"}
             </span>
             {!scan.isComplete && (
               <button

@@ -31,7 +31,7 @@ export function OutcomeChart(timeline: Timeline<Sample>) {
   const spanMs = (known.at(-1)?.at_ms ?? 0) - (known[0]?.at_ms ?? 0);
   const aside = spanMs > 0 && `totals of the last ${format.duration(spanMs)}`;
   return (
-    <Card title="Where messages went" aside={aside}>
+    <Card title="Where jobs went" aside={aside}>
       <Chart
         label="Outcomes over time"
         series={OUTCOMES}
@@ -60,7 +60,7 @@ const REASONS: Record<string, string> = {
   purged: "Removed: purged",
   cancelled: "Removed: cancelled",
   redriven: "Removed: redriven",
-  replaced: "Removed: replaced by a later message",
+  replaced: "Removed: replaced by a later job",
   late_duplicate: "Removed: duplicate",
 };
 

@@ -25,7 +25,7 @@ export function PauseOrResume(props: { queue: QueueId; tenant?: string; isPaused
   return props.isPaused ? (
     <Action label="Resume" title={`Resume ${name}?`} run={resume} primary>
       <p>
-        Consumers will receive the {noun}'s messages again.
+        Consumers will receive the {noun}'s jobs again.
         {noun === "queue" && " Tenants with their own pause stay paused."}
         {noun === "tenant" && ` This ends both a pause and a cooldown in ${queue.name}.`}
       </p>
@@ -33,8 +33,8 @@ export function PauseOrResume(props: { queue: QueueId; tenant?: string; isPaused
   ) : (
     <Action label="Pause" title={`Pause ${name}?`} run={pause}>
       <p>
-        Consumers will receive none of the {noun}'s messages. Publishing continues, and TTLs and
-        length limits still apply.
+        Consumers will receive none of the {noun}'s jobs. Publishing continues, and TTLs and length
+        limits still apply.
         {noun === "tenant" &&
           ` The pause covers only ${queue.name}, and no queue that is created later.`}
       </p>

@@ -41,15 +41,15 @@ export function Queue({ vhost, name, tab }: QueueId & { tab: string }) {
   const hasSchedules =
     queue?.durable && !queue.auto_delete && !access?.automatic_dead_letter_queue && hasVersion3();
   const hasBatches = isShared && !access?.automatic_dead_letter_queue && hasVersion4();
-  const tabs = [
-    "Activity",
-    mayRead && "Messages",
-    mayRead && "Redrive",
-    mayRead && hasSchedules && "Schedules",
-    (mayRead || mayInspect) && hasBatches && "Batches",
-    "Bindings",
-    "Settings",
-  ];
+  const tabs = {
+    "": "Activity",
+    messages: mayRead && "Jobs",
+    redrive: mayRead && "Redrive",
+    schedules: mayRead && hasSchedules && "Schedules",
+    batches: (mayRead || mayInspect) && hasBatches && "Batches",
+    bindings: "Bindings",
+    settings: "Settings",
+  };
   return (
     <Page
       title={name}
@@ -63,11 +63,7 @@ export function Queue({ vhost, name, tab }: QueueId & { tab: string }) {
             <Unavailable queue={queue} />
           ) : (
             <>
-              <Tabs
-                base={["queues", vhost, name]}
-                labels={tabs.filter((label) => typeof label === "string")}
-                current={tab}
-              />
+              <Tabs base={["queues", vhost, name]} labels={tabs} current={tab} />
               <Warnings texts={report.data?.warnings?.map((text) => `Warning: ${text}.`)} />
               {tab === "" && <Activity key={JSON.stringify(id)} queue={queue} access={access} />}
               {tab === "messages" && mayRead && (
@@ -84,7 +80,7 @@ export function Queue({ vhost, name, tab }: QueueId & { tab: string }) {
                 />
               )}
               {["messages", "redrive", "schedules"].includes(tab) && access && !mayRead && (
-                <Empty icon="info" title="You may not read the messages">
+                <Empty icon="info" title="You may not read the jobs">
                   {isShared
                     ? "Your account needs the read permission on this queue."
                     : "The queue is exclusive to its connection."}
@@ -125,8 +121,8 @@ function Actions({ queue, access }: { queue: QueueInfo; access: QueueAccess }) {
 function Unavailable({ queue }: { queue: Exclude<ListedQueue, QueueInfo> }) {
   return (
     <Empty icon="warning" title="The queue is unavailable">
-      Its messages cannot be counted or delivered, because <Prose text={queue.reason} />. Its
-      replicas are on {queue.members.join(", ") || "unknown nodes"}.
+      Its jobs cannot be counted or delivered, because <Prose text={queue.reason} />. Its replicas
+      are on {queue.members.join(", ") || "unknown nodes"}.
     </Empty>
   );
 }

@@ -31,7 +31,7 @@ const rated = (
 });
 
 const NUMBERS: Column<QueueInfo>[] = [
-  counted("Messages", "messages", false),
+  counted("Jobs", "messages", false),
   counted("Ready", "messages_ready"),
   counted("In flight", "messages_unacknowledged"),
   { label: "Other", numeric: true, minor: true, cell: (it) => <OtherMessages queue={it} /> },

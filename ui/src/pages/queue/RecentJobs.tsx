@@ -53,7 +53,7 @@ export function RecentJobs(props: {
 
 export function describeCount(job: Job): string {
   const { planned, done } = kindOf(job);
-  return `${format.plural(countOf(job), "message")} ${job.dry_run ? planned : done}`;
+  return `${format.plural(countOf(job), "job")} ${job.dry_run ? planned : done}`;
 }
 
 /** Where the messages go, and why others stay. */

@@ -25,7 +25,7 @@ function originOf(values: Values, { source, routed }: Props): string | undefined
   if (!values.text("origin") && !values.text("to") && routed?.length === 0) return undefined;
   const origin = values.text("origin") || (origins.length === 1 && origins[0]);
   if (origin && origin !== name) return origin;
-  throw new Error(`${name} may hold live messages. Name another queue under “Dead-lettered by”.`);
+  throw new Error(`${name} may hold live jobs. Name another queue under “Dead-lettered by”.`);
 }
 
 function requestOf(values: Values, origin: string | undefined) {
@@ -60,7 +60,7 @@ export function Redrive(props: Props) {
     countOf(job) > 0 && (
       <Action
         label="Start redrive"
-        title={`Redrive ${format.plural(countOf(job), "message")}?`}
+        title={`Redrive ${format.plural(countOf(job), "job")}?`}
         run={async () => {
           // Dead letters that arrived after the dry run do not raise the confirmed number.
           await send("post", REDRIVE.all, queue, {
@@ -87,21 +87,17 @@ export function Redrive(props: Props) {
             <Input name="header" label="Header" placeholder="name:value" />
           </div>
           <div class="fields">
-            <Input name="fairness_key" label="Fairness key" />
+            <Input name="fairness_key" label="Tenant" />
             <Input name="reason" label="Dead-letter reason" />
           </div>
           <div class="fields">
             <Input name="count" label="Maximum count" type="number" placeholder="all" />
-            <Input name="rate" label="Messages per second" type="number" placeholder="no limit" />
+            <Input name="rate" label="Jobs per second" type="number" placeholder="no limit" />
           </div>
           {source.kind === "self" && (
             <Input name="origin" label="Dead-lettered by" placeholder="any queue" />
           )}
-          <Input
-            name="to"
-            label="Destination"
-            placeholder="the queue that each message came from"
-          />
+          <Input name="to" label="Destination" placeholder="the queue that each job came from" />
           <Failure message={error} />
           <div class="actions">
             <button type="submit" class="primary" aria-busy={busy}>

@@ -82,7 +82,7 @@ function Summary({ queue, source }: { queue: QueueInfo; source: Source }) {
   const text = {
     dlq: `holds ${holder ? format.plural(holder.messages, "dead letter") : "the dead letters"}.`,
     target: `is a dead-letter target. Only the dead letters of ${queue.name} move or are removed.`,
-    self: "may hold the dead letters of other queues. Its other messages stay.",
+    self: "may hold the dead letters of other queues. Its other jobs stay.",
   };
   return (
     <>
@@ -92,7 +92,7 @@ function Summary({ queue, source }: { queue: QueueInfo; source: Source }) {
       {Boolean(holder?.consumers) && (
         <Notice
           tone="warning"
-          title={`The consumers of ${source.name} will not receive the messages that move.`}
+          title={`The consumers of ${source.name} will not receive the jobs that move.`}
         />
       )}
     </>
@@ -120,8 +120,8 @@ function NoSource(props: {
             has no known route to a dead-letter queue
           </>
         )}
-        {props.isPartial && " that you may read"}. The first messages of {name} include no dead
-        letter of another queue.
+        {props.isPartial && " that you may read"}. The first jobs of {name} include no dead letter
+        of another queue.
         <br />
         <button type="button" onClick={props.onSearch}>
           Search the whole queue

@@ -1,5 +1,5 @@
 import { Input, Select, TextArea } from "../../components/fields";
-import { byGroup, type Spec, toText } from "./settingValues";
+import { byGroup, type Spec, shownName, toText } from "./settingValues";
 
 const EXAMPLES: Record<string, string> = {
   duration: "500ms, 30s or 2h",
@@ -46,7 +46,7 @@ export function SettingField({
   const example = EXAMPLES[spec.type];
   const props = {
     name: spec.name,
-    label: spec.name,
+    label: shownName(spec.name),
     hint: spec.help.replaceAll("`", "") + (example ? ` Example: ${example}.` : ""),
     initial: toText(spec, value),
     placeholder: fallback == null ? "not set" : `not set (${toText(spec, fallback)})`,

@@ -13,7 +13,7 @@ import { Badge, Facts, Link, Pairs, Prose } from "../../components/values";
 import { isFinalized } from "../../state/session";
 import { Losses } from "../Losses";
 import { SettingField } from "./SettingField";
-import { byGroup, readChanges, type Spec, toText } from "./settingValues";
+import { byGroup, readChanges, type Spec, shownName, toText } from "./settingValues";
 
 type Report = Schemas["Settings"];
 type GroupProps = { title: string; specs: Spec[]; report: Report };
@@ -45,7 +45,7 @@ export function Settings({
               ),
             ],
             ["From policies", <Pairs key="policy" of={queue.effective_policy_definition} />],
-            ["Not yet in effect", !report && queue.pending_policy_keys.join(", ")],
+            ["Not yet in effect", !report && queue.pending_policy_keys.map(shownName).join(", ")],
             [
               "Dead-letter queue",
               deadLetters && <Link to={["queues", queue.vhost, deadLetters]} />,
@@ -86,7 +86,7 @@ function Group({ access, ...props }: GroupProps & { access?: Schemas["Access"] }
             label: "Setting",
             cell: (it) => (
               <>
-                <span class="name">{it.name}</span>
+                <span class="name">{shownName(it.name)}</span>
                 <div class="muted minor">
                   <Prose text={it.help} />
                 </div>
@@ -173,7 +173,7 @@ function Edit({ title, specs, report }: GroupProps) {
     const change = (it: Spec) => `${summarize(it, own[it.name])} → ${summarize(it, body[it.name])}`;
     const effects = (
       <>
-        <Facts rows={changed.map((it) => [it.name, change(it)])} />
+        <Facts rows={changed.map((it) => [shownName(it.name), change(it)])} />
         <Losses losses={losses} />
       </>
     );

@@ -13,7 +13,7 @@ import type { QueueId } from "./Queue";
 async function countsOf(id: QueueId): Promise<QueueInfo> {
   const queue = await send("get", "/api/queues/{vhost}/{name}", id);
   if (isRunning(queue)) return queue;
-  throw new Error(`The messages of ${id.name} cannot be counted, because ${queue.reason}.`);
+  throw new Error(`The jobs of ${id.name} cannot be counted, because ${queue.reason}.`);
 }
 
 export function Purge({ queue }: { queue: QueueId }) {
@@ -32,13 +32,11 @@ export function Purge({ queue }: { queue: QueueId }) {
       <>
         <p>
           Purging removes everything that waits in the queue, currently{" "}
-          <strong>{format.plural(messages - inFlight, "message")}</strong>. Messages in flight stay.
-          You cannot undo this.
+          <strong>{format.plural(messages - inFlight, "job")}</strong>. Jobs in flight stay. You
+          cannot undo this.
         </p>
         {delayed > 0 && (
-          <p>
-            That includes {format.plural(delayed, "message")} scheduled for later or for a retry.
-          </p>
+          <p>That includes {format.plural(delayed, "job")} scheduled for later or for a retry.</p>
         )}
         <ForgetKey />
       </>
@@ -63,9 +61,9 @@ export function Delete({ queue }: { queue: QueueId }) {
     const effects = (
       <>
         <p>
-          Deleting the queue removes <strong>{format.plural(counts.messages, "message")}</strong>{" "}
-          and its bindings, and cancels {format.plural(counts.consumers, "consumer")}. You cannot
-          undo this.
+          Deleting the queue removes <strong>{format.plural(counts.messages, "job")}</strong> and
+          its bindings, and cancels {format.plural(counts.consumers, "consumer")}. You cannot undo
+          this.
         </p>
         {schedules ? (
           <p>

@@ -14,6 +14,9 @@ const UNITS: Record<string, Record<string, number>> = {
   limit: {},
 };
 
+/** The broker stores and reports `tenant-header` as `fairness-key`. */
+export const shownName = (name: string) => (name === "fairness-key" ? "tenant-header" : name);
+
 export function byGroup(specs: Spec[]): [string, Spec[]][] {
   const groups = [...new Set(specs.map((it) => it.group))];
   return groups.map((group) => [group, specs.filter((it) => it.group === group)]);
@@ -54,7 +57,7 @@ export function parse(spec: Pick<Spec, "name" | "type">, text: string): unknown 
   try {
     return isJson(spec, text) ? JSON.parse(text) : text;
   } catch (error) {
-    throw new Error(`The field “${spec.name}” is not valid JSON: ${messageOf(error)}`);
+    throw new Error(`The field “${shownName(spec.name)}” is not valid JSON: ${messageOf(error)}`);
   }
 }
 

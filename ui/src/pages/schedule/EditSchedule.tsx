@@ -116,7 +116,7 @@ function Message({ schedule }: { schedule?: Schedule }) {
         rows={1}
       />
       <div class="fields">
-        <Input name="key" label="Fairness key" initial={it?.fairness_key} />
+        <Input name="key" label="Tenant" initial={it?.fairness_key} />
         <Input name="type" label="Content type" initial={it?.content_type ?? ""} />
         <Input name="id" label="Header with a new UUID" initial={schedule?.id_header ?? ""} />
       </div>

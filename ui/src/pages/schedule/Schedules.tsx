@@ -32,7 +32,7 @@ export function Schedules({ queue, mayChange }: { queue: QueueId; mayChange: boo
   const toolbar = (
     <div class="toolbar">
       <Search
-        label="Fairness key"
+        label="Tenant"
         value={fairness_key}
         onSearch={(text) => filter({ fairness_key: text })}
       />
@@ -71,7 +71,7 @@ function NoSchedules({ total, hasMore }: { total: number; hasMore: boolean }) {
   if (total === 0) {
     return (
       <Empty icon="queue" title="No schedules">
-        A schedule stores a message in this queue at set times.
+        A schedule stores a job in this queue at set times.
       </Empty>
     );
   }
@@ -98,7 +98,7 @@ function columnsOf(queue: QueueId, mayChange: boolean): (Column<Schedule> | fals
         ),
     },
     {
-      label: "Fairness key",
+      label: "Tenant",
       minor: true,
       cell: ({ message: { fairness_key: key } }) => key && <TenantLink queue={queue} name={key} />,
     },
@@ -135,7 +135,7 @@ function Actions({ queue, schedule }: { queue: QueueId; schedule: Schedule }) {
   const run = async () => {
     const path = "/api/tanda/vhosts/{vhost}/queues/{name}/schedules/{schedule}/run";
     const { duplicate } = await send("post", path, params);
-    return duplicate ? "The queue has a duplicate, and stored nothing." : "The message was stored.";
+    return duplicate ? "The queue has a duplicate, and stored nothing." : "The job was stored.";
   };
   const pause = async () => {
     await send(
@@ -160,7 +160,7 @@ function Actions({ queue, schedule }: { queue: QueueId; schedule: Schedule }) {
   return (
     <>
       <Action label="Run" title={`Run ${name} now?`} run={run}>
-        <p>The queue gets the message now, in addition to the schedule's occurrences.</p>
+        <p>The queue gets the job now, in addition to the schedule's occurrences.</p>
       </Action>
       {paused ? (
         <Action label="Resume" title={`Resume ${name}?`} run={resume}>
@@ -168,12 +168,12 @@ function Actions({ queue, schedule }: { queue: QueueId; schedule: Schedule }) {
         </Action>
       ) : (
         <Action label="Pause" title={`Pause ${name}?`} run={pause}>
-          <p>The schedule stores no message until it is resumed.</p>
+          <p>The schedule stores no job until it is resumed.</p>
         </Action>
       )}
       <EditSchedule queue={queue} schedule={schedule} />
       <Action label="Delete" title={`Delete ${name}?`} run={remove} danger>
-        <p>The messages that the schedule has stored stay in the queue.</p>
+        <p>The jobs that the schedule has stored stay in the queue.</p>
       </Action>
     </>
   );

@@ -35,18 +35,18 @@ export function QueueDetails({ vhost, tenant, row }: Props) {
         ))}
         {!row.controls && row.waiting > 0 && (
           <p class="muted">
-            To see why messages wait, you need the configure permission or the monitoring tag.
+            To see why jobs wait, you need the configure permission or the monitoring tag.
           </p>
         )}
         {row.first_message_id && (
           <p>
-            The oldest {row.dead_letters > 0 ? "dead letter" : "due message"} is{" "}
+            The oldest {row.dead_letters > 0 ? "dead letter" : "due job"} is{" "}
             <MessageLink queue={queue} id={row.first_message_id} />.
           </p>
         )}
         {row.running.map((it) => (
           <p key={it.id}>
-            Message <MessageLink queue={queue} id={it.id} /> has been in flight for{" "}
+            Job <MessageLink queue={queue} id={it.id} /> has been in flight for{" "}
             {format.duration(it.age_ms)}.
           </p>
         ))}

@@ -61,7 +61,7 @@ export function Tenant({ queue, name }: { queue: QueueId; name: string }) {
   );
   return (
     <Page
-      title={name || "Messages without a fairness key"}
+      title={name || "Jobs without a tenant"}
       parent={[queue.name, "queues", queue.vhost, queue.name]}
       subtitle={<Traits tenant={tenant} />}
       actions={isFinalized() && actions}
@@ -91,7 +91,7 @@ export function Tenant({ queue, name }: { queue: QueueId; name: string }) {
       {read && hasVersion3() && <DeadLetters queue={queue} tenant={name} />}
       {read && <TenantMessages queue={queue} tenant={name} from={leased} kind="leased" />}
       {read && <TenantMessages queue={queue} tenant={name} from={oldest} kind="waiting" />}
-      {access && !access.read && <p class="muted">A tenant's messages need the read permission.</p>}
+      {access && !access.read && <p class="muted">A tenant's jobs need the read permission.</p>}
     </Page>
   );
 }
@@ -172,13 +172,13 @@ function Totals(props: {
 function Remove({ queue, tenant }: { queue: QueueId; tenant: string }) {
   return (
     <JobAction
-      label="Remove messages"
-      title={`Remove the messages of ${tenant || "this tenant"}?`}
+      label="Remove jobs"
+      title={`Remove the jobs of ${tenant || "this tenant"}?`}
       kind={REMOVAL}
       queue={queue}
       filter={{ fairness_key: tenant }}
     >
-      <p>Messages in flight stay. Pause the tenant first, so that consumers take no more.</p>
+      <p>Jobs in flight stay. Pause the tenant first, so that consumers take no more.</p>
     </JobAction>
   );
 }
@@ -199,7 +199,7 @@ function Limit({ queue, tenant }: { queue: QueueId; tenant: Summary }) {
       <Input
         name="limit"
         type="number"
-        label="Most messages in flight"
+        label="Most jobs in flight"
         initial={tenant.control?.limit ?? undefined}
         placeholder="the queue's max-in-flight-per-key"
         hint={`Consumers hold ${format.count(tenant.inFlight)} now. A limit interrupts no job.`}
@@ -209,7 +209,7 @@ function Limit({ queue, tenant }: { queue: QueueId; tenant: Summary }) {
         type="number"
         label="Weight"
         initial={tenant.control?.weight ?? undefined}
-        placeholder="the weight of its messages"
+        placeholder="the weight of its jobs"
         hint="A tenant with weight 2 gets twice the share of a tenant with weight 1."
       />
     </Action>

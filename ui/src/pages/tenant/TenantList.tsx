@@ -27,7 +27,7 @@ export function TenantList() {
       {hasVersion5() ? (
         vhost && <Top vhost={vhost} />
       ) : (
-        <Empty icon="tenant" title="Enter a tenant's exact fairness key">
+        <Empty icon="tenant" title="Enter a tenant's exact name">
           The list of tenants appears once the upgrade of the cluster is complete.
         </Empty>
       )}
@@ -54,7 +54,7 @@ function Top({ vhost }: { vhost: string }) {
               onOrder={(it) => setFilters({ sort: it.sort })}
               empty={
                 <Empty icon="tenant" title="No tenant has had jobs">
-                  A job names its tenant in its fairness key.
+                  The sender of a job names its tenant.
                 </Empty>
               }
               note={[
@@ -81,7 +81,7 @@ function columnsOf(vhost: string): Column<Tenant>[] {
   return [
     {
       label: "Tenant",
-      cell: ({ key }) => (key ? <Link to={["tenants", vhost, key]} /> : <em>no fairness key</em>),
+      cell: ({ key }) => (key ? <Link to={["tenants", vhost, key]} /> : <em>no tenant</em>),
     },
     count("Backlog", (it) => it.waiting, "backlog"),
     count("In flight", (it) => it.in_flight),

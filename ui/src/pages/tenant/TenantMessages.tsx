@@ -53,8 +53,8 @@ export function TenantMessages(props: {
 }) {
   const { queue, tenant, kind } = props;
   const titles = {
-    waiting: "Oldest waiting messages",
-    leased: "Messages in flight",
+    waiting: "Oldest waiting jobs",
+    leased: "Jobs in flight",
     dead: `Dead letters in ${queue.name}`,
   };
   const all = hrefWith(["queues", queue.vhost, queue.name, "messages"], {

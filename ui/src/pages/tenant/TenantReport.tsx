@@ -68,8 +68,8 @@ function Contents({ report }: { report: Report }) {
           columns={columnsOf(report)}
           empty={
             <Empty icon="queue" title="Nothing found">
-              The queues that you may see have no message, batch, schedule or limit with exactly
-              this key.
+              The queues that you may see have no job, batch, schedule or limit of a tenant with
+              exactly this name.
             </Empty>
           }
         />

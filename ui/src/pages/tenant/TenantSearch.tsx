@@ -24,7 +24,7 @@ export function TenantSearch() {
         type="search"
         name="key"
         aria-label="Tenant"
-        placeholder="A tenant's fairness key"
+        placeholder="A tenant's name"
         autocapitalize="none"
         spellcheck={false}
         required

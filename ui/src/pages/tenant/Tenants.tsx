@@ -48,9 +48,9 @@ export function Tenants({ queue }: { queue: QueueId }) {
               </span>
             }
             empty={
-              <Empty icon="user" title="No tenant has messages here">
-                Messages with a fairness key, such as the header <code>x-fairness-key</code>, take
-                turns, whatever their backlogs.
+              <Empty icon="user" title="No tenant has jobs here">
+                Tenants take turns, whatever their backlogs. The sender of a job names its tenant,
+                for example in the header <code>x-fairness-key</code>.
               </Empty>
             }
           />
@@ -82,7 +82,7 @@ function columnsOf(
 ): Column<Summary>[] {
   return [
     {
-      label: "Fairness key",
+      label: "Tenant",
       cell: (it) => (
         <>
           <TenantLink queue={queue} name={it.key} />{" "}
