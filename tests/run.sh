@@ -85,6 +85,7 @@ select_tests() {
     pytest_needs node tokens test_provider.py
     pytest_needs node manual test_guides.py::test_the_typescript_program
     pytest_needs go manual test_guides.py::test_the_go_program
+    pytest_needs 'node go' manual test_tutorial.py
     pytest_needs curl manual test_{access,integrations}.py test_development.py::test_the_example_page
     pytest_needs prometheus manual test_integrations.py::test_prometheus
     pytest_needs nginx manual test_integrations.py::test_nginx

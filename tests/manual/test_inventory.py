@@ -22,7 +22,6 @@ BACKUP = "crates/cli/tests/cli/backup.rs"
 RUN_ELSEWHERE = [
     ("guides/batches.md", "from celery import", BATCHES),
     ("guides/batches.md", "celery -A", BATCHES),
-    ("guides/jobs.md", "def cancel_upload", "tests/queues/test_removals.py"),
     ("guides/recipes/celery.md", "from celery import", CELERY),
     ("guides/recipes/celery.md", "from tasks import", CELERY),
     ("guides/recipes/celery.md", "--fairness time", CELERY),
@@ -72,9 +71,6 @@ NOT_RUN = {
     ],
     "is a function without a program, which a doctest compiles": [
         ("reference/fila.md", "use tanda_client", "crates/client/src/lib.rs"),
-    ],
-    "describes a format": [
-        ("guides/migrating.md", "u8 length", "tests/migration/test_messages.py")
     ],
 }
 

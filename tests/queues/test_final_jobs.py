@@ -51,7 +51,7 @@ def test_the_rules_hold_after_a_crash(start_broker: Start, shards: int) -> None:
         clients.send("a", "later", {"upload": "stop"}, "acme")
         stopped = broker.api("GET", path("a", batch="stop", key="acme"))
         assert stopped == having(state="cancelled", blocked=True, failed=1, removed=1)
-        assert "left 1 message in dead: their batch" in broker.tanda("redrive", "dead")
+        assert "left 1 job in dead: their batch" in broker.tanda("redrive", "dead")
 
         with pytest.raises(AMQPError, match="final job"):
             clients.amqp.connection.channel().queue_delete("a-final", if_empty=True)
@@ -83,6 +83,6 @@ def test_a_restore_skips_completed_jobs(start_broker: Start, shards: int) -> Non
     warnings, counts = broker.tanda(*restore, "--json").split("{")
     assert json.loads("{" + counts) == having(restored=1, present=0, completed=1, sent_again=1)
     assert "cause no final job" in warnings
-    assert "restored 2 messages into pay (1 still present" in broker.tanda(*restore, "--all")
+    assert "restored 2 jobs into pay (1 still present" in broker.tanda(*restore, "--all")
     with Clients(broker) as clients:
         clients.expect("pay", "again", "lost", "done", "again")

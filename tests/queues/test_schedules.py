@@ -98,7 +98,7 @@ def test_the_command_line(clients: Clients, name: str) -> None:
     assert all(it in text for it in ["(Europe/Berlin)", "zone data", "a=b", "hi\\u{1b}"]), text
     tanda("schedule", "pause", name, "new-year")
     assert "paused" in tanda("schedule", "list", name)
-    assert "stored message" in tanda("schedule", "run", name, "new-year")
+    assert "stored job" in tanda("schedule", "run", name, "new-year")
     clients.expect(name, "hi\x1b")
     tanda("schedule", "resume", name, "new-year")
     assert "active" in tanda("schedule", "list", name)

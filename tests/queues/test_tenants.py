@@ -49,16 +49,16 @@ def schedule(broker: Broker, queue: str, name: str, **message: object) -> None:
     [
         ({"max-in-flight-per-key": 1}, "in_flight_limit", "tenant has reached its limit of 1"),
         ({"max-in-flight": 1}, "in_flight_limit", "queue has reached its limit of 1"),
-        ({"ordering-key": ["header:h"]}, "not_ready", "2 messages waiting for an earlier message"),
+        ({"ordering-key": ["header:h"]}, "not_ready", "2 jobs waiting for an earlier job"),
         *(
             (
                 {"throttles": [{"name": f"api{number}", "key": key, **ONE_AN_HOUR}]},
                 "throttled",
-                f'2 messages waiting for throttle "api{number}"',
+                f'2 jobs waiting for throttle "api{number}"',
             )
             for number, key in enumerate([[], ["fairness-key"], ["header:h"]])
         ),
-        ({}, "ready", "2 messages waiting for a turn"),
+        ({}, "ready", "2 jobs waiting for a turn"),
     ],
 )
 def test_a_report_says_why_messages_wait(
@@ -148,7 +148,7 @@ def test_a_pause_also_holds_the_next_job_of_an_empty_queue(own: Clients) -> None
     assert re.search("warning.*TTL", own.broker.tanda("queue", "pause", "q", "--fairness-key=b"))
     paused = own.broker.tanda("tenant", "pause", "acme", "--for=1h")
     assert re.search("warning.*TTL.*\n.*created later\n.*in 1 queue for 1h", paused)
-    assert "paused, and has no messages, in q." in own.broker.tanda("tenant", "show", "acme")
+    assert "paused, and has no jobs, in q." in own.broker.tanda("tenant", "show", "acme")
     for tenant in ["acme", "globex"]:
         own.send("q", tenant, key=tenant)
     assert [own.amqp.basic_get("q")[2] for _ in range(2)] == [b"globex", None]

@@ -89,7 +89,7 @@ def test_a_tenant_with_the_longest_key_can_be_shown_and_removed(own: Clients) ->
     send_long_keys(own)
     tanda, key = own.broker.tanda, LONG_KEYS[1]
     own.send("jobs", "outside a batch", key=key)
-    assert "has 3 messages waiting" in tanda("tenant", "show", key)
+    assert "has 3 jobs waiting" in tanda("tenant", "show", key)
     assert tanda("queue", "peek", "jobs", "--fairness-key", key, "--json").count("b/&") == 3
     assert tanda("batch", "list", "jobs", "--fairness-key", key, "--json").count("b/&") == 2
     tanda("batch", "close", "jobs", "1", "--fairness-key", key)

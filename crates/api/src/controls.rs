@@ -73,8 +73,8 @@ pub struct ControlSummary {
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct PauseRequest {
-    /// Absent for the whole queue.
-    #[serde(skip_serializing_if = "Field::is_absent")]
+    /// Absent for the whole queue. Also named `tenant`.
+    #[serde(alias = "tenant", skip_serializing_if = "Field::is_absent")]
     pub fairness_key: Field<String>,
     /// Absent or null for a pause that lasts until a resume.
     #[serde(skip_serializing_if = "Field::is_absent")]
@@ -85,8 +85,8 @@ pub struct PauseRequest {
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct ResumeRequest {
-    /// Absent for the whole queue.
-    #[serde(skip_serializing_if = "Field::is_absent")]
+    /// Absent for the whole queue. Also named `tenant`.
+    #[serde(alias = "tenant", skip_serializing_if = "Field::is_absent")]
     pub fairness_key: Field<String>,
 }
 
@@ -94,8 +94,8 @@ pub struct ResumeRequest {
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct LimitRequest {
-    /// Required.
-    #[serde(skip_serializing_if = "Field::is_absent")]
+    /// Required. Also named `tenant`.
+    #[serde(alias = "tenant", skip_serializing_if = "Field::is_absent")]
     pub fairness_key: Field<String>,
     #[serde(skip_serializing_if = "Field::is_absent")]
     pub limit: Field<Option<u32>>,

@@ -86,6 +86,9 @@ pub mod vhost;
 /// A request with this header gets Tanda's responses, whatever the broker's `compatibility`.
 pub const NATIVE_HEADER: &str = "x-tanda-native";
 
+/// The hint of an error whose message already has the remedy.
+pub const SEE_MESSAGE: &str = "correct the request as the message says, and send it again";
+
 /// The body of a failed request.
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]

@@ -154,7 +154,8 @@ pub struct MessageEvent {
 pub struct Filter {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub state: Option<State>,
-    #[serde(skip_serializing_if = "Option::is_none")]
+    /// Also named `tenant`.
+    #[serde(alias = "tenant", skip_serializing_if = "Option::is_none")]
     pub fairness_key: Option<String>,
     /// Headers or properties, each as `NAME:VALUE`.
     #[serde(skip_serializing_if = "Vec::is_empty")]

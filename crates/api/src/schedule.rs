@@ -34,7 +34,7 @@ pub struct ScheduleMessage {
     pub payload: String,
     /// `string` by default.
     pub payload_encoding: Option<Encoding>,
-    /// Empty for a message without a key.
+    /// Empty for a message without a tenant. A request may name the field `tenant`.
     pub fairness_key: String,
     pub headers: Map<String, Value>,
     pub content_type: Option<String>,

@@ -15,6 +15,7 @@ use tanda_text::{escape_controls, escape_lines, redact_url};
 use crate::{
     connect::{TargetArgs, login::SHORT_NAMES},
     failure::Failure,
+    help,
 };
 
 /// The commands that connect to no broker. All others take the flags of [`TargetArgs`].
@@ -85,7 +86,7 @@ pub(crate) fn definition<T: Parser>() -> Command {
     let root = T::command();
     // The root has only the flags of `TargetArgs`.
     let flags: Vec<Arg> = root.get_arguments().cloned().collect();
-    adapt(add_flags("", root, &flags))
+    help::with_sections(adapt(add_flags("", root, &flags)))
 }
 
 /// Adds `flags` to every command that connects to a broker.

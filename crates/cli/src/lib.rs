@@ -5,6 +5,7 @@ mod command_line;
 mod commands;
 mod connect;
 mod failure;
+mod help;
 mod image;
 mod input;
 mod output;
@@ -43,19 +44,19 @@ struct Cli {
 enum Command {
     /// Run the broker.
     Serve(config_args::ConfigArgs),
-    /// Validate a configuration and print the effective values, without starting the broker.
+    /// Validate a configuration, and print the effective values.
     CheckConfig {
         #[command(flatten)]
         args: config_args::ConfigArgs,
         #[command(flatten)]
         _key: credentials::UnusedKeyArgs,
     },
-    /// Check the host and the configuration for problems, without starting the broker.
+    /// Check the host and the configuration for problems.
     Doctor(doctor::DoctorArgs),
-    /// Manage queues and their settings, and look at their messages.
+    /// Manage queues and their settings, and look at their jobs.
     #[command(subcommand)]
     Queue(queue::QueueCommand),
-    /// List running jobs; show one message with its history, cancel it, or end its delay.
+    /// List running jobs; show, cancel or release one job.
     #[command(subcommand)]
     Message(message::MessageCommand),
     /// List tenants; show, pause, resume or remove one in all queues.
@@ -64,24 +65,24 @@ enum Command {
     /// Close, show, cancel or list batches of jobs.
     #[command(subcommand)]
     Batch(batch::BatchCommand),
-    /// Manage schedules, which store a message in a queue at set times.
+    /// Manage schedules, which store a job in a queue at set times.
     #[command(subcommand)]
     Schedule(schedule::ScheduleCommand),
-    /// Send messages from arguments, files or lines of standard input.
+    /// Send jobs from arguments, files or lines of standard input.
     Send(Box<send::SendArgs>),
-    /// Receive messages: peek at them, acknowledge them, or run a command for each.
+    /// Print jobs, acknowledge them, or run a command for each.
     Consume(Box<consume::ConsumeArgs>),
-    /// Manage exchanges and bindings, and send and receive messages through them.
+    /// Manage exchanges and bindings, and send through them.
     #[command(subcommand)]
     Exchange(exchange::ExchangeCommand),
-    /// Work with values, counters, lists, locks and more, as one command, a script or a shell.
+    /// Work with values, counters, lists and locks.
     Amaquet(amaquet::AmaquetArgs),
-    /// Move messages from a dead-letter queue back to its queue.
+    /// Move jobs from a dead-letter queue back to its queue.
     Redrive(redrive::RedriveArgs),
     /// List, show and close client connections.
     #[command(subcommand)]
     Connection(connection::ConnectionCommand),
-    /// List consumers with their messages in flight.
+    /// List consumers with their jobs in flight.
     #[command(subcommand)]
     Consumer(consumer::ConsumerCommand),
     /// Show the nodes of a cluster, drain or remove one, and move queues.
@@ -91,10 +92,10 @@ enum Command {
     Backup(backup::BackupArgs),
     /// Create a data directory from a backup.
     Restore(backup::RestoreArgs),
-    /// Inspect the data directory of a stopped broker, or salvage a damaged one.
+    /// Inspect or salvage the data directory of a stopped broker.
     #[command(subcommand)]
     Repair(repair::RepairCommand),
-    /// Erase finished messages and deleted schedules from the files of all nodes.
+    /// Erase finished jobs from the files of all nodes.
     Compact(compact::CompactArgs),
     /// Manage the runtime configuration: keys and values that scripts read.
     #[command(subcommand)]
@@ -123,23 +124,23 @@ enum Command {
     /// Manage virtual hosts.
     #[command(subcommand)]
     Vhost(vhost::VhostCommand),
-    /// Limit the connections, queues, stored bytes and publish rate of a tenant.
+    /// Limit what a virtual host, user or API key may use.
     #[command(subcommand)]
     Quota(quota::QuotaCommand),
-    /// Apply, import and export virtual hosts, users, policies, exchanges, queues and bindings.
+    /// Apply, import or export a file of queues, users and policies.
     #[command(subcommand)]
     Definitions(definitions::DefinitionsCommand),
-    /// Move the definitions and messages of RabbitMQ, or of another Tanda, to this broker.
+    /// Move definitions and jobs here from RabbitMQ or another Tanda.
     Migrate(Box<migrate::MigrateArgs>),
-    /// Watch queues live: backlog, why messages wait, and the trend.
+    /// Watch queues live: backlog, why jobs wait, and the trend.
     Top(top::TopArgs),
     /// Run a quick load test against a running broker.
     Bench(bench::BenchArgs),
-    /// Run a small multi-tenant load against a broker, to watch in the web UI.
+    /// Run a small load of several tenants, to watch in the web UI.
     Demo(demo::DemoArgs),
-    /// List what needs attention: stuck, failing and growing queues, and alerts.
+    /// List what needs attention, with the cause and the remedy.
     Status(status::StatusArgs),
-    /// List recent changes: settings, policies, pauses, purges, alarms, leaders and findings.
+    /// List recent changes, alarms and findings.
     Events(events::EventsArgs),
     /// Check the broker's health.
     Health(health::HealthArgs),

@@ -15,7 +15,10 @@ const TAGGED: u8 = 128;
 
 /// A change to one key.
 #[derive(Clone, Debug, PartialEq)]
-#[expect(missing_docs, reason = "docs/development/formats/records.md describes each change")]
+#[expect(
+    missing_docs,
+    reason = "docs/development/formats/records.md describes each change"
+)]
 pub enum Change {
     /// The key was created, empty.
     Created {

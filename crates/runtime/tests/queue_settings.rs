@@ -33,7 +33,8 @@ fn the_page_of_queue_settings_is_current() {
 
 fn tables() -> String {
     let (mut text, mut group) = (String::new(), "");
-    for it in Setting::ALL.iter().map(|it| it.spec()) {
+    for setting in Setting::ALL {
+        let it = setting.spec();
         if it.group != group {
             group = it.group;
             text += &format!(
@@ -43,7 +44,7 @@ fn tables() -> String {
             );
         }
         let cells = [
-            format!("`{}`", it.name),
+            format!("`{}`", setting.shown_name()),
             it.help.to_owned(),
             values(it),
             defaults(it),

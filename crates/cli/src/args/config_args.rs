@@ -12,11 +12,29 @@ use tanda_server::config::{
     self, ConfigErrors, Kind, Loaded, OPTIONS, OptionSpec, RabbitMqFiles, Sources,
 };
 
-use crate::image::{self, config_files, volume};
+use crate::{
+    help::first_sentence,
+    image::{self, config_files, volume},
+};
 
 /// Read if it exists and no other file is specified.
 const DEFAULT_FILE: &str = "tanda.toml";
 const CONFIG_ENV: &str = "TANDA_CONFIG";
+
+/// The options that `-h` shows.
+const COMMON_FLAGS: [&str; 11] = [
+    "data-dir",
+    "ephemeral",
+    "bind",
+    "fila",
+    "amqp",
+    "http",
+    "load-definitions",
+    "tls-certificate",
+    "tls-key",
+    "log-level",
+    "memory-limit",
+];
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ConfigArgs {
@@ -149,11 +167,14 @@ fn flag(spec: &OptionSpec) -> Arg {
     } else {
         spec.default
     };
+    let help = spec.doc.trim();
     let arg = Arg::new(spec.key)
         .long(spec.flag())
         .value_name(spec.kind.name().to_uppercase())
         .action(ArgAction::Set)
-        .help(format!("{} [default: {default}]", spec.doc.trim()));
+        .help(first_sentence(help))
+        .long_help(format!("{help} [default: {default}]"))
+        .hide_short_help(!COMMON_FLAGS.contains(&spec.flag().as_str()));
     if spec.kind == Kind::Flag {
         return arg
             .num_args(0..=1)

@@ -103,7 +103,7 @@ fn parse_missing(text: &str) -> Result<WhenThrottleKeyMissing, String> {
         "shared" => Ok(WhenThrottleKeyMissing::SharedBucket),
         "unthrottled" => Ok(WhenThrottleKeyMissing::Unthrottled),
         _ => Err(format!(
-            "{text:?} is not a valid value for missing: with missing=shared, messages without \
+            "{text:?} is not a valid value for missing: with missing=shared, jobs without \
              the key share one bucket; with missing=unthrottled, they are not limited"
         )),
     }

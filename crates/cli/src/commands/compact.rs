@@ -22,8 +22,8 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 
 #[derive(Args, Debug)]
 #[command(
-    after_help = "Returns once no file of any node holds the payload or headers of a message or \
-         schedule that had gone when the command started. Each node copies all its live messages, \
+    after_help = "Returns once no file of any node holds the payload or headers of a job or \
+         schedule that had gone when the command started. Each node copies all its live jobs, \
          and keeps serving clients. Backups and the disk's own copies are not erased."
 )]
 pub(crate) struct CompactArgs {

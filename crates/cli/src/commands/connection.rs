@@ -8,7 +8,7 @@ use crate::{
     connect::{HttpClient, Target, decode, segment},
     failure::Failure,
     input::ConfirmArgs,
-    output::{Cell, Listing, Selection, cells, done, json_or_text},
+    output::{Cell, Listing, Selection, cells, done, json_or_text, would},
     resources::lists::name_missing_vhost,
     text::{
         Table, counted, grouped,
@@ -44,6 +44,9 @@ pub(crate) struct CloseArgs {
     /// Text that the client receives
     #[arg(long, default_value = "closed with tanda connection close")]
     reason: String,
+    /// Name the connections, whose exclusive queues would be deleted, and close none
+    #[arg(long)]
+    dry_run: bool,
     #[command(flatten)]
     confirm: ConfirmArgs,
 }
@@ -181,14 +184,23 @@ async fn close(args: CloseArgs, target: Target) -> Result<(), Failure> {
         let closed = names(&api.read_and_warn(&format!("{path}?columns=name")).await?)?;
         let count = counted(closed.len() as u64, "connection");
         let what = format!("{count} of user {user:?}");
-        args.confirm
-            .ask(&format!("close {what}"), &format!("Close {what}?"))?;
+        if !args.dry_run {
+            args.confirm
+                .ask(&format!("close {what}"), &format!("Close {what}?"))?;
+        }
         (path, closed, what)
     } else {
         let name = full_name(&api, &args.name.unwrap_or_default()).await?;
         let what = format!("connection {name}");
         (path(&name), vec![name], what)
     };
+    if args.dry_run {
+        return would(
+            target.json,
+            json!({ "closed": closed }),
+            &format!("close {what}"),
+        );
+    }
     let reason = segment(&args.reason);
     api.delete(&format!("{path}?reason={reason}")).await?;
     let sentence = format!("closed {what}");

@@ -14,7 +14,7 @@ use crate::{
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ConsumerCommand {
-    /// List consumers with their connections and messages in flight.
+    /// List consumers with their connections and jobs in flight.
     List(ListArgs),
 }
 

@@ -38,7 +38,7 @@ pub(crate) enum DefinitionsCommand {
 pub(crate) struct ImportArgs {
     /// JSON definitions file; - reads standard input
     file: PathBuf,
-    /// Report what the import would do and which queues would lose messages, and change nothing
+    /// Report what the import would do and which queues would lose jobs, and change nothing
     #[arg(long)]
     dry_run: bool,
 }

@@ -72,7 +72,7 @@ pub(crate) async fn run(args: HealthArgs, target: Target) -> Result<(), Failure>
             cause.unwrap_or("the broker cannot create files")
         ))),
         Status::MemoryFull => Err(Failure::Refused(
-            "memory.limit is reached: publishes are refused until messages are consumed; \
+            "memory.limit is reached: publishes are refused until jobs are consumed; \
              consumers keep running"
                 .to_owned(),
         )),

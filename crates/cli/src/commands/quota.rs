@@ -52,10 +52,10 @@ pub(crate) struct SetArgs {
     /// Queues in the virtual host, or created by the user or key
     #[arg(long, value_name = "N")]
     max_queues: Option<u64>,
-    /// Size of the messages in those queues, like 10GiB
+    /// Size of the jobs in those queues, like 10GiB
     #[arg(long, value_name = "SIZE", value_parser = tanda_text::parse_size)]
     max_stored_bytes: Option<u64>,
-    /// Published messages per second, over all connections
+    /// Published jobs per second, over all connections
     #[arg(long, value_name = "N")]
     max_publish_rate: Option<u64>,
     #[command(flatten)]

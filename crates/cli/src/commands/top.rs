@@ -26,8 +26,8 @@ use crate::{
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
-CHANGE is the change in waiting messages per second. PAUSED appears while a queue or a fairness
-key is paused. SIGINT or SIGTERM stops the command.
+CHANGE is the change in waiting jobs per second. PAUSED appears while a queue or a tenant
+is paused. SIGINT or SIGTERM stops the command.
 If standard output is not a terminal, the tables are printed one after another.")]
 pub(crate) struct TopArgs {
     /// Refresh interval
@@ -179,7 +179,7 @@ impl QueueSample {
         match (self.is_paused, self.paused_keys) {
             (true, _) => Some("queue".to_owned()),
             (false, 0) => None,
-            (false, keys) => Some(counted(keys, "key")),
+            (false, keys) => Some(counted(keys, "tenant")),
         }
     }
 

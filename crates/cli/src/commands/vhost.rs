@@ -12,7 +12,8 @@ use crate::{
     connect::{Target, decode, segment},
     failure::Failure,
     input::ConfirmArgs,
-    output::{Listing, Selection, deleted, done},
+    output::{Listing, Selection, deleted, done, would},
+    text::counted,
 };
 
 #[derive(Debug, Subcommand)]
@@ -25,7 +26,7 @@ pub(crate) enum VhostCommand {
     Show(ShowArgs),
     /// Change a virtual host's metadata; options that are not given keep their value.
     Update(AddArgs),
-    /// Delete a virtual host with all its queues, exchanges, messages and permissions.
+    /// Delete a virtual host with all its queues, exchanges, jobs and permissions.
     Delete(DeleteArgs),
     /// Create a virtual host, or update it if it exists.
     Add(AddArgs),
@@ -60,6 +61,9 @@ impl AddArgs {
 pub(crate) struct DeleteArgs {
     /// Virtual host name
     name: String,
+    /// Count the jobs, and delete nothing
+    #[arg(long)]
+    dry_run: bool,
     #[command(flatten)]
     confirm: ConfirmArgs,
 }
@@ -118,6 +122,15 @@ async fn update(args: AddArgs, target: Target) -> Result<(), Failure> {
 async fn delete(args: DeleteArgs, target: Target) -> Result<(), Failure> {
     let api = target.http()?;
     let name = args.name;
+    if args.dry_run {
+        let Vhost { messages, .. } = decode(&api.read(&path(&name)).await?)?;
+        let action = format!(
+            "delete virtual host {name} with {}",
+            counted(messages, "job")
+        );
+        let document = json!({"name": name, "deleted": false, "messages": messages});
+        return would(target.json, document, &action);
+    }
     args.confirm.ask(
         &format!("delete virtual host {name:?}"),
         &format!("Permanently delete virtual host {name:?} and everything in it?"),

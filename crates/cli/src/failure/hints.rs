@@ -36,13 +36,13 @@ const HINTS: &[(ErrorCode, &str)] = &[
     ),
     (
         ErrorCode::ScriptError,
-        "the on_enqueue script of the queue failed on the message, which was not stored; the \
-             same message will fail again until the script or the message is changed. `tanda \
+        "the on_enqueue script of the queue failed on the job, which was not stored; the \
+             same job will fail again until the script or the job is changed. `tanda \
              queue explain QUEUE` shows the error",
     ),
     (
         ErrorCode::ScriptTimeout,
-        "the on_enqueue script of the queue took too long, and the message was not stored; try \
+        "the on_enqueue script of the queue took too long, and the job was not stored; try \
          again, or speed up the script",
     ),
     (
@@ -84,12 +84,12 @@ const HINTS: &[(ErrorCode, &str)] = &[
     ),
     (
         ErrorCode::InvalidFrame,
-        "the broker cannot read the request; a message may be larger than limits.max_message, or \
+        "the broker cannot read the request; a job may be larger than limits.max_message, or \
          have an invalid value in its queue's priority-header, ttl-header or batch-header",
     ),
     (
         ErrorCode::CreditExhausted,
-        "the broker and the client disagree on the number of messages in flight; run the \
+        "the broker and the client disagree on the number of jobs in flight; run the \
          command again",
     ),
     (
@@ -99,7 +99,7 @@ const HINTS: &[(ErrorCode, &str)] = &[
     ),
     (
         ErrorCode::MessageNotFound,
-        "the message is no longer in flight: its lease expired, or it was already settled",
+        "the job is no longer in flight: its lease expired, or it was already settled",
     ),
     (
         ErrorCode::QueueAlreadyExists,
@@ -127,7 +127,7 @@ const HINTS: &[(ErrorCode, &str)] = &[
     ),
     (
         ErrorCode::OrderingKeyMissing,
-        "the queue is ordered by key, and the message lacks a part of the key",
+        "the queue is ordered by key, and the job lacks a part of the key",
     ),
 ];
 

@@ -35,7 +35,7 @@ impl LineArgs {
     /// Reads standard input on a detached thread.
     pub(super) fn read_stdin(self) -> mpsc::Receiver<Result<Batch, Failure>> {
         if io::stdin().is_terminal() {
-            note("reading messages from the terminal, one per line; press Ctrl-D to finish");
+            note("reading jobs from the terminal, one per line; press Ctrl-D to finish");
         }
         let (sender, batches) = mpsc::channel(BATCHES_AHEAD);
         thread::spawn(move || {

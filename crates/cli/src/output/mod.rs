@@ -114,6 +114,15 @@ pub(crate) fn done(is_json: bool, document: &Value, sentence: &str) -> Result<()
     json_or_text(is_json, document, |out| out.line(sentence))
 }
 
+/// Reports what a command would do. The dry runs that call this only read, so no broker can take
+/// one for the action.
+pub(crate) fn would(is_json: bool, mut document: Value, action: &str) -> Result<(), Failure> {
+    if let Some(fields) = document.as_object_mut() {
+        fields.insert("dry_run".to_owned(), true.into());
+    }
+    done(is_json, &document, &format!("would {action}"))
+}
+
 /// Reports that an object, such as a `queue`, has been deleted.
 pub(crate) fn deleted(is_json: bool, kind: &str, name: &str) -> Result<(), Failure> {
     let document = json!({"name": name, "deleted": true});

@@ -38,12 +38,12 @@ impl Progress {
         self.shown_at = Instant::now();
         self.is_shown = true;
         let of = total.map_or_else(String::new, |total| {
-            format!(" of {}", counted(total, "message"))
+            format!(" of {}", counted(total, "job"))
         });
         let count = if total.is_some() {
             crate::text::grouped(done)
         } else {
-            counted(done, "message")
+            counted(done, "job")
         };
         write_over(&format!("{} {count}{of}", self.verb));
     }

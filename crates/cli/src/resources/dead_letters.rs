@@ -176,7 +176,7 @@ impl SourceFinder<'_> {
             let query = format!("{query}&reason={EXPIRED}");
             if self.has_messages(queue, &query).await? {
                 return Err(Failure::Refused(format!(
-                    "{queue:?} has consumers or is in a retry loop, so the messages that expired \
+                    "{queue:?} has consumers or is in a retry loop, so the jobs that expired \
                      into it may be live jobs; to move them, name {queue:?} and add --origin \
                      QUEUE or --exact, or else select other dead letters with --reason"
                 )));
@@ -314,7 +314,7 @@ impl SourceFinder<'_> {
         }
         if let Some(origin) = groups.iter().flat_map(|it| &it.queues).next() {
             note(format_args!(
-                "{name:?} itself holds messages that {origin:?} dead-lettered, which may be live \
+                "{name:?} itself holds jobs that {origin:?} dead-lettered, which may be live \
                  jobs; --origin {origin:?} selects them"
             ));
         }

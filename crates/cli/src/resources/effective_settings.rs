@@ -47,7 +47,8 @@ impl Effective {
             );
             let meaning = it.meaning.clone().map(Value::from);
             let value = shown(setting, meaning.as_ref().unwrap_or(&it.value));
-            table.row([name.clone(), value, source.join(" ")]);
+            let name = setting.map_or(name.as_str(), |it| it.shown_name());
+            table.row([name.to_owned(), value, source.join(" ")]);
         }
         table
     }
@@ -59,7 +60,7 @@ impl Effective {
             && !self.has_target()
         {
             note(format_args!(
-                "warning: queue {queue:?} has no dead-letter target, so it discards a message \
+                "warning: queue {queue:?} has no dead-letter target, so it discards a job \
                  after {}; set --dead-letter-queue or --dead-letter-exchange",
                 counted(attempts, "failed attempt")
             ));

@@ -34,7 +34,7 @@ impl Precheck<'_> {
         let warnings = match &found {
             Ok(found) => warnings(found),
             Err(failure) => vec![format!(
-                "cannot check whether the change discards messages: {failure}"
+                "cannot check whether the change discards jobs: {failure}"
             )],
         };
         for warning in &warnings {
@@ -75,7 +75,7 @@ fn warnings(found: &PolicyDryRun) -> Vec<String> {
 
 fn hidden(found: &PolicyDryRun) -> Option<String> {
     let queues = counted(found.hidden_queues, "queue");
-    (found.hidden_queues > 0).then(|| format!("{queues} that you may not see could lose messages"))
+    (found.hidden_queues > 0).then(|| format!("{queues} that you may not see could lose jobs"))
 }
 
 /// Prints the response to a dry run.
@@ -91,9 +91,9 @@ pub(crate) fn report(answer: &Value, notes: &[String], is_json: bool) -> Result<
 pub(crate) fn note_old_fairness_keys(messages: u64) {
     if messages > 0 {
         note(format_args!(
-            "fairness-key applies only to new messages, so turns and limits still use the old \
-             key of {}",
-            counted(messages, "stored message")
+            "tenant-header applies only to new jobs, so turns and limits still use the old \
+             tenant of {}",
+            counted(messages, "stored job")
         ));
     }
 }
@@ -105,7 +105,7 @@ pub(crate) fn print(out: &mut Output, found: &PolicyDryRun) -> Result<(), Failur
     if let Some(line) = hidden(found) {
         out.line(line)?;
     } else if found.losses.is_empty() {
-        out.line("no queue would lose messages")?;
+        out.line("no queue would lose jobs")?;
     }
     Ok(())
 }

@@ -27,17 +27,17 @@ const STATES: [(&str, &str); 4] = [
 #[derive(Args, Debug, Default, PartialEq, Eq)]
 #[command(next_help_heading = "Filter")]
 pub(crate) struct FilterArgs {
-    /// Only messages in this state: ready, delayed, in-flight, throttled, waiting-for-order,
+    /// Only jobs in this state: ready, delayed, in-flight, throttled, waiting-for-order,
     /// parked, waiting-for-order-after-parked, deciding, dead-lettering or redriving
     #[arg(long, value_parser = StringValueParser::new().map(|it| api_state(&it)))]
     state: Option<String>,
-    /// Only messages with this fairness key
-    #[arg(long, value_name = "KEY")]
+    /// Only jobs of this tenant
+    #[arg(long = "tenant", alias = "fairness-key", value_name = "TENANT")]
     fairness_key: Option<String>,
-    /// Only messages with this header; may be repeated
+    /// Only jobs with this header; may be repeated
     #[arg(long, value_name = "NAME=VALUE", value_parser = header)]
     header: Vec<String>,
-    /// Only messages with this text in the payload
+    /// Only jobs with this text in the payload
     #[arg(long, value_name = "TEXT")]
     contains: Option<String>,
     /// Only dead letters with this reason, like rejected, expired or max_attempts
@@ -131,7 +131,7 @@ pub(crate) fn lines(message: &Message) -> Vec<String> {
     };
     field("type", message.job_type.as_deref().unwrap_or_default());
     field("due", &message.due_at_ms.map(utc).unwrap_or_default());
-    field("fairness key", &message.fairness_key);
+    field("tenant", &message.fairness_key);
     field("exchange", &message.exchange);
     field("routing key", &message.routing_key);
     if let Some(dead) = &message.dead_letter {

@@ -35,7 +35,7 @@ pub(crate) fn listed_limits(all: &[queue::ThrottleLimit]) -> String {
 /// The values of a bucket, one per part of the key.
 pub(crate) fn bucket_values(values: &[String]) -> String {
     if values.is_empty() {
-        return "(all messages)".to_owned();
+        return "(all jobs)".to_owned();
     }
     let shown = values.iter().map(|value| match value.as_str() {
         "" => "\"\"".to_owned(),

@@ -4,7 +4,10 @@ use std::{fs, process::Command};
 
 use tanda_test_support::temp_path;
 
-use super::broker::{run, tanda};
+use super::{
+    broker::{run, tanda},
+    other_broker::subcommands,
+};
 
 fn output(arguments: &[&str]) -> String {
     let mut command = tanda();
@@ -53,11 +56,7 @@ fn every_command_has_a_man_page() {
         assert!(page.contains(".SH SYNOPSIS"), "{name}");
         count += 1;
 
-        let arguments: Vec<&str> = command.split_whitespace().chain(["-h"]).collect();
-        let help = output(&arguments);
-        let listed = help.lines().skip_while(|line| *line != "Commands:").skip(1);
-        let names = listed.map_while(|line| line.split_whitespace().next());
-        let names = names.filter(|name| *name != "help");
+        let names = subcommands(&command).into_iter().filter(|it| it != "help");
         pending.extend(names.map(|name| format!("{command} {name}")));
     }
     assert_eq!(fs::read_dir(&directory).unwrap().count(), count);

@@ -81,7 +81,7 @@ fn a_command_sees_the_message_and_its_exit_code_settles_it() {
     let mut command = broker.command("consume q --count 1 --exec");
     command.arg("exit 3");
     let ran = run(command, b"");
-    assert!(ran.err.contains("a message failed: exit code 3"), "{ran:?}");
+    assert!(ran.err.contains("a job failed: exit code 3"), "{ran:?}");
     assert_eq!(broker.json("queue inspect q.dlq")["counts"]["depth"], 1);
 }
 

@@ -37,7 +37,7 @@ fn a_paused_key_waits_while_others_are_served() {
     broker.ok("send q --fairness-key a first");
     broker.ok("send q --fairness-key b second");
     broker.ok("queue pause q --fairness-key a");
-    assert!(broker.ok("top --count 1").contains("1 key\n"));
+    assert!(broker.ok("top --count 1").contains("1 tenant\n"));
     broker.ok("queue pause q");
     for vhost in ["", "--vhost /"] {
         assert!(
@@ -55,14 +55,14 @@ fn a_paused_key_waits_while_others_are_served() {
         broker
             .run("queue resume q")
             .err
-            .contains("still paused: 1 fairness key")
+            .contains("still paused: 1 tenant")
     );
     assert_eq!(broker.ok("consume q --ack --raw --count 1"), "second\n");
     assert!(
         broker
             .run("queue list --vhost /")
             .err
-            .contains("1 paused fairness key")
+            .contains("1 paused tenant")
     );
     assert!(broker.ok("queue show q").contains("until resumed"));
     broker.ok("queue pause q --fairness-key a --for 1ms");
@@ -177,4 +177,14 @@ fn a_change_needs_the_configure_permission_and_is_audited() {
         }
         log.wait_for(&[action, object, "owner", "done"]);
     }
+}
+
+#[test]
+fn queue_show_starts_with_what_is_wrong() {
+    let broker = Broker::start();
+    broker.ok("queue create q");
+    assert!(broker.ok("queue show q").starts_with("queue "));
+    broker.ok("queue pause q");
+    let shown = broker.ok("queue show q");
+    assert!(shown.starts_with("warning [paused]"), "{shown}");
 }

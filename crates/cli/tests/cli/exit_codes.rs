@@ -33,7 +33,7 @@ fn wrong_usage_is_2_and_names_the_value() {
         ),
         ("send q --header nonsense x", "NAME=VALUE"),
         ("send q --weight 0 x", "0"),
-        ("send q --idempotency-key i a b", "single message"),
+        ("send q --idempotency-key i a b", "single job"),
         ("send q --lines x", "--lines"),
         ("consume q --parallel 2", "--exec"),
         ("consume q --ack --exec true", "--exec"),

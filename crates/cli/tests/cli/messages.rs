@@ -90,7 +90,7 @@ fn messages_of_every_protocol_are_found_but_not_one_of_several() {
         &broker,
         "message cancel q --message-id twice",
         1,
-        "several messages",
+        "several jobs",
     );
     assert_eq!(payloads(&broker), ["twice"; 2]);
     let metrics = http::send(broker.address("http"), "GET /metrics", "", "").text;

@@ -13,6 +13,7 @@ mod demo;
 mod deploy;
 mod dist;
 mod doctor;
+mod dry_runs;
 mod escapes;
 mod exchanges;
 mod exit_codes;

@@ -159,14 +159,28 @@ pub(super) fn command_paths(path: &str) -> Vec<String> {
     if OFFLINE.contains(&path) || path.ends_with("help") {
         return Vec::new();
     }
-    let help = help(path);
-    let Some((_, list)) = help.split_once("\nCommands:\n") else {
+    let names = subcommands(path);
+    if names.is_empty() {
         return vec![path.to_owned()];
-    };
-    let entries = list.lines().map_while(|it| it.strip_prefix("  "));
-    let names = entries.filter_map(|it| it.split(' ').next().filter(|it| !it.is_empty()));
+    }
     names
+        .iter()
         .flat_map(|name| command_paths(format!("{path} {name}").trim()))
+        .collect()
+}
+
+/// The entries between the usage and the first arguments or options.
+pub(super) fn subcommands(path: &str) -> Vec<String> {
+    let mut command = tanda();
+    command.args(path.split_whitespace()).arg("--help");
+    let lines = run(command, b"").out;
+    let lines = lines.lines().skip_while(|it| !it.starts_with("Usage:"));
+    let lines = lines.skip_while(|it| !it.is_empty());
+    let lines = lines.take_while(|it| !["Arguments:", "Options:"].contains(it));
+    let names = lines.filter_map(|it| it.strip_prefix("  ")?.split(' ').next());
+    names
+        .filter(|it| !it.is_empty())
+        .map(str::to_owned)
         .collect()
 }
 

@@ -223,7 +223,7 @@ fn a_dry_run_names_the_queues_that_would_lose_messages() {
     let document =
         json!({"policies": [{"name": "p", "pattern": "", "definition": {"expires": 1}}]});
     let tried = broker.ok_with("definitions import - --dry-run", &document.to_string());
-    assert_has(&tried, &[r#"queue "jobs""#, "up to 3 messages"]);
+    assert_has(&tried, &[r#"queue "jobs""#, "up to 3 jobs"]);
     assert_eq!(broker.json("policy list"), json!([]));
     broker.ok("policy set keep jobs --priority 1 --max-length 9 --dead-letter-exchange x");
     broker.ok("policy set all . --max-length 1");

@@ -36,9 +36,9 @@ fn the_flags_select_the_messages_and_their_queue() {
     let restore = |rest: &str| broker.run(&format!("queue restore --from {file} {rest}"));
     for (rest, code, text) in [
         ("jobs", 2, "without --yes"),
-        ("jobs --dry-run", 0, "would restore 2 messages"),
+        ("jobs --dry-run", 0, "would restore 2 jobs"),
         ("jobs --dry-run", 0, "will run again"),
-        ("jobs --vhost shop -y", 0, "restored 0 messages"),
+        ("jobs --vhost shop -y", 0, "restored 0 jobs"),
         ("jobs --into copy -y", 3, "needs an existing queue"),
         ("other --into jobs -y", 3, "has no queue \"other\""),
     ] {
@@ -117,6 +117,6 @@ fn a_restore_needs_an_administrator_respects_quotas_and_is_audited() {
     log.wait_for(&["RestoreMessages", "owner", "forbidden"]);
     admin("quota set vhost / --max-stored-bytes 2500");
     let limited = restore(KEY);
-    assert!(limited.err.contains("restored 2 messages"), "{limited:?}");
+    assert!(limited.err.contains("restored 2 jobs"), "{limited:?}");
     log.wait_for(&["RestoreMessages", "jobs", "done"]);
 }

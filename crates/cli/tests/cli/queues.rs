@@ -105,7 +105,7 @@ fn explain_says_what_a_message_waits_for() {
 
     let behind = broker.ok(&format!("queue explain orders {}", ids[1]));
     assert!(
-        behind.contains(&format!("waiting for order. Message {} is ready", ids[0])),
+        behind.contains(&format!("waiting for order. Job {} is ready", ids[0])),
         "{behind}"
     );
     let place = broker.json(&format!("queue explain orders {}", ids[0]));

@@ -31,7 +31,7 @@ fn a_policy_limits_each_key_of_a_fila_queue() {
     broker.ok("send jobs --fairness-key small a");
     let explanation = broker.ok("queue explain jobs");
     assert!(
-        explanation.contains("Fairness key \"big\" has 1 message"),
+        explanation.contains("Tenant \"big\" has 1 job"),
         "{explanation}"
     );
 }

@@ -49,7 +49,7 @@ fn an_interrupt_cancels_a_redrive_and_a_crash_loses_nothing() {
     let child = start(&broker, 1);
     kill_process(Pid::from_child(&child), Signal::INT).unwrap();
     let ran = child.wait_with_output().unwrap();
-    let said = format!("moved {} message", depth(&broker, "q"));
+    let said = format!("moved {} job", depth(&broker, "q"));
     assert!(
         ran.stdout.starts_with(said.as_bytes()) && !ran.status.success(),
         "{ran:?}"

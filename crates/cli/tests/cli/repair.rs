@@ -69,10 +69,7 @@ fn an_old_directory_is_shown_verified_and_salvaged_and_never_changed() {
     assert_eq!(json(&shown)["records"]["Stored"]["count"], 69);
     let verified = repair(&["verify"], &data);
     assert_eq!(verified.code, 0, "{verified:?}");
-    assert!(
-        verified.out.starts_with("sound: 48 messages"),
-        "{verified:?}"
-    );
+    assert!(verified.out.starts_with("sound: 48 jobs"), "{verified:?}");
     assert_eq!(contents(&data), before);
 
     let damaged = data.join("shard-0/000003.seg");
@@ -89,7 +86,7 @@ fn an_old_directory_is_shown_verified_and_salvaged_and_never_changed() {
     let to = new.to_str().unwrap();
     let salvaged = repair(&["salvage", "--to", to], &data);
     assert_eq!(salvaged.code, 0, "{salvaged:?}");
-    assert!(salvaged.out.starts_with("46 messages"), "{salvaged:?}");
+    assert!(salvaged.out.starts_with("46 jobs"), "{salvaged:?}");
     assert!(salvaged.out.contains("000003.seg at byte 8192"));
     assert_eq!(repair(&["verify"], &new).code, 0);
     // An existing target is not overwritten.
@@ -129,7 +126,7 @@ fn salvaged_messages_are_served_from_the_new_directory() {
     let new = dir.join("new");
     let salvaged = repair(&["salvage", "--to", new.to_str().unwrap()], &data);
     assert_eq!(salvaged.code, 0, "{salvaged:?}");
-    assert!(salvaged.out.starts_with("2 messages"), "{salvaged:?}");
+    assert!(salvaged.out.starts_with("2 jobs"), "{salvaged:?}");
     let broker = Broker::start_in(new);
     let got = broker.ok("consume q --ack --count 2");
     assert!(got.contains("two") && got.contains("three"), "{got}");

@@ -3,6 +3,7 @@
 use std::{fs, io::Read, process::Stdio};
 
 use serde_json::Value;
+use tanda_test_support::wait_until;
 
 use crate::cli::broker::{Broker, run};
 
@@ -91,7 +92,7 @@ fn rejected_messages_are_reported_and_the_others_stored() {
     assert_eq!(ran.code, 1, "{ran:?}");
     assert!(
         ran.err
-            .contains("cannot send 2 messages to \"q\" (0 messages stored)"),
+            .contains("cannot send 2 jobs to \"q\" (0 jobs stored)"),
         "{ran:?}"
     );
     assert!(ran.err.contains("lacks a part of the key"), "{ran:?}");
@@ -136,4 +137,29 @@ fn a_conversion_of_the_input_is_noted() {
             "{ran:?}"
         );
     }
+}
+
+#[test]
+fn a_priority_and_a_ttl_apply_or_are_refused() {
+    let broker = Broker::start();
+    broker.ok("queue create q");
+    for (flag, setting) in [
+        ("--priority 9", "priority-header"),
+        ("--ttl 1ms", "ttl-header"),
+    ] {
+        let ran = broker.run(&format!("send q x {flag}"));
+        assert!(ran.code == 1 && ran.err.contains(setting), "{ran:?}");
+    }
+    broker.ok("queue update q --priority-header rank --ttl-header life");
+    assert_eq!(broker.run("send q x --priority 9 --header rank=1").code, 2);
+    broker.ok("send q expired --ttl 1ms");
+    broker.ok("send q low --ttl 1h");
+    broker.ok("send q high --priority 9 --content-type text/plain");
+    wait_until(|| broker.ok("queue peek q.dlq --limit 1").contains("expired"));
+    assert!(
+        broker
+            .ok("queue peek q --contains high")
+            .contains("text/plain")
+    );
+    assert_eq!(broker.ok("consume q --ack --raw --count 2"), "high\nlow\n");
 }

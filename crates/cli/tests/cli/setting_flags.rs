@@ -56,7 +56,7 @@ fn each_value_is_shown_with_its_source() {
 #[test]
 fn a_command_warns_if_the_queue_will_discard_messages() {
     let broker = Broker::start();
-    let discards = "discards a message after 2 failed attempts";
+    let discards = "discards a job after 2 failed attempts";
     for (line, warning) in [
         ("queue create a --type classic --max-attempts 2", discards),
         ("queue declare b --arg x-max-attempts=2", discards),
@@ -73,11 +73,11 @@ fn a_command_warns_if_the_queue_will_discard_messages() {
         ),
         (
             "queue update q --max-length 1",
-            "up to 2 messages at once: max-length",
+            "up to 2 jobs at once: max-length",
         ),
         ("policy set p ^q$ --max-attempts 2", discards),
-        ("queue update q --fairness-key a", "only to new messages"),
-        ("policy set p ^q$ --fairness-key a", "only to new messages"),
+        ("queue update q --fairness-key a", "only to new jobs"),
+        ("policy set p ^q$ --fairness-key a", "only to new jobs"),
     ] {
         let ran = broker.run(line);
         assert_eq!(

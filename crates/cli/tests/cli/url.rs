@@ -41,7 +41,7 @@ const IN_VHOST: &str = "\
     message show q --idempotency-key k => later
     message release q --idempotency-key k => released
     message cancel q --idempotency-key k => cancelled
-    queue remove q --contains first --dry-run => would remove 1 message
+    queue remove q --contains first --dry-run => would remove 1 job
     consume q --count 1 => first
     consume q --ack --count 1 => first
     consume q --exec false --count 1 => 1 failed
@@ -54,7 +54,7 @@ const IN_VHOST: &str = "\
     schedule resume q yearly => resumed
     schedule run q yearly => stored
     schedule delete q yearly => deleted
-    queue purge q --yes --forget-key => 2 messages
+    queue purge q --yes --forget-key => 2 jobs
     queue update q --batch-header upload => updated
     send q page --header upload=doc
     batch close q doc --then plain => 1 pending job
@@ -146,7 +146,7 @@ const IN_BROKER: &str = "\
     vhost delete other --yes
     queue create saved
     backup copy
-    queue restore saved --from copy --yes => restored 0 messages
+    queue restore saved --from copy --yes => restored 0 jobs
     queue delete saved --yes
     compact => compacted 1 node
     health => ok

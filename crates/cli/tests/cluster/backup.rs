@@ -195,7 +195,7 @@ fn repair_reads_every_group_and_names_the_queues_of_a_missing_one() {
     assert!(broker.terminate().success());
     let data_dir = broker.data_dir();
     let said = succeed("repair verify", data_dir);
-    assert!(said.starts_with("sound: 900 messages"), "{said}");
+    assert!(said.starts_with("sound: 900 jobs"), "{said}");
 
     fs::remove_dir_all(data_dir.join("groups/2")).unwrap();
     let ran = offline("repair verify", data_dir);

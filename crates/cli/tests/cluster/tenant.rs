@@ -41,7 +41,7 @@ fn every_node_shows_a_tenant_and_removes_it_after_a_failover() {
     let groups: BTreeSet<_> = groups.map(|it| it["group"].as_u64()).collect();
     assert!(groups.len() > 1, "{placed}");
     for (node, queue) in QUEUES.iter().enumerate() {
-        let all = "3 messages waiting, 0 in flight, 3 dead letters and 3 schedules";
+        let all = "3 jobs waiting, 0 in flight, 3 dead letters and 3 schedules";
         wait_for_report(&cluster, node, "acme", all, 1);
         let job = cluster.retry(
             node,
@@ -61,11 +61,11 @@ fn every_node_shows_a_tenant_and_removes_it_after_a_failover() {
     wait_for_report(&cluster, other, "globex", "The tenant was paused", 3);
     cluster.retry(other, "tenant resume globex");
     wait_for_report(&cluster, other, "globex", "paused", 0);
-    wait_for_report(&cluster, other, "globex", "3 messages waiting", 1);
+    wait_for_report(&cluster, other, "globex", "3 jobs waiting", 1);
     cluster.retry(
         other,
         "send a again --header tenant=acme --idempotency-key dead-a",
     );
-    wait_for_report(&cluster, other, "acme", "has 1 message waiting, ", 1);
+    wait_for_report(&cluster, other, "acme", "has 1 job waiting, ", 1);
     cluster.assert_no_bug_logged();
 }

@@ -1,7 +1,7 @@
 //! The leader: it decides on requests and timers, logs each decision, and applies it.
 //!
 //! [`engine`] owns the state and dispatches. Each other module has *handlers*: types that borrow
-//! the few parts of the state that they need. ARCHITECTURE.md gives the order of the modules.
+//! the few parts of the state that they need. `tools/tidy/src/folders.rs` orders the modules.
 
 mod activate;
 mod admin;

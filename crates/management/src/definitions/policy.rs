@@ -44,6 +44,7 @@ pub(super) fn read(
 ) -> Result<PolicyEntry, String> {
     let (apply_to, priority) = (apply_to(entry)?, priority(entry)?);
     let mut definition = entry.object("definition")?;
+    crate::settings::json::use_released_names(&mut definition, "")?;
     definition
         .values_mut()
         .for_each(arguments::whole_floats_to_integers);

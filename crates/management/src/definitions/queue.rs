@@ -38,6 +38,7 @@ impl Queue {
     pub(super) fn read(name: String, entry: &mut Entry) -> Result<Self, String> {
         let settings = changes(entry, "settings")?;
         let mut args = entry.object("arguments")?;
+        json::use_released_names(&mut args, "x-")?;
         args.values_mut()
             .for_each(arguments::whole_floats_to_integers);
         apply_queue_type(entry, &mut args)?;
@@ -133,7 +134,9 @@ impl Queue {
 /// longest, which one update cannot.
 fn changes(entry: &mut Entry, field: &str) -> Result<Changes, String> {
     let mut all = Changes::default();
-    for pair in entry.object(field)? {
+    let mut object = entry.object(field)?;
+    json::use_released_names(&mut object, "").map_err(|problem| format!("{field}: {problem}"))?;
+    for pair in object {
         let one = json::changes(Object::from_iter([pair]));
         all.0
             .extend(one.map_err(|problem| format!("{field}: {problem}"))?.0);

@@ -153,8 +153,17 @@ fn read_message(mut entry: Entry) -> Result<ScheduledMessage, String> {
     // Responses have always had a number, and a schedule that is sent back must stay unchanged.
     let keeps_weight = entry.flag("keeps_weight")? == Some(true);
     let weight = weight.filter(|it| it.get() > 1 || !keeps_weight);
+    let tenant = match (
+        entry.optional_text("tenant")?,
+        entry.optional_text("fairness_key")?,
+    ) {
+        (Some(_), Some(_)) => {
+            return Err("tenant and fairness_key are the same field; remove one".to_owned());
+        }
+        (tenant, released) => tenant.or(released).unwrap_or_default(),
+    };
     let message = ScheduledMessage {
-        fairness_key: fairness_key(entry.text_or("fairness_key", "")?, &headers)?,
+        fairness_key: fairness_key(tenant, &headers)?,
         weight: weight.map_or(0, u32::from),
         priority: number(&mut entry, "priority", "an integer from 0 to 255")?.unwrap_or(0),
         ttl_ms: number(&mut entry, "ttl_ms", MILLISECONDS)?,
@@ -163,7 +172,7 @@ fn read_message(mut entry: Entry) -> Result<ScheduledMessage, String> {
         payload: payload.into(),
     };
     entry.deny_unread(
-        "payload, payload_encoding, fairness_key, headers, content_type, ttl_ms, weight and \
+        "payload, payload_encoding, tenant, headers, content_type, ttl_ms, weight and \
          priority",
     )?;
     Ok(message)
@@ -179,7 +188,7 @@ fn fairness_key(field: String, headers: &Object) -> Result<String, String> {
     match field.is_empty() || field == header {
         true => Ok(header),
         false => Err(format!(
-            "the fairness key is {field:?}, but the header x-fairness-key is {header:?}; remove one"
+            "the tenant is {field:?}, but the header x-fairness-key is {header:?}; remove one"
         )),
     }
 }

@@ -20,11 +20,11 @@ pub(super) fn findings(facts: &Facts<'_>) -> Vec<Finding> {
     findings.extend(details.reached_limit.map(|it| length_limit(facts, it)));
     findings.extend(script(facts));
     if details.script_backlog > 0 {
-        let backlog = counted(details.script_backlog, "new message");
+        let backlog = counted(details.script_backlog, "new job");
         let cause = format!("The on_enqueue script has yet to classify {backlog}.");
         let finding = Draft::new("script_backlog", Severity::Info, cause)
             .object(ObjectKind::Script, "on_enqueue")
-            .ends("Each message is stored and confirmed when the script has run on it.");
+            .ends("Each job is stored and confirmed when the script has run on it.");
         findings.push(finding);
     }
     findings.extend(details.unroutable.iter().map(|it| unroutable(facts, it)));
@@ -55,7 +55,7 @@ fn alarm(resource: &str) -> Finding {
 }
 
 fn length_limit(facts: &Facts<'_>, limit: ReachedLimit) -> Finding {
-    let max = counted(limit.max, if limit.is_bytes { "byte" } else { "message" });
+    let max = counted(limit.max, if limit.is_bytes { "byte" } else { "job" });
     let is_kept = Target::of(facts).is_some() && facts.text(Setting::DeadLetterOn) == Some("all");
     let setting = if limit.is_bytes {
         Setting::MaxLengthBytes
@@ -67,11 +67,11 @@ fn length_limit(facts: &Facts<'_>, limit: ReachedLimit) -> Finding {
         false => "Start more consumers",
     };
     let dropped = match facts.text(Setting::Overflow) {
-        Some("drop-largest") => "a message of the fairness key with the longest backlog",
-        Some(_) | None => "its oldest message",
+        Some("drop-largest") => "a job of the tenant with the longest backlog",
+        Some(_) | None => "its oldest job",
     };
     let effect = match (limit.overflow, is_kept) {
-        (Overflow::Reject, _) => "rejects new messages".to_owned(),
+        (Overflow::Reject, _) => "rejects new jobs".to_owned(),
         (Overflow::DropHead, true) => format!("dead-letters {dropped} for each new one"),
         (Overflow::DropHead, false) => format!("discards {dropped} for each new one"),
     };
@@ -82,7 +82,7 @@ fn length_limit(facts: &Facts<'_>, limit: ReachedLimit) -> Finding {
             "{relief}, or raise the limit {}.",
             facts.where_to_set(setting, "N")
         ))
-        .ends("The queue has room again when consumers take messages.")
+        .ends("The queue has room again when consumers take jobs.")
 }
 
 fn script(facts: &Facts<'_>) -> Option<Finding> {
@@ -103,16 +103,16 @@ fn script(facts: &Facts<'_>) -> Option<Finding> {
             .advice(format!(
                 "Correct the script or the publisher. {inspect} lists the scripts."
             ))
-            .ends("The same message fails again until the script changes.");
+            .ends("The same job fails again until the script changes.");
         return Some(finding);
     };
     let mut cause = format!(
         "The on_enqueue script failed, and the queue has parked {}, the oldest from {}.",
-        counted(counts.unclassified, "message"),
+        counted(counts.unclassified, "job"),
         utc(oldest.0)
     );
     if counts.stopped > 0 {
-        let stopped = counted(counts.stopped, "later message");
+        let stopped = counted(counts.stopped, "later job");
         cause.push_str(&format!(
             " The queue is ordered, so it also holds back {stopped}."
         ));
@@ -144,7 +144,7 @@ fn unroutable(facts: &Facts<'_>, at: &UnroutableAt) -> Finding {
     let (name, mut cause) = match at.exchange.as_str() {
         "" => (
             "amq.default",
-            format!("A message was published {last} ago to a missing queue with a similar name."),
+            format!("A job was published {last} ago to a missing queue with a similar name."),
         ),
         name => (
             name,
@@ -152,7 +152,7 @@ fn unroutable(facts: &Facts<'_>, at: &UnroutableAt) -> Finding {
                 "Exchange {} is bound to this queue, and found no matching binding for {} ({} \
                  discarded, {} returned), last {last} ago.",
                 quoted(name),
-                counted(counts.dropped + counts.returned, "message"),
+                counted(counts.dropped + counts.returned, "job"),
                 counts.dropped,
                 counts.returned,
             ),
@@ -174,5 +174,5 @@ fn unroutable(facts: &Facts<'_>, at: &UnroutableAt) -> Finding {
         .advice(format!(
             "Correct the publisher's routing key, or add a binding. {bindings} shows what exists."
         ))
-        .ends("Such messages reach no queue until a binding matches them.")
+        .ends("Such jobs reach no queue until a binding matches them.")
 }

@@ -22,7 +22,7 @@ pub(super) fn findings(facts: &Facts<'_>) -> Vec<Finding> {
         let consumers = counted(counts.active_consumers.into(), "consumer");
         let cause = format!("The queue is empty, and has {consumers}.");
         let draft = Draft::new("empty", Severity::Ok, cause);
-        findings.push(draft.ends("Delivery starts when a message is published."));
+        findings.push(draft.ends("Delivery starts when a job is published."));
     } else if counts.ready > facts.queue.oversized {
         findings.extend(delivery(facts));
     } else if counts.active_consumers == 0 && counts.depth > 0 {
@@ -89,7 +89,7 @@ fn no_consumer(facts: &Facts<'_>, severity: Severity) -> Option<Finding> {
     let finding = Draft::new("no_consumer", severity, "The queue has no consumer.")
         .object(ObjectKind::Queue, name)
         .advice(format!(
-            "Start the application that consumes from it. {peek} shows the messages and leaves \
+            "Start the application that consumes from it. {peek} shows the jobs and leaves \
              them in the queue."
         ))
         .ends("Delivery starts when a consumer subscribes.");
@@ -99,7 +99,7 @@ fn no_consumer(facts: &Facts<'_>, severity: Severity) -> Option<Finding> {
 fn delivering(facts: &Facts<'_>) -> Finding {
     let ready = grouped(facts.queue.consumers_ready.into());
     let all = counted(facts.queue.counts.active_consumers.into(), "consumer");
-    let cause = format!("The queue is delivering: {ready} of {all} can take more messages.");
+    let cause = format!("The queue is delivering: {ready} of {all} can take more jobs.");
     Draft::new("delivering", Severity::Ok, cause).ends("No action is needed.")
 }
 
@@ -117,13 +117,13 @@ fn at_prefetch(facts: &Facts<'_>, consumer: &ConsumerInfo) -> Finding {
     let ends = match consumer.unacked {
         0 => "Delivery resumes when the consumer grants more credit.".to_owned(),
         _ => format!(
-            "Delivery resumes when the consumer settles a message.{}",
+            "Delivery resumes when the consumer settles a job.{}",
             ack_timeout(facts, consumer)
         ),
     };
     blocked(facts, "prefetch_limit", consumer, &limit)
         .advice(
-            "Check that the consumer acknowledges its messages. If it is only slow, raise its \
+            "Check that the consumer acknowledges its jobs. If it is only slow, raise its \
              prefetch or start more consumers.",
         )
         .ends(ends)
@@ -142,7 +142,7 @@ fn at_shared_prefetch(facts: &Facts<'_>, consumer: &ConsumerInfo) -> Finding {
              consumer a {scope} of its own."
         ))
         .ends(format!(
-            "Delivery resumes when any consumer on that {scope} settles a message.{}",
+            "Delivery resumes when any consumer on that {scope} settles a job.{}",
             ack_timeout(facts, consumer)
         ))
 }
@@ -158,10 +158,10 @@ fn not_reading(facts: &Facts<'_>, consumer: &ConsumerInfo) -> Finding {
 
 /// Also applies to a queue without subscriptions, whose clients get or pop messages.
 fn at_unacked_share(facts: &Facts<'_>) -> Finding {
-    let held = counted(facts.queue.counts.in_flight, "message");
+    let held = counted(facts.queue.counts.in_flight, "job");
     let mut cause = format!(
         "The queue has {held} in flight, which is its share of memory.limit. Only consumers that \
-         hold few messages may receive more."
+         hold few jobs may receive more."
     );
     let all = facts.details().consumers.iter();
     let most = all.filter(|it| it.unacked > 0).max_by_key(|it| it.unacked);
@@ -177,18 +177,18 @@ fn at_unacked_share(facts: &Facts<'_>) -> Finding {
     };
     let timeout = most.map(|it| ack_timeout(facts, it)).unwrap_or_default();
     draft
-        .advice("Check that the consumers acknowledge their messages, and set a prefetch limit.")
+        .advice("Check that the consumers acknowledge their jobs, and set a prefetch limit.")
         .ends_at(
             most.and_then(ack_deadline)
                 .or(facts.queue.next_lease_end_at),
         )
         .ends(format!(
-            "Delivery resumes when messages are settled or their leases end.{timeout}"
+            "Delivery resumes when jobs are settled or their leases end.{timeout}"
         ))
 }
 
 fn waits_for_memory(facts: &Facts<'_>, consumer: &ConsumerInfo) -> Finding {
-    let state = "waits for memory for the next message, because clients have not yet read other \
+    let state = "waits for memory for the next job, because clients have not yet read other \
                  large deliveries";
     blocked(facts, "outbound_memory", consumer, state)
         .advice("Look for consumers in the state not_reading, or raise memory.limit.")
@@ -204,7 +204,7 @@ fn blocked(facts: &Facts<'_>, code: &str, consumer: &ConsumerInfo, state: &str) 
         let least = if consumer.is_partial { "at least " } else { "" };
         cause.push_str(&format!(
             " It has {least}{} in flight; the oldest is {}, delivered {} ago.",
-            counted(consumer.unacked.into(), "message"),
+            counted(consumer.unacked.into(), "job"),
             oldest.id,
             rough(age_ms),
         ));
@@ -212,7 +212,7 @@ fn blocked(facts: &Facts<'_>, code: &str, consumer: &ConsumerInfo, state: &str) 
     if let all @ 2.. = facts.queue.counts.active_consumers {
         let all = grouped(all.into());
         cause.push_str(&format!(
-            " None of the queue's {all} consumers can take a message."
+            " None of the queue's {all} consumers can take a job."
         ));
     }
     Draft::new(code, severity_of_age(age_ms), cause)
@@ -236,7 +236,7 @@ fn ack_deadline(consumer: &ConsumerInfo) -> Option<Millis> {
 pub(super) fn ack_timeout(facts: &Facts<'_>, consumer: &ConsumerInfo) -> String {
     ack_deadline(consumer).map_or_else(String::new, |at| {
         let when = facts.when(at);
-        format!(" Otherwise the broker cancels the consumer and requeues its messages {when}.")
+        format!(" Otherwise the broker cancels the consumer and requeues its jobs {when}.")
     })
 }
 
@@ -254,27 +254,27 @@ pub(super) fn standby(facts: &Facts<'_>) -> Option<Finding> {
         "The queue has {count} on standby, such as {}.",
         quoted(&waiting.tag)
     );
-    let settled = "A standby consumer becomes active when those messages are settled or requeued.";
+    let settled = "A standby consumer becomes active when those jobs are settled or requeued.";
     let Some(active) = active else {
-        let cause = format!("The last single active consumer left messages in flight. {waiting}");
+        let cause = format!("The last single active consumer left jobs in flight. {waiting}");
         let draft = Draft::new("consumer_handover", Severity::Warning, cause);
         return Some(draft.ends_at(facts.queue.next_lease_end_at).ends(settled));
     };
     let name = identity(facts, active);
     let finding = if is_serving {
-        let cause = format!("Only the single active consumer {name} receives messages. {waiting}");
+        let cause = format!("Only the single active consumer {name} receives jobs. {waiting}");
         Draft::new("single_active_consumer", Severity::Info, cause)
             .object(ObjectKind::Consumer, &active.tag)
             .ends("A standby consumer takes over when the active one is cancelled or disconnects.")
     } else {
-        let held = counted(active.unacked.into(), "message");
+        let held = counted(active.unacked.into(), "job");
         let cause = format!(
             "The single active consumer {name} was cancelled and still has {held} in flight. \
              {waiting}"
         );
         Draft::new("consumer_handover", Severity::Warning, cause)
             .object(ObjectKind::Consumer, &active.tag)
-            .advice("Have that client settle its messages or close its channel.")
+            .advice("Have that client settle its jobs or close its channel.")
             .ends(settled)
     };
     Some(finding)
@@ -290,7 +290,7 @@ fn in_flight(facts: &Facts<'_>) -> Option<Finding> {
     finding.severity = severity_of_age(age_ms);
     finding.cause = format!(
         "Consumers hold {}, the oldest for {}. {}",
-        counted(facts.queue.counts.in_flight, "message"),
+        counted(facts.queue.counts.in_flight, "job"),
         rough(age_ms),
         finding.cause
     );

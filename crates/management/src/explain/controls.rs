@@ -17,7 +17,7 @@ use crate::collections;
 /// Fairness keys with a finding of their own.
 const KEYS_MAX: usize = 5;
 pub(super) const LIMIT_ENDS: &str =
-    "Delivery resumes when messages in flight are settled or their leases end.";
+    "Delivery resumes when jobs in flight are settled or their leases end.";
 
 pub(super) fn findings(facts: &Facts<'_>) -> Vec<Finding> {
     let mut keys: Vec<_> = facts.state().stopped_keys().collect();
@@ -27,7 +27,7 @@ pub(super) fn findings(facts: &Facts<'_>) -> Vec<Finding> {
     let of_keys = keys.iter().take(KEYS_MAX).map(|it| of_key(facts, it));
     let mut all: Vec<_> = of_queue(facts).into_iter().chain(of_keys).collect();
     if let Some(last) = all.last_mut().filter(|_| keys.len() > KEYS_MAX) {
-        let more = counted((keys.len() - KEYS_MAX) as u64, "more key");
+        let more = counted((keys.len() - KEYS_MAX) as u64, "more tenant");
         last.cause
             .push_str(&format!(" A pause or limit stops at least {more}."));
     }
@@ -65,7 +65,7 @@ pub(super) fn of_queue(facts: &Facts<'_>) -> Option<Finding> {
     let max = report
         .max_in_flight
         .filter(|it| report.held > 0 && report.in_flight >= u64::from(*it))?;
-    let (max, held) = (grouped(max.into()), counted(report.held, "message"));
+    let (max, held) = (grouped(max.into()), counted(report.held, "job"));
     let cause = format!("The queue has reached its max-in-flight of {max}, with {held} ready.");
     Some(at_setting(facts, Setting::MaxInFlight, cause).ends(LIMIT_ENDS))
 }
@@ -75,10 +75,10 @@ fn of_key(facts: &Facts<'_>, key: &KeyReport) -> Finding {
         return finding;
     }
     let cause = format!(
-        "Fairness key {} has reached its limit of {} in flight, with {} waiting.",
+        "Tenant {} has reached its limit of {} in flight, with {} waiting.",
         quoted(&key.key),
         grouped(key.max_in_flight.unwrap_or_default().into()),
-        counted(key.waiting, "message"),
+        counted(key.waiting, "job"),
     );
     let mut draft = at_setting(facts, Setting::MaxInFlightPerKey, cause);
     if key.limit == key.max_in_flight {
@@ -86,7 +86,7 @@ fn of_key(facts: &Facts<'_>, key: &KeyReport) -> Finding {
         let command = facts
             .commands()
             .queue("queue limit", &[&facts.queue.name, "none"], &flags);
-        draft = draft.advice(format!("{command} removes the key's own limit."));
+        draft = draft.advice(format!("{command} removes the tenant's own limit."));
     }
     draft
         .object(ObjectKind::FairnessKey, &key.key)
@@ -101,7 +101,7 @@ fn of_unlisted_keys(facts: &Facts<'_>) -> Option<Finding> {
         && listed < report.in_flight
         && of_queue(facts).is_none();
     let max = grouped(report.max_key_in_flight.filter(|_| applies)?.into());
-    let cause = format!("Some fairness keys have reached the max-in-flight-per-key of {max}.");
+    let cause = format!("Some tenants have reached the max-in-flight-per-key of {max}.");
     Some(at_setting(facts, Setting::MaxInFlightPerKey, cause).ends(LIMIT_ENDS))
 }
 
@@ -132,7 +132,7 @@ fn paused(facts: &Facts<'_>, key: Option<&KeyReport>) -> Option<Finding> {
         key_or(found.key, "The queue"),
         rough(found.pause.elapsed_ms),
     );
-    let waiting = counted(found.waiting, "message");
+    let waiting = counted(found.waiting, "job");
     let cause = format!("{subject} was paused {age} ago, and has {waiting} waiting.");
     let flags = key_flag(found.key);
     let command = facts.commands().queue("queue resume", &[name], &flags);

@@ -27,8 +27,8 @@ pub(crate) struct CooldownText<'a> {
 impl CooldownText<'_> {
     pub(crate) fn cause(&self) -> String {
         let subject = match self.key {
-            "" => "The messages without a fairness key are".to_owned(),
-            key => format!("Fairness key {} is", quoted(key)),
+            "" => "The jobs without a tenant are".to_owned(),
+            key => format!("Tenant {} is", quoted(key)),
         };
         let reason = match self.cooldown.needs_trial {
             true => format!(
@@ -47,7 +47,9 @@ impl CooldownText<'_> {
 
     pub(crate) fn ends(&self) -> String {
         match (self.cooldown.remaining_ms, self.cooldown.needs_trial) {
-            (0, _) => "The key gets one delivery as a trial, and its ack ends the cooldown.".into(),
+            (0, _) => {
+                "The tenant gets one delivery as a trial, and its ack ends the cooldown.".into()
+            }
             (ms, true) => format!("The next trial starts in {}.", rough(ms)),
             (ms, false) => format!("Delivery resumes in {}.", rough(ms)),
         }
@@ -79,7 +81,7 @@ pub(super) fn findings(facts: &Facts<'_>) -> Vec<Finding> {
         .cooling_keys
         .saturating_sub(all.len() as u64);
     if let Some(last) = all.last_mut().filter(|_| more > 0) {
-        let more = counted(more, "more key");
+        let more = counted(more, "more tenant");
         last.cause.push_str(&format!(" A cooldown stops {more}."));
     }
     all
@@ -99,9 +101,9 @@ fn describe(facts: &Facts<'_>, found: &Cooldown) -> Finding {
         cooldown: &cooldown,
     };
     let cause = format!(
-        "{} The key has {}.",
+        "{} The tenant has {}.",
         text.cause(),
-        counted(found.messages, "message")
+        counted(found.messages, "job")
     );
     Draft::new("cooling_down", Severity::Warning, cause)
         .object(ObjectKind::FairnessKey, &found.key)

@@ -77,7 +77,7 @@ pub(super) fn findings(facts: &Facts<'_>) -> Vec<Finding> {
     findings.extend(dropped(facts));
     match &details.dead_letter_queue {
         Some((name, count @ 1..)) if facts.visibility.can_see(name) => {
-            let count = counted(*count, "message");
+            let count = counted(*count, "job");
             let cause = format!("The dead-letter queue {} holds {count}.", quoted(name));
             findings.push(stored(facts, name, cause));
         }
@@ -110,7 +110,7 @@ pub(super) fn stored(facts: &Facts<'_>, queue: &str, mut cause: String) -> Findi
         let source = source.filter(|it| facts.visibility.can_see(it));
         let source = source.map(|it| format!(" from queue {}", quoted(it)));
         let (source, why) = (source.unwrap_or_default(), because(it.reason));
-        cause.push_str(&format!(" Message {id} was dead-lettered{source} {why}."));
+        cause.push_str(&format!(" Job {id} was dead-lettered{source} {why}."));
         // An error often quotes the payload.
         cause.push_str(&match &it.error {
             Some(error) if facts.visibility.can_read(queue) => {
@@ -125,7 +125,7 @@ pub(super) fn stored(facts: &Facts<'_>, queue: &str, mut cause: String) -> Findi
     Draft::new("dead_letters", severity, cause)
         .object(ObjectKind::Queue, queue)
         .advice(format!(
-            "{peek} shows each message with its reason. Once the cause is fixed, {redrive} shows \
+            "{peek} shows each job with its reason. Once the cause is fixed, {redrive} shows \
              what a redrive would move back."
         ))
         .ends(STORED_ENDS)
@@ -143,16 +143,16 @@ fn redrive(facts: &Facts<'_>) -> Option<Finding> {
         "A redrive of {} is running: it has examined {} of {}, and moved {}.",
         quoted(&task.queue),
         grouped(task.examined),
-        counted(task.total, "message"),
+        counted(task.total, "job"),
         grouped(task.moved),
     );
     let cancel = redrive_command(facts, &task.queue, "--cancel");
     let finding = Draft::new("redrive", Severity::Info, cause)
         .object(ObjectKind::Redrive, &task.id)
         .advice(format!(
-            "{cancel} stops it, and leaves the remaining messages in their queue."
+            "{cancel} stops it, and leaves the remaining jobs in their queue."
         ))
-        .ends("It ends when it has examined those messages or reached its count.");
+        .ends("It ends when it has examined those jobs or reached its count.");
     Some(finding)
 }
 
@@ -186,7 +186,7 @@ fn dropped(facts: &Facts<'_>) -> Option<Finding> {
     );
     let draft = Draft::new("dead_letters_dropped", Severity::Warning, cause);
     let finding = with_problem(facts, draft, details.last_dead_letter_drop)
-        .ends("Those messages are lost, and so are later ones until the cause is fixed.");
+        .ends("Those jobs are lost, and so are later ones until the cause is fixed.");
     (count > 0).then_some(finding)
 }
 
@@ -200,7 +200,7 @@ fn with_problem(facts: &Facts<'_>, draft: Draft, problem: Option<DeadLetterProbl
         (Target::Hidden, Some(_)) => "Ask an administrator to check the target queue.".to_owned(),
         (Target::Queue(name), Some(DeadLetterProblem::Refused)) => format!(
             "That queue is full or refuses them, and {} shows why. Redrive or consume its \
-             messages, or raise its limit.",
+             jobs, or raise its limit.",
             commands.queue("queue explain", &[name], "")
         ),
         (Target::Queue(name), Some(DeadLetterProblem::NoRoute)) => format!(
@@ -224,7 +224,7 @@ fn sent(facts: &Facts<'_>) -> Option<Finding> {
         Target::of(facts).filter(|_| count > 0 && details.dead_letter_exchange.is_some())?;
     let cause = format!(
         "Since the broker started, the queue has sent {} to the dead-letter {}, the last one {}.",
-        counted(count, "message"),
+        counted(count, "job"),
         target.describe(),
         because(details.last_dead_letter_reason?)
     );
@@ -234,7 +234,7 @@ fn sent(facts: &Facts<'_>) -> Option<Finding> {
         Target::Queue(name) => {
             let peek = facts.commands().queue("queue peek", &[name], "");
             draft
-                .advice(format!("{peek} shows each message with its reason."))
+                .advice(format!("{peek} shows each job with its reason."))
                 .ends("The dead letters stay in that queue.")
         }
         Target::Exchange(name) => {

@@ -6,7 +6,7 @@ use tanda_text::{counted, durations::exact, grouped};
 
 use super::{Draft, Facts, history, text::quoted};
 
-const PACING_ADVICE: &str = "The broker paces the retries of a message that Fila or Amaquet \
+const PACING_ADVICE: &str = "The broker paces the retries of a job that Fila or Amaquet \
     consumers keep failing. The setting `retry-backoff` sets the delays, and `max-attempts` \
     ends the retries.";
 
@@ -39,7 +39,7 @@ pub(super) fn of_message(
             format!("has failed {times} and waits for its retry"),
         )
     } else if let Some(ms) = debounce_ms {
-        let state = "and a later message of its ordering group can replace it";
+        let state = "and a later job of its ordering group can replace it";
         (
             "debouncing",
             format!("waits for the debounce of {}, {state}", exact(ms)),
@@ -57,7 +57,7 @@ pub(super) fn of_message(
             format!("was published with a delay{header}{postponed}"),
         )
     };
-    Draft::new(code, Severity::Info, format!("Message {id} {state}."))
+    Draft::new(code, Severity::Info, format!("Job {id} {state}."))
         .object(ObjectKind::Message, id)
         .ends_at(Some(due_at))
         .ends(format!("It is due {}.", facts.when(due_at)))
@@ -69,11 +69,11 @@ fn debouncing(facts: &Facts<'_>) -> Option<Finding> {
         0 => (
             counts.behind,
             String::new(),
-            "Each group delivers its latest message next.".into(),
+            "Each group delivers its latest job next.".into(),
         ),
         _ => {
             let max = exact(number(facts, Setting::DebounceMax)?.max(wait_ms));
-            let ends = format!("A group is due at most {max} after its first replaced message.");
+            let ends = format!("A group is due at most {max} after its first replaced job.");
             (
                 counts.behind + counts.delayed,
                 format!("waits {}, and ", exact(wait_ms)),
@@ -82,9 +82,9 @@ fn debouncing(facts: &Facts<'_>) -> Option<Finding> {
         }
     };
     let cause = format!(
-        "Debounce is on, with {} waiting. A new message {wait}replaces the waiting one of its \
+        "Debounce is on, with {} waiting. A new job {wait}replaces the waiting one of its \
          ordering group.",
-        counted(waiting, "message")
+        counted(waiting, "job")
     );
     let draft = Draft::new("debouncing", Severity::Info, cause);
     (waiting > 0).then(|| draft.ends(ends))
@@ -100,7 +100,7 @@ fn delayed(facts: &Facts<'_>) -> Option<Finding> {
         (facts.work.stats.postponed > 0).then(|| ", a postponement".to_owned()),
     ];
     let others: String = others.into_iter().flatten().collect();
-    let count = counted(count, "message");
+    let count = counted(count, "job");
     let mut cause = format!("A publisher's delay{others} or a retry backoff holds back {count}.");
     if let retrying @ 1.. = facts.jobs.outcomes.retrying {
         cause.push_str(&format!(
@@ -121,7 +121,7 @@ fn delayed(facts: &Facts<'_>) -> Option<Finding> {
 fn invalid_due_headers(facts: &Facts<'_>) -> Option<Finding> {
     let count = Some(facts.work.stats.invalid_due_headers).filter(|it| *it > 0)?;
     let cause = format!(
-        "The header {} had an invalid time in {} of the messages, which were not delayed.",
+        "The header {} had an invalid time in {} of the jobs, which were not delayed.",
         quoted(facts.text(Setting::DueHeader)?),
         grouped(count)
     );

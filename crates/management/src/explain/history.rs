@@ -14,7 +14,7 @@ pub(super) fn departure(facts: &Facts<'_>) -> String {
     match events(facts).last().map(|it| (it.kind, utc(it.at.0))) {
         Some((EventKind::Cancelled, time)) => format!("It was cancelled at {time}."),
         Some((EventKind::Replaced, time)) => {
-            format!("A later message of its ordering group replaced it at {time}.")
+            format!("A later job of its ordering group replaced it at {time}.")
         }
         Some(_) | None => {
             "It was acknowledged, expired, removed or moved, or was never in this queue.".to_owned()
@@ -57,7 +57,7 @@ pub(super) fn last_failure(facts: &Facts<'_>, id: MessageId) -> Option<Finding> 
         .queue("message show", &[&facts.queue.name, &id.to_string()], "");
     let finding = Draft::new("last_failure", Severity::Info, cause)
         .object(ObjectKind::Message, id)
-        .advice(format!("{command} shows the message's history."))
+        .advice(format!("{command} shows the job's history."))
         .ends(format!("That attempt ended at {}.", utc(event.at.0)));
     Some(finding)
 }

@@ -86,9 +86,7 @@ impl JobBatchText<'_> {
     }
 
     fn name(&self) -> String {
-        let owner = self
-            .key()
-            .map(|it| format!(" of fairness key {}", quoted(it)));
+        let owner = self.key().map(|it| format!(" of tenant {}", quoted(it)));
         quoted(&self.batch.name) + &owner.unwrap_or_default()
     }
 

@@ -28,21 +28,21 @@ impl KeyText<'_> {
             |it| format!("throttle {}", quoted(it)),
         );
         let (key, effect) = match it.key {
-            KeyUse::Fairness => ("fairness-key".to_owned(), "all tenants share one key"),
-            KeyUse::Ordering => ("ordering-key".to_owned(), "no message is ordered"),
+            KeyUse::Fairness => ("tenant-header".to_owned(), "all jobs count as one tenant"),
+            KeyUse::Ordering => ("ordering-key".to_owned(), "no job is ordered"),
             KeyUse::Dedup => ("dedup-key".to_owned(), "no duplicate is detected"),
             KeyUse::Throttle(_) => (
                 format!("the key of {of_throttle}"),
                 "no key has its own limit",
             ),
         };
-        let messages = counted(it.messages, "message");
+        let messages = counted(it.messages, "job");
         let [show, peek] = ["queue show", "queue peek"].map(|it| self.command(it, None, ""));
         (
             format!("None of {messages} has had a value for {key}, so {effect}."),
             format!(
                 "Correct the key or the publisher. {show} shows the settings, and {peek} the \
-                 messages' headers."
+                 jobs' headers."
             ),
         )
     }
@@ -71,11 +71,11 @@ impl KeyText<'_> {
     }
 
     pub(crate) fn outranked(&self, key: Option<&str>, messages: u64) -> (String, String) {
-        let (tenant, messages) = (tenant(key), counted(messages, "message"));
+        let (tenant, messages) = (tenant(key), counted(messages, "job"));
         let update = self.command("queue update", None, " --priority-scope key");
         (
-            format!("Other keys' higher priorities keep the {messages} of {tenant} waiting."),
-            format!("{update} applies priorities only within each fairness key."),
+            format!("Other tenants' higher priorities keep the {messages} of {tenant} waiting."),
+            format!("{update} applies priorities only within each tenant."),
         )
     }
 
@@ -88,9 +88,9 @@ impl KeyText<'_> {
 /// `None` is a key that the caller may not see.
 fn tenant(key: Option<&str>) -> String {
     match key {
-        None => "one fairness key".to_owned(),
-        Some("") => "the empty fairness key".to_owned(),
-        Some(key) => format!("fairness key {}", quoted(key)),
+        None => "one tenant".to_owned(),
+        Some("") => "the jobs without a tenant".to_owned(),
+        Some(key) => format!("tenant {}", quoted(key)),
     }
 }
 
@@ -103,12 +103,12 @@ pub(super) fn findings(facts: &Facts<'_>) -> Vec<Finding> {
     };
     let unmatched = jobs.outcomes.unmatched_key.as_ref().map(|it| {
         let sentences = text.unmatched(it, it.key.throttle());
-        let ends = "The finding ends when a message has the key, or the key changes.";
+        let ends = "The finding ends when a job has the key, or the key changes.";
         finding("unmatched_key", Severity::Warning, sentences, ends)
     });
     let unused = DedupNeed::of(facts.settings, facts.is_replicated).map(|need| {
         let advice = match need {
-            DedupNeed::Durability => "Use a durable queue, and publish persistent messages.",
+            DedupNeed::Durability => "Use a durable queue, and publish persistent jobs.",
             DedupNeed::Script => "Set on-enqueue, or take the key from a header.",
         };
         let sentences = (format!("The queue {}.", need.problem()), advice.to_owned());
@@ -124,12 +124,12 @@ pub(super) fn findings(facts: &Facts<'_>) -> Vec<Finding> {
         .filter(|it| it.1.failures >= STREAK_MIN)
         .map(|(key, it)| {
             let sentences = text.failing(Some(key), it.failures, Some(&it.message.to_string()));
-            let ends = "The finding ends when a job of the key succeeds.";
+            let ends = "The finding ends when a job of the tenant succeeds.";
             finding("failing_tenant", Severity::Warning, sentences, ends)
         });
     let outranked = jobs.outranked.as_ref().map(|it| {
         let sentences = text.outranked(Some(&it.key), it.messages);
-        let ends = "The key is served when no message of a higher priority is ready.";
+        let ends = "The tenant is served when no job of a higher priority is ready.";
         finding("outranked", Severity::Info, sentences, ends)
     });
     [unused, unmatched, failing, outranked]

@@ -87,7 +87,7 @@ impl LossText<'_> {
             Loss::DeadLetteredExpired => ("dead-lettered", "their TTL ended"),
             Loss::DeadLetteredOverflowed => ("dead-lettered", "it was full"),
         };
-        let count = counted(count, "message");
+        let count = counted(count, "job");
         format!("The queue has {verb} {count}, because {why}.")
     }
 
@@ -96,13 +96,13 @@ impl LossText<'_> {
         let explain = command("queue explain", "");
         let remedy = match self.loss {
             Loss::Expired | Loss::DeadLetteredExpired => {
-                "Start more consumers, or raise message-ttl or the messages' own TTL.".to_owned()
+                "Start more consumers, or raise message-ttl or the jobs' own TTL.".to_owned()
             }
             Loss::Overflowed | Loss::DeadLetteredOverflowed => {
                 "Start more consumers, or raise max-length or max-length-bytes.".to_owned()
             }
             Loss::Rejected => {
-                "Fix the consumer, and set dead-letter-queue to keep such messages.".to_owned()
+                "Fix the consumer, and set dead-letter-queue to keep such jobs.".to_owned()
             }
             Loss::Unrouted => {
                 format!("Create, bind or empty the dead-letter target. {explain} names it.")
@@ -128,7 +128,7 @@ impl LossText<'_> {
                 "Start more consumers, or raise max-length or max-length-bytes.",
             ),
             Some(E::Limited(Limit::KeyLength(..))) => (
-                "their fairness key was at its length limit",
+                "their tenant was at its length limit",
                 "Start more consumers, or raise max-length-per-key.",
             ),
             Some(E::Limited(Limit::StoredBytes(_))) => (
@@ -136,7 +136,7 @@ impl LossText<'_> {
                 "Start more consumers, or raise the quota's max-stored-bytes.",
             ),
             Some(E::Limited(Limit::KeyJobBatches)) => (
-                "their fairness key had too many unfinished batches",
+                "their tenant had too many unfinished batches",
                 "Have the application close or cancel its batches.",
             ),
             Some(E::Limited(_)) => (
@@ -157,7 +157,7 @@ impl LossText<'_> {
             ),
             Some(E::TooLarge) => (
                 "they were too large",
-                "Send smaller messages, or raise limits.max_message.",
+                "Send smaller jobs, or raise limits.max_message.",
             ),
             Some(E::Storage) => ("the disk was full or had failed", "Check the disk."),
             _ => ("it could not accept them", "Check the publishers' errors."),
@@ -187,7 +187,7 @@ pub(super) fn findings(facts: &Facts<'_>) -> Vec<Finding> {
                 Draft::new("dropped", Severity::Warning, text.cause(count)).advice(text.advice())
             }
         };
-        let arrived = counted(outcomes.ledger.arrived, "message");
+        let arrived = counted(outcomes.ledger.arrived, "job");
         let ends = format!("The count covers the queue's whole life, with {arrived} in all.");
         Some(draft.object(ObjectKind::Queue, text.queue).ends(ends))
     };

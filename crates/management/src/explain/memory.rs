@@ -17,7 +17,7 @@ const BATCHES_ADVICE: &str = "Close each batch after its last job, lower batch-r
                               raise memory.limit.";
 /// The least memory of a batch. The engine counts it as that of messages.
 const BATCH_BYTES: u64 = 300;
-const KEYS_END: &str = "A key expires one deduplication window after its message has left the \
+const KEYS_END: &str = "A deduplication key expires one dedup-window after its job has left the \
                         queue. A purge does not remove it.";
 
 pub(super) fn findings(facts: &Facts<'_>) -> Vec<Finding> {
@@ -128,7 +128,7 @@ fn keys_of_empty_queue(facts: &Facts<'_>) -> Option<String> {
     (is_empty && memory.dedup_keys > memory.dead_letters).then(|| {
         let keys = counted(counts.remembered_keys, "deduplication key");
         format!(
-            "The queue holds no messages, only {keys} ({}).",
+            "The queue holds no jobs, only {keys} ({}).",
             Size(memory.dedup_keys)
         )
     })
@@ -143,20 +143,20 @@ struct MemoryCategory {
 fn parts(memory: QueueMemory) -> [MemoryCategory; 5] {
     [
         (
-            "messages",
+            "jobs",
             memory.messages,
             "Start more consumers, or raise memory.limit.",
         ),
         ("deduplication keys", memory.dedup_keys, KEYS_ADVICE),
         (
-            "throttled messages",
+            "throttled jobs",
             memory.throttled,
             "Raise the throttle's limit, or raise memory.limit.",
         ),
         (
-            "messages in flight",
+            "jobs in flight",
             memory.unacknowledged,
-            "Check that the consumers acknowledge their messages, and set a prefetch limit.",
+            "Check that the consumers acknowledge their jobs, and set a prefetch limit.",
         ),
         (
             "the dead-letter queue",

@@ -78,13 +78,12 @@ fn waiting_key<'a>(facts: &Facts<'a>) -> Option<&'a str> {
     waits.then_some(&message.fairness_key)
 }
 
-const STOPPED: &str =
-    "is waiting for order after a parked message, whose ordering group is unknown";
+const STOPPED: &str = "is waiting for order after a parked job, whose ordering group is unknown";
 
 /// Where a message is.
 pub(super) fn state(facts: &Facts<'_>, id: MessageId, status: &MessageStatus) -> Finding {
     let draft = |code: &str, state: &str| {
-        let cause = format!("Message {id} {state}.");
+        let cause = format!("Job {id} {state}.");
         Draft::new(code, Severity::Info, cause).object(ObjectKind::Message, id)
     };
     let holder = || facts.state().holder(status);
@@ -94,7 +93,7 @@ pub(super) fn state(facts: &Facts<'_>, id: MessageId, status: &MessageStatus) ->
         }
         MessageStatus::Ready {
             is_oversized: true, ..
-        } => waiting::oversized(format!("Message {id} exceeds"), Some(id)),
+        } => waiting::oversized(format!("Job {id} exceeds"), Some(id)),
         MessageStatus::Ready {
             fairness_key: key,
             ahead_in_key,
@@ -106,11 +105,11 @@ pub(super) fn state(facts: &Facts<'_>, id: MessageId, status: &MessageStatus) ->
         }
         MessageStatus::Throttled {
             throttle, bucket, ..
-        } => waiting::throttled(facts, &format!("message {id}"), throttle, bucket),
+        } => waiting::throttled(facts, &format!("job {id}"), throttle, bucket),
         MessageStatus::Behind { head, head_place } => {
             let group = facts.details().groups.iter().find(|it| it.head == *head);
             let head = state(facts, *head, head_place);
-            waiting::behind(facts, &format!("message {id}"), group, head)
+            waiting::behind(facts, &format!("job {id}"), group, head)
         }
         MessageStatus::Leased {
             expires_at,
@@ -124,7 +123,7 @@ pub(super) fn state(facts: &Facts<'_>, id: MessageId, status: &MessageStatus) ->
             ..
         } => {
             let tries = counted((*tries).into(), "time");
-            let cause = format!("Message {id} is parked: on_enqueue failed on it {tries}.");
+            let cause = format!("Job {id} is parked: on_enqueue failed on it {tries}.");
             parked(facts, &cause, error.as_deref(), *next_try_at)
         }
         MessageStatus::Stopped {
@@ -132,7 +131,7 @@ pub(super) fn state(facts: &Facts<'_>, id: MessageId, status: &MessageStatus) ->
             place,
         } => {
             let mut first = state(facts, *first_unclassified, place);
-            first.cause = format!("Message {id} {STOPPED}. {}", first.cause);
+            first.cause = format!("Job {id} {STOPPED}. {}", first.cause);
             first
         }
         MessageStatus::Deciding { attempts } => {
@@ -143,7 +142,7 @@ pub(super) fn state(facts: &Facts<'_>, id: MessageId, status: &MessageStatus) ->
         MessageStatus::Redriving => draft("redrive", "is held by a redrive")
             .ends("It is moved or released before the redrive ends."),
         MessageStatus::DeadLettering { reason } => {
-            dead_letters::unsent(facts, &format!("message {id} ({reason})"))
+            dead_letters::unsent(facts, &format!("job {id} ({reason})"))
         }
         MessageStatus::DeadLettered { queue } => dead_lettered(facts, id, queue),
     }
@@ -151,35 +150,32 @@ pub(super) fn state(facts: &Facts<'_>, id: MessageId, status: &MessageStatus) ->
 
 fn dead_lettered(facts: &Facts<'_>, id: MessageId, queue: &str) -> Finding {
     if !facts.visibility.can_see(queue) {
-        let cause = format!("Message {id} is in a dead-letter queue that you may not see.");
+        let cause = format!("Job {id} is in a dead-letter queue that you may not see.");
         let draft = Draft::new("dead_letters", Severity::Warning, cause);
         return draft.ends(dead_letters::STORED_ENDS);
     }
     let name = quoted(queue);
-    let cause = format!("Message {id} is in the dead-letter queue {name}.");
+    let cause = format!("Job {id} is in the dead-letter queue {name}.");
     dead_letters::stored(facts, queue, cause)
 }
 
 fn turn(facts: &Facts<'_>) -> &'static str {
     match facts.text(Setting::PriorityScope) {
-        Some("key") => "It is delivered in its key's turn, within which its priority applies.",
+        Some("key") => "It is delivered in its tenant's turn, within which its priority applies.",
         Some(_) | None => "It is delivered in its turn, when a consumer can take it.",
     }
 }
 
 fn ready(fairness_key: &str, ahead: u64, keys: u64) -> String {
     let lane = match fairness_key {
-        "" => "without a fairness key".to_owned(),
-        key => format!("of fairness key {}", quoted(key)),
+        "" => "without a tenant".to_owned(),
+        key => format!("of tenant {}", quoted(key)),
     };
     let turns = match keys {
         0 | 1 => String::new(),
-        keys => format!("; {} fairness keys take turns", grouped(keys)),
+        keys => format!("; {} tenants take turns", grouped(keys)),
     };
-    format!(
-        "is ready, after {} {lane}{turns}",
-        counted(ahead, "message")
-    )
+    format!("is ready, after {} {lane}{turns}", counted(ahead, "job"))
 }
 
 fn leased(
@@ -201,13 +197,13 @@ fn leased(
             facts.when(at)
         ),
         None => format!(
-            "The message stays there until the consumer settles it or disconnects.{}",
+            "The job stays there until the consumer settles it or disconnects.{}",
             holder
                 .map(|it| consumers::ack_timeout(facts, it))
                 .unwrap_or_default()
         ),
     };
-    let cause = format!("Message {id} is in flight to {name}, on attempt {attempt}.");
+    let cause = format!("Job {id} is in flight to {name}, on attempt {attempt}.");
     let draft = Draft::new("in_flight", Severity::Info, cause).ends_at(expires_at);
     match holder {
         Some(holder) => draft.object(ObjectKind::Consumer, &holder.tag).ends(ends),

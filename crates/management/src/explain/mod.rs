@@ -137,7 +137,7 @@ pub(crate) fn summary(queue: &QueueExplanation) -> String {
         (counts.throttled, "throttled"),
         (counts.behind, "waiting for order"),
         (counts.unclassified, "parked"),
-        (counts.stopped, "waiting for order after a parked message"),
+        (counts.stopped, "waiting for order after a parked job"),
         (counts.dead_lettering, "being dead-lettered"),
     ];
     let states = states.into_iter().filter(|(count, _)| *count > 0);
@@ -145,7 +145,7 @@ pub(crate) fn summary(queue: &QueueExplanation) -> String {
     let states = states.collect::<Vec<_>>().join(", ");
     let colon = if states.is_empty() { "" } else { ": " };
     let total = counts.depth + counts.in_flight + counts.dead_lettering;
-    let (name, total) = (quoted(&queue.name), counted(total, "message"));
+    let (name, total) = (quoted(&queue.name), counted(total, "job"));
     format!("Queue {name} holds {total}{colon}{states}.")
 }
 

@@ -16,7 +16,7 @@ pub(super) fn findings(facts: &Facts<'_>) -> Vec<Finding> {
 fn quota(facts: &Facts<'_>, reached: &QuotaExceeded) -> Finding {
     let (subject, used, limit) = (&reached.subject, reached.used, grouped(reached.limit));
     let (cause, ends) = if reached.resource == Resource::PublishRate {
-        let used = counted(used, "message");
+        let used = counted(used, "job");
         (
             format!(
                 "The publishers of {subject} sent {used} in the last second, and its \
@@ -29,9 +29,9 @@ fn quota(facts: &Facts<'_>, reached: &QuotaExceeded) -> Finding {
         (
             format!(
                 "The queues of {subject} store {used}, and its max-stored-bytes is {limit}, so \
-                 this queue rejects new messages."
+                 this queue rejects new jobs."
             ),
-            "The queue has room again when consumers acknowledge messages of those queues.",
+            "The queue has room again when consumers acknowledge jobs of those queues.",
         )
     };
     Draft::new("quota_reached", Severity::Warning, cause)
@@ -42,14 +42,14 @@ fn quota(facts: &Facts<'_>, reached: &QuotaExceeded) -> Finding {
 
 fn key_limit(facts: &Facts<'_>, full: &FullKey) -> Finding {
     let cause = format!(
-        "Fairness key {} has {}, and max-length-per-key is {}, so the queue rejects new messages \
-         of this key.",
+        "Tenant {} has {}, and max-length-per-key is {}, so the queue rejects new jobs \
+         of this tenant.",
         quoted(&full.key),
-        counted(full.messages, "message"),
+        counted(full.messages, "job"),
         grouped(full.max)
     );
     Draft::new("key_limit", Severity::Warning, cause)
         .object(ObjectKind::Queue, &facts.queue.name)
         .advice("Start more consumers, or raise the limit.")
-        .ends("The key has room again when consumers acknowledge its messages.")
+        .ends("The tenant has room again when consumers acknowledge its jobs.")
 }

@@ -19,7 +19,7 @@ pub(super) fn finding(facts: &Facts<'_>) -> Option<Finding> {
     let finding = Draft::new("schedule_missed", Severity::Warning, cause)
         .object(ObjectKind::Queue, queue)
         .advice(advice)
-        .ends("The warning ends when the schedule stores a message, or is paused.");
+        .ends("The warning ends when the schedule stores a job, or is paused.");
     Some(finding)
 }
 
@@ -32,7 +32,7 @@ pub(crate) fn cause_and_advice(
 ) -> Option<(String, String)> {
     let (miss, name) = (report.progress.miss?, quoted(&report.name));
     let mut cause = format!(
-        "Schedule {name} did not store its message of {}: {}.",
+        "Schedule {name} did not store its job of {}: {}.",
         utc(miss.at.0),
         miss_text(report, miss.cause)
     );
@@ -43,14 +43,14 @@ pub(crate) fn cause_and_advice(
                 "The broker keeps trying. Make room in the queue.".to_owned()
             }
             Some(_) => "The broker keeps trying. Correct the schedule or the queue.".to_owned(),
-            None => format!("Once the queue accepts messages, {run} stores one now."),
+            None => format!("Once the queue accepts jobs, {run} stores one now."),
         },
         MissCause::Late => format!("{run} stores one now; a longer --catch-up allows more delay."),
         MissCause::Duplicate => "Look for an earlier job or dead letter with the same key. To run \
             every occurrence, give the schedule a key of its own, such as a header from \
             --id-header that the queue's dedup-key includes."
             .to_owned(),
-        MissCause::ClockReset => format!("Check the nodes' clocks. {run} stores a message now."),
+        MissCause::ClockReset => format!("Check the nodes' clocks. {run} stores a job now."),
     };
     if count > 1 {
         let more = counted(count - 1, "more schedule");
@@ -72,7 +72,7 @@ pub(crate) fn miss_text(report: &ScheduleReport, cause: MissCause) -> String {
     match (cause, &report.refusal) {
         (MissCause::Refused, Some(refusal)) => refusal_text(refusal).to_owned(),
         (MissCause::Refused, None) => {
-            format!("the queue refused the message for longer than the catch-up of {catch_up}")
+            format!("the queue refused the job for longer than the catch-up of {catch_up}")
         }
         (MissCause::Late, _) => {
             format!(
@@ -81,7 +81,7 @@ pub(crate) fn miss_text(report: &ScheduleReport, cause: MissCause) -> String {
             )
         }
         (MissCause::Duplicate, _) => {
-            "the queue's dedup-key made the message a duplicate of an earlier one".to_owned()
+            "the queue's dedup-key made the job a duplicate of an earlier one".to_owned()
         }
         (MissCause::ClockReset, _) => {
             "the clock was set back by more than 3 hours, so the schedule started again".to_owned()
@@ -92,12 +92,12 @@ pub(crate) fn miss_text(report: &ScheduleReport, cause: MissCause) -> String {
 pub(crate) fn refusal_text(Refusal { error, reasons }: &Refusal) -> &str {
     match *error {
         PublishError::Limited(limit) => reasons.of_limit(limit),
-        PublishError::QueueFull => "the queue is at its maximum length and rejects new messages",
+        PublishError::QueueFull => "the queue is at its maximum length and rejects new jobs",
         PublishError::Storage => "the broker is out of memory or storage",
-        PublishError::Overloaded => "too many messages wait for the queue's on_enqueue script",
+        PublishError::Overloaded => "too many jobs wait for the queue's on_enqueue script",
         PublishError::InvalidHeader => PublishError::INVALID_HEADER,
-        PublishError::OrderingKeyMissing => "the message lacks the queue's ordering key",
-        PublishError::TooLarge => "the message is too large",
+        PublishError::OrderingKeyMissing => "the job lacks the queue's ordering key",
+        PublishError::TooLarge => "the job is too large",
         PublishError::ScriptFailed => "the queue's on_enqueue script failed",
         PublishError::ScriptTimedOut => "the queue's on_enqueue script timed out",
         PublishError::QueueNotFound
@@ -107,6 +107,6 @@ pub(crate) fn refusal_text(Refusal { error, reasons }: &Refusal) -> &str {
         | PublishError::ExchangeInternal
         | PublishError::ExchangeNotTopic
         | PublishError::TooManyExchanges
-        | PublishError::RouteTooCostly => "the queue does not accept the message",
+        | PublishError::RouteTooCostly => "the queue does not accept the job",
     }
 }

@@ -119,7 +119,7 @@ impl TenantFindings<'_> {
             false => names.join(" or "),
         };
         let draft = self.waiting("throttled", self.backlog.throttled, &cause)?;
-        Some(draft.ends("Each message is delivered when its bucket has capacity."))
+        Some(draft.ends("Each job is delivered when its bucket has capacity."))
     }
 
     /// A lane does not count these states apart, so this names those that occur in the queue.
@@ -129,7 +129,7 @@ impl TenantFindings<'_> {
             (backlog.has_delayed, "a delay or retry"),
             (
                 backlog.has_behind,
-                "an earlier message of the same ordering group",
+                "an earlier job of the same ordering group",
             ),
             (backlog.has_parked, "the on-enqueue script"),
         ];
@@ -139,8 +139,8 @@ impl TenantFindings<'_> {
         }
         let draft = self.waiting("not_ready", backlog.not_ready, &causes.join(", or for "))?;
         let peek = self.command("queue peek", &key_flag(Some(self.key)));
-        let draft = draft.advice(format!("{peek} shows the state of each message."));
-        Some(draft.ends("Each message becomes ready when its wait ends."))
+        let draft = draft.advice(format!("{peek} shows the state of each job."));
+        Some(draft.ends("Each job becomes ready when its wait ends."))
     }
 
     fn settling(&self) -> Option<Finding> {
@@ -148,7 +148,7 @@ impl TenantFindings<'_> {
         let draft = self.waiting("settling", self.backlog.settling, cause)?;
         let explain = self.command("queue explain", "");
         let draft = draft.advice(format!("If this lasts, {explain} shows the cause."));
-        Some(draft.ends("The broker keeps each message until that step succeeds."))
+        Some(draft.ends("The broker keeps each job until that step succeeds."))
     }
 
     fn dead_letters(&self) -> Finding {
@@ -183,7 +183,7 @@ impl TenantFindings<'_> {
             let list = self.command("schedule list", &key_flag(Some(self.key)));
             self.draft("schedule_missed", Severity::Warning, cause)
                 .advice(format!("{list} lists its schedules."))
-                .ends("The warning ends when the schedule stores a message, or is paused.")
+                .ends("The warning ends when the schedule stores a job, or is paused.")
         })
     }
 
@@ -200,7 +200,7 @@ impl TenantFindings<'_> {
     }
 
     fn waiting(&self, code: &str, count: u64, cause: &str) -> Option<Draft> {
-        let messages = counted(count, "message");
+        let messages = counted(count, "job");
         let cause = format!("The tenant has {messages} waiting for {cause}.");
         (count > 0).then(|| self.draft(code, Severity::Info, cause))
     }

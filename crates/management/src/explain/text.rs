@@ -19,7 +19,7 @@ pub(crate) fn quoted(text: &str) -> String {
 pub(crate) fn key_or(key: Option<&str>, otherwise: &str) -> String {
     key.map_or_else(
         || otherwise.to_owned(),
-        |it| format!("Fairness key {}", quoted(it)),
+        |it| format!("Tenant {}", quoted(it)),
     )
 }
 
@@ -61,7 +61,7 @@ fn flag(name: &str, value: &str) -> String {
 
 /// The flag that selects a fairness key, if there is one.
 pub(crate) fn key_flag(key: Option<&str>) -> String {
-    key.map(|it| flag("fairness-key", it)).unwrap_or_default()
+    key.map(|it| flag("tenant", it)).unwrap_or_default()
 }
 
 /// Without this flag, a command about the dead letters in `queue` would prefer the queue's own.

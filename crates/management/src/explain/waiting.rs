@@ -26,7 +26,7 @@ pub(super) fn findings(facts: &Facts<'_>) -> Vec<Finding> {
         } else {
             "exceed"
         };
-        let subject = format!("{} {verb}", counted(queue.oversized, "message"));
+        let subject = format!("{} {verb}", counted(queue.oversized, "job"));
         findings.push(oversized(subject, queue.first_oversized));
     }
     findings.extend(throttles(facts));
@@ -42,30 +42,28 @@ pub(super) fn oversized(start: String, first: Option<MessageId>) -> Finding {
     if let Some(id) = first {
         draft = draft.object(ObjectKind::Message, id);
     }
-    let advice = first
-        .map(|id| format!(" for message {id}"))
-        .unwrap_or_default();
+    let advice = first.map(|id| format!(" for job {id}")).unwrap_or_default();
     draft
         .advice(format!(
             "Connect a consumer with a larger frame size, or a Fila consumer{advice}."
         ))
-        .ends("Other messages are delivered meanwhile, and no attempt is used.")
+        .ends("Other jobs are delivered meanwhile, and no attempt is used.")
 }
 
 fn throttles(facts: &Facts<'_>) -> Vec<Finding> {
     let buckets = facts.details().buckets.iter();
     let describe = |(throttle, bucket): &(String, BucketStats)| {
-        throttled(facts, &counted(bucket.waiting, "message"), throttle, bucket)
+        throttled(facts, &counted(bucket.waiting, "job"), throttle, bucket)
     };
     let mut findings: Vec<_> = buckets.clone().map(describe).collect();
     let named: u64 = buckets.map(|(_, bucket)| bucket.waiting).sum();
     if let rest @ 1.. = facts.queue.counts.throttled.saturating_sub(named) {
         let cause = format!(
             "Throttles hold back {} in other buckets.",
-            counted(rest, "message")
+            counted(rest, "job")
         );
         let finding = Draft::new("throttled", Severity::Info, cause)
-            .ends("Each message is delivered when its bucket has capacity.");
+            .ends("Each job is delivered when its bucket has capacity.");
         findings.push(finding);
     }
     findings
@@ -87,16 +85,13 @@ pub(super) fn throttled(
         .iter()
         .find(|it| it.throttle == name && it.values == bucket.values);
     let turn = turn.map_or_else(String::new, |it| match it.message {
-        Some(id) => format!(" Message {id} goes next, and costs {}.", it.cost),
-        None => format!(
-            " A message of another queue goes next, and costs {}.",
-            it.cost
-        ),
+        Some(id) => format!(" Job {id} goes next, and costs {}.", it.cost),
+        None => format!(" A job of another queue goes next, and costs {}.", it.cost),
     });
     let parts = summary.map_or(&[][..], |it| &it.key).iter();
     let values = bucket.values.iter().map(|it| Some(it.as_str()));
     let place = match key(parts.zip(values)) {
-        _ if bucket.shared => " in the bucket for messages without its key".to_owned(),
+        _ if bucket.shared => " in the bucket for jobs without its key".to_owned(),
         key if key.is_empty() => key,
         key => format!(" in the bucket for {key}"),
     };
@@ -132,16 +127,16 @@ fn groups(facts: &Facts<'_>) -> Vec<Finding> {
     let groups = &facts.details().groups;
     let describe = |it: &HeldGroup| {
         let head = message::state(facts, it.head, &it.head_status);
-        behind(facts, &counted(it.waiting, "message"), Some(it), head)
+        behind(facts, &counted(it.waiting, "job"), Some(it), head)
     };
     let mut findings: Vec<_> = groups.iter().map(describe).collect();
     let named: u64 = groups.iter().map(|it| it.waiting).sum();
     if let rest @ 1.. = facts.queue.counts.behind.saturating_sub(named) {
         let all = grouped(facts.queue.groups_held);
-        let rest = counted(rest, "more message");
+        let rest = counted(rest, "more job");
         let cause = format!("The rest of the {all} waiting ordering groups hold back {rest}.");
         let finding = Draft::new("ordering_group", Severity::Info, cause)
-            .ends("Each group advances when its first message is acknowledged or dead-lettered.");
+            .ends("Each group advances when its first job is acknowledged or dead-lettered.");
         findings.push(finding);
     }
     findings
@@ -166,7 +161,7 @@ pub(super) fn behind(
         _ => (format!("The ordering group with {name}"), name),
     };
     let cause = format!("{subject} has {held} waiting for order. {}", head.cause);
-    let ends = "The group advances when its first message is acknowledged or dead-lettered.";
+    let ends = "The group advances when its first job is acknowledged or dead-lettered.";
     let finding = Draft::new("ordering_group", head.severity, cause)
         .object(ObjectKind::OrderingGroup, name)
         .ends(format!("{ends} {}", head.ends));
@@ -184,7 +179,7 @@ fn key<'a>(parts: impl Iterator<Item = (&'a KeyPart, Option<&'a str>)>) -> Strin
         let name = match part.kind {
             KeyKind::Header => format!("header {}", quoted(&part.name)),
             KeyKind::Attribute => format!("attribute {}", quoted(&part.name)),
-            KeyKind::FairnessKey => "fairness key".to_owned(),
+            KeyKind::FairnessKey => "tenant".to_owned(),
             KeyKind::IdempotencyKey | KeyKind::Payload | KeyKind::AllHeaders => "key".to_owned(),
         };
         let value = value.map_or_else(|| "(not shown)".to_owned(), quoted);

@@ -1,7 +1,7 @@
 //! The HTTP API: health, statistics, and operations that the messaging protocols lack.
 //!
 //! It serves HTTP/1.1 and reaches the broker through the in-process client. Each module imports
-//! only from those before it in the table of `ARCHITECTURE.md`.
+//! only from those before it in `tools/tidy/src/folders.rs`.
 
 mod access;
 mod auth;

@@ -1,5 +1,5 @@
 //! Tells a consumer's republished delivery from a publisher's repeat
-//! ([ADR 29](../../../docs/development/adr/0029-keys.md)).
+//! ([ADR 29](../../../../docs/development/adr/0029-keys.md)).
 //!
 //! A delivery from a queue with a `dedup-key` has the header [`HEADER`], with a digest of each
 //! property that a key can use. Any queue can then check whether the values of its own key are

@@ -5,7 +5,7 @@
 
 use core::fmt;
 
-use tanda_wire::amqp::{Table, Value};
+use tanda_wire::amqp::{ShortStr, Table, TableWriter, Value};
 
 use crate::settings::{
     KeyTable, QueueDefinition, QueueType, Reach, Setting, SettingValue, ValueType, Values,
@@ -64,7 +64,8 @@ impl DeclareQueue {
         text: &QueueText<'_>,
         cluster_version: u16,
     ) -> Result<Self, TopologyError> {
-        let args = KeyTable::Arguments(&self.args).stored(&Values::default(), cluster_version);
+        let args = with_released_names(&self.args, text)?;
+        let args = KeyTable::Arguments(&args).stored(&Values::default(), cluster_version);
         let args = args.map_err(|it| {
             refused(format!(
                 "invalid args for {text}: {}",
@@ -118,6 +119,36 @@ impl DeclareQueue {
             ))
         })
     }
+}
+
+/// The argument of [`TENANT_HEADER`](crate::settings::TENANT_HEADER).
+pub(super) const TENANT_ARGUMENT: &str = "x-tenant-header";
+
+/// Renames [`TENANT_ARGUMENT`] to the argument that every release reads.
+pub(super) fn with_released_names(
+    bytes: &[u8],
+    text: &QueueText<'_>,
+) -> Result<Vec<u8>, TopologyError> {
+    const RELEASED: &str = "x-fairness-key";
+    let args = Args::read(bytes, text)?;
+    let Ok(Some(value)) = args.find(TENANT_ARGUMENT) else {
+        return Ok(bytes.to_vec());
+    };
+    if args.find(RELEASED)?.is_some() {
+        return Err(refused(format!(
+            "invalid args for {text}: '{TENANT_ARGUMENT}' and '{RELEASED}' are the same setting; \
+             remove one"
+        )));
+    }
+    let mut renamed = Vec::new();
+    for entry in args.table.iter() {
+        let entry = entry.map_err(|error| refused(error.to_string()))?;
+        if entry.key.as_bytes() != TENANT_ARGUMENT.as_bytes() {
+            renamed.extend_from_slice(entry.raw);
+        }
+    }
+    TableWriter::new(&mut renamed).value(ShortStr::clip(RELEASED), &value);
+    Ok(renamed)
 }
 
 /// A declaration's arguments, with the queue name for error messages.

@@ -5,7 +5,7 @@ use core::fmt;
 
 use tanda_wire::amqp::{Table, Value};
 
-use super::arguments::{Args, QueueText, refused};
+use super::arguments::{Args, QueueText, TENANT_ARGUMENT, refused, with_released_names};
 use crate::settings::{KeyTable, QueueDefinition, QueueType, Resolver, Setting, SettingValue};
 use crate::{DeclareQueue, Defaults, TopologyError};
 
@@ -43,8 +43,14 @@ pub fn check_same(
     let durable = spec.durable && !spec.exclusive;
     check_property("durable", durable, current.durable, text)?;
     check_property("auto_delete", spec.auto_delete, current.auto_delete, text)?;
-    let args = KeyTable::Arguments(&spec.args).written();
-    let (new, old) = (Args::read(&args, text)?, Args::read(&current.args, text)?);
+    let old = Args::read(&current.args, text)?;
+    // An earlier release has stored the argument, and ignored it.
+    let args = match old.find(TENANT_ARGUMENT) {
+        Ok(Some(_)) => spec.args.to_vec(),
+        Ok(None) | Err(_) => with_released_names(&spec.args, text)?,
+    };
+    let args = KeyTable::Arguments(&args).written();
+    let new = Args::read(&args, text)?;
     let (received, is) = (new.queue_type()?, current.queue_type);
     // RabbitMQ's clients see the type `fila` as classic.
     if received != is && (received, is) != (QueueType::Classic, QueueType::Fila) {

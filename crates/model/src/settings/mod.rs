@@ -24,7 +24,7 @@ pub use effective::{
 pub use key_value::{KeyTable, KeyValue};
 pub use presets::Presets;
 pub use resolver::{PolicyValues, Resolver, Source};
-pub use table::{DefaultValue, Precedence, Reach, Setting, Spec};
+pub use table::{DefaultValue, Precedence, Reach, Setting, Spec, TENANT_HEADER};
 pub use value::{SettingValue, ValueType};
 pub use values::{Changes, SettingError, Values};
 

@@ -7,6 +7,9 @@ use self::DefaultValue::{Broker, Derived, Flag as Is, Integer as Number, Text as
 use super::QueueType;
 use super::ValueType::{self, Choice, Flag, Header, Script, Text, Throttles};
 
+/// The other name of `fairness-key`. Requests are rewritten to the released name.
+pub const TENANT_HEADER: &str = "tenant-header";
+
 /// All that is known about a setting.
 #[derive(Clone, Copy, Debug)]
 pub struct Spec {
@@ -211,25 +214,25 @@ settings! {
         Expires = "expires", duration(1), LIMIT, is_source_only: true;
     }
     "Limits" {
-        /// A message expires this long after it was published.
+        /// A job expires this long after it was published.
         MessageTtl = "message-ttl", duration(0), LIMIT;
-        /// The header with a message's own TTL, in milliseconds.
+        /// The header with a job's own TTL, in milliseconds.
         TtlHeader = "ttl-header", Header, PLAIN;
-        /// The most messages that may wait.
+        /// The most jobs that may wait.
         MaxLength = "max-length", integer(0, i64::MAX), LIMIT, reach: Reach::All;
-        /// The most bytes that the bodies of waiting messages may have.
+        /// The most bytes that the bodies of waiting jobs may have.
         MaxLengthBytes = "max-length-bytes", ValueType::Bytes, LIMIT;
-        /// The most messages of one fairness key, including those in flight.
+        /// The most jobs of one tenant, including those in flight.
         MaxLengthPerKey = "max-length-per-key", integer(1, i64::MAX), LIMIT,
             reach: Reach::All, is_source_only: true;
-        /// What a full queue does with a new message: `drop-head` drops the oldest message,
+        /// What a full queue does with a new job: `drop-head` drops the oldest job,
         /// `reject-publish` rejects the new one, `reject-publish-dlx` also dead-letters it, and
-        /// `drop-largest` drops a message of the fairness key with the longest backlog.
+        /// `drop-largest` drops a job of the tenant with the longest backlog.
         Overflow = "overflow",
             Choice(&["drop-head", "reject-publish", "reject-publish-dlx", "drop-largest"]),
             LIMIT, defaults: [Word("drop-head"); 3], reach: Reach::All,
             precedence: Precedence::QueueUnlessQuorum;
-        /// When a full queue drops messages: only when a message is published (`publish`), or also
+        /// When a full queue drops jobs: only when a job is published (`publish`), or also
         /// when one is requeued (`always`). With `always`, free consumers first take what they can.
         OverflowCheck = "overflow-check", Choice(&["publish", "always"]), PLAIN,
             defaults: [Word("always"), Word("always"), Word("publish")];
@@ -240,35 +243,35 @@ settings! {
         MaxPriority = "max-priority", integer(0, 255), PLAIN, is_legacy_argument: true,
             defaults: [Number(0), Derived("two levels, from 0 and from 5"), Number(255)],
             precedence: Precedence::Argument;
-        /// The priority of a message that has none.
+        /// The priority of a job that has none.
         DefaultPriority = "default-priority", integer(0, 255), PLAIN,
             defaults: [Number(0); 3], precedence: Precedence::Argument;
-        /// The header with a message's priority, from 0 to 255.
+        /// The header with a job's priority, from 0 to 255.
         PriorityHeader = "priority-header", Header, PLAIN;
-        /// With `queue`, a higher priority goes first whatever its fairness key. With `key`, the
-        /// fairness keys take turns, and priorities order only each key's own messages.
+        /// With `queue`, a higher priority goes first whatever its tenant. With `key`, the
+        /// tenants take turns, and priorities order only each tenant's own jobs.
         PriorityScope = "priority-scope", Choice(&["queue", "key"]), PLAIN, since: 3,
             defaults: [Word("queue"); 3];
-        /// The header with the time before which a message is not delivered.
+        /// The header with the time before which a job is not delivered.
         DueHeader = "due-header", Header, PLAIN, since: 3;
-        /// Only one consumer at a time receives messages.
+        /// Only one consumer at a time receives jobs.
         SingleActiveConsumer = "single-active-consumer", Flag, SOURCE_ONLY,
             defaults: [Is(false); 3], is_legacy_argument: true;
-        /// The queue needs attention while it has messages and no consumer.
+        /// The queue needs attention while it has jobs and no consumer.
         NeedsConsumer = "needs-consumer", Flag, PLAIN,
             defaults: [Derived("true, except in a delay queue"); 3];
-        /// The queue needs attention once a due message has waited this long, and not for shorter
+        /// The queue needs attention once a due job has waited this long, and not for shorter
         /// waits.
         MaxWait = "max-wait", duration(1), PLAIN, since: 3;
         /// The header with a job's type. The queue then counts and times each type.
         TypeHeader = "type-header", Header, PLAIN, since: 5, is_inherited: true;
-        /// The queue needs no attention when messages expire, overflow or are rejected.
+        /// The queue needs no attention when jobs expire, overflow or are rejected.
         ExpectDrops = "expect-drops", Flag, PLAIN, since: 3, defaults: [Is(false); 3];
-        /// How long a Fila or Amaquet consumer may hold a message without extending its lease.
+        /// How long a Fila or Amaquet consumer may hold a job without extending its lease.
         VisibilityTimeout = "visibility-timeout", duration(1), INHERITED,
             defaults: [Broker("queue.visibility_timeout"); 3];
-        /// How long an AMQP or FireMQ consumer may hold a message before the broker cancels the
-        /// consumer and requeues the message.
+        /// How long an AMQP or FireMQ consumer may hold a job before the broker cancels the
+        /// consumer and requeues the job.
         ConsumerTimeout = "consumer-timeout", duration(1), RABBITMQ, precedence: Precedence::Lower;
         /// Whether the broker's option `limits.ack_timeout` applies while the queue has no
         /// `consumer-timeout`.
@@ -277,13 +280,13 @@ settings! {
         /// AMQP and FireMQ consumers receive the header `x-delivery-count`.
         DeliveryCountHeader = "delivery-count-header", Flag, PLAIN,
             defaults: [Is(false), Is(true), Is(false)];
-        /// The most messages that consumers may hold at once.
+        /// The most jobs that consumers may hold at once.
         MaxInFlight = "max-in-flight", integer(1, COUNT_MAX), IN_FLIGHT;
-        /// The most messages of one fairness key that consumers may hold at once.
+        /// The most jobs of one tenant that consumers may hold at once.
         MaxInFlightPerKey = "max-in-flight-per-key", integer(1, COUNT_MAX), IN_FLIGHT;
         /// Rate limits for all consumers of the queue.
         Throttles = "throttles", Throttles, PLAIN, precedence: Precedence::Both;
-        /// The header with a message's cost, for `fairness: cost` and throttles with `counts=cost`.
+        /// The header with a job's cost, for `fairness: cost` and throttles with `counts=cost`.
         /// A cost is a number from 0, and is rounded up. A missing or invalid cost is 1.
         CostHeader = "cost-header", Header, PLAIN, since: 4;
     }
@@ -292,19 +295,19 @@ settings! {
         /// wait, so a crash can repeat its latest deliveries.
         Durability = "durability", Choice(&["committed", "fast"]), PLAIN, is_inherited: true,
             defaults: [Word("fast"), Word("fast"), Word("committed")];
-        /// How long a `fast` queue waits after a restart for consumers to settle their messages.
+        /// How long a `fast` queue waits after a restart for consumers to settle their jobs.
         ReclaimGrace = "reclaim-grace", duration(0), INHERITED,
             defaults: [Number(0), Number(0), Broker("queue.reclaim_grace")];
-        /// Messages that are published as transient survive a restart too.
+        /// Jobs that are published as transient survive a restart too.
         PersistAll = "persist-all", Flag, PLAIN, defaults: [Is(false), Is(true), Is(false)];
     }
     "Retries" {
-        /// How often a message is tried, including the first time, before it is dead-lettered. A
+        /// How often a job is tried, including the first time, before it is dead-lettered. A
         /// nack or an expired lease uses an attempt.
         MaxAttempts = "max-attempts", ValueType::Limit { min: 1 }, PLAIN,
             defaults: [Unset, Unset, Broker("queue.max_attempts")],
             precedence: Precedence::Argument;
-        /// How often a message may be requeued, as in RabbitMQ. The next requeue dead-letters it.
+        /// How often a job may be requeued, as in RabbitMQ. The next requeue dead-letters it.
         DeliveryLimit = "delivery-limit", ValueType::Limit { min: 0 }, LIMIT,
             defaults: [Unset, Number(20), Unset];
         /// What `delivery-limit` and the header `x-delivery-count` count: all `requeues`, or only
@@ -322,35 +325,35 @@ settings! {
         /// default, the default rises to it.
         RetryMax = "retry-max-ms", duration(1), INHERITED,
             defaults: [Unset, Unset, Broker("queue.backoff_max")];
-        /// The percentage by which each retry delay varies, so that messages that failed together
+        /// The percentage by which each retry delay varies, so that jobs that failed together
         /// are retried apart.
         RetryJitter = "retry-jitter", integer(0, 100), PLAIN, since: 3, is_inherited: true,
             defaults: [Number(0); 3];
-        /// Whether a message that an AMQP or FireMQ consumer requeues waits for the retry delay.
+        /// Whether a job that an AMQP or FireMQ consumer requeues waits for the retry delay.
         /// Otherwise it is ready at once.
         RequeueBackoff = "requeue-backoff", Flag, PLAIN,
             defaults: [Is(true), Is(true), Derived("if a policy has a `retry-*` key")];
-        /// Which requeued messages wait as in RabbitMQ's delayed retry. They then do not wait for
+        /// Which requeued jobs wait as in RabbitMQ's delayed retry. They then do not wait for
         /// `retry-backoff`.
         DelayedRetryType = "delayed-retry-type", Choice(&["all", "failed", "returned", "disabled"]),
             LIMIT, reach: Reach::Quorum, precedence: Precedence::Policy;
-        /// With `delayed-retry-type`, a message waits this long after its first failure, twice as
+        /// With `delayed-retry-type`, a job waits this long after its first failure, twice as
         /// long after its second, three times as long after its third, and so on.
         DelayedRetryMin = "delayed-retry-min", duration(1), LIMIT, reach: Reach::Quorum;
         /// The longest wait with `delayed-retry-type`. Without this setting, every wait is
         /// `delayed-retry-min`.
         DelayedRetryMax = "delayed-retry-max", duration(1), LIMIT, reach: Reach::Quorum;
-        /// A fairness key gets no deliveries for a while (it cools down) after this many failures
+        /// A tenant gets no deliveries for a while (it cools down) after this many failures
         /// in a row. This needs `max-attempts` or `delivery-limit`.
         CooldownAfter = "cooldown-after", integer(1, COUNT_MAX), PLAIN, since: 3;
-        /// The length of a key's first cooldown. The queue then tries one message, and doubles the
+        /// The length of a tenant's first cooldown. The queue then tries one job, and doubles the
         /// cooldown if that fails.
         CooldownInitial = "cooldown-initial", duration(1), PLAIN, since: 3,
             defaults: [Derived("5 s, or a shorter `cooldown-max`"); 3];
         /// The longest cooldown that follows from failures.
         CooldownMax = "cooldown-max", duration(1), PLAIN, since: 3,
             defaults: [Derived("5 min, or a longer `cooldown-initial`"); 3];
-        /// Which events the broker remembers of recent messages: their `failures`, `all` events, or
+        /// Which events the broker remembers of recent jobs: their `failures`, `all` events, or
         /// none (`off`).
         History = "history", Choice(&["failures", "all", "off"]), SOURCE_ONLY,
             defaults: [Word("failures"); 3];
@@ -361,68 +364,68 @@ settings! {
             defaults: [Is(false), Is(false), Derived("true, without an exchange")];
         /// Dead letters go to this exchange.
         DeadLetterExchange = "dead-letter-exchange", Text { bytes_min: 0 }, RABBITMQ;
-        /// The routing key for that exchange, instead of the message's.
+        /// The routing key for that exchange, instead of the job's.
         DeadLetterRoutingKey = "dead-letter-routing-key", Text { bytes_min: 0 }, RABBITMQ;
         /// What happens to a dead letter that its target cannot take: it is dropped
         /// (`at-most-once`), or it waits in this queue (`at-least-once`).
         DeadLetterStrategy = "dead-letter-strategy", Choice(&["at-most-once", "at-least-once"]),
             RABBITMQ, defaults: [Derived("at-least-once to a queue, otherwise at-most-once"); 3];
-        /// With `all`, messages that expire or overflow are dead-lettered like failed ones. With
+        /// With `all`, jobs that expire or overflow are dead-lettered like failed ones. With
         /// `failure`, they are dropped.
         DeadLetterOn = "dead-letter-on", Choice(&["failure", "all"]), PLAIN,
             defaults: [Word("all"), Word("all"),
                 Derived("all with a TTL, length limit or other target, otherwise failure")];
     }
     "Fairness, ordering and deduplication" {
-        /// What the fairness keys share in proportion to their weights: the number of `deliveries`,
-        /// the consumers' `time`, or the `cost` of the messages.
+        /// What the tenants share in proportion to their weights: the number of `deliveries`,
+        /// the consumers' `time`, or the `cost` of the jobs.
         Fairness = "fairness", Choice(&["deliveries", "time", "cost"]), PLAIN,
             defaults: [Word("deliveries"); 3];
-        /// The header from which a message gets its fairness key, unless its publisher gave one.
+        /// The header that names a job's tenant. It applies unless the sender names the tenant.
         FairnessKey = "fairness-key", Header, PLAIN, is_legacy_argument: true;
-        /// With `queue`, only one message of the queue is in flight at a time. With `key`, one for
+        /// With `queue`, only one job of the queue is in flight at a time. With `key`, one for
         /// each value of `ordering-key` is.
         Ordering = "ordering", Choice(&["none", "queue", "key"]), SOURCE_ONLY,
             defaults: [Derived("key with an ordering key, otherwise none"); 3];
-        /// Messages with the same value of this key are delivered in order.
+        /// Jobs with the same value of this key are delivered in order.
         OrderingKey = "ordering-key", ValueType::Key { is_dedup: false }, RABBITMQ,
             is_source_only: true;
-        /// Whether a message that lacks a part of the ordering key is rejected (`reject`), or
+        /// Whether a job that lacks a part of the ordering key is rejected (`reject`), or
         /// delivered without an order (`unordered`).
         MissingOrderingKey = "missing-ordering-key", Choice(&["reject", "unordered"]), SOURCE_ONLY,
             defaults: [Word("unordered"), Word("unordered"), Word("reject")];
-        /// A new message waits this long, and replaces the waiting messages of its ordering group.
+        /// A new job waits this long, and replaces the waiting jobs of its ordering group.
         Debounce = "debounce", duration(0), SOURCE_ONLY, since: 3;
-        /// The longest time by which new messages can put off a debounced job, counted from the
-        /// first message that was replaced.
+        /// The longest time by which new jobs can put off a debounced job, counted from the
+        /// first job that was replaced.
         DebounceMax = "debounce-max", duration(0), SOURCE_ONLY, since: 3,
             defaults: [Derived("ten times `debounce`"); 3];
         /// This key identifies duplicates, instead of the publisher's idempotency key.
         DedupKey = "dedup-key", ValueType::Key { is_dedup: true }, SOURCE_ONLY;
-        /// How long the queue still drops duplicates of a message after that message has left.
+        /// How long the queue still drops duplicates of a job after that job has left.
         DedupWindow = "dedup-window", duration(1), INHERITED, is_source_only: true,
             defaults: [Broker("queue.dedup_window"); 3], is_legacy_argument: true;
-        /// Whether the queue keeps dropping duplicates of a message while that message is in the
+        /// Whether the queue keeps dropping duplicates of a job while that job is in the
         /// automatic dead-letter queue.
         DedupDeadLetters = "dedup-dead-letters", Flag, SOURCE_ONLY, since: 3,
             defaults: [Is(true); 3];
     }
     "Job batches" {
-        /// The header with the name of a message's job batch.
+        /// The header with the name of a job's batch.
         BatchHeader = "batch-header", Header, SOURCE_ONLY, since: 4;
         /// How long the queue remembers a job batch after its last job has left.
         BatchRetention = "batch-retention", duration(1), SOURCE_ONLY, since: 4,
             defaults: [Number(86_400_000); 3];
     }
     "Scripts" {
-        /// The Lua script that classifies each new message.
+        /// The Lua script that classifies each new job.
         OnEnqueue = "on-enqueue", Script, SOURCE_ONLY;
-        /// The Lua script that decides whether a failed message is retried.
+        /// The Lua script that decides whether a failed job is retried.
         OnFailure = "on-failure", Script, SOURCE_ONLY;
-        /// A message on which `on-enqueue` fails is rejected, or parked until a script accepts it.
+        /// A job on which `on-enqueue` fails is rejected, or parked until a script accepts it.
         ScriptFailure = "script-failure", Choice(&["reject", "park"]), SOURCE_ONLY,
             defaults: [Word("reject"); 3];
-        /// A parked message goes to the dead-letter target after this many failures; 0 is never.
+        /// A parked job goes to the dead-letter target after this many failures; 0 is never.
         ParkDeadLetterAfter = "park-dead-letter-after", integer(0, COUNT_MAX), SOURCE_ONLY,
             defaults: [Number(0); 3];
     }
@@ -432,6 +435,15 @@ impl Setting {
     /// [`Spec::name`]
     pub const fn name(self) -> &'static str {
         self.spec().name
+    }
+
+    /// The name in flags and the manual. Records, packets and responses have [`Self::name`].
+    pub const fn shown_name(self) -> &'static str {
+        if matches!(self, Self::FairnessKey) {
+            TENANT_HEADER
+        } else {
+            self.name()
+        }
     }
 
     /// The setting of a queue argument, such as `x-max-length`.

@@ -1,5 +1,5 @@
 //! The ledger of a queue: how many messages have arrived, and why each one has left
-//! ([ADR 27](../../../docs/development/adr/0027-ledger.md)).
+//! ([ADR 27](../../../../docs/development/adr/0027-ledger.md)).
 
 use core::ops::AddAssign;
 

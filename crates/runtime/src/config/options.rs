@@ -300,10 +300,10 @@ options! {
 
     /// Default lease duration.
     queue_visibility_timeout: Duration = "queue.visibility_timeout", "30s", "1ms" ..= "365d";
-    /// Default time that a deduplication key is remembered after its message has left the queue and
+    /// Default time that a deduplication key is remembered after its job has left the queue and
     /// its automatic dead-letter queue.
     queue_dedup_window: Duration = "queue.dedup_window", "10m", "1ms" ..= "365d";
-    /// Default number of delivery attempts before a message is dead-lettered.
+    /// Default number of delivery attempts before a job is dead-lettered.
     queue_max_attempts: u32 = "queue.max_attempts", "3", "1" ..= "1000000";
     /// Default backoff strategy for retries.
     queue_backoff: BackoffShape = "queue.backoff", "exponential";
@@ -312,9 +312,9 @@ options! {
     /// Default maximum delay before a retry.
     queue_backoff_max: Duration = "queue.backoff_max", "60s", "1ms" ..= "365d";
     /// Default time after a restart in which consumers of a queue with fast durability may reclaim
-    /// their messages.
+    /// their jobs.
     queue_reclaim_grace: Duration = "queue.reclaim_grace", "5s", "1ms" ..= "1h";
-    /// Messages delivered per turn for a fairness key of weight 1.
+    /// Jobs delivered per turn for a tenant of weight 1.
     queue_quantum: u32 = "queue.quantum", "1", "1" ..= "1000";
 
     /// Let consumers in different virtual hosts share a throttle by declaring the same name. Give
@@ -387,7 +387,7 @@ options! {
     limits_exchanges_max: u32 = "limits.exchanges_max", "100000", "5" ..= "10000000";
     /// Maximum number of bindings, excluding those of the default exchange.
     limits_bindings_max: u32 = "limits.bindings_max", "1000000", "1" ..= "10000000";
-    /// Maximum weight of a fairness key; larger weights are clamped to it.
+    /// Maximum weight of a tenant; larger weights are clamped to it.
     limits_weight_max: u32 = "limits.weight_max", "1000000", "1" ..= "4294967295";
     /// Maximum number of API keys.
     limits_api_keys_max: u32 = "limits.api_keys_max", "10000", "1" ..= "100000";

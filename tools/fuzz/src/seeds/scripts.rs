@@ -66,9 +66,7 @@ pub(super) fn all() -> Vec<Seed> {
     let pages = [
         include_str!("../../docs/reference/scripts.md"),
         include_str!("../../docs/guides/sharing-workers.md"),
-        include_str!("../../docs/guides/recipes/per-account-order.md"),
         include_str!("../../docs/guides/recipes/poison-messages.md"),
-        include_str!("../../docs/guides/costs.md"),
     ];
     let blocks = pages
         .into_iter()

@@ -1,7 +1,7 @@
 //! An exact demand is the number of messages that unlimited consumers would have in flight. An
 //! inexact one is not lower.
 //!
-//! Source: `docs/guides/autoscaling.md`.
+//! Source: `docs/development/internals/demand.md`.
 
 use core::ops::RangeInclusive;
 use std::collections::BTreeMap;

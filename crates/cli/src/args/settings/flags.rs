@@ -8,13 +8,14 @@ use clap::{
     value_parser,
 };
 use serde_json::Value;
-use tanda_model::settings::{DefaultValue, QueueType};
+use tanda_model::settings::{DefaultValue, QueueType, TENANT_HEADER};
 
 use super::{Given, Setting, ValueType, throttle_keys, value};
 use crate::{
     args::throttle::{QueueThrottle, parse_queue_throttle},
     connect::Target,
     failure::Failure,
+    help::first_sentence,
 };
 
 /// Other flags for the same settings.
@@ -24,6 +25,23 @@ const ALIASES: [(Setting, &str); 5] = [
     (Setting::RetryBackoff, "backoff"),
     (Setting::RetryInitial, "backoff-initial"),
     (Setting::RetryMax, "backoff-max"),
+];
+
+/// The settings that `-h` shows.
+const COMMON: [Setting; 13] = [
+    Setting::MessageTtl,
+    Setting::MaxLength,
+    Setting::PriorityHeader,
+    Setting::VisibilityTimeout,
+    Setting::MaxInFlightPerKey,
+    Setting::Throttles,
+    Setting::MaxAttempts,
+    Setting::RetryInitial,
+    Setting::RetryMax,
+    Setting::Fairness,
+    Setting::FairnessKey,
+    Setting::OrderingKey,
+    Setting::DedupWindow,
 ];
 
 /// What the flags of a command apply to.
@@ -94,7 +112,7 @@ impl<S: Scope> SettingFlags<S> {
     fn flag(setting: Setting) -> Arg {
         let (spec, is_policy) = (setting.spec(), S::IS_POLICY);
         // The flag's value has a unit of its own.
-        let long = spec.name.trim_end_matches("-ms");
+        let long = setting.shown_name().trim_end_matches("-ms");
         let arg = Arg::new(spec.name)
             .long(long)
             .aliases((long != spec.name).then_some(spec.name))
@@ -104,7 +122,9 @@ impl<S: Scope> SettingFlags<S> {
                     .filter_map(|&(owner, alias)| (owner == setting).then_some(alias)),
             )
             .help_heading(spec.group)
-            .help(Self::help(setting))
+            .help(first_sentence(spec.help))
+            .long_help(Self::help(setting))
+            .hide_short_help(!COMMON.contains(&setting))
             .value_parser(move |text: &str| match is_policy {
                 true => value::of_policy(setting, text),
                 false => value::of_queue(setting, text),
@@ -119,7 +139,8 @@ impl<S: Scope> SettingFlags<S> {
             ValueType::Limit { .. } => arg.value_name("N|unlimited").allow_negative_numbers(true),
             ValueType::Bytes => arg.value_name("SIZE"),
             ValueType::Duration { .. } => arg.value_name("DURATION"),
-            ValueType::Text { .. } | ValueType::Header => arg.value_name("NAME"),
+            ValueType::Text { .. } => arg.value_name("NAME"),
+            ValueType::Header => arg.value_name("HEADER"),
             ValueType::Choice(words) => {
                 let parser =
                     PossibleValuesParser::new(words).map(|it| Value::from(it.to_lowercase()));
@@ -210,10 +231,11 @@ pub(crate) fn parse_name(text: &str) -> Result<Setting, String> {
     let name = name.strip_prefix("x-").unwrap_or(&name);
     let alias = ALIASES
         .iter()
+        .chain([&(Setting::FairnessKey, TENANT_HEADER)])
         .find_map(|&(setting, alias)| (alias == name).then_some(setting));
     let found = Setting::from_name(name).or_else(|| Setting::from_name(&format!("{name}-ms")));
     found.or(alias).ok_or_else(|| {
-        let names = Setting::ALL.iter().map(|it| it.name());
+        let names = Setting::ALL.iter().map(|it| it.shown_name());
         let nearest = names.min_by_key(|it| strsim::levenshtein(it, name));
         format!(
             "there is no such setting; the most similar one is {}",
@@ -260,6 +282,7 @@ mod tests {
             ),
             ("--dead-letter-queue 1", json!({"dead-letter-queue": "1"})),
             ("--fairness-key header:a", json!({"fairness-key": "a"})),
+            ("--tenant-header a", json!({"fairness-key": "a"})),
             ("--dedup-key payload", json!({"dedup-key": ["payload"]})),
             (
                 "--ordering-key Header:A,fairness-key",

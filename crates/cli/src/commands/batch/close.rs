@@ -24,12 +24,12 @@ use crate::{
 Close a batch only after the broker has confirmed all its jobs. A repeated close changes nothing,
 even if it names another final job.
 
-Example: tanda batch close pages doc-7 --fairness-key acme --then assemble '{\"doc\": 7}'")]
+Example: tanda batch close pages doc-7 --tenant acme --then assemble '{\"doc\": 7}'")]
 pub(crate) struct CloseArgs {
     #[command(flatten)]
     pub(super) subject: Subject,
     /// The final job's payload [default: empty]
-    #[arg(value_name = "MESSAGE", requires = "then")]
+    #[arg(value_name = "JOB", requires = "then")]
     payload: Option<String>,
     /// Store a final job in this queue when the batch finishes
     #[arg(long, value_name = "QUEUE", value_parser = NonEmptyStringValueParser::new())]

@@ -11,7 +11,7 @@ use crate::{
     connect::{Target, decode, queue_path},
     failure::Failure,
     input::ConfirmArgs,
-    output::{Cell, Listing, Selection, done, json_or_text},
+    output::{Cell, Listing, Selection, done, json_or_text, would},
     resources::job_batches::JobBatches,
     text::counted,
 };
@@ -37,8 +37,8 @@ pub(crate) struct Subject {
     /// Batch name: the value of the queue's batch-header in the jobs
     #[arg(value_parser = NonEmptyStringValueParser::new())]
     name: String,
-    /// The fairness key of the batch's jobs [default: none]
-    #[arg(long, value_name = "KEY")]
+    /// The tenant of the batch's jobs [default: none]
+    #[arg(long = "tenant", alias = "fairness-key", value_name = "TENANT")]
     fairness_key: Option<String>,
 }
 
@@ -49,6 +49,9 @@ pub(crate) struct CancelArgs {
     /// Also remove later jobs of this name, until the queue forgets the batch
     #[arg(long)]
     block: bool,
+    /// Count the pending jobs, and cancel nothing
+    #[arg(long)]
+    dry_run: bool,
     #[command(flatten)]
     confirm: ConfirmArgs,
 }
@@ -58,8 +61,8 @@ pub(crate) struct ListArgs {
     /// Queue name
     #[arg(value_parser = NonEmptyStringValueParser::new())]
     queue: String,
-    /// Only the batches of this fairness key
-    #[arg(long, value_name = "KEY")]
+    /// Only the batches of this tenant
+    #[arg(long = "tenant", alias = "fairness-key", value_name = "TENANT")]
     fairness_key: Option<String>,
     /// Only the batches in this state
     #[arg(long, value_parser = ["open", "closed", "finished", "cancelled"])]
@@ -95,7 +98,7 @@ async fn show(batches: &JobBatches<'_>, name: &str, is_json: bool) -> Result<(),
     let batch: JobBatch = decode(&response)?;
     json_or_text(is_json, &response, |out| {
         out.field("batch", &batch.name)?;
-        out.field("fairness key", key(&batch))?;
+        out.field("tenant", key(&batch))?;
         out.field("state", &batch.state)?;
         if batch.blocked {
             out.field("blocked", "later jobs of this name are removed")?;
@@ -115,6 +118,25 @@ async fn cancel(batches: &JobBatches<'_>, args: &CancelArgs, is_json: bool) -> R
     let batch: JobBatch = decode(&batches.show(name).await?)?;
     let action = format!("cancel batch {name:?} of {queue:?}");
     let jobs = counted(batch.pending, "pending job");
+    let has_ended = matches!(
+        batch.state,
+        JobBatchState::Finished | JobBatchState::Cancelled
+    );
+    if args.dry_run {
+        let final_job = final_job(batch.final_job.as_ref());
+        let action = match has_ended {
+            true => format!(
+                "remove no job of batch {name} of {queue}, which is {}",
+                batch.state
+            ),
+            false => format!("cancel batch {name} of {queue}, and remove {jobs}"),
+        };
+        let action = match batch.final_job {
+            Some(_) => format!("{action}; its final job is for {final_job}"),
+            None => action,
+        };
+        return would(is_json, json!({"changed": false, "batch": batch}), &action);
+    }
     let question = format!("Permanently {action}, with {jobs} and any final job?");
     args.confirm.ask(&action, &question)?;
     let change = match args.block {
@@ -131,10 +153,7 @@ async fn cancel(batches: &JobBatches<'_>, args: &CancelArgs, is_json: bool) -> R
         format!("batch {name} of {queue} is already cancelled")
     } else if args.block {
         format!("cancelled batch {name} of {queue}, and blocked later jobs of that name")
-    } else if matches!(
-        batch.state,
-        JobBatchState::Finished | JobBatchState::Cancelled
-    ) {
+    } else if has_ended {
         format!("dropped the waiting final job of batch {name} of {queue}")
     } else {
         format!("cancelled batch {name} of {queue}")
@@ -143,7 +162,7 @@ async fn cancel(batches: &JobBatches<'_>, args: &CancelArgs, is_json: bool) -> R
 }
 
 async fn list(batches: &JobBatches<'_>, args: &ListArgs, is_json: bool) -> Result<(), Failure> {
-    let mut listing = Listing::new(&["NAME", "FAIRNESS KEY", "STATE", "FINAL JOB"], &COUNTS);
+    let mut listing = Listing::new(&["NAME", "TENANT", "STATE", "FINAL JOB"], &COUNTS);
     let pages = batches.list(args.state.as_deref(), |it, object| {
         let texts = [
             it.name.clone(),

@@ -51,7 +51,7 @@ pub(super) fn run(args: &ForceRecoverArgs, json: bool) -> Result<(), Failure> {
             .lacking()
             .map(|it| format!(", and all of group {it}"));
         let question = format!(
-            "Remove {others}, and lose the confirmed messages that node {id} has not received{}?",
+            "Remove {others}, and lose the confirmed jobs that node {id} has not received{}?",
             lacking.collect::<String>()
         );
         args.confirm.ask("force a recovery", &question)?;
@@ -76,13 +76,13 @@ fn print_groups(survivor: &Survivor) -> Result<(), Failure> {
         out.line(match newest {
             Some((term, index)) => format!("group {group}: term {term}, entry {index}"),
             None => format!(
-                "group {group}: no replica; to keep its messages, first copy groups/{group} from \
+                "group {group}: no replica; to keep its jobs, first copy groups/{group} from \
                  another stopped node"
             ),
         })?;
     }
     for queue in &survivor.emptied {
-        out.line(format!("{} loses all its messages", absent_text(queue)))?;
+        out.line(format!("{} loses all its jobs", absent_text(queue)))?;
     }
     out.flush()
 }

@@ -46,7 +46,7 @@ pub(crate) enum ClusterCommand {
     Remove(RemoveArgs),
     /// Raise the cluster version once all nodes are upgraded; they cannot be downgraded afterwards.
     Finalize(ConfirmArgs),
-    /// Continue from one stopped node after a majority has lost its data; this may lose messages.
+    /// Continue from one stopped node after a majority has lost its data; this may lose jobs.
     ForceRecover(force_recover::ForceRecoverArgs),
 }
 

@@ -68,7 +68,7 @@ impl Workers {
         if unsettled > 0 {
             return Err(Failure::Refused(format!(
                 "{} may be delivered again although a command ran",
-                counted(unsettled, "message")
+                counted(unsettled, "job")
             )));
         }
         Ok(())
@@ -131,16 +131,16 @@ impl Workers {
             Ok(Outcome::Later) => counts.later += 1,
             Ok(Outcome::Failed(reason)) => {
                 counts.failed += 1;
-                note(format_args!("a message failed: {reason}"));
+                note(format_args!("a job failed: {reason}"));
             }
             Ok(Outcome::Lost) => {
                 counts.unsettled += 1;
-                note("stopped a command: the lease of its message was lost");
+                note("stopped a command: the lease of its job was lost");
             }
             Ok(Outcome::Unsettled(error)) => {
                 counts.unsettled += 1;
                 note(format_args!(
-                    "a command finished, but its message was not settled: {}",
+                    "a command finished, but its job was not settled: {}",
                     explain(&error)
                 ));
             }

@@ -37,11 +37,11 @@ pub(super) struct Job {
 /// What exit code 75 asks of the broker.
 #[derive(clap::ValueEnum, Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum OnLater {
-    /// Retry the message, which uses an attempt
+    /// Retry the job, which uses an attempt
     Retry,
-    /// Retry the message without using an attempt
+    /// Retry the job without using an attempt
     Postpone,
-    /// Postpone the message, and deliver no other of its fairness key meanwhile
+    /// Postpone the job, and deliver no other of its tenant meanwhile
     CoolDown,
 }
 

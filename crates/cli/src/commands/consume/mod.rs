@@ -27,33 +27,33 @@ const RETRY_DELAY: &str = "10s";
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
-Without --ack or --exec, the command peeks: it prints the oldest ready messages (10, or --count)
-and waits 1s for more (or --wait). The messages stay in the queue and use no attempt. It reads them
+Without --ack or --exec, the command peeks: it prints the oldest ready jobs (10, or --count)
+and waits 1s for more (or --wait). The jobs stay in the queue and use no attempt. It reads them
 through the HTTP API; with --throttle or only --addr, it leases and then requeues them.
 
---exec runs `sh -c COMMAND` for each message, with the payload on standard input and these
+--exec runs `sh -c COMMAND` for each job, with the payload on standard input and these
 environment variables: TANDA_MESSAGE_ID, TANDA_QUEUE, TANDA_FAIRNESS_KEY, TANDA_WEIGHT,
 TANDA_ATTEMPT, TANDA_REDRIVES, TANDA_ENQUEUED_AT_MS, TANDA_HEADERS (a JSON object) and
-TANDA_HEADER_<NAME>. Exit code 0 acknowledges the message, and 75 requests a retry after
+TANDA_HEADER_<NAME>. Exit code 0 acknowledges the job, and 75 requests a retry after
 --retry-delay, as --on-later selects. Any other code is a failure that the queue's retry policy
 handles. Leases are extended while commands run.
 
 --throttle 'api=100/1s' allows at most 100 deliveries in any second. --throttle
 'api=100/1s,1000/1m;key=header:x-tenant' also allows at most 1000 in any minute, and applies both
 limits to each value of the header x-tenant. PARTS are header:NAME, attribute:NAME and
-fairness-key. Messages without the key share one bucket, or are not limited with
+fairness-key. Jobs without the key share one bucket, or are not limited with
 missing=unthrottled. Consumers that use the same name share the counts, across queues. Throttled
-messages use no attempt; `tanda throttle show NAME` shows them.
+jobs use no attempt; `tanda throttle show NAME` shows them.
 
-On SIGINT or SIGTERM, running commands finish and their messages are settled. Messages that have
+On SIGINT or SIGTERM, running commands finish and their jobs are settled. Jobs that have
 not been started are requeued.")]
 pub(crate) struct ConsumeArgs {
     /// Queue or dead-letter queue to consume from
     queue: String,
-    /// Acknowledge messages once they are printed
+    /// Acknowledge jobs once they are printed
     #[arg(long, conflicts_with = "exec")]
     ack: bool,
-    /// Run this command for each message and settle the message by its exit code
+    /// Run this command for each job; its exit code settles the job
     #[arg(long, value_name = "COMMAND")]
     exec: Option<String>,
     /// Number of commands to run in parallel
@@ -62,7 +62,7 @@ pub(crate) struct ConsumeArgs {
         value_parser = clap::value_parser!(u32).range(1..=1_000),
     )]
     parallel: u32,
-    /// Delay before retrying a message whose command exits with code 75
+    /// Delay before retrying a job whose command exits with code 75
     #[arg(
         long, value_name = "DURATION", default_value = RETRY_DELAY, requires = "exec",
         value_parser = tanda_text::parse_duration,
@@ -76,13 +76,13 @@ pub(crate) struct ConsumeArgs {
         requires = "exec"
     )]
     on_later: job::OnLater,
-    /// Exit after this many messages
+    /// Exit after this many jobs
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     count: Option<u64>,
-    /// Exit when no message has arrived for this long
+    /// Exit when no job has arrived for this long
     #[arg(long, value_name = "DURATION", value_parser = tanda_text::parse_duration)]
     wait: Option<Duration>,
-    /// Most messages in flight [default: 100; with --exec, the value of --parallel]
+    /// Most jobs in flight [default: 100; with --exec, the value of --parallel]
     #[arg(
         long, value_name = "N", conflicts_with = "exec",
         value_parser = clap::value_parser!(u32).range(1..),

@@ -53,7 +53,7 @@ impl Peek<'_> {
             }
         }
         if shown > 0 {
-            let messages = counted(shown, "message");
+            let messages = counted(shown, "job");
             note(format_args!(
                 "left {messages} in the queue; --ack removes them"
             ));
@@ -66,7 +66,7 @@ impl Peek<'_> {
         let payload = tanda_wire::base64::decode(&message.payload).ok();
         let payload = payload.filter(|_| !message.unreadable).ok_or_else(|| {
             let id = &message.id;
-            Failure::Refused(format!("cannot read the message {id}; see `tanda health`"))
+            Failure::Refused(format!("cannot read the job {id}; see `tanda health`"))
         })?;
         let properties = message.properties.iter();
         let properties = properties.map(|(name, value)| (format!("amqp.{name}"), plain(value)));

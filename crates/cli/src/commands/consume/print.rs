@@ -102,7 +102,7 @@ pub(super) async fn acknowledge(
         None => Ok(()),
         Some((count, error)) => Err(Failure::Refused(format!(
             "{} printed but not acknowledged, and may be redelivered: {}",
-            counted(count, "message"),
+            counted(count, "job"),
             explain(&error)
         ))),
     }
@@ -128,7 +128,7 @@ pub(super) async fn peek(mut take: Intake, form: Form) -> Result<(), Failure> {
     held.extend(take.rest().await);
     let given = requeue(held).await;
     if given > 0 {
-        let messages = counted(given, "message");
+        let messages = counted(given, "job");
         note(format_args!("requeued {messages}; --ack removes them"));
     }
     outcome

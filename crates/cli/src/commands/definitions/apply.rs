@@ -76,7 +76,7 @@ pub(super) async fn run(args: ApplyArgs, mut target: Target) -> Result<(), Failu
     printed.map_err(|failure| Failure::Refused(format!("nothing was changed: {failure}")))?;
     if needs_answer {
         args.confirm.ask(
-            "apply changes that remove objects or messages",
+            "apply changes that remove objects or jobs",
             "Apply these changes?",
         )?;
     }

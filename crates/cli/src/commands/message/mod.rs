@@ -1,9 +1,11 @@
 //! `tanda message`.
 
+mod cancel;
 mod running;
 
 use clap::{ArgGroup, Args, Subcommand, builder::NonEmptyStringValueParser};
 use hyper::Method;
+use serde_json::Value;
 use tanda_api::message::MessageDetails;
 use tanda_client::MessageId;
 
@@ -16,7 +18,7 @@ use crate::{
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum MessageCommand {
-    /// Show a message's content, state and history, also if it was dead-lettered.
+    /// Show a job's content, state and history, also if it was dead-lettered.
     ///
     /// With --idempotency-key, this shows how a job ended, for as long as its key is remembered.
     Show {
@@ -29,19 +31,9 @@ pub(crate) enum MessageCommand {
         #[command(flatten)]
         message: MessageArgs,
     },
-    /// Remove a message without dead-lettering it.
-    Cancel {
-        /// Also cancel a message in flight; its consumer may still finish the job
-        #[arg(long)]
-        force: bool,
-        /// Also forget its deduplication key, so that it can be sent again. With
-        /// --idempotency-key, this works after the message has left
-        #[arg(long)]
-        forget_key: bool,
-        #[command(flatten)]
-        message: MessageArgs,
-    },
-    /// End a message's delay or retry backoff now.
+    /// Remove a job without dead-lettering it.
+    Cancel(cancel::CancelArgs),
+    /// End a job's delay or retry backoff now.
     Release(MessageArgs),
     /// List the jobs that workers hold, longest first.
     Running(running::RunningArgs),
@@ -54,19 +46,20 @@ pub(crate) struct MessageArgs {
     /// Queue or dead-letter queue name
     #[arg(value_parser = NonEmptyStringValueParser::new())]
     queue: String,
-    /// The broker's ID of the message, as printed by `send` and `queue peek`
+    /// The broker's ID of the job, as printed by `send` and `queue peek`
     #[arg(group = "selector", value_parser = parse_id)]
     #[arg(required_unless_present_any = ["idempotency_key", "message_id"])]
     id: Option<MessageId>,
-    /// Select the message by its idempotency key instead
+    /// Select the job by its idempotency key instead
     #[arg(long, group = "selector", value_name = "KEY")]
     #[arg(value_parser = NonEmptyStringValueParser::new())]
     idempotency_key: Option<String>,
-    /// With --idempotency-key, for a queue whose dedup-key has both keys
-    #[arg(long, value_name = "KEY", requires = "idempotency_key")]
+    /// With --idempotency-key, for a queue whose dedup-key includes the tenant
+    #[arg(long = "tenant", alias = "fairness-key", value_name = "TENANT")]
+    #[arg(requires = "idempotency_key")]
     #[arg(conflicts_with_all = ["id", "message_id"])]
     fairness_key: Option<String>,
-    /// Select the message by the ID that its AMQP or FireMQ publisher set; reads the whole queue
+    /// Select the job by the ID that its AMQP or FireMQ publisher set; reads the whole queue
     #[arg(long, group = "selector", value_name = "VALUE")]
     #[arg(value_parser = NonEmptyStringValueParser::new())]
     message_id: Option<String>,
@@ -89,52 +82,41 @@ pub(crate) async fn run(command: MessageCommand, target: Target) -> Result<(), F
             let suffix = format!("?payload_bytes={payload_bytes}&{outcome}");
             message.send(target, Method::GET, &suffix, describe).await
         }
-        MessageCommand::Cancel {
-            force,
-            forget_key,
-            message,
-        } => {
-            let print = |MessageDetails {
-                             id,
-                             queue,
-                             had_left,
-                             ..
-                         }: &MessageDetails| match had_left {
-                true => vec![format!(
-                    "forgot the key of message {id}, which had left {queue}"
-                )],
-                false => vec![format!("cancelled message {id} of {queue}")],
-            };
-            // An older broker refuses the parameter, whatever its value.
-            let forget = if forget_key { "forget_key=true&" } else { "" };
-            message
-                .send(
-                    target,
-                    Method::DELETE,
-                    &format!("?force={force}&{forget}"),
-                    print,
-                )
-                .await
-        }
+        MessageCommand::Cancel(args) => cancel::run(args, target).await,
         MessageCommand::Running(args) => running::run(args, target).await,
         MessageCommand::Release(message) => {
             let print =
-                |it: &MessageDetails| vec![format!("released message {} of {}", it.id, it.queue)];
+                |it: &MessageDetails| vec![format!("released job {} of {}", it.id, it.queue)];
             message.send(target, Method::POST, "/release?", print).await
         }
     }
 }
 
 impl MessageArgs {
-    /// Sends a request and prints the result. `suffix` follows the message's path, and ends where
-    /// another query parameter can start.
+    /// Sends a request and prints the result.
     async fn send(
         self,
-        mut target: Target,
+        target: Target,
         method: Method,
         suffix: &str,
         lines: fn(&MessageDetails) -> Vec<String>,
     ) -> Result<(), Failure> {
+        let is_json = target.json;
+        let response = self.request(target, method, suffix).await?;
+        json_or_text(is_json, &response, |out| {
+            lines(&decode(&response)?)
+                .iter()
+                .try_for_each(|it| out.line(it))
+        })
+    }
+
+    /// `suffix` follows the message's path, and ends where another query parameter can start.
+    async fn request(
+        self,
+        mut target: Target,
+        method: Method,
+        suffix: &str,
+    ) -> Result<Value, Failure> {
         let (by, id) = match (self.id, self.idempotency_key) {
             (Some(id), _) => ("id", id.to_string()),
             (None, Some(key)) => ("idempotency_key", key),
@@ -146,11 +128,6 @@ impl MessageArgs {
             .map(|it| format!("&fairness_key={}", segment(&it)));
         let (id, key) = (segment(&id), key.unwrap_or_default());
         let path = format!("{queue}/messages/{id}{suffix}by={by}{key}");
-        let response = target.http()?.call_recent(method, &path, None).await?;
-        json_or_text(target.json, &response, |out| {
-            lines(&decode(&response)?)
-                .iter()
-                .try_for_each(|it| out.line(it))
-        })
+        target.http()?.call_recent(method, &path, None).await
     }
 }

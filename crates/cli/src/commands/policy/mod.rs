@@ -53,7 +53,7 @@ pub(crate) struct NameArgs {
 pub(crate) struct ClearArgs {
     /// Policy name
     name: String,
-    /// Report which queues would lose messages, and change nothing
+    /// Report which queues would lose jobs, and change nothing
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]

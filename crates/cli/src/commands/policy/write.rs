@@ -57,7 +57,7 @@ struct CommonArgs {
     /// of a new policy: 0]
     #[arg(long, allow_negative_numbers = true)]
     priority: Option<i64>,
-    /// Report which queues would lose messages, and change nothing
+    /// Report which queues would lose jobs, and change nothing
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
@@ -71,7 +71,7 @@ pub(super) async fn set(verb: Verb, args: SetArgs, mut target: Target) -> Result
     let definition = common.definition.build(&mut target).await?;
     if definition.is_empty() {
         let text = "the policy sets nothing: pass a JSON definition, or a flag such as \
-                    --fairness-key or --max-length";
+                    --tenant-header or --max-length";
         return Err(Failure::Usage(text.to_owned()));
     }
     let is_for_exchanges = definition.contains_key("alternate-exchange");

@@ -12,13 +12,13 @@ use crate::{
     text::{counted, note, parse_ms},
 };
 
-/// A queue, or one of its fairness keys.
+/// A queue, or one of its tenants.
 #[derive(Args, Debug)]
 pub(crate) struct Subject {
     /// Queue or dead-letter queue name
     name: String,
-    /// Act only on this fairness key; '' selects the messages without one
-    #[arg(long, value_name = "KEY")]
+    /// Act only on this tenant; '' selects the jobs without one
+    #[arg(long = "tenant", alias = "fairness-key", value_name = "TENANT")]
     fairness_key: Option<String>,
 }
 
@@ -33,23 +33,23 @@ pub(crate) struct PauseArgs {
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
-To limit the queue or every key, use `queue update` with --max-in-flight or
+To limit the queue or every tenant, use `queue update` with --max-in-flight or
 --max-in-flight-per-key.")]
 pub(crate) struct LimitArgs {
     /// Queue or dead-letter queue name
     name: String,
-    /// The most messages of the key in flight; `none` restores the queue's setting
+    /// The most jobs of the tenant in flight; `none` restores the queue's setting
     #[arg(value_parser = Override::parse, required_unless_present = "weight")]
     limit: Option<Override>,
-    /// The fairness key; '' selects the messages without one
-    #[arg(long, value_name = "KEY")]
+    /// The tenant; '' selects the jobs without one
+    #[arg(long = "tenant", alias = "fairness-key", value_name = "TENANT")]
     fairness_key: String,
-    /// The key's weight; `none` restores the weight of its messages
+    /// The tenant's weight; `none` restores the weight of its jobs
     #[arg(long, value_parser = Override::parse)]
     weight: Option<Override>,
 }
 
-/// `None` removes the key's own value.
+/// `None` removes the tenant's own value.
 #[derive(Clone, Copy, Debug)]
 struct Override(Option<u32>);
 
@@ -58,7 +58,7 @@ impl Override {
         match text.parse() {
             Ok(number @ 1..) => Ok(Self(Some(number))),
             _ if text == "none" => Ok(Self(None)),
-            _ => Err("expected 1 to 4294967295, or `none`; `queue pause` stops a key"),
+            _ => Err("expected 1 to 4294967295, or `none`; `queue pause` stops a tenant"),
         }
     }
 }
@@ -93,7 +93,7 @@ pub(super) async fn resume(subject: Subject, target: Target) -> Result<(), Failu
     if left.pause.is_some() {
         note(format_args!("still paused: the whole queue"));
     } else if keys > 0 {
-        let keys = counted(keys as u64, "fairness key");
+        let keys = counted(keys as u64, "tenant");
         note(format_args!("still paused: {keys}; see `tanda queue show`"));
     }
     Ok(())
@@ -116,7 +116,7 @@ pub(super) async fn limit(args: LimitArgs, target: Target) -> Result<(), Failure
 impl Subject {
     fn text(&self) -> String {
         match &self.fairness_key {
-            Some(key) => format!("fairness key {key:?} of {}", self.name),
+            Some(key) => format!("tenant {key:?} of {}", self.name),
             None => self.name.clone(),
         }
     }

@@ -22,7 +22,10 @@ use crate::{
 };
 
 #[derive(Args, Debug)]
-#[command(after_help = "The defaults above are those of the type fila.")]
+#[command(
+    after_help = "--help lists all settings, with their defaults.",
+    after_long_help = "The defaults above are those of the type fila."
+)]
 pub(crate) struct CreateArgs {
     /// 1 to 255 bytes, no control characters, not ending in .dlq
     name: String,

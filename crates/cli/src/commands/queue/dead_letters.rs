@@ -23,12 +23,15 @@ To act on one group, pass its --reason and --error to `tanda redrive`. `tanda qu
 pub(crate) struct DeadLettersArgs {
     /// The queue whose dead letters to count, or the dead-letter queue that holds them
     name: String,
-    /// Examine every message of the named queue itself
+    /// Examine every job of the named queue itself
     #[arg(long)]
     exact: bool,
     /// Count only the dead letters in the named queue that left this queue last
     #[arg(long, value_name = "QUEUE")]
     origin: Option<String>,
+    /// Print only the N largest groups
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
+    limit: Option<u16>,
 }
 
 pub(super) async fn run(args: DeadLettersArgs, mut target: Target) -> Result<(), Failure> {
@@ -47,7 +50,12 @@ pub(super) async fn run(args: DeadLettersArgs, mut target: Target) -> Result<(),
             .await?
             .unwrap_or_else(|| finder.itself(Subset::All)),
     };
-    let all = count(&api, vhost.as_deref(), &source).await?;
+    let mut all = count(&api, vhost.as_deref(), &source).await?;
+    let shown = all
+        .groups
+        .len()
+        .min(args.limit.map_or(usize::MAX, usize::from));
+    all.ungrouped += all.groups.drain(shown..).map(|it| it.count).sum::<u64>();
     print(all, &args.name, &source.queue, target.json)
 }
 
@@ -106,7 +114,7 @@ fn print(all: DeadLetterGroups, name: &str, holder: &str, is_json: bool) -> Resu
         if all.ungrouped > 0 {
             out.line(format_args!(
                 "The queue has {}.",
-                counted(all.ungrouped, "other message")
+                counted(all.ungrouped, "other job")
             ))?;
         }
     }

@@ -1,7 +1,7 @@
 //! `tanda queue explain`.
 
 use clap::Args;
-use tanda_api::explain::{Explanation, Location};
+use tanda_api::explain::{Explanation, Finding, Location};
 use tanda_client::MessageId;
 use tanda_text::escape_controls;
 
@@ -15,7 +15,7 @@ use crate::{
 pub(crate) struct ExplainArgs {
     /// Queue or dead-letter queue name
     name: String,
-    /// Message ID, as printed by `send`
+    /// Job ID, as printed by `send`
     message: Option<MessageId>,
 }
 
@@ -30,7 +30,7 @@ pub(super) async fn run(args: ExplainArgs, mut target: Target) -> Result<(), Fai
     json_or_text(target.json, &response, |out| print(out, &explained))?;
     match (args.message, explained.message) {
         (Some(id), Some(Location::Unknown)) => Err(Failure::NotFound(format!(
-            "message {id} is not in queue {name:?}"
+            "job {id} is not in queue {name:?}"
         ))),
         _ => Ok(()),
     }
@@ -42,12 +42,15 @@ fn print(out: &mut Output, explained: &Explanation) -> Result<(), Failure> {
     if explained.message.is_none() {
         out.line(escape_controls(&explained.summary))?;
     }
-    for finding in &explained.findings {
-        let head = format!("{} [{}] {}", finding.severity, finding.code, finding.cause);
-        out.line(escape_controls(&head))?;
-        for line in [&finding.ends].into_iter().chain(&finding.advice) {
-            out.line(format_args!("  {}", escape_controls(line)))?;
-        }
+    let mut findings = explained.findings.iter();
+    findings.try_for_each(|it| print_finding(out, it))
+}
+
+pub(super) fn print_finding(out: &mut Output, finding: &Finding) -> Result<(), Failure> {
+    let head = format!("{} [{}] {}", finding.severity, finding.code, finding.cause);
+    out.line(escape_controls(&head))?;
+    for line in [&finding.ends].into_iter().chain(&finding.advice) {
+        out.line(format_args!("  {}", escape_controls(line)))?;
     }
     Ok(())
 }

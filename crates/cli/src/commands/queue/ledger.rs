@@ -6,7 +6,7 @@ use crate::text::{Table, grouped, printable};
 
 /// The indented rows add up to the arrivals.
 pub(super) fn table(ledger: &Ledger) -> Table {
-    let mut table = Table::new(&["LEDGER"], &["MESSAGES"]);
+    let mut table = Table::new(&["LEDGER"], &["JOBS"]);
     let mut row = |label: &str, count| {
         table.row([printable(label.as_bytes()), grouped(count)]);
     };

@@ -103,7 +103,7 @@ fn note_pauses(name: &str, is_paused: bool, keys: u64) {
     } else if keys > 0 {
         note(format_args!(
             "queue {name:?} has {}",
-            counted(keys, "paused fairness key")
+            counted(keys, "paused tenant")
         ));
     }
 }
@@ -169,7 +169,7 @@ async fn of_vhost(vhost: &str, target: &Target) -> Result<Listing, Failure> {
         .http()?
         .read(&list_path("queues", Some(vhost)))
         .await?;
-    let numbers = &["MESSAGES", "READY", "IN FLIGHT", "CONSUMERS", "WAITING"];
+    let numbers = &["JOBS", "READY", "IN FLIGHT", "CONSUMERS", "WAITING"];
     let mut listing = Listing::new(&["QUEUE", "FLAGS"], numbers);
     for object in decode::<Vec<Value>>(&queues)? {
         let queue: Queue = decode(&object)?;

@@ -32,28 +32,28 @@ pub(crate) enum QueueCommand {
     Update(Box<update::UpdateArgs>),
     /// List the queues with their counts.
     List(list::ListArgs),
-    /// Show a queue's counts, its settings with their sources, and its fairness keys.
+    /// Show a queue's problems, counts, settings and tenants.
     #[command(visible_alias = "inspect")]
     Show(show::ShowArgs),
-    /// Show messages without consuming or changing them.
+    /// Show jobs without consuming or changing them.
     Peek(peek::PeekArgs),
     /// Count the dead letters in a queue by reason and error.
     DeadLetters(dead_letters::DeadLettersArgs),
-    /// Delete a queue, its dead-letter queue and all their messages.
+    /// Delete a queue, its dead-letter queue and all their jobs.
     Delete(delete::DeleteArgs),
-    /// Remove all waiting messages from a queue; those in flight are kept.
+    /// Remove all waiting jobs from a queue; those in flight are kept.
     Purge(purge::PurgeArgs),
-    /// Remove the messages of one fairness key, or those that match a filter; the queue stays.
+    /// Remove the jobs of one tenant, or those that match a filter; the queue stays.
     Remove(remove::RemoveArgs),
-    /// Bring a queue's messages back from a backup, and change nothing else.
+    /// Bring a queue's jobs back from a backup, and change nothing else.
     Restore(restore::RestoreArgs),
-    /// Stop the deliveries of a queue or one fairness key; publishing continues.
+    /// Stop the deliveries of a queue or one tenant; publishing continues.
     Pause(controls::PauseArgs),
-    /// End the pause of a queue, or the pause and cooldown of one fairness key.
+    /// End the pause of a queue, or the pause and cooldown of one tenant.
     Resume(controls::Subject),
-    /// Set one fairness key's limit on messages in flight, or its weight.
+    /// Set one tenant's limit on jobs in flight, or its weight.
     Limit(controls::LimitArgs),
-    /// Explain why a queue, or one message, is not being delivered.
+    /// Explain why a queue, or one job, is not being delivered.
     Explain(explain::ExplainArgs),
 }
 

@@ -13,14 +13,14 @@ use crate::{
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
-Messages appear oldest first. Peeking changes nothing: it uses no attempt and marks no message as
+Jobs appear oldest first. Peeking changes nothing: it uses no attempt and marks no job as
 redelivered. It needs the permission to consume from the queue.")]
 pub(crate) struct PeekArgs {
     /// Queue or dead-letter queue name
     name: String,
-    /// Show at most this many messages
+    /// Show at most this many jobs
     #[arg(
-        long, value_name = "N", default_value_t = 10,
+        long = "limit", alias = "count", value_name = "N", default_value_t = 10,
         value_parser = clap::value_parser!(u64).range(1..),
     )]
     count: u64,
@@ -61,7 +61,7 @@ pub(super) async fn run(args: PeekArgs, mut target: Target) -> Result<(), Failur
     } else if let Some(cursor) = cursor {
         note(format_args!("--cursor {cursor} continues after these"));
     } else if shown == 0 {
-        note("found no messages");
+        note("found no jobs");
     }
     out.flush()
 }

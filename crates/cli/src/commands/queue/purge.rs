@@ -1,13 +1,14 @@
 //! `tanda queue purge`.
 
 use clap::Args;
+use serde_json::json;
 use tanda_api::queue::{Details, Purged};
 
 use crate::{
     connect::{Target, decode, queue_path},
     failure::Failure,
     input::ConfirmArgs,
-    output::json_or_text,
+    output::{json_or_text, would},
     text::counted,
 };
 
@@ -15,9 +16,12 @@ use crate::{
 pub(crate) struct PurgeArgs {
     /// Queue or dead-letter queue name
     name: String,
-    /// Also forget the messages' deduplication keys, so that they can be sent again
+    /// Also forget the jobs' deduplication keys, so that they can be sent again
     #[arg(long)]
     forget_key: bool,
+    /// Count the jobs, and remove none
+    #[arg(long)]
+    dry_run: bool,
     #[command(flatten)]
     confirm: ConfirmArgs,
 }
@@ -34,6 +38,11 @@ pub(super) async fn run(args: PurgeArgs, mut target: Target) -> Result<(), Failu
                     cluster finalize`";
         return Err(Failure::Refused(text.to_owned()));
     }
+    if args.dry_run {
+        let purged = details.counts.depth;
+        let action = format!("remove {} from {name}", counted(purged, "job"));
+        return would(target.json, json!({ "purged": purged }), &action);
+    }
     args.confirm
         .ask(&format!("purge queue {name:?}"), &prompt(&name, &details))?;
     let query = if args.forget_key {
@@ -46,7 +55,7 @@ pub(super) async fn run(args: PurgeArgs, mut target: Target) -> Result<(), Failu
         let Purged { purged } = decode(&response)?;
         out.line(format_args!(
             "removed {} from {name}",
-            counted(purged, "message")
+            counted(purged, "job")
         ))
     })
 }
@@ -54,23 +63,21 @@ pub(super) async fn run(args: PurgeArgs, mut target: Target) -> Result<(), Failu
 fn prompt(name: &str, details: &Details) -> String {
     // A response without a depth also decodes to 0, so 0 does not mean that nothing is removed.
     let messages = match details.counts.depth {
-        0 => "all waiting messages".to_owned(),
-        depth => counted(depth, "message"),
+        0 => "all waiting jobs".to_owned(),
+        depth => counted(depth, "job"),
     };
     format!("Permanently remove {messages} from queue {name:?}?")
 }
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
 
     #[test]
     fn the_prompt_gives_a_count_only_if_the_broker_reported_one() {
         for (counts, messages) in [
-            (json!({"depth": 3}), "3 messages"),
-            (json!({}), "all waiting messages"),
+            (json!({"depth": 3}), "3 jobs"),
+            (json!({}), "all waiting jobs"),
         ] {
             let details = decode(&json!({ "counts": counts })).unwrap();
             let expected = format!("Permanently remove {messages} from queue \"q\"?");

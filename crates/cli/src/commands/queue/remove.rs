@@ -17,25 +17,25 @@ use crate::{
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
-A message must match every filter. Removed messages are not dead-lettered, and messages in flight
+A job must match every filter. Removed jobs are not dead-lettered, and jobs in flight
 stay unless you pass --force. Ctrl-C cancels the removal.")]
 pub(crate) struct RemoveArgs {
     /// Queue or dead-letter queue name
     #[arg(value_parser = NonEmptyStringValueParser::new())]
     name: String,
-    /// Remove at most this many messages, oldest first
+    /// Remove at most this many jobs, oldest first
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     count: Option<u64>,
-    /// Remove at most this many messages per second
+    /// Remove at most this many jobs per second
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     rate: Option<u32>,
-    /// Count the matching messages, and remove none
+    /// Count the matching jobs, and remove none
     #[arg(long)]
     dry_run: bool,
-    /// Also forget the messages' deduplication keys, so that they can be sent again
+    /// Also forget the jobs' deduplication keys, so that they can be sent again
     #[arg(long)]
     forget_key: bool,
-    /// Also remove messages in flight; their consumers lose the leases
+    /// Also remove jobs in flight; their consumers lose the leases
     #[arg(long)]
     force: bool,
     /// Cancel the queue's running removal
@@ -60,8 +60,8 @@ pub(super) async fn run(args: RemoveArgs, mut target: Target) -> Result<(), Fail
         return Err(Failure::Usage("--removal needs --cancel".to_owned()));
     }
     if args.filter == FilterArgs::default() && !args.cancel {
-        let text = "this command removes matching messages, not the queue itself; select them with \
-                    --fairness-key, --state, --header, --contains, --reason or --error";
+        let text = "this command removes matching jobs, not the queue itself; select them with \
+                    --tenant, --state, --header, --contains, --reason or --error";
         return Err(Failure::Usage(text.to_owned()));
     }
     let name = args.name;
@@ -93,14 +93,14 @@ pub(super) async fn run(args: RemoveArgs, mut target: Target) -> Result<(), Fail
                 count => start.count = Some(count),
             }
         }
-        let messages = counted(start.count.unwrap_or_default(), "matching message");
+        let messages = counted(start.count.unwrap_or_default(), "matching job");
         let running = if args.force {
             ", including any in flight"
         } else {
             ""
         };
         args.confirm.ask(
-            &format!("remove messages from queue {name:?}"),
+            &format!("remove jobs from queue {name:?}"),
             &format!("Permanently remove {messages} from queue {name:?}{running}?"),
         )?;
         start.dry_run = false;
@@ -121,7 +121,7 @@ async fn only_running(removals: &Jobs) -> Result<String, Failure> {
     let all = once(running.oldest)
         .chain(running.others)
         .map(|it| match it.fairness_key {
-            Some(key) => format!("{} (fairness key {key:?})", it.id),
+            Some(key) => format!("{} (tenant {key:?})", it.id),
             None => it.id,
         });
     Err(Failure::Refused(format!(
@@ -141,10 +141,10 @@ fn report(response: &Value, is_json: bool) -> Result<(), Failure> {
         true => ("would remove", "would leave"),
         false => ("removed", "left"),
     };
-    let (messages, queue) = (counted(job.removed, "message"), job.queue);
+    let (messages, queue) = (counted(job.removed, "job"), job.queue);
     out.line(format_args!("{removed} {messages} from {queue}"))?;
     for skipped in job.skipped_reasons {
-        let messages = counted(skipped.count, "message");
+        let messages = counted(skipped.count, "job");
         out.line(format_args!(
             "{left} {messages} in {queue}: {}",
             skipped.message

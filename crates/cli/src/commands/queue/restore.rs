@@ -30,7 +30,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(250);
 #[derive(Args, Debug)]
 #[command(
     after_help = "Jobs that have finished since the backup run again, unless the queue still \
-         knows their deduplication keys. Messages that are still in the queue or its \
+         knows their deduplication keys. Jobs that are still in the queue or its \
          dead-letter queues are skipped, so you can repeat an interrupted restore. \
          Pause the queue first, so that no job finishes in between."
 )]
@@ -40,16 +40,16 @@ pub(crate) struct RestoreArgs {
     /// File that `tanda backup` wrote
     #[arg(long, value_name = "FILE")]
     from: PathBuf,
-    /// Store the messages in this existing queue instead
+    /// Store the jobs in this existing queue instead
     #[arg(long, value_name = "QUEUE")]
     into: Option<String>,
-    /// Restore only the messages of this fairness key
-    #[arg(long, value_name = "KEY")]
+    /// Restore only the jobs of this tenant
+    #[arg(long = "tenant", alias = "fairness-key", value_name = "TENANT")]
     fairness_key: Option<String>,
     /// Also restore the jobs that have completed or were sent again
     #[arg(long)]
     all: bool,
-    /// Count the messages, and store none
+    /// Count the jobs, and store none
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
@@ -84,7 +84,7 @@ pub(super) async fn run(args: RestoreArgs, mut target: Target) -> Result<(), Fai
         ));
     }
     if selected > 0 && !args.dry_run {
-        let messages = counted(selected, "message");
+        let messages = counted(selected, "job");
         let question = format!("Restore up to {messages} into queue {into:?}?");
         args.confirm
             .ask(&format!("restore queue {into:?}"), &question)?;
@@ -166,7 +166,7 @@ impl RestoreArgs {
         };
         format!(
             "{verb} {} into {into} ({} still present, {} expired){skipped}",
-            counted(total.restored, "message"),
+            counted(total.restored, "job"),
             grouped(total.present),
             grouped(total.expired)
         )

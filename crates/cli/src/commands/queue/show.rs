@@ -3,13 +3,14 @@
 use clap::Args;
 use serde_json::{Value, json};
 use tanda_api::controls::{Controls, Cooldown, Pause};
+use tanda_api::explain::{Explanation, Finding, Severity};
 use tanda_api::queue::{
     Config, Demand, Details, Fairness, FairnessKey, Script, Stats, ThrottleCounts,
 };
 use tanda_client::admin::ThrottleSummary;
 use tanda_text::durations;
 
-use super::{declaration::Declaration, ledger};
+use super::{declaration::Declaration, explain, ledger};
 use crate::{
     connect::{Target, decode, queue_path},
     failure::Failure,
@@ -20,7 +21,7 @@ use crate::{
         throttles::{limits, summaries, summary_json},
         times,
     },
-    text::{Table, counted, grouped, key_parts, printable, timestamps},
+    text::{Table, counted, grouped, key_parts, note, printable, timestamps},
 };
 
 /// Maximum number of fairness keys in the table; `--json` lists all.
@@ -69,6 +70,10 @@ pub(super) async fn run(args: ShowArgs, mut target: Target) -> Result<(), Failur
         out.document(&response)?;
         return out.flush();
     }
+    match api.read_and_warn(&format!("{path}/explain")).await {
+        Ok(it) => print_problems(&mut out, &decode(&it)?)?,
+        Err(error) => note(format_args!("warning: problems are not shown: {error}")),
+    }
     for (label, value) in facts(&details).into_iter().chain(declaration.rows()) {
         out.field(label, value)?;
     }
@@ -98,6 +103,17 @@ pub(super) async fn run(args: ShowArgs, mut target: Target) -> Result<(), Failur
     out.flush()
 }
 
+/// Only `queue explain` also lists what needs no action.
+fn print_problems(out: &mut Output, explained: &Explanation) -> Result<(), Failure> {
+    let findings = explained.findings.iter();
+    let is_problem = |it: &&Finding| !matches!(it.severity, Severity::Ok | Severity::Info);
+    for finding in findings.filter(is_problem) {
+        explain::print_finding(out, finding)?;
+        out.line("")?;
+    }
+    Ok(())
+}
+
 fn print_controls(out: &mut Output, controls: &Controls) -> Result<(), Failure> {
     let until = |it: Pause| {
         format!(
@@ -116,10 +132,7 @@ fn print_controls(out: &mut Output, controls: &Controls) -> Result<(), Failure> 
     keys.retain(|it| it.pause.is_some() || it.max_in_flight.or(it.weight).is_some());
     keys.sort_by_key(|it| (it.pause.is_none(), it.limit.or(it.weight).is_none()));
 
-    let mut table = Table::new(
-        &["FAIRNESS KEY", "PAUSED"],
-        &["IN FLIGHT", "LIMIT", "OWN WEIGHT"],
-    );
+    let mut table = Table::new(&["TENANT", "PAUSED"], &["IN FLIGHT", "LIMIT", "OWN WEIGHT"]);
     let number = |it: Option<u32>| it.map_or_else(|| "-".to_owned(), |it| grouped(it.into()));
     for key in keys.iter().take(KEYS_SHOWN) {
         let paused = key.pause.map_or_else(|| "no".to_owned(), until);
@@ -139,7 +152,7 @@ fn print_cooldowns(out: &mut Output, controls: &Controls) -> Result<(), Failure>
     let keys: Vec<_> = keys
         .filter_map(|it| Some((&it.key, it.cooldown.as_ref()?)))
         .collect();
-    let mut table = Table::new(&["FAIRNESS KEY", "COOLDOWN", "LAST ERROR"], &["FAILURES"]);
+    let mut table = Table::new(&["TENANT", "COOLDOWN", "LAST ERROR"], &["FAILURES"]);
     for (
         key,
         Cooldown {
@@ -169,7 +182,7 @@ fn print_cooldowns(out: &mut Output, controls: &Controls) -> Result<(), Failure>
 fn print_keys(out: &mut Output, table: &Table, count: usize) -> Result<(), Failure> {
     out.section(table)?;
     if count > KEYS_SHOWN {
-        let more = counted((count - KEYS_SHOWN) as u64, "more fairness key");
+        let more = counted((count - KEYS_SHOWN) as u64, "more tenant");
         out.line(format_args!("and {more}; --json lists all"))?;
     }
     Ok(())
@@ -227,7 +240,7 @@ fn keys_table(keys: &[FairnessKey], unit: Option<&Fairness>) -> Table {
         Some(Fairness::Cost) => "COST",
         Some(Fairness::Deliveries | Fairness::Other(_)) | None => "DELIVERIES",
     };
-    let mut table = Table::new(&["FAIRNESS KEY"], &["WAITING", "WEIGHT", received, "DUE"]);
+    let mut table = Table::new(&["TENANT"], &["WAITING", "WEIGHT", received, "DUE"]);
     let percent =
         |it: Option<f64>| it.map_or_else(|| "-".to_owned(), |it| format!("{:.1}%", 100.0 * it));
     for key in keys.iter().take(KEYS_SHOWN) {

@@ -37,7 +37,7 @@ pub(crate) struct UpdateArgs {
     /// The same as --unset on-failure
     #[arg(long, conflicts_with = "on-failure", hide_short_help = true)]
     remove_on_failure: bool,
-    /// Report the messages that the queue would lose, and change nothing
+    /// Report the jobs that the queue would lose, and change nothing
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]

@@ -23,22 +23,22 @@ use crate::{
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
-Each message joins the back of the queue that dead-lettered it: the parent of a Fila dead-letter
-queue, or the queue in its x-death header. A message stays where it is if that queue is full or
+Each job joins the back of the queue that dead-lettered it: the parent of a Fila dead-letter
+queue, or the queue in its x-death header. A job stays where it is if that queue is full or
 missing, or if you may not write to it. Ctrl-C cancels the redrive.
 
 --reclassify selects the Fila dead letters that run through the current on_enqueue script:
-  all     every message
-  parked  only messages that were parked; the others keep their classification
-  none    no message; those that were parked stay in the dead-letter queue")]
+  all     every job
+  parked  only jobs that were parked; the others keep their classification
+  none    no job; those that were parked stay in the dead-letter queue")]
 pub(crate) struct RedriveArgs {
     /// The queue whose dead letters move, or the dead-letter queue that holds them
     #[arg(value_name = "QUEUE_OR_DLQ")]
     queue: String,
-    /// Move at most this many messages [default: all that are in the dead-letter queue now]
+    /// Move at most this many jobs [default: all that are in the dead-letter queue now]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     count: Option<u64>,
-    /// Which messages to run through the queue's on_enqueue script again, if it has one
+    /// Which jobs to run through the queue's on_enqueue script again, if it has one
     #[arg(long, value_enum, default_value_t = Mode::All, hide_possible_values = true,
         value_name = "all|parked|none")]
     reclassify: Mode,
@@ -51,16 +51,16 @@ pub(crate) struct RedriveArgs {
 /// The flags that need the HTTP API.
 #[derive(Args, Debug, Default, PartialEq, Eq)]
 struct JobArgs {
-    /// Move at most this many messages per second
+    /// Move at most this many jobs per second
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     rate: Option<u32>,
-    /// Move the messages to this queue instead
+    /// Move the jobs to this queue instead
     #[arg(long, value_name = "QUEUE")]
     to: Option<String>,
     /// Count what would move, and move nothing
     #[arg(long)]
     dry_run: bool,
-    /// Take every message of the named queue itself, including live ones
+    /// Take every job of the named queue itself, including live ones
     #[arg(long)]
     exact: bool,
     /// Cancel the queue's running redrive
@@ -107,7 +107,7 @@ impl Mode {
 
 pub(crate) async fn run(args: RedriveArgs, mut target: Target) -> Result<(), Failure> {
     if args.selection.is_given() && !args.job.list {
-        let text = "--filter, --sort, --reverse and --limit need --list; select the messages to \
+        let text = "--filter, --sort, --reverse and --limit need --list; select the jobs to \
                     move with --count, --header or --contains";
         return Err(Failure::Usage(text.to_owned()));
     }
@@ -167,7 +167,7 @@ pub(crate) async fn run(args: RedriveArgs, mut target: Target) -> Result<(), Fai
     report(&job, to.as_deref(), target.json)?;
     if source.subset == Subset::DeadLetters && job.matched == 0 && job.total > 0 {
         note(format_args!(
-            "{name:?} has no matching dead letter; --exact also selects its live messages"
+            "{name:?} has no matching dead letter; --exact also selects its live jobs"
         ));
     }
     redrives.check(job)
@@ -208,7 +208,7 @@ impl JobArgs {
     fn into_start(self, source: &Source, count: Option<u64>, mode: Mode) -> Result<Start, Failure> {
         if source.subset == Subset::Unchecked && self.to.is_some() {
             return Err(Failure::Refused(format!(
-                "this broker cannot tell the dead letters in {:?} from live messages; complete \
+                "this broker cannot tell the dead letters in {:?} from live jobs; complete \
                  its upgrade to 0.1.3, or name the dead-letter queue and pass --exact",
                 source.queue
             )));
@@ -275,7 +275,7 @@ fn sentences(job: &Job, to: Option<&str>) -> Vec<String> {
     let back = if to.is_some() { "" } else { " back" };
     let sentence = |count, queue: Option<&str>| {
         let to = queue.map_or_else(String::new, |queue| format!("{back} to {queue}"));
-        format!("{moved} {} from {dlq}{to}", counted(count, "message"))
+        format!("{moved} {} from {dlq}{to}", counted(count, "job"))
     };
     let named = job.destinations.iter();
     let mut sentences: Vec<_> = named
@@ -291,7 +291,7 @@ fn sentences(job: &Job, to: Option<&str>) -> Vec<String> {
         sentences.push(sentence(job.moved - named, Some("other queues")));
     }
     sentences.extend(job.skipped_reasons.iter().map(|it| {
-        let messages = counted(it.count, "message");
+        let messages = counted(it.count, "job");
         format!("{left} {messages} in {dlq}: {}", it.message)
     }));
     sentences.extend(job.warnings.iter().map(|it| format!("warning: {it}")));

@@ -28,7 +28,7 @@ pub(super) fn run(args: &SalvageArgs) -> Result<ExitCode, Failure> {
     let mut line = |text: String| out.line(text);
     line(format!(
         "{} with {} bytes saved in {}",
-        counted(salvaged.messages, "message"),
+        counted(salvaged.messages, "job"),
         grouped(salvaged.bytes),
         args.to.display()
     ))?;
@@ -39,7 +39,7 @@ pub(super) fn run(args: &SalvageArgs) -> Result<ExitCode, Failure> {
         for text in losses(&salvaged) {
             line(format!("  {text}"))?;
         }
-        line("acknowledged messages may reappear".to_owned())?;
+        line("acknowledged jobs may reappear".to_owned())?;
         line("lock tokens may be issued again".to_owned())?;
         line("users and API keys, or their deletion, may be lost: check them".to_owned())?;
         line("if API keys were required, start with --auth-enabled true".to_owned())?;

@@ -44,7 +44,7 @@ fn print(out: &mut Output, verdict: &Verdict) -> Result<(), Failure> {
     if verdict.is_intact() {
         return line(format!(
             "sound: {} with {} bytes can be read",
-            counted(found.messages, "message"),
+            counted(found.messages, "job"),
             grouped(found.bytes)
         ));
     }
@@ -60,7 +60,7 @@ fn print(out: &mut Output, verdict: &Verdict) -> Result<(), Failure> {
     }
     line(format!(
         "{} with {} bytes can be saved: tanda repair salvage --data-dir DIR --to NEW_DIR",
-        counted(found.messages, "message"),
+        counted(found.messages, "job"),
         grouped(found.bytes)
     ))
 }
@@ -71,16 +71,16 @@ pub(super) fn losses(found: &Salvaged) -> Vec<String> {
     let skipped = found.skipped.iter();
     lines.extend(skipped.map(|it| format!("skipped: {it}")));
     if found.lost_contents > 0 {
-        let count = counted(found.lost_contents, "message");
+        let count = counted(found.lost_contents, "job");
         lines.push(format!("{count} indexed, but the content cannot be read"));
     }
     if found.lost_pages > 0 {
-        let count = counted(found.lost_pages, "message");
+        let count = counted(found.lost_pages, "job");
         lines.push(format!("{count} in unreadable index pages"));
     }
     let lost = found.lost_queues.iter();
     lines.extend(
-        lost.map(|it| format!("a queue's name and policies are lost; its messages are in {it}")),
+        lost.map(|it| format!("a queue's name and policies are lost; its jobs are in {it}")),
     );
     lines
 }
@@ -89,10 +89,10 @@ pub(super) fn losses(found: &Salvaged) -> Vec<String> {
 /// damage: other nodes may have the groups, and replicas stop at different times.
 pub(super) fn other_groups(found: &Salvaged) -> impl Iterator<Item = String> {
     let absent = found.absent_queues.iter().map(absent_text);
-    let absent = absent.map(|it| format!("this directory lacks the messages of {it}"));
+    let absent = absent.map(|it| format!("this directory lacks the jobs of {it}"));
     let strays = found.stray_queues.iter();
     absent.chain(
-        strays.map(|it| format!("a queue is not in its expected group; its messages are in {it}")),
+        strays.map(|it| format!("a queue is not in its expected group; its jobs are in {it}")),
     )
 }
 

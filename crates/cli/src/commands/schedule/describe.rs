@@ -12,7 +12,7 @@ use tanda_text::durations::exact;
 
 use crate::{failure::Failure, output::Output, text::plain};
 
-pub(super) const COLUMNS: &[&str] = &["NAME", "WHEN", "FAIRNESS KEY", "NEXT", "STATE"];
+pub(super) const COLUMNS: &[&str] = &["NAME", "WHEN", "TENANT", "NEXT", "STATE"];
 
 pub(super) fn row(schedule: &Schedule) -> [String; COLUMNS.len()] {
     let (spec, dash) = (&schedule.spec, || "-".to_owned());
@@ -45,7 +45,7 @@ pub(super) fn all(out: &mut Output, schedule: &Schedule) -> Result<(), Failure> 
         ),
         ("catch-up", spec.catch_up_ms.map(exact)),
         ("id header", spec.id_header.clone()),
-        ("fairness key", text(&message.fairness_key)),
+        ("tenant", text(&message.fairness_key)),
         (
             "weight",
             message

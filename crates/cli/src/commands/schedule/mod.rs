@@ -20,15 +20,15 @@ pub(crate) enum ScheduleCommand {
     Set(Box<set::SetArgs>),
     /// List a queue's schedules.
     List(ListArgs),
-    /// Show a schedule with its message and its next three times.
+    /// Show a schedule with its job and its next three times.
     Show(Subject),
-    /// Store a schedule's message now, in addition to its occurrences.
+    /// Store a schedule's job now, in addition to its occurrences.
     Run(Subject),
     /// Stop a schedule until it is resumed.
     Pause(Subject),
     /// Continue a paused schedule with its next occurrence.
     Resume(Subject),
-    /// Delete a schedule; the messages that it has stored stay.
+    /// Delete a schedule; the jobs that it has stored stay.
     Delete(Subject),
 }
 
@@ -48,8 +48,8 @@ pub(crate) struct ListArgs {
     /// Queue name
     #[arg(value_parser = NonEmptyStringValueParser::new())]
     queue: String,
-    /// Only the schedules whose message has this fairness key
-    #[arg(long, value_name = "KEY")]
+    /// Only the schedules of this tenant
+    #[arg(long = "tenant", alias = "fairness-key", value_name = "TENANT")]
     fairness_key: Option<String>,
     /// Only the schedules that have missed an occurrence
     #[arg(long)]
@@ -74,7 +74,7 @@ pub(crate) async fn run(command: ScheduleCommand, target: Target) -> Result<(), 
             let (ScheduleRun { id, duplicate }, queue) = (decode(&response)?, it.queue);
             let sentence = match duplicate {
                 true => format!("stored nothing, because {queue} has the duplicate {id}"),
-                false => format!("stored message {id} in {queue}"),
+                false => format!("stored job {id} in {queue}"),
             };
             done(is_json, &response, &sentence)
         }

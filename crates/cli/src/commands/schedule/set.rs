@@ -28,8 +28,8 @@ Example: tanda schedule set reports daily --cron '0 9 * * mon-fri' --time-zone E
 pub(crate) struct SetArgs {
     #[command(flatten)]
     subject: Subject,
-    /// The message's payload [default: empty]
-    #[arg(value_name = "MESSAGE")]
+    /// The job's payload [default: empty]
+    #[arg(value_name = "JOB")]
     payload: Option<String>,
     /// Minute, hour, day of month, month and day of week, or a name such as @daily
     #[arg(long, group = "times", value_name = "PATTERN")]
@@ -46,7 +46,7 @@ pub(crate) struct SetArgs {
     /// How late an occurrence may be stored [default: 24h]
     #[arg(long, value_name = "DURATION", value_parser = parse_ms)]
     catch_up: Option<u64>,
-    /// A header that gets a new UUID in each message
+    /// A header that gets a new UUID in each job
     #[arg(long, value_name = "NAME")]
     id_header: Option<String>,
     /// Create the schedule paused; an existing one keeps its state
@@ -58,19 +58,19 @@ pub(crate) struct SetArgs {
     /// Add a header; may be repeated
     #[arg(long, value_name = "NAME=VALUE", value_parser = parse_header)]
     header: Vec<(String, String)>,
-    /// Group that gets a fair share of deliveries, such as a tenant
-    #[arg(long, value_name = "KEY")]
+    /// The tenant that the job belongs to; tenants take turns
+    #[arg(long = "tenant", alias = "fairness-key", value_name = "TENANT")]
     fairness_key: Option<String>,
-    /// Share of the fairness key relative to other keys [default: unchanged]
+    /// The tenant's share relative to other tenants [default: unchanged]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     weight: Option<u32>,
-    /// The message's priority, from 0 to 255
+    /// The job's priority, from 0 to 255
     #[arg(long, value_name = "N")]
     priority: Option<u8>,
     /// The payload's MIME type, such as application/json
     #[arg(long, value_name = "TYPE")]
     content_type: Option<String>,
-    /// Expire a message that has waited this long
+    /// Expire a job that has waited this long
     #[arg(long, value_name = "DURATION", value_parser = parse_ms)]
     ttl: Option<u64>,
 }

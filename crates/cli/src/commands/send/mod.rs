@@ -1,5 +1,6 @@
 //! `tanda send`.
 
+mod options;
 mod pipeline;
 
 use std::{path::PathBuf, time::Duration};
@@ -20,38 +21,40 @@ use pipeline::{Pipeline, Receipts};
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
-Without a message or a file, each line of standard input is sent as one message, without its line \
-ending. An empty line is an empty message.
-Prints the ID of each message once the broker has it on disk.")]
+Without a job or a file, each line of standard input is sent as one job, without its line \
+ending. An empty line is an empty job.
+Prints the ID of each job once the broker has it on disk.")]
 pub(crate) struct SendArgs {
     /// Queue name
     queue: String,
-    /// Messages to send; use '' for an empty one
-    #[arg(value_name = "MESSAGE")]
+    /// Jobs to send; use '' for an empty one
+    #[arg(value_name = "JOB")]
     messages: Vec<String>,
-    /// Send each line of standard input; the default when no message or file is given
+    /// Send each line of standard input; the default when no job or file is given
     #[arg(long, conflicts_with_all = ["messages", "file"])]
     lines: bool,
     #[command(flatten)]
     line_args: LineArgs,
-    /// Send the contents of a file as one message; may be repeated
+    /// Send the contents of a file as one job; may be repeated
     #[arg(long, value_name = "PATH", conflicts_with_all = ["skip_blank", "raw"])]
     file: Vec<PathBuf>,
     /// Add a header; may be repeated
     #[arg(long, value_name = "NAME=VALUE", value_parser = parse_header)]
     header: Vec<(String, String)>,
-    /// Group that gets a fair share of deliveries, such as a tenant
-    #[arg(long, value_name = "KEY")]
+    /// The tenant that the job belongs to; tenants take turns
+    #[arg(long = "tenant", alias = "fairness-key", value_name = "TENANT")]
     fairness_key: Option<String>,
-    /// Share of the fairness key relative to other keys [broker's default: 1]
+    /// The tenant's share relative to other tenants [broker's default: 1]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     weight: Option<u32>,
     /// Delay delivery by this long
     #[arg(long, value_name = "DURATION", value_parser = tanda_text::parse_duration)]
     delay: Option<Duration>,
-    /// Key that lets the queue recognize a resend as a duplicate; for a single message only
+    /// Key that lets the queue recognize a resend as a duplicate; for a single job only
     #[arg(long, value_name = "KEY")]
     idempotency_key: Option<String>,
+    #[command(flatten)]
+    options: options::OptionArgs,
     /// Do not print the IDs
     #[arg(long, short)]
     quiet: bool,
@@ -61,12 +64,20 @@ pub(crate) async fn run(args: SendArgs, target: Target) -> Result<(), Failure> {
     let given = args.messages.len() + args.file.len();
     if args.idempotency_key.is_some() && given != 1 {
         return Err(Failure::Usage(
-            "--idempotency-key requires a single message: the queue would treat all others as \
+            "--idempotency-key requires a single job: the queue would treat all others as \
              duplicates of the first"
                 .to_owned(),
         ));
     }
-    let template = args.template();
+    let mut template = args.template();
+    for (name, value) in args.options.headers(&args.queue, &target).await? {
+        if args.header.iter().any(|it| it.0 == name) {
+            return Err(Failure::Usage(format!(
+                "--header sets {name:?}, which another flag sets too; remove one"
+            )));
+        }
+        template = template.header(name, value);
+    }
     let input = Input::of(args.messages, args.file, args.line_args);
     let receipts = match (args.quiet, target.json) {
         (true, _) => Receipts::Silent,

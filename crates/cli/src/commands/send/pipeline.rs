@@ -82,8 +82,8 @@ impl Pipeline {
         let outcome = match self.first_refusal {
             None => Ok(self.stored),
             Some(error) => {
-                let (queue, refused) = (self.template.queue(), counted(self.refused, "message"));
-                let stored = counted(self.stored, "message");
+                let (queue, refused) = (self.template.queue(), counted(self.refused, "job"));
+                let stored = counted(self.stored, "job");
                 let action = format!("send {refused} to {queue:?} ({stored} stored)");
                 Err(Failure::request(action, &error))
             }
@@ -137,7 +137,7 @@ impl Pipeline {
                 "stored"
             };
             note(format_args!(
-                "message {number} was not {verdict}: {}",
+                "job {number} was not {verdict}: {}",
                 explain(&error)
             ));
         }

@@ -78,7 +78,7 @@ impl TenantClient {
         for it in all.filter(|it| it.bucket.contains(&self.key)) {
             note(format_args!(
                 "the override of bucket {:?} stays, because throttle {:?} is not declared with the \
-                 fairness key there; `tanda throttle limit` deletes it",
+                 tenant there; `tanda throttle limit` deletes it",
                 it.bucket, it.throttle
             ));
         }

@@ -16,17 +16,17 @@ pub(crate) enum TenantCommand {
     List(list::ListArgs),
     /// Show a tenant's backlog and why it waits, dead letters, limits, batches and schedules.
     Show(show::ShowArgs),
-    /// Stop delivering a tenant's messages in all queues.
+    /// Stop delivering a tenant's jobs in all queues.
     Pause(pause::PauseArgs),
     /// End a tenant's pauses and cooldowns in all queues.
     Resume(KeyArg),
-    /// Remove a tenant's schedules, batches, messages, deduplication keys, limits and history.
+    /// Remove a tenant's schedules, batches, jobs, deduplication keys, limits and history.
     Remove(remove::RemoveArgs),
 }
 
 #[derive(Args, Debug)]
 pub(crate) struct KeyArg {
-    /// The tenant's fairness key
+    /// The tenant's name
     #[arg(value_parser = parse_key)]
     key: String,
 }
@@ -35,8 +35,8 @@ pub(crate) struct KeyArg {
 fn parse_key(text: &str) -> Result<String, &'static str> {
     match text {
         "" => Err(
-            "the key is empty; for the messages without a key, use a `tanda queue` command \
-                   with --fairness-key ''",
+            "the tenant is empty; for the jobs without a tenant, use a `tanda queue` command \
+                   with --tenant ''",
         ),
         key => Ok(key.to_owned()),
     }

@@ -91,7 +91,7 @@ fn confirm(confirm: ConfirmArgs, tenant: &Tenant) -> Result<(), Failure> {
         "remove tenant {:?} from virtual host {:?}",
         tenant.key, tenant.vhost
     );
-    let messages = counted(sum(TenantQueue::messages), "message");
+    let messages = counted(sum(TenantQueue::messages), "job");
     let schedules = counted(sum(|it| it.schedules), "schedule");
     let batches = match sum(|it| it.batches) {
         0 => String::new(),
@@ -145,7 +145,7 @@ impl Remover<'_> {
                 let error = format!(
                     "the tenant still has {} and {}; stop its publishers, and see `tanda tenant \
                      show`",
-                    counted(queue.messages(), "message"),
+                    counted(queue.messages(), "job"),
                     counted(queue.schedules, "schedule"),
                 );
                 self.report.errors.add(&queue.name, error);
@@ -189,7 +189,7 @@ impl Remover<'_> {
             let has_no_controls = it.controls.is_some() && control_count(it) == 0;
             let has_no_history = it.automatic_dead_letter_queue && it.messages() == 0;
             let error = if !(it.may_read || has_no_history) {
-                "skipped, because removing messages, keys and history needs the read permission"
+                "skipped, because removing jobs, keys and history needs the read permission"
             } else if !(it.may_configure || has_no_controls && it.schedules == 0) {
                 "skipped, because removing schedules, pauses and limits needs the configure \
                  permission"
@@ -407,7 +407,7 @@ impl Report {
         let numbers = [
             "SCHEDULES",
             "BATCHES",
-            "MESSAGES",
+            "JOBS",
             "CONTROLS",
             "KEYS",
             "HISTORIES",

@@ -117,7 +117,7 @@ fn print(out: &mut Output, tenant: &Tenant) -> Result<(), Failure> {
     out.line(format_args!(
         "Tenant {:?} has {} waiting, {} in flight, {} and {} in virtual host {:?}.",
         tenant.key,
-        counted(sum(|it| it.waiting), "message"),
+        counted(sum(|it| it.waiting), "job"),
         grouped(sum(|it| it.in_flight)),
         counted(sum(|it| it.dead_letters), "dead letter"),
         counted(sum(|it| it.schedules), "schedule"),
@@ -138,7 +138,7 @@ fn print(out: &mut Output, tenant: &Tenant) -> Result<(), Failure> {
         let names = some_of(&names, names.len() as u64);
         out.line("")?;
         out.line(format_args!(
-            "The tenant is paused, and has no messages, in {names}."
+            "The tenant is paused, and has no jobs, in {names}."
         ))?;
     }
     out.section(&overrides_table(&tenant.throttle_limits))?;
@@ -182,13 +182,13 @@ fn details(queue: &TenantQueue) -> Vec<String> {
         lines.extend(it.advice.iter().map(|it| format!("  {it}")));
     }
     if queue.controls.is_none() && queue.waiting > 0 {
-        let text = "To see why messages wait, you need the configure permission or the \
+        let text = "To see why jobs wait, you need the configure permission or the \
                     monitoring tag.";
         lines.push(text.to_owned());
     }
     for it in &queue.running {
         let age = rough(it.age_ms);
-        lines.push(format!("Message {} has been in flight for {age}.", it.id));
+        lines.push(format!("Job {} has been in flight for {age}.", it.id));
     }
     for it in &queue.first_batches {
         lines.push(format!(

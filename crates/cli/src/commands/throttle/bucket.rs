@@ -3,7 +3,7 @@
 use clap::Args;
 use tanda_client::admin::BucketId;
 
-use super::{Details, bucket_json, bucket_name, counts, next_capacity};
+use super::{Details, bucket_json, bucket_name, check_keyed_by_tenant, counts, next_capacity};
 use crate::{
     connect::Target, failure::Failure, output::json_or_text, resources::throttles::limit,
     text::grouped,
@@ -20,13 +20,20 @@ pub(crate) struct BucketArgs {
     /// Values of the throttle's key, one per part; none for a throttle without a key
     #[arg(value_name = "VALUE")]
     values: Vec<String>,
-    /// Show the bucket shared by messages that lack the key
+    /// Show the bucket shared by jobs that lack the key
     #[arg(long, conflicts_with = "values")]
     shared: bool,
+    /// The tenant, for a throttle with one bucket for each tenant
+    #[arg(long, conflicts_with_all = ["values", "shared"])]
+    tenant: Option<String>,
 }
 
-pub(super) async fn run(args: BucketArgs, mut target: Target) -> Result<(), Failure> {
+pub(super) async fn run(mut args: BucketArgs, mut target: Target) -> Result<(), Failure> {
     let throttle = args.name;
+    if let Some(tenant) = args.tenant {
+        check_keyed_by_tenant(&throttle, target.clone()).await?;
+        args.values = vec![tenant];
+    }
     let admin = target.admin().await?;
     let failed = |error| Failure::request(format!("read throttle {throttle:?}"), &error);
     let summary = admin

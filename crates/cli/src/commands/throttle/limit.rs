@@ -8,6 +8,7 @@ use tanda_api::{
     throttle::{SetThrottleLimits, ThrottleLimitsChanged, ThrottleOverrideList},
 };
 
+use super::check_keyed_by_tenant;
 use crate::{
     args::throttle::parse_limit,
     connect::{Target, decode},
@@ -19,10 +20,10 @@ use crate::{
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
-The limits replace those that queues and policies give the bucket, also for queued messages. The
+The limits replace those that queues and policies give the bucket, also for queued jobs. The
 limits that consumers declare still apply.
 
-Example: tanda throttle limit calls --bucket acme 600/1m")]
+Example: tanda throttle limit calls --tenant acme 600/1m")]
 pub(crate) struct LimitArgs {
     /// Throttle name, as `tanda throttle list` shows it
     #[arg(value_parser = NonEmptyStringValueParser::new())]
@@ -33,12 +34,19 @@ pub(crate) struct LimitArgs {
     /// The value of the throttle's key; repeat it for each part of the key
     #[arg(long, value_name = "VALUE")]
     bucket: Vec<String>,
+    /// The tenant, for a throttle with one bucket for each tenant
+    #[arg(long, conflicts_with = "bucket")]
+    tenant: Option<String>,
     /// What the limits count, if the throttle's declarations disagree on that
     #[arg(long, value_name = "UNIT", value_parser = ["deliveries", "cost"])]
     counts: Option<String>,
 }
 
-pub(super) async fn set(args: LimitArgs, mut target: Target) -> Result<(), Failure> {
+pub(super) async fn set(mut args: LimitArgs, mut target: Target) -> Result<(), Failure> {
+    if let Some(tenant) = args.tenant {
+        check_keyed_by_tenant(&args.name, target.clone()).await?;
+        args.bucket = vec![tenant];
+    }
     let path = limits_path(&args.name, target.take_vhost().as_deref());
     let body = json!(SetThrottleLimits {
         bucket: args.bucket,

@@ -8,15 +8,16 @@ mod show;
 
 use clap::Subcommand;
 use serde_json::{Value, json};
+use tanda_api::{queue::KeyKind, throttle::ThrottleState};
 use tanda_client::admin::{BucketId, BucketStats, ThrottleSummary};
 use tanda_text::durations;
 
 use self::details::Details;
 use crate::{
-    connect::Target,
+    connect::{Target, decode, segment},
     failure::Failure,
     output::Selection,
-    resources::throttles::bucket_values,
+    resources::throttles::{bucket_values, vhost_query},
     text::{grouped, timestamps},
 };
 
@@ -24,7 +25,7 @@ use crate::{
 pub(crate) enum ThrottleCommand {
     /// List the throttles of consumers, queues and policies.
     List(Selection),
-    /// Show a throttle and the buckets with the most throttled messages.
+    /// Show a throttle and the buckets with the most throttled jobs.
     #[command(visible_alias = "stats")]
     Show(show::ShowArgs),
     /// Show one bucket of a throttle.
@@ -45,11 +46,25 @@ pub(crate) async fn run(command: ThrottleCommand, target: Target) -> Result<(), 
     }
 }
 
+/// With any other key, `--tenant` would name a bucket that is not the tenant's.
+async fn check_keyed_by_tenant(name: &str, mut target: Target) -> Result<(), Failure> {
+    let query = vhost_query(target.take_vhost().as_deref());
+    let path = format!("/api/tanda/throttles/{}{query}", segment(name));
+    let state: ThrottleState = decode(&target.http()?.read(&path).await?)?;
+    match state.throttle.throttle.key.as_slice() {
+        [part] if part.kind == KeyKind::FairnessKey => Ok(()),
+        _ => Err(Failure::Usage(format!(
+            "--tenant needs a throttle with key=fairness-key, which {name:?} is not; name the \
+             bucket by the values that `tanda throttle show` lists"
+        ))),
+    }
+}
+
 /// The values of a bucket, one per part of the key.
 pub(crate) fn bucket_name(bucket: &BucketId) -> String {
     match bucket {
         BucketId::Values(values) => bucket_values(values),
-        BucketId::Shared => "(messages without the key)".to_owned(),
+        BucketId::Shared => "(jobs without the key)".to_owned(),
         BucketId::Unknown { kind, values } => format!("(kind {kind}) {}", bucket_values(values)),
         _ => "(unknown)".to_owned(),
     }

@@ -18,8 +18,8 @@ use crate::{
 pub(crate) struct ShowArgs {
     /// Throttle name, as `tanda throttle list` shows it
     name: String,
-    /// Number of buckets to show, those with the most throttled messages first
-    #[arg(long, value_name = "N", default_value_t = 10)]
+    /// Number of buckets to show, those with the most throttled jobs first
+    #[arg(long = "limit", alias = "top", value_name = "N", default_value_t = 10)]
     top: u32,
 }
 
@@ -62,7 +62,7 @@ fn facts(stats: &ThrottleStats, details: &Details) -> Vec<(&'static str, String)
         ("at most", limits(summary, &details.counts)),
     ];
     if summary.key.parts.is_empty() {
-        facts.push(("key", "(none: one bucket for all messages)".to_owned()));
+        facts.push(("key", "(none: one bucket for all jobs)".to_owned()));
     } else {
         let missing = if summary.unthrottled_without_key {
             "not limited"
@@ -70,7 +70,7 @@ fn facts(stats: &ThrottleStats, details: &Details) -> Vec<(&'static str, String)
             "share one bucket"
         };
         facts.push(("key", key_parts::shown(&summary.key)));
-        facts.push(("messages without it", missing.to_owned()));
+        facts.push(("jobs without it", missing.to_owned()));
     }
     let queues = stats.queues.iter().map(|queue| printable(queue.as_bytes()));
     facts.extend([
@@ -167,14 +167,14 @@ mod tests {
         let facts = facts(&stats, &Details::default());
         assert!(facts.contains(&("at most", "100 in 1s, 1,000 in 1m".to_owned())));
         assert!(facts.contains(&("key", "header:x-tenant,fairness-key".to_owned())));
-        assert!(facts.contains(&("messages without it", "share one bucket".to_owned())));
+        assert!(facts.contains(&("jobs without it", "share one bucket".to_owned())));
         assert_eq!(
             buckets(&stats, &Details::default(), 1_000)
                 .lines()
                 .join("\n"),
-            "BUCKET                      CAPACITY   THROTTLED    IN 1s     IN 1m\n\
-             acme \"\"                     in 350 ms      1,230  100/100  400/1,000\n\
-             (messages without the key)  now                4  100/100  400/1,000"
+            "BUCKET                  CAPACITY   THROTTLED    IN 1s     IN 1m\n\
+             acme \"\"                 in 350 ms      1,230  100/100  400/1,000\n\
+             (jobs without the key)  now                4  100/100  400/1,000"
                 .replace("    IN 1s     IN 1m", "    IN 1s      IN 1m")
         );
     }

@@ -366,7 +366,9 @@ pub(crate) fn refusal(status: StatusCode, value: &Value) -> Failure {
     }
     if error.code == "queue_not_found" {
         text.push_str("; `tanda queue list` shows all queues");
-    } else if !error.hint.is_empty() && status != StatusCode::UNAUTHORIZED {
+    } else if !["", tanda_api::SEE_MESSAGE].contains(&error.hint.as_str())
+        && status != StatusCode::UNAUTHORIZED
+    {
         text.push_str("; ");
         text.push_str(&error.hint);
     }

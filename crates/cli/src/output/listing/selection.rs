@@ -116,7 +116,12 @@ impl<'a> Filter<'a> {
 
 /// Finds a column by its heading. `name` defaults to the first column.
 fn column(listing: &Listing, name: &str) -> Result<usize, Failure> {
-    let normal = |it: &str| it.trim().to_lowercase().replace([' ', '_'], "-");
+    let normal = |it: &str| {
+        let name = it.trim().to_lowercase().replace([' ', '_'], "-");
+        // Released names of columns.
+        name.replace("fairness-key", "tenant")
+            .replace("messages", "jobs")
+    };
     let (all, wanted): (Vec<_>, _) = (listing.headings().map(normal).collect(), normal(name));
     let own_name = usize::from(listing.texts.starts_with(&["VHOST", "EXCHANGE"]));
     let found = all.iter().position(|it| *it == wanted);
@@ -169,6 +174,13 @@ mod tests {
         ] {
             assert_eq!(selected(flags).unwrap(), names, "{flags}");
         }
+    }
+
+    #[test]
+    fn released_names_of_columns_remain() {
+        let listing = Listing::new(&["NAME", "TENANT"], &["JOBS"]);
+        assert_eq!(column(&listing, "fairness_key").unwrap(), 1);
+        assert_eq!(column(&listing, "messages").unwrap(), 2);
     }
 
     #[test]

@@ -29,7 +29,7 @@ fn an_empty_an_unconsumed_and_a_healthy_queue_are_told_apart() {
         &broker,
         &format!("q {id}"),
         "message_ready",
-        &["after 0 messages"],
+        &["after 0 jobs"],
     );
     let mut peer = peer(&broker);
     consume(&mut peer, "q", "w");
@@ -51,7 +51,7 @@ fn a_consumer_at_its_prefetch_is_named_with_its_oldest_message() {
     let mut peer = peer(&broker);
     prefetch(&mut peer, 2, false);
     consume(&mut peer, "q", "slow");
-    let oldest = format!("2 messages in flight; the oldest is {}", &ids[..36]);
+    let oldest = format!("2 jobs in flight; the oldest is {}", &ids[..36]);
     let texts = [
         "\"slow\" (connection 127.0.0.1:",
         "channel 1",
@@ -103,7 +103,7 @@ fn a_standby_consumer_does_not_count_and_the_active_one_is_named() {
         &broker,
         "q",
         "consumer_handover",
-        &["\"one\"", "has 1 message in flight"],
+        &["\"one\"", "has 1 job in flight"],
     );
 }
 
@@ -161,6 +161,6 @@ fn a_message_that_fits_no_frame_is_named() {
     ));
     let mut peer = peer(&broker);
     consume(&mut peer, "q", "w");
-    let found = finding(&broker, "q", "oversized", &["1 message exceeds"]);
+    let found = finding(&broker, "q", "oversized", &["1 job exceeds"]);
     assert_eq!(found["object"]["name"], id.trim());
 }

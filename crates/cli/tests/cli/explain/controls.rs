@@ -29,7 +29,7 @@ fn a_pause_is_the_only_finding_and_its_advice_ends_it() {
             codes(&broker, &format!("{queue} {}", id.trim())),
             ["paused", "message_ready"]
         );
-        let found = finding(&broker, queue, "paused", &["1 message waiting"]);
+        let found = finding(&broker, queue, "paused", &["1 job waiting"]);
         assert_eq!(found["ends_at_ms"].is_u64(), queue == "whole");
         follow_advice(&broker, &found);
         finding(&broker, queue, "in_flight", &["\"worker\""]);
@@ -70,12 +70,7 @@ fn each_limit_is_named_instead_of_the_consumers() {
             "a",
             "--max-in-flight-per-key",
         ),
-        (
-            "long",
-            "max-in-flight-per-key 1",
-            &long,
-            "Some fairness keys",
-        ),
+        ("long", "max-in-flight-per-key 1", &long, "Some tenants"),
         (
             "one",
             "max-in-flight-per-key 5",
@@ -100,5 +95,5 @@ fn each_limit_is_named_instead_of_the_consumers() {
         );
     }
     follow_advice(&broker, &finding(&broker, "one", "in_flight_limit", &[]));
-    finding(&broker, "one", "in_flight", &["hold 2 messages"]);
+    finding(&broker, "one", "in_flight", &["hold 2 jobs"]);
 }

@@ -147,7 +147,7 @@ fn a_running_redrive_is_reported_with_the_command_that_cancels_it() {
     broker.ok(&format!("send from{}", " x".repeat(500)));
     let mut redrive = broker.command("redrive from --exact --to to --rate 1");
     let mut redrive = redrive.stderr(std::process::Stdio::null()).spawn().unwrap();
-    let found = finding(&broker, "from", "redrive", &["of 500 messages"]);
+    let found = finding(&broker, "from", "redrive", &["of 500 jobs"]);
     follow_advice(&broker, &found);
     redrive.wait().unwrap();
     assert!(!broker.ok("queue explain from").contains("[redrive]"));

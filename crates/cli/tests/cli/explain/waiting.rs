@@ -13,9 +13,9 @@ fn an_ordering_group_is_named_with_its_key_and_holder() {
     let ids: Vec<_> = ids.lines().collect();
     let mut peer = peer(&broker);
     consume(&mut peer, "q", "holder");
-    let key = r#"header "account" = "a7", fairness key = "eu""#;
+    let key = r#"header "account" = "a7", tenant = "eu""#;
     let head = format!("{} is in flight to consumer \"holder\"", ids[0]);
-    let found = finding(&broker, "q", "ordering_group", &[key, &head, "2 messages"]);
+    let found = finding(&broker, "q", "ordering_group", &[key, &head, "2 jobs"]);
     assert_eq!(found["object"]["name"], key);
     finding(
         &broker,
@@ -35,14 +35,14 @@ fn delays_and_throttles_say_when_they_end() {
     let mut worker = worker.stdout(std::process::Stdio::null()).spawn().unwrap();
     let texts = [
         r#""crm" (at most 1 in 1h)"#,
-        "2 messages",
+        "2 jobs",
         r#""customer" = "acme""#,
     ];
     let throttled = finding(&broker, "q", "throttled", &texts);
     worker.kill().unwrap();
     worker.wait().unwrap();
     assert!(throttled["ends_at_ms"].is_u64(), "{throttled}");
-    assert!(finding(&broker, "q", "delayed", &["1 message"])["ends_at_ms"].is_u64());
+    assert!(finding(&broker, "q", "delayed", &["1 job"])["ends_at_ms"].is_u64());
 }
 
 #[test]
@@ -73,7 +73,7 @@ fn a_length_limit_is_reported_once_it_is_reached() {
         &[("x-max-length-bytes", Field::I64(7)), rejects],
     );
     for (name, text) in [
-        ("count", "2 messages, and discards"),
+        ("count", "2 jobs, and discards"),
         ("size", "7 bytes, and rejects"),
     ] {
         broker.ok(&format!("send {name} abc"));
@@ -107,7 +107,7 @@ fn unroutable_messages_are_reported_to_the_bound_queues_only() {
         &broker,
         "bound",
         "unroutable",
-        &["2 messages", "\"orders.new\" (2)"],
+        &["2 jobs", "\"orders.new\" (2)"],
     );
     follow_advice(&broker, &found);
     assert!(!broker.ok("queue explain other").contains("unroutable"));
@@ -145,7 +145,7 @@ fn a_scripts_error_reaches_the_sender_and_the_operator() {
         "queue create p --on-enqueue {script} --script-failure park"
     ));
     broker.ok("send p x");
-    finding(&broker, "p", "parked", &["parked 1 message", "no tenant"]);
+    finding(&broker, "p", "parked", &["parked 1 job", "no tenant"]);
 }
 
 #[test]

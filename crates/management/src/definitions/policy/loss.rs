@@ -127,7 +127,7 @@ impl QueueChange<'_> {
             exit: Exit::Dropped,
             messages: self.queue.held(),
             is_immediate: false,
-            text: "replaces a waiting message with the next of its ordering group".to_owned(),
+            text: "replaces a waiting job with the next of its ordering group".to_owned(),
         })
     }
 
@@ -183,7 +183,7 @@ impl QueueChange<'_> {
                 exit: Exit::Rejected,
                 messages: self.queue.held(),
                 is_immediate: false,
-                text: "decides which failed messages are removed".to_owned(),
+                text: "decides which failed jobs are removed".to_owned(),
             }
         })
     }
@@ -311,7 +311,7 @@ impl QueueChange<'_> {
                 "queue {} in virtual host {} {verb} lose up to {} {time}: {} {}; {}",
                 quote(&self.queue.name),
                 quote(self.vhost),
-                counted(cause.messages, "message"),
+                counted(cause.messages, "job"),
                 cause.key,
                 cause.text,
                 fate.description,

@@ -1,5 +1,5 @@
 //! The nodes, with the fields that RabbitMQ's tools require. Documented in
-//! `docs/reference/http-api.md`.
+//! `docs/reference/management-api.md`.
 
 use axum::extract::{Path, RawQuery};
 use serde::{Deserialize, Serialize};

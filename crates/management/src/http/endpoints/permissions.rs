@@ -1,5 +1,5 @@
 //! User permission endpoints, at the paths of RabbitMQ's management API. Documented in
-//! `docs/reference/http-api.md`.
+//! `docs/reference/management-api.md`.
 
 use std::sync::Arc;
 

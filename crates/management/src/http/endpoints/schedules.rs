@@ -46,10 +46,7 @@ pub(super) fn routes(routes: &mut Routes) {
                     "limit",
                     "The most schedules to return; 100 by default, and up to 1,000",
                 ),
-                (
-                    "fairness_key",
-                    "Only the schedules whose message has this key",
-                ),
+                ("fairness_key", "Only the schedules of this tenant"),
                 (
                     "missed",
                     "If true, only the schedules that have missed an occurrence",
@@ -61,7 +58,7 @@ pub(super) fn routes(routes: &mut Routes) {
             .put(&path(""), "Create or change a schedule", set)
             .body::<api::ScheduleSpec>();
         routes.delete(&path(""), "Delete a schedule", delete);
-        routes.post(&path("/run"), "Store a schedule's message now", run);
+        routes.post(&path("/run"), "Store a schedule's job now", run);
         routes.post(&path("/pause"), "Pause a schedule", pause);
         routes.post(&path("/resume"), "Resume a schedule", resume);
     }
@@ -306,7 +303,7 @@ impl<'a> Target<'a> {
                 StatusCode::BAD_REQUEST,
                 "bad_request",
                 refusal_text(&refusal),
-                "change the schedule's message, or the queue's settings",
+                "change the schedule's job, or the queue's settings",
             ),
         }
     }

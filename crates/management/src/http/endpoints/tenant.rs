@@ -36,7 +36,7 @@ const QUEUES_WITH_JOB_BATCHES_MAX: usize = 20;
 pub(super) fn routes(routes: &mut Routes) {
     for path in PATHS {
         routes
-            .get(path, "Show a fairness key in all queues", show)
+            .get(path, "Show a tenant in all queues", show)
             .query(&[
                 (
                     "all",

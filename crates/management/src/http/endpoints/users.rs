@@ -1,5 +1,5 @@
 //! User endpoints, at the paths of RabbitMQ's management API. Documented in
-//! `docs/reference/http-api.md`.
+//! `docs/reference/management-api.md`.
 
 use std::{collections::BTreeSet, sync::Arc};
 

@@ -75,7 +75,7 @@ pub(crate) fn text<'a>(field: &'a Field<String>, key: &str) -> Result<&'a str, P
 
 /// A 400 response.
 pub(crate) fn bad(message: impl Into<String>) -> Problem {
-    let hint = "correct the request as the message says, and send it again";
+    let hint = tanda_api::SEE_MESSAGE;
     Problem::new(StatusCode::BAD_REQUEST, "bad_request", message, hint)
 }
 

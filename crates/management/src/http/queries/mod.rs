@@ -19,7 +19,7 @@ use crate::definitions::global::{self, CLUSTER_NAME};
 
 pub(crate) const FORGET_KEY: Parameter = (
     "forget_key",
-    "`true` also forgets the deduplication key, so that the message can be sent again",
+    "`true` also forgets the deduplication key, so that the job can be sent again",
 );
 
 /// Reads [`FORGET_KEY`] for a purge. These routes ignore unknown parameters, but after a purge with
@@ -37,7 +37,7 @@ pub(crate) fn forgets_keys(query: Option<&str>) -> Result<bool, Problem> {
 pub(crate) fn require_key_removal(deps: &ApiDeps, is_needed: bool) -> Result<(), Problem> {
     let feature = Feature::KeyRemoval;
     if is_needed && !deps.client.supports(feature) {
-        let subject = "forgetting a deduplication key, or finding one with a fairness key,";
+        let subject = "forgetting a deduplication key, or finding one with a tenant,";
         return Err(Problem::needs_version(subject, feature.version()));
     }
     Ok(())
@@ -61,7 +61,7 @@ pub(crate) async fn require_held_keys(
     }) {
         return Err(bad(format!(
             "these dead letters have no deduplication keys, because {source:?} has \
-             dedup-dead-letters: false; wait for its dedup-window, or cancel a message by its \
+             dedup-dead-letters: false; wait for its dedup-window, or cancel a job by its \
              idempotency key"
         )));
     }

@@ -2,6 +2,7 @@
 
 pub(crate) mod dialect;
 mod openapi;
+mod tenant_alias;
 
 use std::{collections::HashSet, pin::Pin, sync::Arc};
 
@@ -10,6 +11,7 @@ use axum::{
     extract::{DefaultBodyLimit, Request},
     handler::Handler,
     http::{Method, StatusCode},
+    middleware,
     response::Response,
     routing::{self, MethodFilter, MethodRouter},
 };
@@ -113,7 +115,13 @@ impl Routes {
     /// The router, which also serves the OpenAPI document.
     pub(crate) fn into_router(mut self) -> Router<Arc<ApiState>> {
         let add = |router: Router<_>, route: &mut Route| {
-            router.route(&route.path, std::mem::take(&mut route.handler))
+            let mut handler = std::mem::take(&mut route.handler);
+            if let Some(&(_, about)) = route.query.iter().find(|it| it.0 == tenant_alias::RELEASED)
+            {
+                route.query.push((tenant_alias::ALIAS, about));
+                handler = handler.route_layer(middleware::map_request(tenant_alias::rename));
+            }
+            router.route(&route.path, handler)
         };
         let router = self.0.iter_mut().fold(Router::new(), add);
         router.route(openapi::PATH, openapi::handler(self.0))

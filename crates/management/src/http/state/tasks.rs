@@ -178,8 +178,8 @@ impl TaskTable {
             (limits.per_vhost, "in a virtual host".to_owned())
         } else if of_tenant.count() >= limits.per_tenant {
             let scope = match &new.fairness_key {
-                Some(key) => format!("for the fairness key {key:?}"),
-                None => "whose filter has no fairness key".to_owned(),
+                Some(key) => format!("for the tenant {key:?}"),
+                None => "whose filter has no tenant".to_owned(),
             };
             (limits.per_tenant, scope)
         } else if running.count() >= limits.total && !in_vhost.is_empty() {

@@ -1,8 +1,8 @@
 //! The broker follows AMQP and FireMQ: frames parse, responses match requests, each confirm arrives
 //! once, and channels and connections close only for reasons that a correct client may meet.
 //!
-//! Source: the AMQP 0-9-1 specification, `amqp0-9-1.pdf`; `docs/reference/amqp.md`, "Errors";
-//! `firemq.md`, "Replies" and "Publishing".
+//! Source: the AMQP 0-9-1 specification, `amqp0-9-1.pdf`; `docs/reference/amqp.md`, "Publish
+//! errors"; `firemq.md`, "Replies" and "Publishing".
 
 use tanda_model::Outcome;
 

@@ -129,7 +129,7 @@ impl Pruning {
                 .spared
                 .push(match self.inputs.reason(&label, &deleted) {
                     Some(input) => {
-                        format!("{label}: {reason}; it still receives messages from {input}")
+                        format!("{label}: {reason}; it still receives jobs from {input}")
                     }
                     None => format!("{label}: {reason}"),
                 });
@@ -251,7 +251,7 @@ impl Object {
             it.depth + it.in_flight + it.dead_lettering + it.dead_letters_waiting
         };
         let reasons = [
-            (messages(own) > 0, "it has messages"),
+            (messages(own) > 0, "it has jobs"),
             (messages(&partner) > 0, "it has dead letters"),
             (own.active_consumers > 0, "it has consumers"),
             (

@@ -1,5 +1,5 @@
 //! Lists and closes the connections of all nodes, at the paths of RabbitMQ's management API.
-//! Documented in `docs/reference/http-api.md`.
+//! Documented in `docs/reference/management-api.md`.
 //!
 //! A principal with monitoring access sees all connections, with their channels and consumers.
 //! Others see those that logged in with the same user or API key.

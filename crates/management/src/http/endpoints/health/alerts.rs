@@ -110,7 +110,7 @@ fn slow_reclaim(node: &NodeStats, place: &str) -> Option<Alert> {
 
 fn reclaimable(bytes: u64) -> String {
     let mib = bytes.div_ceil(1 << 20);
-    format!("Finished messages still take {mib} MiB.")
+    format!("Finished jobs still take {mib} MiB.")
 }
 
 /// The alarms of the other nodes.
@@ -137,7 +137,7 @@ fn of_peers(view: &ClusterView) -> impl Iterator<Item = Alert> {
 
 const fn effect(is_full: bool) -> &'static str {
     if is_full {
-        "New messages are rejected, and consumers keep running."
+        "New jobs are rejected, and consumers keep running."
     } else {
         "AMQP and FireMQ publishers are blocked, and consumers keep running."
     }
@@ -186,7 +186,7 @@ mod tests {
         let (detail, advice) = disk_use(20 << 20, 200 << 20);
         assert!(detail.is_empty() && advice.contains("consumers"));
         let (detail, advice) = disk_use(150 << 20, 200 << 20);
-        assert_eq!(detail, " Finished messages still take 150 MiB.");
+        assert_eq!(detail, " Finished jobs still take 150 MiB.");
         assert!(advice.contains("tanda compact") && !advice.contains("consumers"));
     }
 }

@@ -1,5 +1,5 @@
 //! Health checks with the paths and responses of RabbitMQ's management API: 200 if healthy,
-//! otherwise 503 with the reason. Documented in `docs/reference/http-api.md`.
+//! otherwise 503 with the reason. Documented in `docs/reference/management-api.md`.
 
 use axum::{
     extract::Path,

@@ -162,7 +162,7 @@ async fn cancel(
     // To ignore a fairness key in the body would cancel another batch.
     if let Some(field) = body.keys().next() {
         return Err(bad(format!(
-            "the body has the field {field:?}; send no body, and put fairness_key into the query"
+            "the body has the field {field:?}; send no body, and put the tenant into the query"
         )));
     }
     let scope = &target.scope;

@@ -11,16 +11,16 @@ use crate::http::protocol::{Parameter, Problem, Query, bad_query, long_key};
 
 const PAGE_JOB_BATCHES_DEFAULT: u32 = 100;
 const KEY: &str = "fairness_key";
-pub(super) const SINGLE: &[Parameter] = &[(KEY, "The fairness key of the batch's jobs, if any")];
+pub(super) const SINGLE: &[Parameter] = &[(KEY, "The tenant of the batch's jobs, if any")];
 pub(super) const CANCEL: &[Parameter] = &[
-    (KEY, "The fairness key of the batch's jobs, if any"),
+    (KEY, "The tenant of the batch's jobs, if any"),
     (
         "block",
         "With true, later jobs of this name are removed too",
     ),
 ];
 pub(super) const LIST: &[Parameter] = &[
-    (KEY, "Only the batches of this key"),
+    (KEY, "Only the batches of this tenant"),
     ("state", "`open`, `closed`, `finished` or `cancelled`"),
     (
         "limit",

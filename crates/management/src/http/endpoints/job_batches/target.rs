@@ -177,8 +177,8 @@ impl<'a> Target<'a> {
     fn problem(&self, error: JobBatchError) -> Problem {
         let JobBatchRef { queue, name, .. } = &self.batch;
         let owner = match self.batch.fairness_key.as_str() {
-            "" => "without a fairness key".to_owned(),
-            key => format!("with the fairness key {key:?}"),
+            "" => "without a tenant".to_owned(),
+            key => format!("of the tenant {key:?}"),
         };
         match error {
             JobBatchError::QueueNotFound => Problem::queue_not_found(queue),
@@ -186,7 +186,7 @@ impl<'a> Target<'a> {
                 StatusCode::NOT_FOUND,
                 "batch_not_found",
                 format!("the queue {queue:?} has no batch {name:?} {owner}"),
-                "check the name and the fairness key with `tanda batch list`; a batch exists from \
+                "check the name and the tenant with `tanda batch list`; a batch exists from \
                  its first job until the end of its batch-retention",
             ),
             JobBatchError::NoJobBatchHeader => Problem::new(
@@ -199,7 +199,7 @@ impl<'a> Target<'a> {
                 StatusCode::CONFLICT,
                 "batch_finished",
                 format!("the batch {name:?} {owner} has already finished"),
-                "to stop its final job, cancel that message in its queue",
+                "to stop its final job, cancel that job in its queue",
             ),
             JobBatchError::TooMany => Problem::new(
                 StatusCode::TOO_MANY_REQUESTS,

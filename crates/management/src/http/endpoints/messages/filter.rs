@@ -39,7 +39,7 @@ pub(super) fn read(state: &ApiState, filter: Filter) -> Result<browse::Filter, P
         (filter.fairness_key.as_ref().map(String::len)).filter(|len| *len > FAIRNESS_KEY_BYTES_MAX)
     {
         return Err(bad(format!(
-            "the fairness key has {len} bytes; use at most {FAIRNESS_KEY_BYTES_MAX}"
+            "the tenant has {len} bytes; use at most {FAIRNESS_KEY_BYTES_MAX}"
         )));
     }
     let texts = [
@@ -57,7 +57,7 @@ pub(super) fn read(state: &ApiState, filter: Filter) -> Result<browse::Filter, P
     check_cause(&filter)?;
     let has_new_field = filter.error.is_some() || filter.id.is_some();
     if has_new_field && !state.client.supports(Feature::MessageRequests) {
-        return Err(Problem::needs_finalize("selecting messages by error or ID"));
+        return Err(Problem::needs_finalize("selecting jobs by error or ID"));
     }
     let headers = filter.header.iter().map(|header| {
         let pair = header.split_once(':');
@@ -108,7 +108,7 @@ pub(super) fn dead_letters(value: &str) -> Result<bool, Problem> {
 
 pub(super) fn id(filter: &Filter) -> Result<Option<MessageId>, Problem> {
     let parse = |text| {
-        MessageId::parse(text).ok_or_else(|| bad(format!("id is {text:?}; use a message's UUID")))
+        MessageId::parse(text).ok_or_else(|| bad(format!("id is {text:?}; use a job's UUID")))
     };
     filter.id.as_deref().map(parse).transpose()
 }

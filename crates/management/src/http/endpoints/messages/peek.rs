@@ -21,16 +21,13 @@ use crate::http::state::Api;
 pub(super) const PARAMETERS: &[Parameter] = &[
     (
         "cursor",
-        "The `next_cursor` of a page, or the `cursor` of a message",
+        "The `next_cursor` of a page, or the `cursor` of a job",
     ),
-    (
-        "limit",
-        "The most messages to return: 1 to 1000, by default 20",
-    ),
-    ("state", "Only messages in this state"),
-    ("fairness_key", "Only messages with this fairness key"),
+    ("limit", "The most jobs to return: 1 to 1000, by default 20"),
+    ("state", "Only jobs in this state"),
+    ("fairness_key", "Only jobs of this tenant"),
     HEADER,
-    ("contains", "Only messages with this text in the payload"),
+    ("contains", "Only jobs with this text in the payload"),
     ("reason", "Only dead letters with this reason"),
     (
         "error",
@@ -43,11 +40,11 @@ pub(super) const PARAMETERS: &[Parameter] = &[
 ];
 pub(super) const HEADER: Parameter = (
     "header",
-    "Only messages with this header, as NAME:VALUE; may be repeated",
+    "Only jobs with this header, as NAME:VALUE; may be repeated",
 );
 pub(super) const DEAD_LETTERS: Parameter = (
     "dead_letters",
-    "`true` omits live messages, including those that were dead letters before",
+    "`true` omits live jobs, including those that were dead letters before",
 );
 pub(super) const ORIGIN: Parameter = ("origin", "Only the dead letters that left this queue last");
 pub(super) const PAYLOAD_BYTES: Parameter = (

@@ -36,7 +36,7 @@ pub(super) fn routes(routes: &mut Routes, queue: &str) {
     let all = format!("{queue}/removals");
     let one = format!("{all}/{{id}}");
     routes
-        .post(&all, "Start a removal of messages", start)
+        .post(&all, "Start a removal of jobs", start)
         .body::<StartRemoval>();
     routes.get(&all, "List removals", list);
     routes.get(&one, "Show a removal", tasks::show::<RemovalSteps>);
@@ -52,7 +52,7 @@ async fn start(
 ) -> Started<Removal> {
     let queue = ReadableQueue::open(&state, &auth, path, "removal").await?;
     if !state.client.supports(Feature::MessageRequests) {
-        return Err(Problem::needs_finalize("removing messages by a filter"));
+        return Err(Problem::needs_finalize("removing jobs by a filter"));
     }
     no_query(query)?;
     let start: StartRemoval = tasks::read(TaskKind::Removal, &body)?;
@@ -107,8 +107,8 @@ fn check_force(state: &ApiState, filter: &Filter) -> Result<(), Problem> {
     }
     if filter.state == Some(MessageState::Leased) {
         return Err(bad(format!(
-            "force cannot select by the state {}, because removing a message in flight can give \
-             the next one that state too; omit the state, or cancel single messages",
+            "force cannot select by the state {}, because removing a job in flight can give \
+             the next one that state too; omit the state, or cancel single jobs",
             filter::api_state(MessageState::Leased)
         )));
     }
@@ -136,7 +136,7 @@ fn check_selective(body: &Bytes, filter: &Filter) -> Result<(), Problem> {
     }
     if filter.contains.as_deref() == Some("") {
         return Err(bad(
-            "contains is empty, so it matches every message; give it a text",
+            "contains is empty, so it matches every job; give it a text",
         ));
     }
     Ok(())
@@ -173,8 +173,8 @@ async fn check_ordering(
         return Ok(());
     }
     Err(bad(format!(
-        "the queue {:?} is ordered, so removing a {} message can give the next one that state \
-         too; omit the state, and select by fairness key or header",
+        "the queue {:?} is ordered, so removing a {} job can give the next one that state \
+         too; omit the state, and select by tenant or header",
         queue.name,
         filter::api_state(wanted)
     )))

@@ -41,9 +41,9 @@ struct Options {
 pub(super) fn routes(routes: &mut Routes, queue: &str) {
     let path = format!("{queue}/restore");
     routes
-        .post(&path, "Append a backup's messages to a queue", restore)
+        .post(&path, "Append a backup's jobs to a queue", restore)
         .query(&[
-            ("dry_run", "With true, only count the messages"),
+            ("dry_run", "With true, only count the jobs"),
             (
                 "all",
                 "With true, also restore the jobs that have completed or were sent again",
@@ -190,13 +190,13 @@ fn problem(queue: &ReadableQueue, error: RestoreError) -> Problem {
             StatusCode::CONFLICT,
             "queue_not_durable",
             format!("the queue {:?} is not durable", queue.name),
-            "restore the messages into a durable queue",
+            "restore the jobs into a durable queue",
         ),
         RestoreError::Future { ahead_ms } => Problem::new(
             StatusCode::CONFLICT,
             "clock_behind",
             format!(
-                "the ID of a message is {} s ahead of this broker's clock",
+                "the ID of a job is {} s ahead of this broker's clock",
                 ahead_ms.div_ceil(1000)
             ),
             "wait that long, or restore the whole backup with `tanda restore`",

@@ -17,7 +17,7 @@ use crate::http::state::Api;
 const DRY_RUN: Parameter = ("dry_run", "`true` only counts");
 
 pub(super) fn routes(routes: &mut Routes, queue: &str) {
-    let summary = "Forget a fairness key's history and the keys of its finished messages";
+    let summary = "Forget a tenant's history and the keys of its finished jobs";
     routes
         .delete(&format!("{queue}/tenants/{{key}}/history"), summary, forget)
         .query(&[DRY_RUN]);
@@ -45,7 +45,7 @@ async fn forget(
     let dry_run = query.is(DRY_RUN.0)?;
     let key = long_key::resolve(&key, &body)?;
     if key.is_empty() {
-        return Err(bad("the fairness key is empty; name a tenant"));
+        return Err(bad("the tenant is empty; name a tenant"));
     }
     let feature = Feature::KeyOutcomes;
     if !state.client.supports(feature) {

@@ -1,4 +1,4 @@
-//! The overview of RabbitMQ's management API. Documented in `docs/reference/http-api.md`.
+//! The overview of RabbitMQ's management API. Documented in `docs/reference/management-api.md`.
 
 pub(crate) mod node_totals;
 

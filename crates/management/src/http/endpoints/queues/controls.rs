@@ -40,19 +40,15 @@ use crate::{collections::CollectTree, explain::cooldowns, settings};
 pub(crate) fn routes(routes: &mut Routes) {
     let path = |verb| format!("/api/queues/{{vhost}}/{{name}}/{verb}");
     routes
-        .put(&path("pause"), "Pause a queue or a fairness key", pause)
+        .put(&path("pause"), "Pause a queue or a tenant", pause)
         .native()
         .body::<PauseRequest>();
     routes
-        .put(&path("resume"), "Resume a queue or a fairness key", resume)
+        .put(&path("resume"), "Resume a queue or a tenant", resume)
         .native()
         .body::<ResumeRequest>();
     routes
-        .put(
-            &path("limit"),
-            "Set a fairness key's limit and weight",
-            limit,
-        )
+        .put(&path("limit"), "Set a tenant's limit and weight", limit)
         .native()
         .body::<LimitRequest>();
     for path in [
@@ -61,7 +57,7 @@ pub(crate) fn routes(routes: &mut Routes) {
     ] {
         routes
             .get(path, "Show a queue's pauses, cooldowns and limits", show)
-            .query(&[("fairness_key", "Also lists this key")]);
+            .query(&[("fairness_key", "Also lists this tenant")]);
     }
 }
 
@@ -218,7 +214,7 @@ impl<'a> ControlEdit<'a> {
             .await?;
         if !state.client.supports(Feature::QueueControls) {
             return Err(Problem::needs_finalize(
-                "a pause, or a limit of one fairness key,",
+                "a pause, or a limit of one tenant,",
             ));
         }
         Ok(Self {

@@ -14,11 +14,11 @@ use crate::http::protocol::Parameter;
 pub(super) const PARAMETERS: &[Parameter] = &[
     (
         "top",
-        "Returns only this many fairness keys: the longest, the failing and the busiest",
+        "Returns only this many tenants: the longest, the failing and the busiest",
     ),
     (
         "fairness_key",
-        "Returns only this fairness key, whatever `top` is",
+        "Returns only this tenant, whatever `top` is",
     ),
 ];
 

@@ -1,5 +1,5 @@
 //! Queue lists, at the paths of RabbitMQ's management API. Documented in
-//! `docs/reference/http-api.md`.
+//! `docs/reference/management-api.md`.
 
 use std::{collections::BTreeMap, sync::Arc};
 

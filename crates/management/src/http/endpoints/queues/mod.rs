@@ -1,5 +1,5 @@
 //! Endpoints for a single queue: Tanda's paths, for Fila's virtual host or any other, and
-//! RabbitMQ's paths. Documented in `docs/reference/http-api.md`.
+//! RabbitMQ's paths. Documented in `docs/reference/management-api.md`.
 
 pub(super) mod controls;
 mod demand;
@@ -81,7 +81,7 @@ pub(super) fn routes(routes: &mut Routes) {
     demand::routes(routes);
     times::routes(routes);
     recent::routes(routes);
-    let summary = "Show fairness keys and throttles";
+    let summary = "Show tenants and throttles";
     routes
         .get(&format!("{any}/stats"), summary, stats)
         .query(fairness::PARAMETERS);

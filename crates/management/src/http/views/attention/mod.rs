@@ -237,7 +237,7 @@ impl Selection {
         }
         if self.first_jobs > 0 {
             warnings.push(format!(
-                "The first jobs of {} are still running while messages wait. They may be long \
+                "The first jobs of {} are still running while others wait. They may be long \
                  jobs, or hang.",
                 counted(self.first_jobs, "queue")
             ));

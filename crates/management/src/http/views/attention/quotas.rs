@@ -59,7 +59,7 @@ fn describe(state: &ApiState, found: &RefusingRate, rate: u64) -> AttentionQuota
         },
         cause: format!(
             "The max-publish-rate of {} a second has refused {}.",
-            counted(rate, "message"),
+            counted(rate, "job"),
             counted(found.refusals, "publish request"),
         ),
         advice: "Slow down the publishers, or raise the limit with `tanda quota update`."

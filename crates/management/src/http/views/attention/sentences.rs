@@ -31,7 +31,7 @@ pub(crate) struct Sentences<'a> {
 impl Sentences<'_> {
     pub(crate) fn cause_and_advice(&self) -> (String, String) {
         let depths = &self.entry.depths;
-        let waiting = counted(backlog(depths), "message");
+        let waiting = counted(backlog(depths), "job");
         let (queue, commands) = (&*self.entry.queue.name, self.commands);
         let keys = KeyText { queue, commands };
         match self.condition.cause {
@@ -88,11 +88,11 @@ impl Sentences<'_> {
             )),
             Cause::Parked => self.with_explain(format!(
                 "Failures of the on_enqueue script hold back {}.",
-                counted(depths.parked, "message")
+                counted(depths.parked, "job")
             )),
             Cause::DeadLettersWaiting => self.with_explain(format!(
                 "The queue cannot send {} to its dead-letter target.",
-                counted(unsent(depths), "message")
+                counted(unsent(depths), "job")
             )),
             Cause::Retrying => self.with_explain(
                 "At least half of the deliveries end without an acknowledgement.".to_owned(),
@@ -103,12 +103,12 @@ impl Sentences<'_> {
     fn unmatched_key(&self, text: &KeyText<'_>) -> (String, String) {
         match (self.condition.subject.as_ref()).and_then(|it| it.unmatched_key.as_ref()) {
             Some(found) => text.unmatched(found, self.subject.throttle.as_deref()),
-            None => self.with_explain("A key of the queue matches no message.".to_owned()),
+            None => self.with_explain("A key of the queue matches no job.".to_owned()),
         }
     }
 
     fn invalid_due_times(&self, messages: u64) -> (String, String) {
-        let messages = counted(messages, "message");
+        let messages = counted(messages, "job");
         let show = self.command("queue show", None, "");
         (
             format!("The due-header had an invalid time in {messages}, and so caused no delay."),
@@ -120,13 +120,13 @@ impl Sentences<'_> {
 
     fn postponed(&self, count: u64) -> (String, String) {
         let id = self.subject.message_id.as_deref();
-        let message = id.map_or_else(|| "A message".to_owned(), |it| format!("Message {it}"));
+        let message = id.map_or_else(|| "A job".to_owned(), |it| format!("Job {it}"));
         let count = grouped(count);
         let update = self.command("queue update", None, " --message-ttl DURATION");
         (
             format!("{message} has been postponed {count} times, and no TTL ends that."),
             format!(
-                "Fix what the job waits for, or cancel the message. {update} limits how long \
+                "Fix what the job waits for, or cancel it. {update} limits how long \
                  any job of the queue waits."
             ),
         )
@@ -137,10 +137,10 @@ impl Sentences<'_> {
         (
             format!(
                 "Most recent jobs have failed, and {} wait for a retry.",
-                counted(messages, "message")
+                counted(messages, "job")
             ),
             format!(
-                "Fix the consumer. {peek} lists the messages; `tanda message show` shows the \
+                "Fix the consumer. {peek} lists the jobs; `tanda message show` shows the \
                  errors of one, and `tanda message release` retries it at once."
             ),
         )
@@ -149,23 +149,23 @@ impl Sentences<'_> {
     fn wait_exceeded(&self) -> (String, String) {
         let explain = self.command("queue explain", None, "");
         let waiter = match (self.subject.message_id.as_deref(), self.key()) {
-            (Some(id), _) => format!("The ordering group behind message {id}"),
-            (None, Some(key)) => format!("A message of fairness key {}", quoted(key)),
-            (None, None) => "A message".to_owned(),
+            (Some(id), _) => format!("The ordering group behind job {id}"),
+            (None, Some(key)) => format!("A job of tenant {}", quoted(key)),
+            (None, None) => "A job".to_owned(),
         };
         let remedy = match self.entry.depths {
-            _ if self.subject.message_id.is_some() => "Release or cancel that message.",
+            _ if self.subject.message_id.is_some() => "Release or cancel that job.",
             it if it.throttled > it.ready => "Raise the throttle's limit, or max-wait.",
             _ => "Start more consumers, or raise max-wait.",
         };
         (
             format!("{waiter} has waited longer than max-wait."),
-            format!("{remedy} {explain} shows what holds the messages back."),
+            format!("{remedy} {explain} shows what holds the jobs back."),
         )
     }
 
     fn paused(&self) -> (String, String) {
-        let held = counted(self.held(), "message");
+        let held = counted(self.held(), "job");
         if self.subject.pause.is_none() {
             return self.with_explain(format!("A pause holds back {held}."));
         }
@@ -181,7 +181,7 @@ impl Sentences<'_> {
 
     fn cooling_down(&self, keys: u64) -> (String, String) {
         let Some((key, cooldown)) = self.key().zip(self.subject.cooldown.as_ref()) else {
-            let keys = counted(keys, "fairness key");
+            let keys = counted(keys, "tenant");
             return self.with_explain(format!("A cooldown stops {keys}."));
         };
         let text = CooldownText { key, cooldown };
@@ -189,7 +189,7 @@ impl Sentences<'_> {
         if keys > 1 {
             cause.push_str(&format!(
                 " A cooldown stops {}.",
-                counted(keys - 1, "more key")
+                counted(keys - 1, "more tenant")
             ));
         }
         (cause, text.advice(self.commands, &self.entry.queue.name))
@@ -205,7 +205,7 @@ impl Sentences<'_> {
             let list = self.command("schedule list", None, " --missed");
             let count = counted(count, "schedule");
             (
-                format!("The queue has {count} that did not store a message."),
+                format!("The queue has {count} that did not store a job."),
                 format!("{list} shows the causes."),
             )
         })
@@ -235,15 +235,15 @@ impl Sentences<'_> {
     }
 
     fn poison_message(&self) -> (String, String) {
-        let held = counted(self.held(), "message");
+        let held = counted(self.held(), "job");
         let rest = format!("has failed, and holds back {held} of its ordering group.");
         let Some(id) = self.subject.message_id.as_deref() else {
-            return self.with_explain(format!("A message {rest}"));
+            return self.with_explain(format!("A job {rest}"));
         };
         let show = self.command("message show", Some(id), "");
         (
-            format!("Message {id} {rest}"),
-            format!("{show} shows its errors. Fix the consumer, or cancel the message."),
+            format!("Job {id} {rest}"),
+            format!("{show} shows its errors. Fix the consumer, or cancel the job."),
         )
     }
 
@@ -265,7 +265,7 @@ impl Sentences<'_> {
     }
 
     fn unacknowledged(&self) -> (String, String) {
-        let (subject, held) = (self.subject, counted(self.held(), "message"));
+        let (subject, held) = (self.subject, counted(self.held(), "job"));
         let Some(tag) = subject.consumer.as_deref().map(quoted) else {
             return self.with_explain(format!("Consumers have not acknowledged {held}."));
         };
@@ -276,12 +276,9 @@ impl Sentences<'_> {
         let client = client
             .map(|it| format!(" of connection {}", quoted(it)))
             .unwrap_or_default();
-        let blocked = self.key().map(|it| {
-            format!(
-                " One of them holds fairness key {} at its limit.",
-                quoted(it)
-            )
-        });
+        let blocked = self
+            .key()
+            .map(|it| format!(" One of them holds tenant {} at its limit.", quoted(it)));
         let update = self.command("queue update", None, " --max-wait DURATION");
         (
             format!(
@@ -320,10 +317,10 @@ impl Sentences<'_> {
     fn slow_tenant(&self) -> (String, String) {
         let leases = self.entry.depths.unacked.max(self.held());
         let cause = format!(
-            "{} holds {} of the {} in flight, while other keys wait.",
-            key_or(self.key(), "One fairness key"),
+            "{} holds {} of the {} in flight, while other tenants wait.",
+            key_or(self.key(), "One tenant"),
             grouped(self.held()),
-            counted(leases, "message"),
+            counted(leases, "job"),
         );
         if self.subject.fairness_key.is_none() {
             return self.with_explain(cause);
@@ -335,7 +332,7 @@ impl Sentences<'_> {
         );
         (
             cause,
-            format!("{limit} leaves half of the workers to the other keys."),
+            format!("{limit} leaves half of the workers to the other tenants."),
         )
     }
 
@@ -347,7 +344,7 @@ impl Sentences<'_> {
         let groups = self.command("queue dead-letters", None, exact);
         let mut cause = format!("The queue holds {count}{}.", source.unwrap_or_default());
         if self.entry.depths.delayed > 0 {
-            let delayed = counted(self.entry.depths.delayed, "delayed message");
+            let delayed = counted(self.entry.depths.delayed, "delayed job");
             cause.push_str(&format!(
                 " That includes {delayed}, which no consumer receives yet."
             ));
@@ -360,7 +357,7 @@ impl Sentences<'_> {
 
     fn growing(&self, from: u64) -> (String, String) {
         let (from, to) = (grouped(from), grouped(backlog(&self.entry.depths)));
-        let cause = format!("The backlog has grown from {from} to {to} messages.");
+        let cause = format!("The backlog has grown from {from} to {to} jobs.");
         self.with_explain(match self.subject.throttle.as_deref() {
             Some(name) => format!("{cause} Throttle {} limits the deliveries.", quoted(name)),
             None => cause,

@@ -108,16 +108,16 @@ impl<'a> Lookup<'a> {
         let (problem, hint) = match kinds[..] {
             [] | [KeyKind::IdempotencyKey] => (
                 "deduplicates by the idempotency key alone",
-                "omit fairness_key (--fairness-key)",
+                "omit the tenant (--tenant)",
             ),
             [KeyKind::FairnessKey, KeyKind::IdempotencyKey]
             | [KeyKind::IdempotencyKey, KeyKind::FairnessKey] => (
-                "deduplicates by the fairness key and the idempotency key",
-                "also pass the message's fairness_key (--fairness-key)",
+                "deduplicates by the tenant and the idempotency key",
+                "also pass the job's tenant (--tenant)",
             ),
             _ => (
                 "does not deduplicate by the idempotency key alone",
-                "select the message by its ID or its message_id property",
+                "select the job by its ID or its message_id property",
             ),
         };
         let message = format!("the queue {:?} {problem}", queue.name);
@@ -154,7 +154,7 @@ impl<'a> Lookup<'a> {
         let (code, hint) = match (action, state) {
             (Action::Release, _) => (
                 "message_not_delayed",
-                "only a message that waits for its delay or retry can be released",
+                "only a job that waits for its delay or retry can be released",
             ),
             (_, MessageState::Leased) => (
                 "message_leased",

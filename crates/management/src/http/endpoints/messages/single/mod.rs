@@ -39,13 +39,13 @@ type Details = Result<(Missing, Json<MessageDetails>), Problem>;
 pub(super) fn routes(routes: &mut Routes, queue: &str) {
     let path = format!("{queue}/messages/{{id}}");
     routes
-        .get(&path, "Show a message and its history", show)
+        .get(&path, "Show a job and its history", show)
         .query(options::SHOW);
     routes
-        .delete(&path, "Cancel a message", cancel)
+        .delete(&path, "Cancel a job", cancel)
         .query(options::CANCEL);
     routes
-        .post(&format!("{path}/release"), "End a message's delay", release)
+        .post(&format!("{path}/release"), "End a job's delay", release)
         .query(options::RELEASE);
 }
 
@@ -131,7 +131,7 @@ impl<'a> MessageRequest<'a> {
         options: Options,
     ) -> Result<Self, Problem> {
         if !state.client.supports(Feature::MessageRequests) {
-            return Err(Problem::needs_finalize("a request about a single message"));
+            return Err(Problem::needs_finalize("a request about a single job"));
         }
         let feature = Feature::KeyOutcomes;
         if options.outcome && !state.client.supports(feature) {
@@ -195,7 +195,7 @@ impl<'a> MessageRequest<'a> {
         // A dead-letter queue shares its parent's history, also of messages that never reached it.
         if details.parent.is_some_and(|it| !self.may_consume(&it)) {
             return Err(
-                self.not_found("only consumers of the parent queue see messages that have left")
+                self.not_found("only consumers of the parent queue see jobs that have left")
             );
         }
         let outcome = self
@@ -220,7 +220,7 @@ impl<'a> MessageRequest<'a> {
                 Ok((missing, Json(MessageDetails { outcome, ..details })))
             }
             None => Err(self.not_found(
-                "a queue remembers an idempotency key for its dedup-window after the message has \
+                "a queue remembers an idempotency key for its dedup-window after the job has \
                  left; otherwise only the broker's ID finds its history",
             )),
             Some(it) => {
@@ -230,7 +230,7 @@ impl<'a> MessageRequest<'a> {
                     .map(|it| format!(" since {}", tanda_text::utc(it.0)));
                 Err(self.not_found(&format!(
                     "it may have left: the broker has no history of it{}, and keeps one for every \
-                     message only with the setting history=all",
+                     job only with the setting history=all",
                     since.unwrap_or_default()
                 )))
             }
@@ -320,7 +320,7 @@ pub(super) async fn position(
     let report = Lookup::new(state, Identifier::Id(id))
         .run(queue, show)
         .await?;
-    let missing = || Problem::not_found(format!("the queue {:?} has no message {id}", queue.name));
+    let missing = || Problem::not_found(format!("the queue {:?} has no job {id}", queue.name));
     Ok(report
         .and_then(|it| it.message)
         .ok_or_else(missing)?

@@ -30,7 +30,7 @@ pub(in crate::http::endpoints::messages) fn routes(routes: &mut Routes) {
     for tenant in PATHS {
         let path = format!("{tenant}/messages/{{idempotency_key}}");
         routes
-            .get(&path, "Find a tenant's message in all queues", find)
+            .get(&path, "Find a tenant's job in all queues", find)
             .query(PARAMETERS);
     }
 }

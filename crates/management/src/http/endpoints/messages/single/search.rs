@@ -80,14 +80,14 @@ impl Search<'_> {
         Problem::new(
             StatusCode::CONFLICT,
             "message_ambiguous",
-            format!("several messages have the message_id {wanted:?}, among them {ids}"),
+            format!("several jobs have the message_id {wanted:?}, among them {ids}"),
             "select one by its ID",
         )
     }
 
     fn incomplete(&self, found: Option<&MessageId>) -> Problem {
         let (wanted, seconds) = (self.message_id, TIMEOUT.as_secs());
-        let found = found.map_or_else(|| "no match".to_owned(), |id| format!("message {id}"));
+        let found = found.map_or_else(|| "no match".to_owned(), |id| format!("job {id}"));
         Problem::new(
             StatusCode::CONFLICT,
             "search_incomplete",
@@ -95,7 +95,7 @@ impl Search<'_> {
                 "the search for the message_id {wanted:?} did not reach the end of the queue in \
                  {seconds} s, and had found {found}"
             ),
-            "select the message by its ID or idempotency key; `tanda queue peek QUEUE --header \
+            "select the job by its ID or idempotency key; `tanda queue peek QUEUE --header \
              amqp.message_id=VALUE` finds the ID without a time limit",
         )
     }

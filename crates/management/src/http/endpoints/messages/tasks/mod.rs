@@ -217,7 +217,7 @@ async fn find(
             kind.terms().not_found,
             format!("the queue {:?} has no {kind} {id:?}", queue.name),
             format!(
-                "a job is forgotten 10 minutes after it ends, and a restart of its node stops it; \
+                "a task is forgotten 10 minutes after it ends, and a restart of its node stops it; \
                  start another to {} the remaining messages",
                 kind.terms().verb
             ),

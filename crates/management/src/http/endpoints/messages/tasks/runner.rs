@@ -120,7 +120,7 @@ impl<S: Steps> Runner<S> {
             Err(ClientError::Busy) => return Ok(BUSY_PAUSE),
             Err(error) => {
                 return Err(format!(
-                    "{}; more messages may have left the queue than the job reports",
+                    "{}; more jobs may have left the queue than the task reports",
                     Problem::from(error)
                 ));
             }

@@ -205,7 +205,7 @@ fn unmet_need(report: &SettingsReport, setting: Setting, source: Source) -> Opti
         };
         (need, value(setting).is_some())
     } else if value(setting).is_some_and(|it| KeyValue(setting, it).ignores_tenant_header()) {
-        let need = "a fairness key from the publisher or a script, as in release 0.1.3; to use the \
+        let need = "a tenant from the publisher or a script, as in release 0.1.3; to use the \
                     queue's header too, unset the key and set it again after the upgrade";
         (need, value(Setting::FairnessKey).is_none())
     } else {
