@@ -20,8 +20,8 @@ CONTAINERS = "tests/manual/test_containers.py"
 BACKUP = "crates/cli/tests/cli/backup.rs"
 # The page, an excerpt of the block, and the test that reads it from the page.
 RUN_ELSEWHERE = [
-    ("guides/batches.md", "from celery import", BATCHES),
-    ("guides/batches.md", "celery -A", BATCHES),
+    ("guides/recipes/celery-batches.md", "from celery import", BATCHES),
+    ("guides/recipes/celery-batches.md", "celery -A", BATCHES),
     ("guides/recipes/celery.md", "from celery import", CELERY),
     ("guides/recipes/celery.md", "from tasks import", CELERY),
     ("guides/recipes/celery.md", "--fairness time", CELERY),

@@ -56,8 +56,8 @@ enum Command {
     /// Manage queues and their settings, and look at their jobs.
     #[command(subcommand)]
     Queue(queue::QueueCommand),
-    /// List running jobs; show, cancel or release one job.
-    #[command(subcommand)]
+    /// List running jobs; show, cancel or release one job (alias: job).
+    #[command(subcommand, alias = "job")]
     Message(message::MessageCommand),
     /// List tenants; show, pause, resume or remove one in all queues.
     #[command(subcommand)]

@@ -18,7 +18,7 @@ const COMMANDS: [(&str, &str); 5] = [
         "batch cancel q b --tenant a --block",
         "would cancel batch b of q, and remove 1 pending job",
     ),
-    ("message cancel q ID --force", "would cancel job ID of q"),
+    ("job cancel q ID --force", "would cancel job ID of q"),
     ("vhost delete /", "would delete virtual host / with 2 jobs"),
 ];
 
