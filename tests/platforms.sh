@@ -44,8 +44,8 @@ tanda() {
 # The README's quick start, with a crash before the jobs are consumed.
 start
 tanda queue create invoices
-seq -f 'big %g' 1000 | tanda send invoices --fairness-key big --quiet
-seq -f 'small %g' 2 | tanda send invoices --fairness-key small --quiet
+seq -f 'big %g' 1000 | tanda send invoices --tenant big --quiet
+seq -f 'small %g' 2 | tanda send invoices --tenant small --quiet
 kill -9 "$broker"
 wait "$broker" || true
 start
