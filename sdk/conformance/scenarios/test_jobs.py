@@ -139,6 +139,17 @@ def test_a_batch_runs_its_final_job_and_a_schedule_stores_a_named_job(jobs, brok
     assert (run["args"]["text"], run["tenant"]) == ("y", "a")
 
 
+def test_a_schedule_takes_a_spread_and_the_options_of_a_send(jobs, broker, name):
+    jobs.define("report", name)
+    options = {"spread_ms": 60_000, "priority": 7, "ttl_ms": LONG_MS, "cost": 30}
+    jobs.call("schedule", name="report", schedule="s", cron="@yearly", args={"text": "y"}, **options).ok()
+    has(broker.api(f"tanda/queues/{name}/schedules/s"), spread_ms=60_000)
+    broker.api(f"tanda/queues/{name}/schedules/s/run", "POST", {})
+    [message] = stored(broker, name)
+    has(message, priority=7)
+    has(message["headers"], **{"tanda-cost": "30", "tanda-ttl-ms": str(LONG_MS)})
+
+
 def test_a_handle_reports_the_state_of_its_job(jobs, broker, name):
     jobs.define("a", name, former_names=["old"])
     jobs.define("b", name)

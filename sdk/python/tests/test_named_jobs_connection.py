@@ -2,10 +2,12 @@
 
 import json
 import os
+import re
 import struct
 import subprocess
 import sys
 from collections.abc import Callable
+from datetime import timedelta
 from typing import Any
 
 import pytest
@@ -15,7 +17,7 @@ from test_clients import enqueue_result
 import tanda
 from tanda.fila import _wire as wire
 from tanda.fila._wire import Op
-from tanda.jobs import Definition, _queues
+from tanda.jobs import Cron, Definition, Every, _queues
 
 Script = Callable[[Connection], None]
 
@@ -133,6 +135,39 @@ def test_settings_come_from_a_host_that_serves_and_outlast_an_outage(
         monkeypatch.setattr(_queues, "MAX_AGE", 0)
         job.send()
     assert [b"rank" in it for it in seen] == [True] * 3
+
+
+@pytest.mark.parametrize(
+    ("when", "times"),
+    [
+        ("@daily", {"cron": "@daily"}),
+        (
+            Cron("@daily", "UTC", spread=2),
+            {"cron": "@daily", "time_zone": "UTC", "spread_ms": 2000},
+        ),
+        (timedelta(minutes=1), {"every_ms": 60_000}),
+        (
+            Every(60, spread=2, catch_up=3),
+            {"every_ms": 60_000, "spread_ms": 2000, "catch_up_ms": 3000},
+        ),
+    ],
+)
+def test_a_schedule_has_the_given_times(when: Any, times: dict[str, object]) -> None:
+    bodies: list[Any] = []
+
+    def record(link: Connection) -> None:
+        [length] = re.findall(r"(?i)content-length: (\d+)", read_head(link))
+        bodies.append(json.loads(link.input.read(int(length))))
+        link.send(b"HTTP/1.1 400 X\r\ncontent-length: 0\r\n\r\n")
+
+    with (
+        peer(record) as address,
+        tanda.Jobs(f"http://{address}") as jobs,
+        pytest.raises(tanda.ManagementError),
+    ):
+        define(jobs).schedule("s", when)
+    [body] = bodies
+    assert body == {**times, "paused": False, "message": body["message"]}
 
 
 def test_a_time_limit_on_the_last_attempt_rejects_the_job() -> None:

@@ -161,7 +161,8 @@ impl Client {
                 Ok(json!(message))
             }
             "schedule" => {
-                let times = ScheduleSpec::cron(command.text("cron"));
+                let times = ScheduleSpec::cron(command.text("cron"))
+                    .with(command.duration("spread_ms"), ScheduleSpec::spread);
                 Ok(jobs
                     .schedule(command.text("schedule"), times, job)
                     .await

@@ -94,7 +94,7 @@ var jobsCommands = map[string]command{
 		return nil, d.SendBatch(ctx, h.client, a.string("batch"), items, final, sendOptions(a)...)
 	},
 	"jobs.schedule": func(ctx context.Context, a object) (object, error) {
-		h, spec := jobsOf(a), manage.ScheduleSpec{Cron: a.string("cron")}
+		h, spec := jobsOf(a), manage.ScheduleSpec{Cron: a.string("cron"), Spread: a.ms("spread_ms")}
 		d, args := h.definition(a.string("name")), argsOf(a.object("args"))
 		return nil, d.Schedule(ctx, h.client, a.string("schedule"), spec, args, sendOptions(a)...)
 	},

@@ -9,7 +9,7 @@ from contextvars import ContextVar
 from typing import Any
 
 import tanda
-from tanda.jobs import Middleware
+from tanda.jobs import Cron, Middleware
 
 from .context import Context, emit, in_seconds
 
@@ -140,7 +140,9 @@ async def send_batch(
 async def schedule(
     context: Context, jobs: _Handle, schedule: str, cron: str, args: Any, **options: Any
 ) -> None:
-    await context.call(jobs.select(**options).schedule, schedule, cron, **args)
+    spread_ms = options.pop("spread_ms", None)
+    when = Cron(cron, spread=spread_ms / 1000) if spread_ms else cron
+    await context.call(jobs.select(**options).schedule, schedule, when, **args)
 
 
 async def status(context: Context, jobs: _Handle, handle: str) -> object:

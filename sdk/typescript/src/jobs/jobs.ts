@@ -138,10 +138,11 @@ export class Jobs {
     job: JobDefinition<Input, unknown>,
     name: string,
     args: NoInfer<Input>,
-    { tenant, ...times }: model.ScheduleOptions,
+    { tenant, priority, ttlMs, cost, headers, ...times }: model.ScheduleOptions,
   ): Promise<void> {
     return this.#sending(async () => {
-      await this.#backend.schedule(name, await validate(job, job.message(args, { tenant })), times);
+      const message = job.message(args, { tenant, priority, ttlMs, cost, headers });
+      await this.#backend.schedule(name, await validate(job, message), times);
     });
   }
 

@@ -96,9 +96,9 @@ export interface BatchOptions<Input, Final> extends Omit<MessageOptions, "idempo
 }
 
 /** The options of `Jobs.schedule`. Pass `cron` or `everyMs`. */
-export interface ScheduleOptions extends Omit<ScheduleSpec, "message"> {
-  tenant?: Key;
-}
+export interface ScheduleOptions
+  extends Omit<ScheduleSpec, "message">,
+    Omit<MessageOptions, "delayMs" | "idempotencyKey"> {}
 
 /** The options of `Jobs.start`. They apply to each queue. */
 export type JobWorkerOptions = Omit<WorkOptions, "signal">;

@@ -13,7 +13,7 @@
 
 from ._asyncio import AsyncDefinition, AsyncJobs
 from ._blocking import Definition, Jobs
-from ._control import Cron, JobState, StoredJob
+from ._control import Cron, Every, JobState, StoredJob
 from ._job import AsyncJob, Job
 from ._middleware import Middleware, Send
 from ._registry import Sent
@@ -28,6 +28,7 @@ __all__ = [
     "Cron",
     "DefineOptions",
     "Definition",
+    "Every",
     "Job",
     "JobState",
     "Jobs",

@@ -164,7 +164,7 @@ class Definition(BaseDefinition[P]):
     def schedule(self, name: Key, when: When, /, *args: P.args, **kwargs: P.kwargs) -> None:
         """Create or change the queue's schedule `name`, which sends this job at set times.
 
-        `when` is a cron pattern in UTC, a `Cron` with a time zone, or an interval.
+        `when` is a cron pattern in UTC, or an interval. `Cron` and `Every` have further options.
         """
         self._jobs._control.schedule(name, when, self.message(*args, **kwargs))
 

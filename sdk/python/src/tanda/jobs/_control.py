@@ -10,7 +10,7 @@ from typing import Any, Literal, TypeAlias
 from urllib.parse import urlencode
 from uuid import UUID
 
-from .._arguments import Key, require_count, to_key
+from .._arguments import Duration, Key, require_count, to_key
 from .._errors import InvalidArgumentError, ManagementError, TandaError
 from ..fila import Message
 from ..management import Management
@@ -41,15 +41,30 @@ _PAGE_SIZE = 100
 _PAYLOAD_BYTES = 1 << 20
 
 
+@dataclass(frozen=True, kw_only=True)
+class _Times:
+    spread: Duration | None = None
+    """Delays every occurrence by the same time below this, from a hash of the schedule's name."""
+    catch_up: Duration | None = None
+    """How late an occurrence may be enqueued; 24 hours by default."""
+
+
 @dataclass(frozen=True)
-class Cron:
+class Cron(_Times):
     """A cron pattern in a time zone, which is an IANA name or a `ZoneInfo`."""
 
     pattern: str
     time_zone: str | tzinfo | None = None
 
 
-When: TypeAlias = str | Cron | timedelta
+@dataclass(frozen=True)
+class Every(_Times):
+    """The multiples of an interval since the Unix epoch."""
+
+    interval: Duration
+
+
+When: TypeAlias = str | Cron | timedelta | Every
 
 
 @dataclass(frozen=True)
@@ -71,15 +86,18 @@ class Control:
     def schedule(self, name: Key, when: When, message: Message) -> None:
         if message.delay is not None or message.idempotency_key is not None:
             raise InvalidArgumentError("a schedule takes no delay, idempotency_key or track")
-        cron = Cron(when) if isinstance(when, str) else when if isinstance(when, Cron) else None
+        if not isinstance(when, _Times):
+            when = Cron(when) if isinstance(when, str) else Every(when)
 
         def put(message: Message) -> None:
             self._management.set_schedule(
                 message.queue,
                 name,
-                cron=cron.pattern if cron else None,
-                time_zone=cron.time_zone if cron else None,
-                every=None if isinstance(when, str | Cron) else when,
+                cron=when.pattern if isinstance(when, Cron) else None,
+                time_zone=when.time_zone if isinstance(when, Cron) else None,
+                every=when.interval if isinstance(when, Every) else None,
+                spread=when.spread,
+                catch_up=when.catch_up,
                 payload=message.payload,
                 fairness_key=message.fairness_key,
                 headers=message.headers,
