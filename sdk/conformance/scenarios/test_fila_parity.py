@@ -64,6 +64,8 @@ def routes(broker):
 
     def options(operation):
         query = [it["name"] for it in operation.get("parameters", []) if it["in"] == "query"]
+        if "fairness_key" in query:  # `tenant` is then another name of that parameter.
+            query = [it for it in query if it != "tenant"]
         body = operation.get("requestBody", {}).get("content", {}).get("application/json")
         return {it: sample(it, {}) for it in query}, sample("", body["schema"]) if body else {}
 
