@@ -298,6 +298,67 @@ def test_a_signal_stops_all_workers_and_a_second_ends_the_grace_period(
     assert settlements(peer) == [REQUEUE] * 2
 
 
+def run_jobs(peer: QueuePeer, _: list[object]) -> None:
+    with tanda.Jobs(f"http://{peer.address}") as jobs:
+        jobs.define("a")(lambda job: None)
+        jobs.run()
+
+
+def run_async_jobs(peer: QueuePeer, _: list[object]) -> None:
+    async def handle(job: tanda.AsyncJob) -> None: ...
+
+    async def main() -> None:
+        async with tanda.AsyncJobs(f"http://{peer.address}") as jobs:
+            jobs.define("a")(handle)
+            await jobs.run()
+
+    asyncio.run(main())
+
+
+@pytest.mark.parametrize("run", [run_blocking, run_asyncio, run_jobs, run_async_jobs])
+def test_a_signal_that_another_thread_receives_stops_the_workers(
+    run: Callable[..., None], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def is_waiting() -> bool:
+        name = sys._current_frames()[threading.main_thread().ident].f_code.co_name
+        return name in ("wait", "join", "_wait_for_tstate_lock", "select")
+
+    def send_signal() -> None:
+        until(is_waiting)
+        signal.pthread_kill(threading.get_ident(), signal.SIGTERM)
+        outcomes.append(stopped.wait(TIMEOUT))
+        if not stopped.is_set():
+            signal.pthread_kill(threading.main_thread().ident, signal.SIGTERM)
+
+    # The workers of named jobs then have no queue, and wait only for the signal.
+    for kind in (tanda.Jobs, tanda.AsyncJobs):
+        plan = lambda self, options, plan=kind._plan: ([], *plan(self, options)[1:])
+        monkeypatch.setattr(kind, "_plan", plan)
+    stopped, outcomes = threading.Event(), []
+    with queue_peer() as peer, meanwhile(send_signal):
+        run(peer, [])
+        stopped.set()
+    assert outcomes == [True]
+
+
+def test_a_signal_handler_can_stop_a_worker_that_is_being_stopped() -> None:
+    def interrupt(frame: Any, event: str, _: object) -> None:
+        if event == "call" and frame.f_code.co_name == "notify_all":
+            sys.setprofile(None)
+            worker.stop()
+            nested.append(True)
+
+    def stop() -> None:
+        sys.setprofile(interrupt)
+        worker.stop()
+
+    jobs, nested = tanda.Jobs(), []
+    jobs.define("a")(lambda job: None)
+    worker = jobs._create_worker({})
+    threading.Thread(target=stop, daemon=True).start()
+    until(lambda: nested)
+
+
 @pytest.mark.parametrize("run", [run_blocking, run_asyncio])
 def test_a_failed_worker_stops_the_others(run: Callable[..., None]) -> None:
     with (

@@ -3,13 +3,17 @@
 import asyncio
 import os
 import signal
+import threading
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager, suppress
+from typing import cast
 
 from .._arguments import Duration, invalid, to_seconds
-from .._errors import TandaError
 from ._blocking import Worker
 from ._worker import AsyncWorker
+
+# Python runs signal handlers on the main thread, which a signal to another thread does not wake.
+_SIGNAL_CHECK_INTERVAL = 0.2
 
 
 def run_workers(*workers: Worker, grace: Duration | None = None) -> None:
@@ -23,9 +27,7 @@ def run_workers(*workers: Worker, grace: Duration | None = None) -> None:
     with group.stopping_on_signals(lambda stop: stop()):
         for worker in workers:
             worker._on_failure(group.stop)
-        for worker in workers:
-            with suppress(TandaError):
-                worker.wait()
+        group.wait()
     for worker in workers:
         worker.wait()
 
@@ -36,9 +38,7 @@ async def run_async_workers(*workers: AsyncWorker, grace: Duration | None = None
     with group.stopping_on_signals(asyncio.get_running_loop().call_soon_threadsafe):
         for worker in workers:
             worker._on_failure(group.stop)
-        for worker in workers:
-            with suppress(TandaError):
-                await worker.wait()
+        await group.wait_async()
     for worker in workers:
         await worker.wait()
 
@@ -56,6 +56,28 @@ class _Group:
     def stop(self) -> None:
         for worker in self._workers:
             worker.stop(self._grace)
+
+    def wait(self) -> None:
+        """Return once all workers have stopped. Their own `wait` raises their errors."""
+
+        def wait() -> None:
+            for worker in self._workers:
+                with suppress(Exception):
+                    worker.wait()
+
+        thread = threading.Thread(target=wait, name="tanda-wait", daemon=True)
+        thread.start()
+        while thread.is_alive():
+            thread.join(_SIGNAL_CHECK_INTERVAL)
+
+    async def wait_async(self) -> None:
+        waits = (cast(AsyncWorker, it).wait() for it in self._workers)
+        stopped = asyncio.gather(*waits, return_exceptions=True)
+        try:
+            while not stopped.done():
+                await asyncio.wait([stopped], timeout=_SIGNAL_CHECK_INTERVAL)
+        finally:
+            stopped.cancel()
 
     @contextmanager
     def stopping_on_signals(self, call: Callable[[Callable[[], None]], object]) -> Iterator[None]:

@@ -86,7 +86,8 @@ class AsyncJobs(Registry):
         worker = self.start(**options)
         group = _Group([cast(Any, worker)], AsyncWorker, None)
         with group.stopping_on_signals(asyncio.get_running_loop().call_soon_threadsafe):
-            await worker.wait()
+            await group.wait_async()
+        await worker.wait()
 
     def start(self, **options: Unpack[WorkerOptions]) -> AsyncWorker:
         """See `Jobs.start`. The call needs a running event loop."""

@@ -111,9 +111,11 @@ class Jobs(Registry):
         A second signal ends the grace period. Only the main thread can call this method.
         """
         worker = self._create_worker(options)
-        with _Group([cast(Any, worker)], Worker, None).stopping_on_signals(lambda stop: stop()):
+        group = _Group([cast(Any, worker)], Worker, None)
+        with group.stopping_on_signals(lambda stop: stop()):
             worker._thread.start()
-            worker.wait()
+            group.wait()
+        worker.wait()
 
     def start(self, **options: Unpack[WorkerOptions]) -> Worker:
         """Like `run`, but return at once. The worker runs until its `stop`."""

@@ -88,12 +88,16 @@ class Worker(_Supervisor[fila.Worker]):
         super().__init__(dispatchers, queues, work)
         self._sender = sender
         self._stopping = threading.Event()
+        self._was_stopped = False
         self._thread = threading.Thread(target=self._run, name="tanda-jobs", daemon=True)
 
     def stop(self, grace: Duration | None = None) -> None:
         """Begin a graceful shutdown without blocking; see `fila.Worker.stop`."""
         self._stop_workers(grace)
-        self._stopping.set()
+        # A signal handler can interrupt `set`, whose lock is not reentrant.
+        if not self._was_stopped:
+            self._was_stopped = True
+            self._stopping.set()
 
     def wait(self) -> None:
         """Wait until the worker has stopped. Raise any error that has stopped it."""
