@@ -57,7 +57,7 @@ impl Batch {
     }
 
     /// Sets the job that the broker stores once all others have ended. It may be in another queue,
-    /// and can have no delay, priority, TTL or idempotency key. No middleware wraps its send.
+    /// and can have no delay or idempotency key. No middleware wraps its send.
     pub fn then(mut self, job: NewJob) -> Self {
         self.final_job = Some(job);
         self

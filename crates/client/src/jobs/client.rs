@@ -103,7 +103,7 @@ impl Jobs {
     }
 
     /// Creates or changes the schedule `name`, which sends `job` at set times. An application can
-    /// call this at every start. Set a priority or TTL in `times`. No middleware runs.
+    /// call this at every start. No middleware runs.
     ///
     /// # Errors
     /// Fails if the times or the job are invalid, or the broker refuses the request.

@@ -128,8 +128,6 @@ impl NewJob {
         let options = [
             ("a delay", self.delay.is_some()),
             ("an idempotency key", self.idempotency_key.is_some()),
-            ("a priority", self.headers.contains_key(PRIORITY_HEADER)),
-            ("a TTL", self.headers.contains_key(TTL_HEADER)),
         ];
         match options.into_iter().find(|(_, is_set)| *is_set) {
             None => self.message(),

@@ -123,8 +123,9 @@ async fn invalid_jobs_and_workers_are_refused() {
             "queue",
         ),
         (
-            jobs.send_batch(batch().then(job().priority(1))).await,
-            "a priority",
+            jobs.send_batch(batch().then(job().idempotency_key("k")))
+                .await,
+            "an idempotency key",
         ),
         (twice.dispatchers().map(drop), "two handlers"),
         (jobs.worker().dispatchers().map(drop), "no handler"),
