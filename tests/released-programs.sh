@@ -25,6 +25,8 @@ mkdir -p "$tree"/target/{sdk/python,debug/examples}
 tar -c --exclude node_modules --exclude dist sdk | tar -x -C "$tree"
 (cd "$tree" && rm -rf "${programs[@]}")
 git archive "$commit" "${programs[@]}" | tar -x -C "$tree"
+# This scenario lists all routes of the broker, so only today's version can pass.
+cp {.,"$tree"}/sdk/conformance/scenarios/test_fila_parity.py
 for tools in sdk/typescript/node_modules target/sdk/python/venv; do
     ln -s "$root/$tools" "$tree/$tools"
 done
@@ -51,6 +53,10 @@ for example in "$tree"/crates/*/examples/*; do
     ${RUSTC:-rustc} "${flags[@]}" "$example" -o "$tree/target/debug/examples/$name"
 done
 "$tree/target/debug/examples/embedded"
+
+# The release's driver does not look for the headless shell, which `make clients` installs.
+CHROMIUM=${CHROMIUM:-$(command -v chromium-headless-shell || true)}
+[ -z "$CHROMIUM" ] || export CHROMIUM
 
 # The test of the packages' licences runs no program, and needs the whole repository.
 cd "$tree/sdk/conformance"
