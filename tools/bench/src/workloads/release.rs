@@ -14,7 +14,7 @@ use tanda_test_support::jobs;
 use tokio::task::JoinSet;
 
 use super::flood;
-use crate::cluster::{NODES, check_replicas, poll, start_node};
+use crate::cluster::{NODES, check_replicas, poll, queue_leader, start_node, status};
 use crate::error::BenchError;
 use crate::flood::amqp::Amqp;
 use crate::flood::firemq::Fire;
@@ -36,7 +36,7 @@ struct Case {
     is_cluster: bool,
     /// Of the smaller run. The larger one has five times as many.
     messages: u64,
-    load: fn(&Lab, &Server, u64) -> Result<(), BenchError>,
+    load: fn(&Lab, &[Server], u64) -> Result<(), BenchError>,
 }
 
 const CASES: [Case; 7] = [
@@ -70,7 +70,7 @@ impl Case {
     const fn single(
         name: &'static str,
         messages: u64,
-        load: fn(&Lab, &Server, u64) -> Result<(), BenchError>,
+        load: fn(&Lab, &[Server], u64) -> Result<(), BenchError>,
     ) -> Self {
         Self {
             name,
@@ -151,8 +151,7 @@ impl Counter {
         } else {
             vec![self.lab.server()?]
         };
-        let mut first = nodes.iter().take(1);
-        first.try_for_each(|it| (case.load)(&self.lab, it, messages))?;
+        (case.load)(&self.lab, &nodes, messages)?;
         let processes = nodes.iter().filter_map(|it| it.process);
         // SIGKILL would lose the counts, and SIGTERM would add those of a shutdown.
         let pids = processes.map(|it| it.signal(Signal::ALARM));
@@ -191,10 +190,11 @@ impl Drop for Counter {
 /// Publishes messages of 100 bytes with confirms, and then consumes them.
 fn stream<D: Dialect>(
     lab: &Lab,
-    server: &Server,
+    nodes: &[Server],
     endpoint: &str,
     messages: u64,
 ) -> Result<(), BenchError> {
+    let server = first(nodes)?;
     let queue = QueueShape {
         name: lab.fresh_name("q"),
         durable: true,
@@ -218,12 +218,14 @@ fn stream<D: Dialect>(
 /// Sends and completes named jobs of 1 KiB in rounds, so that every run has the same batches.
 fn fila(
     lab: &Lab,
-    server: &Server,
+    nodes: &[Server],
     settings: &[&str],
     messages: u64,
     round_jobs: usize,
 ) -> Result<(), BenchError> {
-    let queue: Arc<str> = lab.queue(server)?.into();
+    let queue: Arc<str> = lab.queue(first(nodes)?)?.into();
+    // Another node would forward each job, which adds instructions.
+    let server = poll(lab, || leader(nodes, &queue))?;
     let request = format!("PATCH /api/tanda/queues/{queue}/settings");
     for it in settings {
         match http::call(server.endpoint("http")?, &request, it) {
@@ -265,4 +267,19 @@ fn fila(
     runtime
         .block_on(work)
         .map_err(|error| BenchError::Stuck(format!("sending and completing jobs: {error}")))
+}
+
+fn first(nodes: &[Server]) -> Result<&Server, BenchError> {
+    let missing = || BenchError::Server("the case has no node".to_owned());
+    nodes.first().ok_or_else(missing)
+}
+
+fn leader<'a>(nodes: &'a [Server], queue: &str) -> Result<&'a Server, BenchError> {
+    if let [node] = nodes {
+        return Ok(node);
+    }
+    let id = queue_leader(first(nodes)?, queue)?;
+    let leads = |node: &&Server| status(node, "node_id").is_ok_and(|it| it == id);
+    let missing = || BenchError::Stuck(format!("no node has the leader's ID {id}"));
+    nodes.iter().find(leads).ok_or_else(missing)
 }
