@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::content::Content;
 use super::state::Random;
 use crate::lsn::in_memory;
 
@@ -10,8 +11,8 @@ const SECTOR_BYTES: usize = 512;
 /// A file without its name.
 #[derive(Default)]
 pub(super) struct Inode {
-    seen: Vec<u8>,
-    synced: Vec<u8>,
+    seen: Content,
+    synced: Content,
     /// Not synced, in order.
     writes: Vec<Write>,
     /// Sectors written before a failed sync. They are readable but may not be on disk.
@@ -28,15 +29,16 @@ struct Write {
 impl Inode {
     /// Creates a file whose content is already synced.
     pub(super) fn synced(content: &[u8]) -> Self {
+        let synced = Content::new(content);
         Self {
-            seen: content.to_vec(),
-            synced: content.to_vec(),
+            seen: synced.clone(),
+            synced,
             ..Self::default()
         }
     }
 
-    pub(super) fn content(&self) -> &[u8] {
-        &self.seen
+    pub(super) fn content(&self) -> Vec<u8> {
+        self.seen.to_vec()
     }
 
     pub(super) fn len_bytes(&self) -> u64 {
@@ -45,11 +47,7 @@ impl Inode {
 
     pub(super) fn read(&self, offset: u64, into: &mut [u8]) -> usize {
         let from = usize::try_from(offset).unwrap_or(usize::MAX);
-        let available = self.seen.get(from..).unwrap_or_default();
-        let count = available.len().min(into.len());
-        if let (Some(into), Some(bytes)) = (into.get_mut(..count), available.get(..count)) {
-            into.copy_from_slice(bytes);
-        }
+        let count = self.seen.read(from, into);
         for offset in self.rotten.range(from..from.saturating_add(count)) {
             if let Some(byte) = into.get_mut(offset - from) {
                 *byte ^= 1;
@@ -73,38 +71,39 @@ impl Inode {
             offset: in_memory(offset),
             bytes: bytes.to_vec(),
         };
+        let end = write.offset + bytes.len();
+        self.seen.set_len(self.seen.len().max(end));
         write.apply(&mut self.seen);
-        let end = write.offset.saturating_add(write.bytes.len());
         self.rotten.retain(|at| !(write.offset..end).contains(at));
         self.writes.push(write);
     }
 
     pub(super) fn damage(&mut self, offset: usize) {
-        for content in [&mut self.seen, &mut self.synced] {
-            if let Some(byte) = content.get_mut(offset) {
-                *byte ^= 1;
-            }
-        }
+        self.seen.flip_bit(offset);
+        self.synced.flip_bit(offset);
     }
 
     pub(super) fn allocate(&mut self, len_bytes: u64) {
         let len = in_memory(len_bytes).max(self.seen.len());
-        self.seen.resize(len, 0);
+        self.seen.set_len(len);
     }
 
     pub(super) fn set_len(&mut self, len_bytes: u64) {
-        self.seen.resize(in_memory(len_bytes), 0);
+        self.seen.set_len(in_memory(len_bytes));
     }
 
     pub(super) fn sync(&mut self) {
-        self.synced.resize(self.seen.len(), 0);
+        self.synced.set_len(self.seen.len());
         for write in std::mem::take(&mut self.writes) {
-            write.apply_within(&mut self.synced);
+            write.apply(&mut self.synced);
+            if self.doubtful.is_empty() {
+                continue;
+            }
             // Rewriting part of a sector also persists the doubtful data in it.
             for sector in write.sectors() {
                 if let Some(doubtful) = self.doubtful.remove(&sector.number()) {
-                    doubtful.apply_within(&mut self.synced);
-                    sector.apply_within(&mut self.synced);
+                    doubtful.apply(&mut self.synced);
+                    sector.apply(&mut self.synced);
                 }
             }
         }
@@ -121,7 +120,7 @@ impl Inode {
     /// Power loss: keeps what was synced and a part of the rest.
     pub(super) fn lose_unsynced(&mut self, random: &mut Random) {
         if random.one_in(2) {
-            self.synced.resize(self.seen.len(), 0);
+            self.synced.set_len(self.seen.len());
         }
         // Per crash and file: nothing, everything, or a mixture.
         let keep_of_8 = random.below(9);
@@ -129,30 +128,15 @@ impl Inode {
         let unsynced = std::mem::take(&mut self.writes).into_iter();
         let sectors = doubtful.chain(unsynced.flat_map(|write| write.sectors()));
         for sector in sectors.filter(|_| random.below(8) < keep_of_8) {
-            sector.apply_within(&mut self.synced);
+            sector.apply(&mut self.synced);
         }
         self.seen.clone_from(&self.synced);
     }
 }
 
 impl Write {
-    /// Extends the content if need be.
-    fn apply(&self, content: &mut Vec<u8>) {
-        let end = self.offset + self.bytes.len();
-        if content.len() < end {
-            content.resize(end, 0);
-        }
-        self.apply_within(content);
-    }
-
-    /// Applies as much as lies within the content.
-    fn apply_within(&self, content: &mut [u8]) {
-        let room = content.len().saturating_sub(self.offset);
-        let count = room.min(self.bytes.len());
-        let into = content.get_mut(self.offset..self.offset + count);
-        if let (Some(into), Some(bytes)) = (into, self.bytes.get(..count)) {
-            into.copy_from_slice(bytes);
-        }
+    fn apply(&self, content: &mut Content) {
+        content.write(self.offset, &self.bytes);
     }
 
     /// Splits the write at sector boundaries.

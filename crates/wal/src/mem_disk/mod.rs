@@ -10,6 +10,7 @@
 //!   it (as on Linux, which marks the pages clean).
 //! - Synced content is never lost. Use [`MemDisk::set_content`] to damage it.
 
+mod content;
 mod faults;
 mod inode;
 mod state;

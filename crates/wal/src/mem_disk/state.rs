@@ -46,7 +46,7 @@ enum NameChange {
 impl State {
     pub(super) fn new(seed: u64) -> Self {
         Self {
-            random: Random(SplitMix64::seed_from_u64(seed)),
+            random: Random::new(seed),
             inodes: BTreeMap::new(),
             next_inode: 1,
             names: Names::new(),
@@ -212,7 +212,7 @@ impl State {
 
     pub(super) fn content(&self, name: &str) -> Option<Vec<u8>> {
         let inode = self.inodes.get(self.names.get(name)?)?;
-        Some(inode.content().to_vec())
+        Some(inode.content())
     }
 
     pub(super) fn set_content(&mut self, name: &str, content: &[u8]) {
@@ -280,6 +280,10 @@ impl NameChange {
 pub(super) struct Random(SplitMix64);
 
 impl Random {
+    pub(super) fn new(seed: u64) -> Self {
+        Self(SplitMix64::seed_from_u64(seed))
+    }
+
     /// A number below `bound`, which is small.
     pub(super) fn below(&mut self, bound: u64) -> u64 {
         self.0.next_u64() % bound
