@@ -211,7 +211,7 @@ const ON_SINGLE_NODE: &[(Canary, u64, &[&str])] = &[
     (Canary::ForgottenAcks, 10, &["acked stays gone"]),
     (Canary::ForgottenAdditions, 3, &[AMAQUET]),
     (Canary::ForgottenAlternates, 2, &["AMQP"]),
-    (Canary::ForgottenBindings, 12, &["AMQP"]),
+    (Canary::ForgottenBindings, 43, &["AMQP"]),
     (Canary::ForgottenCancellations, 9, &["a cancelled message never returns"]),
     (Canary::ForgottenCloses, 0, &["finishes with its last job"]),
     (Canary::ForgottenCooldowns, 1, &["a cooling key starts no lease"]),
