@@ -52,10 +52,12 @@ def fails(*codes: str, naming: str = "") -> Iterator[None]:
 
 
 def until(condition: Callable[[], Any], what: str) -> Any:
-    deadline = time.monotonic() + TIMEOUT_S
+    """The pauses grow, so that a long wait leaves the CPU to other tests."""
+    start = time.monotonic()
     while not (result := condition()):
-        assert time.monotonic() < deadline, f"timed out waiting until {what}"
-        time.sleep(0.01)
+        waited = time.monotonic() - start
+        assert waited < TIMEOUT_S, f"timed out waiting until {what}"
+        time.sleep(min(max(waited / 5, 0.01), 0.2))
     return result
 
 

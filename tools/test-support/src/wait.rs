@@ -8,16 +8,20 @@ use std::{
 /// A timeout that only a hang reaches.
 pub const PATIENCE: Duration = Duration::from_secs(60);
 
-/// Polls until `found` returns a value.
+const PAUSE_MIN: Duration = Duration::from_millis(20);
+const PAUSE_MAX: Duration = Duration::from_millis(200);
+
+/// Polls until `found` returns a value. The pauses grow, because a poll may start a process.
 #[track_caller]
 pub fn wait_for<T>(what: &str, mut found: impl FnMut() -> Option<T>) -> T {
-    let deadline = Instant::now() + PATIENCE;
+    let start = Instant::now();
     loop {
         if let Some(value) = found() {
             return value;
         }
-        assert!(Instant::now() < deadline, "timed out waiting for {what}");
-        thread::sleep(Duration::from_millis(20));
+        let waited = start.elapsed();
+        assert!(waited < PATIENCE, "timed out waiting for {what}");
+        thread::sleep((waited / 5).clamp(PAUSE_MIN, PAUSE_MAX));
     }
 }
 
