@@ -18,7 +18,7 @@ const SIZES = { desktop: { width: 1360, height: 1000 }, phone: { width: 390, hei
 
 const [broker, browser] = await Promise.all([
   Broker.start({ options: ["--attention-threshold", "20s"] }),
-  launch(),
+  launch({ forScreenshots: true }),
 ]);
 const demo = broker.spawn("demo", "--keep");
 try {

@@ -4,7 +4,14 @@ import { existsSync } from "node:fs";
 import { delimiter, join } from "node:path";
 import { chromium } from "playwright-core";
 
-export function launch() {
+/** These save a third of the CPU time. The layout stays the same, but is drawn with fewer pixels. */
+const FOR_TESTS = [
+  "--force-device-scale-factor=0.5",
+  "--force-prefers-reduced-motion",
+  "--js-flags=--max-optimized-bytecode-size=0 --no-maglev",
+];
+
+export function launch({ forScreenshots = false } = {}) {
   const folders = (process.env.PATH ?? "").split(delimiter);
   // The headless shell needs about a quarter less CPU time.
   const names = ["chromium-headless-shell", "chromium", "chromium-browser"];
@@ -23,6 +30,7 @@ export function launch() {
       "--disable-gpu",
       "--no-proxy-server",
       `--host-resolver-rules=${hosts}`,
+      ...(forScreenshots ? [] : FOR_TESTS),
     ],
   });
 }
