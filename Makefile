@@ -14,11 +14,13 @@ WORKSPACE := --workspace --all-features
 TESTED := $(WORKSPACE) --exclude tanda-bench
 # Selects one crate, whose dependencies get the same features as with WORKSPACE.
 only = -p tanda-$(1:tanda-%=%) -p tanda-test-features --all-features
+WRAPPER := $(CURDIR)/tests/rustc-wrapper.sh
+# A developer's own wrapper, such as sccache, takes precedence for the dependencies.
+WRAPPED = RUSTC_WORKSPACE_WRAPPER="$(WRAPPER)" RUSTC_WRAPPER="$(or $(RUSTC_WRAPPER),$(WRAPPER))"
 # Every test command starts with this, so that all share one incremental build.
-TEST_CARGO = RUSTC_WORKSPACE_WRAPPER="$(CURDIR)/tests/rustc-wrapper.sh" $(CARGO)
+TEST_CARGO = $(WRAPPED) $(CARGO)
 # The build of whole test runs. With one unit for each crate, it is faster from scratch, and so are its tests.
-WHOLE_BUILD = RUSTC_WORKSPACE_WRAPPER="$(CURDIR)/tests/rustc-wrapper.sh" CARGO="$(CARGO)" \
-	CARGO_INCREMENTAL=0 CARGO_PROFILE_TEST_CODEGEN_UNITS=1
+WHOLE_BUILD = $(WRAPPED) CARGO="$(CARGO)" CARGO_INCREMENTAL=0 CARGO_PROFILE_TEST_CODEGEN_UNITS=1
 
 # Property tests use a fixed seed, so that an unrelated change cannot fail them.
 export PROPTEST_RNG_SEED ?= 1
@@ -74,8 +76,10 @@ check: lint ## lint, the unit tests and the test targets named `integration`; st
 	$(TEST_CARGO) test $(TESTED) --test integration
 	$(TEST_CARGO) test $(TESTED) $(addprefix --exclude tanda-,api forward fuzz http kv model routing sim wire) --lib
 
+# The first build of `make test`.
 test-broker:
-	$(WHOLE_BUILD) $(CARGO) build --profile test -p tanda-test-features --all-features
+	$(WHOLE_BUILD) $(CARGO) build --profile test --test processes --examples \
+		-p tanda-cli -p tanda-client -p tanda-test-features --all-features
 
 test-build:
 	$(WHOLE_BUILD) $(CARGO) test $(TESTED) --no-run

@@ -15,13 +15,15 @@ logs=$PWD/target/test-logs
 cores=$(getconf _NPROCESSORS_ONLN)
 export PATH=$PATH:$bin PYTEST_ADDOPTS="--durations=10 ${PYTEST_ADDOPTS:-}"
 
-# Runs a command with its own log, which is printed only after a failure.
+# Runs a command with its own log, which is printed only after a failure. Steps share the cores, so
+# only the CPU time says what one costs.
 step() {
-    local name=$1 start=$SECONDS result=ok
+    local name=$1 result=ok TIMEFORMAT='%0R %0U %0S' times real user system
     shift
-    "$@" >"$logs/$name.log" 2>&1 || result=FAILED
+    times=$({ time "$@" >"$logs/$name.log" 2>&1; } 2>&1) || result=FAILED
+    read -r real user system <<<"${times##*$'\n'}"
     [ $result = ok ] || cat "$logs/$name.log"
-    printf '%-6s %5d s  %s\n' $result $((SECONDS - start)) "$name" | tee -a "$logs/results"
+    printf '%-6s %5d s  %-24s %5d s of CPU\n' $result "$real" "$name" $((user + system)) | tee -a "$logs/results"
     [ $result = ok ]
 }
 
@@ -134,6 +136,8 @@ test_crates() {
     step build-tests build "$logs/all" test --no-run --workspace --exclude tanda-bench || return
     # Simulated disks allocate and free large buffers, which glibc would return to the kernel each time.
     export MALLOC_MMAP_THRESHOLD_=$((32 << 20)) MALLOC_TRIM_THRESHOLD_=$((1 << 30))
+    # A larger cache of small blocks saves the simulator a twentieth of its time.
+    export GLIBC_TUNABLES=glibc.malloc.tcache_count=4000
     { programs all "$slow"; programs all -v "$slow|/deps/processes-"; } | run_programs "$crate_filters" &
     # `--doc` would also run rustdoc on the crates that have no examples.
     # shellcheck disable=SC2046

@@ -1,12 +1,17 @@
 #!/bin/sh
-# Compiles this workspace's crates for the tests, with the settings that a profile cannot express.
+# Compiles the crates of the tests, with the settings that a profile cannot express.
 #
 # Most tests are compiled without optimization, which would take longer than it saves: unit tests are
 # a second copy of their whole crate, and integration tests spend their time in the libraries.
 # Level 1 keeps only LLVM's inlining and the passes that clean up after it, which give most of the
 # speed. With TANDA_CLIPPY=1, clippy is the compiler.
+
+# Cargo nests its two wrappers for the crates of the workspace.
+[ "$1" != "$0" ] || shift
+
 cleanup='function(sroa,early-cse,instcombine<no-verify-fixpoint>,simplifycfg,memcpyopt)'
 passes="function(sroa,simplifycfg),cgscc(inline,$cleanup),globaldce"
+reduced="-C no-prepopulate-passes -C passes=$passes -C llvm-args=-fast-isel"
 
 # The compiler's allocator, jemalloc, is faster with huge pages.
 [ ! -d /sys/kernel/mm/transparent_hugepage ] || export MALLOC_CONF=thp:always,metadata_thp:always
@@ -18,11 +23,22 @@ case " $* " in
 *" crates/base/"* | *" crates/kv/"* | *" crates/wal/tests/"*) ;;
 *"/src/lib.rs "*" --test "* | *" --crate-name integration "*) level=0 ;;
 esac
+# shellcheck disable=SC2086
 case "$level $* " in
 0*) set -- "$@" -C opt-level=0 ;;
 # Without the other passes, filling a buffer is six times slower. The later crates reuse this code.
 *" crates/base/"* | *" crates/wal/"*) ;;
-*" opt-level=1 "*) set -- "$@" -C no-prepopulate-passes -C "passes=$passes" -C llvm-args=-fast-isel ;;
+*" crates/"*" opt-level=1 "* | *" tools/"*" opt-level=1 "*) set -- "$@" $reduced ;;
+*" opt-level=1 "*)
+    # These are large, and the tests spend little time in them. At level 1, they would offer their
+    # copies of generic functions in place of those of `base`.
+    case ${CARGO_PKG_NAME:-} in
+    aho-corasick | axum | const-oid | encoding_rs | fancy-regex | jiff* | mlua | protobuf | regex* | rustix | \
+        rustls* | time | toml* | zerocopy)
+        set -- "$@" -C opt-level=2 $reduced -C "llvm-args=-inline-threshold=30 -inlinehint-threshold=60"
+        ;;
+    esac
+    ;;
 esac
 
 # Tanda's own assertions stay. The standard library's checks of its unsafe code only cost time.

@@ -80,6 +80,14 @@ def test_a_failing_build_fails_the_run(clone: Path) -> None:
     assert make_test(clone).returncode != 0
 
 
+def test_the_early_build_of_ci_is_the_first_build_of_the_tests(clone: Path) -> None:
+    environment = {"PATH": str(clone / "bin"), "HOME": str(clone)}
+    subprocess.run(["make", "test-broker"], cwd=clone, env=environment, check=True)
+    make_test(clone)
+    early, *others = (clone / "calls").read_text().splitlines()
+    assert any(it.startswith(f"{early} --color") for it in others), others
+
+
 def test_a_build_that_lists_no_program_fails_the_run(clone: Path) -> None:
     (clone / "bin/cargo").write_text("#!/bin/sh\n")
     assert make_test(clone).returncode != 0
