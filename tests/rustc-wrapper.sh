@@ -10,7 +10,8 @@
 [ "$1" != "$0" ] || shift
 
 cleanup='function(sroa,early-cse,instcombine<no-verify-fixpoint>,simplifycfg,memcpyopt)'
-passes="function(sroa,simplifycfg),cgscc(inline,$cleanup),globaldce"
+# The loop passes turn `Vec::resize` into memset.
+passes="function(sroa,simplifycfg),cgscc(inline,$cleanup),globaldce,function(loop(loop-rotate,loop-idiom))"
 reduced="-C no-prepopulate-passes -C passes=$passes -C llvm-args=-fast-isel"
 
 # The compiler's allocator, jemalloc, is faster with huge pages.
@@ -26,15 +27,15 @@ esac
 # shellcheck disable=SC2086
 case "$level $* " in
 0*) set -- "$@" -C opt-level=0 ;;
-# Without the other passes, filling a buffer is six times slower. The later crates reuse this code.
+# These are small, and most tests spend time in them.
 *" crates/base/"* | *" crates/wal/"*) ;;
 *" crates/"*" opt-level=1 "* | *" tools/"*" opt-level=1 "*) set -- "$@" $reduced ;;
 *" opt-level=1 "*)
-    # These are large, and the tests spend little time in them. At level 1, they would offer their
-    # copies of generic functions in place of those of `base`.
+    # These are large, and the tests spend little time in them. Below level 2, other crates would
+    # call their slow copies of generic functions.
     case ${CARGO_PKG_NAME:-} in
     aho-corasick | axum | const-oid | encoding_rs | fancy-regex | jiff* | mlua | protobuf | regex* | rustix | \
-        rustls* | time | toml* | zerocopy)
+        rustls* | rustyline | schemars | time | toml* | x509-cert | zerocopy)
         set -- "$@" -C opt-level=2 $reduced -C "llvm-args=-inline-threshold=30 -inlinehint-threshold=60"
         ;;
     esac

@@ -3,6 +3,7 @@
 import re
 import shutil
 import subprocess
+import tomllib
 from pathlib import Path
 
 import pytest
@@ -108,3 +109,12 @@ def test_every_python_test_that_can_be_skipped_exists() -> None:
     for name in names:
         file, _, function = name.partition("::")
         assert f"def {function}" in (ROOT / file).read_text(), name
+
+
+def test_no_dependency_of_the_tests_is_unoptimized() -> None:
+    """Other crates may call its copy of `Vec::resize`, which makes some tests ten times slower."""
+    profiles = tomllib.loads((ROOT / "Cargo.toml").read_text())["profile"]
+    packages = profiles["dev"]["package"] | profiles["test"]["package"]
+    unoptimized = [name for name, it in packages.items() if it.get("opt-level") == 0]
+    assert unoptimized
+    assert [it for it in unoptimized if not it.startswith("tanda-")] == []
