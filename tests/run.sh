@@ -136,8 +136,6 @@ test_crates() {
     step build-tests build "$logs/all" test --no-run --workspace --exclude tanda-bench || return
     # Simulated disks allocate and free large buffers, which glibc would return to the kernel each time.
     export MALLOC_MMAP_THRESHOLD_=$((32 << 20)) MALLOC_TRIM_THRESHOLD_=$((1 << 30))
-    # A larger cache of small blocks saves the simulator a twentieth of its time.
-    export GLIBC_TUNABLES=glibc.malloc.tcache_count=4000
     { programs all "$slow"; programs all -v "$slow|/deps/processes-"; } | run_programs "$crate_filters" &
     # `--doc` would also run rustdoc on the crates that have no examples.
     # shellcheck disable=SC2046
