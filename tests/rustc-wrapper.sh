@@ -6,7 +6,7 @@
 # Level 1 keeps only LLVM's inlining and the passes that clean up after it, which give most of the
 # speed. With TANDA_CLIPPY=1, clippy is the compiler.
 
-# Cargo nests its two wrappers for the crates of the workspace.
+# For a crate of the workspace, Cargo passes this script to itself, as its second wrapper.
 [ "$1" != "$0" ] || shift
 
 cleanup='function(sroa,early-cse,instcombine<no-verify-fixpoint>,simplifycfg,memcpyopt)'
@@ -31,8 +31,8 @@ case "$level $* " in
 *" crates/base/"* | *" crates/wal/"*) ;;
 *" crates/"*" opt-level=1 "* | *" tools/"*" opt-level=1 "*) set -- "$@" $reduced ;;
 *" opt-level=1 "*)
-    # These are large, and the tests spend little time in them. Below level 2, other crates would
-    # call their slow copies of generic functions.
+    # These dependencies are large, and the tests spend little time in them. Level 2 adds no pass
+    # here, but keeps other crates from calling their slow copies of generic functions.
     case ${CARGO_PKG_NAME:-} in
     aho-corasick | axum | const-oid | encoding_rs | fancy-regex | jiff* | mlua | protobuf | regex* | rustix | \
         rustls* | rustyline | schemars | time | toml* | x509-cert | zerocopy)

@@ -4,7 +4,7 @@ import { existsSync } from "node:fs";
 import { delimiter, join } from "node:path";
 import { chromium } from "playwright-core";
 
-/** These save a third of the CPU time. The layout stays the same, but is drawn with fewer pixels. */
+/** Drawing pixels and optimizing JavaScript cost CPU time, and no test depends on either. */
 const FOR_TESTS = [
   "--force-device-scale-factor=0.5",
   "--force-prefers-reduced-motion",

@@ -3,7 +3,7 @@
 /// The zeros at the end take no memory, because most of a preallocated file is never written.
 #[derive(Clone, Default)]
 pub(super) struct Content {
-    /// At most `len` bytes, which zeros follow.
+    /// The first bytes, at most `len`. The rest of the file reads as zeros.
     start: Vec<u8>,
     len: usize,
 }
