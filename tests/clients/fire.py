@@ -11,8 +11,12 @@ import struct
 import urllib.parse
 
 import msgpack
-from websockets.exceptions import ConnectionClosed
-from websockets.sync.client import connect as connect_websocket
+from websockets.client import ClientProtocol
+from websockets.exceptions import InvalidState
+from websockets.extensions.permessage_deflate import enable_client_permessage_deflate
+from websockets.frames import Opcode
+from websockets.protocol import State
+from websockets.uri import parse_uri
 
 PATIENCE = 60
 
@@ -48,13 +52,24 @@ class Closed(Exception):
         self.close = close
 
 
+def dial(host, port, tls):
+    plain = socket.create_connection((host, port), PATIENCE)
+    plain.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+    return tls.wrap_socket(plain, server_hostname=host) if tls else plain
+
+
+def read(stream, count):
+    try:
+        return stream.recv(count)
+    except ConnectionResetError:
+        return b""
+
+
 class Socket:
     """Frames over TCP or TLS."""
 
     def __init__(self, host, port, tls=None):
-        plain = socket.create_connection((host, port), PATIENCE)
-        plain.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        self.socket = tls.wrap_socket(plain, server_hostname=host) if tls else plain
+        self.socket = dial(host, port, tls)
         self.socket.sendall(b"FMQ1")
 
     def send(self, frame):
@@ -63,10 +78,7 @@ class Socket:
     def _exactly(self, count):
         parts = []
         while count:
-            try:
-                part = self.socket.recv(min(count, 1 << 20))
-            except ConnectionResetError:
-                part = b""
+            part = read(self.socket, min(count, 1 << 20))
             if not part:
                 return None
             parts.append(part)
@@ -87,31 +99,63 @@ class Socket:
 
 
 class WebSocket:
-    """Frames as the messages of a WebSocket."""
+    """Frames as the messages of a WebSocket.
+
+    The client of websockets.sync reads in a second thread, which races with writes on TLS 1.3's
+    session tickets (OpenSSL issue 7967). This one uses the socket from the caller's thread only.
+    """
 
     def __init__(self, url, tls=None, origin=None):
-        self.socket = connect_websocket(
-            url, ssl=tls, origin=origin, max_size=None, open_timeout=PATIENCE, proxy=None
-        )
+        uri = parse_uri(url)
+        self.socket = dial(uri.host, uri.port, tls)
+        deflate = enable_client_permessage_deflate(None)
+        self.protocol = ClientProtocol(uri, origin=origin, extensions=deflate, max_size=None)
+        self.parts = []
+        self.messages = collections.deque()
+        self.protocol.send_request(self.protocol.connect())
+        self._flush()
+        while self.protocol.state is State.CONNECTING and not self.protocol.handshake_exc:
+            self._read()
+        if self.protocol.handshake_exc:
+            raise self.protocol.handshake_exc
+
+    def _flush(self):
+        self.socket.sendall(b"".join(self.protocol.data_to_send()))
+
+    def _read(self):
+        data = read(self.socket, 1 << 20)
+        if data:
+            self.protocol.receive_data(data)
+        else:
+            self.protocol.receive_eof()
+        for event in self.protocol.events_received():
+            opcode = getattr(event, "opcode", None)
+            assert opcode is not Opcode.TEXT, "the server sent text"
+            if opcode in (Opcode.BINARY, Opcode.CONT):
+                self.parts.append(event.data)
+                if event.fin:
+                    self.messages.append(b"".join(self.parts))
+                    self.parts.clear()
+        # The answer to a ping or a close. The server may be gone already.
+        with contextlib.suppress(ConnectionError, ssl.SSLError):
+            self._flush()
 
     def send(self, frame):
         try:
-            self.socket.send(frame)
-        except ConnectionClosed as error:
+            self.protocol.send_binary(frame)
+            self._flush()
+        except (InvalidState, ConnectionError, ssl.SSLEOFError) as error:
             raise Closed() from error
 
     def receive(self, timeout):
-        try:
-            message = self.socket.recv(timeout)
-        except ConnectionClosed:
-            return None
-        assert isinstance(message, bytes), "the server sent text"
-        return message
+        self.socket.settimeout(timeout)
+        while not self.messages and self.protocol.state is State.OPEN:
+            self._read()
+        return self.messages.popleft() if self.messages else None
 
     def abort(self):
-        # The TCP connection alone, without a goodbye. It may be gone already.
-        with contextlib.suppress(OSError):
-            self.socket.socket.shutdown(socket.SHUT_RDWR)
+        # The TCP connection alone, without a goodbye.
+        self.socket.close()
 
 
 class Fire:

@@ -21,9 +21,6 @@ URL = sys.argv[1]
 TLS = None
 if "CA" in os.environ:
     TLS = ssl.create_default_context(cafile=os.environ["CA"])
-    if URL.startswith("wss:"):
-        # The threads of websockets.sync race on TLS 1.3's session tickets (OpenSSL issue 7967).
-        TLS.maximum_version = ssl.TLSVersion.TLSv1_2
 
 
 def connect(url=URL, **options):
