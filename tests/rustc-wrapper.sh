@@ -10,8 +10,9 @@
 [ "$1" != "$0" ] || shift
 
 cleanup='function(sroa,early-cse,instcombine<no-verify-fixpoint>,simplifycfg,memcpyopt)'
-# The loop passes turn `Vec::resize` into memset.
-passes="function(sroa,simplifycfg),cgscc(inline,$cleanup),globaldce,function(loop(loop-rotate,loop-idiom))"
+# These turn `Vec::resize` into memset, and delete the empty loop that remains.
+loops='function(loop(loop-rotate,loop-idiom,indvars,loop-deletion))'
+passes="function(sroa,simplifycfg),cgscc(inline,$cleanup),globaldce,$loops"
 reduced="-C no-prepopulate-passes -C passes=$passes -C llvm-args=-fast-isel"
 
 # The compiler's allocator, jemalloc, is faster with huge pages.

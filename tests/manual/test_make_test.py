@@ -118,3 +118,17 @@ def test_no_dependency_of_the_tests_is_unoptimized() -> None:
     unoptimized = [name for name, it in packages.items() if it.get("opt-level") == 0]
     assert unoptimized
     assert [it for it in unoptimized if not it.startswith("tanda-")] == []
+
+
+@pytest.mark.parametrize("call", ["resize(length, 7)", "fill(7)"])
+def test_the_reduced_passes_write_no_buffer_byte_by_byte(call: str, tmp_path: Path) -> None:
+    """The simulated disks grow by megabytes, with any crate's copy of these functions."""
+    source = tmp_path / "crates/a.rs"
+    source.parent.mkdir()
+    source.write_text(f"pub fn write(it: &mut Vec<u8>, length: usize) {{ it.{call} }}")
+    options = "crates/a.rs --crate-type lib -C opt-level=1 -C codegen-units=1 --emit llvm-ir=-"
+    wrapper = ["env", "TANDA_CLIPPY=0", ROOT / "tests/rustc-wrapper.sh", "rustc", "-Awarnings"]
+    code = subprocess.check_output([*wrapper, *options.split()], cwd=tmp_path, text=True)
+    assert "call void @llvm.memset" in code
+    # A block that is its own predecessor is a loop.
+    assert re.findall(r"^(\S+): +; preds = .*%\1(?:,|$)", code, re.MULTILINE) == []
