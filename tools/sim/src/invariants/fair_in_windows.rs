@@ -2,7 +2,8 @@
 //! weights, within one round.
 //!
 //! The scheduler is deficit round robin: a key's turn adds `weight * quantum`, and each delivery
-//! costs 1.
+//! costs 1. A key that a cooldown or a throttle with a key has held back first makes up for the
+//! turns that it has missed (ADR 36).
 //!
 //! Checked only where clients know the backlog: in the deliveries that one consumer gets at one
 //! instant from an otherwise idle queue. A key is backlogged until its last delivery.
@@ -15,6 +16,9 @@ use crate::failure::{Check, Violation};
 use crate::history::{Drained, Grouping, History, Sent};
 
 pub(crate) const NAME: &str = "turns are fair in every window";
+
+/// The most turns that a key may make up for.
+const CREDIT_TURNS: u64 = 32;
 
 /// Per key: its weight and the positions of its deliveries.
 type Keys<'a> = BTreeMap<&'a str, (u64, Vec<usize>)>;
@@ -29,8 +33,8 @@ pub(crate) fn when_drained(history: &History, quantum: u32) -> Check {
         let is_throttled = (facts.throttle.as_ref()).is_some_and(|it| it.is_quick() || is_in_grace);
         let is_hidden =
             is_throttled || facts.draw.grouping != Grouping::None || facts.draw.script.classifies;
-        // A key keeps a credit of turns from its cooldown (ADR 36). The shares test checks that.
-        let is_hidden = is_hidden || history.cooled_queues.contains(name);
+        let has_credits = history.cooled_queues.contains(name)
+            || (facts.throttle.as_ref()).is_some_and(|it| it.by_key || it.by_header);
         let of_queue = history.drained.iter().filter(|it| it.queue == *name);
         let first = of_queue.clone().next().map(|it| it.leased_at);
         // A cluster's time passes in long slices. What became due in one is not ready all at once.
@@ -55,7 +59,12 @@ pub(crate) fn when_drained(history: &History, quantum: u32) -> Check {
                     weight * u64::from(quantum),
                     other_weight * u64::from(quantum),
                 );
-                compare(turns, (positions, other_positions)).map_err(|detail| Violation {
+                let compared = if has_credits {
+                    compare_with_credit(turns, (positions, other_positions))
+                } else {
+                    compare(turns, (positions, other_positions), 1)
+                };
+                compared.map_err(|detail| Violation {
                     invariant: NAME,
                     detail: format!(
                         "in {name:?} key {a:?} of weight {weight} got too much compared to key \
@@ -97,10 +106,20 @@ fn keys_of<'a>(history: &'a History, sequence: &[&'a Drained]) -> Result<Keys<'a
     Ok(keys)
 }
 
-/// While both keys are backlogged, the first may be at most one turn ahead of the second in any
-/// window.
-fn compare(turns: (u64, u64), positions: (&[usize], &[usize])) -> Result<(), String> {
-    let (a, b) = positions;
+/// The first key must have used its credit by the other's second delivery. The other's first one
+/// can be earlier, because a new key does not wait for that.
+fn compare_with_credit(turns: (u64, u64), (a, b): (&[usize], &[usize])) -> Result<(), String> {
+    compare(turns, (a, b), CREDIT_TURNS + 1)?;
+    let Some(b @ [second, ..]) = b.get(1..) else {
+        return Ok(());
+    };
+    let (_, a) = a.split_at(a.partition_point(|position| position < second));
+    compare(turns, (a, b), 1)
+}
+
+/// While both keys are backlogged, the first may be at most `turns_max` turns ahead of the second
+/// in any window.
+fn compare(turns: (u64, u64), (a, b): (&[usize], &[usize]), turns_max: u64) -> Result<(), String> {
     let both_until = a.last().min(b.last()).copied().unwrap_or(0);
     let mut worst = (0_i128, 0, 0);
     // The first key's excess, scaled by both turn sizes. One pass finds its maximum over all
@@ -125,14 +144,13 @@ fn compare(turns: (u64, u64), positions: (&[usize], &[usize])) -> Result<(), Str
             worst = (excess, from, position);
         }
     }
-    let most = i128::from(turns.0) * i128::from(turns.1);
-    if worst.0 <= most {
+    let turn = i128::from(turns.0) * i128::from(turns.1);
+    if worst.0 <= turn * i128::from(turns_max) {
         return Ok(());
     }
     Err(format!(
-        "from delivery {} to {} it was {} turns ahead; its deliveries {a:?}, the other's {b:?}",
-        worst.1,
-        worst.2,
-        worst.0 / most.max(1)
+        "from delivery {} to {} it was more than {turns_max} turn(s) ahead; its deliveries {a:?}, \
+         the other's {b:?}",
+        worst.1, worst.2
     ))
 }

@@ -11,7 +11,7 @@ use crate::history::jobs::Published;
 use crate::history::settings::{FamilyHistory, Unsettled};
 use crate::history::{
     Drained, ExtendSend, Grouping, History, Holding, MessageFacts, QueueDraw, QueueFacts, Sending,
-    Sent,
+    Sent, ThrottleDraw,
 };
 use crate::host::Load;
 use crate::invariants::bounded_memory::{self, Bounds};
@@ -180,17 +180,16 @@ pub fn a_move_extends_a_deduplication_window_by_its_duration() {
     assert!(dedup::on_duplicate(&history, 0, 1, Millis(131)).is_err());
 }
 
-pub fn a_cluster_must_be_fair_only_to_messages_that_are_ready_when_the_drain_begins() {
+/// A history in which the drain of the queue `q` delivers these keys at one instant.
+fn drained_in_order(keys: &str, leased_at: Millis) -> History {
     let mut draw = QueueDraw::draw(&mut Random::stream(0, "test"));
     draw.grouping = Grouping::None;
     draw.script.classifies = false;
     let mut history = History::default();
-    history.leaders.exist = true;
     history
         .queues
         .insert("q".to_owned(), QueueFacts::new(draw, false));
-    let leased_at = Millis(100);
-    for (id, key) in (0..).zip("aaabbb".chars()) {
+    for (id, key) in (0..).zip(keys.chars()) {
         history
             .messages
             .insert(id, MessageFacts::new(history.sent.len()));
@@ -205,7 +204,47 @@ pub fn a_cluster_must_be_fair_only_to_messages_that_are_ready_when_the_drain_beg
             leased_at,
         });
     }
+    history
+}
+
+pub fn a_cluster_must_be_fair_only_to_messages_that_are_ready_when_the_drain_begins() {
+    let leased_at = Millis(100);
+    let mut history = drained_in_order("aaabbb", leased_at);
+    history.leaders.exist = true;
     fair_in_windows::when_drained(&history, 1).unwrap();
     history.drain_began = leased_at;
     assert!(fair_in_windows::when_drained(&history, 1).is_err());
+}
+
+pub fn a_key_that_was_held_back_catches_up_once_and_by_32_turns_at_most() {
+    fn throttle(history: &mut History, by_key: bool, by_header: bool) {
+        history.queues.get_mut("q").unwrap().throttle = Some(ThrottleDraw {
+            name: "slow".to_owned(),
+            deliveries: 1,
+            window_ms: 20_000,
+            by_key,
+            by_header,
+        });
+    }
+    let causes: [(bool, fn(&mut History)); 5] = [
+        (false, |_| {}),
+        (false, |it| throttle(it, false, false)),
+        (true, |it| throttle(it, true, false)),
+        (true, |it| throttle(it, false, true)),
+        (true, |it| _ = it.cooled_queues.insert("q".to_owned())),
+    ];
+    for (earns_credit, cause) in causes {
+        let is_fair = |keys: &str| {
+            let mut history = drained_in_order(keys, Millis(0));
+            cause(&mut history);
+            fair_in_windows::when_drained(&history, 1).is_ok()
+        };
+        assert!(is_fair("ababab"));
+        assert_eq!(is_fair("aabab"), earns_credit);
+        assert_eq!(is_fair(&("a".repeat(33) + "bab")), earns_credit);
+        assert!(!is_fair(&("a".repeat(34) + "bab")));
+        // The first delivery of a new key does not wait until others have caught up.
+        assert_eq!(is_fair("aabaabab"), earns_credit);
+        assert!(!is_fair("aababaab"));
+    }
 }

@@ -370,6 +370,30 @@ fn a_delayed_job_earns_its_tenant_no_credit() {
 }
 
 #[test]
+fn a_tenant_makes_up_for_32_turns_at_most_after_a_throttle_has_ended() {
+    for missed in [3, 33, 50] {
+        let mut b = super::scripted();
+        b.declare_jobs("").unwrap();
+        let throttle = by_header(per("t", 1, 60_000), "g");
+        b.send(&vec![job("a").key("a").header("g", "same"); 60]);
+        for group in 0..100 {
+            b.send(&[job("b").key("b").header("g", &group.to_string())]);
+        }
+        let first = b.throttled("first", "jobs", Some(2 + missed), &[throttle]);
+        assert_eq!(
+            b.order().concat(),
+            format!("ab{}", "b".repeat(missed as usize))
+        );
+        b.unsubscribe(first);
+        // The tenant also has its turn of the current round.
+        let turns = missed.min(32 + 1);
+        b.worker("second", "jobs", Some(turns + 10));
+        let expected = "a".repeat(turns as usize) + &"ba".repeat(5);
+        assert_eq!(b.order().concat(), expected, "{missed} missed turns");
+    }
+}
+
+#[test]
 fn weights_hold_if_each_job_of_a_group_has_another_priority() {
     let tenants = paid_and_free().into_iter().map(|it| Tenant {
         priorities: 9,
