@@ -25,7 +25,8 @@ usage: tanda-sim [OPTIONS]
   --restores     restores one queue from a backup, beside failing jobs and with crashes
   --batches      closes and cancels job batches during crashes, leader changes and moves
   --shards N     data groups per node of a cluster (default: 1 or 2, by the seed)
-  --seeds A..B   runs the seeds from A up to B, B left out (default 0..100); A.. has no end
+  --seeds A..B   runs the seeds from A up to B, B left out (default 0..100); A.. has no end.
+                 With faults, a range of 100 or more continues while a check has run too seldom
   --seed N       runs one seed
   --seconds N    starts no further seed after this time
   --steps N      steps of the phase with faults (default 6000; clusters 4000; liveness 1000)
@@ -36,6 +37,9 @@ usage: tanda-sim [OPTIONS]
 
 /// From this many successful seeds on, each check must have been performed often enough.
 const COVERAGE_SEEDS_MIN: u64 = 100;
+/// A few seeds have most of a check's opportunities, so a short range can miss a minimum by chance.
+/// Such a range continues until it has this many seeds.
+const COVERAGE_SEEDS_MAX: u64 = 2_000;
 
 struct Arguments {
     from: u64,
@@ -80,7 +84,14 @@ fn main() -> ExitCode {
         return ExitCode::from(2);
     };
     let (began, mut summary) = (Instant::now(), Summary::default());
-    for seed in arguments.from..arguments.to {
+    for seed in arguments.from..u64::MAX {
+        if seed >= arguments.to && !summary.needs_more_seeds(&arguments) {
+            break;
+        }
+        if seed == arguments.to {
+            let shortfalls = summary.shortfalls(&arguments).join("; ");
+            println!("running further seeds for {shortfalls}");
+        }
         summary.run(seed, &arguments);
         if began.elapsed() >= arguments.duration {
             break;
@@ -139,6 +150,37 @@ impl Summary {
         self.passed + self.failed.len() as u64
     }
 
+    fn needs_more_seeds(&self, arguments: &Arguments) -> bool {
+        arguments.test == Test::Faults
+            && self.failed.is_empty()
+            && self.passed < COVERAGE_SEEDS_MAX
+            && !self.shortfalls(arguments).is_empty()
+    }
+
+    fn shortfalls(&self, arguments: &Arguments) -> Vec<String> {
+        let options = arguments.options;
+        // The minimums assume the default workload.
+        let usual = if options.is_cluster {
+            Options::for_cluster()
+        } else {
+            Options::default()
+        };
+        let is_usual =
+            options.steps >= usual.steps && options.shards != Some(0) && options.draws_settings;
+        match arguments.test {
+            _ if self.passed < COVERAGE_SEEDS_MIN => Vec::new(),
+            Test::Faults if is_usual => self.coverage.shortfalls(),
+            Test::Pairs => self.pairs.shortfalls(),
+            Test::Shares => self.shares.shortfalls(),
+            Test::Faults
+            | Test::Differential
+            | Test::Costs
+            | Test::Ageing
+            | Test::Restores
+            | Test::Batches => Vec::new(),
+        }
+    }
+
     fn print(&self, arguments: &Arguments) -> ExitCode {
         let (from, options) = (arguments.from, arguments.options);
         let has_coverage = arguments.test == Test::Faults;
@@ -156,26 +198,7 @@ impl Summary {
         if self.passed > 0 && arguments.test == Test::Shares {
             println!("{}", self.shares);
         }
-        // The minimums assume the default workload.
-        let usual = if options.is_cluster {
-            Options::for_cluster()
-        } else {
-            Options::default()
-        };
-        let is_usual =
-            options.steps >= usual.steps && options.shards != Some(0) && options.draws_settings;
-        let shortfalls = match arguments.test {
-            _ if self.passed < COVERAGE_SEEDS_MIN => Vec::new(),
-            Test::Faults if is_usual => self.coverage.shortfalls(),
-            Test::Pairs => self.pairs.shortfalls(),
-            Test::Shares => self.shares.shortfalls(),
-            Test::Faults
-            | Test::Differential
-            | Test::Costs
-            | Test::Ageing
-            | Test::Restores
-            | Test::Batches => Vec::new(),
-        };
+        let shortfalls = self.shortfalls(arguments);
         for line in &shortfalls {
             println!("{line}");
         }
