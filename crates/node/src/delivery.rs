@@ -38,7 +38,7 @@ pub(crate) fn logged_contents(batch: &DeliveryBatch) -> impl Iterator<Item = (Ls
 /// covers the requested range. Neighbouring items reuse the chunk, so they cost one reference
 /// count. Small contents that are scattered over many chunks are copied into one.
 ///
-/// Unreadable items are removed and returned as a separate batch.
+/// Unreadable and unchecked items are removed and returned as a separate batch.
 pub(crate) fn resolve(
     batch: &mut DeliveryBatch,
     mut read: impl FnMut(Lsn, u32) -> Option<LogChunk>,
@@ -53,10 +53,11 @@ pub(crate) fn resolve(
     batch.items.retain_mut(|item| {
         let is_found =
             item.at == DeliveryItem::RESOLVED || resolver.place(item, &mut read).is_some();
-        if !is_found {
+        let is_sent = is_found && !item.is_unchecked;
+        if !is_sent {
             lost.push(*item);
         }
-        is_found
+        is_sent
     });
     resolver.finish();
     (!lost.is_empty()).then(|| DeliveryBatch {

@@ -109,20 +109,20 @@ impl<D: Disk> Releaser<'_, D> {
             return self.withhold(sub, late, Cause::Late);
         }
         let (log, counters) = (&mut self.store.log, &mut self.counters);
-        // In a cluster, other nodes have intact copies, so a corrupt message waits for one of them.
-        let (fetcher, mut damaged) = (&mut self.store.fetcher, self.store.entries.is_none());
+        let (fetcher, mut damaged) = (&mut self.store.fetcher, 0);
         let lost = resolve(batch, |at, len| {
             match fetcher.read_claimed(log, &claim, at, len) {
                 Ok(chunk) => Some(chunk),
                 Err(failure) => {
-                    damaged &= failure.is_damage;
+                    damaged += usize::from(failure.is_damage);
                     counters.on_read_failed(failure);
                     None
                 }
             }
         });
         if let Some(batch) = lost {
-            let cause = if damaged {
+            // In a cluster, a corrupt message waits for another node's intact copy.
+            let cause = if damaged == batch.items.len() && self.store.entries.is_none() {
                 Cause::Damaged
             } else {
                 Cause::Unreadable

@@ -298,6 +298,10 @@ pub struct DeliveryItem {
     pub has_attributes: bool,
     /// False if the message was removed on delivery or only peeked at.
     pub is_leased: bool,
+    /// The headers that its throttles need were corrupt. The node sends no such item, also if it
+    /// can read the content by then.
+    #[serde(skip)]
+    pub is_unchecked: bool,
     /// Index into [`DeliveryBatch::chunks`].
     pub chunk: u32,
     /// First byte of the content inside that chunk.

@@ -8,6 +8,7 @@ mod atomic;
 mod backup;
 mod cold_reads;
 mod compaction;
+mod corrupt_headers;
 mod crashes;
 mod delivery_journal;
 mod disk_steps;

@@ -244,6 +244,8 @@ pub(crate) enum Argument {
     Text(&'static str),
     Number(i32),
     Flag(bool),
+    /// An array of one [`table`].
+    OneTable(Bytes),
 }
 
 /// An AMQP field table without its length.
@@ -263,6 +265,13 @@ pub(crate) fn table(fields: &[(&str, Argument)]) -> Bytes {
                 bytes.extend_from_slice(&number.to_be_bytes());
             }
             Argument::Flag(flag) => bytes.extend_from_slice(&[b't', u8::from(*flag)]),
+            Argument::OneTable(fields) => {
+                for (tag, len) in [(b'A', fields.len() + 5), (b'F', fields.len())] {
+                    bytes.push(tag);
+                    bytes.extend_from_slice(&u32::try_from(len).unwrap().to_be_bytes());
+                }
+                bytes.extend_from_slice(fields);
+            }
         }
     }
     bytes.into()

@@ -7,7 +7,7 @@
 //! checksum tables of segments; each was generated the same way at the commit that added it. Never
 //! regenerate them with a later build, which would write its own format.
 
-mod declared;
+pub(crate) mod declared;
 mod directory;
 mod generate;
 mod mixed_pages;

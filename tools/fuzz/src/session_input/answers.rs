@@ -173,6 +173,7 @@ pub(super) fn deliveries(script: &mut Script<'_>, now: Millis) -> DeliveryBatch 
             deliveries: script.u32(),
             redrives: 0,
             permit: 0,
+            is_unchecked: false,
         });
     }
     batch.chunks.push(Bytes::from(chunk));

@@ -3,8 +3,9 @@
 use bytes::Bytes;
 use tanda_model::{DeliveryBatch, DeliveryCount, DeliveryItem, KeyKind, Millis, Span};
 
+use super::Delivery;
 use crate::leader::queue::Queue;
-use crate::state::queue::entries::{Flags, Location, Slot};
+use crate::state::queue::entries::{Flags, Location};
 
 pub(crate) fn new_batch(
     queue: &Queue,
@@ -38,11 +39,11 @@ pub(crate) fn new_batch(
 
 pub(crate) fn add_item(
     queue: &Queue,
-    slot: Slot,
-    permit: u32,
+    delivery: Delivery,
     batch: &mut DeliveryBatch,
 ) -> DeliveryItem {
-    let entry = queue.entries.at(slot);
+    let entry = queue.entries.at(delivery.slot);
+    let is_leased = entry.location == Location::Leased;
     let key = queue.keys.at(entry.lane).name.as_bytes();
     let start = u32::try_from(batch.keys.len()).unwrap_or(u32::MAX);
     batch.keys.extend_from_slice(key);
@@ -52,7 +53,8 @@ pub(crate) fn add_item(
         len: entry.len,
         form: entry.flags.form(),
         has_attributes: entry.flags.has(Flags::ATTRIBUTES),
-        is_leased: entry.location == Location::Leased,
+        is_leased,
+        is_unchecked: is_leased && delivery.is_unchecked,
         chunk: 0,
         start: 0,
         fairness_key: Span {
@@ -63,8 +65,9 @@ pub(crate) fn add_item(
         attempts: entry.failures.saturating_add(1),
         deliveries: entry.deliveries,
         redrives: u32::from(entry.redrives),
-        permit,
+        permit: delivery.permit,
     };
+    batch.throttled |= delivery.permit != 0;
     if entry.flags.has(Flags::TRANSIENT) {
         item.at = DeliveryItem::RESOLVED;
         if let Some((buffer, start)) = queue.transient.buffer_of(entry) {

@@ -246,15 +246,13 @@ impl Gets<'_> {
                     }
                 }
                 Picked::InPage(_) | Picked::Nothing => return None,
-                Picked::Message(Delivery {
-                    slot,
-                    permit,
-                    expires_at,
-                }) => {
+                Picked::Message(delivery) => {
+                    let Delivery {
+                        slot, expires_at, ..
+                    } = delivery;
                     let queue = self.core.store.queue(index);
                     let mut batch = new_batch(queue, recipient.number, cx.now, expires_at);
-                    batch.throttled = permit != 0;
-                    let bytes = add_item(queue, slot, permit, &mut batch).budget_bytes();
+                    let bytes = add_item(queue, delivery, &mut batch).budget_bytes();
                     self.core
                         .consumers
                         .charge(conn, bytes, Body::of(queue, slot));

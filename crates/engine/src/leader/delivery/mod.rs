@@ -80,11 +80,13 @@ const TURN_MESSAGES: u32 = 1024;
 const PASS_TURNS: usize = 8;
 
 /// A message that was taken for a consumer.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Delivery {
     pub(crate) slot: Slot,
     /// Its throttle permit; 0 if no throttle applies.
     pub(crate) permit: u32,
+    /// See [`tanda_model::DeliveryItem::is_unchecked`].
+    pub(crate) is_unchecked: bool,
     pub(crate) expires_at: Millis,
 }
 
@@ -332,6 +334,7 @@ impl Scheduler<'_> {
         Picked::Message(Delivery {
             slot,
             permit,
+            is_unchecked: throttled && pass.throttle.is_unchecked,
             expires_at,
         })
     }
@@ -342,13 +345,12 @@ impl Scheduler<'_> {
         now: Millis,
         index: QueueIndex,
         turn: Turn,
-        Delivery {
-            slot,
-            permit,
-            expires_at,
-        }: Delivery,
+        delivery: Delivery,
         pass: &mut PassScratch,
     ) {
+        let Delivery {
+            slot, expires_at, ..
+        } = delivery;
         let queue = self.core.store.queue_mut(index);
         let consumer = turn.consumer;
         if !self.core.consumers.cancelled.is_empty()
@@ -395,8 +397,7 @@ impl Scheduler<'_> {
             });
         }
         if let Some(open) = pass.batches.get_mut(it.batch as usize) {
-            open.batch.throttled |= permit != 0;
-            let item = add_item(queue, slot, permit, &mut open.batch);
+            let item = add_item(queue, delivery, &mut open.batch);
             let (bytes, body) = (item.budget_bytes(), Body::of(queue, slot));
             budgets.outbound.charge(&mut conn.outbound, bytes, body);
         }

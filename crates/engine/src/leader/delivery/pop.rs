@@ -10,10 +10,10 @@ use tanda_model::{
     SubId,
 };
 
-use super::Scheduler;
 use super::batch::{add_item, new_batch};
 use super::empty::EmptyCheck;
 use super::evict::Evictor;
+use super::{Delivery, Scheduler};
 use crate::leader::consumers::Once;
 use crate::leader::consumers::budget::Shortage;
 use crate::leader::consumers::options::ConsumerOptions;
@@ -202,8 +202,12 @@ impl Pops<'_> {
         let queue = self.core.queue(index);
         let mut batch = new_batch(queue, DeliveryBatch::PEEK, now, Millis(0));
         let mut bytes = 0;
-        for slot in slots {
-            bytes += add_item(queue, *slot, 0, &mut batch).budget_bytes();
+        for &slot in slots {
+            let delivery = Delivery {
+                slot,
+                ..Delivery::default()
+            };
+            bytes += add_item(queue, delivery, &mut batch).budget_bytes();
             if bytes >= PEEK_BYTES_MAX {
                 break;
             }

@@ -443,8 +443,11 @@ impl ThrottleGate<'_> {
                 self.store.queue_mut(index).postpone(slot, due);
                 return Err(Admission::Again);
             }
-            // The delivery path detects the corruption and lets the lease expire.
-            Some(ContentRead::Damaged) => return Err(Admission::Go),
+            // The node withholds the delivery, and lets the lease expire if the corruption lasts.
+            Some(ContentRead::Damaged) => {
+                scratch.is_unchecked = true;
+                return Err(Admission::Go);
+            }
             None => return Err(Admission::Nothing),
         }
         Ok(())

@@ -189,7 +189,7 @@ impl ClaimGate<'_> {
                 finder.want_message(message, scratch);
                 finder.read_cost(message, scratch);
             }
-            // The message is damaged, and costs 1 until the delivery path finds that too.
+            // The message is damaged, and costs 1 until the node has withheld it.
             Err(Admission::Go) => {
                 let finder = self.gate.finder(index);
                 finder.set_amounts(scratch);

@@ -42,6 +42,8 @@ pub(crate) struct Scratch {
     pub(crate) reads: u32,
     /// `None` unless the queue has a `cost-header`, and the message is readable.
     pub(super) header_cost: Option<Cost>,
+    /// The message's headers were corrupt, so `wanted` is incomplete.
+    pub(crate) is_unchecked: bool,
     /// The charges of this turn.
     pub(crate) charged: Vec<BucketAmount>,
     /// Permits granted in this turn.
@@ -323,6 +325,7 @@ impl Scratch {
         self.wanted.clear();
         self.bytes.clear();
         self.header_cost = None;
+        self.is_unchecked = false;
     }
 
     pub(crate) fn cost(&self) -> u32 {

@@ -255,6 +255,7 @@ fn deliveries(payloads: &[&[u8]]) -> DeliveryBatch {
             attempts: 2,
             redrives: 1,
             permit: 0,
+            is_unchecked: false,
         });
         chunk.extend_from_slice(&content);
     }
