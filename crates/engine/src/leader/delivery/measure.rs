@@ -89,7 +89,7 @@ impl<'a> BodyMeter<'a> {
                 position = message.position;
                 break;
             };
-            self.queue.note_body_len(message.position, len, None);
+            self.queue.note_body_len(lane, message.position, len, None);
             if self.bytes_left == 0 {
                 position = message.position + 1;
                 break;
@@ -122,7 +122,8 @@ impl<'a> BodyMeter<'a> {
                         skipped: skipped - 1,
                     };
                 };
-                self.queue.note_body_len(it.message.position, len, None);
+                self.queue
+                    .note_body_len(it.lane, it.message.position, len, None);
             }
             if self.bytes_left == 0 {
                 return MeasureCursor::MixedPages { id, skipped };
@@ -151,7 +152,8 @@ impl<'a> BodyMeter<'a> {
             Prefetcher { journal, queue }.contents(slot..queue.entries.slots());
             return false;
         };
-        self.queue.note_body_len(entry.position, len, Some(slot));
+        self.queue
+            .note_body_len(entry.lane, entry.position, len, Some(slot));
         true
     }
 

@@ -274,12 +274,12 @@ impl Queue {
     }
 
     /// Counts a message that was stored without the limit. A paged one has no slot.
-    pub(crate) fn note_body_len(&mut self, position: u64, len: u32, slot: Option<Slot>) {
+    pub(crate) fn note_body_len(&mut self, lane: u32, position: u64, len: u32, slot: Option<Slot>) {
         use Location::{DeadLettering, Deciding, Leased};
         let location = slot.map(|slot| self.entries.at(slot).location);
         let is_pending = !matches!(location, Some(Leased | Deciding | DeadLettering));
         if self.body_lens.insert(position, len) && is_pending {
-            self.body_lens.add_pending(len.into());
+            self.add_pending_bytes(lane, len);
         }
         if location == Some(DeadLettering) {
             self.pending_dead_letters

@@ -378,11 +378,16 @@ impl Queue {
     fn add_pending(&mut self, slot: Slot) {
         self.lanes
             .add_pending(self.state.entries.at(slot).lane, &self.state.keys);
-        if self.limits().counts_bytes() {
-            let bytes = self.limits().body_bytes(slot);
-            self.body_lens.add_pending(bytes);
-            (self.lanes).add_pending_bytes(self.state.entries.at(slot).lane, bytes);
+        if self.limits().counts_bytes()
+            && let Some(len) = self.limits().known_body_len(slot)
+        {
+            self.add_pending_bytes(self.state.entries.at(slot).lane, len);
         }
+    }
+
+    pub(super) fn add_pending_bytes(&mut self, lane: u32, len: u32) {
+        self.body_lens.add_pending(len.into());
+        self.lanes.add_pending_bytes(lane, len.into());
     }
 
     pub(super) fn remove_pending(&mut self, slot: Slot) {

@@ -233,10 +233,9 @@ impl Messages<'_> {
             return self.store.agenda.measure_later(queue);
         }
         *bytes_left = bytes_left.saturating_sub(content.len());
-        let entry = queue.entries.at(slot);
-        let position = entry.position;
+        let entry = *queue.entries.at(slot);
         let len = queue.limits().measure_body(entry.flags.form(), &content);
-        queue.note_body_len(position, len.unwrap_or(0), Some(slot));
+        queue.note_body_len(entry.lane, entry.position, len.unwrap_or(0), Some(slot));
     }
 
     /// Ends a lease without a failure; the message is ready again at its old position.

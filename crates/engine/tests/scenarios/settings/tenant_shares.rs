@@ -117,6 +117,46 @@ fn a_few_large_messages_do_not_push_out_many_small_ones() {
 }
 
 #[test]
+fn messages_that_were_stored_without_a_byte_limit_count_with_their_sizes() {
+    const LIMIT: &str = "max-length-bytes=30000 overflow=drop-largest";
+    type Arrival = fn(&mut Broker, &[Msg]);
+    let before_the_limit: Arrival = |b, messages| {
+        b.send(messages);
+        b.change("jobs", LIMIT).unwrap();
+    };
+    let by_redrive: Arrival = |b, messages| {
+        b.change("jobs", LIMIT).unwrap();
+        b.send(messages);
+        let worker = b.worker("w", "jobs", None);
+        for name in b.order() {
+            b.nack("jobs", &name);
+        }
+        b.unsubscribe(worker);
+        assert_eq!(b.redrive("jobs.dlq", 0), 29);
+    };
+    for (case, arrive) in [before_the_limit, by_redrive].into_iter().enumerate() {
+        for (hot_bytes, restarts) in [(1 << 30, false), (1 << 30, true), (0, false), (0, true)] {
+            let mut b = Broker::over(Harness::with_config(EngineConfig {
+                hot_bytes,
+                pageable_hot: hot_bytes as u64 + 4,
+                ..build::paging_config(8, 4)
+            }));
+            b.define_queue("jobs", "max-attempts=1").unwrap();
+            let large = |n| job(&format!("a{n:02}{}", "x".repeat(997))).key("a");
+            arrive(&mut b, &Vec::from_iter((0..29).map(large)));
+            if restarts {
+                b.restart(0);
+            }
+            b.advance(1_000);
+            b.fill(0..400, |n| job(&format!("b{n:03}")).key("b"));
+            let left = b.take_all("jobs");
+            let counts = ['a', 'b'].map(|key| left.matches(key).count());
+            assert_eq!(counts, [28, 400], "{case} {hot_bytes} {restarts}");
+        }
+    }
+}
+
+#[test]
 fn equal_backlogs_lose_their_oldest_message_whichever_key_came_first() {
     for keys in ["abcd", "dcba"] {
         let mut b = Broker::with_settings("max-length=3 overflow=drop-largest");

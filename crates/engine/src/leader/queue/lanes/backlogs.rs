@@ -25,7 +25,7 @@ pub(crate) struct Backlogs {
     bounds: MinTree<(u64, u64)>,
     grown: BTreeSet<u32>,
     /// With a limit on bytes: each lane's waiting messages whose sizes are known. Those that were
-    /// in pages at the start, or that preceded the settings, are not among them.
+    /// in pages at the start, preceded this index or are not measured yet are not among them.
     sizes: SparseVec<Load>,
     /// The bytes that one message counts as at least.
     unit: u64,
@@ -101,12 +101,17 @@ impl Lanes {
         self.backlogs.as_deref_mut()
     }
 
-    /// Call after [`Self::add_pending`], in a queue with a limit on bytes.
+    /// Call when the size of a pending message becomes known, in a queue with a limit on bytes.
     pub(crate) fn add_pending_bytes(&mut self, lane: u32, bytes: u64) {
+        let pending = self.lane(lane).map_or(0, |it| u64::from(it.pending));
         let Some(it) = &mut self.backlogs else { return };
         let known = it.sizes.get_or_insert_with(lane, Load::default);
-        known.messages += 1;
-        known.bytes += bytes;
+        // The size of a message that has left may already stand for this one.
+        if known.messages < pending {
+            known.messages += 1;
+            known.bytes += bytes;
+            it.on_growth(lane);
+        }
     }
 
     /// Call after [`Self::remove_pending`]. The messages of unknown size are the oldest.
