@@ -3,6 +3,7 @@
 use tanda_model::Ordering;
 
 use super::Queue;
+use super::activity::job_types::JobTypes;
 use super::retention::expiry;
 use super::tenants::TenantLimits;
 use super::throttled::waking;
@@ -29,6 +30,7 @@ pub(crate) fn assert_all(queue: &Queue) {
     }
     waking::assert_invariants(queue);
     expiry::assert_invariants(queue);
+    JobTypes::assert_invariants(queue);
     TenantLimits(queue).assert_invariants();
     let parked = queue.parking.unclassified() + queue.parking.stopped();
     let pending = queue.lanes.ready()

@@ -6,6 +6,7 @@
 use tanda_model::{FrameLimit, MessageId, Millis, Ordering};
 
 use super::Queue;
+use super::activity::job_types::JobTypes;
 use super::dead_letters::waiter::{LetterKind, Waiter, WaiterState};
 use super::lanes::picks::Taken;
 use super::lanes::returned::is_pageable;
@@ -260,6 +261,7 @@ impl Queue {
         } else {
             self.end_lease(entry.id);
         }
+        JobTypes::forget(self, slot);
         self.add_pending(slot);
         self.make_ready_or_delayed(slot, due);
     }
@@ -351,6 +353,9 @@ impl Queue {
             location,
             ..
         } = *self.entries.at(slot);
+        if matches!(location, Location::Leased | Location::Deciding) {
+            JobTypes::forget(self, slot);
+        }
         match location {
             Location::New | Location::DeadLettering => {}
             Location::Leased => _ = self.end_lease(id),

@@ -11,7 +11,7 @@ use tanda_model::{LeaseMode, Settlement};
 
 use super::VHOST;
 use crate::harness::Msg;
-use crate::scenarios::broker::{Broker, job};
+use crate::scenarios::broker::{Broker, fail, job};
 use crate::scenarios::mixed_pages::HOUR_MS;
 
 pub(super) fn times(b: &mut Broker) -> Box<QueueTimes> {
@@ -305,6 +305,29 @@ fn only_acknowledgements_in_groups_are_reported_and_only_under_time_fairness() {
             found.len(),
             usize::from(is_late),
             "{fairness} {lease:?} {group}"
+        );
+    }
+}
+
+#[test]
+fn a_job_that_outlasts_a_burst_keeps_no_memory_for_the_types_of_the_others() {
+    const JOBS: usize = 2000;
+    for last in [None, Some(fail(Some(HOUR_MS)))] {
+        let [with_types, without] = ["type-header=kind", ""].map(|settings| {
+            let mut b = Broker::with_settings(settings);
+            b.worker("w", "jobs", None);
+            b.fill(0..JOBS, |n| typed(&n.to_string(), "mail"));
+            let names = b.order();
+            assert_eq!(names.len(), JOBS);
+            let ends = core::iter::repeat_n(Some(Settlement::Ack), JOBS - 1).chain([last]);
+            let ends = (names.iter().zip(ends)).filter_map(|(name, end)| Some((&**name, end?)));
+            b.settle("jobs", &Vec::from_iter(ends));
+            b.advance(5000);
+            b.h.engine.memory_bytes()
+        });
+        assert!(
+            with_types < without + 2 * JOBS as u64,
+            "{with_types} {without}"
         );
     }
 }

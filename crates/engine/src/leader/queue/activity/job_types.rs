@@ -7,6 +7,7 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use tanda_base::collections::{ShrinkIfSparse, SparseVec};
 use tanda_model::manage::times::{OTHER_TYPE, TYPES_MAX, TypeCounts, TypeTimes};
 use tanda_model::{Content, DeliveryBatch, Millis};
 
@@ -28,8 +29,8 @@ pub(crate) struct JobTypes {
     header: Arc<str>,
     types: Vec<JobType>,
     numbers: BTreeMap<Box<[u8]>, u8>,
-    /// By slot. Each delivery overwrites its entry, which means nothing for a waiting message.
-    deliveries: Vec<Delivery>,
+    /// By slot. A lease that is older than the count has no entry.
+    deliveries: SparseVec<Delivery>,
     type_bytes: usize,
 }
 
@@ -41,11 +42,8 @@ struct JobType {
     run: RecentTimes,
 }
 
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug)]
 enum Delivery {
-    /// The lease is older than the count.
-    #[default]
-    Unknown,
     /// The node has not read the content yet. The value is the wait of a first delivery.
     Unread(Option<u32>),
     Typed(u8),
@@ -60,10 +58,15 @@ impl JobTypes {
                 header,
                 types: Vec::new(),
                 numbers: BTreeMap::new(),
-                deliveries: Vec::new(),
+                deliveries: SparseVec::new(),
                 type_bytes: 0,
             }));
         }
+        Self::of_mut(queue)
+    }
+
+    #[inline]
+    fn of_mut(queue: &mut Queue) -> Option<&mut Self> {
         queue.activity.as_mut()?.jobs.as_mut()?.types.as_deref_mut()
     }
 
@@ -79,15 +82,18 @@ impl JobTypes {
 
     #[inline(never)]
     pub(super) fn on_taken(queue: &mut Queue, slot: Slot, wait_ms: Option<u64>) {
-        if let Some(this) = Self::start(queue) {
+        let is_leased = queue.entries.at(slot).location == Location::Leased;
+        if let Some(this) = Self::start(queue).filter(|_| is_leased) {
             let wait_ms = wait_ms.map(|it| it.try_into().unwrap_or(u32::MAX));
-            let slot = slot as usize;
-            if slot >= this.deliveries.len() {
-                this.deliveries.resize(slot + 1, Delivery::Unknown);
-            }
-            if let Some(it) = this.deliveries.get_mut(slot) {
-                *it = Delivery::Unread(wait_ms);
-            }
+            this.deliveries.insert(slot, Delivery::Unread(wait_ms));
+        }
+    }
+
+    /// Forgets the type of a job that is no longer leased, and awaits no decision of a script.
+    #[inline]
+    pub(crate) fn forget(queue: &mut Queue, slot: Slot) {
+        if let Some(this) = Self::of_mut(queue) {
+            this.deliveries.remove(slot);
         }
     }
 
@@ -104,7 +110,7 @@ impl JobTypes {
             let number = this.number_of(&name, bytes_max);
             let lease = queue.leases.find(item.id);
             let lease = lease.filter(|it| it.since == batch.leased_at);
-            let delivery = lease.and_then(|it| this.deliveries.get_mut(it.slot as usize));
+            let delivery = lease.and_then(|it| this.deliveries.get_mut(it.slot));
             let before = delivery.map(|it| core::mem::replace(it, Delivery::Typed(number)));
             let Some(it) = this.types.get_mut(usize::from(number)) else {
                 continue;
@@ -184,11 +190,9 @@ impl JobTypes {
     }
 
     fn leased(&mut self, slot: Slot) -> u8 {
-        match self.deliveries.get(slot as usize) {
+        match self.deliveries.get(slot) {
             Some(Delivery::Typed(number)) => *number,
-            Some(Delivery::Unknown | Delivery::Unread(_)) | None => {
-                self.number_of(OTHER_TYPE.as_bytes(), 0)
-            }
+            Some(Delivery::Unread(_)) | None => self.number_of(OTHER_TYPE.as_bytes(), 0),
         }
     }
 
@@ -223,7 +227,7 @@ impl JobTypes {
 
     /// The type of a leased job.
     pub(crate) fn name_at(&self, slot: Slot) -> Option<&str> {
-        let Delivery::Typed(number) = self.deliveries.get(slot as usize)? else {
+        let Delivery::Typed(number) = self.deliveries.get(slot)? else {
             return None;
         };
         Some(&self.types.get(usize::from(*number))?.name)
@@ -242,19 +246,23 @@ impl JobTypes {
         (first.collect(), all.len().saturating_sub(limit))
     }
 
-    /// Frees the entries of the slots that the queue no longer has.
     pub(crate) fn shrink(queue: &mut Queue) {
-        let slots = queue.entries.slots() as usize;
-        let jobs = queue.activity.as_mut().and_then(|it| it.jobs.as_mut());
-        if let Some(this) = jobs.and_then(|it| it.types.as_mut())
-            && slots < this.deliveries.capacity() / 4
-        {
-            this.deliveries.truncate(slots);
-            this.deliveries.shrink_to_fit();
+        if let Some(this) = Self::of_mut(queue) {
+            this.deliveries.shrink_if_sparse();
+        }
+    }
+
+    pub(crate) fn assert_invariants(queue: &Queue) {
+        for (slot, _) in Self::of(queue).iter().flat_map(|it| it.deliveries.iter()) {
+            let location = queue.entries.live(slot).map(|it| it.location);
+            assert!(
+                matches!(location, Some(Location::Leased | Location::Deciding)),
+                "slot {slot} has a type, but is {location:?}"
+            );
         }
     }
 
     pub(crate) const fn memory_bytes(&self) -> usize {
-        size_of::<Self>() + self.type_bytes + self.deliveries.capacity() * size_of::<Delivery>()
+        size_of::<Self>() + self.type_bytes + self.deliveries.memory_bytes()
     }
 }
