@@ -217,6 +217,7 @@ pub fn a_cluster_must_be_fair_only_to_messages_that_are_ready_when_the_drain_beg
 }
 
 pub fn a_key_that_was_held_back_catches_up_once_and_by_32_turns_at_most() {
+    type Cause = fn(&mut History);
     fn throttle(history: &mut History, by_key: bool, by_header: bool) {
         history.queues.get_mut("q").unwrap().throttle = Some(ThrottleDraw {
             name: "slow".to_owned(),
@@ -226,7 +227,7 @@ pub fn a_key_that_was_held_back_catches_up_once_and_by_32_turns_at_most() {
             by_header,
         });
     }
-    let causes: [(bool, fn(&mut History)); 5] = [
+    let causes: [(bool, Cause); 5] = [
         (false, |_| {}),
         (false, |it| throttle(it, false, false)),
         (true, |it| throttle(it, true, false)),
