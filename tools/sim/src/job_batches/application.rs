@@ -217,6 +217,11 @@ impl<'a> Application<'a> {
             Some(request)
         });
         match request.filter(|_| self.canary != Canary::ForgottenCancellations) {
+            // A repeat would drop the final job of an older batch, which must outlast this call.
+            Some(it) if self.model.has_waiting_final_job(&it.batch) => match blocks {
+                true => _ = self.client.call(BlockJobBatch { batch: it.batch })?,
+                false => _ = self.client.call(it)?,
+            },
             Some(it) if blocks => self.call(BlockJobBatch { batch: it.batch })?,
             Some(it) => self.call(it)?,
             None => {}

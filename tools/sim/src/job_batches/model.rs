@@ -100,21 +100,24 @@ impl Model {
 
     /// Drops the waiting final jobs of one name. The caller must send the request.
     pub(super) fn cancel_final_jobs(&mut self) -> Option<CancelJobBatch> {
-        let waits = |it: &Batch| it.state == State::Finished && !it.has_stored_final_job;
         let id = self
             .batches
             .iter()
-            .find(|it| waits(it) && !it.is_unlisted)?
+            .find(|it| it.has_waiting_final_job() && !it.is_unlisted)?
             .id
             .clone();
         for batch in self
             .batches
             .iter_mut()
-            .filter(|it| waits(it) && it.id == id)
+            .filter(|it| it.has_waiting_final_job() && it.id == id)
         {
             batch.state = State::Cancelled;
         }
         Some(CancelJobBatch { batch: id })
+    }
+
+    pub(super) fn has_waiting_final_job(&self, id: &JobBatchRef) -> bool {
+        (self.batches.iter()).any(|it| it.has_waiting_final_job() && it.id == *id)
     }
 
     /// When the first final job of a batch's name was stored.
@@ -203,6 +206,10 @@ impl Batch {
     pub(crate) fn pending(&self) -> impl Iterator<Item = u64> {
         let pending = self.jobs.iter().filter(|it| it.1.contains(&Fate::Pending));
         pending.map(|it| *it.0)
+    }
+
+    fn has_waiting_final_job(&self) -> bool {
+        self.state == State::Finished && !self.has_stored_final_job
     }
 
     fn matches(&self, report: &JobBatchReport) -> bool {

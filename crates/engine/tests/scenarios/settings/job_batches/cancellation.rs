@@ -128,10 +128,15 @@ fn an_unknown_or_finished_batch_cannot_be_cancelled() {
 #[test]
 fn a_cancellation_drops_a_waiting_final_job() {
     let saves: [Step; 2] = [|_| (), |b| b.restart(0)];
-    for save in saves {
+    for (save, has_successor) in saves.into_iter().flat_map(|it| [(it, false), (it, true)]) {
         let mut b = batched("");
         b.change("done", FULL).unwrap();
         b.call(closing_empty("doc", "done")).unwrap();
+        if has_successor {
+            // The first cancellation ends only the newer batch.
+            b.offer(member("a"));
+            assert_eq!(b.cancel_batch(), Ok(true));
+        }
         assert_eq!(b.cancel_batch(), Ok(true));
         save(&mut b);
         assert_eq!(b.batch_problems(), None);
