@@ -35,13 +35,14 @@ impl Upkeep {
         if end != self.seen_end {
             self.seen_end = end;
             self.seen_at = now;
-            self.want_marker(now);
+            self.idle_at = Some(now.after_ms(IDLE_MS));
         }
     }
 
-    /// Schedules a marker in case no other batch is written soon.
-    pub(crate) const fn want_marker(&mut self, now: Millis) {
-        self.idle_at = Some(now.after_ms(IDLE_MS));
+    /// Schedules a marker in case no other batch is written soon. Repeated calls do not postpone
+    /// it, because a snapshot may wait for it.
+    pub(crate) fn want_marker(&mut self, now: Millis) {
+        self.idle_at.get_or_insert_with(|| now.after_ms(IDLE_MS));
     }
 
     /// The time of the newest record.
@@ -101,6 +102,18 @@ mod tests {
         assert!(upkeep.take_idle(Millis(1100 + IDLE_MS)));
         upkeep.note_end(Millis(9000), Lsn(300));
         assert_eq!(upkeep.next_deadline(), None);
+    }
+
+    #[test]
+    fn only_a_record_postpones_the_idle_timer() {
+        let mut upkeep = upkeep();
+        upkeep.want_marker(Millis(IDLE_MS - 1));
+        assert!(upkeep.take_idle(Millis(IDLE_MS)));
+        upkeep.want_marker(Millis(1000));
+        upkeep.want_marker(Millis(1200));
+        assert_eq!(upkeep.next_deadline(), Some(Millis(1000 + IDLE_MS)));
+        upkeep.note_end(Millis(1200), Lsn(200));
+        assert_eq!(upkeep.next_deadline(), Some(Millis(1200 + IDLE_MS)));
     }
 
     #[test]
