@@ -14,8 +14,9 @@ const ROUND_FILES_MAX: usize = 256;
 const SMALL_FILES_MAX: usize = 4;
 /// A cold file stores a length with each content.
 const LENGTH_BYTES: u64 = 4;
-/// The header, padding and checksum table of a small cold file. Its copy would have them too.
-const COLD_OVERHEAD_BYTES: u64 = 12 << 10;
+/// The header, padding and checksum table of a small cold file, and the header of its batch. Its
+/// copy would have them too.
+const COLD_OVERHEAD_BYTES: u64 = (12 << 10) + 64;
 /// Copying a cold file must halve it, so that no setting copies the same contents for ever.
 const COLD_LIVE_PERCENT_MAX: u64 = 50;
 /// Replaces both limits while disk space is scarce. Each freed byte costs at most three copied.

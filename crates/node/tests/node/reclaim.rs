@@ -105,6 +105,23 @@ fn small_cold_files_are_merged_and_then_left_alone() {
 }
 
 #[test]
+fn a_cold_file_is_not_copied_into_one_of_the_same_size() {
+    let mut config = config();
+    config.reclaim.dead_segments_min = 0;
+    // The header of a batch takes the last of these contents into another block.
+    for bytes in [4096, 8192]
+        .into_iter()
+        .flat_map(|it| (it - 96..it).step_by(16))
+    {
+        let mut world = world_with(config.clone());
+        world.publish("q", &[vec![1; bytes]]);
+        (0..4).for_each(|_| churn(&mut world));
+        world.pass(6_000, 100);
+        assert_eq!(world.node.stats().copied.messages, 1, "{bytes} bytes");
+    }
+}
+
+#[test]
 fn the_rate_limit_holds_until_the_disk_alarm_is_near() {
     for is_small in [false, true] {
         let mut world = world_with(NodeConfig {
