@@ -4,7 +4,8 @@
 use std::collections::BTreeMap;
 
 use siphasher::sip::SipHasher13;
-use tanda_model::{Millis, ThrottleLimit};
+use tanda_model::ids::QueueIndex;
+use tanda_model::{GroupId, Millis, ThrottleLimit};
 
 use super::availability::Availability;
 use super::registry::Throttles;
@@ -15,15 +16,31 @@ pub(super) const SEVERAL_TENANTS: u32 = 0;
 
 /// By bucket, the last two tenants with a job that fits the limits; the later one comes first.
 #[derive(Debug, Default)]
-pub(crate) struct Users(BTreeMap<u32, [Option<Use>; 2]>);
+pub(crate) struct Users(BTreeMap<u32, [Option<User>; 2]>);
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Use {
     /// See [`tenant_hash`].
     pub(crate) tenant: u32,
+    pub(crate) source: Source,
     pub(crate) at: Millis,
     /// That job has not been delivered, or the tenant has more in a wait list.
     pub(crate) is_waiting: bool,
+}
+
+/// Where a job is. Only a later job from the same source shows that it no longer waits.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Source {
+    Queue(QueueIndex),
+    Group(GroupId),
+}
+
+#[derive(Clone, Copy, Debug)]
+struct User {
+    tenant: u32,
+    at: Millis,
+    /// The source of the last job that has begun to wait, and when it did.
+    waiting: Option<(Source, Millis)>,
 }
 
 /// Identifies a fairness key in every group.
@@ -56,8 +73,9 @@ impl Users {
     ) -> Option<Millis> {
         let others = self.0.get(&bucket)?.iter().flatten();
         let ends = others.filter(|it| it.tenant != tenant).filter_map(|it| {
-            let at = match it.is_waiting && now < it.at.after_ms(turn_ms(limit.window_ms)) {
-                true => now,
+            let turn_at = it.waiting.map(|it| it.1.after_ms(turn_ms(limit.window_ms)));
+            let at = match turn_at.is_some_and(|at| now < at) {
+                true => now.max(it.at),
                 false => it.at,
             };
             Some(at.after_ms(limit.window_ms)).filter(|end| now < *end)
@@ -65,11 +83,12 @@ impl Users {
         ends.max()
     }
 
-    /// A tenant whose next job exceeds the limit no longer waits with one that fits.
-    pub(crate) fn on_oversized(&mut self, bucket: u32, tenant: u32) {
+    /// A tenant whose next job exceeds the limit no longer waits in that queue with one that fits.
+    pub(crate) fn on_oversized(&mut self, bucket: u32, tenant: u32, queue: QueueIndex) {
         let all = self.0.get_mut(&bucket).into_iter().flatten().flatten();
-        all.filter(|it| it.tenant == tenant)
-            .for_each(|it| it.is_waiting = false);
+        for user in all.filter(|it| it.tenant == tenant) {
+            user.waiting.take_if(|it| it.0 == Source::Queue(queue));
+        }
     }
 
     pub(super) fn on_bucket_removed(&mut self, bucket: u32) {
@@ -77,19 +96,71 @@ impl Users {
     }
 
     pub(super) fn memory_bytes(&self) -> usize {
-        self.0.len() * 2 * size_of::<[Option<Use>; 2]>()
+        self.0.len() * 2 * size_of::<[Option<User>; 2]>()
     }
 
     /// Notes a use, which ends the claim of another tenant's job above the limit.
     pub(crate) fn on_use(throttles: &mut Throttles, bucket: u32, new: Use) {
-        let [last, earlier] = throttles.users.0.entry(bucket).or_default();
-        if let Some(other) = last.replace(new).filter(|it| it.tenant != new.tenant) {
-            *earlier = Some(other);
-        }
+        throttles.users.insert(bucket, new);
         let claim = Availability::new(throttles, bucket, new.at).oversized_claim();
         if claim.is_some_and(|it| it.job.tenant != new.tenant) {
             throttles.claims.remove(bucket);
             throttles.buckets.arm(bucket, Some(new.at));
+        }
+    }
+
+    fn insert(&mut self, bucket: u32, new: Use) {
+        let users = self.0.entry(bucket).or_default();
+        let own = users.iter().flatten().find(|it| it.tenant == new.tenant);
+        let waiting = match new.is_waiting {
+            true => Some((new.source, new.at)),
+            false => own.and_then(|it| it.waiting.filter(|it| it.0 != new.source)),
+        };
+        let user = User {
+            tenant: new.tenant,
+            at: new.at,
+            waiting,
+        };
+        let [last, earlier] = users;
+        if let Some(other) = last.replace(user).filter(|it| it.tenant != new.tenant) {
+            *earlier = Some(other);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const LIMIT: ThrottleLimit = ThrottleLimit {
+        max_deliveries: 10,
+        window_ms: 1_000,
+    };
+
+    fn at_start(tenant: u32, queue: QueueIndex, is_waiting: bool) -> Use {
+        Use {
+            tenant,
+            source: Source::Queue(queue),
+            at: Millis(0),
+            is_waiting,
+        }
+    }
+
+    #[test]
+    fn only_its_own_queue_or_a_timeout_ends_the_wait_of_a_tenant() {
+        let endings: [fn(&mut Users, QueueIndex); 2] = [
+            |users, queue| users.on_oversized(0, 1, queue),
+            |users, queue| users.insert(0, at_start(1, queue, false)),
+        ];
+        let [own, other] = [1, 2];
+        for (end, queue) in endings.into_iter().flat_map(|it| [(it, own), (it, other)]) {
+            let mut users = Users::default();
+            users.insert(0, at_start(1, own, true));
+            users.insert(0, at_start(2, other, false));
+            end(&mut users, queue);
+            let is_busy = |ms| users.busy_until(0, 2, LIMIT, Millis(ms)).is_some();
+            let times = [999, 1_000, turn_ms(1_000)];
+            assert_eq!(times.map(is_busy), [true, queue == other, false]);
         }
     }
 }

@@ -29,7 +29,7 @@ use crate::throttle::capacity::Capacity;
 use crate::throttle::claims::{ClaimState, Claimant};
 use crate::throttle::entry::{Scope, Throttle};
 use crate::throttle::history::NextAvailable;
-use crate::throttle::users::{Use, Users, tenant_hash};
+use crate::throttle::users::{Source, Use, Users, tenant_hash};
 
 #[derive(derive_more::Constructor)]
 pub(crate) struct ClaimGate<'a> {
@@ -226,7 +226,7 @@ impl ClaimGate<'_> {
         let busy = scratch.wanted.iter().find_map(|wanted| {
             let it = self.oversized(job, wanted, scratch)?;
             let users = &mut self.gate.throttles.users;
-            users.on_oversized(wanted.bucket?, job.tenant);
+            users.on_oversized(wanted.bucket?, job.tenant, job.queue);
             let until = users.busy_until(wanted.bucket?, job.tenant, it.limit, self.now)?;
             Some((it, until))
         });
@@ -258,6 +258,7 @@ impl ClaimGate<'_> {
         {
             let new = Use {
                 tenant: job.tenant,
+                source: Source::Queue(job.queue),
                 at: self.now,
                 is_waiting,
             };

@@ -9,7 +9,7 @@ use crate::throttle::capacity::Capacity;
 use crate::throttle::history::NextAvailable;
 use crate::throttle::registry::Throttles;
 use crate::throttle::term::TERM_MS_MIN;
-use crate::throttle::users::{Use, Users};
+use crate::throttle::users::{Source, Use, Users};
 
 /// A group confirms its job's turn this often, because cheaper jobs of others could go instead.
 const CONFIRM_MS: u64 = 1_000;
@@ -43,6 +43,7 @@ impl GroupTurn {
         let Some(limit) = capacity.exceeded_by(job.cost) else {
             let mut new = Use {
                 tenant: job.tenant,
+                source: Source::Group(self.group),
                 at: now,
                 is_waiting: true,
             };
