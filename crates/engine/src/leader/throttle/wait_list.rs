@@ -7,6 +7,7 @@ use super::admit::{Admission, ThrottleGate};
 use super::limits::ThrottleLimits;
 use super::wanted::Scratch;
 use crate::leader::queue::throttled::BucketRef;
+use crate::leader::queue::throttled::list_turns::ListTurn;
 use crate::leader::queue::throttled::waking::Waker;
 use crate::leader::store::QueueStore;
 use crate::leader::store::access::QueueParts;
@@ -65,6 +66,10 @@ impl WaitListEntry {
         let is_new = Waker::new(queue).add_to_wait_list(hold, slot, signature);
         if let (Some(list), Some(signature), true) = (woken_from, signature, is_full) {
             queue.throttled.suspend_for(list, hold, signature);
+        }
+        let throttle = gate.throttles.at(hold.throttle);
+        if woken_by == Some(hold) && throttle.is_some_and(|it| !it.counts_cost()) {
+            ListTurn::new(queue, hold, lane).refund();
         }
         gate.register_waiter(now, index, priority, hold, is_new);
         // This can be the same bucket, which would have been freed while it had no waiter.

@@ -2,7 +2,9 @@
 
 use tanda_model::{Settlement, SubId};
 
+use super::costs::{after, costing};
 use super::pools::{Pools, Tenant, tenant};
+use crate::harness::Msg;
 use crate::scenarios::broker::{Broker, job};
 use crate::scenarios::throttles::{by_header, by_key, per};
 
@@ -405,4 +407,56 @@ fn weights_hold_if_each_job_of_a_group_has_another_priority() {
         ..Pools::new(1, 4, 4)
     };
     assert_fair(&[least_share(&pools, &Vec::from_iter(tenants))]);
+}
+
+/// Queues that share a throttle, in which each tenant has this many jobs.
+fn sharing(throttle: &str, queues: u64, backlogs: &[u64]) -> Broker {
+    let mut b = Broker::with_settings("");
+    for queue in (0..queues).map(|it| format!("q{it}")) {
+        b.define_queue(&queue, throttle).unwrap();
+        for (tenant, jobs) in backlogs.iter().enumerate() {
+            let message = |n| Msg {
+                queue: queue.clone(),
+                ..costing(&format!("{queue}t{tenant}-{n}"), 1).key(&tenant.to_string())
+            };
+            b.send(&Vec::from_iter((0..*jobs).map(message)));
+        }
+    }
+    for queue in (0..queues).map(|it| format!("q{it}")) {
+        b.worker(&queue, &queue, None);
+    }
+    b
+}
+
+#[test]
+fn a_tenant_keeps_its_turn_when_another_queue_takes_the_capacity() {
+    let shapes = [(1, 2, 2), (1, 3, 3), (1, 2, 4), (2, 2, 4), (3, 2, 2)];
+    for settings in ["throttles=calls", "cost-header=cost throttles=api"] {
+        for (key, (limit, queues, tenants)) in ["", ":to"]
+            .into_iter()
+            .flat_map(|it| shapes.map(|shape| (it, shape)))
+        {
+            let throttle = format!("{settings}:{limit}/1000{key}");
+            let mut b = sharing(&throttle, queues, &vec![60; tenants as usize]);
+            let order = after(&mut b, 24_000 * queues * tenants / limit);
+            let counts = Vec::from_iter((0..queues * tenants).map(|it| {
+                let prefix = format!("q{}t{}-", it / tenants, it % tenants);
+                order.matches(&prefix).count() as u64
+            }));
+            let is_fair = counts.iter().all(|it| it.abs_diff(24) <= limit + 1);
+            assert!(is_fair, "{throttle}: {counts:?}");
+        }
+    }
+}
+
+#[test]
+fn a_single_job_keeps_its_turn_when_another_queue_takes_the_capacity() {
+    for queues in [2, 3] {
+        for backlogs in [&[40, 1][..], &[40, 40, 1], &[40, 1, 1]] {
+            let mut b = sharing("throttles=calls:1/1000:to", queues, backlogs);
+            let order = after(&mut b, 2_000 * queues * backlogs.len() as u64);
+            let last = format!("t{}-0", backlogs.len() - 1);
+            assert_eq!(order.matches(&last).count() as u64, queues, "{order}");
+        }
+    }
 }

@@ -1,5 +1,5 @@
-//! The turns of wait lists at a bucket that counts cost. A list pays at the delivery, because a
-//! cost is unknown when its message is woken.
+//! The turns of wait lists. A list pays when its message is woken, and gets a refund if the message
+//! returns. At a bucket that counts cost, it pays at the delivery, when the cost is known.
 
 use super::BucketRef;
 use super::wait_lists::ListKey;
@@ -25,6 +25,25 @@ impl ListTurn<'_> {
             && throttled.lists.at(list).next != NIL
         {
             throttled.change_wait(list, |wait| wait.current = list);
+        }
+    }
+
+    /// Call when a woken message has returned to the list of a bucket that counts deliveries.
+    /// Otherwise the list could have all its turns in the windows that other queues get.
+    pub(crate) fn refund(self) {
+        let throttled = &mut self.queue.throttled;
+        let Some(list) = throttled.lists.find(ListKey::of(self.hold, self.lane)) else {
+            return;
+        };
+        let it = throttled.lists.at_mut(list);
+        if it.len == 1 {
+            // The list was empty, so it has lost its place in the round.
+            it.deficit = 1;
+            self.keep();
+        } else if it.deficit > 0 {
+            it.deficit += 1;
+        } else {
+            it.refunded = it.len.min(it.refunded + 1);
         }
     }
 

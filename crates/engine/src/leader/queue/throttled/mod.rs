@@ -440,6 +440,7 @@ impl Throttled {
         wait_list.len -= 1;
         if wait_list.len == 0 {
             wait_list.deficit = 0;
+            wait_list.refunded = 0;
             self.suspend(at.list);
         }
         self.in_wait_lists -= 1;

@@ -58,6 +58,8 @@ pub(super) struct WaitList {
     /// A hash of all the buckets of each message, if the messages agree in it.
     pub(super) signature: Option<u64>,
     pub(super) deficit: i64,
+    /// The messages that have returned since the list's last turn. They extend its next one.
+    pub(super) refunded: u32,
     /// Neighbours on the bucket's ring; `NIL` while the list takes no turns.
     pub(super) prev: u32,
     pub(super) next: u32,

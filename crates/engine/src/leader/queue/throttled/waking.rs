@@ -149,7 +149,9 @@ impl<'a> Waker<'a> {
         let (lane, next) = (wait_list.key.lane, wait_list.next);
         if wait_list.deficit <= 0 {
             let weight = self.state.weight_of(lane).max(1);
-            wait_list.deficit = i64::from(weight).saturating_mul(self.lanes.quantum());
+            let turn = i64::from(weight).saturating_mul(self.lanes.quantum());
+            wait_list.deficit =
+                turn.saturating_add(core::mem::take(&mut wait_list.refunded).into());
         }
         wait_list.deficit -= 1;
         if wait_list.deficit <= 0 {
