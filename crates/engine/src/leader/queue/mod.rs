@@ -279,7 +279,8 @@ impl Queue {
         let location = slot.map(|slot| self.entries.at(slot).location);
         let is_pending = !matches!(location, Some(Leased | Deciding | DeadLettering));
         if self.body_lens.insert(position, len) && is_pending {
-            self.add_pending_bytes(lane, len);
+            self.body_lens.add_pending(len.into());
+            self.lanes.add_pending_bytes(lane, len.into());
         }
         if location == Some(DeadLettering) {
             self.pending_dead_letters

@@ -386,13 +386,9 @@ impl Queue {
         if self.limits().counts_bytes()
             && let Some(len) = self.limits().known_body_len(slot)
         {
-            self.add_pending_bytes(self.state.entries.at(slot).lane, len);
+            self.body_lens.add_pending(len.into());
+            (self.lanes).add_pending_bytes(self.state.entries.at(slot).lane, len.into());
         }
-    }
-
-    pub(super) fn add_pending_bytes(&mut self, lane: u32, len: u32) {
-        self.body_lens.add_pending(len.into());
-        self.lanes.add_pending_bytes(lane, len.into());
     }
 
     pub(super) fn remove_pending(&mut self, slot: Slot) {

@@ -432,7 +432,9 @@ impl ThrottleGate<'_> {
             }
             return Err(Admission::Nothing);
         }
-        match finder.read_headers(cx, message, scratch) {
+        let read = finder.read_headers(cx, message, scratch);
+        scratch.is_unchecked = read == Some(ContentRead::Damaged);
+        match read {
             Some(ContentRead::Cached) => {}
             Some(ContentRead::FromDisk) => scratch.reads = scratch.reads.saturating_sub(1),
             Some(ContentRead::Unavailable) => {
@@ -444,10 +446,7 @@ impl ThrottleGate<'_> {
                 return Err(Admission::Again);
             }
             // The node withholds the delivery, and lets the lease expire if the corruption lasts.
-            Some(ContentRead::Damaged) => {
-                scratch.is_unchecked = true;
-                return Err(Admission::Go);
-            }
+            Some(ContentRead::Damaged) => return Err(Admission::Go),
             None => return Err(Admission::Nothing),
         }
         Ok(())

@@ -437,7 +437,8 @@ fn a_tenant_keeps_its_turn_when_another_queue_takes_the_capacity() {
             .flat_map(|it| shapes.map(|shape| (it, shape)))
         {
             let throttle = format!("{settings}:{limit}/1000{key}");
-            let mut b = sharing(&throttle, queues, &vec![60; tenants as usize]);
+            let backlogs = Vec::from_iter((0..tenants).map(|_| 60));
+            let mut b = sharing(&throttle, queues, &backlogs);
             let order = after(&mut b, 24_000 * queues * tenants / limit);
             let counts = Vec::from_iter((0..queues * tenants).map(|it| {
                 let prefix = format!("q{}t{}-", it / tenants, it % tenants);

@@ -439,8 +439,7 @@ impl Throttled {
         let wait_list = self.lists.at_mut(at.list);
         wait_list.len -= 1;
         if wait_list.len == 0 {
-            wait_list.deficit = 0;
-            wait_list.refunded = 0;
+            wait_list.forget_turns();
             self.suspend(at.list);
         }
         self.in_wait_lists -= 1;

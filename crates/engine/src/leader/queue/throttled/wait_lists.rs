@@ -100,6 +100,12 @@ impl ListKey {
 }
 
 impl WaitList {
+    /// An empty list keeps no credit.
+    pub(super) const fn forget_turns(&mut self) {
+        self.deficit = 0;
+        self.refunded = 0;
+    }
+
     /// The messages that may move to a page.
     const fn surplus(&self) -> u32 {
         match self.pageable / KEPT_PART {
