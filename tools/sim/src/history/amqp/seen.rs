@@ -1,6 +1,6 @@
 //! Checks deliveries and records what they prove.
 
-use tanda_model::{Content, Event, Millis, QueueEvent};
+use tanda_model::{AdminReply, Content, Event, Millis, QueueEvent, TopologyCode};
 
 use crate::coverage::Skippable;
 use crate::failure::Check;
@@ -65,6 +65,13 @@ impl Amqp {
 
     /// Records the deliveries that a member passes to a connection. No client may ever read them.
     pub(crate) fn on_released(&mut self, conn: u64, event: &Event) {
+        // This refusal closes the connection, and requeues its messages before the client reads it.
+        if let Event::Admin { reply, .. } = event
+            && let AdminReply::QueueDeclared(Err(refusal)) = &**reply
+            && refusal.code == TopologyCode::Storage
+        {
+            self.disturbed.insert(conn);
+        }
         let batch = if let Event::Queue(_, QueueEvent::Delivery(batch)) = event {
             Some(batch)
         } else if let Event::Queue(_, QueueEvent::Got(Ok(got))) = event {
