@@ -27,8 +27,8 @@ else
 	TANDA_SOAK_DURATION="$(DURATION)" $(call long_test,cluster::soak::$(SOAK)::)
 endif
 
-# The commit of release 0.1.4.
-PREVIOUS_COMMIT := 9c41a37a
+# The commit of release 0.1.5.
+PREVIOUS_COMMIT := 33273d78
 PREVIOUS ?= target/releases/$(PREVIOUS_COMMIT)/tanda
 
 test-upgrade: test-released $(PREVIOUS) ## upgrade three nodes under load from the previous release; PREVIOUS names a ready binary

@@ -28,7 +28,7 @@ from ._options import Options, State
 from .fila import PermanentError
 from .jobs import AsyncJob, AsyncJobs, Job, Jobs
 
-__version__ = "0.1.5"
+__version__ = "0.1.6"
 
 __all__ = [
     "AsyncJob",

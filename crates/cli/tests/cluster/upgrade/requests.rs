@@ -91,10 +91,6 @@ const OLD: &[(&str, &str)] = &[
         "PATCH /api/tanda/queues/old-created/settings",
         r#"{"dedup-key":["fairness-key","payload",{"fairness-key":"tenant"}]}"#,
     ),
-];
-
-/// Requests that need a cluster version which the previous release lacks.
-pub(super) const NEW: &[(&str, &str)] = &[
     (
         "PUT /api/tanda/throttles/calls/limits",
         r#"{"limits":[{"max_deliveries":20,"window_ms":1000}],"counts":"deliveries"}"#,
@@ -107,6 +103,9 @@ pub(super) const NEW: &[(&str, &str)] = &[
     ("GET /api/tanda/running", ""),
     ("GET /api/tanda/tenants", ""),
 ];
+
+/// Requests that need a cluster version which the previous release lacks.
+pub(super) const NEW: &[(&str, &str)] = &[];
 
 pub(super) fn create_queue(cluster: &Cluster) {
     cluster.retry(0, "queue create old-created --max-attempts 2");
