@@ -9,7 +9,7 @@ from types import SimpleNamespace
 from typing import Any
 
 from .._errors import InvalidArgumentError
-from ._codec import Decoder, Decoders
+from ._codec import Decoder, Decoders, encode
 
 
 class Signature:
@@ -50,6 +50,10 @@ class Signature:
         if len(names) < len(wanted):
             return lambda given: function(**defaults | given)
         return lambda given: function(**{it: (defaults | given)[it] for it in names})
+
+    def encode(self, arguments: dict[str, Any], *, check: bool = True) -> bytes:
+        """Return the payload of a job with these arguments."""
+        return encode(arguments)
 
     def decode(self, payload: bytes) -> dict[str, Any]:
         """Raise ValueError if the payload does not fit."""
