@@ -1,6 +1,7 @@
 """Named jobs: their format, queues, options and connection."""
 
 import json
+import re
 import threading
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
@@ -100,6 +101,45 @@ def test_an_option_that_the_queue_would_ignore_fails(jobs, broker, name):
     broker.api(f"tanda/queues/{name}/settings", "PATCH", {"priority-header": "rank"})
     jobs.send("plain", priority=4)
     has(stored(broker, name)[0], priority=4)
+
+
+def test_a_unique_job_fails_until_the_ordering_of_its_queue_is_active(jobs, broker, name):
+    broker.api(f"tanda/queues/{name}/settings", "POST", {})
+    jobs.define("plain", name)
+    jobs.define("scan", name, unique=True)
+    jobs.send("plain", delay_ms=LONG_MS)
+    message = jobs.try_send("scan").error()["message"]
+    for text in ("header:tanda-unique", "missing-ordering-key", "unordered", "debounce", "new queue"):
+        assert text in message
+    unique = {"ordering-key": ["header:tanda-unique"], "missing-ordering-key": "unordered", "debounce": 0}
+    broker.api(f"tanda/queues/{name}/settings", "PATCH", unique)
+    assert "empty" in jobs.try_send("scan").error()["message"]
+    broker.request("POST", f"tanda/queues/{name}/messages/{stored(broker, name)[0]['id']}/release")
+    jobs.start("plain").run()
+    until(lambda: jobs.try_send("scan").outcome().get("ok"), "the ordering is active")
+    jobs.send("plain")
+
+
+def test_a_send_has_its_own_headers(jobs, broker, name):
+    jobs.define("a", name)
+    jobs.send("a", headers={"region": "eu"})
+    has(stored(broker, name)[0]["headers"], region="eu", **{"tanda-job": "a"})
+
+
+def test_the_error_of_an_oversized_job_has_its_size(open_jobs, small_body_broker, name):
+    jobs = open_jobs(url_of(small_body_broker))
+    jobs.define("a", name)
+    jobs.send("a")
+    message = jobs.try_send("a", "x" * 300_000).error()["message"]
+    assert re.search(r"300\D?\d{3} bytes", message), message
+
+
+def test_a_cancelled_job_can_be_sent_again_once_its_key_is_forgotten(jobs, name):
+    jobs.define("a", name)
+    for key, forget_key in [("kept", False), ("forgotten", True)]:
+        handle = jobs.send("a", idempotency_key=key, track=True)["handle"]
+        has(jobs.call("cancel", handle=handle, forget_key=forget_key).ok(), cancelled=True)
+        has(jobs.send("a", idempotency_key=key), duplicate=not forget_key)
 
 
 def test_of_unique_jobs_only_the_latest_runs_next(jobs, broker, name):

@@ -124,3 +124,22 @@ def test_middleware_wraps_each_send_and_run_in_order(open_jobs, broker, name):
     assert [it["headers"]["seen"] for it in messages(broker, name)] == ["ab", "ab"]
     worker = jobs.start("a")
     assert [worker.run()["middleware"] for _ in range(2)] == ["ab", "ab"]
+
+
+def test_a_failure_is_logged_with_the_name_of_its_job(jobs, name):
+    jobs.define("send-invoice", name)
+    jobs.send("send-invoice")
+    jobs.start("send-invoice").run(error="no such mailbox")
+    jobs.driver.logged("send-invoice")
+
+
+def test_a_worker_declares_throttles(jobs, broker, name):
+    jobs.define("a", name)
+    for _ in range(3):
+        jobs.send("a")
+    throttle = {"name": name, "limits": [{"max_deliveries": 2, "window_ms": LONG_MS}]}
+    worker = jobs.start("a", concurrency=3, throttles=[throttle])
+    worker.run()
+    worker.run()
+    broker.wait_for(name, depth=1, in_flight=0)
+    assert len(worker.runs()) == 2
