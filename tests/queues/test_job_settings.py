@@ -1,6 +1,10 @@
 """The settings that the SDKs' named jobs read."""
 
+import json
+
 import pytest
+
+from checks import until
 
 NONE = {
     "max_attempts": 3,
@@ -33,3 +37,22 @@ def test_a_header_is_shown_only_if_it_has_an_effect(broker, name, settings, chan
     broker.api("POST", f"queues/{name}/settings", settings)
     expected = NONE | changed | {"dead_letter_queue": f"{name}.dlq"}
     assert broker.api("GET", f"queues/{name}/job-settings") == expected
+
+
+@pytest.mark.parametrize("source", ["update", "policy"])
+def test_a_pending_ordering_has_no_unique_header(broker, clients, name, source):
+    def unique_header():
+        return broker.api("GET", f"queues/{name}/job-settings")["unique_header"]
+
+    broker.api("POST", f"queues/{name}/settings", {})
+    clients.send(name, b"stored")
+    unique = {"ordering-key": ["header:u"], "missing-ordering-key": "unordered", "debounce": 0}
+    if source == "update":
+        broker.api("PATCH", f"queues/{name}/settings", unique)
+    else:
+        broker.tanda(
+            "policy", "set", name, f"^{name}$", json.dumps(unique), "--apply-to=fila_queues"
+        )
+    assert unique_header() is None
+    broker.tanda("queue", "purge", name, "--yes")
+    until(lambda: unique_header() == "u", "the ordering is active")

@@ -41,6 +41,9 @@ pub(super) async fn show(
         _ if report.definition.is_paired => Some(format!("{name}.dlq")),
         target => target.map(str::to_owned),
     };
+    // The debounce is pending for as long as the queue has other ordering groups than its settings.
+    let mut pending = report.policy.pending.iter();
+    let is_debounce_pending = pending.any(|it| it == Setting::Debounce.name());
     Ok(Json(JobSettings {
         max_attempts: number(Setting::MaxAttempts).filter(|it| *it < u32::MAX),
         priority_header: header(Setting::PriorityHeader)
@@ -48,7 +51,8 @@ pub(super) async fn show(
         ttl_header: header(Setting::TtlHeader),
         cost_header: header(Setting::CostHeader),
         batch_header: header(Setting::BatchHeader),
-        unique_header: value(Setting::Debounce).and_then(|_| header(Setting::OrderingKey)),
+        unique_header: header(Setting::OrderingKey)
+            .filter(|_| value(Setting::Debounce).is_some() && !is_debounce_pending),
         has_idempotency_keys: key(Setting::DedupKey).is_none_or(|it| is_by_idempotency_key(&it)),
         lookup_needs_fairness_key: key(Setting::DedupKey)
             .is_some_and(|it| it.iter().any(|part| part.kind == KeyKind::FairnessKey)),
