@@ -12,6 +12,7 @@ cargo=${CARGO:-cargo}
 make=(make --no-print-directory)
 bin=$PWD/target/clients/bin
 logs=$PWD/target/test-logs
+python_suites=(amaquet queues tokens migration manual)
 cores=$(getconf _NPROCESSORS_ONLN)
 export PATH=$PATH:$bin PYTEST_ADDOPTS="--durations=10 ${PYTEST_ADDOPTS:-}"
 
@@ -81,6 +82,7 @@ select_tests() {
     can_run 'examples/webhooks, sdk/python/recipes' python postgres
     can_run 'sdk/python, sdk/conformance, tests/*' python || return 0
     sdks+=' python' drivers+=' --sdk python --sdk python-asyncio'
+    can_run 'sdk/python on Python 3.14' python3.14
     pytest_needs faketime amaquet test_clock.py
     pytest_needs faketime queues test_batches.py::test_an_idle_batch_is_listed
     pytest_needs haproxy queues test_proxy_protocol.py::test_the_{connection_list,audit_log}
@@ -108,14 +110,20 @@ build() {
 \2|p' >"$list" && grep -q /deps/processes- "$list"
 }
 
-# Only the test program gets RUSTC_BOOTSTRAP, which lets it print the time of each test.
-run_program() {
-    local options=$1 folder=$2 program=$3 name=${3##*/}
-    cd "$folder" || return
+program_step() {
+    local folder=$1 name=${2##*/}
     name=${name%-*}
     [[ $name != tanda_* ]] || name=unit
+    echo "${folder##*/}-$name"
+}
+
+# Only the test program gets RUSTC_BOOTSTRAP, which lets it print the time of each test.
+run_program() {
+    local options=$1 folder=$2 program=$3
+    cd "$folder" || return
     # shellcheck disable=SC2086
-    step "${folder##*/}-$name" env RUSTC_BOOTSTRAP=1 "$program" -Z unstable-options --report-time $options || true
+    step "$(program_step "$folder" "$program")" \
+        env RUSTC_BOOTSTRAP=1 "$program" -Z unstable-options --report-time $options || true
 }
 
 # Prints the entries of a list of programs whose paths match a pattern, or with -v the others.
@@ -166,6 +174,7 @@ test_python() {
 test_sdks() {
     local sdk
     for sdk in $sdks; do step "sdk-$sdk" "${make[@]}" -C "sdk/$sdk" driver test; done
+    ! { has python && has python3.14; } || step sdk-python-newest "${make[@]}" -C sdk/python test-newest
 }
 
 test_applications() {
@@ -173,6 +182,25 @@ test_applications() {
     step conformance "${make[@]}" -C sdk/conformance test ARGS="$drivers"
     ! has postgres || step example "${make[@]}" test-example
     ! has postgres || step recipes "${make[@]}" -C sdk/python recipes
+}
+
+# With job control, a plain `wait` also returns when the job is suspended.
+finish() {
+    while kill -0 "$1" 2>/dev/null; do wait "$1" || sleep 0.1; done
+}
+
+# Prints the steps that must have a result, given the tools of this machine.
+expected_steps() {
+    local sdk folder program
+    echo tools lapin build-broker build-tests doctests ${TANDA_CLIPPY:+clippy}
+    for sdk in $sdks; do echo "sdk-$sdk"; done
+    cat "$logs"/{all,broker} 2>/dev/null | while read -r folder && read -r program; do
+        program_step "$folder" "$program"
+    done
+    has python || return 0
+    echo "${python_suites[@]}" conformance
+    ! has python3.14 || echo sdk-python-newest
+    ! has postgres || echo example recipes
 }
 
 interrupt() {
@@ -187,7 +215,12 @@ report() {
         -e 's/^([0-9.]+)s (call|setup|teardown) +(.*)/\1 \3/p' |
         sort -rn | awk 'NR <= 10 { printf "%12d s  %s\n", $1, $2 }'
     echo "$(grep -c ^ok "$logs/results") steps passed in $SECONDS s; their logs are in target/test-logs"
-    local status=0
+    local status=0 absent
+    absent=$(expected_steps | tr ' ' '\n' | sort -u | grep -vxFf <(awk '{ print $4 }' "$logs/results"))
+    if [ -n "$absent" ]; then
+        echo "error: these steps have neither run nor been skipped: ${absent//$'\n'/ }" >&2
+        status=1
+    fi
     if grep ^FAILED "$logs/results"; then
         status=1
         awk -v logs="$logs" '/^FAILED/ { print logs "/" $4 ".log" }' "$logs/results" | tr '\n' '\0' |
@@ -217,7 +250,7 @@ step tools install_tools || exit
 select_tests
 [ ! -s "$logs/skipped" ] || { echo "these suites will be skipped:" && cat "$logs/skipped"; }
 export logs
-export -f step run_program
+export -f step program_step run_program
 # Without job control, background jobs would ignore Ctrl-C, and so would the brokers that they start.
 set -m
 trap interrupt INT TERM HUP
@@ -227,13 +260,14 @@ echo "building the broker, which takes some minutes"
 sdk_tests=$!
 step build-broker build "$logs/broker" build --profile test --test processes --examples \
     -p tanda-cli -p tanda-client -p tanda-test-features &
-if wait $!; then
+finish $!
+if grep -q '^ok .* build-broker ' "$logs/results"; then
     test_crates &
     renice -n 19 -g $! >/dev/null
-    wait $sdk_tests
+    finish $sdk_tests
     # More parallel suites would be slower, because a cluster uses the CPU while its test waits.
     { test_processes; test_applications; } &
-    test_python amaquet queues tokens migration manual &
+    test_python "${python_suites[@]}" &
 fi
-wait
+for job in $(jobs -p); do finish "$job"; done
 report

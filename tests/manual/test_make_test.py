@@ -11,7 +11,7 @@ import pytest
 from broker import ROOT
 
 UTILITIES = """awk bash c++ cat cc cut dirname env getconf grep id make mkdir mktemp paste renice rm sed
-    sh sort tail tee tr uname xargs"""
+    sh sleep sort tail tee tr uname xargs"""
 CARGO = """#!/bin/sh
 echo "$*" >>"$HOME/calls"
 case $* in *--message-format*)
@@ -79,6 +79,32 @@ def test_a_failing_program_fails_the_run(clone: Path, program: str) -> None:
 def test_a_failing_build_fails_the_run(clone: Path) -> None:
     (clone / "bin/cargo").write_text("#!/bin/sh\nexit 1\n")
     assert make_test(clone).returncode != 0
+
+
+@pytest.mark.skipif(not Path("/proc/self/stat").exists(), reason="needs Linux")
+def test_a_suspended_build_skips_no_suite(clone: Path) -> None:
+    # The first build suspends its process group, as a terminal or a debugger can.
+    suspend = """case $* in build*)
+    group=$(cut -d ' ' -f 5 /proc/$$/stat)
+    setsid sh -c "until grep -q ') T ' /proc/$group/stat; do sleep 0.1; done; sleep 0.2
+        kill -CONT -$group" >/dev/null 2>&1 &
+    until [ "$(cut -d ' ' -f 5 /proc/$!/stat)" != "$group" ]; do sleep 0.1; done
+    kill -STOP 0
+esac
+"""
+    (clone / "bin/setsid").symlink_to(shutil.which("setsid"))
+    (clone / "bin/cargo").write_text(CARGO + suspend)
+    ran = make_test(clone)
+    assert ran.returncode == 0, ran
+    assert [(clone / "calls").read_text().count(it) for it in PROGRAMS] == [1, 1, 1]
+
+
+def test_a_step_without_a_result_fails_the_run(clone: Path) -> None:
+    # The program kills the shell that would record its result.
+    (clone / "deps/sim-0123").write_text("#!/bin/sh\nkill -KILL 0\n")
+    ran = make_test(clone)
+    assert ran.returncode != 0
+    assert re.search("neither run nor been skipped:.*-sim", ran.stderr), ran
 
 
 def test_the_early_build_of_ci_is_the_first_build_of_the_tests(clone: Path) -> None:
