@@ -1,6 +1,9 @@
+import { toBytes } from "../core/bytes.js";
+import { withContext } from "../core/errors.js";
 import type { Abortable } from "../core/options.js";
 import type { Known, UnknownOptions } from "../core/unknown-options.js";
 import type { Batcher } from "./batcher.js";
+import { hasCode } from "./errors.js";
 import { type HeaderNames, prepare } from "./message.js";
 import type { JsonMessage, Message, MessageInput, Sent } from "./model.js";
 import type { Tracer } from "./tracer.js";
@@ -49,7 +52,10 @@ export class Producer {
         this.#unknownOptions.check("send", options, SEND_OPTIONS, ["the message", MESSAGE_FIELDS]);
       const next = (it: Message) => this.#batcher.add(it, options?.signal);
       const sent = this.#settings.tracer?.send(prepared, next) ?? next(prepared);
-      return sent.then(({ id, duplicate }) => ({ id, duplicate }));
+      return sent.then(
+        ({ id, duplicate }) => ({ id, duplicate }),
+        (error) => Promise.reject(withSize(error, prepared)),
+      );
     } catch (error) {
       return Promise.reject(error);
     }
@@ -62,4 +68,14 @@ export class Producer {
   ): Promise<PromiseSettledResult<Sent>[]> {
     return Promise.allSettled(Array.from(messages, (message) => this.send(message, options)));
   }
+}
+
+/** The broker has one code for an oversized message and for an invalid header. */
+function withSize(error: unknown, { payload }: Message): unknown {
+  if (!hasCode(error, "InvalidFrame") || error.outcomeUnknown) return error;
+  return withContext(
+    error,
+    `the payload has ${toBytes(payload).length} bytes; ` +
+      "check that it fits the broker's limits.max_message, and that its headers are valid",
+  );
 }
