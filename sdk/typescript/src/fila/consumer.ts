@@ -13,7 +13,7 @@ import { Renewals } from "./renewal.js";
 import { Slots } from "./slots.js";
 import { Subscriber } from "./subscriber.js";
 import type { Tracer } from "./tracer.js";
-import { Worker } from "./worker.js";
+import { type Route, Worker } from "./worker.js";
 
 /** The options of `subscribe`. */
 export interface SubscribeOptions {
@@ -92,7 +92,12 @@ export class Consumer {
   }
 
   /** @internal */
-  async process(queue: string, processor: Processor, options: WorkOptions): Promise<Worker> {
+  async process(
+    queue: string,
+    processor: Processor,
+    options: WorkOptions,
+    route?: Route,
+  ): Promise<Worker> {
     const concurrency = integer("concurrency", options.concurrency ?? 1, 1);
     const renewIntervalMs = integer("renewIntervalMs", options.renewIntervalMs ?? 5000, 1);
     const { timeoutMs, throttles, signal, onError } = options;
@@ -107,7 +112,7 @@ export class Consumer {
       const job = delivery?.headers[JOB_HEADER];
       log.write(event, `queue "${queue}"${job ? `, job "${job}"` : ""}${message}`, error);
     };
-    const worker = new Worker(subscription, {
+    const context = {
       processor,
       slots: new Slots(concurrency, this.#pacer),
       renewals: this.#renewals,
@@ -116,7 +121,8 @@ export class Consumer {
       tracer: this.#tracer,
       report,
       closed,
-    });
+    };
+    const worker = new Worker(subscription, context, route);
     this.#workers.add(worker);
     void worker.done.catch(noop).then(() => this.#workers.delete(worker));
     return worker;

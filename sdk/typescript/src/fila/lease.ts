@@ -7,6 +7,8 @@ const SWEEP_SIZE_MIN = 1024;
 
 /** What the client knows about the lease of one delivery. */
 export class Lease {
+  /** The length with which the lease began. An offset of the local clock does not affect it. */
+  readonly grantedMs: number;
   /** The end of the lease on the clock of `performance.now()`. */
   deadline: number;
   /** The end that the application last asked for, which a renewal must not bring forward. */
@@ -20,6 +22,7 @@ export class Lease {
   #assumedDeadline = 0;
 
   constructor(leasedAt: number, expiresAt: number) {
+    this.grantedMs = expiresAt - leasedAt;
     this.#offset = performance.now() - leasedAt;
     this.deadline = this.#offset + expiresAt;
   }

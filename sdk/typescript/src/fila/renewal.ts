@@ -46,9 +46,7 @@ class Renewal {
   constructor(delivery: Delivery, intervalMs: number, onLost: (error: unknown) => void) {
     this.#delivery = delivery;
     this.#onLost = onLost;
-    // Both times are from the broker's clock, so an offset of the local clock does not matter.
-    const grantedMs = delivery.leaseExpiresAt - delivery.leasedAt;
-    this.#leaseMs = Math.min(Math.max(grantedMs, LEASE_MS_MIN), TIMER_MS_MAX);
+    this.#leaseMs = Math.min(Math.max(delivery.lease.grantedMs, LEASE_MS_MIN), TIMER_MS_MAX);
     this.#periodMs = Math.min(intervalMs, this.#leaseMs / 3);
     this.#timer = setInterval(() => {
       if (this.#check() && this.#unanswered === 0) void this.#renew();

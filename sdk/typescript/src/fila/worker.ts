@@ -1,4 +1,4 @@
-import { deferred, settledWithin } from "../core/async.js";
+import { deferred, noop, settledWithin } from "../core/async.js";
 import { TandaError } from "../core/errors.js";
 import type { Subscription } from "../core/subscription.js";
 import type { Delivery } from "./delivery.js";
@@ -12,6 +12,12 @@ export interface StopOptions {
   /** The grace period of the running handlers. Default: 30,000. */
   timeoutMs?: number;
 }
+
+/**
+ * Returns the worker that runs a delivery, or nothing if the receiving worker does. The promise
+ * waits for that worker's start, and gives `undefined` if it never starts.
+ */
+export type Route = (delivery: Delivery) => Promise<Worker | undefined> | undefined;
 
 /** Runs a handler for each message of a queue. `Consumer.work` starts it. */
 export class Worker {
@@ -29,10 +35,10 @@ export class Worker {
   readonly #stopped = deferred();
 
   /** @internal */
-  constructor(subscription: Subscription<Delivery>, context: JobContext) {
+  constructor(subscription: Subscription<Delivery>, context: JobContext, route?: Route) {
     this.#subscription = subscription;
     this.#context = context;
-    this.subscriptionEnded = this.#receive();
+    this.subscriptionEnded = this.#receive(route);
     this.done = this.subscriptionEnded.finally(() => {
       context.slots.close();
       return Promise.race([Promise.all(this.#jobs.values()), this.#stopped.promise]);
@@ -56,11 +62,28 @@ export class Worker {
     this.#stopped.resolve();
   }
 
-  async #receive(): Promise<void> {
+  async #receive(route: Route | undefined): Promise<void> {
     for await (const delivery of this.#subscription) {
-      const job = new Job(delivery, this.#context);
-      this.#jobs.set(job, this.#run(job));
+      const target = route?.(delivery);
+      if (target) void this.#pass(delivery, target);
+      else this.#accept(delivery);
     }
+  }
+
+  /** The delivery keeps this worker's credit, so passing it on adds no lease. */
+  async #pass(delivery: Delivery, target: Promise<Worker | undefined>): Promise<void> {
+    const { renewals, renewIntervalMs } = this.#context;
+    const stopRenewing = renewals.start(delivery, renewIntervalMs, noop);
+    const worker = await target;
+    stopRenewing();
+    if (worker) worker.#accept(delivery);
+    // If this fails, the lease expires instead.
+    else await delivery.requeue().catch(noop);
+  }
+
+  #accept(delivery: Delivery): void {
+    const job = new Job(delivery, this.#context);
+    this.#jobs.set(job, this.#run(job));
   }
 
   async #run(job: Job): Promise<void> {
