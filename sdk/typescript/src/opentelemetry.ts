@@ -55,7 +55,9 @@ export function tracing({ provider, baggage = false }: TracingOptions = {}): Mid
     },
     run({ name, delivery }, next) {
       const run = (span: Span) => recording(span, name, next);
-      return traceProcess(tracer, name, delivery, (span) =>
+      // The active span may be that of the code which has started the worker.
+      const outer = trace.deleteSpan(context.active());
+      return traceProcess(tracer, name, delivery, outer, (span) =>
         baggage ? context.with(extractBaggage(delivery), () => run(span)) : run(span),
       );
     },
@@ -70,7 +72,8 @@ export function openTelemetry(provider: TracerProvider = trace.getTracerProvider
   const tracer = provider.getTracer("tanda");
   return {
     send: (message, next) => traceSend(tracer, message.queue, message, (it) => next(it)),
-    process: (delivery, next) => traceProcess(tracer, delivery.queue, delivery, () => next()),
+    process: (delivery, next) =>
+      traceProcess(tracer, delivery.queue, delivery, ROOT_CONTEXT, () => next()),
   };
 }
 
@@ -81,7 +84,7 @@ function traceSend<M extends Message>(
   next: (message: M, span: Span) => Promise<Sent>,
 ): Promise<Sent> {
   const options = { kind: SpanKind.PRODUCER, attributes: attributesOf("send", message) };
-  const span = tracer.startSpan(`send ${name}`, options, extract(message) ?? context.active());
+  const span = tracer.startSpan(`send ${name}`, options, extract(message, context.active()));
   return endAfter(span, async () => {
     const sent = await next(inject(message, span), span);
     span.setAttribute("messaging.message.id", sent.id);
@@ -93,6 +96,7 @@ function traceProcess(
   tracer: SpanFactory,
   name: string,
   delivery: Delivery,
+  outer: Context,
   next: (span: Span) => Promise<void>,
 ): Promise<void> {
   const attributes = {
@@ -103,7 +107,7 @@ function traceProcess(
   return tracer.startActiveSpan(
     `process ${name}`,
     { kind: SpanKind.CONSUMER, attributes },
-    extract(delivery) ?? ROOT_CONTEXT,
+    extract(delivery, outer),
     (span) => endAfter(span, () => next(span), delivery),
   );
 }
@@ -142,13 +146,14 @@ async function endAfter<T>(span: Span, work: () => Promise<T>, delivery?: Delive
   }
 }
 
-function extract({ headers = {} }: Message): Context | undefined {
+/** Returns `outer`, with the span that the message names, if it names one. */
+function extract({ headers = {} }: Message, outer: Context): Context {
   const [, version, traceId = "", spanId = "", flags = "", rest] =
     TRACEPARENT.exec(headers.traceparent ?? "") ?? [];
   const parent = { traceId, spanId, traceFlags: Number.parseInt(flags, 16), isRemote: true };
-  if (!isSpanContextValid(parent) || (version === "00" && rest)) return undefined;
+  if (!isSpanContextValid(parent) || (version === "00" && rest)) return outer;
   const traceState = createTraceState(headers.tracestate);
-  return trace.setSpanContext(ROOT_CONTEXT, { ...parent, traceState });
+  return trace.setSpanContext(outer, { ...parent, traceState });
 }
 
 function inject<M extends Message>(message: M, span: Span): M {
@@ -170,7 +175,7 @@ function injectBaggage(message: JobMessage): JobMessage {
 }
 
 function extractBaggage({ headers }: Delivery): Context {
-  let baggage = propagation.createBaggage();
+  let baggage = propagation.getBaggage(context.active()) ?? propagation.createBaggage();
   for (const member of headers.baggage?.split(",") ?? []) {
     const [, name, value = ""] = /^([^=;]+)=([^;]*)/.exec(member) ?? [];
     // Unlike `decodeURIComponent`, this function accepts an invalid escape.

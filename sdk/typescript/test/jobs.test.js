@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { context, propagation, SpanStatusCode } from "@opentelemetry/api";
+import { context, createContextKey, propagation, SpanStatusCode } from "@opentelemetry/api";
 import * as sdk from "@opentelemetry/sdk-trace-node";
 import { defineJob, Jobs } from "tanda-client";
 import { tracing } from "tanda-client/opentelemetry";
@@ -51,6 +51,28 @@ test("drain runs children, keeps postponed jobs, and throws a handler's error", 
   await jobs.close();
 });
 
+test("drain ends if jobs keep sending jobs, but runs any number that were waiting", async () => {
+  const jobs = new TestJobs();
+  for (let count = 0; count < 10_001; count++) await jobs.send(child, {});
+  await jobs.send(parent, {});
+  let runs = 0;
+  const polling = parent.handle(() => ++runs < 11_000 && jobs.send(parent, {}));
+  await assert.rejects(jobs.drain([child.handle(() => {}), polling]), /10,000.*"parent"/);
+  assert.equal(runs, 10_001);
+});
+
+test("after a cancellation with forgetKey, the job can be sent again", async () => {
+  const jobs = new TestJobs();
+  const send = () => jobs.send(parent, {}, { idempotencyKey: "k", track: true });
+  const { handle } = await send();
+  assert.equal(await jobs.cancel(handle), true);
+  assert.equal((await send()).duplicate, true);
+  assert.equal(await jobs.cancel(handle, { forgetKey: true }), false);
+  assert.equal((await send()).duplicate, false);
+  assert.equal(await jobs.cancel(handle, { forgetKey: true }), true);
+  assert.equal((await send()).duplicate, false);
+});
+
 test("spans have the job's name and its exception, and baggage is an option", async () => {
   const exporter = new sdk.InMemorySpanExporter();
   new sdk.NodeTracerProvider({
@@ -73,6 +95,25 @@ test("spans have the job's name and its exception, and baggage is an option", as
     assert.equal(run.status.code, SpanStatusCode.ERROR);
     assert.equal(run.events[0].attributes["exception.message"], message);
   }
+});
+
+test("tracing keeps the context and the baggage of an outer middleware", async () => {
+  new sdk.NodeTracerProvider().register();
+  const key = createContextKey("outer");
+  const withBaggage = (name) =>
+    propagation.setBaggage(context.active(), propagation.createBaggage({ [name]: { value: "" } }));
+  const outer = { run: (_, next) => context.with(withBaggage("outer").setValue(key, 7), next) };
+  const jobs = new TestJobs({ middleware: [outer, tracing({ baggage: true })] });
+  await context.with(withBaggage("sender"), () => jobs.send(parent, {}));
+  await jobs.send(parent, {}, { headers: { traceparent: "invalid" } });
+  const seen = [];
+  const names = () =>
+    Object.keys(Object.fromEntries(propagation.getActiveBaggage().getAllEntries()));
+  await jobs.drain([parent.handle(() => seen.push([context.active().getValue(key), ...names()]))]);
+  assert.deepEqual(seen, [
+    [7, "outer", "sender"],
+    [7, "outer"],
+  ]);
 });
 
 test("the error for an invalid URL or key omits the secret", () => {

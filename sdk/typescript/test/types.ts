@@ -7,6 +7,8 @@ declare const schema: StandardSchema<{ at: string; width?: number }, { at: Date;
 
 const notify = defineJob<{ album: string; count: number }>("notify");
 const resize = defineJob("resize", { schema, unique: ({ at }) => at });
+// `unique` has the type of the input, even where the schema changes it.
+defineJob("resize", { schema, unique: ({ at }) => at.toLowerCase() });
 const args = { album: "a", count: 1 };
 
 await jobs.send(notify, args);

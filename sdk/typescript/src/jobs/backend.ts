@@ -4,9 +4,10 @@ import type { Sent } from "../fila/model.js";
 import type { Runnable } from "../fila/run.js";
 import type { Management } from "../management/client.js";
 import type { ScheduleSpec } from "../management/model.js";
+import type { Batch } from "./batch.js";
 import type { Dispatcher } from "./dispatcher.js";
 import type { Reference } from "./keys.js";
-import type { JobMessage, JobStatus, JobWorkerOptions } from "./model.js";
+import type { CancelJobOptions, JobMessage, JobStatus, JobWorkerOptions } from "./model.js";
 
 export interface StoredJob {
   id: string;
@@ -15,14 +16,9 @@ export interface StoredJob {
   error?: string;
 }
 
-export interface Batch {
-  queue: string;
-  name: string;
-  tenant: string;
-  messages: JobMessage[];
-  final: JobMessage | undefined;
-  /** Sends one message through the middleware. */
-  send(message: JobMessage): Promise<Sent>;
+export interface ScheduledJob {
+  fairnessKey?: string;
+  headers: Record<string, unknown>;
 }
 
 /** Where `Jobs` keeps its jobs: in a broker, or in memory for tests. */
@@ -30,12 +26,14 @@ export interface Backend {
   readonly management: Management;
   readonly lookup: {
     status(job: Reference): Promise<JobStatus>;
-    cancel(job: Reference, force: boolean): Promise<boolean>;
+    cancel(job: Reference, options: CancelJobOptions): Promise<boolean>;
     list(queue: string, name: string, state: "waiting" | "failed"): AsyncIterable<StoredJob>;
   };
   client(): Promise<FilaClient>;
   send(message: JobMessage, signal?: AbortSignal): Promise<Sent>;
   sendBatch(batch: Batch): Promise<void>;
+  /** Returns the job of a schedule, or `undefined` if there is no such schedule. */
+  scheduledJob(queue: string, name: string): Promise<ScheduledJob | undefined>;
   schedule(name: string, message: JobMessage, times: ScheduleSpec): Promise<void>;
   /** Resolves once the worker has subscribed. `signal` ends the wait for that. */
   work(dispatcher: Dispatcher, options: JobWorkerOptions, signal: AbortSignal): Promise<Runnable>;

@@ -2,16 +2,24 @@ import { abortable, backoff, noop, sleep } from "../core/async.js";
 import { ClosedError, TandaError } from "../core/errors.js";
 import type { Log } from "../core/log.js";
 import type { FilaClient } from "../fila/client.js";
-import type { MessageInput, Sent } from "../fila/model.js";
-import type { Worker } from "../fila/worker.js";
+import type { WorkOptions } from "../fila/consumer.js";
+import { toKey } from "../fila/message.js";
+import type { Sent } from "../fila/model.js";
+import type { Route, Worker } from "../fila/worker.js";
 import { Management } from "../management/client.js";
+import { isRefusal } from "../management/errors.js";
+import { type ScheduleResponse, toSchedule } from "../management/fields.js";
+import { segment } from "../management/http.js";
+import { closeIfComplete, countStored, toJobs } from "../management/job-batches.js";
 import type { ScheduleSpec } from "../management/model.js";
-import type { Backend, Batch } from "./backend.js";
+import type { Backend, ScheduledJob } from "./backend.js";
+import type { Batch } from "./batch.js";
 import type { Dispatcher } from "./dispatcher.js";
 import { Endpoint } from "./endpoint.js";
 import { Lookup } from "./lookup.js";
 import type { JobMessage, JobsOptions, JobWorkerOptions } from "./model.js";
 import { Queues } from "./queues.js";
+import { WorkerGroup } from "./worker-group.js";
 
 /** Keeps jobs in a broker, to which it connects at first use. */
 export class Broker implements Backend {
@@ -23,6 +31,7 @@ export class Broker implements Backend {
   readonly #log: Log;
   readonly #onStatus: JobsOptions["onStatus"];
   readonly #closed = new AbortController();
+  readonly #groups = new Map<string, WorkerGroup>();
   #client: Promise<FilaClient> | undefined;
   /** The result of `#client`. */
   #connected: FilaClient | undefined;
@@ -70,19 +79,38 @@ export class Broker implements Backend {
     return abortable(sent, signal);
   }
 
-  async sendBatch({ queue, name, tenant, messages, final, send }: Batch): Promise<void> {
+  async sendBatch(batch: Batch): Promise<void> {
+    const { queue, name, messages } = batch;
+    const { management } = this;
     const queues = this.#queues;
+    // A batch with an invalid name could not be closed.
+    nameSegment(name);
     // The cache may have a queue that was deleted since.
-    for (const it of new Set([queue, final?.queue ?? queue])) {
+    for (const it of new Set([queue, batch.final?.queue ?? queue])) {
       await queues.creating(it, () => queues.read(it));
     }
-    await queues.require(queue, ["batch_header"]);
-    const last = final && (await queues.adapt(final));
-    const finalJob = last && { queue: last.queue, payload: last.payload, headers: last.headers };
-    const sendBatch = (jobs: Iterable<MessageInput>) =>
-      Promise.allSettled(Array.from(jobs, (it) => send(it as JobMessage)));
-    const options = { fairnessKey: tenant || undefined, finalJob };
-    await this.management.sendJobBatch({ sendBatch }, queue, name, messages, options);
+    const { batch_header: header } = await queues.require(queue, ["batch_header"]);
+    // A final job that its queue refuses must fail the call before any job is stored.
+    await this.#finalJob(batch);
+    const jobs = toJobs(messages, { queue, name, fairnessKey: batch.tenant, header });
+    const sends = jobs.map(async (it) => batch.send(it as JobMessage));
+    const stored = countStored(await Promise.allSettled(sends));
+    const owner = { fairnessKey: batch.tenant || undefined };
+    const close = async () => {
+      const closing = { finalJob: await this.#finalJob(batch), allowEmpty: jobs.length === 0 };
+      return management.closeJobBatch(queue, name, { ...owner, ...closing });
+    };
+    await closeIfComplete(stored, () => management.jobBatch(queue, name, owner), close);
+  }
+
+  async scheduledJob(queue: string, name: string): Promise<ScheduledJob | undefined> {
+    const path = `${this.#endpoint.queuePath(queue)}/schedules/${nameSegment(name)}`;
+    try {
+      return toSchedule(await this.#endpoint.request<ScheduleResponse>("GET", path)).message;
+    } catch (error) {
+      if (isRefusal(error, "schedule_not_found", "queue_not_found")) return undefined;
+      throw error;
+    }
   }
 
   async schedule(name: string, job: JobMessage, times: ScheduleSpec): Promise<void> {
@@ -93,17 +121,14 @@ export class Broker implements Backend {
     });
   }
 
-  async work(dispatcher: Dispatcher, options: JobWorkerOptions, signal: AbortSignal) {
-    const { queue } = dispatcher;
-    for (let failures = 0; ; failures++) {
-      try {
-        return await this.#queues.creating(queue, () => this.#work(dispatcher, options, signal));
-      } catch (error) {
-        if (signal.aborted || !(error instanceof TandaError && error.retryable)) throw error;
-        this.#log.write("waiting for the broker", `queue "${queue}"`, error);
-      }
-      await sleep(backoff(failures, 100, 5000) * (1 - Math.random() / 2), signal);
-    }
+  work(dispatcher: Dispatcher, options: JobWorkerOptions, signal: AbortSignal): Promise<Worker> {
+    const group = this.#groups.get(dispatcher.queue) ?? new WorkerGroup(this.#log);
+    this.#groups.set(dispatcher.queue, group);
+    return group.join(dispatcher, signal, (route) =>
+      this.#retrying(dispatcher.queue, signal, () =>
+        this.#subscribe(dispatcher, { ...options, signal }, route),
+      ),
+    );
   }
 
   async close(timeoutMs: number): Promise<void> {
@@ -121,15 +146,33 @@ export class Broker implements Backend {
     }
   }
 
-  async #work(
-    dispatcher: Dispatcher,
-    options: JobWorkerOptions,
-    signal: AbortSignal,
-  ): Promise<Worker> {
-    const { queue } = dispatcher;
-    const { consumer } = await abortable(this.client(), signal);
-    await abortable(this.#queues.read(queue), signal);
-    dispatcher.useCeiling(() => this.#queues.peek(queue)?.max_attempts);
-    return consumer.process(queue, dispatcher, { ...options, signal });
+  async #finalJob({ final }: Batch) {
+    if (!final) return undefined;
+    const { queue, payload, headers } = await this.#queues.adapt(final);
+    return { queue, payload, headers };
   }
+
+  async #retrying(queue: string, signal: AbortSignal, start: () => Promise<Worker>) {
+    for (let failures = 0; ; failures++) {
+      try {
+        return await this.#queues.creating(queue, start);
+      } catch (error) {
+        if (signal.aborted || !(error instanceof TandaError && error.retryable)) throw error;
+        this.#log.write("waiting for the broker", `queue "${queue}"`, error);
+      }
+      await sleep(backoff(failures, 100, 5000) * (1 - Math.random() / 2), signal);
+    }
+  }
+
+  async #subscribe(dispatcher: Dispatcher, options: WorkOptions, route: Route): Promise<Worker> {
+    const { queue } = dispatcher;
+    const { consumer } = await abortable(this.client(), options.signal);
+    await abortable(this.#queues.read(queue), options.signal);
+    dispatcher.useCeiling(() => this.#queues.peek(queue)?.max_attempts);
+    return consumer.process(queue, dispatcher, options, route);
+  }
+}
+
+function nameSegment(name: string): string {
+  return segment("the name", toKey<never>("the name", name));
 }

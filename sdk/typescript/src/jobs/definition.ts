@@ -1,4 +1,5 @@
 import { AsyncLocalStorage } from "node:async_hooks";
+import { noop } from "../core/async.js";
 import { integer } from "../core/errors.js";
 import { Log } from "../core/log.js";
 import { type Known, UnknownOptions } from "../core/unknown-options.js";
@@ -6,9 +7,11 @@ import { permanent } from "../fila/failure.js";
 import { checkHandler } from "../fila/handler.js";
 import { JOB_HEADER, prepare, toKey } from "../fila/message.js";
 import type { Key } from "../fila/model.js";
+import { encodingProblem } from "./encoding.js";
 import { scoped } from "./keys.js";
 import type { Job, JobHandler, JobMessage, JobOptions, MessageOptions } from "./model.js";
-import { describeIssues, type StandardSchema } from "./schema.js";
+import { describeIssues, isPending, type StandardSchema, type Validation } from "./schema.js";
+import { UniqueKey } from "./unique.js";
 
 export const COST_HEADER = "tanda-cost";
 export const UNIQUE_HEADER = "tanda-unique";
@@ -21,6 +24,9 @@ const OPTIONS: Known<JobOptions<never>> = {
   formerNames: true,
   unique: true,
 };
+
+/** For the calls that have no client. */
+const defaultLog = new Log();
 
 /** @internal The tenant of the running handler. */
 export const currentTenant = new AsyncLocalStorage<string>();
@@ -60,12 +66,15 @@ export class JobDefinition<Input, Args = Input> {
     readonly schema?: StandardSchema<unknown, Args>;
   };
 
+  readonly #uniqueKey: UniqueKey | undefined;
+
   /** @internal */
   constructor(name: string, options: JobOptions<Input, Args>) {
     this.name = name;
     this.queue = options.queue ?? "jobs";
     this.names = [...new Set([name].concat(options.formerNames ?? []))];
     this.options = { ...options };
+    this.#uniqueKey = options.unique ? new UniqueKey(name, options.unique) : undefined;
   }
 
   /**
@@ -83,11 +92,67 @@ export class JobDefinition<Input, Args = Input> {
     return { definition: this, run };
   }
 
-  /** Builds the job's message without I/O or validation. `Jobs.sendMessage` sends it. */
+  /**
+   * Builds the job's message, which `Jobs.sendMessage` sends, for example from an outbox. The call
+   * uses the schema only for the key of `unique`, so it accepts arguments that the schema refuses.
+   */
   message(args: Input, options: MessageOptions = {}): JobMessage {
-    const { name, queue } = this;
+    const payload = this.#encode(args);
+    const validation = this.#uniqueKey && this.#validate(payload);
+    const unique = this.#uniqueKey?.derive(args as object, validation, defaultLog);
+    return this.#build(payload, unique, options);
+  }
+
+  /**
+   * @internal Like `message`, but also decodes the payload as a worker will, so that the sender
+   * learns of invalid arguments. Returns a promise only with a schema.
+   */
+  validMessage(args: Input, options: MessageOptions, log: Log): JobMessage | Promise<JobMessage> {
+    const payload = this.#encode(args);
+    const validation = this.#validate(payload);
+    const unique = this.#uniqueKey?.derive(args as object, validation, log);
+    const message = this.#build(payload, unique, options);
+    return validation ? this.#valueOf(validation).then(() => message) : message;
+  }
+
+  /** @internal Returns a promise only with a schema, because each promise costs CPU time. */
+  decode(json: unknown): Args | Promise<Args> {
+    if (typeof json !== "object" || json === null || Array.isArray(json)) {
+      throw permanent(this.#invalid("they are not an object"));
+    }
+    const { schema } = this.options;
+    return schema ? this.#valueOf(schema["~standard"].validate(json)) : (json as Args);
+  }
+
+  #encode(args: Input): string {
+    const problem = encodingProblem(args);
+    if (problem) throw this.#invalid(problem);
     const payload = JSON.stringify(args);
     if (!payload?.startsWith("{")) throw this.#invalid("they are not an object");
+    return payload;
+  }
+
+  /** A validator's exception becomes a rejection, which the caller may ignore. */
+  #validate(payload: string): Validation<Args> | undefined {
+    let validation: Validation<Args> | undefined;
+    try {
+      validation = this.options.schema?.["~standard"].validate(JSON.parse(payload));
+    } catch (error) {
+      validation = Promise.reject(error);
+    }
+    if (validation && isPending(validation)) validation.then(noop, noop);
+    return validation;
+  }
+
+  #valueOf(validation: Validation<Args>): Promise<Args> {
+    return Promise.resolve(validation).then((result) => {
+      if (result.issues) throw permanent(this.#invalid(describeIssues(result.issues)));
+      return result.value;
+    });
+  }
+
+  #build(payload: string, unique: Key | undefined, options: MessageOptions): JobMessage {
+    const { name, queue } = this;
     const tenant = tenantOf(options.tenant);
     const scope = (what: string, key: Key) => scoped(name, tenant, keyText(what, key));
     const { priority, ttlMs, delayMs, cost, idempotencyKey } = options;
@@ -98,8 +163,7 @@ export class JobDefinition<Input, Args = Input> {
     headers["content-type"] = "application/json";
     headers[JOB_HEADER] = name;
     if (cost !== undefined) headers[COST_HEADER] = costText(cost);
-    const { unique } = this.options;
-    if (unique) headers[UNIQUE_HEADER] = scope("the result of unique", unique(args));
+    if (this.#uniqueKey) headers[UNIQUE_HEADER] = scope("the result of unique", unique as Key);
     const prepared = prepare({ queue, payload, headers, priority, ttlMs, delayMs }, {});
     return {
       queue,
@@ -109,19 +173,6 @@ export class JobDefinition<Input, Args = Input> {
       idempotencyKey: idempotencyKey == null ? undefined : scope("idempotencyKey", idempotencyKey),
       delayMs: prepared.delayMs,
     };
-  }
-
-  /** @internal Returns a promise only with a schema, because each promise costs CPU time. */
-  decode(json: unknown): Args | Promise<Args> {
-    if (typeof json !== "object" || json === null || Array.isArray(json)) {
-      throw permanent(this.#invalid("they are not an object"));
-    }
-    const { schema } = this.options;
-    if (!schema) return json as Args;
-    return Promise.resolve(schema["~standard"].validate(json)).then((result) => {
-      if (result.issues) throw permanent(this.#invalid(describeIssues(result.issues)));
-      return result.value;
-    });
   }
 
   #invalid(problem: string): TypeError {

@@ -5,9 +5,13 @@ import { isPermanent, PermanentError } from "../fila/failure.js";
 import { checkResult, type Processor } from "../fila/handler.js";
 import { JOB_HEADER } from "../fila/message.js";
 import { currentTenant } from "./definition.js";
+import { pathText } from "./encoding.js";
 import type { Job, JobHandler, Middleware } from "./model.js";
+import { impreciseIntegers } from "./precision.js";
 
 const UNKNOWN_DELAY_MS = 10_000;
+/** Payloads can have any number of different argument names. */
+const IMPRECISE_ARGUMENTS_MAX = 100;
 
 type SignalSource = { readonly signal: AbortSignal };
 
@@ -18,6 +22,7 @@ export class Dispatcher implements Processor {
   readonly #handlers = new Map<string | undefined, JobHandler>();
   readonly #middleware: Middleware[];
   readonly #log: Log;
+  readonly #impreciseArguments = new Set<string>();
   #ceiling: () => number | null | undefined = () => undefined;
 
   /** Returns one dispatcher for each queue of `handlers`. */
@@ -54,6 +59,11 @@ export class Dispatcher implements Processor {
     return this.#handlers.has(name);
   }
 
+  hasSameJobs(other: Dispatcher): boolean {
+    const names = [...this.#handlers.keys()];
+    return names.length === other.#handlers.size && names.every((it) => other.has(it));
+  }
+
   /** `ceiling` returns the queue's current `max-attempts`. */
   useCeiling(ceiling: () => number | null | undefined): void {
     this.#ceiling = ceiling;
@@ -75,6 +85,7 @@ export class Dispatcher implements Processor {
     if (delivery.attempt > attempts) {
       throw new PermanentError(`the job "${name}" has used all its attempts (${attempts})`);
     }
+    this.#warnOfLostPrecision(name, delivery.payload);
     const limit = Math.min(attempts, this.#ceiling() ?? Infinity);
     const job = new Run(name, delivery, limit, source);
     return currentTenant.run(job.tenant, () => this.#run(handler, job, 0));
@@ -95,6 +106,17 @@ export class Dispatcher implements Processor {
     if (!middleware) return handler.run(job);
     const next = async () => checkResult(await this.#run(handler, job, depth + 1));
     return middleware.run?.(job, next);
+  }
+
+  #warnOfLostPrecision(name: string, payload: Uint8Array): void {
+    const reported = this.#impreciseArguments;
+    for (const path of impreciseIntegers(payload)) {
+      const argument = JSON.stringify([name, path[0]]);
+      if (reported.has(argument) || reported.size >= IMPRECISE_ARGUMENTS_MAX) continue;
+      reported.add(argument);
+      const problem = `the job "${name}" has an integer beyond 2^53 in ${pathText(path)}`;
+      this.#log.write("an integer has lost precision", `${problem}; send it as a string`);
+    }
   }
 
   /** During a deployment, a newer worker may know the name. */

@@ -10,11 +10,14 @@ import type { Sent } from "../fila/model.js";
 import { runWorkers } from "../fila/run.js";
 import type { Management } from "../management/client.js";
 import type { Backend } from "./backend.js";
+import { Batch } from "./batch.js";
 import { Broker } from "./broker.js";
 import { type JobDefinition, tenantOf, UNIQUE_HEADER, uniqueQueues } from "./definition.js";
 import { Dispatcher } from "./dispatcher.js";
-import { parseHandle, toHandle } from "./keys.js";
+import { parseHandle } from "./keys.js";
 import type * as model from "./model.js";
+import { Schedules } from "./schedules.js";
+import { Sender } from "./sender.js";
 import { JobWorker } from "./worker.js";
 
 const OPTIONS: Known<model.JobsOptions> = {
@@ -46,6 +49,8 @@ const BATCH_OPTIONS: Known<model.BatchOptions<never, never>> = { ...MESSAGE_OPTI
 export class Jobs {
   readonly #backend: Backend;
   readonly #middleware: readonly model.Middleware[];
+  readonly #sender: Sender;
+  readonly #schedules: Schedules;
   readonly #log: Log;
   readonly #unknownOptions: UnknownOptions;
   readonly #workers = new Set<JobWorker>();
@@ -65,6 +70,8 @@ export class Jobs {
     this.#unknownOptions.checkClient("Jobs", options, OPTIONS);
     this.#middleware = [...(options.middleware ?? [])];
     this.#backend = backend ?? new Broker(options, this.#log);
+    this.#sender = new Sender(this.#backend, this.#middleware);
+    this.#schedules = new Schedules(this.#backend, this.#log);
   }
 
   /** The management client, with the same hosts and login. */
@@ -93,11 +100,11 @@ export class Jobs {
       this.#unknownOptions.check("send", options, SEND_OPTIONS);
       const needsKey = options.track && options.idempotencyKey == null;
       const given = needsKey ? { ...options, idempotencyKey: randomUUID() } : options;
-      const message = job.message(args, given);
-      if (job.options.schema) await validate(job, message);
-      const sent = await this.#send(message, options.signal);
-      if (!options.track) return sent;
-      return { ...sent, handle: toHandle(message.queue, message.idempotencyKey ?? "") };
+      const built = job.validMessage(args, given, this.#log);
+      const message = built instanceof Promise ? await built : built;
+      return await (options.track
+        ? this.#sender.sendTracked(message, options.signal)
+        : this.#sender.send(message, options.signal));
     });
   }
 
@@ -106,7 +113,7 @@ export class Jobs {
     return this.#sending(() => {
       // The relay of an outbox may not have the definition.
       if (UNIQUE_HEADER in message.headers) uniqueQueues.add(message.queue);
-      return this.#send(message, signal);
+      return this.#sender.send(message, signal);
     });
   }
 
@@ -120,20 +127,22 @@ export class Jobs {
     return this.#sending(async () => {
       this.#unknownOptions.check("sendBatch", options, BATCH_OPTIONS);
       const tenant = tenantOf(options.tenant);
-      const build = (args: Input) => {
+      const build = async (args: Input) => {
         const idempotencyKey = options.idempotencyKey?.(args);
-        return job.message(args, { ...options, tenant, idempotencyKey });
+        return job.validMessage(args, { ...options, tenant, idempotencyKey }, this.#log);
       };
-      const messages = Array.from(items, build);
-      for (const message of messages) await validate(job, message);
+      const messages = await Promise.all(Array.from(items, build));
       const last = options.final;
-      const final = last && (await validate(last.job, last.job.message(last.args, { tenant })));
-      const send = (message: model.JobMessage) => this.#send(message);
-      await this.#backend.sendBatch({ queue: job.queue, name, tenant, messages, final, send });
+      const final = await last?.job.validMessage(last.args, { tenant }, this.#log);
+      const contents = { queue: job.queue, name, tenant, messages, final };
+      await this.#backend.sendBatch(new Batch(contents, this.#sender));
     });
   }
 
-  /** Creates or changes the schedule `name`. An application can call this at every start. */
+  /**
+   * Creates or changes the schedule `name`. An application can call this at every start. A queue's
+   * schedules share their names, and the call fails if another tenant has this one.
+   */
   schedule<Input>(
     job: JobDefinition<Input, unknown>,
     name: string,
@@ -141,8 +150,9 @@ export class Jobs {
     { tenant, priority, ttlMs, cost, headers, ...times }: model.ScheduleOptions,
   ): Promise<void> {
     return this.#sending(async () => {
-      const message = job.message(args, { tenant, priority, ttlMs, cost, headers });
-      await this.#backend.schedule(name, await validate(job, message), times);
+      const options = { tenant, priority, ttlMs, cost, headers };
+      const message = await job.validMessage(args, options, this.#log);
+      await this.#schedules.set({ name, message, times, jobNames: job.names });
     });
   }
 
@@ -152,8 +162,8 @@ export class Jobs {
   }
 
   /** Removes a tracked job, and returns `false` if it is gone. A running job needs `force`. */
-  async cancel(handle: string, { force = false }: { force?: boolean } = {}): Promise<boolean> {
-    return this.#backend.lookup.cancel(parseHandle(handle), force);
+  async cancel(handle: string, options: model.CancelJobOptions = {}): Promise<boolean> {
+    return this.#backend.lookup.cancel(parseHandle(handle), options);
   }
 
   /** Returns the waiting or the failed jobs of a definition, of all tenants. */
@@ -227,17 +237,4 @@ export class Jobs {
       if (--this.#sends === 0) this.#sendEnded.notify();
     }
   }
-
-  #send(message: model.JobMessage, signal?: AbortSignal, depth = 0): Promise<Sent> {
-    const middleware = this.#middleware[depth];
-    if (!middleware) return this.#backend.send(message, signal);
-    const next = (it: model.JobMessage) => this.#send(it, signal, depth + 1);
-    return middleware.send ? middleware.send(message, next) : next(message);
-  }
-}
-
-/** Decodes a message as its worker will, so that the sender learns of invalid arguments. */
-async function validate(job: JobDefinition<never, unknown>, message: model.JobMessage) {
-  if (job.options.schema) await job.decode(JSON.parse(message.payload));
-  return message;
 }

@@ -6,7 +6,7 @@ import type { LookupOptions, MessageInfo } from "../management/model.js";
 import type { StoredJob } from "./backend.js";
 import type { Endpoint } from "./endpoint.js";
 import type { Reference } from "./keys.js";
-import type { JobStatus } from "./model.js";
+import type { CancelJobOptions, JobStatus } from "./model.js";
 import type { Queues } from "./queues.js";
 
 const PAGE_SIZE = 100;
@@ -66,11 +66,11 @@ export class Lookup {
     return { state: stateOf(info, job.queue), id: info.id, ...(error && { error }) };
   }
 
-  async cancel(job: Reference, force: boolean): Promise<boolean> {
+  async cancel(job: Reference, { force, forgetKey }: CancelJobOptions): Promise<boolean> {
     const info = await this.#find(job, (by) =>
-      this.#management.cancel(job.queue, job.idempotencyKey, { ...by, force }),
+      this.#management.cancel(job.queue, job.idempotencyKey, { ...by, force, forgetKey }),
     );
-    return info !== undefined;
+    return info !== undefined && !info.hadLeft;
   }
 
   async *list(queue: string, name: string, state: "waiting" | "failed"): AsyncIterable<StoredJob> {

@@ -20,7 +20,11 @@ export interface JobOptions<Input, Args = Input> {
   backoff?: { initialMs: number; maxMs: number };
   /** Workers also run the jobs that were sent under these names. */
   formerNames?: readonly string[];
-  /** A tenant's jobs with the same key run one at a time, and only the latest one runs next. */
+  /**
+   * A tenant's jobs with the same key run one at a time, and only the latest one runs next. The
+   * callback gets the validated arguments, except those whose type the schema changes. With an
+   * asynchronous schema, it gets the input.
+   */
   unique?: (args: Input) => Key;
 }
 
@@ -132,7 +136,7 @@ export interface JobHandler {
 
 /** Wraps each send and each run. A method must pass on the result or the error of `next`. */
 export interface Middleware {
-  /** `next` takes the message, or a copy with further headers. */
+  /** `next` takes the message, or a copy with further headers or another tenant. */
   send?(message: JobMessage, next: (message: JobMessage) => Promise<Sent>): Promise<Sent>;
   /** `next` decodes the arguments and runs the handler. */
   run?(job: Job, next: () => Promise<void>): Promise<void>;
@@ -145,6 +149,14 @@ export interface JobStatus {
   id?: string;
   /** The error of the latest failed attempt, while the queue's history has it. */
   error?: string;
+}
+
+/** The options of `Jobs.cancel`. */
+export interface CancelJobOptions {
+  /** Also cancels a running job. */
+  force?: boolean;
+  /** Frees the job's idempotency key, so that a send with that key is no longer a duplicate. */
+  forgetKey?: boolean;
 }
 
 /** The options of `Jobs.list`. */

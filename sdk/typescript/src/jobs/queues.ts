@@ -25,13 +25,17 @@ const UNIQUE = {
   "missing-ordering-key": "unordered",
   debounce: 0,
 };
+const UNIQUE_ADVICE =
+  `ordering-key: ["header:${UNIQUE_HEADER}"], missing-ordering-key: unordered and debounce: 0, ` +
+  "which take effect only once the queue and its dead-letter queue are empty, " +
+  "or give the job a new queue";
 /** The option that depends on each field of the route, and the queue's setting for it. */
 const FEATURES = {
   priority_header: ["priority", `priority-header, such as ${PRIORITY_HEADER}`],
   ttl_header: ["ttlMs", `ttl-header, such as ${TTL_HEADER}`],
   cost_header: ["cost", `cost-header, such as ${COST_HEADER}`],
   batch_header: ["a batch", "batch-header, such as tanda-batch"],
-  unique_header: ["unique", `ordering-key, such as header:${UNIQUE_HEADER}, and debounce`],
+  unique_header: ["unique", UNIQUE_ADVICE],
   has_idempotency_keys: ["idempotencyKey or track", "dedup-key to the idempotency key"],
 } as const;
 const DEFAULT_HEADERS = [

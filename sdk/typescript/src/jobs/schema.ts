@@ -1,7 +1,7 @@
 /** A validator that implements Standard Schema 1, as those of Zod, Valibot and ArkType do. */
 export interface StandardSchema<Input, Output = Input> {
   readonly "~standard": {
-    readonly validate: (value: unknown) => Result<Output> | Promise<Result<Output>>;
+    readonly validate: (value: unknown) => Validation<Output>;
     readonly types?: { readonly input: Input; readonly output: Output } | undefined;
   };
 }
@@ -9,9 +9,16 @@ export interface StandardSchema<Input, Output = Input> {
 type Result<Output> =
   { readonly value: Output; readonly issues?: undefined } | { readonly issues: readonly Issue[] };
 
+/** What a validator returns. */
+export type Validation<Output> = Result<Output> | Promise<Result<Output>>;
+
 interface Issue {
   readonly message: string;
   readonly path?: readonly (PropertyKey | { readonly key: PropertyKey })[] | undefined;
+}
+
+export function isPending<T>(validation: Validation<T>): validation is Promise<Result<T>> {
+  return "then" in validation;
 }
 
 export function describeIssues(issues: readonly Issue[]): string {

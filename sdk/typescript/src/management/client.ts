@@ -1,5 +1,5 @@
 import { backoff, sleep } from "../core/async.js";
-import { withContext, withUnknownOutcome } from "../core/errors.js";
+import { withUnknownOutcome } from "../core/errors.js";
 import { Log } from "../core/log.js";
 import type { Abortable } from "../core/options.js";
 import { type Known, UnknownOptions } from "../core/unknown-options.js";
@@ -21,7 +21,7 @@ import {
   toScheduleRequest,
 } from "./fields.js";
 import { Http, queuePath, segment, stringify } from "./http.js";
-import { countStored, requireComplete, toJobs } from "./job-batches.js";
+import { closeIfComplete, countStored, toJobs } from "./job-batches.js";
 import type * as model from "./model.js";
 import { compare, DEFAULTS, type Setting } from "./settings.js";
 
@@ -271,12 +271,8 @@ export class Management {
     const header = await this.#batchHeader(queue, signal);
     const jobs = toJobs(given, { queue, name, fairnessKey, header });
     const stored = countStored(await producer.sendBatch(jobs, { signal }));
-    try {
-      if (stored > 0) requireComplete(await this.jobBatch(queue, name, options), stored);
-      return toJobBatch(await this.#http.request("POST", path, signal, body));
-    } catch (error) {
-      throw withContext(error, "the jobs were stored, but closing their batch failed");
-    }
+    const close = async () => toJobBatch(await this.#http.request("POST", path, signal, body));
+    return closeIfComplete(stored, () => this.jobBatch(queue, name, options), close);
   }
 
   /** Lets a batch finish once it has no pending job. */

@@ -4,6 +4,7 @@ import { withContext } from "../core/errors.js";
 import { toKey } from "../fila/message.js";
 import type { Key, MessageInput, Sent } from "../fila/model.js";
 import { ManagementError } from "./errors.js";
+import type { JobBatch } from "./model.js";
 
 interface Target {
   queue: string;
@@ -39,7 +40,21 @@ export function countStored(results: PromiseSettledResult<Sent>[]): number {
   }).length;
 }
 
-export function requireComplete({ total }: { total: number }, stored: number): void {
+/** Closes a batch, unless it lacks some of the `stored` jobs. */
+export async function closeIfComplete(
+  stored: number,
+  read: () => Promise<JobBatch>,
+  close: () => Promise<JobBatch>,
+): Promise<JobBatch> {
+  try {
+    if (stored > 0) requireComplete(await read(), stored);
+    return await close();
+  } catch (error) {
+    throw withContext(error, "the jobs were stored, but closing their batch failed");
+  }
+}
+
+function requireComplete({ total }: { total: number }, stored: number): void {
   if (total >= stored) return;
   const problem = `the batch has only ${total} of ${stored} new jobs`;
   const advice = "if it was cancelled during this call, cancel it again";

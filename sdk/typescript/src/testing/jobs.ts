@@ -7,6 +7,8 @@ import type { JobHandler, JobsOptions } from "../jobs/model.js";
 import { TestDelivery } from "./delivery.js";
 import { Memory, type SentJob } from "./memory.js";
 
+const FOLLOW_UP_RUNS_MAX = 10_000;
+
 /**
  * A `Jobs` that records its sends, and runs them only in `drain`. It drops duplicates, but
  * simulates no delays, retries, fairness or `unique`. Calls of `client` and `management` fail.
@@ -30,18 +32,28 @@ export class TestJobs extends Jobs {
   /**
    * Runs each waiting job once, and then the jobs that those send, through the middleware. If a
    * handler throws, its job fails and `drain` throws that error. A postponed job waits for the next
-   * call. Without `handlers`, the call uses those that were passed to `start`.
+   * call. Without `handlers`, the call uses those that were passed to `start`. The call throws
+   * once it has run 10,000 jobs that were sent during it.
    */
   async drain(handlers?: readonly JobHandler[]): Promise<void> {
     const dispatchers = handlers ? this.dispatchers(handlers) : [...this.#memory.dispatchers];
+    const earlier = this.sent.length;
+    let followUpRuns = 0;
     // The iteration also visits the jobs that the handlers add.
-    for (const job of this.sent) {
+    for (const [index, job] of this.sent.entries()) {
       if (job.state !== "waiting") continue;
       const dispatcher = dispatchers.find(
         (it) => it.queue === job.message.queue && it.has(job.name),
       );
       if (!dispatcher) {
         throw new TandaError(`the job "${job.name}" has no handler; pass one to drain`);
+      }
+      if (index >= earlier && ++followUpRuns > FOLLOW_UP_RUNS_MAX) {
+        const runs = FOLLOW_UP_RUNS_MAX.toLocaleString("en");
+        throw new TandaError(
+          `drain has run ${runs} jobs that other jobs sent, and "${job.name}" is next; ` +
+            "drain ignores delays, so let a job that sends itself stop in this test",
+        );
       }
       await run(job, dispatcher);
     }

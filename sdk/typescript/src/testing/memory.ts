@@ -4,7 +4,8 @@ import { TandaError } from "../core/errors.js";
 import { JOB_HEADER } from "../fila/message.js";
 import type { Sent } from "../fila/model.js";
 import type { Runnable } from "../fila/run.js";
-import type { Backend, Batch } from "../jobs/backend.js";
+import type { Backend, ScheduledJob } from "../jobs/backend.js";
+import type { Batch } from "../jobs/batch.js";
 import type { Dispatcher } from "../jobs/dispatcher.js";
 import type { JobMessage, JobStatus } from "../jobs/model.js";
 import { Management } from "../management/client.js";
@@ -26,6 +27,8 @@ export class Memory implements Backend {
   readonly sent: SentJob[] = [];
   readonly schedules = new Map<string, ScheduleSpec & { job: JobMessage }>();
   readonly dispatchers = new Set<Dispatcher>();
+  /** The jobs whose idempotency keys are free again. */
+  readonly #forgotten = new WeakSet<SentJob>();
 
   readonly lookup: Backend["lookup"] = {
     status: async (reference) => {
@@ -33,11 +36,12 @@ export class Memory implements Backend {
       if (!job) return { state: "unknown" };
       return { state: job.state, id: job.id, ...(job.error && { error: job.error }) };
     },
-    cancel: async (reference, force) => {
+    cancel: async (reference, { force, forgetKey }) => {
       const job = this.#find(reference);
       if (job?.state === "running" && !force) {
         throw new ManagementError(409, "message_leased", "the job is running; pass force");
       }
+      if (job && forgetKey) this.#forgotten.add(job);
       if (job?.state !== "waiting" && job?.state !== "running") return false;
       job.state = "cancelled";
       return true;
@@ -58,9 +62,15 @@ export class Memory implements Backend {
     return { id, duplicate: false };
   }
 
-  async sendBatch({ messages, final, send }: Batch): Promise<void> {
-    for (const message of messages) await send(message);
+  async sendBatch(batch: Batch): Promise<void> {
+    for (const message of batch.messages) await batch.send(message);
+    const { final } = batch;
     if (final) await this.send(final);
+  }
+
+  async scheduledJob(queue: string, name: string): Promise<ScheduledJob | undefined> {
+    const job = this.schedules.get(name)?.job;
+    return job?.queue === queue ? job : undefined;
   }
 
   async schedule(name: string, job: JobMessage, times: ScheduleSpec): Promise<void> {
@@ -81,7 +91,10 @@ export class Memory implements Backend {
 
   #find({ queue, idempotencyKey }: Partial<JobMessage>): SentJob | undefined {
     return this.sent.find(
-      ({ message }) => message.queue === queue && message.idempotencyKey === idempotencyKey,
+      (job) =>
+        job.message.queue === queue &&
+        job.message.idempotencyKey === idempotencyKey &&
+        !this.#forgotten.has(job),
     );
   }
 

@@ -1,0 +1,56 @@
+import type { Sent } from "../fila/model.js";
+import type { JobMessage } from "./model.js";
+import { describeTenant, Scope, tenantIn } from "./scope.js";
+import type { Sender } from "./sender.js";
+
+interface Contents {
+  queue: string;
+  name: string;
+  /** The tenant before the middleware has run. */
+  tenant: string;
+  messages: JobMessage[];
+  final: JobMessage | undefined;
+}
+
+/** The jobs of one `sendBatch`. The first job that leaves the middleware decides the tenant. */
+export class Batch {
+  readonly queue: string;
+  readonly name: string;
+  readonly messages: JobMessage[];
+  tenant: string;
+
+  readonly #final: JobMessage | undefined;
+  readonly #sender: Sender;
+  #hasJob = false;
+
+  constructor({ queue, name, tenant, messages, final }: Contents, sender: Sender) {
+    this.queue = queue;
+    this.name = name;
+    this.tenant = tenant;
+    this.messages = messages;
+    this.#final = final;
+    this.#sender = sender;
+  }
+
+  /** The final job, for the current tenant. */
+  get final(): JobMessage | undefined {
+    const final = this.#final;
+    return final && new Scope(final).apply({ ...final, fairnessKey: this.tenant || undefined });
+  }
+
+  /** Sends one job through the middleware. */
+  send(message: JobMessage): Promise<Sent> {
+    // Waiting for all jobs before the first send would block a middleware that limits concurrency.
+    return this.#sender.send(message, undefined, (it) => this.#admit(tenantIn(it)));
+  }
+
+  #admit(tenant: string): void {
+    if (this.#hasJob && tenant !== this.tenant) {
+      const tenants = `${describeTenant(this.tenant)} and of ${describeTenant(tenant)}`;
+      const advice = "let the middleware set one tenant, or send a batch for each";
+      throw new TypeError(`the batch "${this.name}" has jobs of ${tenants}; ${advice}`);
+    }
+    this.#hasJob = true;
+    this.tenant = tenant;
+  }
+}
