@@ -13,7 +13,7 @@ function renamed(value, rename) {
   ]);
 }
 
-const input = (value) => renamed(value, camel);
+export const input = (value) => renamed(value, camel);
 const output = (value) => renamed(value, (key) => snake(key).replace(/_at$/, "_at_ms"));
 
 export const message = ({ payload, json, headers, ...rest }) => ({

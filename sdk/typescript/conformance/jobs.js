@@ -2,6 +2,7 @@
 
 import { defineJob, Jobs, PermanentError } from "tanda-client";
 import { camel, mapEntries, toBase64 } from "./driver.js";
+import { input } from "./fila.js";
 
 /** `{ text: string, count?: integer }` as a Standard Schema. */
 const schema = {
@@ -12,6 +13,15 @@ const schema = {
         : { issues: [{ message: "text must be a string, and count an integer" }] },
   },
 };
+
+/** Only `time` needs a conversion, because the other arguments of a typed job are JSON values. */
+const typedSchema = {
+  "~standard": { validate: (args) => ({ value: { ...args, time: new Date(args.time) } }) },
+};
+
+const toNative = (job, args) =>
+  job.options.schema === typedSchema ? { ...args, time: new Date(args.time) } : args;
+const fromNative = (args) => (args?.time ? { ...args, time: args.time.getTime() } : args);
 
 const camelKeys = (fields) => mapEntries(fields, (name, it) => [camel(name), it ?? undefined]);
 
@@ -27,16 +37,23 @@ const appending = (letter) => ({
   },
 });
 
+const settingTenant = (fairnessKey) => ({
+  send: (message, next) => next({ ...message, fairnessKey }),
+});
+
 /** Each command gets the runner's handle, the definition that `name` selects, and the rest. */
 const commands = (driver) => ({
-  define: ({ definitions }, _, { backoff, unique, ...options }, name) => {
+  define: ({ definitions }, _, { backoff, unique, typed, ...options }, name) => {
     options.backoff = backoff && camelKeys(backoff);
     options.unique = unique ? ({ text }) => text : undefined;
-    definitions.set(name, defineJob(name, { ...options, schema }));
+    definitions.set(name, defineJob(name, { ...options, schema: typed ? typedSchema : schema }));
   },
-  send: ({ jobs }, job, { args, ...options }) => jobs.send(job, args, options),
+  send: ({ jobs }, job, { args, ...options }) => jobs.send(job, toNative(job, args), options),
   message: (_, job, { args, ...options }) => {
-    const { queue, payload, headers, fairnessKey, idempotencyKey } = job.message(args, options);
+    const { queue, payload, headers, fairnessKey, idempotencyKey } = job.message(
+      toNative(job, args),
+      options,
+    );
     const keys = { fairness_key: fairnessKey, idempotency_key: idempotencyKey };
     return { queue, payload: toBase64(Buffer.from(payload)), headers, ...keys };
   },
@@ -48,14 +65,18 @@ const commands = (driver) => ({
   schedule: ({ jobs }, job, { schedule, args, ...options }) =>
     jobs.schedule(job, schedule, args, options),
   status: async ({ jobs }, _, { handle }) => ({ state: (await jobs.status(handle)).state }),
-  cancel: async ({ jobs }, _, { handle, force }) => ({
-    cancelled: await jobs.cancel(handle, { force }),
+  cancel: async ({ jobs }, _, { handle, force, forgetKey }) => ({
+    cancelled: await jobs.cancel(handle, { force, forgetKey }),
   }),
   list: async ({ jobs }, job, { state }) => ({ jobs: await jobs.list(job, state) }),
-  start: (opened, _, { worker, names, concurrency, timeoutMs }) => {
+  start: (opened, _, { worker, names, concurrency, timeoutMs, throttles }) => {
     const run = handler(driver, opened, worker);
     const handlers = names.map((name) => opened.definitions.get(name).handle(run));
-    const started = opened.jobs.start(handlers, { concurrency, timeoutMs });
+    const started = opened.jobs.start(handlers, {
+      concurrency,
+      timeoutMs,
+      throttles: input(throttles),
+    });
     driver.handles.set(worker, started);
     started.done.catch(({ message }) => driver.emit({ event: "failed", worker, message }));
   },
@@ -69,7 +90,7 @@ const handler =
   async (args, { name, tenant, attempt, isLastAttempt, context, signal }) => {
     const { error, permanent, child } = await new Promise((resolve) => {
       signal.addEventListener("abort", () => resolve({}));
-      const fields = { name, args, tenant, attempt, is_last: isLastAttempt };
+      const fields = { name, args: fromNative(args), tenant, attempt, is_last: isLastAttempt };
       const run = driver.register(resolve);
       driver.emit({ event: "run", worker, run, ...fields, middleware: context.seen });
     });
@@ -78,11 +99,14 @@ const handler =
   };
 
 export const jobs = (readTls) => (driver) => ({
-  "jobs.open": ({ jobs: handle, tls, middleware, ...options }) => {
+  "jobs.open": ({ jobs: handle, tls, middleware, middleware_tenant: tenant, ...options }) => {
     const jobs = new Jobs({
       ...camelKeys(options),
       tls: tls ? readTls(tls) : undefined,
-      middleware: middleware ? [appending("a"), appending("b")] : [],
+      middleware: [
+        ...(middleware ? [appending("a"), appending("b")] : []),
+        ...(tenant == null ? [] : [settingTenant(tenant)]),
+      ],
     });
     driver.handles.set(handle, { jobs, definitions: new Map() });
     driver.clients.add(jobs);
