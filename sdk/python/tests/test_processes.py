@@ -122,6 +122,12 @@ def test_a_handler_uses_a_process_pool_that_sends() -> None:
     assert [it.subject[:18] for it in peer.of(Op.ACK, Op.NACK)] == [b"tanda:reject:child"] * 4
 
 
+def test_two_clients_connect_at_once_under_gevent() -> None:
+    with queue_peer() as peer:
+        run("two_clients", peer.address, "gevent")
+    assert len(peer.of(Op.ENQUEUE)) == 2
+
+
 @pytest.mark.parametrize(
     ("worker_class", "patch_first"), [("sync", ""), ("gevent", ""), ("gevent", "yes")]
 )

@@ -41,19 +41,29 @@ class _LoopState:
     def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
         self._loop = loop
         self._running: asyncio.AbstractEventLoop | None = None
+        self._task: object = None
         self._hooks: tuple[Any, Any] = None, None
         watch_forks(self)
 
     def swap(self) -> None:
-        running, hooks = self._running, self._hooks
+        running, task, hooks = self._running, self._task, self._hooks
         self._running, self._hooks = asyncio._get_running_loop(), sys.get_asyncgen_hooks()
+        self._task = _swap_task(self._running, None)
         asyncio._set_running_loop(running)
+        _swap_task(running, task)
         sys.set_asyncgen_hooks(*hooks)
 
     def _on_fork(self) -> None:
         # Unlike a thread, a greenlet survives a fork. Nothing resumes it after this switch.
         if not self._loop.is_closed():
             self._loop.call_soon_threadsafe(lambda: sys.modules["gevent"].get_hub().switch())
+
+
+def _swap_task(loop: asyncio.AbstractEventLoop | None, task: object) -> object:
+    """Python 3.14 stores the current task for each system thread, and no longer for each loop."""
+    if sys.version_info < (3, 14) or loop is None:
+        return None
+    return vars(asyncio.tasks)["_swap_current_task"](loop, task)
 
 
 class _Switches:

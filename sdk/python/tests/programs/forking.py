@@ -162,4 +162,18 @@ def pool() -> None:
             done.acquire()
 
 
+def two_clients() -> None:
+    """A name's look-up suspends one client's task while the other client runs."""
+
+    def send() -> None:
+        with fila.Client(ADDRESS.replace("127.0.0.1", "localhost")) as client:
+            client.producer.send(message("parent"))
+
+    threads = [threading.Thread(target=send) for _ in range(2)]
+    for thread in threads:
+        thread.start()
+    for thread in threads:
+        thread.join()
+
+
 globals()[sys.argv[1]]()
