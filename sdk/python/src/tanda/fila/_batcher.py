@@ -16,6 +16,7 @@ from .._supervisor import cancel_all
 from .._window import Window
 from . import _wire as wire
 from ._lease import Lease, lease_lost
+from ._message import payload_size
 from ._router import Retry, Router
 from ._session import FilaSession, Reply, read_reply
 from ._wire import Op, Reader
@@ -216,10 +217,20 @@ class Batcher(Generic[T]):
             return
         for call, (code, value) in zip(batch, results, strict=True):
             if code:
-                self._fail(call, wire.server_error(code, f"{self._op.name} on {call.queue!r}"))
+                self._fail(call, self._refusal(call, code))
             else:
                 self.window.release(len(call.data))
                 resolve(call.future, value)
+
+    def _refusal(self, call: _Call[T], code: int) -> TandaError:
+        text = f"{self._op.name} on {call.queue!r}"
+        # The broker also uses this code for an invalid header, and gives no reason.
+        if self._op == Op.ENQUEUE and code == wire.ErrorCode.INVALID_FRAME:
+            text += (
+                f": the payload has {payload_size(call.data)} bytes; check that it is within the "
+                "broker's limits.max_message, and that the headers are valid"
+            )
+        return wire.server_error(code, text)
 
     def _decode(self, reply: Reader, count: int) -> list[tuple[int, T]]:
         try:

@@ -103,6 +103,14 @@ def encode_message(
     )
 
 
+def payload_size(encoded: bytes) -> int:
+    """Return the bytes of the payload in a result of `encode_message`."""
+    reader = wire.Reader(encoded)
+    reader.string()
+    reader.string_map()
+    return reader.u32()
+
+
 def _delay(value: Duration | datetime) -> float:
     if isinstance(value, datetime):
         if value.utcoffset() is None:
@@ -120,12 +128,16 @@ def _check_types(message: Message) -> None:
         raise invalid("queue", message.queue, "use a string")
     if message.weight is not None and not isinstance(message.weight, int):
         raise invalid("weight", message.weight, "use an integer")
-    if headers := message.headers:
-        # These errors name only types, because a header's value may be a secret.
-        if not hasattr(headers, "items"):
-            kind = type(headers).__name__
-            raise InvalidArgumentError(f"headers has the type {kind}; use a mapping of strings")
-        for name, value in headers.items():
-            if not isinstance(name, str) or not isinstance(value, str):
-                problem = f"the header {name!r} has the type {type(value).__name__}"
-                raise InvalidArgumentError(f"{problem}; use strings as names and values")
+    if message.headers:
+        check_headers(message.headers)
+
+
+def check_headers(headers: Mapping[str, str]) -> None:
+    # These errors name only types, because a header's value may be a secret.
+    if not hasattr(headers, "items"):
+        kind = type(headers).__name__
+        raise InvalidArgumentError(f"headers has the type {kind}; use a mapping of strings")
+    for name, value in headers.items():
+        if not isinstance(name, str) or not isinstance(value, str):
+            problem = f"the header {name!r} has the type {type(value).__name__}"
+            raise InvalidArgumentError(f"{problem}; use strings as names and values")

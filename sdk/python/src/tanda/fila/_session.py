@@ -54,7 +54,8 @@ class FilaSession(Session[Reply]):
 
     async def handshake(self, api_key: str | None) -> None:
         if upgrade := self._settings.upgrade:
-            self._upgrading = UpgradeExchange(upgrade, self.link.address)
+            secure = self._settings.tls is not None
+            self._upgrading = UpgradeExchange(upgrade, self.link.address, secure=secure)
             self.link.write(self._upgrading.request(api_key))
             await self._upgraded.wait()
             api_key = None  # The connection keeps the login of the request.

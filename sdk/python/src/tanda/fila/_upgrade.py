@@ -16,8 +16,10 @@ _NEED_ADDRESS = "upgrades_disabled", "protocol_disabled", "tls_required"
 class UpgradeExchange:
     """One request and its response."""
 
-    def __init__(self, upgrade: Upgrade, address: str) -> None:
+    def __init__(self, upgrade: Upgrade, address: str, *, secure: bool) -> None:
         self._upgrade = upgrade
+        # A proxy's virtual host may not match a name with the default port.
+        self._host = address.removesuffix(":443" if secure else ":80")
         self._address = address
         self._input = b""
 
@@ -25,7 +27,7 @@ class UpgradeExchange:
         """`key` is an API key or a token."""
         lines = [
             f"GET {self._upgrade.path} HTTP/1.1",
-            f"Host: {self._address}",
+            f"Host: {self._host}",
             "Connection: upgrade",
             "Upgrade: fila",
         ]
