@@ -23,6 +23,7 @@ from ._consumer import AsyncConsumer
 from ._delivery import AsyncDelivery, Envelope
 from ._handler import check_handler, run_blocking
 from ._message import Message
+from ._plan import Planner
 from ._producer import Receipt
 from ._records import Throttle
 from ._subscription import AsyncSubscription
@@ -249,6 +250,7 @@ class Consumer:
         grace: Duration = 30,
         timeout: Duration | None = None,
         renew_interval: Duration = 5,
+        _planner: Planner | None = None,
     ) -> Worker:
         """Start a worker that runs `handler` on `concurrency` threads.
 
@@ -290,6 +292,7 @@ class Consumer:
                     grace=grace,
                     timeout=timeout,
                     renew_interval=renew_interval,
+                    _planner=_planner,
                 )
             except BaseException:
                 threads.stop()

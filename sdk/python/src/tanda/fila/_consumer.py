@@ -10,6 +10,7 @@ from ._delivery import AsyncDelivery, Leases
 from ._handler import check_handler
 from ._job import JobContext
 from ._pacer import Pacer
+from ._plan import Planner
 from ._records import Throttle
 from ._router import Router
 from ._subscription import AsyncSubscription
@@ -53,6 +54,7 @@ class AsyncConsumer:
         grace: Duration = 30,
         timeout: Duration | None = None,
         renew_interval: Duration = 5,
+        _planner: Planner | None = None,
     ) -> AsyncWorker:
         """Start a worker that runs `handler` for at most `concurrency` messages at a time.
 
@@ -79,7 +81,7 @@ class AsyncConsumer:
         slots = asyncio.Semaphore(concurrency)
         context = JobContext(handler, slots, self._pacer, timeout, renew_interval, self._tracing)
         subscription = await self.subscribe(queue, prefetch=concurrency, throttles=throttles)
-        worker = AsyncWorker(subscription, context, concurrency, grace)
+        worker = AsyncWorker(subscription, context, concurrency, grace, _planner)
         self._workers.add(worker)
         worker._task.add_done_callback(lambda _: self._workers.discard(worker))
         return worker

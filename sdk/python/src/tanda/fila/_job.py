@@ -12,8 +12,11 @@ from .._errors import TandaError
 from .._future import resolve
 from .._log import Log
 from ._delivery import AsyncDelivery, CancelCause
+from ._frames import clear_frames
 from ._handler import run_async
 from ._pacer import Pacer
+from ._plan import Plan
+from ._subscription import AsyncSubscription
 
 if TYPE_CHECKING:
     from ._tracing import Tracing
@@ -48,8 +51,18 @@ class Owner(Protocol):
 class Job:
     """Most handlers succeed before `due`. Their jobs need no timer and no second task."""
 
-    def __init__(self, context: JobContext, delivery: AsyncDelivery, owner: Owner) -> None:
+    def __init__(
+        self,
+        context: JobContext,
+        delivery: AsyncDelivery,
+        source: AsyncSubscription,
+        plan: Plan,
+        owner: Owner,
+    ) -> None:
         self.delivery = delivery
+        self.source = source
+        self._name = plan.name
+        delivery._retries = plan.retries
         self._context = context
         self._owner = owner
         self._loop = asyncio.get_running_loop()
@@ -65,6 +78,13 @@ class Job:
         """The loop's time at which the owner must call `supervise`."""
         self.handler = self._loop.create_task(self._handle(), name="tanda-handler")
         self.handler.add_done_callback(self._on_handled)
+
+    def __str__(self) -> str:
+        return f"the job {self._name!r} {self.delivery}" if self._name else str(self.delivery)
+
+    @property
+    def has_started(self) -> bool:
+        return self._started_at is not None
 
     def supervise(self) -> asyncio.Future[None]:
         """Start the renewals and the time limit, if the job still needs them.
@@ -91,6 +111,7 @@ class Job:
             self._on_lost(error)
         if not self.handler.done():
             await asyncio.wait([self.handler])
+        self.handler.add_done_callback(self._free_error)  # It runs after `_on_handled`.
 
     async def _handle(self) -> bool:
         """Return whether the handler has run."""
@@ -130,7 +151,7 @@ class Job:
             self._owner._on_finished(self)
 
     def _on_lost(self, error: BaseException) -> None:
-        self._context.log.warning("the broker may deliver %s again: %s", self.delivery, error)
+        self._context.log.warning("the broker may deliver %s again: %s", self, error)
         self.cancel("lease_lost")
 
     def _start_time_limit(self) -> None:
@@ -155,15 +176,21 @@ class Job:
             self._owner._on_hung(self)
 
     def _on_handled(self, handler: asyncio.Task[bool]) -> None:
-        self._error = asyncio.CancelledError() if handler.cancelled() else handler.exception()
+        try:
+            self._error = handler.exception()
+        except asyncio.CancelledError as error:
+            self._error = error
         resolve(self._decided, None)
         self._owner._on_handled(self)
         self.supervise()
 
+    def _free_error(self, _: object) -> None:
+        """The middleware and the log have reported the error by now."""
+        if self._error is not None:
+            clear_frames(self._error)
+
     def _renewal_delay(self) -> float:
-        # Renewing after a third of the lease leaves time for a reconnect.
-        lease = self.delivery._lease
-        delay = lease.deadline - monotonic() - lease.duration * 2 / 3
+        delay = self.delivery._lease.renewal_due - monotonic()
         return min(max(delay, _SHORTEST_RENEWAL_INTERVAL), self._context.renew_interval)
 
     async def _renew(self) -> None:
@@ -211,9 +238,10 @@ class Job:
         if cause == "timeout":
             error = TimeoutError(f"the handler exceeded its time limit of {context.timeout} s")
         if cause == "shutdown":
-            context.log.warning("the shutdown cancelled the handler of %s", delivery)
+            if self.has_started:
+                context.log.warning("the shutdown cancelled the handler of %s", self)
         elif error is not None:
-            context.log.error("the handler failed on %s", delivery, cause=error)
+            context.log.error("the handler failed on %s", self, cause=error)
         if delivery._settled:
             return
         if cause == "shutdown" or (

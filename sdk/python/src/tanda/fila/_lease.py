@@ -30,6 +30,11 @@ class Lease:
     def held(self) -> bool:
         return not self.ended and monotonic() < self.deadline
 
+    @property
+    def renewal_due(self) -> float:
+        """Renewing after a third of the lease leaves time for a reconnect."""
+        return self.deadline - self.duration * 2 / 3
+
     def on_extended(self, start: float, seconds: float, expires_ms: int) -> None:
         # The broker applied the extension between `start` and now, whatever its clock says.
         reported = self._offset + expires_ms / 1000

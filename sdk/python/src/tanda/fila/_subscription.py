@@ -46,6 +46,7 @@ class AsyncSubscription(Inbox[AsyncDelivery]):
         self._taken: set[AsyncDelivery] = set()
         self._handling: set[AsyncDelivery] = set()
         """The deliveries of a worker's unfinished handlers."""
+        self._handled = asyncio.Event()
         self._late: list[AsyncDelivery] = []
         self._grant_scheduled = False
         self._changed = asyncio.Event()
@@ -187,8 +188,15 @@ class AsyncSubscription(Inbox[AsyncDelivery]):
 
     def _on_handled(self, delivery: AsyncDelivery) -> None:
         self._handling.discard(delivery)
+        self._handled.set()
         if delivery not in self._taken:
             self._on_room()
+
+    async def _wait_for_handlers(self) -> None:
+        """Limit the excess from reconnects, each of which needs some credit."""
+        while len(self._handling) >= 2 * self._prefetch:
+            self._handled.clear()
+            await self._handled.wait()
 
     def _on_deliveries(self, body: Reader) -> None:
         count = body.u32()

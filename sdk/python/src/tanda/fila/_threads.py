@@ -10,6 +10,7 @@ from contextvars import copy_context
 
 from .._future import resolve
 from .._portal import Portal
+from ._frames import clear_frames
 
 _JOIN_INTERVAL = 0.1
 
@@ -95,6 +96,8 @@ class HandlerThreads:
         self._report_scheduled = False
         while self._ended:
             call, error = self._ended.popleft()
+            if error is not None and call.error.cancelled():
+                clear_frames(error)
             resolve(call.error, error)
             resolve(call.released, None)
 

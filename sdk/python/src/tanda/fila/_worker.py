@@ -3,6 +3,7 @@
 import asyncio
 from collections.abc import Callable
 from math import inf
+from time import monotonic
 
 from .._arguments import Duration, to_seconds
 from .._errors import TandaError
@@ -10,9 +11,11 @@ from .._fork import inherited_error
 from .._supervisor import cancel_all
 from ._delivery import AsyncDelivery
 from ._job import HUNG_AFTER, Job, JobContext
+from ._plan import DEFAULT_PLAN, Plan, Planner
 from ._subscription import AsyncSubscription
 
 _SHORTEST_SETTLE_TIMEOUT = 1
+_PLAN_INTERVAL = 0.01
 
 
 class AsyncWorker:
@@ -24,11 +27,14 @@ class AsyncWorker:
         context: JobContext,
         concurrency: int,
         grace: float,
+        planner: Planner | None,
     ) -> None:
         self._subscription = subscription
         self._context = context
         self._concurrency = concurrency
         self._grace = grace
+        self._planner = planner
+        self._unplanned: dict[AsyncDelivery, asyncio.TimerHandle] = {}
         self._grace_timer: asyncio.TimerHandle | None = None
         self._due_timer: asyncio.TimerHandle | None = None
         self._due = inf
@@ -65,6 +71,10 @@ class AsyncWorker:
         if self._error:
             raise self._error._copy()
 
+    @property
+    def _load(self) -> float:
+        return len(self._handlers) / self._concurrency
+
     def _on_failure(self, callback: Callable[[], None]) -> None:
         """Call `callback` when the worker fails, without waiting for the handlers."""
         if self._error:
@@ -81,6 +91,7 @@ class AsyncWorker:
             await self._stopping.wait()
             await cancel_all([receiving])
             await self._subscription._cancel(settle_timeout, await_reconnect=True)
+            self._withdraw_waiting()
             if self._handlers:
                 await asyncio.wait(self._handlers)
             if self._jobs:
@@ -89,6 +100,8 @@ class AsyncWorker:
             await cancel_all([receiving])
             if self._grace_timer:
                 self._grace_timer.cancel()
+            for timer in self._unplanned.values():
+                timer.cancel()
             self._cancel_handlers()
             await cancel_all(self._supervise_jobs())
             if self._handlers:
@@ -97,10 +110,9 @@ class AsyncWorker:
     async def _receive(self) -> None:
         try:
             async for delivery in self._subscription:
-                self._start(delivery)
-                # A subscription needs some credit after a reconnect, even if all slots are busy.
-                while len(self._handlers) >= 2 * self._concurrency:
-                    await asyncio.wait(self._handlers, return_when=asyncio.FIRST_COMPLETED)
+                self._subscription._withhold_credit(delivery)
+                self._assign(delivery)
+                await self._subscription._wait_for_handlers()
         except TandaError as error:
             self._fail(error)
         # A callback may have posted a stop with another grace period.
@@ -112,17 +124,31 @@ class AsyncWorker:
         for callback in self._failure_callbacks:
             callback()
 
-    def _start(self, delivery: AsyncDelivery) -> None:
-        self._jobs[delivery] = job = Job(self._context, delivery, self)
+    def _assign(self, delivery: AsyncDelivery) -> None:
+        """Give a delivery to the worker that runs it. It keeps using this worker's credit."""
+        self._unplanned.pop(delivery, None)
+        plan = self._planner(delivery) if self._planner else DEFAULT_PLAN
+        if plan is None and monotonic() < delivery._lease.renewal_due:
+            loop = asyncio.get_running_loop()
+            self._unplanned[delivery] = loop.call_later(_PLAN_INTERVAL, self._assign, delivery)
+        elif plan and (plan.worker is None or plan.worker._accepts(self._subscription)):
+            (plan.worker or self)._start(delivery, self._subscription, plan)
+        else:
+            self._start(delivery, self._subscription, DEFAULT_PLAN)
+
+    def _accepts(self, source: AsyncSubscription) -> bool:
+        return source._router is self._subscription._router and not self._stopping.is_set()
+
+    def _start(self, delivery: AsyncDelivery, source: AsyncSubscription, plan: Plan) -> None:
+        self._jobs[delivery] = job = Job(self._context, delivery, source, plan, self)
         self._handlers.add(job.handler)
-        self._subscription._withhold_credit(delivery)
         if job.due < self._due:
             self._set_due(job.due)
 
     def _on_handled(self, job: Job) -> None:
         self._handlers.discard(job.handler)
         self._hung.discard(job)
-        self._subscription._on_handled(job.delivery)
+        job.source._on_handled(job.delivery)
 
     def _on_hung(self, job: Job) -> None:
         """Fail once no thread is left, because only a new process can run further jobs."""
@@ -150,6 +176,16 @@ class AsyncWorker:
             self._due_timer.cancel()
         if due < inf:
             self._due_timer = self._task.get_loop().call_at(due, self._supervise_jobs)
+
+    def _withdraw_waiting(self) -> None:
+        """Requeue the jobs that have not started, which may use another worker's credit."""
+        while self._unplanned:
+            delivery, timer = self._unplanned.popitem()
+            timer.cancel()
+            self._start(delivery, self._subscription, DEFAULT_PLAN)
+        for job in self._jobs.values():
+            if not job.has_started:
+                job.cancel("shutdown")
 
     def _cancel_handlers(self) -> None:
         for job in self._jobs.values():

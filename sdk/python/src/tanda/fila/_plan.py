@@ -1,0 +1,28 @@
+"""The hook through which named jobs tell a worker how to run each delivery."""
+
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, TypeAlias
+
+from ._delivery import AsyncDelivery
+from ._retries import Retries
+
+if TYPE_CHECKING:
+    from ._worker import AsyncWorker
+
+
+@dataclass(frozen=True)
+class Plan:
+    """How one delivery runs."""
+
+    name: str | None = None
+    """The job's name, for the log."""
+    retries: Retries = field(default_factory=Retries)
+    worker: "AsyncWorker | None" = None
+    """Another worker of the client, whose handler, concurrency, time limit and stop then apply."""
+
+
+DEFAULT_PLAN = Plan()
+
+Planner: TypeAlias = Callable[[AsyncDelivery], Plan | None]
+"""Runs on the client's event loop. It returns None while the right worker is still starting."""
