@@ -7,7 +7,7 @@ from collections.abc import Callable
 from time import monotonic
 from typing import Any, TypeVar
 
-from .._arguments import Duration
+from .._arguments import Duration, to_seconds
 from .._errors import ServerError
 from .._options import State
 from ..fila import AsyncClient, Client, Message, Receipt
@@ -102,10 +102,11 @@ class AsyncSender:
         return await self._management.send_job_batch((await self.client()).producer, **arguments)
 
     async def in_thread(self, function: Callable[..., T], *args: object) -> T:
-        """Run a function that makes HTTP requests. Its token callback needs this loop."""
-        self._management._loop = asyncio.get_running_loop()
-        return await asyncio.to_thread(function, *args)
+        """Run a function that makes HTTP requests."""
+        return await self._management._run(function, *args)
 
     async def close(self, timeout: Duration) -> None:
+        deadline = monotonic() + to_seconds("timeout", timeout)
         if client := self._clients.get(asyncio.get_running_loop()):
             await client.close(timeout)
+        await self._management._wait_for_requests(deadline - monotonic())

@@ -4,6 +4,7 @@ import asyncio
 import functools
 import inspect
 import ssl
+import weakref
 from collections.abc import Callable, Coroutine, Iterable
 from typing import Any, Concatenate, ParamSpec, TypeVar
 
@@ -13,6 +14,7 @@ from ..fila import AsyncProducer, Message
 from ._client import Management, enabled, poll_delays
 from ._job_batches import FinalJob, JobBatch, Submission
 from ._records import Filter, Removal
+from ._threads import RequestThreads
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -23,8 +25,7 @@ def _in_thread(
 ) -> Callable[Concatenate["AsyncManagement", P], Coroutine[Any, Any, T]]:
     @functools.wraps(method)
     async def call(self: "AsyncManagement", /, *args: P.args, **kwargs: P.kwargs) -> T:
-        self._loop = asyncio.get_running_loop()
-        return await asyncio.to_thread(method, self._inner, *args, **kwargs)
+        return await self._run(method, self._inner, *args, **kwargs)
 
     return call
 
@@ -56,6 +57,9 @@ class AsyncManagement:
             vhost=vhost,
             tls=tls,
             timeout=timeout,
+        )
+        self._threads: weakref.WeakValueDictionary[asyncio.AbstractEventLoop, RequestThreads] = (
+            weakref.WeakValueDictionary()
         )
 
     ensure_queue = _in_thread(Management.ensure_queue)
@@ -91,12 +95,11 @@ class AsyncManagement:
         """See `Management.send_job_batch`."""
         if not isinstance(producer, AsyncProducer):
             raise invalid("producer", producer, "use the producer of a fila.AsyncClient")
-        self._loop = asyncio.get_running_loop()
         path = functools.partial(self._inner._batch_path, queue, name, fairness_key)
         submission = Submission(queue, name, fairness_key, messages, then)
-        header = await asyncio.to_thread(self._inner._batch_header, queue)
+        header = await self._run(self._inner._batch_header, queue)
         results = await producer.send_batch(submission.jobs(header))
-        return await asyncio.to_thread(submission.close, self._inner._http, path, results)
+        return await self._run(submission.close, self._inner._http, path, results)
 
     async def remove(
         self,
@@ -110,14 +113,23 @@ class AsyncManagement:
         forget_key: bool = False,
     ) -> Removal:
         """See `Management.remove`. The wait occupies no thread."""
-        self._loop = asyncio.get_running_loop()
         fields = {"count": count, "rate": rate, "dry_run": dry_run}
         fields |= enabled(force=force, forget_key=forget_key)
-        job = await asyncio.to_thread(self._inner._start_removal, queue, filter, **fields)
+        job = await self._run(self._inner._start_removal, queue, filter, **fields)
         delays = poll_delays()
-        while not (removal := await asyncio.to_thread(self._inner._poll_removal, job)):
+        while not (removal := await self._run(self._inner._poll_removal, job)):
             await asyncio.sleep(next(delays))
         return removal
+
+    async def _run(self, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
+        """Run a function that makes HTTP requests."""
+        self._loop = loop = asyncio.get_running_loop()
+        threads = self._threads.setdefault(loop, RequestThreads())
+        return await threads.run(functools.partial(function, *args, **kwargs))
+
+    async def _wait_for_requests(self, timeout: float) -> None:
+        if threads := self._threads.get(asyncio.get_running_loop()):
+            await threads.wait(timeout)
 
     def _call_from_thread(self, callback: TokenCallback) -> str:
         result = callback()
