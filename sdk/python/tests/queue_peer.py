@@ -1,5 +1,6 @@
 """A Fila peer with one queue, for any number of connections. It records each request."""
 
+import itertools
 import socket
 import struct
 import threading
@@ -11,6 +12,7 @@ from dataclasses import dataclass
 from peer import Connection, fila_frame
 from test_clients import enqueue_result, error_body
 
+from tanda.fila import _wire as wire
 from tanda.fila._wire import ErrorCode, Op, Reader
 
 
@@ -37,6 +39,9 @@ class QueuePeer:
         self._jobs = deque(range(jobs))
         self._lease_ms = lease_ms
         self._subscriptions: dict[int, tuple[Connection, int]] = {}
+        self.consumers: list[tuple[Connection, int]] = []
+        """All subscriptions, in the order of their requests."""
+        self._numbers = itertools.count(1 << 64)
         self._threads: list[threading.Thread] = []
 
     def of(self, *ops: int) -> list[Request]:
@@ -51,6 +56,13 @@ class QueuePeer:
     def deliver(self, job: int) -> None:
         self._jobs.append(job)
         self._deliver(*self._subscriptions[0], credit=1)
+
+    def deliver_named(self, consumer: int, name: str) -> None:
+        link, request_id = self.consumers[consumer]
+        job = next(self._numbers).to_bytes(16) + wire.string("jobs")
+        job += wire.string_map({"tanda-job": name}) + wire.blob("{}") + wire.string("")
+        job += struct.pack(">IIIQQQ", 1, 1, 0, 1, 1, 1 + self._lease_ms)
+        link.send(fila_frame(Op.DELIVERY, request_id, wire.u32(1) + job))
 
     def end_subscription(self, connection: int) -> None:
         link, request_id = self._subscriptions[connection]
@@ -93,6 +105,7 @@ class QueuePeer:
         elif op == Op.CONSUME:
             self._subscriptions[number] = link, request_id
             link.send(fila_frame(op + 1, request_id, b"\0\0"))
+            self.consumers.append((link, request_id))
             reader.string()
         if op in (Op.CONSUME, Op.CREDIT):
             self._deliver(link, request_id, reader.u32())

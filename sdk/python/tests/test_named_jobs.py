@@ -205,9 +205,10 @@ def test_asyncio_takes_asynchronous_middleware() -> None:
     assert seen == [(1, "7", "count"), (0, "7", "count")]
 
 
-def test_a_handler_without_async_fails_for_good() -> None:
+@pytest.mark.parametrize("result", [None, {"charged": True}])
+def test_a_handler_without_async_fails_for_good(result: Any) -> None:
     jobs = tanda.AsyncJobs()
-    plain = jobs.define("plain")(lambda job: None)
+    plain = jobs.define("plain")(lambda job: result)
 
     async def main() -> None:
         with AsyncFakeJobs(jobs) as fake:

@@ -12,10 +12,13 @@ from typing import Any
 
 import pytest
 from peer import TIMEOUT, Connection, fila_frame, peer, until
+from queue_peer import queue_peer
 from test_clients import enqueue_result
 
 import tanda
+from tanda._options import Upgrade
 from tanda.fila import _wire as wire
+from tanda.fila._upgrade import UpgradeExchange
 from tanda.fila._wire import Op
 from tanda.jobs import Cron, Definition, Every, _queues
 
@@ -161,13 +164,102 @@ def test_a_schedule_has_the_given_times(when: Any, times: dict[str, object]) -> 
         link.send(b"HTTP/1.1 400 X\r\ncontent-length: 0\r\n\r\n")
 
     with (
-        peer(record) as address,
+        peer(refuse(404, "schedule_not_found"), record) as address,
         tanda.Jobs(f"http://{address}") as jobs,
         pytest.raises(tanda.ManagementError),
     ):
         define(jobs).schedule("s", when)
     [body] = bodies
     assert body == {**times, "paused": False, "message": body["message"]}
+
+
+def stored_schedule(tenant: str, name: str | None) -> Script:
+    message = {"payload": "{}", "payload_encoding": "text", "fairness_key": tenant, "weight": 1}
+    message |= {"headers": {"tanda-job": name} if name else {}, "priority": 0}
+    message |= dict.fromkeys(["content_type", "ttl_ms"])
+    body = {"name": "daily", "cron": "@daily", "spread_ms": 0, "catch_up_ms": 0, "paused": False}
+    body |= dict.fromkeys(["every_ms", "time_zone", "id_header", "last_time", "missed"])
+    return answer(200, body | {"message": message, "next_times": []})
+
+
+@pytest.mark.parametrize(("tenant", "text"), [("globex", "'globex'"), ("", "no tenant")])
+def test_a_schedule_of_another_tenant_is_kept(tenant: str, text: str) -> None:
+    with (
+        peer(stored_schedule(tenant, "a")) as address,
+        tanda.Jobs(f"http://{address}") as jobs,
+        pytest.raises(tanda.InvalidArgumentError, match=f"'daily'.*{text}.*'acme'.*share"),
+    ):
+        define(jobs).options(tenant="acme").schedule("daily", "@daily")
+
+
+@pytest.mark.parametrize(
+    ("existing", "warning"),
+    [
+        (stored_schedule("", "a"), None),
+        (stored_schedule("", "former"), None),
+        (stored_schedule("", "other"), "'daily'.*'other'.*'a'"),
+        (stored_schedule("", None), "'daily'.*'a'"),
+        (refuse(403, "forbidden"), "may not read.*'daily'"),
+    ],
+)
+def test_replacing_the_schedule_of_another_job_warns(
+    existing: Script, warning: str | None, caplog: pytest.LogCaptureFixture
+) -> None:
+    with peer(existing, stored_schedule("", "a")) as address:
+        jobs = tanda.Jobs(f"http://{address}")
+        jobs.define("a", former_names=["former"])(lambda job: None).schedule("daily", "@daily")
+    assert [bool(re.search(warning, it)) for it in caplog.messages] == [True] * bool(warning)
+
+
+def test_the_error_of_an_ignored_unique_key_names_all_settings() -> None:
+    with peer(answer(200, SETTINGS), answer(200, SETTINGS)) as address:
+        job = tanda.Jobs(f"http://{address}").define("a", unique=lambda: 1)(lambda job: None)
+        with pytest.raises(tanda.InvalidArgumentError) as raised:
+            job.send()
+    settings = 'ordering-key: ["header:tanda-unique"]', "missing-ordering-key: unordered"
+    for text in *settings, "debounce: 0", "dead-letter queue are empty", "new queue":
+        assert text in str(raised.value)
+
+
+def test_the_error_of_an_oversized_job_has_its_size() -> None:
+    def refuse_item(link: Connection) -> None:
+        for op, request_id, _ in link.fila():
+            result = bytes([wire.ErrorCode.INVALID_FRAME]) + bytes(17)
+            link.send(fila_frame(op + 1, request_id, wire.u32(1) + result + wire.u16(0)))
+
+    with peer(refuse_item) as address, tanda.Jobs(addresses=address) as jobs:
+        job = jobs.define("a")(lambda job, text: None)
+        size = len(job.message("x" * 2000).payload)
+        with pytest.raises(tanda.ServerError, match=f"{size} bytes.*limits.max_message"):
+            job.send("x" * 2000)
+
+
+@pytest.mark.parametrize(
+    ("address", "secure", "host"),
+    [("a:80", False, "a"), ("[::1]:443", True, "[::1]"), ("a:443", False, "a:443")],
+)
+def test_an_upgrade_omits_the_default_port(address: str, secure: bool, host: str) -> None:
+    request = UpgradeExchange(Upgrade("/", None), address, secure=secure).request(None)
+    assert f"Host: {host}\r\n".encode() in request
+
+
+def test_asyncio_needs_no_executor_and_outlives_the_main_thread() -> None:
+    program = """
+import asyncio, sys, threading, tanda
+
+async def main():
+    asyncio.get_running_loop().run_in_executor = None
+    async with tanda.AsyncJobs(sys.argv[1], addresses=sys.argv[2]) as jobs:
+        await jobs.define("a")(lambda job: None).options(priority=1).send()
+        print(await jobs.management.schedules("jobs"))
+
+threading.Thread(target=lambda: (threading.main_thread().join(), asyncio.run(main()))).start()
+"""
+    empty = answer(200, {"schedules": [], "next_cursor": None})
+    with peer(answer(200, SETTINGS), empty) as address, queue_peer() as fila:
+        command = sys.executable, "-c", program, f"http://{address}", fila.address
+        env = os.environ | {"PYTHONPATH": os.pathsep.join(sys.path)}
+        assert subprocess.check_output(command, env=env, timeout=TIMEOUT) == b"[]\n"
 
 
 def test_a_time_limit_on_the_last_attempt_rejects_the_job() -> None:

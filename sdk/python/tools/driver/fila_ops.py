@@ -19,7 +19,7 @@ def key_parts(parts):
     return [fila.KeyPart(**part) for part in parts or ()]
 
 
-def _throttle(limits, key=None, **fields):
+def to_throttle(limits, key=None, **fields):
     return fila.Throttle(limits=to_limits(limits), key=key_parts(key), **fields)
 
 
@@ -59,7 +59,7 @@ async def send_many(context, client, messages):
 
 
 async def subscribe(context, client, sub, throttles=(), **fields):
-    throttles = [_throttle(**it) for it in throttles]
+    throttles = [to_throttle(**it) for it in throttles]
     subscription = await context.call(client.consumer.subscribe, throttles=throttles, **fields)
     context.handles[sub] = subscription, _delivery_json
 

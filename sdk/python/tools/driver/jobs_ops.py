@@ -11,7 +11,9 @@ from typing import Any
 import tanda
 from tanda.jobs import Cron, Middleware
 
+from . import typed_job
 from .context import Context, emit, in_seconds
+from .fila_ops import to_throttle
 
 _letters = ContextVar("letters", default="")
 
@@ -31,25 +33,27 @@ class _Letter(Middleware):
         yield
 
 
-class _Handle:
-    """A worker's handlers must know its name, so each worker has its own `Jobs` here."""
+class _Tenant(Middleware):
+    def __init__(self, tenant: str) -> None:
+        self._tenant = tenant
 
+    @contextmanager
+    def send(self, send: Any) -> Any:
+        send.tenant = self._tenant
+        yield
+
+
+class _Handle:
     def __init__(self, context: Context, options: dict[str, Any]) -> None:
         self._context = context
-        self._options = options
         self.declared: dict[str, dict[str, Any]] = {}
-        self.instances: list[Any] = []
-        self.jobs = self.create()
+        self.typed: set[str] = set()
+        self.jobs: Any = (tanda.Jobs if context.blocking else tanda.AsyncJobs)(**options)
         self.definitions: dict[str, Any] = {}
 
-    def create(self) -> Any:
-        kind = tanda.Jobs if self._context.blocking else tanda.AsyncJobs
-        self.instances.append(jobs := kind(**self._options))
-        return jobs
-
     def define(self, jobs: Any, name: str, worker: str | None = None) -> Any:
-        def handle_blocking(job: Any, text: str, count: int = 0) -> None:
-            run = _Run(self._context, worker, job, {"text": text, "count": count})
+        def run_blocking(job: Any, args: dict[str, Any]) -> None:
+            run = _Run(self._context, worker, job, args)
             while wait([run], timeout=0.01).not_done:
                 if job.delivery.cancelled.is_set():
                     return
@@ -57,13 +61,17 @@ class _Handle:
                 self.child(**child)
             run.end()
 
-        async def handle(job: Any, text: str, count: int = 0) -> None:
-            run = _Run(self._context, worker, job, {"text": text, "count": count})
+        async def run_async(job: Any, args: dict[str, Any]) -> None:
+            run = _Run(self._context, worker, job, args)
             if child := (await asyncio.wrap_future(run)).get("child"):
                 await self.child(**child)
             run.end()
 
-        handler = handle_blocking if self._context.blocking else handle
+        def handle(job: Any, text: str, count: int = 0) -> Any:
+            return start_run(job, {"text": text, "count": count})
+
+        start_run = run_blocking if self._context.blocking else run_async
+        handler = typed_job.handler(start_run) if name in self.typed else handle
         return jobs.define(name, **self.declared[name])(handler)
 
     def child(self, name: str, args: dict[str, Any], tenant: str | None = None) -> Any:
@@ -73,13 +81,7 @@ class _Handle:
         return self.definitions[name].options(**in_seconds(options))
 
     def close(self) -> Any:
-        async def close_all() -> None:
-            for jobs in reversed(self.instances):
-                await jobs.close()
-
-        if self._context.blocking:
-            return [jobs.close() for jobs in reversed(self.instances)]
-        return close_all()
+        return self.jobs.close()
 
 
 class _Run(Future[dict[str, Any]]):
@@ -100,17 +102,32 @@ class _Run(Future[dict[str, Any]]):
             raise (tanda.PermanentError if outcome.get("permanent") else RuntimeError)(error)
 
 
-async def open(context: Context, jobs: str, middleware: bool = False, **options: Any) -> None:
+async def open(
+    context: Context,
+    jobs: str,
+    middleware: bool = False,
+    middleware_tenant: str | None = None,
+    **options: Any,
+) -> None:
     if tls := options.get("tls"):
         options["tls"] = ssl.create_default_context(cafile=tls["ca"])
     options["middleware"] = [_Letter("a"), _Letter("b")] if middleware else []
+    if middleware_tenant is not None:
+        options["middleware"].append(_Tenant(middleware_tenant))
     context.handles[jobs] = handle = _Handle(context, options)
     context.clients.append(handle)
 
 
 async def define(
-    context: Context, jobs: _Handle, name: str, unique: bool = False, **options: Any
+    context: Context,
+    jobs: _Handle,
+    name: str,
+    unique: bool = False,
+    typed: bool = False,
+    **options: Any,
 ) -> None:
+    if typed:
+        jobs.typed.add(name)
     if backoff := options.get("backoff"):
         options["backoff"] = backoff["initial_ms"] / 1000, backoff["max_ms"] / 1000
     jobs.declared[name] = options | {"unique": (lambda text: text) if unique else None}
@@ -118,6 +135,7 @@ async def define(
 
 
 async def send(context: Context, jobs: _Handle, args: Any, **options: Any) -> object:
+    args = typed_job.arguments(args) if options["name"] in jobs.typed else args
     sent = await context.call(jobs.select(**options).send, **args)
     return {"id": str(sent.id), "duplicate": sent.duplicate, "handle": sent.handle}
 
@@ -149,8 +167,8 @@ async def status(context: Context, jobs: _Handle, handle: str) -> object:
     return {"state": await context.call(jobs.jobs.status, handle)}
 
 
-async def cancel(context: Context, jobs: _Handle, handle: str, force: bool = False) -> object:
-    return {"cancelled": await context.call(jobs.jobs.cancel, handle, force=force)}
+async def cancel(context: Context, jobs: _Handle, handle: str, **flags: bool) -> object:
+    return {"cancelled": await context.call(jobs.jobs.cancel, handle, **flags)}
 
 
 async def list_jobs(context: Context, jobs: _Handle, name: str, state: str) -> object:
@@ -165,6 +183,7 @@ async def start(
     names: list[str],
     concurrency: int,
     timeout_ms: int | None = None,
+    throttles: Any = None,
 ) -> None:
     async def report() -> None:
         try:
@@ -172,11 +191,17 @@ async def start(
         except tanda.TandaError as error:
             emit({"event": "failed", "worker": worker, "message": str(error)})
 
-    instance = jobs.create()
-    definitions = {it: jobs.define(instance, it, worker) for it in jobs.declared}
-    only = [definitions[it] for it in names]
+    # A handler must know its worker's name, so each worker has its own definitions.
+    registry = type(jobs.jobs)()
+    only = [jobs.define(registry, it, worker) for it in names]
     timeout = timeout_ms / 1000 if timeout_ms else None
-    started = instance.start(only=only, concurrency=concurrency, grace=0.1, timeout=timeout)
+    started = jobs.jobs.start(
+        only=only,
+        concurrency=concurrency,
+        grace=0.1,
+        timeout=timeout,
+        throttles=[to_throttle(**it) for it in throttles or ()],
+    )
     context.handles[worker] = started, context.commands.create_task(report())
 
 

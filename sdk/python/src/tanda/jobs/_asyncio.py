@@ -11,12 +11,13 @@ from .._token import TokenCallback
 from ..fila import Message
 from ..fila._run import _Group
 from ..management import AsyncManagement, JobBatch
-from ._batch import Batch
+from ._batch import Batch, with_batch_tenant
 from ._control import JobState, StoredJob, When
 from ._endpoint import client_arguments
 from ._job import AsyncJob
 from ._middleware import Middleware, nested_async
-from ._registry import Registry, Sent, outgoing
+from ._outgoing import Outgoing
+from ._registry import Registry, Sent
 from ._sender import AsyncSender
 from ._spec import BaseDefinition, DefineOptions, P, Spec, check_names, require_name
 from ._worker import AsyncWorker, WorkerOptions
@@ -35,13 +36,14 @@ class AsyncJobs(Registry):
         addresses: str | Sequence[str] | None = None,
         tls: ssl.SSLContext | None = None,
         middleware: Iterable[Middleware] = (),
+        check_arguments: bool = True,
     ) -> None:
         fila, http = client_arguments(
             url, api_key=api_key, token=token, vhost=vhost, addresses=addresses, tls=tls
         )
         self.management = AsyncManagement(**http)
         """A client with the same login, for job controls, batches and schedules."""
-        super().__init__(self.management._inner, middleware)
+        super().__init__(self.management._inner, middleware, check_arguments)
         self._sender = AsyncSender(fila, self.management, self._queues)
         self._workers: weakref.WeakSet[AsyncWorker] = weakref.WeakSet()
 
@@ -57,9 +59,10 @@ class AsyncJobs(Registry):
         """See `Jobs.send_message`."""
         if not self._middleware:
             return Sent(message, await self._sender.send(message))
-        send, message = outgoing(message)
-        receipt = None
+        outgoing = Outgoing(message)
+        send, receipt = outgoing.send, None
         async with nested_async(it.send(send) for it in self._middleware):
+            message = outgoing.message()
             receipt = await self._sender.send(message)
             send.id = receipt.id
         return Sent(message, receipt)
@@ -68,18 +71,17 @@ class AsyncJobs(Registry):
         self, name: Key, messages: Iterable[Message], *, then: Message | None = None
     ) -> JobBatch:
         """See `Jobs.send_batch`."""
-        batch = Batch(name, list(messages), then)
-        batch.messages = [await self._through_middleware(it) for it in batch.messages]
-        batch.then = batch.then and await self._through_middleware(batch.then)
-        return await self._sender.send_batch(batch)
+        jobs = [await self._through_middleware(it) for it in messages]
+        then = then and await self._through_middleware(with_batch_tenant(then, jobs))
+        return await self._sender.send_batch(Batch(name, jobs, then))
 
     async def status(self, handle: str) -> JobState:
         """See `Jobs.status`."""
         return await self._sender.in_thread(self._control.status, handle)
 
-    async def cancel(self, handle: str, *, force: bool = False) -> bool:
+    async def cancel(self, handle: str, *, force: bool = False, forget_key: bool = False) -> bool:
         """See `Jobs.cancel`."""
-        return await self._sender.in_thread(self._control.cancel, handle, force)
+        return await self._sender.in_thread(self._control.cancel, handle, force, forget_key)
 
     async def run(self, **options: Unpack[WorkerOptions]) -> None:
         """See `Jobs.run`. Cancelling the call stops the worker without waiting for it."""
@@ -110,17 +112,17 @@ class AsyncJobs(Registry):
         await self.close()
 
     async def _through_middleware(self, message: Message) -> Message:
-        send, message = outgoing(message)
-        async with nested_async(it.send(send) for it in self._middleware):
+        outgoing = Outgoing(message)
+        async with nested_async(it.send(outgoing.send) for it in self._middleware):
             pass
-        return message
+        return outgoing.message()
 
 
 class AsyncDefinition(BaseDefinition[P]):
     """A named job, as `AsyncJobs.define` returns it."""
 
     def __init__(self, jobs: AsyncJobs, spec: Spec) -> None:
-        super().__init__(spec)
+        super().__init__(spec, jobs._check_arguments)
         self._jobs = jobs
 
     async def send(self, /, *args: P.args, **kwargs: P.kwargs) -> Sent:
@@ -129,8 +131,8 @@ class AsyncDefinition(BaseDefinition[P]):
 
     async def schedule(self, name: Key, when: When, /, *args: P.args, **kwargs: P.kwargs) -> None:
         """See `Definition.schedule`."""
-        message = self.message(*args, **kwargs)
-        await self._jobs._sender.in_thread(self._jobs._control.schedule, name, when, message)
+        jobs, message = self._jobs, self.message(*args, **kwargs)
+        await jobs._sender.in_thread(jobs._control.schedule, name, when, self._spec, message)
 
     async def waiting(self, limit: int = 100) -> list[StoredJob]:
         """See `Definition.waiting`."""

@@ -1,6 +1,5 @@
 """The jobs of a batch, checked before any of them is sent."""
 
-from dataclasses import replace
 from time import monotonic
 from typing import Any
 
@@ -8,7 +7,8 @@ from .._arguments import Key, invalid, to_key
 from .._errors import InvalidArgumentError
 from ..fila import Message
 from ..management import FinalJob
-from ._format import BATCH_HEADER, UNIQUE_HEADER
+from ._format import BATCH_HEADER
+from ._outgoing import tenant_of, with_tenant
 from ._queues import Queues
 
 
@@ -18,13 +18,18 @@ class Batch:
             raise InvalidArgumentError("the batch has no jobs; pass some, or a final job")
         self.name = to_key("name", name)
         self.queue = first.queue
-        self.tenant = first.fairness_key
+        self.tenant = tenant_of(first)
         self.messages = messages
-        self.then = then and self._final(then)
+        self.then = then
         for message in messages:
-            if (found := (message.queue, message.fairness_key)) != (self.queue, self.tenant):
+            if (found := (message.queue, tenant_of(message))) != (self.queue, self.tenant):
                 advice = f"all jobs of the batch must have {(self.queue, self.tenant)}"
                 raise invalid("a job's queue and tenant", found, advice)
+        if then and (then.delay is not None or then.idempotency_key is not None):
+            raise InvalidArgumentError("a final job takes no delay, idempotency_key or track")
+        if then and tenant_of(then) != self.tenant:
+            advice = f"it must be the batch's, {self.tenant!r}"
+            raise invalid("the final job's tenant", tenant_of(then), advice)
 
     def prepare(self, queues: Queues) -> dict[str, Any]:
         """Create the missing queues, and return the arguments of `send_job_batch`. It blocks."""
@@ -37,16 +42,11 @@ class Batch:
             "queue": self.queue,
             "name": self.name,
             "messages": [queues.adapt(it) for it in self.messages],
-            "fairness_key": self.tenant,
+            "fairness_key": self.tenant or None,
             "then": then and FinalJob(then.queue, then.payload, headers=then.headers),
         }
 
-    def _final(self, then: Message) -> Message:
-        if then.delay is not None or then.idempotency_key is not None:
-            raise InvalidArgumentError("a final job takes no delay, idempotency_key or track")
-        # The key of a unique job already contains its tenant.
-        can_inherit = then.fairness_key is None and UNIQUE_HEADER not in (then.headers or ())
-        if then.fairness_key != self.tenant and not can_inherit:
-            advice = f"it must be the batch's, {self.tenant!r}"
-            raise invalid("the final job's tenant", then.fairness_key, advice)
-        return replace(then, fairness_key=self.tenant)
+
+def with_batch_tenant(then: Message, messages: list[Message]) -> Message:
+    """A final job that names no tenant gets that of the batch's jobs."""
+    return with_tenant(then, tenant_of(messages[0])) if messages and not tenant_of(then) else then

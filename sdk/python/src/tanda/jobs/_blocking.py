@@ -10,12 +10,13 @@ from .._arguments import Duration, Key, invalid
 from ..fila import Message
 from ..fila._run import _Group
 from ..management import JobBatch, Management
-from ._batch import Batch
+from ._batch import Batch, with_batch_tenant
 from ._control import JobState, StoredJob, When
 from ._endpoint import client_arguments
 from ._job import Job
 from ._middleware import Middleware, nested
-from ._registry import Registry, Sent, outgoing
+from ._outgoing import Outgoing
+from ._registry import Registry, Sent
 from ._sender import Sender
 from ._spec import BaseDefinition, DefineOptions, P, Spec, check_names, require_name
 from ._worker import Worker, WorkerOptions
@@ -33,6 +34,7 @@ class Jobs(Registry):
         addresses: The Fila listeners, for a broker or a proxy that refuses HTTP upgrades.
         tls: The CAs and the client certificate.
         middleware: Wraps each send and each run. The first is the outermost.
+        check_arguments: Whether a send fails if the handler would not get its arguments.
     """
 
     def __init__(
@@ -45,13 +47,14 @@ class Jobs(Registry):
         addresses: str | Sequence[str] | None = None,
         tls: ssl.SSLContext | None = None,
         middleware: Iterable[Middleware] = (),
+        check_arguments: bool = True,
     ) -> None:
         fila, http = client_arguments(
             url, api_key=api_key, token=token, vhost=vhost, addresses=addresses, tls=tls
         )
         self.management = Management(**http)
         """A client with the same login, for job controls, batches and schedules."""
-        super().__init__(self.management, middleware)
+        super().__init__(self.management, middleware, check_arguments)
         self._sender = Sender(fila, self.management, self._queues)
         self._workers: weakref.WeakSet[Worker] = weakref.WeakSet()
 
@@ -77,9 +80,10 @@ class Jobs(Registry):
         """Send the result of a definition's `message`, and return once it is on disk."""
         if not self._middleware:
             return Sent(message, self._sender.send(message))
-        send, message = outgoing(message)
-        receipt = None
+        outgoing = Outgoing(message)
+        send, receipt = outgoing.send, None
         with nested(it.send(send) for it in self._middleware):
+            message = outgoing.message()
             receipt = self._sender.send(message)
             send.id = receipt.id
         return Sent(message, receipt)
@@ -92,18 +96,20 @@ class Jobs(Registry):
         If a send fails, the call raises its error and does not close the batch. If all jobs have
         idempotency keys, the call is safe to repeat.
         """
-        batch = Batch(name, list(messages), then)
-        batch.messages = [self._through_middleware(it) for it in batch.messages]
-        batch.then = batch.then and self._through_middleware(batch.then)
-        return self._sender.send_batch(batch)
+        jobs = [self._through_middleware(it) for it in messages]
+        then = then and self._through_middleware(with_batch_tenant(then, jobs))
+        return self._sender.send_batch(Batch(name, jobs, then))
 
     def status(self, handle: str) -> JobState:
         """Return the state of a tracked job. It is `unknown` after the queue's `dedup-window`."""
         return self._control.status(handle)
 
-    def cancel(self, handle: str, *, force: bool = False) -> bool:
-        """Remove a tracked job, or return False if it is gone. A running job needs `force`."""
-        return self._control.cancel(handle, force)
+    def cancel(self, handle: str, *, force: bool = False, forget_key: bool = False) -> bool:
+        """Remove a tracked job, or return False if it is gone. A running job needs `force`.
+
+        `forget_key` frees the job's idempotency key, so that the job can be sent again.
+        """
+        return self._control.cancel(handle, force, forget_key)
 
     def run(self, **options: Unpack[WorkerOptions]) -> None:
         """Run jobs until SIGTERM or SIGINT; see `tanda.jobs.WorkerOptions`.
@@ -146,17 +152,17 @@ class Jobs(Registry):
         return worker
 
     def _through_middleware(self, message: Message) -> Message:
-        send, message = outgoing(message)
-        with nested(it.send(send) for it in self._middleware):
+        outgoing = Outgoing(message)
+        with nested(it.send(outgoing.send) for it in self._middleware):
             pass
-        return message
+        return outgoing.message()
 
 
 class Definition(BaseDefinition[P]):
     """A named job, as `Jobs.define` returns it. Its methods take the handler's arguments."""
 
     def __init__(self, jobs: Jobs, spec: Spec) -> None:
-        super().__init__(spec)
+        super().__init__(spec, jobs._check_arguments)
         self._jobs = jobs
 
     def send(self, /, *args: P.args, **kwargs: P.kwargs) -> Sent:
@@ -167,8 +173,9 @@ class Definition(BaseDefinition[P]):
         """Create or change the queue's schedule `name`, which sends this job at set times.
 
         `when` is a cron pattern in UTC, or an interval. `Cron` and `Every` have further options.
+        The call fails if the schedule belongs to another tenant.
         """
-        self._jobs._control.schedule(name, when, self.message(*args, **kwargs))
+        self._jobs._control.schedule(name, when, self._spec, self.message(*args, **kwargs))
 
     def waiting(self, limit: int = 100) -> list[StoredJob]:
         """Return jobs that wait for a run. The option `tenant` selects those of one tenant."""

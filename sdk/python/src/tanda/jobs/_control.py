@@ -12,10 +12,14 @@ from uuid import UUID
 
 from .._arguments import Duration, Key, require_count, to_key
 from .._errors import InvalidArgumentError, ManagementError, TandaError
+from .._log import Log
 from ..fila import Message
 from ..management import Management
+from ..management._schedules import decode_schedule
 from ._format import NAME_HEADER, Handle
+from ._outgoing import tenant_of
 from ._queues import MAX_AGE, Queues, QueueSettings, is_missing_queue, require_settings
+from ._replacement import check_replacement
 from ._spec import Spec
 
 JobState = Literal["waiting", "running", "completed", "failed", "cancelled", "unknown"]
@@ -82,12 +86,14 @@ class Control:
     def __init__(self, management: Management, queues: Queues) -> None:
         self._management = management
         self._queues = queues
+        self._log = Log()
 
-    def schedule(self, name: Key, when: When, message: Message) -> None:
+    def schedule(self, name: Key, when: When, spec: Spec, message: Message) -> None:
         if message.delay is not None or message.idempotency_key is not None:
             raise InvalidArgumentError("a schedule takes no delay, idempotency_key or track")
         if not isinstance(when, _Times):
             when = Cron(when) if isinstance(when, str) else Every(when)
+        self._check_schedule(to_key("name", name), spec, tenant_of(message))
 
         def put(message: Message) -> None:
             self._management.set_schedule(
@@ -122,10 +128,11 @@ class Control:
             return _OUTCOMES.get(info.outcome.kind, "unknown") if info.outcome else "unknown"
         return _STATES.get(info.message["state"], "waiting") if info.queue == queue else "failed"
 
-    def cancel(self, handle: str, force: bool) -> bool:
+    def cancel(self, handle: str, force: bool, forget_key: bool) -> bool:
         queue, _, key = parsed = Handle.parse(handle)
         try:
-            self._management.cancel(queue, key, force=force, **self._selector(parsed))
+            selector = self._selector(parsed)
+            self._management.cancel(queue, key, force=force, forget_key=forget_key, **selector)
         except ManagementError as error:
             if error.code not in _ABSENT:
                 raise
@@ -153,6 +160,25 @@ class Control:
             if not is_missing_queue(error):
                 raise
             return []
+
+    def _check_schedule(self, name: str, spec: Spec, tenant: str) -> None:
+        path = self._management._schedule_path(spec.queue, name)
+        try:
+            old = self._management._http.fetch("GET", path, decode_schedule).message
+        except ManagementError as error:
+            if error.status == 403:
+                text = (
+                    "this login may not read the schedule %s, so the call could replace another "
+                    "tenant's; add the grant to consume from the queue %s"
+                )
+                self._log.warning(text, repr(name), repr(spec.queue))
+            elif error.status != 404:
+                raise
+            return
+        old_name = old.headers.get(NAME_HEADER)
+        check_replacement(
+            name, spec, tenant, old_name=old_name, old_tenant=old.fairness_key, log=self._log
+        )
 
     def _peek(self, queue: str, filters: dict[str, str]) -> Iterator[Any]:
         query = filters | {"limit": _PAGE_SIZE, "payload_bytes": _PAYLOAD_BYTES}

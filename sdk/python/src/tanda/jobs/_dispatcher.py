@@ -1,5 +1,6 @@
 """Runs each delivery of a queue with the handler of its name."""
 
+import inspect
 import random
 from collections.abc import Awaitable, Iterable, Sequence
 from functools import partial
@@ -8,6 +9,7 @@ from math import inf
 from .._log import Log
 from ..fila import AsyncDelivery, Delivery, PermanentError
 from ..fila._handler import run_async, run_blocking
+from ..fila._plan import Plan
 from ._format import NAME_HEADER
 from ._job import AsyncJob, D, Job, current_tenant
 from ._middleware import Middleware, nested, nested_async
@@ -23,6 +25,7 @@ class Dispatcher:
     def __init__(self, queue: str, specs: Iterable[Spec], middleware: Sequence[Middleware]) -> None:
         self.queue = queue
         self._specs = {name: spec for spec in specs for name in spec.names}
+        self.plans = {name: Plan(it.name, it.retries) for name, it in self._specs.items()}
         self._middleware = middleware
         self._ceiling = inf
         self._log = Log()
@@ -40,7 +43,6 @@ class Dispatcher:
     def handle(self, delivery: Delivery) -> object:
         if (spec := self._specs.get(delivery.headers.get(NAME_HEADER, ""))) is None:
             return delivery.postpone(*self._postponement(delivery))
-        delivery._inner._retries = spec.retries
         job = self._begin(spec, delivery)
         if not self._middleware:
             return spec.handler(job, **job.args)
@@ -52,7 +54,6 @@ class Dispatcher:
         """Not a coroutine function, which saves a coroutine for each job."""
         if (spec := self._specs.get(delivery.headers.get(NAME_HEADER, ""))) is None:
             return delivery.postpone(*self._postponement(delivery))
-        delivery._retries = spec.retries
         job = self._begin(spec, delivery)
         return self._run_wrapped(spec, job) if self._middleware else _start(spec, job)
 
@@ -84,7 +85,10 @@ class Dispatcher:
 
 
 def _start(spec: Spec, job: AsyncJob) -> Awaitable[object]:
-    result: Awaitable[object] | None = spec.handler(job, **job.args)
-    if result is None:  # It has done its work, which a retry would repeat.
-        raise PermanentError(f"the handler of {spec.name!r} has returned None; use `async def`")
+    result: object = spec.handler(job, **job.args)
+    if not inspect.isawaitable(result):  # It has done its work, which a retry would repeat.
+        raise PermanentError(
+            f"the result of the handler of {spec.name!r} has the type {type(result).__name__}, "
+            "which cannot be awaited; use `async def`"
+        )
     return result

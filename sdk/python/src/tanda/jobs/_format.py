@@ -16,6 +16,15 @@ def scoped(name: str, tenant: str, key: str) -> str:
     return f"{len(name.encode())}:{name}:{len(tenant.encode())}:{tenant}:{key}"
 
 
+def rescoped(key: str, tenant: str) -> str:
+    """Replace the tenant in a result of `scoped`. Any other key is the application's own."""
+    try:
+        name, rest = _split(key.encode())
+        return scoped(name, tenant, _split(rest)[1].decode())
+    except ValueError:
+        return key
+
+
 class Handle(NamedTuple):
     """Identifies a tracked job."""
 

@@ -26,6 +26,7 @@ class Send:
     name: str
     queue: str
     tenant: str
+    """A middleware may set this before it yields. The job's keys then belong to that tenant."""
     headers: dict[str, str] = field(repr=False)
     """A middleware may change these before it yields."""
     id: UUID | None = None

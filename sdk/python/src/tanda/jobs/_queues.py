@@ -33,13 +33,18 @@ _UNIQUE = {
     "missing-ordering-key": "unordered",
     "debounce": 0,
 }
+_UNIQUE_ADVICE = (
+    f'`ordering-key: ["header:{UNIQUE_HEADER}"]`, `missing-ordering-key: unordered` and '
+    "`debounce: 0`, which take effect only once the queue and its dead-letter queue are empty, "
+    "or give the job a new queue"
+)
 # For each default header: its option, the field with the queue's header, and the settings.
 _HEADERS = {
     PRIORITY_HEADER: ("a priority", "priority_header", "priority-header"),
     TTL_HEADER: ("a TTL", "ttl_header", "ttl-header"),
     COST_HEADER: ("a cost", "cost_header", "cost-header"),
     BATCH_HEADER: ("a batch", "batch_header", "batch-header"),
-    UNIQUE_HEADER: ("`unique`", "unique_header", "an ordering-key of one header, with debounce"),
+    UNIQUE_HEADER: ("`unique`", "unique_header", _UNIQUE_ADVICE),
 }
 
 

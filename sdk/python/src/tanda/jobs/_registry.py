@@ -1,19 +1,19 @@
 """The definitions and the middleware of a `Jobs` or an `AsyncJobs`."""
 
 from collections.abc import Iterable
-from dataclasses import replace
 from typing import Any
 from uuid import UUID
 
-from .._arguments import invalid, require_count, to_key
+from .._arguments import invalid, require_count
 from .._errors import InvalidArgumentError
 from ..fila import Message, Receipt
 from ..management import Management
 from ._control import Control
 from ._dispatcher import Dispatcher
-from ._format import NAME_HEADER, Handle
-from ._middleware import Middleware, Send
+from ._format import Handle
+from ._middleware import Middleware
 from ._queues import Queues
+from ._roster import Roster
 from ._spec import Spec, check_names
 from ._worker import WorkerOptions
 
@@ -47,7 +47,11 @@ class Sent:
 
 
 class Registry:
-    def __init__(self, management: Management, middleware: Iterable[Middleware]) -> None:
+    def __init__(
+        self, management: Management, middleware: Iterable[Middleware], check_arguments: bool
+    ) -> None:
+        self._check_arguments = check_arguments
+        self._roster = Roster()
         self._queues = Queues(management)
         self._control = Control(management, self._queues)
         self._specs: dict[tuple[str, str], Spec] = {}
@@ -67,7 +71,9 @@ class Registry:
             self._queues.with_unique.add(spec.queue)
         return spec
 
-    def _plan(self, options: WorkerOptions) -> tuple[list[Dispatcher], Queues, dict[str, Any]]:
+    def _plan(
+        self, options: WorkerOptions
+    ) -> tuple[list[Dispatcher], Queues, Roster, dict[str, Any]]:
         """Return the arguments of a worker."""
         check_names(options, WorkerOptions)
         work: dict[str, Any] = {"concurrency": 8, **options}
@@ -82,14 +88,5 @@ class Registry:
         if queues is not None and not (queues and specs.keys() >= set(queues)):
             raise invalid("queues", queues, f"pass a list with some of {sorted(specs)}")
         chosen = dict.fromkeys(queues or specs)
-        return [Dispatcher(it, specs[it], self._middleware) for it in chosen], self._queues, work
-
-
-def outgoing(message: Message) -> tuple[Send, Message]:
-    """Return what the middleware sees, and a copy of the message that shares its headers."""
-    headers = dict(message.headers or {})
-    if NAME_HEADER not in headers:
-        raise invalid("the message", message, "create it with a definition's `message`")
-    tenant = "" if message.fairness_key is None else to_key("tenant", message.fairness_key)
-    send = Send(headers[NAME_HEADER], message.queue, tenant, headers)
-    return send, replace(message, headers=headers)
+        dispatchers = [Dispatcher(it, specs[it], self._middleware) for it in chosen]
+        return dispatchers, self._queues, self._roster, work

@@ -10,13 +10,24 @@ from uuid import uuid4
 from .._arguments import Duration, Key, invalid, to_key, to_millis, to_timeout
 from .._options import PRIORITY_HEADER, TTL_HEADER
 from ..fila import Message
+from ..fila._message import check_headers
 from ..fila._retries import Retries
-from ._codec import encode
-from ._format import COST_HEADER, NAME_HEADER, UNIQUE_HEADER, scoped
+from ._format import BATCH_HEADER, COST_HEADER, NAME_HEADER, UNIQUE_HEADER, scoped
 from ._job import current_tenant
 from ._signature import Signature
 
 P = ParamSpec("P")
+
+# The headers that a send cannot set, each with what sets it.
+_OWN_HEADERS = {
+    NAME_HEADER: "the definition",
+    "content-type": "the definition",
+    UNIQUE_HEADER: "the definition's `unique`",
+    BATCH_HEADER: "`send_batch`",
+    PRIORITY_HEADER: "the option `priority`",
+    TTL_HEADER: "the option `ttl`",
+    COST_HEADER: "the option `cost`",
+}
 
 
 class DefineOptions(TypedDict, total=False):
@@ -49,6 +60,8 @@ class SendOptions(TypedDict, total=False):
     """How long the job may wait before it expires."""
     cost: float | None
     """What the job counts in throttles and fairness by cost."""
+    headers: Mapping[str, str] | None
+    """The application's own headers, which a handler reads from `job.delivery.headers`."""
     idempotency_key: Key | None
     """Within the queue's `dedup-window`, a tenant's job with this name and key is stored once."""
     track: bool
@@ -84,7 +97,7 @@ class Spec:
         self.signature = Signature(name, handler)
         self.unique = unique and self.signature.select(unique)
 
-    def message(self, arguments: dict[str, Any], options: SendOptions) -> Message:
+    def message(self, arguments: dict[str, Any], options: SendOptions, *, check: bool) -> Message:
         self.signature.decoder  # noqa: B018 - A sender also learns of an unsupported annotation.
         tenant = options.get("tenant")
         tenant = current_tenant.get() if tenant is None else to_key("tenant", tenant)
@@ -100,7 +113,7 @@ class Spec:
             key = scoped(self.name, tenant, to_key("idempotency_key", key))
         return Message(
             self.queue,
-            encode(arguments),
+            self.signature.encode(arguments, check=check),
             headers=headers | _option_headers(options),
             fairness_key=tenant or None,
             delay=options.get("delay"),
@@ -111,10 +124,11 @@ class Spec:
 class BaseDefinition(Generic[P]):
     """The part of a definition that does no I/O."""
 
-    def __init__(self, spec: Spec) -> None:
+    def __init__(self, spec: Spec, check_arguments: bool) -> None:
         self.name = spec.name
         self.queue = spec.queue
         self._spec = spec
+        self._check_arguments = check_arguments
         self._options: SendOptions = {}
 
     def options(self, **options: Unpack[SendOptions]) -> Self:
@@ -126,7 +140,8 @@ class BaseDefinition(Generic[P]):
 
     def message(self, /, *args: P.args, **kwargs: P.kwargs) -> Message:
         """Return the job as a message, for an outbox or a batch. The call does no I/O."""
-        return self._spec.message(self._spec.signature.bind(args, kwargs), self._options)
+        arguments = self._spec.signature.bind(args, kwargs)
+        return self._spec.message(arguments, self._options, check=self._check_arguments)
 
     def __repr__(self) -> str:
         return f"<{type(self).__name__} {self.name!r} in {self.queue!r}>"
@@ -147,7 +162,13 @@ def check_names(options: Mapping[str, object], known: type) -> None:
 
 
 def _option_headers(options: SendOptions) -> dict[str, str]:
-    headers = {}
+    headers: dict[str, str] = {}
+    if (given := options.get("headers")) is not None:
+        check_headers(given)
+        headers.update(given)
+    for name in headers:
+        if source := _OWN_HEADERS.get(name.lower()):
+            raise invalid("a header's name", name, f"use another name, because {source} sets it")
     if (priority := options.get("priority")) is not None:
         if priority not in range(256):
             raise invalid("priority", priority, "use an integer of 0 to 255")

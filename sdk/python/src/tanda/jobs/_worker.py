@@ -1,9 +1,11 @@
 """Runs one Fila worker for each queue, once the broker is up."""
 
 import asyncio
+import os
 import threading
-from collections.abc import Sequence
+from collections.abc import Hashable, Sequence
 from contextlib import suppress
+from functools import partial
 from time import monotonic
 from typing import Any, Generic, Self, TypedDict, TypeVar
 
@@ -13,6 +15,7 @@ from .._errors import ManagementError, TandaError
 from .._log import Log
 from ._dispatcher import Dispatcher
 from ._queues import MAX_AGE, Queues, is_missing_queue
+from ._roster import Member, Roster
 from ._sender import AsyncSender, Sender
 from ._spec import BaseDefinition
 
@@ -29,7 +32,7 @@ class WorkerOptions(TypedDict, total=False):
     queues: Sequence[str] | None
     """The queues to work on; by default, those of all definitions."""
     only: Sequence[BaseDefinition[Any]] | None
-    """The definitions to run. The worker postpones the other jobs of their queues."""
+    """The definitions to run. Other jobs go to another worker of this client, or are postponed."""
     timeout: Duration | None
     """How long a handler may run before it is cancelled and its attempt fails."""
     grace: Duration
@@ -38,8 +41,16 @@ class WorkerOptions(TypedDict, total=False):
 
 
 class _Supervisor(Generic[W]):
-    def __init__(self, dispatchers: list[Dispatcher], queues: Queues, work: dict[str, Any]) -> None:
-        self._dispatchers = dispatchers
+    def __init__(
+        self,
+        connection: Hashable,
+        dispatchers: list[Dispatcher],
+        queues: Queues,
+        roster: Roster,
+        work: dict[str, Any],
+    ) -> None:
+        self._members = [Member(it, connection) for it in dispatchers]
+        self._roster = roster
         self._queues = queues
         self._work = work
         self._workers: list[W] = []
@@ -47,12 +58,19 @@ class _Supervisor(Generic[W]):
         self._delay = _FIRST_DELAY / 2
         self._error: Exception | None = None
         self._log = Log()
+        for member in self._members:
+            roster.add(member)
 
     def _stop_workers(self, grace: Duration | None = None) -> None:
         if grace is not None:
             self._grace = to_seconds("grace", grace)
+        for member in self._members:
+            self._roster.remove(member)
         for worker in self._workers:
             worker.stop(self._grace)
+
+    def _work_options(self, member: Member) -> dict[str, Any]:
+        return self._work | {"_planner": partial(self._roster.plan, member)}
 
     def _retry_delay(self, error: TandaError) -> float:
         # A proxy can answer with any status while the broker restarts.
@@ -70,7 +88,7 @@ class _Supervisor(Generic[W]):
 
     def _refresh(self) -> None:
         """An operator may change a queue's `max-attempts`."""
-        for dispatcher in self._dispatchers:
+        for dispatcher in (it.dispatcher for it in self._members):
             with suppress(TandaError):
                 dispatcher.configure(self._queues.settings(dispatcher.queue, monotonic()))
 
@@ -83,9 +101,14 @@ class Worker(_Supervisor[fila.Worker]):
     """The workers of a `Jobs`. Leaving its `with` block stops them, and waits."""
 
     def __init__(
-        self, sender: Sender, dispatchers: list[Dispatcher], queues: Queues, work: dict[str, Any]
+        self,
+        sender: Sender,
+        dispatchers: list[Dispatcher],
+        queues: Queues,
+        roster: Roster,
+        work: dict[str, Any],
     ) -> None:
-        super().__init__(dispatchers, queues, work)
+        super().__init__(os.getpid(), dispatchers, queues, roster, work)
         self._sender = sender
         self._stopping = threading.Event()
         self._was_stopped = False
@@ -119,10 +142,12 @@ class Worker(_Supervisor[fila.Worker]):
 
     def _run(self) -> None:
         try:
-            while len(self._workers) < len(self._dispatchers) and not self._stopping.is_set():
+            while len(self._workers) < len(self._members) and not self._stopping.is_set():
                 try:
-                    self._workers.append(self._subscribe(self._dispatchers[len(self._workers)]))
-                    self._workers[-1]._on_failure(self.stop)
+                    member = self._members[len(self._workers)]
+                    self._workers.append(worker := self._subscribe(member))
+                    member.worker = worker._inner
+                    worker._on_failure(self.stop)
                 except TandaError as error:
                     self._stopping.wait(self._retry_delay(error))
             while not self._stopping.wait(MAX_AGE):
@@ -132,16 +157,17 @@ class Worker(_Supervisor[fila.Worker]):
         finally:
             self._stop_workers()
 
-    def _subscribe(self, dispatcher: Dispatcher) -> fila.Worker:
+    def _subscribe(self, member: Member) -> fila.Worker:
+        dispatcher, options = member.dispatcher, self._work_options(member)
         self._configure(dispatcher)
         consumer = self._sender.client().consumer
         try:
-            return consumer.work(dispatcher.queue, dispatcher.handle, **self._work)
+            return consumer.work(dispatcher.queue, dispatcher.handle, **options)
         except TandaError as error:
             if not is_missing_queue(error):
                 raise
         self._queues.create(dispatcher.queue)
-        return consumer.work(dispatcher.queue, dispatcher.handle, **self._work)
+        return consumer.work(dispatcher.queue, dispatcher.handle, **options)
 
 
 class AsyncWorker(_Supervisor[fila.AsyncWorker]):
@@ -152,9 +178,10 @@ class AsyncWorker(_Supervisor[fila.AsyncWorker]):
         sender: AsyncSender,
         dispatchers: list[Dispatcher],
         queues: Queues,
+        roster: Roster,
         work: dict[str, Any],
     ) -> None:
-        super().__init__(dispatchers, queues, work)
+        super().__init__(asyncio.get_running_loop(), dispatchers, queues, roster, work)
         self._sender = sender
         self._task = asyncio.create_task(self._run(), name="tanda-jobs")
 
@@ -184,11 +211,12 @@ class AsyncWorker(_Supervisor[fila.AsyncWorker]):
 
     async def _run(self) -> None:
         try:
-            while len(self._workers) < len(self._dispatchers):
+            while len(self._workers) < len(self._members):
                 try:
-                    dispatcher = self._dispatchers[len(self._workers)]
-                    self._workers.append(await self._subscribe(dispatcher))
-                    self._workers[-1]._on_failure(self.stop)
+                    member = self._members[len(self._workers)]
+                    self._workers.append(worker := await self._subscribe(member))
+                    member.worker = worker
+                    worker._on_failure(self.stop)
                 except TandaError as error:
                     await asyncio.sleep(self._retry_delay(error))
             while True:
@@ -199,13 +227,14 @@ class AsyncWorker(_Supervisor[fila.AsyncWorker]):
         finally:
             self._stop_workers()
 
-    async def _subscribe(self, dispatcher: Dispatcher) -> fila.AsyncWorker:
+    async def _subscribe(self, member: Member) -> fila.AsyncWorker:
+        dispatcher, options = member.dispatcher, self._work_options(member)
         await self._sender.in_thread(self._configure, dispatcher)
         consumer = (await self._sender.client()).consumer
         try:
-            return await consumer.work(dispatcher.queue, dispatcher.handle_async, **self._work)
+            return await consumer.work(dispatcher.queue, dispatcher.handle_async, **options)
         except TandaError as error:
             if not is_missing_queue(error):
                 raise
         await self._sender.in_thread(self._queues.create, dispatcher.queue)
-        return await consumer.work(dispatcher.queue, dispatcher.handle_async, **self._work)
+        return await consumer.work(dispatcher.queue, dispatcher.handle_async, **options)

@@ -16,6 +16,7 @@ from uuid import UUID, uuid4
 
 from .._arguments import Duration, Key, to_key
 from .._errors import TandaError
+from .._log import Log
 from ..fila import Message, Receipt
 from ..fila._handler import run_async, run_blocking
 from ..fila.testing import AsyncFakeDelivery, FakeDelivery
@@ -26,11 +27,13 @@ from ._blocking import Jobs
 from ._control import JobState, StoredJob, When
 from ._dispatcher import Dispatcher
 from ._format import NAME_HEADER, Handle
+from ._replacement import check_replacement
 from ._spec import Spec
 
 __all__ = ["AsyncFakeJobs", "FakeJobs", "RecordedJob"]
 
 _SETTLED: dict[str, JobState] = {"ack": "completed", "reject": "failed"}
+_MAX_FURTHER_RUNS = 10_000
 
 
 @dataclass
@@ -54,6 +57,9 @@ class _Broker:
         self.sent: list[RecordedJob] = []
         self.schedules: dict[str, RecordedJob] = {}
         self._specs = specs
+        self._forgotten: set[UUID] = set()
+        """The jobs whose idempotency keys are free again."""
+        self._log = Log()
 
     def spec(self, message: Message) -> Spec:
         name = (message.headers or {}).get(NAME_HEADER, "")
@@ -71,21 +77,28 @@ class _Broker:
     def send_batch(self, batch: Batch) -> JobBatch:
         for message in [*batch.messages, *filter(None, [batch.then])]:
             self.send(message)
-        count, tenant = len(batch.messages), str(batch.tenant or "")
-        return JobBatch(batch.name, tenant, "closed", count, count, 0, 0, 0, 0, None, True)
+        count = len(batch.messages)
+        return JobBatch(batch.name, batch.tenant, "closed", count, count, 0, 0, 0, 0, None, True)
 
-    def schedule(self, name: Key, when: When, message: Message) -> None:
-        self.schedules[to_key("name", name)] = self._record(message)
+    def schedule(self, name: Key, when: When, spec: Spec, message: Message) -> None:
+        name, job = to_key("name", name), self._record(message)
+        if (old := self.schedules.get(name)) and old.message.queue == spec.queue:
+            check_replacement(
+                name, spec, job.tenant, old_name=old.name, old_tenant=old.tenant, log=self._log
+            )
+        self.schedules[name] = job
 
     def status(self, handle: str) -> JobState:
         queue, _, key = Handle.parse(handle)
         return job.state if (job := self._find(queue, key)) else "unknown"
 
-    def cancel(self, handle: str, force: bool) -> bool:
+    def cancel(self, handle: str, force: bool, forget_key: bool) -> bool:
         queue, _, key = Handle.parse(handle)
         if (job := self._find(queue, key)) is None or job.state not in ("waiting", "failed"):
             return False
         job.state = "cancelled"
+        if forget_key:
+            self._forgotten.add(job.id)
         return True
 
     def list(self, spec: Spec, failed: bool, tenant: Key | None, limit: int) -> list[StoredJob]:
@@ -109,7 +122,8 @@ class _Broker:
 
     def _find(self, queue: str, key: Key) -> RecordedJob | None:
         in_queue = (it for it in self.sent if it.message.queue == queue)
-        return next((it for it in in_queue if it.message.idempotency_key == key), None)
+        with_key = (it for it in in_queue if it.message.idempotency_key == key)
+        return next((it for it in with_key if it.id not in self._forgotten), None)
 
 
 class _AsyncSender:
@@ -149,10 +163,17 @@ class _Fake:
         vars(self._jobs).update(self._real)
 
     def _waiting(self) -> Iterator[tuple[RecordedJob, Dispatcher]]:
-        for job in self.sent:  # The list grows while handlers send jobs.
-            if job.state == "waiting":
-                spec = self._broker.spec(job.message)
-                yield job, Dispatcher(spec.queue, [spec], self._jobs._middleware)
+        limit = sum(it.state == "waiting" for it in self.sent) + _MAX_FURTHER_RUNS
+        # The list grows while handlers send jobs.
+        for runs, job in enumerate(it for it in self.sent if it.state == "waiting"):
+            if runs == limit:
+                raise TandaError(
+                    f"`drain` has run {_MAX_FURTHER_RUNS:,} jobs that other jobs sent, and the job "
+                    f"{job.name!r} is still waiting; the fake ignores delays, so give a job that "
+                    "sends itself a condition that ends it"
+                )
+            spec = self._broker.spec(job.message)
+            yield job, Dispatcher(spec.queue, [spec], self._jobs._middleware)
 
 
 class FakeJobs(_Fake):
@@ -165,6 +186,7 @@ class FakeJobs(_Fake):
         """Run each waiting job once on this thread, and then the jobs that it has sent.
 
         A handler's error fails its job and ends the call. A postponed job waits for the next call.
+        The call fails after 10,000 runs of jobs that were sent during it.
         """
         for job, dispatcher in self._waiting():
             delivery = FakeDelivery(job.message)

@@ -42,6 +42,8 @@ class Tracing(Middleware):
             if parent is None:
                 _TRACE.inject(send.headers)
             yield
+            if send.tenant:  # An inner middleware may have set it.
+                span.set_attribute("messaging.tanda.fairness_key", send.tenant)
             if send.id:
                 span.set_attribute("messaging.message.id", str(send.id))
 
