@@ -6,6 +6,7 @@ import inspect
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from .._annotations import signature_of
 from ..fila import PermanentError
 from ._tasks import Task
 
@@ -15,7 +16,7 @@ class Parameters:
 
     def __init__(self, task: Task[..., Any]) -> None:
         self._path = task.module_path
-        given = list(inspect.signature(task.func).parameters.values())[int(task.takes_context) :]
+        given = list(signature_of(task.func).parameters.values())[int(task.takes_context) :]
         self._signature = inspect.Signature(given)
         self._rest = next((it.name for it in given if it.kind is it.VAR_KEYWORD), "")
         self._named = {it.name for it in given} - {self._rest}

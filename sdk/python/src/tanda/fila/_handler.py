@@ -6,6 +6,7 @@ import inspect
 from collections.abc import AsyncGenerator, Awaitable, Callable, Coroutine, Generator
 from typing import TypeVar
 
+from .._annotations import signature_of
 from .._errors import InvalidArgumentError
 from .._future import Future
 
@@ -19,7 +20,7 @@ def check_handler(handler: object) -> None:
     if inspect.isgeneratorfunction(handler) or inspect.isasyncgenfunction(handler):
         raise InvalidArgumentError("the handler is a generator function; remove its `yield`")
     try:
-        inspect.signature(handler, follow_wrapped=False).bind(None)
+        signature_of(handler, follow_wrapped=False).bind(None)
     except ValueError:
         pass  # Some built-in functions have no signature.
     except TypeError as error:
