@@ -2,21 +2,24 @@
 
 import inspect
 import json
-import typing
 from collections.abc import Callable
 from functools import cached_property
-from types import SimpleNamespace
 from typing import Any
 
+from .._annotations import signature_of
 from .._errors import InvalidArgumentError
-from ._codec import Decoder, Decoders, encode
+from ._codec import Check, Codecs, Fields, Mismatch, encode
+
+
+class UnfitArgumentError(InvalidArgumentError, TypeError):
+    """Also a TypeError, which tests with `FakeJobs` expect for an argument of a wrong type."""
 
 
 class Signature:
     def __init__(self, name: str, handler: Callable[..., object]) -> None:
         self._name = name
         self._globals = getattr(inspect.unwrap(handler), "__globals__", {})
-        given = list(inspect.signature(handler).parameters.values())
+        given = list(signature_of(handler).parameters.values())
         if not given or given[0].kind > given[0].POSITIONAL_OR_KEYWORD:
             raise InvalidArgumentError(f"the handler of {name!r} must take the job first")
         self._signature = inspect.Signature(given[1:])
@@ -26,6 +29,7 @@ class Signature:
         self._has_rest = len(self._named) < len(given) - 1
         self._required = {it.name for it in self._named.values() if it.default is it.empty}
         self._job_parameter = given[0].name
+        self._field_names: set[str] = set()
 
     def bind(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> dict[str, Any]:
         """Return the arguments of a call by name, or raise TypeError as that call would."""
@@ -39,7 +43,7 @@ class Signature:
 
     def select(self, function: Callable[..., Any]) -> Callable[[dict[str, Any]], Any]:
         """Adapt a function whose parameters are some of the handler's."""
-        wanted = inspect.signature(function).parameters.values()
+        wanted = signature_of(function).parameters.values()
         names = [it.name for it in wanted if it.kind is not it.VAR_KEYWORD]
         if unknown := [it for it in names if it not in self._named]:
             raise InvalidArgumentError(
@@ -52,32 +56,53 @@ class Signature:
         return lambda given: function(**{it: (defaults | given)[it] for it in names})
 
     def encode(self, arguments: dict[str, Any], *, check: bool = True) -> bytes:
-        """Return the payload of a job with these arguments."""
-        return encode(arguments)
+        """Return the payload. With `check`, refuse arguments that the handler would not get."""
+        checker = self._check
+        try:
+            payload = encode(arguments, self._field_names)
+            if check:
+                if self._job_parameter in arguments:
+                    text = "the handler's first parameter has this name; rename one of them"
+                    raise Mismatch(text, self._job_parameter)
+                checker.run(arguments, payload)
+        except Mismatch as error:
+            text = f"the job {self._name!r} cannot be sent: {error}"
+            raise UnfitArgumentError(text) from error.__cause__
+        return payload
 
     def decode(self, payload: bytes) -> dict[str, Any]:
         """Raise ValueError if the payload does not fit."""
         try:
             value = json.loads(payload.decode())
-            arguments: dict[str, Any] = self.decoder(value)
+            arguments: dict[str, Any] = self.decoder.decode(value, {})
         except RecursionError:
             raise ValueError("the payload is nested too deeply") from None
+        except Mismatch as error:
+            # A dead letter keeps only the text, so that includes the error of a constructor.
+            cause = f": {error.__cause__}" if error.__cause__ else ""
+            raise ValueError(f"{error}{cause}") from None
         if self._has_rest:
             value.pop(self._job_parameter, None)
             return {**value, **arguments}
         return arguments
 
     @cached_property
-    def decoder(self) -> Decoder:
+    def decoder(self) -> Fields:
         """Created at the first use, because an annotation may name a class that follows it."""
         hints = {
             name: Any if it.annotation is it.empty else it.annotation
             for name, it in self._named.items()
         }
+        codecs = Codecs()
         try:
-            hints = typing.get_type_hints(SimpleNamespace(__annotations__=hints), self._globals)
-            return Decoders().fields(hints, self._required)
-        except (NameError, InvalidArgumentError) as error:
+            result = codecs.parameters(hints, self._required, self._globals)
+        except (NameError, RecursionError, InvalidArgumentError) as error:
             raise InvalidArgumentError(
                 f"check the annotations of {self._name!r}: {error}"
             ) from None
+        self._field_names = codecs.field_names
+        return result
+
+    @cached_property
+    def _check(self) -> Check:
+        return Check(self._name, self.decoder)
