@@ -5,6 +5,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
+/// The header that has the name of a named job.
+pub(crate) const JOB_NAME_HEADER: &str = "tanda-job";
+
 /// A message to send.
 ///
 /// Cheap to clone if it has few headers, so a template can be cloned for each send.

@@ -17,6 +17,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::failure::{CancelCause, PermanentError, describe};
 use crate::delivery::Delivery;
 use crate::error::RequestError;
+use crate::message::JOB_NAME_HEADER;
 use crate::shell::control::Control;
 use crate::shell::linger::Linger;
 use crate::trace::Span;
@@ -36,7 +37,7 @@ pub(super) struct Processor<H> {
     pub(super) is_cancelled: watch::Sender<bool>,
 }
 
-pub(super) type RetryRule = Box<dyn Fn(&Delivery) -> Retry + Send + Sync>;
+pub(crate) type RetryRule = Box<dyn Fn(&Delivery) -> Retry + Send + Sync>;
 
 /// What follows a handler's failure. The default leaves that to the queue.
 #[derive(Default)]
@@ -247,7 +248,9 @@ async fn renew_until_lost(delivery: &Delivery, interval: Duration) {
 
 fn log(delivery: &Delivery, event: &'static str, cause: impl Display) {
     let (queue, id, attempt) = (delivery.queue(), delivery.id(), delivery.attempt());
-    let detail = format_args!("queue {queue:?}, message {id}, attempt {attempt}: {cause}");
+    let job = delivery.header(JOB_NAME_HEADER);
+    let job = job.map(|it| format!("job {it:?}, ")).unwrap_or_default();
+    let detail = format_args!("{job}queue {queue:?}, message {id}, attempt {attempt}: {cause}");
     delivery.source().handle.shared.log.write(event, detail);
 }
 
