@@ -12,6 +12,8 @@ use super::{JobError, JobMessage};
 
 /// A broker before 0.1.5, or a cluster that is not finalized, refuses this setting by name.
 pub(super) const TYPE_SETTING: &str = "type-header";
+const UNIQUE_SETTINGS: &str = "the settings `ordering-key: [\"header:tanda-unique\"]`, \
+    `missing-ordering-key: unordered` and `debounce: 0`";
 
 /// The broker's `job-settings` of a queue.
 #[derive(Debug, Default, Deserialize)]
@@ -78,9 +80,14 @@ impl Settings {
             None => "a dedup-key with the idempotency key",
         };
         self.require_support(setting)?;
+        let remedy = if setting == UNIQUE_SETTINGS {
+            "which take effect only once the queue and its dead-letter queue are empty, or give \
+             the job a new queue"
+        } else {
+            "or use another queue"
+        };
         Err(JobError::Invalid(format!(
-            "the queue {:?} would ignore an option of this job; give it {setting}, or use \
-             another queue",
+            "the queue {:?} would ignore an option of this job; give it {setting}, {remedy}",
             message.queue
         )))
     }
@@ -113,10 +120,7 @@ impl Settings {
             TTL_HEADER => (&self.ttl_header, "a ttl-header"),
             COST_HEADER => (&self.cost_header, "a cost-header"),
             BATCH_HEADER => (&self.batch_header, "a batch-header"),
-            UNIQUE_HEADER => (
-                &self.unique_header,
-                "an ordering-key of one header, with debounce",
-            ),
+            UNIQUE_HEADER => (&self.unique_header, UNIQUE_SETTINGS),
             _ => return None,
         };
         Some((name.as_ref(), setting))
