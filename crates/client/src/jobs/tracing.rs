@@ -59,7 +59,8 @@ impl Tracing {
         span.name = format!("{operation} {name}").into();
         let attribute = KeyValue::new("messaging.tanda.job", name.to_owned());
         span.attributes.get_or_insert_default().push(attribute);
-        parent.with_span(span.start_with_context(&self.tracer, parent))
+        // The current context has the values of outer middleware.
+        Context::current_with_span(span.start_with_context(&self.tracer, parent))
     }
 }
 
@@ -92,11 +93,16 @@ impl Middleware for Tracing {
     async fn run(&self, job: &JobRun, next: NextRun<'_>) -> Result<(), HandlerError> {
         let delivery = job.delivery();
         let mut parent = extract(|name| delivery.header(name)).unwrap_or_default();
-        if let Some(header) = delivery.header(BAGGAGE).filter(|_| self.has_baggage) {
-            parent = parent.with_baggage(header.split(',').filter_map(baggage_entry));
+        let baggage = delivery.header(BAGGAGE).filter(|_| self.has_baggage);
+        if let Some(header) = baggage {
+            parent = with_baggage(&parent, header);
+        }
+        let mut context = self.start(process_builder(delivery), "process", job.name(), &parent);
+        if let Some(header) = baggage {
+            context = with_baggage(&context, header);
         }
         let mut run = Run {
-            context: self.start(process_builder(delivery), "process", job.name(), &parent),
+            context,
             delivery,
             has_returned: false,
         };
@@ -143,6 +149,14 @@ fn fail(context: &Context, error_type: &'static str, error: Option<&dyn Error>) 
     if let Some(error) = error {
         span.record_error(error);
     }
+}
+
+/// Adds the entries of a header to the context's baggage.
+fn with_baggage(context: &Context, header: &str) -> Context {
+    let own = context.baggage().iter().map(|(key, (value, metadata))| {
+        KeyValueMetadata::new(key.clone(), value.clone(), metadata.clone())
+    });
+    context.with_baggage(own.chain(header.split(',').filter_map(baggage_entry)))
 }
 
 /// Parses `KEY=VALUE[;PROPERTIES]` (W3C Baggage, section 3.3.1).
