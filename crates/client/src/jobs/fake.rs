@@ -11,6 +11,9 @@ use super::{Definition, JobMessage, JobWorker, Jobs};
 use crate::log::Log;
 use crate::{HandlerError, MessageId, Receipt, TestJob};
 
+/// The most jobs that one `drain` runs, besides those that were waiting at the call.
+const FURTHER_RUNS_MAX: usize = 10_000;
+
 /// Replaces the broker in tests, from [`JobsBuilder::fake`](super::JobsBuilder::fake).
 ///
 /// The fake records each send after its middleware and encoding. It simulates no time, fairness,
@@ -86,9 +89,13 @@ impl Fake {
     /// # Errors
     /// Stops at the first job that has no handler, or whose handler fails or panics. A handler's
     /// error is returned unchanged. The next call continues after that job.
+    ///
+    /// Also fails once it has run 10,000 jobs that were sent during the call, and more are waiting.
+    /// The fake ignores delays, so a job that sends itself again would never let it return.
     pub async fn drain(&self, worker: &JobWorker) -> Result<usize, HandlerError> {
         let dispatchers = worker.dispatchers()?;
         let mut runs = 0;
+        let runs_max = self.recorder.waiting() + FURTHER_RUNS_MAX;
         while let Some(message) = self.recorder.next() {
             let (name, queue) = (message.name(), message.queue.as_str());
             let dispatcher = dispatchers.get(queue);
@@ -98,6 +105,13 @@ impl Fake {
             };
             Box::pin(run(dispatcher, &message)).await?;
             runs += 1;
+            if runs == runs_max && self.recorder.waiting() > 0 {
+                return Err(format!(
+                    "jobs keep creating jobs: drain has run {FURTHER_RUNS_MAX} new ones, and the \
+                     last was {name:?}; the fake ignores delays, so let the handler stop sending"
+                )
+                .into());
+            }
         }
         Ok(runs)
     }
@@ -124,6 +138,11 @@ impl Recorder {
             id: MessageId::from_bytes((recorded.messages.len() as u128).to_be_bytes()),
             duplicate: false,
         }
+    }
+
+    fn waiting(&self) -> usize {
+        let recorded = self.lock();
+        recorded.messages.len() - recorded.drained
     }
 
     fn next(&self) -> Option<JobMessage> {
