@@ -1,12 +1,16 @@
 //! Batches of named jobs.
 
+use std::mem::take;
+use std::sync::{Arc, OnceLock};
+
 use futures_util::future::join_all;
 
 use super::broker::Broker;
 use super::fake::Recorder;
 use super::job::current_tenant;
 use super::message::BATCH_HEADER;
-use super::{JobError, JobMessage, Jobs, NewJob};
+use super::settings::Settings;
+use super::{JobError, JobMessage, Jobs, NewJob, NextSend};
 use crate::management::{CloseJobBatchOptions, FinalJob, JobBatchId};
 
 /// Jobs of one queue and tenant that the broker counts together, from
@@ -24,7 +28,12 @@ pub struct Batch {
 }
 
 pub(super) struct EncodedBatch {
-    id: JobBatchId,
+    name: String,
+    /// The tenant before the middleware.
+    tenant: String,
+    /// The tenant that every job must have after the middleware. A final job that names one sets
+    /// it, or else the first job.
+    common_tenant: OnceLock<String>,
     is_unique: bool,
     /// Has the batch header, so that an empty batch also checks the queue's settings.
     template: JobMessage,
@@ -44,7 +53,8 @@ impl Batch {
         }
     }
 
-    /// Sets the tenant of all jobs, as [`NewJob::tenant`] does.
+    /// Sets the tenant of all jobs, as [`NewJob::tenant`] does. If a middleware changes the jobs'
+    /// tenant, the batch and its final job get that one.
     pub fn tenant(mut self, tenant: impl Into<String>) -> Self {
         self.tenant = Some(tenant.into());
         self
@@ -65,21 +75,23 @@ impl Batch {
 
     pub(super) fn encode(self) -> Result<EncodedBatch, JobError> {
         let tenant = self.tenant.unwrap_or_else(current_tenant);
-        let with_tenant = |mut job: NewJob| {
+        let named = self.final_job.as_ref().and_then(|it| it.tenant.clone());
+        if let Some(named) = named.as_ref().filter(|_| self.jobs.is_empty()) {
+            require_same("tenant", named, &tenant)?;
+        }
+        let messages = self.jobs.into_iter().map(|mut job| {
             let own = job.tenant.get_or_insert_with(|| tenant.clone());
-            require_same("tenant", own, &tenant).map(|()| job)
-        };
-        let messages = self.jobs.into_iter().map(|job| {
-            let message = with_tenant(job)?
-                .header(BATCH_HEADER, &self.name)
-                .message()?;
+            require_same("tenant", own, &tenant)?;
+            let message = job.header(BATCH_HEADER, &self.name).message()?;
             require_same("queue", &message.queue, self.queue).map(|()| message)
         });
-        let final_job = |job| with_tenant(job)?.deferred_message("final job");
+        let final_job = |job: NewJob| job.deferred_message("final job");
         Ok(EncodedBatch {
             messages: messages.collect::<Result<_, _>>()?,
             final_job: self.final_job.map(final_job).transpose()?,
-            id: JobBatchId::new(self.queue, &self.name).fairness_key(&tenant),
+            name: self.name.clone(),
+            tenant,
+            common_tenant: named.map(OnceLock::from).unwrap_or_default(),
             is_unique: self.is_unique,
             template: JobMessage {
                 queue: self.queue.to_owned(),
@@ -91,14 +103,15 @@ impl Batch {
 }
 
 impl EncodedBatch {
-    pub(super) async fn send(self, jobs: &Jobs, broker: &Broker) -> Result<(), JobError> {
+    pub(super) async fn send(mut self, jobs: &Jobs, broker: &Broker) -> Result<(), JobError> {
         // Every definition must be known before the first queue is created.
         let is_unique = self.is_unique || self.messages.iter().any(JobMessage::is_unique);
         let queue = broker.queues.get(&self.template.queue, is_unique);
+        let final_settings = match &self.final_job {
+            Some(message) => Some(final_settings(broker, message).await?),
+            None => None,
+        };
         let mut options = CloseJobBatchOptions::default();
-        if let Some(message) = &self.final_job {
-            options = options.then(final_job(broker, message).await?);
-        }
         if self.messages.is_empty() {
             options = options.allow_empty();
         }
@@ -106,8 +119,14 @@ impl EncodedBatch {
         settings.check(&self.template)?;
         self.messages.iter().try_for_each(|it| settings.check(it))?;
 
-        let stored = send_all(jobs, self.messages).await?;
-        let (id, options) = (&self.id, &options);
+        let stored = self.send_all(jobs).await?;
+        if let Some((message, settings)) = self.take_final_job().zip(final_settings) {
+            let job = FinalJob::to(&message.queue).payload(&message.payload);
+            let headers = settings.headers(&message)?.into_iter();
+            options = options.then(headers.fold(job, |job, (name, value)| job.header(name, value)));
+        }
+        let id = &JobBatchId::new(&self.template.queue, &self.name).fairness_key(self.tenant());
+        let options = &options;
         let close = broker.hosts.call(|host| async move {
             if stored > 0 {
                 host.job_batch(id).await?.require_complete(stored)?;
@@ -117,30 +136,51 @@ impl EncodedBatch {
         close.await.map(drop)
     }
 
-    pub(super) async fn record(self, jobs: &Jobs, recorder: &Recorder) -> Result<(), JobError> {
-        send_all(jobs, self.messages).await?;
-        if let Some(message) = self.final_job {
+    pub(super) async fn record(mut self, jobs: &Jobs, recorder: &Recorder) -> Result<(), JobError> {
+        self.send_all(jobs).await?;
+        if let Some(message) = self.take_final_job() {
             recorder.record(message);
         }
         Ok(())
     }
+
+    /// Returns the number of jobs that are not duplicates. It waits for all, because a job in
+    /// transit would start a new batch after the caller's cancellation.
+    async fn send_all(&mut self, jobs: &Jobs) -> Result<u64, JobError> {
+        let messages = take(&mut self.messages).into_iter();
+        let inspect = |message: &JobMessage| {
+            let own = &message.fairness_key;
+            match self.common_tenant.get_or_init(|| own.clone()) {
+                common if common == own => Ok(()),
+                common => Err(JobError::Invalid(format!(
+                    "the batch {:?} has jobs of the tenants {common:?} and {own:?}; send one \
+                     batch for each tenant",
+                    self.name
+                ))),
+            }
+        };
+        let results = join_all(messages.map(|it| NextSend::new(jobs, &inspect).send(it))).await;
+        let stored = results.into_iter().map(|it| Ok(u64::from(!it?.duplicate)));
+        stored.sum()
+    }
+
+    fn take_final_job(&mut self) -> Option<JobMessage> {
+        let mut message = self.final_job.take()?;
+        self.tenant().clone_into(&mut message.fairness_key);
+        message.rescope_keys();
+        Some(message)
+    }
+
+    fn tenant(&self) -> &str {
+        self.common_tenant.get().unwrap_or(&self.tenant)
+    }
 }
 
 /// Creates the job's queue if it is missing, because the broker refuses to close the batch then.
-async fn final_job(broker: &Broker, message: &JobMessage) -> Result<FinalJob, JobError> {
+async fn final_settings(broker: &Broker, message: &JobMessage) -> Result<Arc<Settings>, JobError> {
     let queue = broker.queues.get(&message.queue, message.is_unique());
     let settings = queue.create_if_missing(|| queue.current_settings()).await?;
-    let job = FinalJob::to(&message.queue).payload(&message.payload);
-    let headers = settings.headers(message)?.into_iter();
-    Ok(headers.fold(job, |job, (name, value)| job.header(name, value)))
-}
-
-/// Returns the number of jobs that are not duplicates. It waits for all, because a job in transit
-/// would start a new batch after the caller's cancellation.
-async fn send_all(jobs: &Jobs, messages: Vec<JobMessage>) -> Result<u64, JobError> {
-    let results = join_all(messages.into_iter().map(|it| jobs.send_message(it))).await;
-    let stored = results.into_iter().map(|it| Ok(u64::from(!it?.duplicate)));
-    stored.sum()
+    settings.check(message).map(|()| settings)
 }
 
 fn require_same(what: &str, found: &str, wanted: &str) -> Result<(), JobError> {

@@ -8,8 +8,7 @@ use super::hosts::Hosts;
 use super::queues::Queues;
 use super::upgrade::UpgradeDial;
 use super::{JobError, JobMessage};
-use crate::management::ScheduleSpec;
-use crate::{Client, ClientBuilder, ConnectionState, Receipt};
+use crate::{Client, ClientBuilder, ConnectionState, ErrorCode, Receipt, RequestError};
 
 pub(super) struct Broker {
     pub(super) hosts: Hosts,
@@ -45,33 +44,10 @@ impl Broker {
         let queue = &self.queues.get(&message.queue, message.is_unique());
         let send = || async move {
             let headers = queue.headers(message).await?;
-            Ok(producer.send(message.to_message(headers)).await?)
+            let sent = producer.send(message.to_message(headers)).await;
+            Ok(sent.map_err(|error| explain_invalid(error, message))?)
         };
         queue.create_if_missing(send).await
-    }
-
-    pub(super) async fn schedule(
-        &self,
-        name: &str,
-        times: ScheduleSpec,
-        message: &JobMessage,
-    ) -> Result<(), JobError> {
-        let queue = &self.queues.get(&message.queue, message.is_unique());
-        let mut times = times.payload(&message.payload);
-        if !message.fairness_key.is_empty() {
-            times = times.fairness_key(&message.fairness_key);
-        }
-        let times = &times;
-        let set = || async move {
-            let headers = queue.headers(message).await?.into_iter();
-            let spec = &headers.fold(times.clone(), |it, (name, value)| it.header(name, value));
-            let queue = &message.queue;
-            let set = self
-                .hosts
-                .call(|host| async move { host.set_schedule(queue, name, spec.clone()).await });
-            set.await.map(drop)
-        };
-        queue.create_if_missing(set).await
     }
 
     /// Returns the Fila client, and connects if there is none.
@@ -105,4 +81,24 @@ impl Broker {
         let client = client.map_err(|error| JobError::Connect(Arc::new(error)))?;
         Ok(Connection { client, is_stopped })
     }
+}
+
+/// The broker refuses an oversized message with a bare code, which an invalid header also gets.
+fn explain_invalid(mut error: RequestError, message: &JobMessage) -> RequestError {
+    if let RequestError::Rejected(rejection) = &mut error
+        && rejection.code == ErrorCode::InvalidFrame
+    {
+        let mut text = format!(
+            "the job {:?} has {} bytes of arguments; if that exceeds the broker's \
+             limits.max_message or its frame size, send a reference to the data, and otherwise \
+             check the job's headers",
+            message.name(),
+            message.payload.len()
+        );
+        if rejection.message != rejection.code.name() {
+            text = format!("{}; {text}", rejection.message);
+        }
+        rejection.message = text;
+    }
+    error
 }

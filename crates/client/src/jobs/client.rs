@@ -1,7 +1,7 @@
 //! The client for named jobs.
 
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use serde::de::DeserializeOwned;
 
@@ -9,6 +9,7 @@ use super::broker::Broker;
 use super::fake::Recorder;
 use super::list::{self, List};
 use super::middleware::{Chain, NextSend};
+use super::schedule::JobSchedule;
 use super::tracking::random_key;
 use super::{
     Batch, Definition, JobError, JobHandle, JobMessage, JobState, JobWorker, JobsBuilder,
@@ -26,7 +27,7 @@ use crate::management::{CancelOptions, ScheduleSpec};
 pub struct Jobs(pub(super) Arc<Shared>);
 
 pub(super) struct Shared {
-    backend: Backend,
+    pub(super) backend: Backend,
     pub(super) middleware: Chain,
     pub(super) log: Log,
 }
@@ -71,8 +72,7 @@ impl Jobs {
     /// # Errors
     /// Those of [`send`](Self::send).
     pub async fn send_message(&self, message: JobMessage) -> Result<Receipt, JobError> {
-        let next = NextSend::new(&self.0.middleware, &self.0.backend);
-        next.send(message).await
+        NextSend::new(self, &|_| Ok(())).send(message).await
     }
 
     /// Sends a job and returns its handle. A job without an idempotency key gets a random one.
@@ -84,8 +84,15 @@ impl Jobs {
             job.idempotency_key = Some(random_key()?);
         }
         let message = job.message()?;
-        let handle = JobHandle::of(&message);
-        let receipt = self.send_message(message).await?;
+        // A middleware may change the tenant, or return without sending.
+        let unsent = JobHandle::of(&message);
+        let sent = OnceLock::new();
+        let inspect = |message: &JobMessage| {
+            sent.get_or_init(|| JobHandle::of(message));
+            Ok(())
+        };
+        let receipt = NextSend::new(self, &inspect).send(message).await?;
+        let handle = sent.into_inner().unwrap_or(unsent);
         Ok(Tracked { receipt, handle })
     }
 
@@ -93,7 +100,8 @@ impl Jobs {
     /// repeat within the queue's `dedup-window`.
     ///
     /// # Errors
-    /// Those of [`send`](Self::send). If a send fails, the call does not close the batch.
+    /// Those of [`send`](Self::send). Also fails if the jobs have different tenants after the
+    /// middleware. If a send fails, the call does not close the batch.
     pub async fn send_batch(&self, batch: Batch) -> Result<(), JobError> {
         let batch = batch.encode()?;
         match &self.0.backend {
@@ -105,17 +113,21 @@ impl Jobs {
     /// Creates or changes the schedule `name`, which sends `job` at set times. An application can
     /// call this at every start. No middleware runs.
     ///
+    /// A queue's schedules share their names, so include the tenant in `name`. Replacing the
+    /// schedule of another job logs a warning, unless that is a former name.
+    ///
     /// # Errors
-    /// Fails if the times or the job are invalid, or the broker refuses the request.
+    /// Fails if the times or the job are invalid, another tenant has a schedule of this name, or
+    /// the broker refuses the request.
     pub async fn schedule(
         &self,
         name: &str,
         times: ScheduleSpec,
         job: NewJob,
     ) -> Result<(), JobError> {
-        let message = job.deferred_message("scheduled job")?;
+        let schedule = JobSchedule::new(name, times, job)?;
         match &self.0.backend {
-            Backend::Broker(broker) => Box::pin(broker.schedule(name, times, &message)).await,
+            Backend::Broker(broker) => Box::pin(schedule.set(broker, &self.0.log)).await,
             Backend::Fake(_) => Ok(()),
         }
     }
@@ -133,8 +145,7 @@ impl Jobs {
     /// # Errors
     /// `message_leased` if the job is running.
     pub async fn cancel(&self, handle: &JobHandle) -> Result<bool, JobError> {
-        let options = CancelOptions::default();
-        handle.cancel(self.broker()?, options).await
+        self.cancel_with(handle, CancelOptions::default()).await
     }
 
     /// Like [`cancel`](Self::cancel), but also removes a running job, whose worker then cancels the
@@ -144,6 +155,19 @@ impl Jobs {
     /// Fails if the broker refuses the request.
     pub async fn force_cancel(&self, handle: &JobHandle) -> Result<bool, JobError> {
         let options = CancelOptions::default().force();
+        self.cancel_with(handle, options).await
+    }
+
+    /// Like [`cancel`](Self::cancel), with options. Without [`CancelOptions::forget_key`], the
+    /// queue drops a later send with the cancelled job's idempotency key as a duplicate.
+    ///
+    /// # Errors
+    /// `message_leased` if the job is running, unless the options include `force`.
+    pub async fn cancel_with(
+        &self,
+        handle: &JobHandle,
+        options: CancelOptions,
+    ) -> Result<bool, JobError> {
         handle.cancel(self.broker()?, options).await
     }
 

@@ -5,7 +5,9 @@ use std::iter::once;
 use std::time::Duration;
 
 use serde::Serialize;
+use serde::de::DeserializeOwned;
 
+use super::arguments::{self, Verify};
 use super::{Batch, NewJob};
 
 /// The name, queue and retries of a job whose arguments are an `A`. Declare it as a `const` that
@@ -32,6 +34,7 @@ use super::{Batch, NewJob};
 pub struct Definition<A> {
     pub(super) spec: Spec,
     pub(super) unique: Option<fn(&A) -> String>,
+    verify: Option<Verify<A>>,
 }
 
 /// The part of a definition that does not depend on the type of its arguments.
@@ -55,7 +58,11 @@ impl<A> Definition<A> {
             attempts: None,
             backoff: None,
         };
-        Self { spec, unique: None }
+        Self {
+            spec,
+            unique: None,
+            verify: None,
+        }
     }
 
     /// Sets the queue.
@@ -93,13 +100,25 @@ impl<A> Definition<A> {
         self
     }
 
-    /// Encodes the arguments of one job. The call that takes the job reports an encoding error.
+    /// Decodes the arguments of each job in the sender, and refuses the job unless the result
+    /// equals them. Use it for a type that may not survive JSON, such as one with an untagged
+    /// enum, a skipped field or its own `Deserialize`.
+    pub const fn verify(mut self) -> Self
+    where
+        A: Serialize + DeserializeOwned + PartialEq,
+    {
+        self.verify = Some(arguments::verify);
+        self
+    }
+
+    /// Encodes the arguments of one job. The call that takes the job reports an encoding error,
+    /// such as a NaN, an infinity or a `Some(None)`, which JSON would turn into `null`.
     pub fn job(self, args: &A) -> NewJob
     where
         A: Serialize,
     {
         let unique_key = self.unique.map(|key| key(args));
-        NewJob::new(&self.spec, serde_json::to_string(args), unique_key)
+        NewJob::new(self.spec, arguments::encode(args, self.verify), unique_key)
     }
 
     /// Creates an empty batch in this definition's queue.

@@ -7,6 +7,7 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use serde::de::DeserializeOwned;
 
+use super::arguments::decode;
 use super::definition::Spec;
 use super::job::CURRENT;
 use super::message::NAME_HEADER;
@@ -40,11 +41,9 @@ impl Handler {
         F: Future<Output = Result<(), HandlerError>> + Send + 'static,
     {
         let call = move |run: JobRun| -> Result<Running, PermanentError> {
-            // serde would also fill a struct from an array.
-            if !run.delivery.payload().trim_ascii_start().starts_with(b"{") {
-                return Err(PermanentError::new("the arguments are not a JSON object"));
-            }
-            let args = run.delivery.json()?;
+            let args = decode(run.delivery.payload()).map_err(|problem| {
+                PermanentError::new(format!("cannot decode the job {:?}: {problem}", run.name))
+            })?;
             Ok(Box::pin(handler(Job { args, run })))
         };
         Self {

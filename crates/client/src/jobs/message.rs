@@ -6,8 +6,8 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::Message;
+pub(super) use crate::message::JOB_NAME_HEADER as NAME_HEADER;
 
-pub(super) const NAME_HEADER: &str = "tanda-job";
 pub(super) const PRIORITY_HEADER: &str = "tanda-priority";
 pub(super) const TTL_HEADER: &str = "tanda-ttl-ms";
 pub(super) const COST_HEADER: &str = "tanda-cost";
@@ -27,7 +27,8 @@ pub struct JobMessage {
     pub payload: String,
     /// The header `tanda-job` has the job's name.
     pub headers: BTreeMap<String, String>,
-    /// The tenant; empty if the job has none.
+    /// The tenant; empty if the job has none. If a middleware changes it, the send also changes it
+    /// in the prefixes of the idempotency key and the unique key.
     pub fairness_key: String,
     /// The sender's key, prefixed with the job's name and tenant.
     pub idempotency_key: Option<String>,
@@ -44,6 +45,19 @@ impl JobMessage {
 
     pub(super) fn is_unique(&self) -> bool {
         self.headers.contains_key(UNIQUE_HEADER)
+    }
+
+    /// Puts the current tenant into the keys' prefixes. A key without a prefix is a middleware's
+    /// own, and stays.
+    pub(super) fn rescope_keys(&mut self) {
+        let unique_key = self.headers.get_mut(UNIQUE_HEADER);
+        for key in self.idempotency_key.iter_mut().chain(unique_key) {
+            if let Some((name, tenant, own)) = split_scoped(key)
+                && tenant != self.fairness_key
+            {
+                *key = scoped(name, &self.fairness_key, own);
+            }
+        }
     }
 
     pub(super) fn to_message(&self, headers: BTreeMap<String, String>) -> Message {
@@ -65,6 +79,13 @@ impl JobMessage {
 /// Prefixes a key unambiguously, because all jobs of a queue share its keys.
 pub(super) fn scoped(name: &str, tenant: &str, key: &str) -> String {
     format!("{}:{name}:{}:{tenant}:{key}", name.len(), tenant.len())
+}
+
+/// Returns the arguments of [`scoped`].
+pub(super) fn split_scoped(text: &str) -> Option<(&str, &str, &str)> {
+    let (name, rest) = split_prefixed(text)?;
+    let (tenant, key) = split_prefixed(rest)?;
+    Some((name, tenant, key))
 }
 
 /// Splits `LENGTH:TEXT:REST` into the text and the rest.

@@ -7,7 +7,7 @@ use futures_util::future::BoxFuture;
 
 use super::client::Backend;
 use super::dispatch::Handler;
-use super::{JobError, JobMessage, JobRun};
+use super::{JobError, JobMessage, JobRun, Jobs};
 use crate::{HandlerError, Receipt};
 
 /// Wraps sends and runs, on the sender's or the handler's task. Both methods are optional.
@@ -29,7 +29,7 @@ use crate::{HandlerError, Receipt};
 /// }
 /// ```
 pub trait Middleware: Send + Sync + 'static {
-    /// Wraps a send, and may change its message.
+    /// Wraps a send, and may change its message, including the tenant in `fairness_key`.
     fn send(
         &self,
         message: JobMessage,
@@ -48,26 +48,38 @@ pub trait Middleware: Send + Sync + 'static {
     }
 }
 
+/// Sees a message after all middleware, and can refuse it.
+pub(super) type Inspect<'a> = &'a (dyn Fn(&JobMessage) -> Result<(), JobError> + Sync);
+
 /// The remaining middleware and the send.
 pub struct NextSend<'a> {
     rest: &'a [Arc<dyn DynMiddleware>],
     backend: &'a Backend,
+    inspect: Inspect<'a>,
 }
 
 impl<'a> NextSend<'a> {
-    pub(super) const fn new(rest: &'a [Arc<dyn DynMiddleware>], backend: &'a Backend) -> Self {
-        Self { rest, backend }
+    pub(super) fn new(jobs: &'a Jobs, inspect: Inspect<'a>) -> Self {
+        Self {
+            rest: &jobs.0.middleware,
+            backend: &jobs.0.backend,
+            inspect,
+        }
     }
 
     /// Continues the send.
     ///
     /// # Errors
     /// Returns the error of the next middleware, or of the send.
-    pub async fn send(self, message: JobMessage) -> Result<Receipt, JobError> {
-        match (self.rest.split_first(), self.backend) {
-            (Some((first, rest)), _) => first.send(message, Self { rest, ..self }).await,
-            (None, Backend::Broker(broker)) => Box::pin(broker.send(&message)).await,
-            (None, Backend::Fake(recorder)) => Ok(recorder.record(message)),
+    pub async fn send(self, mut message: JobMessage) -> Result<Receipt, JobError> {
+        if let Some((first, rest)) = self.rest.split_first() {
+            return first.send(message, Self { rest, ..self }).await;
+        }
+        message.rescope_keys();
+        (self.inspect)(&message)?;
+        match self.backend {
+            Backend::Broker(broker) => Box::pin(broker.send(&message)).await,
+            Backend::Fake(recorder) => Ok(recorder.record(message)),
         }
     }
 }

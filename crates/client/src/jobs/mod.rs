@@ -25,6 +25,7 @@
 //! # }
 //! ```
 
+mod arguments;
 mod batch;
 mod broker;
 mod builder;
@@ -40,7 +41,11 @@ mod list;
 mod message;
 mod middleware;
 mod new_job;
+mod null_check;
+mod peers;
+mod queue_worker;
 mod queues;
+mod schedule;
 mod settings;
 #[cfg(feature = "opentelemetry")]
 mod tracing;

@@ -17,8 +17,7 @@ use crate::message::whole_ms;
 #[derive(Debug, Clone)]
 #[must_use = "pass the job to Jobs::send"]
 pub struct NewJob {
-    name: &'static str,
-    queue: &'static str,
+    pub(super) spec: Spec,
     payload: Result<String, String>,
     unique_key: Option<String>,
     headers: BTreeMap<String, String>,
@@ -28,15 +27,14 @@ pub struct NewJob {
 }
 
 impl NewJob {
-    pub(super) fn new(
-        spec: &Spec,
-        payload: serde_json::Result<String>,
+    pub(super) const fn new(
+        spec: Spec,
+        payload: Result<String, String>,
         unique_key: Option<String>,
     ) -> Self {
         Self {
-            name: spec.name,
-            queue: spec.queue,
-            payload: payload.map_err(|error| error.to_string()),
+            spec,
+            payload,
             unique_key,
             headers: BTreeMap::new(),
             delay: None,
@@ -90,17 +88,12 @@ impl NewJob {
     /// Returns the job's message without I/O, so that a transaction can store it in an outbox.
     ///
     /// # Errors
-    /// Fails if the arguments do not serialize as a JSON object.
+    /// Fails if the arguments do not serialize as a JSON object, or would change on the way.
     pub fn message(self) -> Result<JobMessage, JobError> {
-        let name = self.name;
+        let name = self.spec.name;
         let invalid =
             |problem: &str| JobError::Invalid(format!("cannot encode the job {name:?}: {problem}"));
         let payload = self.payload.map_err(|problem| invalid(&problem))?;
-        if !payload.starts_with('{') {
-            return Err(invalid(
-                "its arguments are not a JSON object; use a struct with braces",
-            ));
-        }
         if self.idempotency_key.as_deref() == Some("") {
             return Err(invalid(
                 "its idempotency key is empty, so all such jobs would be duplicates; omit the key",
@@ -114,7 +107,7 @@ impl NewJob {
             headers.insert(UNIQUE_HEADER.to_owned(), scoped(name, &tenant, &key));
         }
         Ok(JobMessage {
-            queue: self.queue.to_owned(),
+            queue: self.spec.queue.to_owned(),
             payload,
             headers,
             idempotency_key: self.idempotency_key.map(|key| scoped(name, &tenant, &key)),
@@ -133,7 +126,7 @@ impl NewJob {
             None => self.message(),
             Some((option, _)) => Err(JobError::Invalid(format!(
                 "the {role} {:?} has {option}, which the broker would ignore; remove that option",
-                self.name
+                self.spec.name
             ))),
         }
     }

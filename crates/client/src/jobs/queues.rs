@@ -1,4 +1,4 @@
-//! Creates missing queues, and caches their settings.
+//! What the client knows of each queue. It creates a missing one, and caches its settings.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -10,6 +10,7 @@ use serde::de::IgnoredAny;
 
 use super::cached::Cached;
 use super::hosts::{Hosts, is_unavailable};
+use super::peers::Peers;
 use super::settings::{Settings, TYPE_SETTING};
 use super::{JobError, JobMessage};
 use crate::management::ManagementError;
@@ -28,6 +29,7 @@ pub(super) struct Queue {
     is_unique: AtomicBool,
     settings: Cached<Arc<Settings>>,
     creation: Cached<()>,
+    pub(super) workers: Arc<Peers>,
 }
 
 impl Queues {
@@ -48,6 +50,7 @@ impl Queues {
                 is_unique: AtomicBool::new(false),
                 settings: Cached::default(),
                 creation: Cached::default(),
+                workers: Arc::default(),
             });
             known.insert(name.to_owned(), Arc::clone(&queue));
             queue

@@ -1,5 +1,8 @@
 //! What needs no broker. The conformance suite has the rest.
 
+mod arguments;
+mod tenants;
+
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
@@ -95,6 +98,29 @@ async fn drain_returns_errors_panics_and_missing_handlers() {
         let error = fake.drain(&worker).await.unwrap_err().to_string();
         assert!(error.contains(expected), "{error}");
     }
+}
+
+#[tokio::test]
+async fn drain_limits_only_the_jobs_that_its_handlers_send() {
+    let fake = Jobs::builder().fake();
+    let worker = fake.jobs().worker().handle(SPLIT, |job| async move {
+        if let Some(number) = job.args.number.checked_sub(1) {
+            job.jobs().send(SPLIT.job(&page(number))).await?;
+        }
+        Ok(())
+    });
+    for number in [0; 10_000].into_iter().chain([1]) {
+        fake.jobs().send(SPLIT.job(&page(number))).await.unwrap();
+    }
+    assert_eq!(fake.drain(&worker).await.unwrap(), 10_002);
+
+    fake.jobs().send(SPLIT.job(&page(10_001))).await.unwrap();
+    let error = fake.drain(&worker).await.unwrap_err().to_string();
+    assert!(
+        error.contains("10000") && error.contains("\"split\""),
+        "{error}"
+    );
+    assert_eq!(fake.drain(&worker).await.unwrap(), 1);
 }
 
 #[tokio::test]
@@ -239,4 +265,51 @@ async fn tracing_carries_the_context_and_on_request_the_baggage() {
         });
         fake.drain(&worker).await.unwrap();
     }
+}
+
+#[cfg(feature = "opentelemetry")]
+#[tokio::test]
+async fn tracing_keeps_the_context_of_outer_middleware() {
+    use opentelemetry::Context;
+    use opentelemetry::baggage::BaggageExt;
+    use opentelemetry::context::FutureExt;
+    use opentelemetry::trace::noop::NoopTracerProvider;
+
+    struct Outer;
+    struct Inner;
+
+    impl Middleware for Outer {
+        async fn send(&self, it: JobMessage, next: NextSend<'_>) -> Result<Receipt, JobError> {
+            let context = Context::current_with_value(page(1));
+            next.send(it).with_context(context).await
+        }
+
+        async fn run(&self, _: &JobRun, next: NextRun<'_>) -> Result<(), HandlerError> {
+            let baggage = [opentelemetry::KeyValue::new("outer", "1")];
+            let context = Context::current_with_baggage(baggage).with_value(page(2));
+            next.run().with_context(context).await
+        }
+    }
+
+    impl Middleware for Inner {
+        async fn send(&self, it: JobMessage, next: NextSend<'_>) -> Result<Receipt, JobError> {
+            assert_eq!(Context::current().get(), Some(&page(1)));
+            next.send(it).await
+        }
+    }
+
+    let tracing = Tracing::new(&NoopTracerProvider::new()).baggage();
+    let builder = Jobs::builder().middleware(Outer).middleware(tracing);
+    let fake = builder.middleware(Inner).fake();
+    let parent = format!("00-{:032x}-{:016x}-01", 7, 8);
+    let job = SPLIT.job(&page(1)).header("traceparent", parent);
+    let job = job.header("baggage", "sent=1");
+    fake.jobs().send(job).await.unwrap();
+    let worker = fake.jobs().worker().handle(SPLIT, |_| async {
+        let context = Context::current();
+        assert_eq!(context.get(), Some(&page(2)));
+        assert_eq!(context.baggage().len(), 2);
+        Ok(())
+    });
+    fake.drain(&worker).await.unwrap();
 }

@@ -6,7 +6,7 @@ use std::str::FromStr;
 use ring::rand::{SystemRandom, generate};
 
 use super::broker::Broker;
-use super::message::split_prefixed;
+use super::message::{split_prefixed, split_scoped};
 use super::{JobError, JobMessage};
 use crate::Receipt;
 use crate::management::{CancelOptions, MessageInfo, Selector, ShowOptions};
@@ -118,8 +118,7 @@ impl FromStr for JobHandle {
     fn from_str(text: &str) -> Result<Self, JobError> {
         let parse = || {
             let (queue, key) = split_prefixed(text)?;
-            let (_name, rest) = split_prefixed(key)?;
-            let (tenant, _key) = split_prefixed(rest)?;
+            let (_name, tenant, _key) = split_scoped(key)?;
             Some(Self {
                 queue: queue.to_owned(),
                 tenant: tenant.to_owned(),

@@ -8,16 +8,14 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use serde::de::DeserializeOwned;
-use tokio::time::sleep;
 
 use super::dispatch::{Dispatcher, Handler};
-use super::queues::Queue;
+use super::queue_worker::QueueWorker;
 use super::{Definition, Job, JobError, Jobs};
-use crate::policy::random;
 use crate::worker::{SHUTDOWN_TIMEOUT, Signals};
-use crate::{HandlerError, ReconnectPolicy, Shutdown, Worker};
+use crate::{HandlerError, Shutdown, Worker};
 
-type Configure = Box<dyn Fn(&str, Worker) -> Worker + Send + Sync>;
+pub(super) type Configure = Box<dyn Fn(&str, Worker) -> Worker + Send + Sync>;
 
 /// Runs the handlers of named jobs, with one [`Worker`] for each of their queues.
 ///
@@ -25,14 +23,18 @@ type Configure = Box<dyn Fn(&str, Worker) -> Worker + Send + Sync>;
 /// [`PermanentError`](crate::PermanentError), or arguments that cannot be decoded, dead-letter the
 /// job at once. The worker postpones a job with an unknown name for about 10 s, without using an
 /// attempt. If the broker is down at the start, the worker logs that and waits.
+///
+/// Workers of one client on one queue pass each job to the one that has its handler, whose
+/// concurrency, timeout and shutdown then apply. A backlog of one worker's jobs delays those of the
+/// other, so prefer separate queues.
 #[must_use = "call run() to start the worker"]
 pub struct JobWorker {
-    jobs: Jobs,
-    handlers: Vec<Arc<Handler>>,
-    concurrency: u16,
-    timeout: Option<Duration>,
-    shutdown_timeout: Duration,
-    configure: Configure,
+    pub(super) jobs: Jobs,
+    pub(super) handlers: Vec<Arc<Handler>>,
+    pub(super) concurrency: u16,
+    pub(super) timeout: Option<Duration>,
+    pub(super) shutdown_timeout: Duration,
+    pub(super) configure: Configure,
 }
 
 impl JobWorker {
@@ -118,7 +120,12 @@ impl JobWorker {
         let (this, shutdown) = (&self, &shutdown);
         let queues = self.dispatchers()?.into_iter();
         let runs = queues.map(|(queue, dispatcher)| async move {
-            let result = Box::pin(this.run_queue(queue, &dispatcher, shutdown)).await;
+            let run = async {
+                QueueWorker::new(this, queue, &dispatcher, shutdown)?
+                    .run()
+                    .await
+            };
+            let result = Box::pin(run).await;
             shutdown.stop(this.shutdown_timeout);
             result
         });
@@ -154,90 +161,6 @@ impl JobWorker {
             return Err(JobError::Invalid(problem.to_owned()));
         }
         Ok(dispatchers)
-    }
-
-    /// Waits for the broker at the start. After that, the Fila client reconnects by itself.
-    async fn run_queue(
-        &self,
-        name: &str,
-        dispatcher: &Dispatcher,
-        shutdown: &Shutdown,
-    ) -> Result<(), JobError> {
-        let queue = self.jobs.broker()?.queues.get(name, false);
-        let mut failures = 0_u32;
-        loop {
-            let subscribe = || Box::pin(self.subscribe(name, &queue, dispatcher, shutdown));
-            let error = match queue.create_if_missing(subscribe).await {
-                Err(error) if error.retryable() => error,
-                result => return result,
-            };
-            let detail = format!("queue {name:?}: {error}");
-            self.jobs.0.log.write("waiting for the broker", detail);
-            let delay_ms = ReconnectPolicy::default().delay_ms(failures, random());
-            failures = failures.saturating_add(1);
-            tokio::select! {
-                () = shutdown.begun() => return Ok(()),
-                () = sleep(Duration::from_millis(delay_ms)) => {}
-            }
-        }
-    }
-
-    async fn subscribe(
-        &self,
-        name: &str,
-        queue: &Queue,
-        dispatcher: &Dispatcher,
-        shutdown: &Shutdown,
-    ) -> Result<(), JobError> {
-        let connect = async {
-            let client = self.jobs.broker()?.client().await?;
-            Ok::<_, JobError>((client, queue.current_settings().await?))
-        };
-        let (client, settings) = tokio::select! {
-            biased;
-            () = shutdown.begun() => return Ok(()),
-            connected = connect => connected?,
-        };
-        if let Some(ceiling) = settings.max_attempts {
-            self.warn_of_attempts(name, ceiling);
-        }
-        let mut worker = client.consumer().worker(name).concurrency(self.concurrency);
-        if let Some(limit) = self.timeout {
-            worker = worker.timeout(limit);
-        }
-        let worker = (self.configure)(name, worker.shutdown_timeout(self.shutdown_timeout));
-        let dispatcher = Arc::new(Dispatcher {
-            max_attempts: settings.max_attempts,
-            ..dispatcher.clone()
-        });
-        let rules = Arc::clone(&dispatcher);
-        let handler = move |delivery| {
-            let dispatcher = Arc::clone(&dispatcher);
-            async move { dispatcher.run(delivery).await }
-        };
-        let retry = Box::new(move |delivery: &_| rules.retry(delivery));
-        Ok(worker
-            .run_with_retry(shutdown.clone(), handler, Some(retry))
-            .await?)
-    }
-
-    fn warn_of_attempts(&self, queue: &str, ceiling: u32) {
-        for spec in self.handlers.iter().map(|it| &it.spec) {
-            if let Some(attempts) = spec
-                .attempts
-                .filter(|it| spec.queue == queue && *it > ceiling)
-            {
-                let detail = format!(
-                    "the job {:?} has {attempts} attempts, but max-attempts of the queue \
-                     {queue:?} is {ceiling}; raise that setting",
-                    spec.name
-                );
-                self.jobs
-                    .0
-                    .log
-                    .write("the queue limits a job's attempts", detail);
-            }
-        }
     }
 }
 

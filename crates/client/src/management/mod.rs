@@ -360,6 +360,15 @@ impl Management {
         Ok(schedule)
     }
 
+    pub(crate) async fn schedule(
+        &self,
+        queue: &str,
+        name: &str,
+    ) -> Result<Schedule, ManagementError> {
+        let path = self.path(queue, &format!("schedules/{}", segment("schedule", name)?))?;
+        self.http.call(Method::GET, &path, None).await
+    }
+
     /// Deletes a schedule, but no message that it has stored.
     ///
     /// # Errors

@@ -2,13 +2,14 @@
 
 mod failure;
 mod group;
+mod hooks;
 mod processor;
 mod shutdown;
 mod signals;
 mod test_job;
 
 use std::fmt::Display;
-use std::future::{Future, pending};
+use std::future::{Future, pending, poll_fn};
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,12 +22,15 @@ use crate::consumer::Subscribe;
 use crate::delivery::Delivery;
 use crate::error::{RequestError, SubscriptionError};
 use crate::shell::linger::Linger;
+use crate::subscription::Subscription;
 use crate::throttle::Throttle;
 pub use failure::{CancelCause, HandlerError, PermanentError};
 pub use group::WorkerGroup;
+use hooks::NoRouter;
+pub(crate) use hooks::{Hooks, Router};
+use processor::Processor;
 #[cfg(feature = "management")]
 pub(crate) use processor::Retry;
-use processor::{Processor, RetryRule};
 pub use shutdown::Shutdown;
 pub(crate) use signals::Signals;
 pub use test_job::{JobOutcome, TestJob};
@@ -34,7 +38,7 @@ pub use test_job::{JobOutcome, TestJob};
 const RENEW_INTERVAL: Duration = Duration::from_secs(5);
 pub(crate) const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a shutdown that has timed out waits for the broker to requeue the messages.
-const REQUEUE_TIMEOUT: Duration = Duration::from_secs(5);
+pub(crate) const REQUEUE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Runs a handler for each message of a queue, each on a task of its own.
 ///
@@ -207,14 +211,15 @@ impl Worker {
         F: Future<Output = Result<(), E>> + Send + 'static,
         E: Display + 'static,
     {
-        self.run_with_retry(shutdown, handler, None).await
+        self.run_with_hooks(shutdown, handler, Hooks::default())
+            .await
     }
 
-    pub(crate) async fn run_with_retry<H, F, E>(
+    pub(crate) async fn run_with_hooks<H, F, E>(
         self,
         shutdown: Shutdown,
         handler: H,
-        retry: Option<RetryRule>,
+        hooks: Hooks<'_>,
     ) -> Result<(), WorkerError>
     where
         H: Fn(Arc<Delivery>) -> F + Send + Sync + 'static,
@@ -235,7 +240,7 @@ impl Worker {
         };
         let mut processor =
             Processor::new(handler, self.concurrency, self.timeout, self.renew_interval);
-        processor.retry = retry;
+        processor.retry = hooks.retry;
         // The other handlers need a thread during the wait, and a larger prefetch must be refilled
         // before it is empty.
         if Handle::current().metrics().num_workers() > 1 && prefetch == u32::from(self.concurrency)
@@ -244,21 +249,17 @@ impl Worker {
         }
         let processor = Arc::new(processor);
         let mut tasks = JoinSet::new();
+        let mut spawn = |delivery| {
+            // Awaiting the finished tasks would wake this one for every job.
+            while tasks.try_join_next().is_some() {}
+            tasks.spawn(Arc::clone(&processor).process(delivery));
+        };
+        let router = hooks.router.unwrap_or(&NoRouter);
         // `None` if the shutdown has ended the subscription.
-        let ended = loop {
-            tokio::select! {
-                biased;
-                () = &mut begun => break None,
-                next = subscription.next() => match next {
-                    Some(Ok(delivery)) => {
-                        // Awaiting the finished tasks would wake this one for every job.
-                        while tasks.try_join_next().is_some() {}
-                        tasks.spawn(Arc::clone(&processor).process(delivery));
-                    }
-                    Some(Err(error)) => break Some(Err(error.into())),
-                    None => break Some(Ok(())),
-                },
-            }
+        let ended = tokio::select! {
+            biased;
+            () = &mut begun => None,
+            ended = receive(&mut subscription, router, &mut spawn) => Some(ended),
         };
 
         if let Some(Err(error)) = &ended {
@@ -270,6 +271,8 @@ impl Worker {
         }
         subscription.drain();
         processor.slots.close();
+        router.close();
+        router.take_passed().into_iter().for_each(spawn);
         let drain = async {
             while let Some(Ok(delivery)) = subscription.next().await {
                 tasks.spawn(Arc::clone(&processor).process(delivery));
@@ -288,5 +291,23 @@ impl Worker {
             timeout(REQUEUE_TIMEOUT, drain).await.unwrap_or_default();
         }
         ended.unwrap_or(Ok(()))
+    }
+}
+
+/// Calls `spawn` with each delivery that this worker must run, until the subscription ends.
+async fn receive(
+    subscription: &mut Subscription,
+    router: &dyn Router,
+    mut spawn: impl FnMut(Delivery),
+) -> Result<(), WorkerError> {
+    loop {
+        tokio::select! {
+            biased;
+            Some(delivery) = poll_fn(|cx| router.poll_passed(cx)) => spawn(delivery),
+            next = subscription.next() => match next.transpose()? {
+                Some(delivery) => router.route(delivery).into_iter().for_each(&mut spawn),
+                None => return Ok(()),
+            },
+        }
     }
 }

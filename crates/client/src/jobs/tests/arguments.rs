@@ -1,0 +1,137 @@
+//! A handler gets the arguments that were sent, or an error names the argument.
+
+use std::collections::BTreeMap;
+
+use serde_json::Value;
+
+use super::*;
+
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+struct Args<T> {
+    first: Option<u8>,
+    value: T,
+}
+
+fn encode<T: Serialize>(definition: Definition<Args<T>>, value: T) -> Result<String, String> {
+    let message = definition.job(&Args { first: None, value }).message();
+    message.map(|it| it.payload).map_err(|it| it.to_string())
+}
+
+fn plain<T: Serialize>(value: T) -> Result<String, String> {
+    encode(Definition::new("a"), value)
+}
+
+#[track_caller]
+fn assert_refused(result: Result<String, String>, parts: &[&str]) {
+    let error = result.unwrap_err();
+    assert!(parts.iter().all(|it| error.contains(it)), "{error}");
+}
+
+#[test]
+fn a_float_that_json_lacks_is_refused() {
+    #[derive(Serialize)]
+    enum Shape {
+        Circle { radius: f32 },
+        Point(f64, f64),
+    }
+
+    assert_refused(plain(Some(f64::NAN)), &["\"value\"", "NaN"]);
+    assert_refused(plain([1.0, f64::INFINITY]), &["\"value[1]\"", "inf"]);
+    assert_refused(plain(BTreeMap::from([(7, f64::NAN)])), &["\"value.7\""]);
+    assert_refused(plain(Shape::Circle { radius: f32::NAN }), &["radius"]);
+    assert_refused(plain(Shape::Point(0.0, f64::NEG_INFINITY)), &["-inf"]);
+}
+
+#[test]
+fn a_some_that_would_arrive_as_none_is_refused() {
+    #[derive(Serialize)]
+    struct Wrapper(Option<u8>);
+
+    for result in [
+        plain(Some(None::<u8>)),
+        plain(Some(())),
+        plain(Some(Value::Null)),
+        plain(Some(Wrapper(None))),
+    ] {
+        assert_refused(result, &["\"value\"", "None"]);
+    }
+}
+
+#[test]
+fn other_nulls_are_sent() {
+    let value = (Some([None::<u8>]), Some(Ok::<_, u8>(())), u128::MAX, "null");
+    let expected = format!(r#"[[null],{{"Ok":null}},{},"null"]"#, u128::MAX);
+    assert!(plain(value).unwrap().contains(&expected));
+}
+
+#[test]
+fn an_encoding_error_names_the_argument() {
+    assert_refused(plain(BTreeMap::from([((1, 2), 3)])), &["\"value", "key"]);
+}
+
+#[test]
+fn verify_refuses_what_decodes_as_another_value_or_not_at_all() {
+    #[derive(Debug, PartialEq, Serialize, Deserialize)]
+    #[serde(untagged)]
+    enum Change {
+        Grant { user: u8 },
+        Revoke { user: u8 },
+        Limit { user: u8, days: u8 },
+        Large { number: u128 },
+    }
+
+    let verified = |value| encode(Definition::new("a").verify(), value);
+    verified(Change::Grant { user: 7 }).unwrap();
+    assert_refused(verified(Change::Revoke { user: 7 }), &["another value"]);
+    let limit = Change::Limit { user: 7, days: 1 };
+    assert_refused(verified(limit), &["\"value\"", "another value"]);
+    let large = Change::Large { number: u128::MAX };
+    assert_refused(verified(large), &["\"value\"", "could not decode"]);
+    let not_finite = encode(Definition::new("a").verify(), Some(f64::NAN));
+    assert_refused(not_finite, &["\"value\"", "NaN"]);
+}
+
+#[test]
+fn verify_accepts_a_some_of_none_that_its_type_decodes() {
+    #[derive(PartialEq, Serialize, Deserialize)]
+    struct Patch {
+        #[serde(
+            default,
+            deserialize_with = "some",
+            skip_serializing_if = "Option::is_none"
+        )]
+        limit: Option<Option<u8>>,
+    }
+
+    fn some<'de, D: serde::Deserializer<'de>>(it: D) -> Result<Option<Option<u8>>, D::Error> {
+        Option::deserialize(it).map(Some)
+    }
+
+    encode(Definition::new("a").verify(), Patch { limit: Some(None) }).unwrap();
+}
+
+#[tokio::test]
+async fn a_decoding_error_has_the_argument_and_the_cause_but_no_value() {
+    const TYPED: Definition<Args<BTreeMap<String, Page>>> = Definition::new("a");
+    let fake = Jobs::builder().fake();
+    let worker = fake.jobs().worker().handle(TYPED, |_| async { Ok(()) });
+    for (payload, parts) in [
+        (r#"{"first":"secret"}"#, ["\"first\"", "expected u8"]),
+        (r#"{"value":null}"#, ["\"value\"", "expected a map"]),
+        (
+            r#"{"value":{"secret":{}}}"#,
+            ["\"value\"", "field `number`"],
+        ),
+        (r#"{"first":1}"#, ["\"a\"", "missing field `value`"]),
+        (r#"{"first":secret}"#, ["not valid JSON", "column 10"]),
+        (r#"{"value":{}} secret"#, ["not valid JSON", "trailing"]),
+    ] {
+        let mut message = Definition::new("a").job(&page(1)).message().unwrap();
+        message.payload = payload.to_owned();
+        fake.jobs().send_message(message).await.unwrap();
+        let error = fake.drain(&worker).await.unwrap_err();
+        assert!(error.is::<PermanentError>());
+        assert!(!error.to_string().contains("secret"), "{error}");
+        assert_refused(Err(error.to_string()), &parts);
+    }
+}
