@@ -197,7 +197,7 @@ pub(crate) fn describe(delivery: &Delivery) -> Value {
     })
 }
 
-fn throttle(fields: Arguments<'_>) -> Result<Throttle, Failure> {
+pub(crate) fn throttle(fields: Arguments<'_>) -> Result<Throttle, Failure> {
     let mut throttle = Throttle::new(fields.text("name")).keyed_by(key(fields, "key")?);
     if fields.text("when_key_missing") == "unthrottled" {
         throttle = throttle.when_missing(WhenThrottleKeyMissing::Unthrottled);

@@ -4,23 +4,16 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use data_encoding::BASE64;
-use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tanda_client::Receipt;
-use tanda_client::jobs::{Batch, Definition, Jobs, JobsBuilder, NewJob};
-use tanda_client::management::ScheduleSpec;
+use tanda_client::jobs::{Batch, Definition, JobWorker, Jobs, JobsBuilder, NewJob};
+use tanda_client::management::{CancelOptions, ScheduleSpec};
 
 use crate::arguments::{Arguments, With};
 use crate::failure::{Failure, Reply, done};
 use crate::handles::Handles;
-use crate::jobs_worker::{Letter, Workers};
-
-#[derive(Serialize, Deserialize)]
-pub(crate) struct Args {
-    text: String,
-    #[serde(default)]
-    count: i64,
-}
+use crate::jobs_args::{AnyDefinition, JobArgs};
+use crate::jobs_worker::{Letter, SetTenant, Workers};
 
 #[derive(Default)]
 pub(crate) struct Clients {
@@ -32,10 +25,12 @@ pub(crate) struct Client(Mutex<State>);
 
 struct State {
     builder: JobsBuilder,
-    definitions: BTreeMap<String, Definition<Args>>,
-    /// Only a builder takes definitions, so each `jobs.define` replaces this client.
+    definitions: BTreeMap<String, AnyDefinition>,
+    /// Only a builder takes definitions, so `jobs.define` replaces this client until it has a
+    /// worker.
     jobs: Jobs,
     replaced: Vec<Jobs>,
+    has_worker: bool,
 }
 
 impl Clients {
@@ -75,11 +70,13 @@ impl Clients {
 }
 
 impl Client {
-    pub(crate) fn jobs(&self) -> Jobs {
-        self.state().jobs.clone()
+    pub(crate) fn worker(&self) -> JobWorker {
+        let mut state = self.state();
+        state.has_worker = true;
+        state.jobs.worker()
     }
 
-    pub(crate) fn definition(&self, name: &str) -> Result<Definition<Args>, Failure> {
+    pub(crate) fn definition(&self, name: &str) -> Result<AnyDefinition, Failure> {
         let found = self.state().definitions.get(name).copied();
         found.ok_or_else(|| Failure::other(format!("unknown definition {name}")))
     }
@@ -87,8 +84,11 @@ impl Client {
     /// `command` has the name, the arguments and the options.
     pub(crate) fn job(&self, command: Arguments<'_>) -> Result<NewJob, Failure> {
         let definition = self.definition(command.text("name"))?;
-        Ok(definition
-            .job(&args(command.get("args"))?)
+        let headers = command.checked::<BTreeMap<String, String>>("headers")?;
+        let headers = headers.into_iter().flatten();
+        let job = definition.job(command.get("args"))?;
+        Ok(headers
+            .fold(job, |job, (name, value)| job.header(name, value))
             .with(command.optional_text("tenant"), NewJob::tenant)
             .with(command.duration("delay_ms"), NewJob::delay)
             .with(command.checked("priority")?, NewJob::priority)
@@ -109,42 +109,28 @@ impl Client {
             .with(command.tls()?, JobsBuilder::tls)
             .when(command.flag("middleware"), |it| {
                 it.middleware(Letter('a')).middleware(Letter('b'))
+            })
+            .with(command.optional_text("middleware_tenant"), |it, tenant| {
+                it.middleware(SetTenant(tenant.to_owned()))
             });
         Ok(Self(Mutex::new(State {
             jobs: builder.clone().build()?,
             builder,
             definitions: BTreeMap::new(),
             replaced: Vec::new(),
+            has_worker: false,
         })))
     }
 
     fn define(&self, command: Arguments<'_>) -> Result<(), Failure> {
-        let leak = |text: &str| &*text.to_owned().leak();
-        let former_names: Vec<_> = command
-            .texts("former_names")
-            .into_iter()
-            .map(leak)
-            .collect();
-        let backoff = command.get("backoff");
-        let backoff = backoff
-            .duration("initial_ms")
-            .zip(backoff.duration("max_ms"));
-        let definition = Definition::<Args>::new(leak(command.text("name")))
-            .former_names(former_names.leak())
-            .with(command.optional_text("queue").map(leak), Definition::queue)
-            .with(command.number("attempts"), Definition::attempts)
-            .with(backoff, |it, (initial, max)| it.backoff(initial, max))
-            .when(command.flag("unique"), |it| {
-                it.unique(|args| args.text.clone())
-            });
         let mut state = self.state();
-        state
-            .definitions
-            .insert(command.text("name").to_owned(), definition);
-        state.builder = state.builder.clone().define(definition);
-        let jobs = state.builder.clone().build()?;
-        let replaced = std::mem::replace(&mut state.jobs, jobs);
-        state.replaced.push(replaced);
+        let definition = if command.flag("typed") {
+            AnyDefinition::Typed(state.define(command)?)
+        } else {
+            AnyDefinition::Plain(state.define(command)?)
+        };
+        let name = command.text("name").to_owned();
+        state.definitions.insert(name, definition);
         Ok(())
     }
 
@@ -178,9 +164,7 @@ impl Client {
 
     fn batch(&self, command: Arguments<'_>) -> Result<Batch, Failure> {
         let definition = self.definition(command.text("name"))?;
-        let items = command
-            .list("items")
-            .map(|it| Ok(definition.job(&args(it)?)));
+        let items = command.list("items").map(|it| definition.job(it));
         let final_job = Some(command.get("final")).filter(|it| !it.0.is_null());
         Ok(definition
             .batch(command.text("batch"))
@@ -192,25 +176,30 @@ impl Client {
     async fn inspect(&self, op: &str, command: Arguments<'_>) -> Reply {
         let jobs = self.jobs();
         if op == "list" {
-            let definition = self.definition(command.text("name"))?;
-            let found = match command.text("state") {
-                "failed" => jobs.failed(definition, usize::MAX).await?,
-                _ => jobs.waiting(definition, usize::MAX).await?,
+            return match self.definition(command.text("name"))? {
+                AnyDefinition::Plain(it) => list(&jobs, it, command.text("state")).await,
+                AnyDefinition::Typed(it) => list(&jobs, it, command.text("state")).await,
             };
-            let found = found.into_iter();
-            let found =
-                found.map(|it| json!({ "id": it.id, "args": it.args, "tenant": it.tenant }));
-            return Ok(json!({ "jobs": found.collect::<Value>() }));
         }
         let handle = command.text("handle").parse()?;
-        Ok(match op {
-            "status" => {
-                let state = jobs.status(&handle).await?;
-                json!({ "state": format!("{state:?}").to_lowercase() })
-            }
-            _ if command.flag("force") => json!({ "cancelled": jobs.force_cancel(&handle).await? }),
-            _ => json!({ "cancelled": jobs.cancel(&handle).await? }),
-        })
+        if op == "status" {
+            let state = jobs.status(&handle).await?;
+            return Ok(json!({ "state": format!("{state:?}").to_lowercase() }));
+        }
+        let is_cancelled = if command.flag("forget_key") {
+            let options = CancelOptions::default().forget_key();
+            let options = options.when(command.flag("force"), CancelOptions::force);
+            jobs.cancel_with(&handle, options).await?
+        } else if command.flag("force") {
+            jobs.force_cancel(&handle).await?
+        } else {
+            jobs.cancel(&handle).await?
+        };
+        Ok(json!({ "cancelled": is_cancelled }))
+    }
+
+    fn jobs(&self) -> Jobs {
+        self.state().jobs.clone()
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -218,8 +207,42 @@ impl Client {
     }
 }
 
-fn args(value: Arguments<'_>) -> Result<Args, Failure> {
-    Args::deserialize(value.0).map_err(Failure::other)
+impl State {
+    fn define<A: JobArgs>(&mut self, command: Arguments<'_>) -> Result<Definition<A>, Failure> {
+        let leak = |text: &str| &*text.to_owned().leak();
+        let former_names: Vec<_> = command
+            .texts("former_names")
+            .into_iter()
+            .map(leak)
+            .collect();
+        let backoff = command.get("backoff");
+        let backoff = backoff
+            .duration("initial_ms")
+            .zip(backoff.duration("max_ms"));
+        let definition = Definition::new(leak(command.text("name")))
+            .former_names(former_names.leak())
+            .with(command.optional_text("queue").map(leak), Definition::queue)
+            .with(command.number("attempts"), Definition::attempts)
+            .with(backoff, |it, (initial, max)| it.backoff(initial, max))
+            .when(command.flag("unique"), |it| it.unique(A::text));
+        if !self.has_worker {
+            self.builder = self.builder.clone().define(definition);
+            let replaced = std::mem::replace(&mut self.jobs, self.builder.clone().build()?);
+            self.replaced.push(replaced);
+        }
+        Ok(definition)
+    }
+}
+
+async fn list<A: JobArgs>(jobs: &Jobs, definition: Definition<A>, state: &str) -> Reply {
+    let found = match state {
+        "failed" => jobs.failed(definition, usize::MAX).await?,
+        _ => jobs.waiting(definition, usize::MAX).await?,
+    };
+    let found = found.into_iter().map(
+        |it| json!({ "id": it.id, "args": it.args.as_ref().map(A::to_suite), "tenant": it.tenant }),
+    );
+    Ok(json!({ "jobs": found.collect::<Value>() }))
 }
 
 fn sent(receipt: Receipt, handle: Option<&str>) -> Value {

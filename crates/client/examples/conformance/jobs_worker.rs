@@ -5,15 +5,17 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use tanda_client::jobs::{Job, JobError, JobMessage, JobRun, Middleware, NextRun, NextSend};
-use tanda_client::{HandlerError, PermanentError, Receipt, Shutdown};
+use tanda_client::{HandlerError, PermanentError, Receipt, Shutdown, Worker};
 use tokio::sync::{Mutex, mpsc};
 use tokio::task::JoinHandle;
 
 use crate::arguments::Arguments;
 use crate::emit;
 use crate::failure::Failure;
+use crate::fila::throttle;
 use crate::handles::Handles;
-use crate::jobs::{Args, Client};
+use crate::jobs::Client;
+use crate::jobs_args::{AnyDefinition, JobArgs};
 
 const GRACE: Duration = Duration::from_millis(100);
 
@@ -52,15 +54,22 @@ impl Workers {
             runs: Arc::clone(&self.runs),
         };
         let concurrency = command.number("concurrency").unwrap_or(1);
-        let mut worker = client.jobs().worker().concurrency(concurrency);
+        let throttles = command.list("throttles").map(throttle);
+        let throttles = throttles.collect::<Result<Vec<_>, _>>()?;
+        let configure = move |_: &str, it| throttles.iter().cloned().fold(it, Worker::throttle);
+        let mut worker = client
+            .worker()
+            .concurrency(concurrency)
+            .configure(configure);
         if let Some(limit) = command.duration("timeout_ms") {
             worker = worker.timeout(limit);
         }
         for name in command.texts("names") {
             let handler = handler.clone();
-            worker = worker.handle(client.definition(name)?, move |job| {
-                handler.clone().run(job)
-            });
+            worker = match client.definition(name)? {
+                AnyDefinition::Plain(it) => worker.handle(it, move |job| handler.clone().run(job)),
+                AnyDefinition::Typed(it) => worker.handle(it, move |job| handler.clone().run(job)),
+            };
         }
         let shutdown = Shutdown::new();
         let run = worker.shutdown_timeout(GRACE).run_with(shutdown.clone());
@@ -111,14 +120,14 @@ impl Running {
 }
 
 impl Handler {
-    async fn run(self, job: Job<Args>) -> Result<(), HandlerError> {
+    async fn run(self, job: Job<impl JobArgs>) -> Result<(), HandlerError> {
         let (finish, mut finished) = mpsc::unbounded_channel();
         emit(&json!({
             "event": "run",
             "worker": self.worker,
             "run": self.runs.add(finish),
             "name": job.name(),
-            "args": job.args,
+            "args": job.args.to_suite(),
             "tenant": job.tenant(),
             "attempt": job.attempt(),
             "is_last": job.is_last_attempt(),
@@ -146,6 +155,15 @@ tokio::task_local! {
 
 fn letters() -> String {
     LETTERS.try_with(String::clone).unwrap_or_default()
+}
+
+pub(crate) struct SetTenant(pub(crate) String);
+
+impl Middleware for SetTenant {
+    async fn send(&self, mut message: JobMessage, next: NextSend<'_>) -> Result<Receipt, JobError> {
+        message.fairness_key.clone_from(&self.0);
+        next.send(message).await
+    }
 }
 
 pub(crate) struct Letter(pub(crate) char);

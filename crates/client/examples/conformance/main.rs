@@ -9,6 +9,7 @@ mod fire;
 mod handles;
 mod job_batch;
 mod jobs;
+mod jobs_args;
 mod jobs_worker;
 mod manage;
 mod schedule;
