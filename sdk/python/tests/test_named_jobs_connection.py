@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 from peer import TIMEOUT, Connection, fila_frame, peer, until
 from queue_peer import queue_peer
-from test_clients import enqueue_result
+from test_clients import enqueue_result, error_body
 
 import tanda
 from tanda._options import Upgrade
@@ -221,16 +221,27 @@ def test_the_error_of_an_ignored_unique_key_names_all_settings() -> None:
         assert text in str(raised.value)
 
 
-def test_the_error_of_an_oversized_job_has_its_size() -> None:
-    def refuse_item(link: Connection) -> None:
+@pytest.mark.parametrize("refusal", ["item", "request", "connection"])
+def test_the_error_of_an_oversized_job_has_its_size(
+    refusal: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def refuse_job(link: Connection) -> None:
         for op, request_id, _ in link.fila():
-            result = bytes([wire.ErrorCode.INVALID_FRAME]) + bytes(17)
-            link.send(fila_frame(op + 1, request_id, wire.u32(1) + result + wire.u16(0)))
+            code = wire.ErrorCode.INVALID_FRAME
+            if refusal == "item":
+                result = wire.u32(1) + bytes([code]) + bytes(17) + wire.u16(0)
+                link.send(fila_frame(op + 1, request_id, result))
+            elif refusal == "request":
+                link.send(fila_frame(Op.ERROR, request_id, error_body(code)))
+            else:
+                return
 
-    with peer(refuse_item) as address, tanda.Jobs(addresses=address) as jobs:
+    if refusal != "item":
+        monkeypatch.setattr("tanda.fila._session._DEFAULT_MAX_FRAME", 1500)
+    with peer(refuse_job) as address, tanda.Jobs(addresses=address) as jobs:
         job = jobs.define("a")(lambda job, text: None)
         size = len(job.message("x" * 2000).payload)
-        with pytest.raises(tanda.ServerError, match=f"{size} bytes.*limits.max_message"):
+        with pytest.raises(tanda.TandaError, match=f"{size} bytes.*limits.max_message"):
             job.send("x" * 2000)
 
 

@@ -10,7 +10,7 @@ from functools import partial
 from time import monotonic
 from typing import Generic, TypeVar
 
-from .._errors import ClosedError, ConnectionLostError, ProtocolError, TandaError
+from .._errors import ClosedError, ConnectionLostError, ProtocolError, ServerError, TandaError
 from .._future import AnyFuture, reject, resolve
 from .._supervisor import cancel_all
 from .._window import Window
@@ -27,6 +27,8 @@ T = TypeVar("T")
 _BATCH_ITEMS = 256
 # Within the lowest `limits.max_body` that a broker can have.
 _BATCH_BYTES = 63 << 10
+# The lowest `limits.max_message` that a broker can have.
+_SMALL_MESSAGE_BYTES = 1 << 10
 
 Item = tuple[str, bytes, bool]
 """A queue, an encoded item, and whether the item may be repeated after an unknown outcome."""
@@ -213,24 +215,32 @@ class Batcher(Generic[T]):
         except TandaError as error:
             self._router.on_failure(session, error, None)
             for call in batch:
-                self._retry(call, error)
+                # The broker disconnects once the frames of a request exceed its limit.
+                is_large = len(call.data) > session.max_frame
+                self._retry(call, self._with_size(error, call) if is_large else error)
             return
         for call, (code, value) in zip(batch, results, strict=True):
             if code:
-                self._fail(call, self._refusal(call, code))
+                refusal = wire.server_error(code, f"{self._op.name} on {call.queue!r}")
+                self._fail(call, self._with_size(refusal, call))
             else:
                 self.window.release(len(call.data))
                 resolve(call.future, value)
 
-    def _refusal(self, call: _Call[T], code: int) -> TandaError:
-        text = f"{self._op.name} on {call.queue!r}"
-        # The broker also uses this code for an invalid header, and gives no reason.
-        if self._op == Op.ENQUEUE and code == wire.ErrorCode.INVALID_FRAME:
-            text += (
-                f": the payload has {payload_size(call.data)} bytes; check that it is within the "
-                "broker's limits.max_message, and that the headers are valid"
-            )
-        return wire.server_error(code, text)
+    def _with_size(self, error: TandaError, call: _Call[T]) -> TandaError:
+        """Add the size of a message to an error that it may have caused."""
+        is_invalid = isinstance(error, ServerError) and error.code == wire.ErrorCode.INVALID_FRAME
+        if self._op != Op.ENQUEUE or not (is_invalid or isinstance(error, ConnectionLostError)):
+            return error
+        if (size := payload_size(call.data)) <= _SMALL_MESSAGE_BYTES:
+            return error
+        error = error._copy()
+        text = (
+            f"{error}; the payload has {size} bytes, so check that it is within "
+            "the broker's limits.max_message and limits.max_body"
+        )
+        error.args = (text,)
+        return error
 
     def _decode(self, reply: Reader, count: int) -> list[tuple[int, T]]:
         try:
