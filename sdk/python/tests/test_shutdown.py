@@ -332,8 +332,8 @@ def test_a_signal_that_another_thread_receives_stops_the_workers(
 
     # The workers of named jobs then have no queue, and wait only for the signal.
     for kind in (tanda.Jobs, tanda.AsyncJobs):
-        plan = lambda self, options, plan=kind._plan: ([], *plan(self, options)[1:])
-        monkeypatch.setattr(kind, "_plan", plan)
+        plan = lambda self, options, plan=kind._worker_arguments: ([], *plan(self, options)[1:])
+        monkeypatch.setattr(kind, "_worker_arguments", plan)
     stopped, outcomes = threading.Event(), []
     with queue_peer() as peer, meanwhile(send_signal):
         run(peer, [])

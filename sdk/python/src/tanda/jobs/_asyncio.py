@@ -93,7 +93,7 @@ class AsyncJobs(Registry):
 
     def start(self, **options: Unpack[WorkerOptions]) -> AsyncWorker:
         """See `Jobs.start`. The call needs a running event loop."""
-        self._workers.add(worker := AsyncWorker(self._sender, *self._plan(options)))
+        self._workers.add(worker := AsyncWorker(self._sender, *self._worker_arguments(options)))
         return worker
 
     async def close(self, timeout: Duration = 10) -> None:

@@ -148,7 +148,7 @@ class Jobs(Registry):
         self.close()
 
     def _create_worker(self, options: WorkerOptions) -> Worker:
-        self._workers.add(worker := Worker(self._sender, *self._plan(options)))
+        self._workers.add(worker := Worker(self._sender, *self._worker_arguments(options)))
         return worker
 
     def _through_middleware(self, message: Message) -> Message:

@@ -71,7 +71,7 @@ class Registry:
             self._queues.with_unique.add(spec.queue)
         return spec
 
-    def _plan(
+    def _worker_arguments(
         self, options: WorkerOptions
     ) -> tuple[list[Dispatcher], Queues, Roster, dict[str, Any]]:
         """Return the arguments of a worker."""

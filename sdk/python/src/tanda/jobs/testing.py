@@ -154,7 +154,7 @@ class _Fake:
 
     def __enter__(self) -> Self:
         sender = self._broker if isinstance(self._jobs, Jobs) else _AsyncSender(self._broker)
-        parts = {"_sender": sender, "_control": self._broker, "_plan": _refuse_worker}
+        parts = {"_sender": sender, "_control": self._broker, "_worker_arguments": _refuse_worker}
         self._real = {name: getattr(self._jobs, name) for name in parts}
         vars(self._jobs).update(parts)
         return self
