@@ -4,6 +4,8 @@ import gzip
 import sys
 import threading
 from http.server import BaseHTTPRequestHandler, HTTPServer
+from pathlib import Path
+from typing import Any
 
 import pytest
 from demo.process import Process, wait_until
@@ -56,3 +58,36 @@ def test_each_failure_arrives_with_only_its_own_user(broker_url, events, block, 
         assert event["tags"]["job"] == "charge"
         assert event["exception"]["values"][0]["type"] == "ConnectionError"
         assert event.get("user", {}).get("id") == users[event["tags"]["tenant"]]
+
+
+SLOW = """
+import asyncio, sys
+import sentry_sdk, tanda
+from reporting import ReportToSentry
+
+sentry_sdk.init()
+kind = sys.argv[1]
+jobs = getattr(tanda, kind)(middleware=[ReportToSentry()])
+if kind == "Jobs":
+    jobs.define("slow", queue=kind, attempts=1)(lambda job: job.delivery.cancelled.wait())
+    jobs.run(timeout=1)
+else:
+    jobs.define("slow", queue=kind, attempts=1)(lambda job: asyncio.Event().wait())
+    asyncio.run(jobs.run(timeout=1))
+"""
+
+
+@pytest.mark.parametrize("kind", ["Jobs", "AsyncJobs"])
+def test_a_timeout_arrives(
+    broker_url: str, events: Any, block: Any, tmp_path: Path, kind: str
+) -> None:
+    (tmp_path / "reporting.py").write_text(block("sentry.md", "class ReportToSentry"))
+    with tanda.Jobs() as jobs:
+        jobs.define("slow", queue=kind)(lambda job: None).send()
+
+    worker = Process([sys.executable, "-c", SLOW, kind], tmp_path / "worker.log", cwd=tmp_path)
+    try:
+        wait_until(lambda: worker.check() or events, "the event arrives")
+    finally:
+        assert worker.stop() == 0
+    assert [it["tags"]["job"] for it in events] == ["slow"]
