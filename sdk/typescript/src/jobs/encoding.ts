@@ -28,6 +28,10 @@ export function pathText(path: Path): string {
 
 /** Follows the steps of `JSON.stringify`. After a problem, `path` leads to its value. */
 function visit(given: unknown, path: Path, ancestors: object[]): string | undefined {
+  // Most values end here, which avoids the slower checks of `types`.
+  if (typeof given === "string" || typeof given === "boolean" || Number.isFinite(given)) {
+    return undefined;
+  }
   if (types.isDate(given) && Number.isNaN(given.getTime())) {
     return "is an invalid Date; pass a valid one or null";
   }
@@ -50,7 +54,7 @@ function visit(given: unknown, path: Path, ancestors: object[]): string | undefi
 }
 
 function jsonForm(given: unknown, key: string | number = ""): unknown {
-  if (given == null || typeof given === "string" || typeof given === "number") return given;
+  if (given == null) return given;
   const { toJSON } = given as { toJSON?: unknown };
   const value = typeof toJSON === "function" ? toJSON.call(given, `${key}`) : given;
   return types.isBoxedPrimitive(value) ? value.valueOf() : value;
