@@ -95,7 +95,7 @@ func TestWorkerSettlesByTheHandlersResult(t *testing.T) {
 		},
 		"JSON of another type": {
 			func(context.Context, *Delivery) error { return (&Delivery{Payload: []byte("1.5")}).JSON(new(int)) },
-			filawire.Nack, []any{"tanda:reject:the payload is not valid JSON for *int: expected int before byte 3", true, time.Duration(0)},
+			filawire.Nack, []any{"tanda:reject:the payload does not fit the type int", true, time.Duration(0)},
 		},
 		"text of a rejection": {
 			func(context.Context, *Delivery) error { return RetryAfter(0, errors.New("tanda:reject:a")) },
@@ -245,6 +245,21 @@ func TestPriorityAndTTLLeaveTheCallersHeaders(t *testing.T) {
 	err := m.prepare(&Options{TTLHeader: "ttl"})
 	if got := fmt.Sprint(headers, m.Headers); err != nil || got != "map[ttl:7] map[tanda-priority:9 ttl:1]" {
 		t.Fatal(got, err)
+	}
+}
+
+func TestARefusedMessageReportsItsSize(t *testing.T) {
+	producer := connect(t, peer(t, func(f filawire.Frame, reply replier) bool {
+		reply(f.Op.Reply(), uint32(1), InvalidFrame, Receipt{}, uint16(0))
+		return true
+	}), nil).Producer()
+	m := Message{Queue: "q", Payload: make([]byte, 2000)}
+	_, err := producer.Enqueue(t.Context(), m)
+	for _, err := range []error{err, producer.EnqueueBatch(t.Context(), []Message{m})[0].Err} {
+		if text := fmt.Sprint(err); !errors.Is(err, InvalidFrame) ||
+			!strings.Contains(text, "2000 bytes") || !strings.Contains(text, "limits.max_message") {
+			t.Error(err)
+		}
 	}
 }
 

@@ -5,12 +5,14 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"reflect"
 	"strings"
 	"sync/atomic"
 	"time"
 	"unicode/utf8"
 
 	"tanda.invalid/tanda/internal/filawire"
+	"tanda.invalid/tanda/internal/jsonfield"
 	"tanda.invalid/tanda/internal/link"
 )
 
@@ -52,22 +54,27 @@ type Delivery struct {
 	released atomic.Bool
 }
 
-// JSON decodes the payload into v. The error for a payload that does not fit matches [ErrPermanent].
-// It wraps the decoder's error but omits its text, which may quote the payload.
+// JSON decodes the payload into v. The error for a payload that does not fit matches [ErrPermanent],
+// and names the type and the field. It wraps the decoder's error but omits its text, which may quote
+// the payload.
 func (d *Delivery) JSON(v any) error {
 	const problem = "the payload is not valid JSON"
 	if !utf8.Valid(d.Payload) {
 		return &permanentError{text: problem + ": it is not UTF-8"}
 	}
 	err := json.Unmarshal(d.Payload, v)
-	var mismatch *json.UnmarshalTypeError
 	switch {
 	case err == nil, errors.As(err, new(*json.InvalidUnmarshalError)):
 		return link.Invalid(err) // A wrong argument is no reason to dead-letter the message.
-	case errors.As(err, &mismatch):
-		return &permanentError{fmt.Sprintf("%s for %T: expected %v before byte %d", problem, v, mismatch.Type, mismatch.Offset), err}
+	case !json.Valid(d.Payload):
+		return &permanentError{problem, err}
 	}
-	return &permanentError{problem, err}
+	target := reflect.TypeOf(v).Elem()
+	text := fmt.Sprintf("the payload does not fit the type %v", target)
+	if field, fieldType := jsonfield.Undecodable(target, d.Payload); field != "" {
+		text += fmt.Sprintf(": the field %q needs %v", field, fieldType)
+	}
+	return &permanentError{text, err}
 }
 
 // Ack removes the message from its queue.

@@ -138,6 +138,22 @@ func explainMissingQueue(err error, queue string) error {
 	return refusal
 }
 
+// explainRefusal adds what the broker's refusal of m lacks.
+func explainRefusal(err error, m Message) error {
+	refusal, ok := err.(*Error)
+	if !ok || refusal.Code != InvalidFrame {
+		return explainMissingQueue(err, m.Queue)
+	}
+	// The broker has one code for these causes.
+	explained := *refusal
+	explained.Message = fmt.Sprintf("the payload has %d bytes; check that it is within the broker's "+
+		"limits.max_message, and that the headers are valid", len(m.Payload))
+	if refusal.Message != "" {
+		explained.Message = refusal.Message + "; " + explained.Message
+	}
+	return &explained
+}
+
 func invalidReply(err error) error {
 	return link.Unknown(&Error{Code: InvalidFrame, Message: "cannot read the reply: " + err.Error()})
 }

@@ -38,7 +38,7 @@ type Producer struct{ client *Client }
 func (p Producer) Enqueue(ctx context.Context, m Message) (receipt Receipt, err error) {
 	r, end, err := p.request(ctx, m)
 	if err == nil {
-		err = explainMissingQueue(p.client.requests.call(ctx, r, &receipt), m.Queue)
+		err = explainRefusal(p.client.requests.call(ctx, r, &receipt), m)
 	}
 	end(receipt, err)
 	return receipt, err
@@ -105,7 +105,7 @@ func (p Producer) EnqueueBatch(ctx context.Context, messages []Message) []Result
 		for item, i := range part.indexes {
 			if results[i].Err = part.refused; part.refused == nil {
 				err := part.waitItem(ctx, item, &results[i].Receipt)
-				results[i].Err = explainMissingQueue(err, messages[i].Queue)
+				results[i].Err = explainRefusal(err, messages[i])
 			}
 		}
 	}
