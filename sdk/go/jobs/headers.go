@@ -7,6 +7,10 @@ import (
 	"tanda.invalid/tanda/manage"
 )
 
+const uniqueSettings = `the settings ordering-key: ["header:` + uniqueHeader + `"], ` +
+	"missing-ordering-key: unordered and debounce: 0, which take effect only once the queue and " +
+	"its dead-letter queue are empty, so consider giving the job a new queue"
+
 // optionHeader is the header of an option that has an effect only with a setting of the queue.
 type optionHeader struct {
 	option, setting     string
@@ -19,7 +23,7 @@ func optionHeaders(s manage.JobSettings) [5]optionHeader {
 		{"TTL", "a ttl-header", fila.TTLHeader, s.TTLHeader},
 		{"Cost", "a cost-header", costHeader, s.CostHeader},
 		{"a batch", "a batch-header", batchHeader, s.BatchHeader},
-		{"Unique", "one header as its ordering-key, with debounce", uniqueHeader, s.UniqueHeader},
+		{"Unique", uniqueSettings, uniqueHeader, s.UniqueHeader},
 	}
 }
 
