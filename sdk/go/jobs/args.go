@@ -5,7 +5,18 @@ import (
 	"fmt"
 
 	"tanda.invalid/tanda/fila"
+	"tanda.invalid/tanda/internal/jsonfield"
 )
+
+func encode[Args any](queue string, args Args) (fila.Message, error) {
+	m, err := fila.JSON(queue, args)
+	if err == nil {
+		err = checkArgs(m.Payload, &args)
+	} else if field := jsonfield.Unencodable(args); field != "" {
+		err = fmt.Errorf("the field %q has no JSON form: %w", field, err)
+	}
+	return m, err
+}
 
 // decode returns a permanent error if the payload does not fit.
 func decode[Args any](d *fila.Delivery, args *Args) error {

@@ -47,8 +47,9 @@ func newBroker(url string, opts Options) (*broker, error) {
 		}
 		return fila.DialURL(ctx, url, opts.VHost, o)
 	}
+	queues := &queues{api: api, alive: alive}
 	log := link.Limited(cmp.Or(opts.Logger, slog.Default()))
-	return &broker{api, conn, &queues{api: api, alive: alive}, log, stop}, nil
+	return &broker{api: api, fila: conn, queues: queues, log: log, stop: stop}, nil
 }
 
 func httpOptions(u link.URL, opts Options) *manage.Options {
@@ -115,23 +116,13 @@ func (b *broker) sendBatch(ctx context.Context, batch batch) error {
 	})
 }
 
-func (b *broker) schedule(
-	ctx context.Context, name string, spec manage.ScheduleSpec, m fila.Message,
-) error {
-	return b.queues.ensure(ctx, m.Queue, func() error {
-		m, err := b.adapt(ctx, m)
-		if err != nil {
+func (b *broker) schedule(ctx context.Context, s schedule) error {
+	job := s.job
+	return b.queues.ensure(ctx, job.Queue, func() (err error) {
+		if s.job, err = b.adapt(ctx, job); err != nil {
 			return err
 		}
-		headers := map[string]any{}
-		for name, value := range m.Headers {
-			headers[name] = value
-		}
-		spec.Message = manage.ScheduledMessage{
-			Payload: m.Payload, FairnessKey: m.FairnessKey, Headers: headers,
-		}
-		_, err = b.api.SetSchedule(ctx, m.Queue, name, spec)
-		return err
+		return s.set(ctx, b.api, b.log)
 	})
 }
 

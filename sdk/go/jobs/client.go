@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"sync/atomic"
 
 	"tanda.invalid/tanda"
 	"tanda.invalid/tanda/fila"
@@ -48,13 +49,7 @@ type Client struct {
 type backend interface {
 	send(ctx context.Context, m fila.Message) (fila.Receipt, error)
 	sendBatch(ctx context.Context, b batch) error
-	schedule(ctx context.Context, name string, spec manage.ScheduleSpec, m fila.Message) error
-}
-
-type batch struct {
-	id    manage.JobBatchID
-	jobs  []fila.Message
-	final *fila.Message
+	schedule(ctx context.Context, s schedule) error
 }
 
 // Receipt confirms that the broker has stored a job.
@@ -109,12 +104,24 @@ func (c *Client) Status(ctx context.Context, id TrackingID) (State, error) {
 // Cancel removes a job, and reports false if the job is gone. It fails with [manage.MessageLeased]
 // while the job runs.
 func (c *Client) Cancel(ctx context.Context, id TrackingID) (bool, error) {
-	return c.cancel(ctx, id, manage.CancelOptions{})
+	return c.CancelWith(ctx, id, manage.CancelOptions{})
 }
 
 // ForceCancel is Cancel, but also removes a running job, whose worker then cancels the handler.
 func (c *Client) ForceCancel(ctx context.Context, id TrackingID) (bool, error) {
-	return c.cancel(ctx, id, manage.CancelOptions{Force: true})
+	return c.CancelWith(ctx, id, manage.CancelOptions{Force: true})
+}
+
+// CancelWith is Cancel with options. Without ForgetKey, the queue ignores a later job with the same
+// idempotency key.
+func (c *Client) CancelWith(
+	ctx context.Context, id TrackingID, opts manage.CancelOptions,
+) (bool, error) {
+	queue, selector, err := c.locate(ctx, id)
+	if err == nil {
+		_, err = c.broker.api.CancelWith(ctx, queue, selector, opts)
+	}
+	return err == nil, unlessGone(err)
 }
 
 // Manage returns a management client with the same URL and login. It is nil for a fake.
@@ -134,43 +141,22 @@ func (c *Client) Close(ctx context.Context) error {
 }
 
 func (c *Client) send(ctx context.Context, m fila.Message) (Receipt, error) {
-	receipt, err := c.middleware.wrapSend(c.backend.send)(ctx, m)
+	initial := scopeOf(m)
+	var sent atomic.Pointer[fila.Message] // A middleware may continue in another goroutine.
+	send := c.middleware.wrapSend(func(ctx context.Context, m fila.Message) (fila.Receipt, error) {
+		m = initial.rescope(m)
+		sent.Store(&m)
+		return c.backend.send(ctx, m)
+	})
+	receipt, err := send(ctx, m)
 	if err != nil {
-		return Receipt{}, fmt.Errorf("sending the job %q: %w", m.Headers[NameHeader], err)
+		return Receipt{}, fmt.Errorf("sending the job %q: %w", initial.name, err)
+	}
+	// A key that a middleware has replaced would give an ID that no SDK reads.
+	if last := sent.Load(); last != nil && trackingID(*last).isValid() {
+		m = *last
 	}
 	return Receipt{Receipt: receipt, TrackingID: trackingID(m)}, nil
-}
-
-func (c *Client) sendBatch(ctx context.Context, b batch) error {
-	wrapped := batch{id: b.id}
-	wrap := c.middleware.wrapSend
-	addJob := wrap(func(_ context.Context, m fila.Message) (fila.Receipt, error) {
-		wrapped.jobs = append(wrapped.jobs, m)
-		return fila.Receipt{}, nil
-	})
-	addFinal := wrap(func(_ context.Context, m fila.Message) (fila.Receipt, error) {
-		wrapped.final = &m
-		return fila.Receipt{}, nil
-	})
-	for _, m := range b.jobs {
-		if _, err := addJob(ctx, m); err != nil {
-			return err
-		}
-	}
-	if b.final != nil {
-		if _, err := addFinal(ctx, *b.final); err != nil {
-			return err
-		}
-	}
-	return c.backend.sendBatch(ctx, wrapped)
-}
-
-func (c *Client) cancel(ctx context.Context, id TrackingID, o manage.CancelOptions) (bool, error) {
-	queue, selector, err := c.locate(ctx, id)
-	if err == nil {
-		_, err = c.broker.api.CancelWith(ctx, queue, selector, o)
-	}
-	return err == nil, unlessGone(err)
 }
 
 func (c *Client) locate(ctx context.Context, id TrackingID) (string, manage.Selector, error) {

@@ -67,16 +67,13 @@ func (d *Definition[Args]) Message(
 }
 
 func (d *Definition[Args]) message(args Args, o sendOptions) (fila.Message, error) {
-	m, err := fila.JSON(d.queue, args)
-	if err == nil {
-		err = checkArgs(m.Payload, &args)
-	}
+	m, err := encode(d.queue, args)
 	if err = cmp.Or(o.err, err); err != nil {
 		return fila.Message{}, link.Invalid(fmt.Errorf("the job %q: %w", d.name, err))
 	}
 	o.apply(&m, d.name)
 	if d.uniqueKey != nil {
-		m.Headers[uniqueHeader] = scoped(d.name, m.FairnessKey, d.uniqueKey(args))
+		m.Headers[uniqueHeader] = scopeOf(m).key(d.uniqueKey(args))
 	}
 	return m, nil
 }
@@ -108,7 +105,11 @@ func (d *Definition[Args]) SendBatch(
 		}
 		b.final = &m
 	}
-	return client.sendBatch(ctx, b)
+	b, err := b.through(ctx, client.middleware)
+	if err != nil {
+		return err
+	}
+	return client.backend.sendBatch(ctx, b)
 }
 
 // Final is the job that the broker stores when a batch has finished. It has the batch's tenant.
@@ -126,6 +127,9 @@ func (d *Definition[Args]) Final(args Args) *Final {
 // Schedule creates or changes a schedule, which stores the job at the times in spec. The job
 // replaces spec.Message, and passes through no middleware. An unchanged schedule keeps its state,
 // so an application can call this at every start.
+//
+// A queue's schedules share their names. Schedule fails if the name belongs to another tenant, and
+// logs a warning if it replaces the schedule of another job.
 func (d *Definition[Args]) Schedule(
 	ctx context.Context, client *Client, name string, spec manage.ScheduleSpec, args Args,
 	options ...SendOption,
@@ -137,7 +141,7 @@ func (d *Definition[Args]) Schedule(
 	if m.Delay != 0 || m.IdempotencyKey != "" {
 		return invalid("the schedule %q cannot use Delay, IdempotencyKey or Track; remove it", name)
 	}
-	return client.backend.schedule(ctx, name, spec, m)
+	return client.backend.schedule(ctx, schedule{name, spec, m, d.names()})
 }
 
 // Handle registers the job's handler. Its result has the same meaning as that of a [fila.Handler].

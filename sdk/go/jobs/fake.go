@@ -9,8 +9,10 @@ import (
 	"sync"
 
 	"tanda.invalid/tanda/fila"
-	"tanda.invalid/tanda/manage"
 )
+
+// maxDrainedChildren limits the runs of one Drain, beyond the jobs that were waiting at the call.
+const maxDrainedChildren = 10_000
 
 // Fake tests an application without a broker. It simulates neither time, fairness, retries nor
 // deduplication, and it ignores schedules.
@@ -39,13 +41,22 @@ func (f *Fake) Messages() []fila.Message {
 // Drain runs each recorded job once, including those that handlers send. The final jobs of batches
 // run last. Drain stops at the first error, and does not recover a panic. Create worker with the
 // fake's client.
+//
+// Drain fails once it has run 10,000 jobs more than were waiting, because a job that sends itself
+// would never let it return.
 func (f *Fake) Drain(ctx context.Context, worker *Worker) error {
-	for ctx.Err() == nil {
+	limit, name := f.waiting()+maxDrainedChildren, ""
+	for runs := 0; ctx.Err() == nil; runs++ {
+		if runs == limit && f.waiting() > 0 {
+			return fmt.Errorf("jobs keep creating jobs: Drain has run %d new ones, and the last "+
+				"was %q; the fake ignores delays, so give a job that sends itself a condition "+
+				"to stop", maxDrainedChildren, name)
+		}
 		m, ok := f.next()
 		if !ok {
 			return nil
 		}
-		name := m.Headers[NameHeader]
+		name = m.Headers[NameHeader]
 		route, ok := worker.queues[m.Queue][name]
 		if !ok {
 			return noHandler(name)
@@ -55,6 +66,12 @@ func (f *Fake) Drain(ctx context.Context, worker *Worker) error {
 		}
 	}
 	return context.Cause(ctx)
+}
+
+func (f *Fake) waiting() int {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return len(f.pending) + len(f.finals)
 }
 
 func (f *Fake) next() (m fila.Message, ok bool) {
@@ -88,9 +105,7 @@ func (f *Fake) sendBatch(_ context.Context, b batch) error {
 	return nil
 }
 
-func (*Fake) schedule(context.Context, string, manage.ScheduleSpec, fila.Message) error {
-	return nil
-}
+func (*Fake) schedule(context.Context, schedule) error { return nil }
 
 func delivery(m fila.Message) *fila.Delivery {
 	d := fila.NewRecorder(m.Payload).Delivery

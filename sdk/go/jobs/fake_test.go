@@ -5,6 +5,7 @@ import (
 	"errors"
 	"math"
 	"slices"
+	"strings"
 	"testing"
 
 	"tanda.invalid/tanda"
@@ -58,6 +59,28 @@ func TestDrainRunsChildrenAndThenTheFinalJobThroughTheMiddleware(t *testing.T) {
 	}
 	if key := fake.Messages()[1].IdempotencyKey; key != "4:page:1:a:k/1" {
 		t.Error(key)
+	}
+}
+
+func TestDrainLimitsOnlyTheJobsThatHandlersSend(t *testing.T) {
+	const waiting, limit = 10_001, 10_000
+	for _, children := range []int{limit, limit + 1} {
+		fake, poll, runs := NewFake(), Define[note]("poll"), 0
+		worker := NewWorker(fake.Client, nil)
+		poll.Handle(worker, func(ctx context.Context, job *Job[note]) (err error) {
+			if runs++; runs >= waiting && runs < waiting+children {
+				_, err = poll.Send(ctx, fake.Client, job.Args)
+			}
+			return err
+		})
+		for range waiting {
+			poll.Send(t.Context(), fake.Client, note{"x"})
+		}
+		err := fake.Drain(t.Context(), worker)
+		if runs != waiting+limit || (err != nil) != (children > limit) ||
+			err != nil && !strings.Contains(err.Error(), `"poll"`) {
+			t.Errorf("with %d children: %v after %d runs", children, err, runs)
+		}
 	}
 }
 

@@ -104,14 +104,9 @@ func (o sendOptions) apply(m *fila.Message, name string) {
 		o.key = randomUUID()
 	}
 	if o.key != "" {
-		m.IdempotencyKey = scoped(name, o.tenant, o.key)
+		m.IdempotencyKey = scopeOf(*m).key(o.key)
 	}
 }
-
-// scoped keeps the keys of different names and tenants apart. All SDKs use this form.
-func scoped(name, tenant, key string) string { return counted(name) + counted(tenant) + key }
-
-func counted(text string) string { return strconv.Itoa(len(text)) + ":" + text + ":" }
 
 func randomUUID() string {
 	var id fila.ID

@@ -9,8 +9,9 @@ import (
 
 // Middleware wraps each send and each run of a client. Either function may be nil.
 type Middleware struct {
-	// Send may change the message's headers. For a job of [Definition.SendBatch], next only adds
-	// the message to the batch, and returns an empty receipt.
+	// Send may change the message's headers, and its tenant in FairnessKey. The idempotency key and
+	// the unique key then move to that tenant, unless the middleware has replaced them. For a job of
+	// [Definition.SendBatch], next only adds the message to the batch, and returns an empty receipt.
 	Send func(ctx context.Context, m fila.Message, next SendFunc) (fila.Receipt, error)
 	// Run is called on the handler's goroutine. next decodes the arguments, and calls the handler.
 	Run func(ctx context.Context, run *Run, next RunFunc) error
@@ -36,6 +37,15 @@ func (c chain) wrapSend(send SendFunc) SendFunc {
 		}
 	}
 	return send
+}
+
+// collect passes m through the middleware to add, instead of sending it.
+func (c chain) collect(ctx context.Context, m fila.Message, add func(fila.Message)) error {
+	_, err := c.wrapSend(func(_ context.Context, m fila.Message) (fila.Receipt, error) {
+		add(m)
+		return fila.Receipt{}, nil
+	})(ctx, m)
+	return err
 }
 
 func (c chain) wrapRun(handle RunFunc) RunFunc {

@@ -3,6 +3,7 @@ package jobs
 import (
 	"bufio"
 	"fmt"
+	"log/slog"
 	"net"
 	"net/http"
 	"strings"
@@ -54,5 +55,48 @@ func TestOnlyOptionsNeedANewBroker(t *testing.T) {
 	_, err := b.adapt(t.Context(), fila.Message{Queue: "q", IdempotencyKey: "k"})
 	if !strings.Contains(fmt.Sprint(err), "0.1.5") {
 		t.Error(err)
+	}
+}
+
+func TestAnIgnoredUniqueKeyNamesAllItsSettings(t *testing.T) {
+	m := fila.Message{Queue: "q", Headers: map[string]string{uniqueHeader: "k"}}
+	_, err := headersFor(m, manage.JobSettings{})
+	for _, want := range []string{
+		`ordering-key: ["header:tanda-unique"]`, "missing-ordering-key: unordered", "debounce: 0",
+		"dead-letter queue are empty", "new queue",
+	} {
+		if !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("%q is missing in: %v", want, err)
+		}
+	}
+}
+
+func TestAScheduleIsReadBeforeItIsReplaced(t *testing.T) {
+	existing := func(tenant, job string) string {
+		const answer = `200 {"message":{"fairness_key":%q,"headers":{"tanda-job":%q}}}`
+		return fmt.Sprintf(answer, tenant, job)
+	}
+	for _, test := range []struct{ answer, failure, warning string }{
+		{`404 {"error":{"code":"schedule_not_found"}}`, "", ""},
+		{existing("acme", "report"), "", ""},
+		{existing("acme", "summary"), "", ""},
+		{existing("acme", "backup"), "", "schedule=daily previous=backup job=report"},
+		{`200 {"message":{"fairness_key":"acme"}}`, "", `previous="" job=report`},
+		{`403 {"error":{"code":"forbidden"}}`, "", "cannot read"},
+		{existing("globex", "report"), `the tenant "globex", but this job has the tenant "acme"`, ""},
+		{existing("", "report"), "has no tenant", ""},
+		{`500 {"error":{"code":"internal"}}`, "HTTP 500", ""},
+	} {
+		var log strings.Builder
+		b, requests := serve(t, test.answer, "200 {}")
+		b.log = slog.New(slog.NewTextHandler(&log, nil))
+		err := Define[note]("report", FormerNames("summary")).Schedule(t.Context(),
+			&Client{backend: b}, "daily", manage.ScheduleSpec{}, note{"x"}, Tenant("acme"))
+		replaced := requests.Load() == 2
+		if replaced != (test.failure == "") || replaced != (err == nil) ||
+			!strings.Contains(fmt.Sprint(err), test.failure) ||
+			(log.Len() == 0) != (test.warning == "") || !strings.Contains(log.String(), test.warning) {
+			t.Errorf("%s: %v after %d requests; log: %q", test.answer, err, requests.Load(), &log)
+		}
 	}
 }

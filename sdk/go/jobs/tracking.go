@@ -1,9 +1,6 @@
 package jobs
 
 import (
-	"strconv"
-	"strings"
-
 	"tanda.invalid/tanda/fila"
 	"tanda.invalid/tanda/manage"
 )
@@ -19,6 +16,14 @@ func trackingID(m fila.Message) TrackingID {
 	return TrackingID(counted(m.Queue) + m.IdempotencyKey)
 }
 
+func (id TrackingID) isValid() bool {
+	if id == "" { // Most sends have no key, and need not pay for an error.
+		return false
+	}
+	_, err := id.parse()
+	return err == nil
+}
+
 type trackedJob struct{ queue, tenant, key string }
 
 func (id TrackingID) parse() (trackedJob, error) {
@@ -29,16 +34,6 @@ func (id TrackingID) parse() (trackedJob, error) {
 		return trackedJob{}, invalid("%q is no tracking ID; send the job with Track to get one", id)
 	}
 	return trackedJob{queue, tenant, key}, nil
-}
-
-// cutCounted is the inverse of counted.
-func cutCounted(text string) (value, rest string, ok bool) {
-	digits, rest, _ := strings.Cut(text, ":")
-	size, err := strconv.ParseUint(digits, 10, 31)
-	if err != nil || int(size) >= len(rest) || rest[size] != ':' {
-		return "", "", false
-	}
-	return rest[:size], rest[size+1:], true
 }
 
 // State is the state of a tracked job.

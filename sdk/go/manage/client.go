@@ -302,6 +302,15 @@ func (c *Client) SetSchedule(ctx context.Context, queue, name string, spec Sched
 	return response.schedule()
 }
 
+// Schedule returns one schedule. A missing one gives [ScheduleNotFound].
+func (c *Client) Schedule(ctx context.Context, queue, name string) (Schedule, error) {
+	var response scheduleResponse
+	if err := c.api.call(ctx, request{method: http.MethodGet, path: c.path(queue, "schedules", name)}, &response); err != nil {
+		return Schedule{}, err
+	}
+	return response.schedule()
+}
+
 // DeleteSchedule deletes a schedule, but not its messages. A missing one gives [ScheduleNotFound].
 func (c *Client) DeleteSchedule(ctx context.Context, queue, name string) error {
 	return c.api.call(ctx, request{method: http.MethodDelete, path: c.path(queue, "schedules", name)}, nil)
