@@ -18,6 +18,12 @@ var (
 	ErrShutdown = link.ErrShutdown
 )
 
+// timeoutError is [ErrTimeout] with the limit.
+type timeoutError time.Duration
+
+func (e timeoutError) Error() string { return ErrTimeout.Error() + " of " + time.Duration(e).String() }
+func (e timeoutError) Unwrap() error { return ErrTimeout }
+
 // ErrPermanent, as part of a handler's error, dead-letters the message without a retry. It takes
 // precedence over [RetryAfter], [Postpone] and [CoolDown].
 var ErrPermanent = errors.New("permanent failure")

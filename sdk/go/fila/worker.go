@@ -52,16 +52,15 @@ func (c Consumer) Work(ctx context.Context, queue string, opts *WorkOptions, han
 
 // Worker is [Consumer.Work] in the background.
 type Worker struct {
-	loop     *link.Worker
-	handler  Handler
-	opts     WorkOptions
-	tracer   Tracer
-	timedOut error
-	rule     link.TimeoutRule // May be nil.
-	// slots bounds the handlers, because deliveries can exceed the prefetch after a reconnect.
-	slots chan struct{}
-	log   *slog.Logger
+	loop          *link.Worker
+	pool          *link.HandlerPool
+	route         func(*Delivery) route
+	renewInterval time.Duration
+	tracer        Tracer
+	log           *slog.Logger
 }
+
+type route = link.Route[*Delivery]
 
 // StartWorker returns once the worker has subscribed. ctx limits only this call, and opts may be nil.
 func (c Consumer) StartWorker(ctx context.Context, queue string, opts *WorkOptions, handler Handler) (*Worker, error) {
@@ -69,18 +68,28 @@ func (c Consumer) StartWorker(ctx context.Context, queue string, opts *WorkOptio
 		return nil, link.ErrNilHandler
 	}
 	opts = cmp.Or(opts, &WorkOptions{})
+	pool := link.NewHandlerPool(ctx, opts.Concurrency)
+	only := route{Pool: pool, Handler: handler, Timeout: opts.Timeout}
+	return c.StartRoutingWorker(ctx, queue, *opts, pool, func(*Delivery) route { return only })
+}
+
+// StartRoutingWorker is StartWorker for package jobs, which selects the handler, the timeout and the
+// pool of each delivery. Its types are internal, so an application cannot call it.
+func (c Consumer) StartRoutingWorker(
+	ctx context.Context, queue string, opts WorkOptions, pool *link.HandlerPool, route func(*Delivery) link.Route[*Delivery],
+) (*Worker, error) {
 	if opts.Timeout < 0 || opts.RenewInterval < 0 {
 		return nil, link.Invalid(fmt.Errorf("neither Timeout (%v) nor RenewInterval (%v) may be negative", opts.Timeout, opts.RenewInterval))
 	}
-	slots := make(chan struct{}, link.Default(opts.Concurrency, 10))
-	sub, err := c.subscribe(ctx, queue, &SubscribeOptions{Prefetch: cap(slots), Throttles: opts.Throttles}, true)
+	sub, err := c.subscribe(ctx, queue, &SubscribeOptions{Prefetch: cap(pool.Slots), Throttles: opts.Throttles}, true)
 	if err != nil {
 		return nil, err
 	}
-	w := &Worker{handler: handler, opts: *opts, tracer: c.client.tracer, slots: slots, log: c.client.pool.Log.With("queue", queue)}
-	w.timedOut = fmt.Errorf("%w of %v", ErrTimeout, opts.Timeout)
-	w.rule = link.TimeoutRuleOf(ctx)
-	w.loop = link.StartWorker(ctx, w.log, sub, w.process)
+	w := &Worker{
+		pool: pool, route: route, renewInterval: link.Default(opts.RenewInterval, 5*time.Second),
+		tracer: c.client.tracer, log: c.client.pool.Log.With("queue", queue),
+	}
+	w.loop = link.StartWorker(pool, w.log, sub, w.dispatch)
 	return w, nil
 }
 
@@ -95,18 +104,28 @@ func (w *Worker) Stopping() <-chan struct{} { return w.loop.Stopping() }
 // Done returns a channel that is closed once the worker has stopped, after Shutdown or an error.
 func (w *Worker) Done() <-chan struct{} { return w.loop.Done() }
 
-func (w *Worker) process(ctx context.Context, stopping <-chan struct{}, d *Delivery) {
+// dispatch runs d as a task of its route's pool, so only the shutdown of that pool's worker waits
+// for the handler or cancels it.
+func (w *Worker) dispatch(d *Delivery) {
+	r := w.route(d)
+	process := func(ctx context.Context) { w.process(ctx, r, d) }
+	if !r.Pool.Go(process) { // The other worker has just stopped, so process only requeues d.
+		w.pool.Go(process)
+	}
+}
+
+func (w *Worker) process(ctx context.Context, r route, d *Delivery) {
 	d.burst.start()
 	defer d.release()
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	stopRenewing := keepLease(d, link.Default(w.opts.RenewInterval, 5*time.Second), cancel)
-	if !w.acquire(ctx, stopping, d) {
+	stopRenewing := keepLease(d, w.renewInterval, cancel)
+	if !w.acquire(ctx, r.Pool, d) {
 		stopRenewing()
 		w.settle(ctx, d, requeue)
 		return
 	}
-	w.run(ctx, d, func(cancelled bool, err error) {
+	w.run(ctx, r, d, func(cancelled bool, err error) {
 		stopRenewing()
 		switch {
 		case d.settled.Load(), cancelled && err == ErrLeaseLost:
@@ -114,8 +133,8 @@ func (w *Worker) process(ctx context.Context, stopping <-chan struct{}, d *Deliv
 		case cancelled && err == ErrShutdown:
 			w.settle(ctx, d, requeue)
 		default:
-			if cancelled && w.rule != nil {
-				err = w.rule(d.Headers, int(d.Attempt), err)
+			if cancelled && r.OnTimeout != nil {
+				err = r.OnTimeout(d, err)
 			}
 			w.settle(ctx, d, func(ctx context.Context, d *Delivery) error { return report(ctx, d, err) })
 		}
@@ -123,32 +142,29 @@ func (w *Worker) process(ctx context.Context, stopping <-chan struct{}, d *Deliv
 }
 
 // acquire takes a slot, unless the handler must not start.
-func (w *Worker) acquire(ctx context.Context, stopping <-chan struct{}, d *Delivery) bool {
-	select {
-	case w.slots <- struct{}{}:
-		if ctx.Err() == nil && d.lease.held() {
-			return true
-		}
-		<-w.slots
-	case <-stopping:
-	case <-ctx.Done():
+func (w *Worker) acquire(ctx context.Context, pool *link.HandlerPool, d *Delivery) bool {
+	if !pool.Acquire(ctx, w.pool) {
+		return false
+	} else if ctx.Err() == nil && d.lease.held() && !pool.IsStopping() {
+		return true
 	}
+	<-pool.Slots
 	return false
 }
 
 // run calls the handler and frees its slot. It calls finish once, with the handler's result or the
 // cause of its cancellation. Only a cancellation needs a second goroutine.
-func (w *Worker) run(ctx context.Context, d *Delivery, finish func(cancelled bool, err error)) {
+func (w *Worker) run(ctx context.Context, r route, d *Delivery, finish func(cancelled bool, err error)) {
 	cancel := func() {}
-	if w.opts.Timeout > 0 {
-		ctx, cancel = context.WithTimeoutCause(ctx, w.opts.Timeout, w.timedOut)
+	if r.Timeout > 0 {
+		ctx, cancel = context.WithTimeoutCause(ctx, r.Timeout, timeoutError(r.Timeout))
 	}
 	deadline, limited := ctx.Deadline()
 	ctx, end := w.tracer.StartProcess(ctx, d)
 	returned := make(chan struct{})
 	abandon := sync.OnceFunc(func() {
 		cause := context.Cause(ctx)
-		link.LogCancellation(w.log, cause, "id", d.ID, "attempt", d.Attempt)
+		link.LogCancellation(w.log, cause, logAttrs(r, d)...)
 		end(cause)
 		var overdue <-chan time.Time
 		if limited {
@@ -164,7 +180,7 @@ func (w *Worker) run(ctx context.Context, d *Delivery, finish func(cancelled boo
 
 	var result error
 	handle := func() error {
-		if result = w.handler(ctx, d); SettlementOf(result).IsPostponement() {
+		if result = r.Handler(ctx, d); SettlementOf(result).IsPostponement() {
 			return nil // Neither the log nor the span shows a failure.
 		}
 		return result
@@ -175,19 +191,27 @@ func (w *Worker) run(ctx context.Context, d *Delivery, finish func(cancelled boo
 		cancelled := ctx.Err() != nil
 		cancel()
 		d.handling.Store(false)
-		<-w.slots
+		<-r.Pool.Slots
 		close(returned)
 		if cancelled {
 			abandon() // This waits for a call that has already begun.
 			return
 		}
 		if outcome.Err != nil {
-			outcome.LogFailure(w.log, "id", d.ID, "attempt", d.Attempt)
+			outcome.LogFailure(w.log, logAttrs(r, d)...)
 			result = outcome.Err
 		}
 		end(outcome.Err)
 		finish(false, result)
 	})
+}
+
+func logAttrs(r route, d *Delivery) []any {
+	attrs := []any{"id", d.ID, "attempt", d.Attempt}
+	if r.Job != "" {
+		attrs = append(attrs, "job", r.Job)
+	}
+	return attrs
 }
 
 func (w *Worker) settle(ctx context.Context, d *Delivery, send func(context.Context, *Delivery) error) {

@@ -41,8 +41,8 @@ func (c *Client) Work(ctx context.Context, queue string, opts *WorkOptions, hand
 		return link.ErrNilHandler
 	}
 	opts = cmp.Or(opts, &WorkOptions{})
-	// The prefetch does not bound the handlers, which keep running across a reconnect.
-	slots := make(chan struct{}, link.Default(opts.Concurrency, 10))
+	pool := link.NewHandlerPool(ctx, opts.Concurrency)
+	slots := pool.Slots
 	sub, err := c.Subscribe(ctx, queue, &SubscribeOptions{Prefetch: cap(slots)})
 	if err != nil {
 		if ctx.Err() != nil {
@@ -51,7 +51,7 @@ func (c *Client) Work(ctx context.Context, queue string, opts *WorkOptions, hand
 		return err
 	}
 	log := c.conns.Log.With("queue", queue)
-	process := func(ctx context.Context, _ <-chan struct{}, d *Delivery) {
+	process := func(ctx context.Context, d *Delivery) {
 		defer func() { <-slots }()
 		settle := d.Ack
 		returned, err := link.RunHandler(ctx, log, func() error { return handler(ctx, d) })
@@ -65,7 +65,8 @@ func (c *Client) Work(ctx context.Context, queue string, opts *WorkOptions, hand
 			log.Warn("cannot settle a message", "error", err)
 		}
 	}
-	return link.StartWorker(ctx, log, limited{sub, slots}, process).Run(ctx, opts.ShutdownTimeout)
+	dispatch := func(d *Delivery) { pool.Go(func(ctx context.Context) { process(ctx, d) }) }
+	return link.StartWorker(pool, log, limited{sub, slots}, dispatch).Run(ctx, opts.ShutdownTimeout)
 }
 
 // limited is a subscription whose Next first takes a slot.

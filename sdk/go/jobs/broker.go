@@ -18,6 +18,7 @@ type broker struct {
 	api    *manage.Client
 	fila   *connection
 	queues *queues
+	peers  peers
 	log    *slog.Logger
 	stop   context.CancelCauseFunc
 }

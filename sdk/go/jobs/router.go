@@ -35,14 +35,30 @@ type route struct {
 	handle RunFunc // Includes the middleware.
 }
 
-// router passes the deliveries of one queue to their handlers.
+// router passes the deliveries of one queue to the handlers of one worker.
 type router struct {
+	queue       string
 	routes      map[string]route // By current and former name.
-	maxAttempts int              // The queue's limit, or 0.
+	pool        *link.HandlerPool
+	timeout     time.Duration
+	maxAttempts int // The queue's limit, or 0. It is set before the pool runs a handler.
 	log         *slog.Logger
 }
 
-func (r router) handle(ctx context.Context, d *fila.Delivery) (result error) {
+func (r *router) has(name string) bool {
+	_, ok := r.routes[name]
+	return ok
+}
+
+func (r *router) route(name string) link.Route[*fila.Delivery] {
+	chosen := link.Route[*fila.Delivery]{Pool: r.pool, Handler: r.handle, Timeout: r.timeout, Job: name}
+	if route, ok := r.routes[name]; ok {
+		chosen.Job, chosen.OnTimeout = route.name, route.onTimeout
+	}
+	return chosen
+}
+
+func (r *router) handle(ctx context.Context, d *fila.Delivery) (result error) {
 	name := d.Headers[NameHeader]
 	route, ok := r.routes[name]
 	if !ok {
@@ -66,11 +82,8 @@ func (r router) handle(ctx context.Context, d *fila.Delivery) (result error) {
 }
 
 // onTimeout applies the definition's attempts and backoff, although the handler has not returned.
-func (r router) onTimeout(headers map[string]string, attempt int, timeout error) error {
-	if route, ok := r.routes[headers[NameHeader]]; ok {
-		return route.apply(timeout, attempt)
-	}
-	return timeout
+func (r route) onTimeout(d *fila.Delivery, timeout error) error {
+	return r.apply(timeout, int(d.Attempt))
 }
 
 func (r route) run(ctx context.Context, d *fila.Delivery, maxAttempts int) error {

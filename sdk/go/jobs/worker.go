@@ -27,15 +27,26 @@ type WorkerOptions struct {
 }
 
 // Worker runs the jobs whose handlers [Definition.Handle] has registered.
+//
+// Workers of one client on one queue pass each job to the worker that has its handler, whose
+// options then apply. The backlog of one can delay the other, so prefer separate queues.
 type Worker struct {
-	client *Client
-	opts   WorkerOptions
-	queues map[string]map[string]route
+	client    *Client
+	opts      WorkerOptions
+	queues    map[string]map[string]route
+	throttles []fila.Throttle
 }
 
 // NewWorker creates a worker without handlers. opts may be nil.
 func NewWorker(client *Client, opts *WorkerOptions) *Worker {
-	return &Worker{client, *cmp.Or(opts, &WorkerOptions{}), map[string]map[string]route{}}
+	opts = cmp.Or(opts, &WorkerOptions{})
+	return &Worker{client: client, opts: *opts, queues: map[string]map[string]route{}}
+}
+
+// Throttle declares throttles for each of the worker's queues. They limit all jobs and workers of
+// those queues. Call Throttle before [Worker.Run].
+func (w *Worker) Throttle(throttles ...fila.Throttle) {
+	w.throttles = append(w.throttles, throttles...)
 }
 
 // Run waits for the broker, creates missing queues, and runs jobs until the process receives
@@ -48,9 +59,19 @@ func (w *Worker) Run(ctx context.Context) error {
 		return invalid("the worker has no handler; call Handle on a definition")
 	}
 	runner := link.Runner{Timeout: w.opts.ShutdownTimeout, IgnoreSignals: w.opts.IgnoreSignals}
-	for queue := range w.queues {
+	b := w.client.broker
+	for queue, routes := range w.queues {
+		pool := link.NewHandlerPool(ctx, w.opts.Concurrency)
+		r := &router{queue: queue, routes: routes, pool: pool, timeout: w.opts.Timeout, log: b.log}
+		// Joining first keeps a worker that subscribes sooner from postponing this one's jobs.
+		b.peers.join(r)
+		defer b.peers.leave(r)
 		runner.Add(queue, func(ctx context.Context) (link.Stoppable, error) {
-			return w.start(ctx, queue)
+			started, err := w.start(ctx, r)
+			if err != nil {
+				pool.Close() // Requeues the jobs that other workers have passed to this one.
+			}
+			return started, err
 		})
 	}
 	return runner.Run(ctx)
@@ -68,11 +89,11 @@ func (w *Worker) add(p *policy, handle RunFunc) {
 	}
 }
 
-func (w *Worker) start(ctx context.Context, queue string) (started *fila.Worker, err error) {
-	b := w.client.broker
+func (w *Worker) start(ctx context.Context, r *router) (started *fila.Worker, err error) {
+	b, queue := w.client.broker, r.queue
 	for attempt := 0; ; attempt++ {
 		err = b.queues.ensure(ctx, queue, func() (err error) {
-			started, err = w.subscribe(ctx, queue)
+			started, err = w.subscribe(ctx, r)
 			return err
 		})
 		if err != nil && ctx.Err() != nil {
@@ -88,8 +109,8 @@ func (w *Worker) start(ctx context.Context, queue string) (started *fila.Worker,
 	}
 }
 
-func (w *Worker) subscribe(ctx context.Context, queue string) (*fila.Worker, error) {
-	b := w.client.broker
+func (w *Worker) subscribe(ctx context.Context, r *router) (*fila.Worker, error) {
+	b, queue := w.client.broker, r.queue
 	client, err := b.fila.get(ctx)
 	if err != nil {
 		return nil, err
@@ -100,7 +121,7 @@ func (w *Worker) subscribe(ctx context.Context, queue string) (*fila.Worker, err
 	} else if err != nil && !errors.Is(err, errOldBroker) {
 		return nil, err
 	}
-	r := router{w.queues[queue], int(settings.MaxAttempts), b.log}
+	r.maxAttempts = int(settings.MaxAttempts)
 	for name, route := range r.routes {
 		if name == route.name && r.maxAttempts > 0 && route.attempts > r.maxAttempts {
 			b.log.Warn("the queue's max-attempts is below a job's attempts; raise it",
@@ -108,6 +129,7 @@ func (w *Worker) subscribe(ctx context.Context, queue string) (*fila.Worker, err
 				"job", name, "attempts", route.attempts)
 		}
 	}
-	opts := &fila.WorkOptions{Concurrency: w.opts.Concurrency, Timeout: w.opts.Timeout}
-	return client.Consumer().StartWorker(link.WithTimeoutRule(ctx, r.onTimeout), queue, opts, r.handle)
+	opts := fila.WorkOptions{Timeout: r.timeout, Throttles: w.throttles}
+	route := func(d *fila.Delivery) link.Route[*fila.Delivery] { return b.peers.route(r, d) }
+	return client.Consumer().StartRoutingWorker(ctx, queue, opts, r.pool, route)
 }

@@ -21,13 +21,11 @@ var ErrNilHandler = Invalid(errors.New("the handler is nil; pass a function"))
 // ShutdownTimeout is the default time that running handlers get after a stop.
 const ShutdownTimeout = 30 * time.Second
 
-// Worker runs a goroutine for each delivery of a subscription.
+// Worker takes the deliveries of a subscription, and stops together with its pool of handlers.
 type Worker struct {
-	stop     context.CancelFunc
-	abort    context.CancelCauseFunc
-	stopping <-chan struct{}
-	done     chan struct{}
-	err      error
+	pool *HandlerPool
+	done chan struct{}
+	err  error
 }
 
 // Subscription is the part of a subscription that a worker uses.
@@ -36,44 +34,40 @@ type Subscription[T any] interface {
 	Close(context.Context) error
 }
 
-// StartWorker gives the handlers the values of ctx, but not its cancellation. Their channel is
-// closed when the worker takes no more deliveries.
-func StartWorker[T any](ctx context.Context, log *slog.Logger, sub Subscription[T], handle func(context.Context, <-chan struct{}, T)) *Worker {
-	handlers, abort := context.WithCancelCause(context.WithoutCancel(ctx))
-	receiving, stop := context.WithCancel(handlers)
-	w := &Worker{stop: stop, abort: abort, stopping: receiving.Done(), done: make(chan struct{})}
+// StartWorker calls dispatch for each delivery, which starts a task in this or another pool.
+func StartWorker[T any](pool *HandlerPool, log *slog.Logger, sub Subscription[T], dispatch func(T)) *Worker {
+	w := &Worker{pool: pool, done: make(chan struct{})}
+	close(pool.subscribed)
 	go func() {
 		defer close(w.done)
-		defer abort(nil)
-		var running Group
-		for receiving.Err() == nil && w.err == nil {
-			if item, err := sub.Next(receiving); err == nil {
-				running.Go(func() { handle(handlers, w.stopping, item) })
-			} else if receiving.Err() == nil {
+		for !pool.IsStopping() && w.err == nil {
+			if item, err := sub.Next(pool.accepting); err == nil {
+				dispatch(item)
+			} else if !pool.IsStopping() {
 				w.err = err
 				if err != tanda.ErrClosed {
 					log.Error("the worker has stopped", "error", err)
 				}
 			}
 		}
-		stop()
-		sub.Close(handlers)
-		running.Close(context.Background())
+		pool.stop()
+		sub.Close(pool.handlers)
+		pool.Close()
 	}()
 	return w
 }
 
 // Stopping returns a channel that is closed when the worker takes no more deliveries.
-func (w *Worker) Stopping() <-chan struct{} { return w.stopping }
+func (w *Worker) Stopping() <-chan struct{} { return w.pool.accepting.Done() }
 
 // Done returns a channel that is closed when the last handler has returned.
 func (w *Worker) Done() <-chan struct{} { return w.done }
 
 // Shutdown waits for the handlers, and cancels them when ctx ends.
 func (w *Worker) Shutdown(ctx context.Context) error {
-	w.stop()
+	w.pool.stop()
 	if Await(ctx, w.done) != nil {
-		w.abort(ErrShutdown)
+		w.pool.abort(ErrShutdown)
 		<-w.done
 	}
 	return w.err
