@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"strings"
 	"sync"
 
@@ -10,18 +9,6 @@ import (
 	"tanda.invalid/tanda/jobs"
 	"tanda.invalid/tanda/manage"
 )
-
-type jobArgs struct {
-	Text  *string `json:"text"`
-	Count int64   `json:"count"`
-}
-
-func (a jobArgs) Validate() error {
-	if a.Text == nil {
-		return errors.New("text is required")
-	}
-	return nil
-}
 
 // jobsHandle is a client with its definitions and workers.
 type jobsHandle struct {
@@ -32,12 +19,21 @@ type jobsHandle struct {
 
 func jobsOf(a object) *jobsHandle { return lookup[*jobsHandle](a, "jobs") }
 
+func definitionOf[Args any](h *jobsHandle, name string) (*jobs.Definition[Args], bool) {
+	stored, _ := h.definitions.Load(name)
+	d, ok := stored.(*jobs.Definition[Args])
+	return d, ok
+}
+
 func (h *jobsHandle) definition(name string) *jobs.Definition[jobArgs] {
-	d, _ := h.definitions.Load(name)
-	return d.(*jobs.Definition[jobArgs])
+	d, _ := definitionOf[jobArgs](h, name)
+	return d
 }
 
 func (h *jobsHandle) send(ctx context.Context, a object) (jobs.Receipt, error) {
+	if d, ok := definitionOf[typedArgs](h, a.string("name")); ok {
+		return d.Send(ctx, h.client, typedArgsOf(a.object("args")), sendOptions(a)...)
+	}
 	d := h.definition(a.string("name"))
 	return d.Send(ctx, h.client, argsOf(a.object("args")), sendOptions(a)...)
 }
@@ -58,14 +54,24 @@ var jobsCommands = map[string]command{
 		if a.bool("middleware") {
 			opts.Middleware = []jobs.Middleware{letterMiddleware("a"), letterMiddleware("b")}
 		}
+		if tenant, ok := a["middleware_tenant"].(string); ok {
+			opts.Middleware = append(opts.Middleware, tenantMiddleware(tenant))
+		}
 		client, err := jobs.NewClient(a.string("url"), opts)
 		return keep(a, "jobs", &jobsHandle{client: client}, err)
 	},
 	"jobs.define": func(_ context.Context, a object) (object, error) {
 		backoff := a.object("backoff")
-		d := jobs.Define[jobArgs](a.string("name"), jobs.Queue(a.string("queue")),
-			jobs.Attempts(a.int("attempts")), jobs.FormerNames(a.strings("former_names")...),
-			jobs.Backoff(backoff.ms("initial_ms"), backoff.ms("max_ms")))
+		options := []jobs.Option{
+			jobs.Queue(a.string("queue")), jobs.Attempts(a.int("attempts")),
+			jobs.FormerNames(a.strings("former_names")...),
+			jobs.Backoff(backoff.ms("initial_ms"), backoff.ms("max_ms")),
+		}
+		if a.bool("typed") {
+			jobsOf(a).definitions.Store(a.string("name"), jobs.Define[typedArgs](a.string("name"), options...))
+			return nil, nil
+		}
+		d := jobs.Define[jobArgs](a.string("name"), options...)
 		if a.bool("unique") {
 			d = d.Unique(func(args jobArgs) string { return *args.Text })
 		}
@@ -103,11 +109,8 @@ var jobsCommands = map[string]command{
 		return object{"state": state}, err
 	},
 	"jobs.cancel": func(ctx context.Context, a object) (object, error) {
-		cancel := jobsOf(a).client.Cancel
-		if a.bool("force") {
-			cancel = jobsOf(a).client.ForceCancel
-		}
-		cancelled, err := cancel(ctx, jobs.TrackingID(a.string("handle")))
+		opts := manage.CancelOptions{Force: a.bool("force"), ForgetKey: a.bool("forget_key")}
+		cancelled, err := jobsOf(a).client.CancelWith(ctx, jobs.TrackingID(a.string("handle")), opts)
 		return object{"cancelled": cancelled}, err
 	},
 	"jobs.list": func(ctx context.Context, a object) (object, error) {
@@ -126,14 +129,6 @@ var jobsCommands = map[string]command{
 	},
 }
 
-func argsOf(a object) (args jobArgs) {
-	if text, ok := a["text"].(string); ok {
-		args.Text = &text
-	}
-	args.Count = int64(a.int("count"))
-	return args
-}
-
 func sendOptions(a object) (options []jobs.SendOption) {
 	for key, option := range map[string]jobs.SendOption{
 		"tenant":          jobs.Tenant(a.string("tenant")),
@@ -147,6 +142,9 @@ func sendOptions(a object) (options []jobs.SendOption) {
 		if a[key] != nil && a[key] != false {
 			options = append(options, option)
 		}
+	}
+	for name, value := range a.object("headers") {
+		options = append(options, jobs.Header(name, value.(string)))
 	}
 	return options
 }

@@ -26,8 +26,13 @@ var jobsWorkerCommands = map[string]command{
 			Concurrency: a.int("concurrency"), ShutdownTimeout: 100 * time.Millisecond,
 			IgnoreSignals: true, Timeout: a.ms("timeout_ms"),
 		})
+		worker.Throttle(each(a.objects("throttles"), throttle)...)
 		for _, name := range a.strings("names") {
-			h.definition(name).Handle(worker, jobHandler(a))
+			if d, ok := definitionOf[typedArgs](h, name); ok {
+				d.Handle(worker, jobHandler[typedArgs](a))
+			} else {
+				h.definition(name).Handle(worker, jobHandler[jobArgs](a))
+			}
 		}
 		ctx, cancel := context.WithCancel(ctx)
 		w := &jobsWorker{cancel, make(chan struct{})}
@@ -50,12 +55,12 @@ var jobsWorkerCommands = map[string]command{
 	},
 }
 
-func jobHandler(a object) func(context.Context, *jobs.Job[jobArgs]) error {
-	return func(ctx context.Context, job *jobs.Job[jobArgs]) error {
+func jobHandler[Args interface{ object() object }](a object) func(context.Context, *jobs.Job[Args]) error {
+	return func(ctx context.Context, job *jobs.Job[Args]) error {
 		finished := make(chan object, 1)
 		emit(object{
 			"event": "run", "worker": a["worker"], "run": number(finished), "name": job.Name,
-			"args": job.Args, "tenant": job.Tenant, "attempt": job.Attempt, "is_last": job.IsLast,
+			"args": job.Args.object(), "tenant": job.Tenant, "attempt": job.Attempt, "is_last": job.IsLast,
 			"middleware": ctx.Value(lettersKey{}),
 		})
 		select {
@@ -79,6 +84,15 @@ func finishJob(ctx context.Context, h *jobsHandle, a object) error {
 		return fila.Permanent(errors.New(a.string("error")))
 	}
 	return errors.New(a.string("error"))
+}
+
+func tenantMiddleware(tenant string) jobs.Middleware {
+	return jobs.Middleware{
+		Send: func(ctx context.Context, m fila.Message, next jobs.SendFunc) (fila.Receipt, error) {
+			m.FairnessKey = tenant
+			return next(ctx, m)
+		},
+	}
 }
 
 type lettersKey struct{}
