@@ -38,7 +38,7 @@ fn false_null<A: Serialize>(args: &A, payload: &str) -> Option<String> {
     if !payload.contains("null") {
         return None;
     }
-    let error = serde_path_to_error::serialize(args, NullCheck::default()).err()?;
+    let error = serde_path_to_error::serialize(args, NullCheck).err()?;
     let (path, cause) = (error.path(), error.inner());
     (!matches!(cause, NullError::Custom)).then(|| format!("the argument \"{path}\" {cause}"))
 }

@@ -102,7 +102,7 @@ impl<A> Definition<A> {
 
     /// Decodes the arguments of each job in the sender, and refuses the job unless the result
     /// equals them. Use it for a type that may not survive JSON, such as one with an untagged
-    /// enum, a skipped field or its own `Deserialize`.
+    /// enum, a nested `Option`, a skipped field or its own `Deserialize`.
     pub const fn verify(mut self) -> Self
     where
         A: Serialize + DeserializeOwned + PartialEq,
@@ -112,7 +112,7 @@ impl<A> Definition<A> {
     }
 
     /// Encodes the arguments of one job. The call that takes the job reports an encoding error,
-    /// such as a NaN, an infinity or a `Some(None)`, which JSON would turn into `null`.
+    /// such as a NaN or an infinity, which JSON would turn into `null`.
     pub fn job(self, args: &A) -> NewJob
     where
         A: Serialize,

@@ -1,25 +1,17 @@
-//! Finds the values that `serde_json` writes as `null`, although they are not `None`.
+//! Finds the floats that `serde_json` writes as `null`.
 
 use std::fmt::Display;
 
 use serde::ser::{self, Serialize, Serializer};
 
 /// A serializer that writes nothing, and fails at the first such value.
-#[derive(Clone, Copy, Default)]
-pub(super) struct NullCheck {
-    /// The value is directly inside a `Some`.
-    is_in_some: bool,
-}
+#[derive(Clone, Copy)]
+pub(super) struct NullCheck;
 
 #[derive(Debug, thiserror::Error)]
 pub(super) enum NullError {
     #[error("is {0}, which JSON lacks; send a finite number")]
     NotFinite(f64),
-    #[error(
-        "is a Some of a null value, which would arrive as None; use an enum, or \
-         Definition::verify if the type decodes it correctly"
-    )]
-    NullInSome,
     /// The value's own `Serialize` has failed, which says nothing about its JSON.
     #[error("cannot be checked")]
     Custom,
@@ -58,11 +50,12 @@ impl Serializer for NullCheck {
         serialize_bool(bool), serialize_char(char), serialize_str(&str), serialize_bytes(&[u8]),
         serialize_i8(i8), serialize_i16(i16), serialize_i32(i32), serialize_i64(i64),
         serialize_u8(u8), serialize_u16(u16), serialize_u32(u32), serialize_u64(u64),
-        serialize_i128(i128), serialize_u128(u128), serialize_unit_variant(&str, u32, &str)
+        serialize_i128(i128), serialize_u128(u128), serialize_unit_variant(&str, u32, &str),
+        serialize_none(), serialize_unit(), serialize_unit_struct(&str)
     }
 
     accept! {
-        Self, Self::default();
+        Self, Self;
         serialize_seq(Option<usize>), serialize_tuple(usize), serialize_map(Option<usize>),
         serialize_struct(&str, usize), serialize_struct_variant(&str, u32, &str, usize),
         serialize_tuple_struct(&str, usize), serialize_tuple_variant(&str, u32, &str, usize)
@@ -79,23 +72,8 @@ impl Serializer for NullCheck {
         Ok(())
     }
 
-    fn serialize_none(self) -> Checked {
-        if self.is_in_some {
-            return Err(NullError::NullInSome);
-        }
-        Ok(())
-    }
-
-    fn serialize_unit(self) -> Checked {
-        self.serialize_none()
-    }
-
-    fn serialize_unit_struct(self, _: &str) -> Checked {
-        self.serialize_none()
-    }
-
     fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Checked {
-        value.serialize(Self { is_in_some: true })
+        value.serialize(self)
     }
 
     fn serialize_newtype_struct<T: Serialize + ?Sized>(self, _: &str, value: &T) -> Checked {
@@ -106,7 +84,7 @@ impl Serializer for NullCheck {
     where
         T: Serialize + ?Sized,
     {
-        value.serialize(Self::default())
+        value.serialize(self)
     }
 }
 

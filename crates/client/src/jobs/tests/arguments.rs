@@ -43,18 +43,11 @@ fn a_float_that_json_lacks_is_refused() {
 }
 
 #[test]
-fn a_some_that_would_arrive_as_none_is_refused() {
-    #[derive(Serialize)]
-    struct Wrapper(Option<u8>);
-
-    for result in [
-        plain(Some(None::<u8>)),
-        plain(Some(())),
-        plain(Some(Value::Null)),
-        plain(Some(Wrapper(None))),
-    ] {
-        assert_refused(result, &["\"value\"", "None"]);
-    }
+fn only_verify_refuses_a_some_that_would_arrive_as_none() {
+    // The type's own `Deserialize` may restore it.
+    plain(Some(Value::Null)).unwrap();
+    let verified = encode(Definition::new("a").verify(), Some(None::<u8>));
+    assert_refused(verified, &["another value"]);
 }
 
 #[test]
