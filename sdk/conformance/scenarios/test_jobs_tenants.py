@@ -69,3 +69,14 @@ def test_replacing_the_schedule_of_another_job_warns(open_jobs, jobs, broker, na
     assert not [it for it in jobs.driver.log if "original" in it]
     broker.api(f"tanda/queues/{name}/schedules/{name}/run", "POST", {})
     has(stored(broker, name)[0]["headers"], **{"tanda-job": "unrelated"})
+
+
+def test_a_login_that_may_not_read_schedules_still_sets_them(open_jobs, broker, name):
+    broker.api(f"tanda/queues/{name}/settings", "POST", {})
+    broker.api(f"users/{name}", "PUT", {"password": "a-password", "tags": "management"})
+    broker.api(f"permissions/%2F/{name}", "PUT", {"configure": ".*", "write": ".*", "read": "^$"})
+    jobs = open_jobs(url_of(broker).replace("//", f"//{name}:a-password@"), api_key=None)
+    jobs.define("a", name)
+    jobs.call("schedule", name="a", schedule="daily", cron="@yearly", args={"text": "x"}).ok()
+    jobs.driver.logged("daily", "tenant")
+    has(broker.api(f"tanda/queues/{name}/schedules/daily"), cron="@yearly")
