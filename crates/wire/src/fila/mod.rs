@@ -24,7 +24,7 @@
 //!
 //! Each module also holds the results of its requests. Structs are named after their opcodes,
 //! except where shown. [`headers`] (a message's headers map) and [`property_key`] (the `key`
-//! primitive) are shared.
+//! primitive) are shared, and [`resume`] is an extension.
 
 mod layout;
 mod table;
@@ -49,6 +49,7 @@ pub mod opcode;
 pub mod property_key;
 pub mod queue_admin;
 pub mod redrive;
+pub mod resume;
 pub mod settle;
 pub mod stats;
 pub mod throttle;

@@ -10,6 +10,7 @@ mod json;
 mod random;
 #[cfg(test)]
 mod registry;
+mod resume;
 #[cfg(test)]
 mod round_trip;
 #[cfg(test)]
