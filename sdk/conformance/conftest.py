@@ -218,6 +218,11 @@ def fila_proxy(connect: Connector, broker: Broker) -> Proxy:
 
 
 @pytest.fixture
+def http_proxy(connect: Connector, broker: Broker) -> Proxy:
+    return connect.proxy(broker, {"tcp": "http"})
+
+
+@pytest.fixture
 def fire_peer(connect: Connector, certificates: Certificates) -> Iterator[FirePeer]:
     tls = certificates.server_context() if connect.transport in ("tls", "wss") else None
     with FirePeer(connect.transport.startswith("ws"), tls) as peer:

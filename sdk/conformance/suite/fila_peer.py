@@ -13,12 +13,17 @@ from typing import NamedTuple
 from .broker import API_KEY, Broker
 from .checks import TIMEOUT_S
 
+# Capabilities of the handshake.
+CREDIT = 1
+RESUME = 1 << 31
+
 
 class Op(IntEnum):
     HANDSHAKE = 0x01
     HANDSHAKE_OK = 0x02
     PING = 0x03
     PONG = 0x04
+    DISCONNECT = 0x05
     ENQUEUE = 0x10
     ENQUEUE_RESULT = 0x11
     CONSUME = 0x12
@@ -29,6 +34,8 @@ class Op(IntEnum):
     ACK_RESULT = 0x18
     NACK = 0x19
     NACK_RESULT = 0x1A
+    EXTEND_LEASE = 0x1B
+    EXTEND_LEASE_RESULT = 0x1C
     UNASSIGNED = 0x70
     ERROR = 0xFE
 
@@ -79,20 +86,35 @@ class FilaConnection:
     def send(self, op: int, request: int, body: bytes = b"") -> None:
         self._stream.sendall(struct.pack(">IBBI", 6 + len(body), op, 0, request) + body)
 
-    def expect(self, wanted: Op) -> Frame:
+    def expect(self, *wanted: Op) -> Frame:
         """Reads the next frame, apart from pings and credit."""
         while True:
             length, op, _, request = struct.unpack(">IBBI", read_exactly(self._stream, 10))
             frame = Frame(op, request, read_exactly(self._stream, length - 6))
-            if op == wanted:
+            if op in wanted:
                 return frame
-            assert op in (Op.PING, Op.CREDIT), f"expected {wanted.name}, got opcode {op:#x}"
+            assert op in (Op.PING, Op.CREDIT), f"expected {wanted}, got opcode {op:#x}"
             if op == Op.PING:
                 self.send(Op.PONG, request)
 
-    def welcome(self, trailing: bytes = b"", node_id: int = 0) -> None:
-        self.expect(Op.HANDSHAKE)
-        self.send(Op.HANDSHAKE_OK, 0, struct.pack(">HQII", 1, node_id, 0, 1) + trailing)
+    def welcome(self, trailing: bytes = b"", node_id: int = 0, capabilities: int = CREDIT) -> int:
+        """Returns the capabilities that the client offers."""
+        handshake = self.expect(Op.HANDSHAKE)
+        self.send(Op.HANDSHAKE_OK, 0, struct.pack(">HQII", 1, node_id, 0, capabilities) + trailing)
+        return int.from_bytes(handshake.body[-4:], "big")
+
+    def close(self) -> None:
+        self._stream.close()
+
+    def finish(self) -> list[int]:
+        """Ends the output, and returns the opcodes of the unread frames once the client has closed."""
+        self._stream.shutdown(socket.SHUT_WR)
+        unread = []
+        with suppress(AssertionError, ConnectionError):
+            while True:
+                length = int.from_bytes(read_exactly(self._stream, 4), "big")
+                unread.append(read_exactly(self._stream, length)[0])
+        return unread
 
     def refuse(self, frame: Frame, code: int, **metadata: str) -> None:
         pairs = b"".join(string(name) + string(value) for name, value in metadata.items())
@@ -116,13 +138,13 @@ class FilaConnection:
         self.send(Op.ENQUEUE_RESULT, enqueue.request, enqueue.body[:4] + results + b"\0\0" + trailing)
         return [str(it) for it in ids]
 
-    def answer_in_background(self, answer: Callable[[Frame], object]) -> None:
-        """Answers each `Enqueue`, and closes the connection at anything else, such as `Disconnect`."""
+    def answer_in_background(self, answer: Callable[[Frame], object], op: Op = Op.ENQUEUE) -> None:
+        """Answers each `op`, and closes the connection at anything else, such as `Disconnect`."""
 
         def serve() -> None:
             with self._stream, suppress(AssertionError, OSError):
                 while True:
-                    answer(self.expect(Op.ENQUEUE))
+                    answer(self.expect(op))
 
         threading.Thread(target=serve, daemon=True).start()
 

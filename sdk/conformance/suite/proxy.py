@@ -3,7 +3,7 @@
 import socket
 import threading
 from collections.abc import Callable
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 
 
 class Proxy:
@@ -20,6 +20,8 @@ class Proxy:
         # While cleared, the server does not learn that a client's connection has ended.
         self.passes_close = threading.Event()
         self.passes_close.set()
+        # The HTTP status with which the proxy itself answers an upgrade.
+        self.upgrade_refusal: int | None = None
         self.accepted = 0
         self.request_bytes = 0
         self._upstream = upstream
@@ -61,7 +63,10 @@ class Proxy:
         self._clients.add(client)
         # KeyError: the broker is restarting, and has no port.
         with client, suppress(OSError, KeyError):
-            if self.is_up:
+            if self.upgrade_refusal and b"/upgrade" in client.recv(1 << 16, socket.MSG_PEEK):
+                client.recv(1 << 16)
+                client.sendall(b"HTTP/1.1 %d Refused\r\nContent-Length: 0\r\n\r\n" % self.upgrade_refusal)
+            elif self.is_up:
                 with socket.create_connection(("127.0.0.1", self._upstream())) as server:
                     replies = threading.Thread(target=self._copy, args=(server, client, client), daemon=True)
                     replies.start()
@@ -82,7 +87,9 @@ class Proxy:
                 else:
                     self.passes_replies.wait()
                 if not drops:
-                    sink.sendall(data)
+                    # The replies of a server that has closed can still be read.
+                    with suppress(OSError) if source is client else nullcontext():
+                        sink.sendall(data)
         shut_down(client)
         self.passes_close.wait()
         shut_down(source, sink)
