@@ -122,6 +122,12 @@ def test_plain_ports_and_http_probes_stay_unless_tls_only_is_set(tls: str) -> No
         assert container[f"{probe}Probe"]["httpGet"] == {"path": path, "port": "http"}
 
 
+def test_a_service_mesh_takes_the_http_ports_for_tcp() -> None:
+    ports = render("tls: {secretName: tanda-tls}")["Service", "tanda"]["spec"]["ports"]
+    protocols = {it["name"]: it.get("appProtocol") for it in ports}
+    assert protocols["http"] == protocols["http-tls"] == "tcp"
+
+
 def test_further_variables_and_volumes_reach_the_pod() -> None:
     source = {"secretKeyRef": {"name": "keys", "key": "bootstrap"}}
     volume, mount = {"name": "ca", "configMap": {"name": "ca"}}, {"name": "ca", "mountPath": "/ca"}

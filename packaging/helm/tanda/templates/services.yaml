@@ -19,6 +19,10 @@ spec:
     {{- range $name, $port := include "tanda.clientPorts" . | fromYaml }}
     - name: {{ $name }}
       port: {{ $port }}
+      {{- if hasPrefix "http" $name }}
+      # Istio would infer HTTP from the name, and refuse the upgrade that named jobs use.
+      appProtocol: tcp
+      {{- end }}
     {{- end }}
 ---
 apiVersion: v1
