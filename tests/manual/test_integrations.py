@@ -7,9 +7,23 @@ from pathlib import Path
 import pika
 import pytest
 
+from broker import ROOT
 from checks import until
 from machine import Machine
 from pages import PAGES, find, runs
+
+NAMED_JOB = """
+import tanda
+
+jobs = tanda.Jobs()
+
+@jobs.define("greet")
+def greet(job: tanda.Job, name: str) -> None:
+    print("hello", name, flush=True)
+
+greet.send(name="Ada")
+jobs.run()
+"""
 
 
 @runs("operations/monitoring.md", sample="scrape_configs")
@@ -51,6 +65,36 @@ def test_nginx_passes_an_upgrade_on(machine: Machine, sample: str) -> None:
     start_nginx(machine, f"http {{ {files} server {{ listen proxy:80; {location} }} }}", port)
     machine.run("export TANDA_URL=http://proxy:80; tanda send jobs hello")
     assert machine.receive("jobs") == "hello"
+
+
+@runs("operations/deployment.md", sample="option redispatch")
+def test_a_load_balancer_carries_a_named_job_with_two_nodes_down(
+    machine: Machine, sample: str
+) -> None:
+    assert sample == (ROOT / "packaging/haproxy.cfg").read_text(), "copy the file to the page"
+    machine.serve_with_administrator()
+    port = machine.reserve("0.0.0.0:15672")
+    machine.reserve("node1:15672")
+    machine.reserve("node2:15672")
+    machine.addresses["node3:15672"] = machine.listeners["http"]
+    # The path of the health check is not a file.
+    config = machine.translate(sample).replace(f"{machine.root}/readyz", "/readyz")
+    machine.path("haproxy.cfg").write_text(config)
+    machine.listen("haproxy -db -f haproxy.cfg", port)
+    haproxy = machine.processes[-1]
+    until(lambda: machine.read(haproxy, "err").count("is DOWN") == 2, "the checks have run")
+
+    machine.write("app.py", NAMED_JOB)
+    machine.link("sdk", ROOT / "sdk/python/src")
+    app = machine.start(
+        "PYTHONPATH=sdk TANDA_URL=http://admin:change-me@0.0.0.0:15672 python app.py"
+    )
+
+    def output() -> str:
+        assert app.poll() is None, machine.read(app, "err")
+        return machine.read(app, "out")
+
+    assert until(output, "the job runs").startswith("hello")
 
 
 @pytest.mark.parametrize("proxy", ["HAProxy", "nginx"])
