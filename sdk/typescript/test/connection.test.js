@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { noop } from "../dist/esm/core/async.js";
 import { TandaError } from "../dist/esm/core/errors.js";
 import { FilaConnection } from "../dist/esm/fila/connection.js";
 import * as wire from "../dist/esm/fila/protocol.js";
@@ -141,7 +142,7 @@ test("an error that answers no request is reported, and the connection stays ope
 const LISTENING = {
   async fila() {
     const { connection } = await openFila();
-    const calls = [1, 2, 3, 4].map(() => connection.consume({ queue: "q" }, () => {}));
+    const calls = [1, 2, 3, 4].map(() => connection.consume({ queue: "q" }, noop, noop));
     return { connection, calls: Promise.allSettled(calls) };
   },
   async firemq() {

@@ -8,11 +8,13 @@ import { FilaClient } from "../dist/esm/fila/client.js";
 import { Cluster } from "../dist/esm/fila/cluster.js";
 import { FilaConnection } from "../dist/esm/fila/connection.js";
 import * as wire from "../dist/esm/fila/protocol.js";
-import { TIMEOUTS } from "./support.js";
+import { hex, TIMEOUTS } from "./support.js";
 
 const CALLS = { ...wire };
 const QUEUE_NOT_FOUND = 1;
 const MESSAGE_NOT_FOUND = 2;
+const NODE_NOT_READY = 16;
+const RESUME = 2 ** 31;
 
 export class Broker {
   /** The settlements, such as `ack a`. */
@@ -20,7 +22,22 @@ export class Broker {
   /** The operations of each write. */
   writes = [];
   enqueued = [];
+  /** What followed the published fields of each request that had more, as hexadecimal text. */
+  trailers = [];
+  /** The IDs of the deliveries. */
+  ids = [];
+  /** The number of connection attempts. */
+  dials = 0;
   isUp = true;
+  /** Whether the next connection has the capability `TANDA_RESUME`. */
+  resumes = false;
+  /** While this is an array, it collects a function for each frame, which sends the frame. */
+  withheld;
+  /** Whether the broker ignores requests. */
+  isDeaf = false;
+  /** How far the broker's clock is ahead. The default hides the time that a test takes. */
+  clockOffsetMs = 3_600_000;
+  maxFrame = 2 ** 24;
   #ready;
   #leases = new Map();
   #leaseMs;
@@ -48,12 +65,32 @@ export class Broker {
     this.#consumer = undefined;
   }
 
+  /** Announces a graceful stop. Returns a function that closes the socket. */
+  disconnect() {
+    const connection = this.#connection;
+    connection.receiveFrame(Uint8Array.of(wire.Op.disconnect, 0, 0, 0, 0, 1));
+    this.#consumer = undefined;
+    return () => connection.destroy(new ConnectionError("closed"));
+  }
+
+  interrupt() {
+    const error = { errno: NODE_NOT_READY, message: "", metadata: { resubscribe: "now" } };
+    this.#send(wire.Op.error, this.#consumer.id, wire.error, error);
+    this.#consumer = undefined;
+  }
+
+  /** Lets each lease that is not settled end `ms` from now. */
+  resetLeases(ms) {
+    for (const lease of this.#leases.values()) lease.endsAt &&= this.#now() + ms;
+  }
+
   deleteQueue() {
     const error = { errno: 1, message: "deleted", metadata: {} };
     this.#send(wire.Op.error, this.#consumer.id, wire.error, error);
   }
 
   async #open(attempt, signal) {
+    this.dials++;
     if (!this.isUp) throw new ConnectionError("down");
     const dial = (_, onOpen) => {
       onOpen();
@@ -65,6 +102,7 @@ export class Broker {
   }
 
   #receive(frames) {
+    if (this.isDeaf) return;
     const names = [];
     for (let rest = frames; rest.length > 0; rest = rest.subarray(4 + rest.readUInt32BE())) {
       const body = new Reader(rest.subarray(10, 4 + rest.readUInt32BE()));
@@ -84,11 +122,16 @@ export class Broker {
     if (!name) return "other";
     const { request, reply, replyOp } = CALLS[name];
     this.#send(replyOp, id, reply, this.#calls[name](request.read(body), id));
+    if (body.remaining > 0) this.trailers.push(`${name} ${hex(body.bytes())}`);
     return name;
   }
 
   #calls = {
-    handshake: () => ({ version: 1 }),
+    handshake: ({ capabilities }) => ({
+      version: 1,
+      maxFrame: this.maxFrame,
+      capabilities: this.resumes && capabilities >= RESUME ? RESUME : 0,
+    }),
     ping: () => ({}),
     consume: ({ credit }, id) => {
       this.#consumer = { id, credit };
@@ -109,7 +152,7 @@ export class Broker {
       ),
     extendLease: (items) =>
       this.#forLeases(items, (lease, { byMs }) => {
-        lease.endsAt = now() + byMs;
+        lease.endsAt = this.#now() + byMs;
         return { leaseExpiresAt: lease.endsAt };
       }),
   };
@@ -117,7 +160,7 @@ export class Broker {
   #forLeases(items, apply) {
     const results = items.map((item) => {
       const lease = this.#leases.get(item.id);
-      return lease.endsAt > now() ? apply(lease, item) : { errno: MESSAGE_NOT_FOUND };
+      return lease.endsAt > this.#now() ? apply(lease, item) : { errno: MESSAGE_NOT_FOUND };
     });
     return { results };
   }
@@ -129,7 +172,8 @@ export class Broker {
   }
 
   #deliver(text) {
-    const [id, leasedAt] = [randomUUID(), now()];
+    const [id, leasedAt] = [randomUUID(), this.#now()];
+    this.ids.push(id);
     const leaseExpiresAt = leasedAt + this.#leaseMs;
     this.#leases.set(id, { text, endsAt: leaseExpiresAt });
     this.#consumer.credit--;
@@ -139,10 +183,14 @@ export class Broker {
 
   #send(op, id, codec, value) {
     const output = new Writer();
-    wire.writeFrames(output, 2 ** 24, op, id, wire.encode(codec, value));
+    wire.writeFrames(output, this.maxFrame, op, id, wire.encode(codec, value));
     const connection = this.#connection;
-    setImmediate(() => connection.receiveBytes(output.take()));
+    const send = () => connection.receiveBytes(output.take());
+    if (this.withheld) this.withheld.push(send);
+    else setImmediate(send);
+  }
+
+  #now() {
+    return Math.floor(performance.timeOrigin + performance.now()) + this.clockOffsetMs;
   }
 }
-
-const now = () => Math.floor(performance.now());

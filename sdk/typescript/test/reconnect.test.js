@@ -45,6 +45,23 @@ for (const [expected, addresses, previous, known] of [
   });
 }
 
+test("the dialer overlaps a silent target with itself, a limited number of times", async (t) => {
+  const advance = pauseClock(t);
+  const starts = [];
+  const opener = {
+    silentRepeatsMax: 2,
+    lookup: async () => ["balancer"],
+    open(attempt) {
+      starts.push(performance.now());
+      attempt.accepted = true;
+      return new Promise(() => {});
+    },
+  };
+  void new Dialer(opener, 10_000).dial(["a"], signal);
+  await advance(...Array(20).fill(250));
+  assert.deepEqual(starts, [0, 1000, 2000]);
+});
+
 for (const [lost, seconds] of [
   [{ heartbeatMs: 30_000 }, 75],
   [{ heartbeatMs: 0 }, 105],

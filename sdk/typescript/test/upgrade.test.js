@@ -3,6 +3,7 @@ import { once } from "node:events";
 import { createServer } from "node:http";
 import { test } from "node:test";
 import { defineJob, Jobs } from "tanda-client";
+import { hostHeader } from "../dist/esm/fila/upgrade.js";
 import { until } from "./support.js";
 
 const job = defineJob("job");
@@ -38,4 +39,18 @@ test("a worker waits while a proxy answers 502, and can stop meanwhile", async (
   await jobs.close();
   await worker.done;
   await assert.rejects(jobs.send(job, {}), { name: "ClosedError" });
+});
+
+for (const status of [400, 403, 426]) {
+  test(`a proxy's ${status} names WebSocket and the option addresses`, async (t) => {
+    const { host } = await refusing(t, status, "text/plain", "");
+    const sent = new Jobs({ url: `http://${host}` }).send(job, {});
+    await assert.rejects(sent, { message: /only WebSocket.*option addresses/ });
+  });
+}
+
+test("the upgrade omits only the default port of its scheme", () => {
+  const hosts = (secure) => ["a:80", "[::1]:443", "a:8080"].map((it) => hostHeader(it, secure));
+  assert.deepEqual(hosts(false), ["a", "[::1]:443", "a:8080"]);
+  assert.deepEqual(hosts(true), ["a:80", "[::1]", "a:8080"]);
 });

@@ -48,7 +48,7 @@ function setUp(t) {
     });
     const member = {
       receive(job, id) {
-        const now = performance.now();
+        const now = Date.now() + 3_600_000; // The wall clock never reaches the lease's end.
         const content = { id, headers: { "tanda-job": job }, payload: Buffer.from("{}") };
         const lease = { attempt: 1, leasedAt: now, leaseExpiresAt: now + LEASE_MS };
         inbox.push(new Delivery({ ...content, ...lease }, leases, () => {}));

@@ -12,6 +12,9 @@ import { Slots } from "../dist/esm/fila/slots.js";
 import { Worker } from "../dist/esm/fila/worker.js";
 import { pauseClock, turn, until } from "./support.js";
 
+// The wall clock never reaches the end of a lease, however busy the machine is.
+const BROKER_EPOCH = Date.now() + 3_600_000;
+
 const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
 
 /** Starts a worker with one slot. The broker answers settlements, and by default no renewal. */
@@ -30,8 +33,8 @@ function start(handler, ids, leaseMs = 60_000, extend = () => new Promise(() => 
     const message = {
       id,
       payload: Buffer.from(id, "latin1"),
-      leasedAt: 0,
-      leaseExpiresAt: leaseMs,
+      leasedAt: BROKER_EPOCH,
+      leaseExpiresAt: BROKER_EPOCH + leaseMs,
     };
     inbox.push(new Delivery(message, leases, () => credits.push(log.join())));
   }
@@ -103,7 +106,7 @@ test("a longer extension by the handler is neither shortened nor taken for expir
   };
   const { log, worker } = start(handler, "a", 300, async ({ byMs }) => {
     ends.push(performance.now() + byMs);
-    return { leaseExpiresAt: ends.at(-1) };
+    return { leaseExpiresAt: BROKER_EPOCH + ends.at(-1) };
   });
   // The second step is a blocked event loop, and outlasts the original lease.
   await advance(150, 400, 30);

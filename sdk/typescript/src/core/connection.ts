@@ -8,6 +8,7 @@ export const INBOUND_BYTES_MAX = 256 * 1024 * 1024;
 const CONGESTION_BYTES = 4 * 1024 * 1024;
 // Counting ticks instead of time keeps a blocked event loop from ending the connection.
 const TICKS_PER_TIMEOUT = 4;
+const DRAIN_MS = 5000;
 
 /** The limits on a broker's silence. */
 export interface Timeouts {
@@ -38,19 +39,24 @@ export abstract class Connection implements Target {
   paused = false;
   /** Set if recovery continues while calls use the connection. It resolves with true on success. */
   recovered: Promise<boolean> | undefined;
-  /** Why the connection ended, if it has. */
+  /** Why the connection takes no more requests, if it has ended or is draining. */
   error: TandaError | undefined;
+  /** Whether the broker has announced the end of the connection. */
+  endAnnounced = false;
   /** The limit on inbound frames, which the handshake raises. */
   protected inboundMax = 64 * 1024;
 
   readonly #timeouts: Timeouts;
   readonly #closed = deferred<TandaError>();
+  readonly #destroyed = deferred();
   readonly #out = new Writer();
   #transport: Transport | undefined;
+  #isDestroyed = false;
   /** The start of the next frame, which has `#needed` bytes as far as is known. */
   readonly #partial = new Writer();
   #needed = 0;
   #timer: ReturnType<typeof setInterval> | undefined;
+  #drainTimer: ReturnType<typeof setTimeout> | undefined;
   #silentTicks = 0;
   #wroteSinceRead = false;
   #wroteAt = 0;
@@ -62,9 +68,14 @@ export abstract class Connection implements Target {
     this.#timeouts = timeouts;
   }
 
-  /** Resolves with `error` when the connection ends. */
+  /** Resolves with `error` when the connection takes no more requests. */
   get closed(): Promise<TandaError> {
     return this.#closed.promise;
+  }
+
+  /** Resolves when no more replies can arrive. */
+  get destroyed(): Promise<void> {
+    return this.#destroyed.promise;
   }
 
   /** Whether the peer reads too slowly for optional writes. */
@@ -81,7 +92,7 @@ export abstract class Connection implements Target {
       if (this.#partial.length < this.#needed) return;
       rest = this.#partial.take();
     }
-    while (!this.error) {
+    while (!this.#isDestroyed) {
       this.#needed = 4 + (rest.length < 4 ? 0 : new Reader(rest).uint(4));
       if (!this.#accepts(this.#needed - 4)) break;
       if (rest.length < this.#needed) {
@@ -95,7 +106,7 @@ export abstract class Connection implements Target {
 
   /** Receives one frame without its length prefix. */
   receiveFrame(frame: Uint8Array): void {
-    if (this.error || !this.#accepts(frame.length)) return;
+    if (this.#isDestroyed || !this.#accepts(frame.length)) return;
     this.#silentTicks = 0;
     this.#wroteSinceRead = false;
     try {
@@ -109,13 +120,13 @@ export abstract class Connection implements Target {
 
   /** Ends the connection at once and fails everything that awaits a reply. */
   destroy(error: TandaError = new ClosedError()): void {
-    if (this.error) return;
-    this.#flush();
-    this.error = error;
+    if (this.#isDestroyed) return;
+    this.#isDestroyed = true;
+    this.#stopWriting(error);
     this.#partial.take();
-    clearInterval(this.#timer);
+    clearTimeout(this.#drainTimer);
     this.#transport?.close();
-    this.#closed.resolve(error);
+    this.#destroyed.resolve();
     this.onClose(error);
   }
 
@@ -143,6 +154,14 @@ export abstract class Connection implements Target {
       this.destroy();
       throw reason;
     }
+  }
+
+  /** Sends nothing more, but reads replies until the socket closes or `DRAIN_MS` have passed. */
+  protected drain(error: TandaError): void {
+    if (this.error) return;
+    this.endAnnounced = true;
+    this.#stopWriting(error);
+    this.#drainTimer = setTimeout(() => this.destroy(error), DRAIN_MS);
   }
 
   /** The buffer for the next frames. All frames of one callback share a write. */
@@ -202,6 +221,13 @@ export abstract class Connection implements Target {
     if (cause instanceof ClosedError || (cause instanceof ConnectionError && cause.retryable))
       return cause;
     return new ConnectionError(`the connection ended: ${cause.message}`, { cause });
+  }
+
+  #stopWriting(error: TandaError): void {
+    this.#flush();
+    this.error ??= error;
+    clearInterval(this.#timer);
+    this.#closed.resolve(error);
   }
 
   #accepts(size: number): boolean {

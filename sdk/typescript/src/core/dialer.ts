@@ -3,7 +3,7 @@ import { BrokerError, ConnectionError, TandaError } from "./errors.js";
 
 const CONNECT_DELAY_MS = 250; // RFC 8305, section 5.
 // A password check takes time, and each overlapping attempt would be another login.
-const HANDSHAKE_DELAY_MS = 1000;
+export const HANDSHAKE_DELAY_MS = 1000;
 
 /** An address as the application or the broker gave it, with one of its IP addresses. */
 export interface Target {
@@ -20,6 +20,8 @@ export interface Attempt extends Target {
 
 /** What the dialer needs from a protocol and a platform. */
 export interface Opener<C> {
+  /** How many attempts of a round may overlap a silent target with itself. Default: 0. */
+  readonly silentRepeatsMax?: number;
   lookup(address: string): Promise<string[]>;
   /** Must close its socket and reject when `signal` is aborted. */
   open(attempt: Attempt, signal: AbortSignal): Promise<C>;
@@ -37,6 +39,7 @@ export class Dialer<C> {
   readonly #running = new Map<Attempt, AbortController>();
   readonly #notReady: Attempt[] = [];
   readonly #ended = new Condition();
+  #silentRepeats = 0;
   #outcome: { connection: C } | { error: unknown } | undefined;
   /** The attempt that came furthest has the most useful error. */
   #failure: { progress: number; error: TandaError } | undefined;
@@ -74,7 +77,16 @@ export class Dialer<C> {
     // An election ends long before the attempt on a dead node does.
     if (this.#waiting.length === 0 && [...this.#running.keys()].some((each) => !each.isRepeat)) {
       this.#waiting.push(...this.#notReady.splice(0));
+      this.#repeatSilent();
     }
+  }
+
+  /** A load balancer may have chosen a frozen node, and may choose another for the next attempt. */
+  #repeatSilent(): void {
+    const silent = [...this.#running.keys()].find((each) => each.accepted);
+    if (!silent || this.#silentRepeats >= (this.#opener.silentRepeatsMax ?? 0)) return;
+    this.#silentRepeats++;
+    this.#waiting.push({ address: silent.address, ip: silent.ip, isRepeat: true });
   }
 
   async #run(attempt: Attempt): Promise<void> {

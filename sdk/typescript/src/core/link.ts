@@ -13,7 +13,10 @@ import { TokenLogin } from "./login.js";
 import type { ClientOptions, Status } from "./options.js";
 import { UnknownOptions } from "./unknown-options.js";
 
+export const WAIT_MS_DEFAULT = 10_000;
 const FAILURES_PER_REMINDER = 8;
+/** How long a broker that has announced its stop is expected back. */
+const RESTART_MS = 10_000;
 const TCP_KEEPALIVE_MS_MAX = 32_767_000; // This is the limit of Linux.
 
 /** Keeps one connection open: reconnects with backoff, and lets calls wait for the result. */
@@ -38,6 +41,7 @@ export class Link<C extends Connection> {
   #connection: C | undefined;
   #lastError: TandaError | undefined;
   #isReconnecting = false;
+  #restartEndsAt = 0;
 
   constructor(open: () => Promise<C>, options: ClientOptions) {
     this.#open = open;
@@ -45,7 +49,7 @@ export class Link<C extends Connection> {
     this.log = new Log(options.log);
     this.unknownOptions = new UnknownOptions(this.log);
     this.#login = options.token === undefined ? undefined : new TokenLogin(options.token, this);
-    this.waitMs = integer("waitMs", options.waitMs ?? 10_000, 0);
+    this.waitMs = integer("waitMs", options.waitMs ?? WAIT_MS_DEFAULT, 0);
     this.connectTimeoutMs = integer("connectTimeoutMs", options.connectTimeoutMs ?? 10_000, 1);
     const { requestTimeoutMs = 60_000, tcpKeepaliveMs = 30_000 } = options;
     this.requestTimeoutMs = integer("requestTimeoutMs", requestTimeoutMs, 1);
@@ -88,12 +92,12 @@ export class Link<C extends Connection> {
     void this.#reportConnected(connection);
     for (const waiter of this.#waiters) waiter.resolve(connection);
     void connection.closed.then((error) => {
-      if (connection === this.#connection) return this.#reconnect(error);
+      if (connection === this.#connection) return this.#reconnect(error, connection);
     });
   }
 
-  /** Waits for a connection, but at most `waitMs`. */
-  async ready(): Promise<C> {
+  /** Waits for a connection, but at most `leftMs`, which is what the call has left of `waitMs`. */
+  async ready(leftMs = this.waitMs): Promise<C> {
     this.signal.throwIfAborted();
     if (this.current) return this.current;
     const waiter = deferred<C>();
@@ -102,7 +106,7 @@ export class Link<C extends Connection> {
       const cause = this.#lastError;
       const message = `no connection within ${this.waitMs} ms: ${cause?.message}`;
       waiter.reject(new ConnectionError(message, { cause }));
-    }, this.waitMs);
+    }, leftMs);
     try {
       return await abortable(waiter.promise, this.signal);
     } finally {
@@ -113,7 +117,7 @@ export class Link<C extends Connection> {
 
   /** Waits for `work`, but at most `timeoutMs`, and only as long as the connection lasts. */
   async whileConnected(timeoutMs: number, work: Promise<unknown>): Promise<void> {
-    await settledWithin(timeoutMs, Promise.race([work, this.current?.closed]));
+    await settledWithin(timeoutMs, Promise.race([work, this.latest?.destroyed]));
   }
 
   report(status: Status): void {
@@ -138,26 +142,32 @@ export class Link<C extends Connection> {
     this.report({ state: "connected", address });
   }
 
-  async #reconnect(error: TandaError): Promise<void> {
+  async #reconnect(error: TandaError, { endAnnounced, destroyed }: C): Promise<void> {
     this.#connection = undefined;
     this.#lastError = error;
     const { reconnect = {} } = this.#options;
     if (error instanceof ClosedError) return this.close();
+    if (!reconnect && endAnnounced) await destroyed;
     if (!reconnect) return this.close(error);
     this.log.write("reconnecting", error);
     if (!this.#isReconnecting) this.report({ state: "reconnecting", error });
     this.#isReconnecting = true;
     const { initialDelayMs = 100, maxDelayMs = 5000 } = reconnect;
-    for (let attempt = 0; !this.signal.aborted; attempt++) {
+    // A broker that ends each new connection must not cause a busy loop.
+    const atOnce = endAnnounced && performance.now() >= this.#restartEndsAt;
+    if (endAnnounced) this.#restartEndsAt = performance.now() + Math.max(RESTART_MS, this.waitMs);
+    for (let attempt = atOnce ? -1 : 0; !this.signal.aborted; attempt++) {
       try {
+        // With a longer delay, a call could fail although the broker was back within `waitMs`.
+        if (performance.now() < this.#restartEndsAt) attempt = Math.min(attempt, 1);
         const delayMs = backoff(attempt, initialDelayMs, maxDelayMs);
-        await sleep(delayMs * (1 - Math.random() / 2), this.signal);
+        if (attempt >= 0) await sleep(delayMs * (1 - Math.random() / 2), this.signal);
         return this.use(await this.#open());
       } catch (cause) {
         if (cause instanceof BrokerError && !cause.retryable) return this.close(cause);
         this.#lastError =
           cause instanceof TandaError ? cause : new ConnectionError(messageOf(cause), { cause });
-        if ((attempt + 1) % FAILURES_PER_REMINDER === 0 && !this.signal.aborted) {
+        if (attempt % FAILURES_PER_REMINDER === FAILURES_PER_REMINDER - 1 && !this.signal.aborted) {
           this.log.write("still reconnecting", this.#lastError);
         }
       }

@@ -54,6 +54,7 @@ export function dialSocket(attempt: Attempt, options: SocketOptions, preamble = 
     socket.on("close", () => {
       receiver.destroy(new ConnectionError(`${receiver.address} closed the connection`));
     });
+    keepReadingAfterFailedWrite(socket);
     const writer = new SocketWriter(socket);
     return {
       get buffered() {
@@ -66,6 +67,20 @@ export function dialSocket(attempt: Attempt, options: SocketOptions, preamble = 
       },
     };
   };
+}
+
+/**
+ * Node destroys a socket when a write fails, although the peer's last replies may be unread. After
+ * these errors, the reads end by themselves.
+ */
+function keepReadingAfterFailedWrite(socket: net.Socket): void {
+  const { _write: write, _writev: writev } = socket;
+  const tolerant = (done: (error?: Error | null) => void) => (error?: Error | null) => {
+    const { code } = (error ?? {}) as NodeJS.ErrnoException;
+    done(code === "EPIPE" || code === "ECONNRESET" ? null : error);
+  };
+  socket._write = (chunk, encoding, done) => write.call(socket, chunk, encoding, tolerant(done));
+  if (writev) socket._writev = (chunks, done) => writev.call(socket, chunks, tolerant(done));
 }
 
 export function connectionFailed(

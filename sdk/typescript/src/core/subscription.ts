@@ -67,11 +67,12 @@ export class Inbox<D> {
     this.#replenish();
   }
 
-  push(delivery: D): void {
+  /** With `isStrict`, a delivery beyond the prefetch, which the minimum credit allows, goes back. */
+  push(delivery: D, isStrict = false): void {
     if (this.#credit === 0) throw new ProtocolError("the broker delivered without credit");
     this.#credit--;
     this.#unsettled++;
-    if (this.ended) this.#hooks.requeue(delivery);
+    if (this.ended || (isStrict && this.#unsettled > this.#prefetch)) this.#hooks.requeue(delivery);
     else this.#buffer.push(delivery);
     this.#changed.notify();
   }

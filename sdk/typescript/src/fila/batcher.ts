@@ -1,29 +1,42 @@
 import { abortable, Condition } from "../core/async.js";
 import { ClosedError, type TandaError, withUnknownOutcome } from "../core/errors.js";
 import type { Cluster } from "./cluster.js";
-import { list, raw } from "./codec.js";
+import type { Encoder } from "./codec.js";
 import type { FilaConnection } from "./connection.js";
-import { invalidFrame, leaseLost, refusedItem } from "./errors.js";
+import { hasCode, invalidFrame, leaseLost, refusedItem } from "./errors.js";
 import type { Lease } from "./lease.js";
-import { type BatchCall, encode } from "./protocol.js";
+import { type BatchCall, DELIVERY_NAME_BYTES, deliveryName, encode } from "./protocol.js";
 
 // Within the lowest `limits.max_body` that a broker can have.
 const BATCH_BYTES_MAX = 63 * 1024;
 const IN_FLIGHT_BYTES_MAX = 32 * 1024 * 1024;
-const ENCODED_ITEMS = list(4, raw);
 
 interface Entry<Result> {
   queue: string;
   bytes: Uint8Array;
   repeatable: boolean;
   signal: AbortSignal | undefined;
-  /** The item is sent only while this lease is held. */
+  /** The item is sent only while this lease may be held. */
   lease: Lease | undefined;
   /** Runs after each write of the item to a connection. */
   onSent: (() => void) | undefined;
   resolve(result: Result): void;
   reject(error: unknown): void;
 }
+
+const ITEMS: Encoder<Pick<Entry<unknown>, "bytes" | "lease">[]> = {
+  write(output, entries = []) {
+    output.uint(4, entries.length);
+    for (const { bytes } of entries) output.bytes(bytes);
+  },
+};
+
+const NAMED_ITEMS: typeof ITEMS = {
+  write(output, entries = [], field) {
+    ITEMS.write(output, entries, field);
+    for (const { lease } of entries) deliveryName.write(output, lease?.name, field);
+  },
+};
 
 /** Joins the items that the application submits in one turn of the event loop into requests. */
 export class Batcher<Item extends { queue: string }, Result> {
@@ -107,7 +120,7 @@ export class Batcher<Item extends { queue: string }, Result> {
     let taken = 0;
     let bytes = 0;
     for (const entry of this.#waiting) {
-      bytes += entry.bytes.length;
+      bytes += entry.bytes.length + (entry.lease ? DELIVERY_NAME_BYTES : 0);
       if (taken === room || (taken > 0 && bytes > BATCH_BYTES_MAX)) break;
       taken++;
       if (entry.signal?.aborted) continue;
@@ -136,7 +149,7 @@ export class Batcher<Item extends { queue: string }, Result> {
     };
     const attempt = (node: FilaConnection) => {
       entries = entries.filter((entry) => {
-        const isStale = entry.lease?.held === false;
+        const isStale = entry.lease?.mayBeHeld(node.resumes) === false;
         if (isStale) fail(entry, leaseLost());
         return !isStale;
       });
@@ -148,8 +161,10 @@ export class Batcher<Item extends { queue: string }, Result> {
       const results = await request;
       results.forEach((result, index) => {
         const entry = entries[index] as Entry<Result>;
-        if (result.errno === 0) entry.resolve(result);
-        else fail(entry, refusedItem(result.errno, entry.queue));
+        const error = result.errno === 0 ? undefined : refusedItem(result.errno, entry.queue);
+        if (hasCode(error, "MessageNotFound")) entry.lease?.onGone();
+        if (error) fail(entry, error);
+        else entry.resolve(result);
       });
     } catch (error) {
       for (const entry of entries) fail(entry, error);
@@ -161,8 +176,8 @@ export class Batcher<Item extends { queue: string }, Result> {
   }
 
   async #request(connection: FilaConnection, entries: Entry<Result>[]) {
-    const items = entries.map((entry) => entry.bytes);
-    const reply = connection.request(this.#call, encode(ENCODED_ITEMS, items));
+    const areNamed = connection.resumes && entries[0]?.lease !== undefined;
+    const reply = connection.request(this.#call, encode(areNamed ? NAMED_ITEMS : ITEMS, entries));
     for (const entry of entries) entry.onSent?.();
     const { results, hints = [] } = await reply;
     if (results.length !== entries.length) {

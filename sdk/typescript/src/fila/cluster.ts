@@ -1,15 +1,16 @@
-import { backoff, noop, sleep } from "../core/async.js";
+import { backoff, noop, settledWithin, sleep } from "../core/async.js";
 import { ConnectionError, type TandaError } from "../core/errors.js";
 import { Link } from "../core/link.js";
 import type { ClientOptions } from "../core/options.js";
 import type { FilaConnection } from "./connection.js";
-import { hasCode } from "./errors.js";
+import { hasCode, isInterruption } from "./errors.js";
 import { type Network, NODES_MAX, Pool } from "./pool.js";
 
 const ROUTES_MAX = 65_536;
 const OVERLOAD_RETRIES_MAX = 8;
 const RETRY_AFTER_MS_MAX = 60_000;
 const HINT_PAUSE_MS = 1000;
+const REDIRECT_WAIT_MS = 1000;
 
 interface Policy {
   /** The connection for the first attempt. Default: the link's. */
@@ -74,7 +75,8 @@ export class Cluster {
     let failovers = 0;
     let deadline: number | undefined;
     for (;;) {
-      const connection = via && !via.error ? via : (link.current ?? (await link.ready()));
+      const leftMs = deadline && Math.max(0, deadline - performance.now());
+      const connection = via && !via.error ? via : (link.current ?? (await link.ready(leftMs)));
       policy.signal?.throwIfAborted();
       try {
         return await attempt(connection);
@@ -88,9 +90,19 @@ export class Cluster {
         if (!isFailover(error) || performance.now() > deadline) throw error;
         if (error.outcomeUnknown && !policy.repeat(error)) throw error;
         if (failovers++ > 0) await sleep(backoff(failovers - 2, 25, 500), link.signal);
-        via = await this.#redirect(connection, error);
+        via = await this.#redirectInTime(connection, error);
       }
     }
+  }
+
+  /** Leaves a slow dial running, because the node may be frozen, and another may lead by now. */
+  async #redirectInTime(from: FilaConnection, error: TandaError) {
+    let chosen: FilaConnection | undefined;
+    const choosing = this.#redirect(from, error).then((connection) => {
+      chosen = connection;
+    });
+    await settledWithin(Math.min(REDIRECT_WAIT_MS, this.link.waitMs), choosing);
+    return chosen;
   }
 
   /** Chooses the node for the next attempt. Without one, the attempt uses the link. */
@@ -99,6 +111,7 @@ export class Cluster {
       return this.#pool.connect(error.metadata.leader_addr).catch(() => undefined);
     }
     if (from.error) return undefined;
+    if (isInterruption(error)) return from;
     this.#forget(from);
     if (from === this.link.current) {
       // Many refused requests share one round.

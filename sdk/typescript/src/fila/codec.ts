@@ -1,6 +1,6 @@
 // Fila's encoding primitives, as combinators from which `protocol.ts` builds every frame.
 
-import { type Body, EMPTY, type Reader, toBytes, type Writer } from "../core/bytes.js";
+import { type Body, type Reader, toBytes, type Writer } from "../core/bytes.js";
 import { integer } from "../core/errors.js";
 
 /** Writing `undefined` writes the type's zero value, which selects the broker's default. */
@@ -9,6 +9,8 @@ export interface Codec<T> {
   /** `field` names the value in errors. */
   write(output: Writer, value: T | undefined, field: string): void;
 }
+
+export type Encoder<T> = Pick<Codec<T>, "write">;
 
 /** The type that a codec reads. */
 export type Decoded<C> = C extends Codec<infer T> ? T : never;
@@ -100,10 +102,10 @@ export const bytes: Codec<Uint8Array> = {
   },
 };
 
-/** Bytes without a length, such as an item that is already encoded. */
-export const raw: Codec<Uint8Array> = {
-  read: (input) => input.bytes(),
-  write: (output, value = EMPTY) => output.bytes(value),
+/** A `u64` that is only compared, which is faster as bytes than as a `bigint`. */
+export const id64: Codec<Uint8Array> = {
+  read: (input) => input.bytes(8),
+  write: (output, value = new Uint8Array(8)) => output.bytes(value),
 };
 
 const HEX = "0123456789abcdef";

@@ -1,5 +1,5 @@
 import { type Deferred, deferred } from "../core/async.js";
-import { EMPTY, Reader } from "../core/bytes.js";
+import { concat, EMPTY, Reader } from "../core/bytes.js";
 import { Connection, type Dial, INBOUND_BYTES_MAX } from "../core/connection.js";
 import {
   ConnectionError,
@@ -15,6 +15,7 @@ import { type Call, encode, type Leased, Op } from "./protocol.js";
 import { Reassembly } from "./reassembly.js";
 
 const CREDIT_FLOW_CONTROL = 1;
+const TANDA_RESUME = 2 ** 31;
 const DEFAULT_MAX_FRAME = 16 * 1024 * 1024;
 const REQUEST_ID_MAX = 0x7fff_ffff;
 /** The dialer limits the handshake. The time of the others grows with the size of the queue. */
@@ -47,6 +48,9 @@ export interface Settings {
 
 /** The Fila protocol on one connection: it matches replies and deliveries to their requests. */
 export class FilaConnection extends Connection {
+  /** Whether both sides have the capability `TANDA_RESUME`. */
+  resumes = false;
+
   readonly #pending = new Map<number, Pending>();
   readonly #listeners = new Map<number, Listener>();
   readonly #reassembly = new Reassembly();
@@ -61,14 +65,16 @@ export class FilaConnection extends Connection {
     const hello = encode(wire.handshake.request, {
       version: 1,
       apiKey: token ?? apiKey,
-      capabilities: CREDIT_FLOW_CONTROL,
+      capabilities: CREDIT_FLOW_CONTROL + TANDA_RESUME,
     });
     const handshake = async () => {
-      const { version, nodeId, maxFrame } = await this.request(wire.handshake, hello, 0);
+      const reply = await this.request(wire.handshake, hello, 0);
+      const { version, nodeId, maxFrame, capabilities } = reply;
       if (version !== 1 || (maxFrame > 0 && maxFrame < 64)) {
         const terms = `version ${version} and frames of ${maxFrame} bytes`;
         throw new ProtocolError(`${this.address} offers ${terms}, which the client cannot use`);
       }
+      this.resumes = (capabilities & TANDA_RESUME) !== 0;
       this.#inCluster = nodeId !== 0n;
       this.#maxFrame = maxFrame || DEFAULT_MAX_FRAME;
       this.inboundMax = Math.min(this.#maxFrame, INBOUND_BYTES_MAX);
@@ -114,11 +120,17 @@ export class FilaConnection extends Connection {
     return promise as Promise<R>;
   }
 
+  /** `resume` gets the number of deliveries that fit into the frame. */
   async consume(
     request: Decoded<typeof wire.consume.request>,
     deliver: Listener["deliver"],
+    resume: (room: number) => Decoded<typeof wire.resumption>,
   ): Promise<Stream> {
-    const body = encode(wire.consume.request, request);
+    if (this.error) throw this.unsent(this.error);
+    let body = encode(wire.consume.request, request);
+    const spare = this.#maxFrame - wire.HEADER_BYTES - body.length - wire.RESUMPTION_BYTES_MIN;
+    const resumption = resume(this.resumes ? Math.max(0, spare / wire.HELD_BYTES) : Infinity);
+    if (this.resumes) body = concat([body, encode(wire.resumption, resumption)]);
     const id = this.#nextId();
     const ended = deferred<TandaError | undefined>();
     // Deliveries can follow the reply before this function resumes.
@@ -158,7 +170,7 @@ export class FilaConnection extends Connection {
     if (op === Op.ping) {
       if (!this.congested) this.#send(Op.pong, id);
     } else if (op === Op.disconnect) {
-      this.destroy(new ConnectionError(`${this.address} ended the connection`));
+      this.#onDisconnect();
     } else if (op === Op.error) {
       this.#onError(id, new Reader(body));
     } else if (op === Op.delivery && this.#listeners.has(id)) {
@@ -167,12 +179,27 @@ export class FilaConnection extends Connection {
     } else {
       this.#onReply(op, id, new Reader(body));
     }
+    if (this.error && this.#pending.size === 0) this.destroy(this.error);
   }
 
   protected override onClose(error: TandaError): void {
-    for (const pending of this.#pending.values()) pending.reject(this.unanswered(error));
-    for (const listener of this.#listeners.values()) listener.end(this.unsent(error));
+    // With `TANDA_RESUME`, the broker answers each request that it accepts before `Disconnect`.
+    const hadNoEffect = this.endAnnounced && this.resumes;
+    for (const pending of this.#pending.values()) {
+      pending.reject(hadNoEffect ? this.unsent(error) : this.unanswered(error));
+    }
     this.#pending.clear();
+    this.#endStreams(error);
+  }
+
+  #onDisconnect(): void {
+    const error = new ConnectionError(`${this.address} ended the connection`);
+    this.drain(error);
+    this.#endStreams(error);
+  }
+
+  #endStreams(error: TandaError): void {
+    for (const listener of this.#listeners.values()) listener.end(this.unsent(error));
   }
 
   #onReply(op: number, id: number, body: Reader): void {

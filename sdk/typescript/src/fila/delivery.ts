@@ -1,7 +1,7 @@
 import { toText } from "../core/bytes.js";
 import { errorText } from "../core/error-text.js";
-import { TandaError } from "../core/errors.js";
-import { hasCode, leaseLost } from "./errors.js";
+import { TandaError, withUnknownOutcome } from "../core/errors.js";
+import { hasCode, isTransient, leaseLost } from "./errors.js";
 import { type CancelCause, permanent } from "./failure.js";
 import { Lease } from "./lease.js";
 import type { Leases } from "./leases.js";
@@ -19,7 +19,9 @@ export const COOLDOWN_PREFIX = "tanda:cooldown:";
 const strictDecoder = new TextDecoder("utf-8", { fatal: true });
 
 /** @internal The requests that a delivery sends. */
-export type LeaseRequests = { [Name in "ack" | "nack" | "extend"]: Pick<Leases[Name], "add"> };
+export type LeaseRequests = { [Name in "ack" | "nack" | "extend"]: Pick<Leases[Name], "add"> } & {
+  readonly areNamed?: boolean;
+};
 
 /**
  * A leased message. It counts against the subscription's prefetch until a method such as `ack` or
@@ -56,6 +58,9 @@ export class Delivery {
   #settled = false;
   #released = false;
   #handling = false;
+  /** Whether a settlement that has failed may have taken effect. */
+  #inDoubt = false;
+  #settleAgain: (() => Promise<void>) | undefined;
 
   /** @internal */
   constructor(message: Leased, leases: LeaseRequests, returnCredit: () => void) {
@@ -78,6 +83,26 @@ export class Delivery {
   /** Whether the application has settled the delivery, or has learned that its lease ended. */
   get settled(): boolean {
     return this.#settled;
+  }
+
+  /** @internal Whether a settlement or a renewal may be sent. */
+  get mayBeHeld(): boolean {
+    return !this.lease.nacked && this.lease.mayBeHeld(this.#leases.areNamed ?? false);
+  }
+
+  /** @internal Only the wall clock shows the time that the delivery has spent in the socket. */
+  get mayHaveExpired(): boolean {
+    return !this.lease.held || Date.now() >= this.leaseExpiresAt;
+  }
+
+  /** @internal Repeats the latest settlement, if it has failed with a transient error. */
+  get settleAgain(): (() => Promise<void>) | undefined {
+    return this.#settleAgain;
+  }
+
+  /** @internal */
+  get handling(): boolean {
+    return this.#handling;
   }
 
   /** The payload, decoded as UTF-8. */
@@ -181,7 +206,7 @@ export class Delivery {
   async #extend(byMs: number, onSent?: () => void): Promise<number> {
     const sentAt = performance.now();
     try {
-      if (!this.#hasLease()) throw leaseLost();
+      if (!this.mayBeHeld) throw leaseLost();
       const item = { queue: this.queue, id: this.id, byMs };
       const result = await this.#leases.extend.add(item, undefined, this.lease, onSent);
       this.leaseExpiresAt = result.leaseExpiresAt;
@@ -212,31 +237,35 @@ export class Delivery {
       try {
         await this.#leases.nack.add(item, undefined, this.lease, onSent);
       } catch (failure) {
-        this.lease.nacked = failure instanceof TandaError && failure.outcomeUnknown;
+        const inDoubt = failure instanceof TandaError && failure.outcomeUnknown;
+        this.lease.nacked = inDoubt && !this.#leases.areNamed;
         throw failure;
       }
     });
   }
 
   async #settle(send: (onSent: () => void) => Promise<unknown>): Promise<void> {
+    const { lease } = this;
     this.#settled = true;
-    if (!this.#hasLease()) {
+    this.#settleAgain = undefined;
+    if (!this.mayBeHeld) {
       this.release();
-      throw leaseLost();
+      throw this.#inDoubt ? withUnknownOutcome(leaseLost()) : leaseLost();
     }
+    lease.settling = true;
     try {
       // Credit follows the settlement, so that the next pick knows this job's time.
       await send(() => this.release());
-      this.lease.ended = true;
+      lease.ended = true;
+      lease.onGone();
     } catch (error) {
-      this.lease.ended ||= hasCode(error, "MessageNotFound");
-      throw error;
+      lease.ended ||= hasCode(error, "MessageNotFound");
+      this.#inDoubt ||= error instanceof TandaError && error.outcomeUnknown;
+      if (isTransient(error) && this.mayBeHeld) this.#settleAgain = () => this.#settle(send);
+      throw this.#inDoubt ? withUnknownOutcome(error) : error;
     } finally {
+      lease.settling = false;
       this.release();
     }
-  }
-
-  #hasLease(): boolean {
-    return !this.lease.nacked && this.lease.held;
   }
 }

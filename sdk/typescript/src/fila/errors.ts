@@ -1,4 +1,4 @@
-import { BrokerError } from "../core/errors.js";
+import { BrokerError, ConnectionError, TandaError } from "../core/errors.js";
 
 // In the order of their numbers, from 1.
 const NAMES = [
@@ -80,6 +80,17 @@ export function leaseLost(): FilaError {
   const message =
     "the lease of this delivery has ended; settle it once, and extend it before it expires";
   return new FilaError(NAMES.indexOf("MessageNotFound") + 1, message);
+}
+
+/** Whether a worker should repeat a request for a lease. */
+export function isTransient(error: unknown): boolean {
+  if (error instanceof ConnectionError || hasCode(error, "NotLeader")) return true;
+  return error instanceof TandaError && error.retryable;
+}
+
+/** Whether the broker has ended a subscription, but can serve a new one on the same connection. */
+export function isInterruption(error: unknown): boolean {
+  return hasCode(error, "NodeNotReady") && error.metadata.resubscribe === "now";
 }
 
 export function hasCode(error: unknown, ...codes: FilaErrorCode[]): error is FilaError {

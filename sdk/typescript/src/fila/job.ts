@@ -1,16 +1,13 @@
 import { deferred, noop, onAbort, sleep } from "../core/async.js";
 import { TandaError } from "../core/errors.js";
 import { Cancellation } from "./cancellation.js";
-import { isFailover } from "./cluster.js";
 import type { Delivery } from "./delivery.js";
-import { leaseLost } from "./errors.js";
+import { hasCode, isTransient } from "./errors.js";
 import type { CancelCause } from "./failure.js";
 import { checkResult, type Processor } from "./handler.js";
-import type { Renewals } from "./renewal.js";
+import { RETRY_MS, type Renewals, renewalMs } from "./renewal.js";
 import type { Slots } from "./slots.js";
 import type { Tracer } from "./tracer.js";
-
-const SETTLE_RETRY_MS = 100;
 
 /** What the jobs of one worker share. */
 export interface JobContext {
@@ -55,7 +52,9 @@ export class Job {
     stopRenewing();
     renewals.sendOverdue();
     if (this.#abandoned) delivery.release();
-    if (!delivery.settled) await this.#settle(settle);
+    // The handler's own settlement may have failed in an outage.
+    const pending = delivery.settled ? delivery.settleAgain : settle;
+    if (pending) await this.#settle(pending);
   }
 
   /** Aborts the handler's signal. The first cause decides how the message is settled. */
@@ -69,12 +68,31 @@ export class Job {
     const { slots, report } = this.#context;
     const cancellation = this.#cancellation;
     const hasSlot = await slots.acquire(cancellation);
-    if (!this.#delivery.lease.held) this.#abandon("lease_lost", leaseLost());
-    if (hasSlot && !cancellation.aborted) return await this.#handleInTime();
+    const mayStart = hasSlot && (!this.#delivery.mayHaveExpired || (await this.#confirmLease()));
+    if (mayStart && !cancellation.aborted) return await this.#handleInTime();
     if (hasSlot) slots.release();
     if (this.#abandoned)
       report("the handler was cancelled", cancellation.signal.reason, this.#delivery);
     return () => this.#delivery.requeue();
+  }
+
+  /** Asks the broker whether the lease still exists. Returns whether the handler may start. */
+  async #confirmLease(): Promise<boolean> {
+    const { slots, closed } = this.#context;
+    const cancellation = this.#cancellation;
+    const delivery = this.#delivery;
+    while (!cancellation.aborted) {
+      try {
+        await cancellation.race(delivery.renew(renewalMs(delivery)));
+        if (!(await slots.awaitTurn())) return false;
+        if (delivery.lease.held) return true;
+      } catch (error) {
+        if (cancellation.aborted) break;
+        if (isTransient(error)) await sleep(RETRY_MS, closed).catch(noop);
+        else this.#abandon("lease_lost", error);
+      }
+    }
+    return false;
   }
 
   async #handleInTime(): Promise<Settle> {
@@ -121,16 +139,18 @@ export class Job {
   /** Outlasts the client's `waitMs`, because a lease that expires uses an attempt. */
   async #settle(settle: Settle): Promise<void> {
     const { closed, report } = this.#context;
-    const { lease } = this.#delivery;
+    const delivery = this.#delivery;
     for (;;) {
       try {
         return await settle();
       } catch (error) {
-        if (!isFailover(error) || !lease.held || lease.nacked || closed.aborted) {
-          return report("cannot settle a message", error, this.#delivery);
+        // The settlement was repeated, and its first attempt may have worked.
+        if (hasCode(error, "MessageNotFound") && error.outcomeUnknown) return;
+        if (!delivery.settleAgain || closed.aborted) {
+          return report("cannot settle a message", error, delivery);
         }
       }
-      await sleep(SETTLE_RETRY_MS, closed).catch(noop);
+      await sleep(RETRY_MS, closed).catch(noop);
     }
   }
 

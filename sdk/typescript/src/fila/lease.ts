@@ -1,7 +1,8 @@
-// Tells the deliveries of one message apart. A settlement names only the message, so the broker
-// could apply a late one to a later delivery.
+// Tells the deliveries of one message apart. Without `TANDA_RESUME`, a settlement names only the
+// message, so the broker could apply a late one to a later delivery.
 
 import { setImmediate } from "node:timers";
+import type { DeliveryName } from "./protocol.js";
 
 const SWEEP_SIZE_MIN = 1024;
 
@@ -16,10 +17,15 @@ export class Lease {
   ended = false;
   /** A nack may have reached the broker, so no further request may start. */
   nacked = false;
+  /** Whether a settlement awaits its answer. */
+  settling = false;
 
   readonly #offset: number;
   /** The end that the latest renewal asked for, until the client could have read the reply. */
   #assumedDeadline = 0;
+  // These are private, so that an application can serialize or clone a delivery.
+  #name: DeliveryName | undefined;
+  #forget: (() => void) | undefined;
 
   constructor(leasedAt: number, expiresAt: number) {
     this.grantedMs = expiresAt - leasedAt;
@@ -31,11 +37,35 @@ export class Lease {
     return !this.ended && performance.now() < Math.max(this.deadline, this.#assumedDeadline);
   }
 
+  get name(): DeliveryName | undefined {
+    return this.#name;
+  }
+
+  /** `forget` removes the lease from its subscription's list. */
+  onListed(name: DeliveryName, forget: () => void): void {
+    this.#name = name;
+    this.#forget = forget;
+  }
+
+  /** Records the broker's answer that the lease no longer exists. */
+  onGone(): void {
+    this.#forget?.();
+  }
+
+  /**
+   * Whether a request for the lease may be sent. If the request names the delivery, the client's
+   * clock does not matter: a broker that restarts gives each lease its whole time again.
+   */
+  mayBeHeld(isNamed: boolean): boolean {
+    return isNamed ? !this.ended : this.held;
+  }
+
   /**
    * Assumes that a renewal succeeds, until the event loop has polled its sockets. Handlers that run
    * one after another can delay that poll beyond the lease, although the reply has arrived.
    */
   onRenewalSent(deadline: number): void {
+    if (!this.held) return;
     this.#assumedDeadline = deadline;
     // The first callback may run before the next poll, but the second cannot.
     setImmediate(setImmediate, () => {
@@ -55,18 +85,20 @@ export class LeaseTable {
   readonly #latest = new Map<string, Lease>();
   #sweepSize = SWEEP_SIZE_MIN;
 
-  add({ id, queue, lease }: { id: string; queue: string; lease: Lease }): void {
+  /** `areNamed` says whether the client's requests name their deliveries. */
+  add({ id, queue, lease }: { id: string; queue: string; lease: Lease }, areNamed: boolean): void {
     const key = id + queue;
     const previous = this.#latest.get(key);
     if (previous) previous.ended = true;
     this.#latest.set(key, lease);
-    if (this.#latest.size >= this.#sweepSize) this.#sweep();
+    if (this.#latest.size >= this.#sweepSize) this.#sweep(areNamed);
   }
 
-  #sweep(): void {
+  #sweep(areNamed: boolean): void {
     for (const [key, lease] of this.#latest) {
-      lease.ended = !lease.held;
-      if (lease.ended) this.#latest.delete(key);
+      if (lease.held) continue;
+      lease.ended ||= !areNamed;
+      this.#latest.delete(key);
     }
     this.#sweepSize = Math.max(2 * this.#latest.size, SWEEP_SIZE_MIN);
   }

@@ -13,10 +13,18 @@ export class Leases {
   readonly nack;
   readonly extend;
 
+  readonly #cluster: Cluster;
+
   constructor(cluster: Cluster) {
+    this.#cluster = cluster;
     this.ack = new Batcher(cluster, wire.ack, always);
     this.nack = new Batcher(cluster, wire.nack, always);
     this.extend = new Batcher(cluster, wire.extendLease, always);
+  }
+
+  /** Whether requests name their deliveries, as far as the latest connection shows. */
+  get areNamed(): boolean {
+    return this.#cluster.link.latest?.resumes ?? false;
   }
 
   async drain(): Promise<void> {

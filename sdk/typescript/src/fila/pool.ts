@@ -5,6 +5,7 @@ import type { Link } from "../core/link.js";
 import type { FilaConnection } from "./connection.js";
 
 export const NODES_MAX = 64;
+const SILENT_REPEATS_MAX = 3;
 
 /** Resolves addresses, and runs the handshake. */
 export interface Network {
@@ -57,6 +58,7 @@ export class Pool {
   ): Promise<FilaConnection> {
     let probed = false;
     const opener: Opener<FilaConnection> = {
+      silentRepeatsMax: SILENT_REPEATS_MAX,
       lookup: (address) => this.#network.lookup(address),
       discard: (connection) => this.#discard(connection),
       open: async (attempt, signal) => {
@@ -90,7 +92,7 @@ export class Pool {
     this.#discard(winner);
     if (isNew) {
       const unregister = onAbort(this.#link.signal, () => connection.disconnect());
-      void connection.closed.then(() => {
+      void connection.destroyed.then(() => {
         unregister();
         this.#connections.delete(connection);
       });

@@ -9,7 +9,9 @@ import {
   choice,
   convert,
   type Decoded,
+  type Encoder,
   i64,
+  id64,
   list,
   optional,
   record,
@@ -143,6 +145,25 @@ const leased = struct({
 });
 export type Leased = Decoded<typeof leased>;
 export const delivery = list(4, leased);
+
+/** The subscription that leases deliveries, and the number of its `Consume`. */
+export interface Owner {
+  worker: Uint8Array;
+  epoch: number;
+}
+const owner = { worker: id64, epoch: u32 };
+const counts = { attempt: u32, redrives: u32 };
+const held = struct({ id: uuid, epoch: u32, ...counts });
+export type Held = Decoded<typeof held>;
+export const HELD_BYTES = 28;
+/** With the capability `TANDA_RESUME`, this follows the fields of `Consume`. */
+export const resumption = struct({ owner: struct(owner), deliveries: list(4, held) });
+export const RESUMPTION_BYTES_MIN = 16;
+
+/** With `TANDA_RESUME`, one of these for each item follows an `Ack`, `Nack` or `ExtendLease`. */
+export const deliveryName = struct({ ...owner, ...counts });
+export type DeliveryName = Decoded<typeof deliveryName>;
+export const DELIVERY_NAME_BYTES = 20;
 
 const lease = { queue: string, id: uuid };
 const settled = { results: list(4, struct({ errno: u8 })) };
@@ -311,7 +332,7 @@ export const getClusterStatus = admin(
 const scratch = new Writer();
 
 /** Encodes a body or one item of a batch. Throws if a value does not fit its field. */
-export function encode<T>(codec: Codec<T>, value: T): Uint8Array {
+export function encode<T>(codec: Encoder<T>, value: T): Uint8Array {
   try {
     codec.write(scratch, value, "the request");
   } catch (error) {

@@ -1,8 +1,10 @@
 import { TIMER_MS_MAX } from "../core/async.js";
 import { TandaError } from "../core/errors.js";
 import type { Delivery } from "./delivery.js";
-import { leaseLost } from "./errors.js";
+import { isTransient, leaseLost } from "./errors.js";
 
+/** The delay before a worker repeats a renewal or a settlement. */
+export const RETRY_MS = 100;
 const LEASE_MS_MIN = 30;
 const SWEEP_INTERVAL_MS = 10;
 
@@ -33,12 +35,18 @@ export class Renewals {
   }
 }
 
+/** The time that each renewal asks for. */
+export function renewalMs({ lease }: Delivery): number {
+  return Math.min(Math.max(lease.grantedMs, LEASE_MS_MIN), TIMER_MS_MAX);
+}
+
 class Renewal {
   readonly #delivery: Delivery;
   readonly #onLost: (error: unknown) => void;
   readonly #leaseMs: number;
   readonly #periodMs: number;
   readonly #timer: ReturnType<typeof setInterval>;
+  #retryTimer: ReturnType<typeof setTimeout> | undefined;
   #checkedAt = performance.now();
   #unanswered = 0;
   #stopped = false;
@@ -46,11 +54,9 @@ class Renewal {
   constructor(delivery: Delivery, intervalMs: number, onLost: (error: unknown) => void) {
     this.#delivery = delivery;
     this.#onLost = onLost;
-    this.#leaseMs = Math.min(Math.max(delivery.lease.grantedMs, LEASE_MS_MIN), TIMER_MS_MAX);
+    this.#leaseMs = renewalMs(delivery);
     this.#periodMs = Math.min(intervalMs, this.#leaseMs / 3);
-    this.#timer = setInterval(() => {
-      if (this.#check() && this.#unanswered === 0) void this.#renew();
-    }, this.#periodMs);
+    this.#timer = setInterval(() => this.#onTimer(), this.#periodMs);
   }
 
   /** Does not wait for earlier renewals, because a blocked event loop reads no replies. */
@@ -62,15 +68,22 @@ class Renewal {
   stop(): void {
     this.#stopped = true;
     clearInterval(this.#timer);
+    clearTimeout(this.#retryTimer);
+  }
+
+  #onTimer(): void {
+    if (this.#check() && this.#unanswered === 0) void this.#renew();
   }
 
   /** Returns whether the lease is still to be renewed. */
   #check(): boolean {
-    const { settled, lost, lease } = this.#delivery;
+    const { settled, lost, lease, handling, mayBeHeld } = this.#delivery;
+    // A job that has not started cannot overlap another run, so it can wait for the broker's answer.
+    const isKept = handling ? lease.held : mayBeHeld;
     this.#checkedAt = performance.now();
     if (settled && !lost) this.stop();
     else if (lease.ended) this.#lose(leaseLost());
-    else if (!lease.held) this.#lose(new TandaError("the lease expired before it was renewed"));
+    else if (!isKept) this.#lose(new TandaError("the lease expired before it was renewed"));
     return !this.#stopped;
   }
 
@@ -81,7 +94,9 @@ class Renewal {
     } catch (error) {
       // The handler's own settlement may have overtaken the renewal.
       if (this.#delivery.settled && !this.#delivery.lost) this.stop();
-      else if (!(error instanceof TandaError && error.retryable)) this.#lose(error);
+      else if (!isTransient(error)) this.#lose(error);
+      clearTimeout(this.#retryTimer);
+      if (!this.#stopped) this.#retryTimer = setTimeout(() => this.#onTimer(), RETRY_MS);
     }
     this.#unanswered--;
   }

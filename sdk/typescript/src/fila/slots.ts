@@ -29,6 +29,12 @@ export class Slots {
     return false;
   }
 
+  /** Waits again for the turn of a job that has a slot. Returns `false` after `close`. */
+  async awaitTurn(): Promise<boolean> {
+    await this.#pacer.wait();
+    return !this.#closed;
+  }
+
   release(): void {
     this.#free++;
     this.#changed.notify();

@@ -2,11 +2,13 @@ import { abortable, noop, onAbort, sleep } from "../core/async.js";
 import { ClosedError } from "../core/errors.js";
 import { Inbox } from "../core/subscription.js";
 import { type Cluster, isFailover } from "./cluster.js";
-import type { Stream } from "./connection.js";
+import type { FilaConnection, Stream } from "./connection.js";
 import { Delivery } from "./delivery.js";
-import { hasCode, queueNotFound } from "./errors.js";
+import { hasCode, isInterruption, queueNotFound } from "./errors.js";
+import { Holdings } from "./holdings.js";
 import type { Leases } from "./leases.js";
 import type { Throttle } from "./model.js";
+import type { Leased, Owner } from "./protocol.js";
 
 const RESUBSCRIBE_DELAY_MS = 25;
 
@@ -19,7 +21,11 @@ export class Subscriber {
   readonly #queue: string;
   readonly #throttles: Throttle[];
   readonly #cancelled = new AbortController();
+  readonly #holdings = new Holdings();
   #stream: Stream | undefined;
+  /** The connection of the latest stream. */
+  #connection: FilaConnection | undefined;
+  #interruptedAt = -Infinity;
 
   constructor(
     cluster: Cluster,
@@ -60,10 +66,9 @@ export class Subscriber {
     while (!this.inbox.ended) {
       if (!isFailover(error) && !hasCode(error, "ChannelFull")) throw error;
       this.#stream = undefined;
-      await sleep(RESUBSCRIBE_DELAY_MS, this.#cluster.link.signal);
-      // A nack that is being repeated would apply to a delivery of the new subscription.
-      await this.#leases.nack.answered();
-      error = await this.#attach().then(
+      const via = isInterruption(error) ? this.#connection : undefined;
+      await this.#pause(via !== undefined);
+      error = await this.#attach(via).then(
         (stream) => stream.ended,
         (failure) => {
           if (isFailover(failure))
@@ -74,24 +79,49 @@ export class Subscriber {
     }
   }
 
-  #attach(): Promise<Stream> {
+  async #pause(isInterrupted: boolean): Promise<void> {
+    const now = performance.now();
+    const atOnce = isInterrupted && now - this.#interruptedAt > RESUBSCRIBE_DELAY_MS;
+    if (!atOnce) await sleep(RESUBSCRIBE_DELAY_MS, this.#cluster.link.signal);
+    if (isInterrupted) this.#interruptedAt = performance.now();
+    // A repeated nack that names no delivery would apply to one of the new subscription.
+    if (!this.#cluster.link.current?.resumes) await this.#leases.nack.answered();
+  }
+
+  #attach(via = this.#cluster.leaderOf(this.#queue)): Promise<Stream> {
     const { inbox } = this;
     const queue = this.#queue;
     return this.#cluster.run(
       async (connection) => {
         const request = { queue, credit: inbox.open(), throttles: this.#throttles };
-        const stream = await connection.consume(request, (message) => {
-          const delivery = new Delivery(message, this.#leases, inbox.release);
-          this.#leases.table.add(delivery);
-          inbox.push(delivery);
-        });
+        let owner: Owner;
+        const stream = await connection.consume(
+          request,
+          (message) => this.#receive(message, owner, connection),
+          (room) => {
+            const resumption = this.#holdings.resume(room);
+            owner = resumption.owner;
+            return resumption;
+          },
+        );
         this.#stream = stream;
+        this.#connection = connection;
         this.#cluster.setLeader(queue, connection);
         inbox.attach(stream.grant);
         if (inbox.ended) await stream.cancel();
         return stream;
       },
-      { via: this.#cluster.leaderOf(queue), repeat: () => true, signal: this.#cancelled.signal },
+      { via, repeat: () => true, signal: this.#cancelled.signal },
     );
+  }
+
+  #receive(message: Leased, owner: Owner, { resumes }: FilaConnection): void {
+    // A later `Consume` has not listed this delivery, so the broker requeues it.
+    if (owner !== this.#holdings.owner) return;
+    const delivery = new Delivery(message, this.#leases, this.inbox.release);
+    this.#holdings.add(delivery, owner);
+    this.#leases.table.add(delivery, resumes);
+    // Another broker may count a requeue as an attempt.
+    this.inbox.push(delivery, resumes);
   }
 }

@@ -12,6 +12,7 @@ import { parse } from "../management/http.js";
 const RESPONSE_BYTES_MAX = 64 * 1024;
 const UNAVAILABLE = ["upgrades_disabled", "protocol_disabled", "tls_required", "not_found"];
 const ADVICE = "pass the Fila listener's address in the option addresses";
+const PROXY_ADVICE = `a proxy may pass only WebSocket upgrades, so ${ADVICE}`;
 
 export interface Upgrade {
   /** The path of the route, with its query. */
@@ -29,13 +30,18 @@ export function dialUpgrade(
   const authorization = token ? `Bearer ${token}` : upgrade.authorization;
   const request = [
     `GET ${upgrade.path} HTTP/1.1`,
-    `Host: ${attempt.address}`,
+    `Host: ${hostHeader(attempt.address, socket.secure !== undefined)}`,
     "Connection: upgrade",
     "Upgrade: fila",
     ...(authorization ? [`Authorization: ${authorization}`] : []),
   ];
   const dial = dialSocket(attempt, socket, `${request.join("\r\n")}\r\n\r\n`);
   return (receiver, onOpen) => dial(afterResponse(receiver, onOpen), noop);
+}
+
+/** Omits a default port, as other requests do, because a proxy may route by the exact text. */
+export function hostHeader(address: string, secure: boolean): string {
+  return address.replace(secure ? /:443$/ : /:80$/, "");
 }
 
 /** Returns a receiver that reads the HTTP response, and passes the later bytes on. */
@@ -69,10 +75,13 @@ function afterResponse(receiver: Receiver, onOpen: () => void): Receiver {
 }
 
 function upgradeError(address: string, status: number, body: object | undefined): TandaError {
-  const error = refusal(address, status, body);
+  const isOfProxy = !(body instanceof Object && "error" in body);
+  const isBlocked = status === 426 || (isOfProxy && [400, 403].includes(status));
+  const error = refusal(address, status, body, isBlocked ? PROXY_ADVICE : undefined);
   // A proxy can answer with any status while the broker restarts, so the client keeps reconnecting.
-  const isOfProxy = !(body && "error" in body) && ![401, 403, 426].includes(status);
-  if ((status >= 500 || isOfProxy) && !error.retryable) return new ConnectionError(error.message);
-  const needsAddress = status === 426 || isRefusal(error, ...UNAVAILABLE);
-  return needsAddress ? refusal(address, status, body, ADVICE) : error;
+  const isOutage = status >= 500 || (isOfProxy && ![401, 403, 426].includes(status));
+  if (isOutage && ![429, 503].includes(status)) {
+    return new ConnectionError(error.message, { cause: error });
+  }
+  return isRefusal(error, ...UNAVAILABLE) ? refusal(address, status, body, ADVICE) : error;
 }

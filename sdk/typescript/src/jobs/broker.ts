@@ -1,5 +1,6 @@
 import { abortable, backoff, noop, sleep } from "../core/async.js";
 import { ClosedError, TandaError } from "../core/errors.js";
+import { WAIT_MS_DEFAULT } from "../core/link.js";
 import type { Log } from "../core/log.js";
 import type { FilaClient } from "../fila/client.js";
 import type { WorkOptions } from "../fila/consumer.js";
@@ -7,7 +8,7 @@ import { toKey } from "../fila/message.js";
 import type { Sent } from "../fila/model.js";
 import type { Route, Worker } from "../fila/worker.js";
 import { Management } from "../management/client.js";
-import { isRefusal } from "../management/errors.js";
+import { isRefusal, isUnavailable } from "../management/errors.js";
 import { type ScheduleResponse, toSchedule } from "../management/fields.js";
 import { segment } from "../management/http.js";
 import { closeIfComplete, countStored, toJobs } from "../management/job-batches.js";
@@ -19,6 +20,7 @@ import { Endpoint } from "./endpoint.js";
 import { Lookup } from "./lookup.js";
 import type { JobMessage, JobsOptions, JobWorkerOptions } from "./model.js";
 import { Queues } from "./queues.js";
+import { SendDeadline } from "./send-deadline.js";
 import { WorkerGroup } from "./worker-group.js";
 
 /** Keeps jobs in a broker, to which it connects at first use. */
@@ -29,6 +31,7 @@ export class Broker implements Backend {
   readonly #endpoint: Endpoint;
   readonly #queues: Queues;
   readonly #log: Log;
+  readonly #waitMs: number;
   readonly #onStatus: JobsOptions["onStatus"];
   readonly #closed = new AbortController();
   readonly #groups = new Map<string, WorkerGroup>();
@@ -42,6 +45,7 @@ export class Broker implements Backend {
     this.#endpoint = new Endpoint(options);
     this.#queues = new Queues(this.#endpoint);
     this.#log = log;
+    this.#waitMs = options.waitMs ?? WAIT_MS_DEFAULT;
     this.#onStatus = options.onStatus;
     this.management = new Management(this.#endpoint, { vhost: options.vhost, log: options.log });
     this.lookup = new Lookup(this.#endpoint, this.management, this.#queues);
@@ -59,6 +63,7 @@ export class Broker implements Backend {
       signal,
       onStatus: (status) => {
         if (status.state === "closed") forget();
+        this.#endpoint.onStatus(status);
         this.#onStatus?.(status);
       },
     });
@@ -70,13 +75,16 @@ export class Broker implements Backend {
   }
 
   send(message: JobMessage, signal?: AbortSignal): Promise<Sent> {
-    const sent = this.#queues.creating(message.queue, () =>
+    const deadline = new SendDeadline(this.#waitMs, this.#closed.signal);
+    const send = () => {
       // The usual case avoids the CPU time of further promises. It must not overtake another send.
-      this.#connected && this.#preparing === 0 && this.#queues.accepts(message)
-        ? this.#connected.producer.send(message, signal && { signal })
-        : this.#prepareAndSend(message, signal),
-    );
-    return abortable(sent, signal);
+      const client = this.#preparing === 0 ? this.#connected : undefined;
+      const adapted = client && this.#queues.adaptFromCache(message);
+      return adapted
+        ? client.producer.send(adapted, signal && { signal })
+        : this.#prepareAndSend(message, deadline, signal);
+    };
+    return abortable(this.#queues.creating(message.queue, send, deadline), signal);
   }
 
   async sendBatch(batch: Batch): Promise<void> {
@@ -85,9 +93,10 @@ export class Broker implements Backend {
     const queues = this.#queues;
     // A batch with an invalid name could not be closed.
     nameSegment(name);
+    const deadline = new SendDeadline(this.#waitMs, this.#closed.signal);
     // The cache may have a queue that was deleted since.
     for (const it of new Set([queue, batch.final?.queue ?? queue])) {
-      await queues.creating(it, () => queues.read(it));
+      await queues.creating(it, () => deadline.run(() => queues.read(it)), deadline);
     }
     const { batch_header: header } = await queues.require(queue, ["batch_header"]);
     // A final job that its queue refuses must fail the call before any job is stored.
@@ -136,11 +145,12 @@ export class Broker implements Backend {
     await this.#client?.then((client) => client.close({ timeoutMs }), noop);
   }
 
-  async #prepareAndSend(message: JobMessage, signal: AbortSignal | undefined): Promise<Sent> {
+  async #prepareAndSend(message: JobMessage, deadline: SendDeadline, signal?: AbortSignal) {
     this.#preparing++;
     try {
-      const { producer } = await this.client();
-      return producer.send(await this.#queues.adapt(message), signal && { signal });
+      const { producer } = await deadline.run(() => this.client(), isUpgradeUnavailable);
+      const adapted = await deadline.run(() => this.#queues.adapt(message));
+      return producer.send(adapted, signal && { signal });
     } finally {
       this.#preparing--;
     }
@@ -171,6 +181,11 @@ export class Broker implements Backend {
     dispatcher.useCeiling(() => this.#queues.peek(queue)?.max_attempts);
     return consumer.process(queue, dispatcher, options, route);
   }
+}
+
+/** Any other failure of a first connection is not retried, since it is often a mistake. */
+function isUpgradeUnavailable(error: unknown): boolean {
+  return isUnavailable(error) || (error instanceof Error && isUnavailable(error.cause));
 }
 
 function nameSegment(name: string): string {

@@ -1,14 +1,12 @@
 import process from "node:process";
-import { ConnectionError } from "../core/errors.js";
+import type { Status } from "../core/options.js";
 import { type FilaClient, type FilaOptions, open } from "../fila/client.js";
-import { isRefusal } from "../management/errors.js";
 import { authorization, Http, queuePath, segment } from "../management/http.js";
 import type { ManagementOptions } from "../management/model.js";
+import { Hosts } from "./hosts.js";
 import type { JobsOptions } from "./model.js";
 
 const URL_FORM = /^(https?):\/\/(?:([^:/]*):([^/]*)@)?([^@/?#\s]+)(\/[^@?#\s]*)?$/i;
-/** The request had no effect, and another node may serve it. */
-const NOT_READY = ["no_quorum", "no_leader", "catching_up", "starting"];
 
 /** The hosts and the login of a broker, for HTTP requests and Fila connections. */
 export class Endpoint {
@@ -18,9 +16,7 @@ export class Endpoint {
   readonly #prefix: string;
   readonly #vhost: string | undefined;
   readonly #addresses: string[];
-  readonly #hosts: Http[];
-  /** The host that has answered last. */
-  #preferred = 0;
+  readonly #hosts: Hosts;
 
   constructor(options: JobsOptions) {
     const url = options.url ?? (process.env.TANDA_URL || "http://127.0.0.1:15672");
@@ -34,8 +30,8 @@ export class Endpoint {
     const port = this.#secure ? 443 : 80;
     this.#addresses = hosts.split(",").map((it) => (/:\d+$/.test(it) ? it : `${it}:${port}`));
     const tls = this.#secure || !options.addresses ? options.tls : undefined;
-    this.#hosts = this.#addresses.map(
-      (it) => new Http(`${scheme}://${it}${path}`, { ...this.#login, tls }),
+    this.#hosts = new Hosts(
+      this.#addresses.map((it) => new Http(`${scheme}://${it}${path}`, { ...this.#login, tls })),
     );
   }
 
@@ -43,19 +39,14 @@ export class Endpoint {
     return queuePath(queue, this.#vhost);
   }
 
-  /** Tries the hosts in turn, as long as the request has had no effect. */
-  async request<T>(...request: Parameters<Http["request"]>): Promise<T> {
-    const first = this.#preferred;
-    for (let tried = 0; ; tried++) {
-      const index = (first + tried) % this.#hosts.length;
-      try {
-        return await (this.#hosts[index] as Http).request<T>(...request);
-      } catch (error) {
-        if (!isUnreachable(error)) throw error;
-        this.#preferred = (index + 1) % this.#hosts.length;
-        if (tried + 1 === this.#hosts.length) throw error;
-      }
-    }
+  request<T>(...request: Parameters<Http["request"]>): Promise<T> {
+    return this.#hosts.request(...request);
+  }
+
+  /** Lets HTTP requests start with the host of a new Fila connection. */
+  onStatus(status: Status): void {
+    const index = status.state === "connected" ? this.#addresses.indexOf(status.address) : -1;
+    if (index >= 0) this.#hosts.prefer(index);
   }
 
   connect(overrides: FilaOptions): Promise<FilaClient> {
@@ -67,10 +58,6 @@ export class Endpoint {
     const path = `${this.#prefix}/api/tanda/upgrade${query}`;
     return open(this.#addresses, options, { path, ...authorization(this.#login) });
   }
-}
-
-export function isUnreachable(error: unknown): boolean {
-  return error instanceof ConnectionError ? !error.outcomeUnknown : isRefusal(error, ...NOT_READY);
 }
 
 /** An option overrides the login of the URL, which overrides `TANDA_API_KEY`. */

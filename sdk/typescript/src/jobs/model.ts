@@ -29,7 +29,7 @@ export interface JobOptions<Input, Args = Input> {
 }
 
 /** The options of `Jobs`. */
-export interface JobsOptions extends Pick<ClientOptions, "token" | "log" | "onStatus" | "waitMs"> {
+export interface JobsOptions extends Pick<ClientOptions, "token" | "log" | "onStatus"> {
   /**
    * The HTTP listeners, as `http[s]://[USER:PASSWORD@]HOST:PORT[,HOST:PORT...][/PREFIX]`. A
    * password without a user is an API key. Default: `TANDA_URL`, or `http://127.0.0.1:15672`.
@@ -46,6 +46,11 @@ export interface JobsOptions extends Pick<ClientOptions, "token" | "log" | "onSt
   addresses?: readonly string[];
   /** The client's name in lists of connections and in histories. */
   name?: string;
+  /**
+   * How long a call waits for a connection, or for a cluster's leader. For a send, this includes the
+   * request for the queue's settings and the creation of the queue. Default: 10,000.
+   */
+  waitMs?: number;
   /** The first middleware is the outermost. */
   middleware?: readonly Middleware[];
 }

@@ -4,8 +4,10 @@ import { hasCode } from "../fila/errors.js";
 import { JOB_HEADER, PRIORITY_HEADER, TTL_HEADER } from "../fila/message.js";
 import { isRefusal, ManagementError } from "../management/errors.js";
 import { COST_HEADER, UNIQUE_HEADER, uniqueQueues } from "./definition.js";
-import { type Endpoint, isUnreachable } from "./endpoint.js";
+import type { Endpoint } from "./endpoint.js";
+import { isHostFailure } from "./hosts.js";
 import type { JobMessage } from "./model.js";
+import type { SendDeadline } from "./send-deadline.js";
 
 const CACHE_MS = 60_000;
 const NEW_QUEUE = {
@@ -67,10 +69,11 @@ export class Queues {
   }
 
   /** Runs `work`. If the queue is missing, this creates it and runs `work` once more. */
-  creating<T>(queue: string, work: () => Promise<T>): Promise<T> {
+  creating<T>(queue: string, work: () => Promise<T>, deadline?: SendDeadline): Promise<T> {
     return work().catch((error) => {
       if (!hasCode(error, "QueueNotFound") && !isRefusal(error, "queue_not_found")) throw error;
-      return shared(this.#creations, queue, () => this.#create(queue)).then(work);
+      const create = () => shared(this.#creations, queue, () => this.#create(queue));
+      return (deadline ? deadline.run(create) : create()).then(work);
     });
   }
 
@@ -98,7 +101,7 @@ export class Queues {
         settings = await this.#endpoint.request<JobSettings>("GET", path);
       } catch (error) {
         if (isRefusal(error, "not_found")) settings = undefined;
-        else if (!settings || !isUnreachable(error)) throw error;
+        else if (!settings || !isHostFailure(error)) throw error;
       }
       this.#cache.set(queue, { settings, expiresAt: performance.now() + CACHE_MS });
       return settings;
@@ -119,24 +122,19 @@ export class Queues {
 
   /** Moves the message's options from the default headers to those that its queue reads. */
   async adapt(message: JobMessage): Promise<JobMessage> {
-    if (this.accepts(message)) return message;
-    const used = DEFAULT_HEADERS.filter(([, name]) => name in message.headers);
-    const features: Feature[] = used.map(([feature]) => feature);
-    if (message.idempotencyKey) features.push("has_idempotency_keys");
-    const settings = await this.require(message.queue, features);
-    const names = new Map<string, string | null>(used.map(([it, name]) => [name, settings[it]]));
-    const headers = Object.entries(message.headers).map(([it, text]) => [
-      names.get(it) ?? it,
-      text,
-    ]);
-    return { ...message, headers: Object.fromEntries(headers) };
+    const adapted = this.adaptFromCache(message);
+    return (
+      adapted ?? withHeadersOf(await this.require(message.queue, featuresOf(message)), message)
+    );
   }
 
-  /** Whether the cache shows that the message needs no change. */
-  accepts({ queue, headers, idempotencyKey }: JobMessage): boolean {
-    const settings = this.#fresh(queue)?.settings;
-    if (idempotencyKey && !settings?.has_idempotency_keys) return false;
-    return DEFAULT_HEADERS.every(([it, name]) => !(name in headers) || settings?.[it] === name);
+  /** Like `adapt`, if the cached settings suffice. It does not wait for their refresh. */
+  adaptFromCache(message: JobMessage): JobMessage | undefined {
+    const features = featuresOf(message);
+    if (features.length === 0) return message;
+    const settings = this.#cache.has(message.queue) ? this.peek(message.queue) : undefined;
+    if (!settings || !features.every((it) => settings[it])) return undefined;
+    return withHeadersOf(settings, message);
   }
 
   #fresh(queue: string) {
@@ -162,6 +160,23 @@ export class Queues {
       throw new ManagementError(403, "forbidden", `${problem}; create it, or add that grant`);
     }
   }
+}
+
+function featuresOf({ headers, idempotencyKey }: JobMessage): Feature[] {
+  const features: Feature[] = [];
+  for (const [feature, name] of DEFAULT_HEADERS) if (name in headers) features.push(feature);
+  if (idempotencyKey) features.push("has_idempotency_keys");
+  return features;
+}
+
+function withHeadersOf(settings: JobSettings, message: JobMessage): JobMessage {
+  const moved = DEFAULT_HEADERS.filter(
+    ([it, name]) => name in message.headers && settings[it] !== name,
+  );
+  if (moved.length === 0) return message;
+  const names = new Map<string, string | null>(moved.map(([it, name]) => [name, settings[it]]));
+  const headers = Object.entries(message.headers).map(([it, text]) => [names.get(it) ?? it, text]);
+  return { ...message, headers: Object.fromEntries(headers) };
 }
 
 /** Lets concurrent calls for one queue share a request. */

@@ -2,10 +2,10 @@ import { Buffer } from "node:buffer";
 import http from "node:http";
 import https from "node:https";
 import { abortable, deferred, onAbort } from "../core/async.js";
-import { ConnectionError, integer, ProtocolError } from "../core/errors.js";
+import { ConnectionError, integer, ProtocolError, withUnknownOutcome } from "../core/errors.js";
 import { connectionFailed, nodeTlsOptions } from "../core/socket.js";
 import { type Token, TokenCache } from "../core/token.js";
-import { refusal } from "./errors.js";
+import { GATEWAY_FAILURES, refusal } from "./errors.js";
 import type { ManagementOptions } from "./model.js";
 
 const RESPONSE_BYTES_MAX = 16 * 1024 * 1024;
@@ -49,7 +49,8 @@ export class Http {
     if (token && status === 401) this.#tokens?.invalidate(token);
     const json = status === 204 ? {} : parse(text);
     if (status < 300 && json) return json;
-    throw refusal(this.#url.host, status, json);
+    const error = refusal(this.#url.host, status, json);
+    throw method !== "GET" && GATEWAY_FAILURES.includes(status) ? withUnknownOutcome(error) : error;
   }
 
   #exchange(method: string, route: string, signal?: AbortSignal, body?: string, token?: Token) {

@@ -1,0 +1,114 @@
+import { deferred, onAbort } from "../core/async.js";
+import { HANDSHAKE_DELAY_MS } from "../core/dialer.js";
+import { ConnectionError, TandaError } from "../core/errors.js";
+import { isRefusal, isUnavailable } from "../management/errors.js";
+import type { Http } from "../management/http.js";
+
+/** The request had no effect, and another node may serve it. */
+const NOT_READY = ["no_quorum", "no_leader", "catching_up", "starting"];
+/** For this long after a host's answer, a request that cannot be overlapped goes straight to it. */
+const TRUSTED_MS = 2000;
+
+type Client = Pick<Http, "request">;
+
+/** Sends each HTTP request to a host that works. */
+export class Hosts {
+  readonly #clients: Client[];
+  #preferred = 0;
+  #trustedUntil = 0;
+
+  constructor(clients: Client[]) {
+    this.#clients = clients;
+  }
+
+  /** Records that a host has just answered. */
+  prefer(index: number): void {
+    this.#preferred = index;
+    this.#trustedUntil = performance.now() + TRUSTED_MS;
+  }
+
+  /** Tries the hosts in turn, as long as the request has had no effect. */
+  async request<T>(method: string, path: string, signal?: AbortSignal, body?: object): Promise<T> {
+    if (method === "GET") return this.#get(path, signal);
+    const { length } = this.#clients;
+    if (length > 1 && performance.now() >= this.#trustedUntil) await this.#probe(signal);
+    const first = this.#preferred;
+    for (let tried = 0; ; tried++) {
+      const index = (first + tried) % length;
+      try {
+        const response = await this.#at(index).request<T>(method, path, signal, body);
+        this.prefer(index);
+        return response;
+      } catch (error) {
+        if (isHostFailure(error)) this.#avoid(index);
+        if (!hadNoEffect(error) || tried + 1 === length) throw error;
+      }
+    }
+  }
+
+  /** Finds a host that answers, because a silent one would leave the request's outcome unknown. */
+  async #probe(signal: AbortSignal | undefined): Promise<void> {
+    try {
+      await this.#get("/readyz", signal);
+    } catch (error) {
+      if (error instanceof ConnectionError) throw error;
+    }
+  }
+
+  /** Starts with the next host when one has failed or is slow. The first answer counts. */
+  #get<T>(path: string, signal: AbortSignal | undefined): Promise<T> {
+    const { promise, resolve, reject } = deferred<T>();
+    const { length } = this.#clients;
+    const first = this.#preferred;
+    const stop = new AbortController();
+    let started = 0;
+    let failed = 0;
+    let timer: ReturnType<typeof setTimeout> | undefined;
+    const start = async () => {
+      const index = (first + started++) % length;
+      clearTimeout(timer);
+      // A single host may be a load balancer, which passes a second request to another node.
+      if (started < Math.max(length, 2)) timer = setTimeout(start, HANDSHAKE_DELAY_MS);
+      try {
+        resolve(await this.#at(index).request<T>("GET", path, stop.signal));
+        this.prefer(index);
+      } catch (error) {
+        if (stop.signal.aborted) return;
+        if (!isHostFailure(error)) {
+          if (error instanceof TandaError) this.prefer(index);
+          return reject(error);
+        }
+        this.#avoid(index);
+        failed++;
+        if (started < length) void start();
+        else if (failed === started) reject(error);
+      }
+    };
+    const unregister = onAbort(signal, () => reject(signal?.reason));
+    if (!signal?.aborted) void start();
+    return promise.finally(() => {
+      clearTimeout(timer);
+      unregister();
+      stop.abort();
+    });
+  }
+
+  #avoid(index: number): void {
+    if (index !== this.#preferred) return;
+    this.#preferred = (index + 1) % this.#clients.length;
+    this.#trustedUntil = 0;
+  }
+
+  #at(index: number): Client {
+    return this.#clients[index] as Client;
+  }
+}
+
+/** Whether the host could not serve the request, whatever the request was. */
+export function isHostFailure(error: unknown): boolean {
+  return error instanceof ConnectionError || isUnavailable(error);
+}
+
+function hadNoEffect(error: unknown): boolean {
+  return error instanceof ConnectionError ? !error.outcomeUnknown : isRefusal(error, ...NOT_READY);
+}
