@@ -83,7 +83,7 @@ def test_after_a_proxys_error_only_a_get_has_a_known_outcome(connect, status):
     with http_peer((status, {}), (status, {})) as (url, _):
         manage = connect.management(url)
         manage("controls", "q").error("http", status=status, retryable=True, outcome_unknown=False)
-        manage("pause", "q").error("http", status=status, retryable=True, outcome_unknown=True)
+        manage("ensure_queue", "q").error("http", status=status, retryable=True, outcome_unknown=True)
 
 
 @pytest.mark.parametrize("track", [False, True], ids=["plain", "tracked"])
