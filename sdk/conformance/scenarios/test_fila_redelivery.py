@@ -55,6 +55,8 @@ def test_lease_expires_during_a_reconnect(
     subscription.cancel()
     slow.settle("extend", stale, by_ms=200).ok()
     fila_proxy.take_down()
+    # A request that reached the old socket would be repeated, and might count as a success.
+    slow.wait_for_states("reconnecting")
     waiting = slow.settle(op, stale, **REQUESTS[op])
     current = fila.subscribe(name).next()
     fila_proxy.is_up = True
