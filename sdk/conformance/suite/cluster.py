@@ -35,7 +35,8 @@ class Cluster:
             home.mkdir()
             role = "--cluster-init" if index == 0 else f"--cluster-join={peers[0]}"
             own = [f"--cluster-listen={peer}", f"--cluster-secret-file={secret}", role]
-            self.nodes.append(Broker(home, [*flags, *own], {"fila": next(ports), "fila-tls": next(ports)}))
+            fixed = {name: next(ports) for name in ("fila", "fila-tls", "http")}
+            self.nodes.append(Broker(home, [*flags, *own], fixed))
 
     def form(self) -> None:
         for node in self.nodes:

@@ -9,6 +9,7 @@ import signal
 import subprocess
 import sys
 import threading
+from collections.abc import Callable
 from contextlib import suppress
 from typing import Any
 
@@ -70,25 +71,38 @@ def failed(outcome: Json, kind: str | None = None, code: int | str | None = None
 
 
 class Driver:
-    def __init__(self, sdk: str, certificates: Certificates) -> None:
+    """Collects events in `events` and copies its log to standard error, unless callbacks take them."""
+
+    def __init__(
+        self,
+        sdk: str,
+        certificates: Certificates | None = None,
+        on_event: Callable[[Json], object] | None = None,
+        on_log: Callable[[str], object] | None = None,
+    ) -> None:
         self.sdk = sdk
         self.events: list[Json] = []
         self.log: list[str] = []
+        self._on_event = on_event or self.events.append
+        self._on_log = on_log
         self._ids = itertools.count(1)
         self._pending: dict[int, Reply] = {}
         command = COMMANDS[sdk]
         assert os.path.exists(command[0]), f"{command[0]} does not exist: run `make drivers`"
-        trust = {"NODE_EXTRA_CA_CERTS": certificates.ca, "TANDA_TLS_SPKI": certificates.server_spki}
+        trust = {}
+        if certificates and sdk in WEBSOCKET_ONLY:
+            trust = {"NODE_EXTRA_CA_CERTS": certificates.ca, "TANDA_TLS_SPKI": certificates.server_spki}
         self.process = subprocess.Popen(
             command,
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             stderr=subprocess.PIPE,
-            env=os.environ | (trust if sdk in WEBSOCKET_ONLY else {}),
+            env=os.environ | trust,
             # A group of its own, so that `stop` also reaches a browser.
             start_new_session=True,
         )
-        threading.Thread(target=self._read, daemon=True).start()
+        self._reader = threading.Thread(target=self._read, daemon=True)
+        self._reader.start()
         threading.Thread(target=self._read_log, daemon=True).start()
         # The answer to an unknown command shows that the driver has started, which takes a browser long.
         self.call("unknown").future.result(6 * TIMEOUT_S)
@@ -129,12 +143,16 @@ class Driver:
             self.process.wait()
             return None
 
+    def wait_for_output(self) -> None:
+        """Waits for the last events of a driver that has exited."""
+        self._reader.join()
+
     def _read_log(self) -> None:
         assert self.process.stderr
         with self.process.stderr as lines:
             for line in lines:
                 self.log.append(text := line.decode(errors="replace"))
-                sys.stderr.write(text)
+                (self._on_log or sys.stderr.write)(text)
 
     def _read(self) -> None:
         assert self.process.stdout
@@ -142,7 +160,7 @@ class Driver:
             for line in self.process.stdout:
                 message = json.loads(line, object_hook=decode_bytes)
                 if "event" in message:
-                    self.events.append(message)
+                    self._on_event(message)
                 else:
                     self._pending.pop(message["id"]).future.set_result(message)
         finally:
