@@ -1,6 +1,6 @@
 # The packages, and the long tests that run before a release.
 
-.PHONY: dist soak test-upgrade test-released test-rabbitmq test-platforms
+.PHONY: dist soak test-failover test-upgrade test-released test-rabbitmq test-platforms
 
 ##@ Releases
 
@@ -26,6 +26,12 @@ else
 	$(if $(filter steady cloud,$(SOAK)),,$(error SOAK is "$(SOAK)"; use steady, cloud or network))
 	TANDA_SOAK_DURATION="$(DURATION)" $(call long_test,cluster::soak::$(SOAK)::)
 endif
+
+FAULTS ?= 100
+
+test-failover: clients $(if $(BROKER),,test-broker sdks) ## named jobs of all SDKs while nodes and workers fail: make test-failover FAULTS=20 SEED=7
+	PYTHONDONTWRITEBYTECODE=1 PYTHONPATH=sdk/conformance $(CLIENTS)/bin/python tests/failover/main.py --faults "$(FAULTS)" \
+		$(if $(SEED),--seed "$(SEED)") $(if $(BROKER),--broker "$(BROKER)") $(OPTIONS)
 
 # The commit of release 0.1.5.
 PREVIOUS_COMMIT := 33273d78
