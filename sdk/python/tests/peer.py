@@ -34,6 +34,12 @@ def fila_frame(op, request_id, body=b"", flags=0):
     return struct.pack(">IBBI", 6 + len(body), op, flags, request_id) + body
 
 
+def lease_times(lease_ms: int = 60_000, age_ms: int = 0) -> bytes:
+    """Return the last fields of a delivery."""
+    leased_ms = int(time.time() * 1000) - age_ms
+    return struct.pack(">QQQ", leased_ms, leased_ms, leased_ms + lease_ms)
+
+
 def fire_frame(op, header, body=b""):
     packed = msgpack.packb(header)
     return struct.pack(">IBI", 5 + len(packed) + len(body), op, len(packed)) + packed + body
@@ -51,12 +57,13 @@ class Connection:
         while len(prefix := self.input.read(4)) == 4:
             yield self.input.read(int.from_bytes(prefix))
 
-    def fila(self):
+    def fila(self, capabilities=1):
         """Answer the handshake and pings, and yield the other frames."""
         for frame in self.frames():
             op, _, request_id = struct.unpack(">BBI", frame[:6])
             if op == 0x01:
-                self.send(fila_frame(0x02, 0, struct.pack(">HQII", 1, 0, 0, 1)))
+                agreed = capabilities & int.from_bytes(frame[-4:])
+                self.send(fila_frame(0x02, 0, struct.pack(">HQII", 1, 0, 0, agreed)))
             elif op == 0x03:
                 self.send(fila_frame(0x04, request_id))
             else:

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 
-from peer import Connection, fila_frame
+from peer import Connection, fila_frame, lease_times
 from test_clients import enqueue_result, error_body
 
 from tanda.fila import _wire as wire
@@ -61,7 +61,7 @@ class QueuePeer:
         link, request_id = self.consumers[consumer]
         job = next(self._numbers).to_bytes(16) + wire.string("jobs")
         job += wire.string_map({"tanda-job": name}) + wire.blob("{}") + wire.string("")
-        job += struct.pack(">IIIQQQ", 1, 1, 0, 1, 1, 1 + self._lease_ms)
+        job += struct.pack(">III", 1, 1, 0) + lease_times(self._lease_ms)
         link.send(fila_frame(Op.DELIVERY, request_id, wire.u32(1) + job))
 
     def end_subscription(self, connection: int) -> None:
@@ -111,7 +111,7 @@ class QueuePeer:
             self._deliver(link, request_id, reader.u32())
 
     def _deliver(self, link: Connection, request_id: int, credit: int) -> None:
-        rest = b"\0\x04jobs" + bytes(8) + struct.pack(">12xQQQ", 1, 1, 1 + self._lease_ms)
+        rest = b"\0\x04jobs" + bytes(20) + lease_times(self._lease_ms)
         ids = [self._jobs.popleft().to_bytes(16) for _ in range(min(credit, len(self._jobs)))]
         if ids:
             body = len(ids).to_bytes(4) + b"".join(it + rest for it in ids)

@@ -9,7 +9,7 @@ import threading
 import time
 
 import pytest
-from peer import TIMEOUT, fila_frame, fire_frame, peer, until
+from peer import TIMEOUT, fila_frame, fire_frame, lease_times, peer, until
 from websockets.sync.server import serve
 
 import tanda
@@ -45,12 +45,7 @@ def broker(seen, lease_ms=60_000, count=1, extension_code=0):
         for op, request_id, body in connection.fila():
             seen.append((op, body))
             if op == Op.CONSUME:
-                message = (
-                    bytes(16)
-                    + b"\0\x04jobs"
-                    + bytes(8)
-                    + struct.pack(">12xQQQ", 1, 1, 1 + lease_ms)
-                )
+                message = bytes(16) + b"\0\x04jobs" + bytes(20) + lease_times(lease_ms)
                 connection.send(fila_frame(0x13, request_id, b"\0\0"))
                 connection.send(fila_frame(0x14, request_id, count.to_bytes(4) + message * count))
             elif op in (Op.ACK, Op.NACK):

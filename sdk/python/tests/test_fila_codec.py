@@ -17,6 +17,7 @@ from tanda.fila._batcher import Batcher
 from tanda.fila._delivery import Envelope, Leases
 from tanda.fila._lease import LeaseTable
 from tanda.fila._message import encode_message
+from tanda.fila._owner import Owner
 from tanda.fila._session import FilaSession
 from tanda.fila._wire import Op, Reader
 
@@ -258,8 +259,9 @@ def test_settlements(vector):
         leases = SimpleNamespace(
             acks=batcher, nacks=batcher, extensions=batcher, table=LeaseTable()
         )
+        leases.router = SimpleNamespace(resumable=False)
         data = bytes.fromhex(message_id) + wire.string(queue) + bytes(36) + wire.u64(600_000)
-        delivery = fila.AsyncDelivery(Reader(data), leases, lambda _: None)
+        delivery = fila.AsyncDelivery(Reader(data), leases, Owner(leases.table), lambda _: None)
         if extend_by_ms:
             await delivery.extend(seconds(extend_by_ms))
         elif error is None:
@@ -311,7 +313,9 @@ def test_handshake_and_ping():
 
     session = with_session(test)
     assert session.max_frame == 16 << 20
-    sent = NAMED["handshake without a key"]["frame"] + NAMED["pong to the server"]["frame"]
+    capabilities = "80000001"  # The vector lacks TANDA_RESUME.
+    sent = NAMED["handshake without a key"]["frame"][:-8] + capabilities
+    sent += NAMED["pong to the server"]["frame"]
     assert session.link.output.hex() == sent
 
 

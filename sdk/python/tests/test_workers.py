@@ -188,12 +188,19 @@ def test_the_log_counts_what_it_omits(
     assert caplog.messages[10:] == [r"failed: a\nb (15 similar lines were omitted)"]
 
 
-def test_the_lease_table_forgets_only_ended_leases() -> None:
-    table, first = LeaseTable(), Lease(0, 600_000)
-    table.add(b"held", first)
-    for number in range(5000):
-        table.add(b"%d" % number, lease := Lease(0, 600_000))
-        lease.ended = True
-    assert first.held and len(table._latest) <= 1024
-    table.add(b"held", Lease(0, 600_000))
-    assert not first.held
+def test_the_lease_table_forgets_only_answered_and_old_abandoned_leases() -> None:
+    def add(message: bytes, delivery: object, *, ended: bool) -> Lease:
+        table.add(message, lease := Lease(delivery, b"", 0, 600_000))
+        lease.ended = ended
+        return lease
+
+    table, in_use = LeaseTable(), set[int]()
+    held = add(b"held", set(), ended=False)
+    add(b"in use", in_use, ended=True)
+    for number in range(10_000):
+        add(b"%d" % number, set(), ended=True).is_answered = number % 2 == 1
+    listed = dict(table.unanswered())
+    assert {b"held", b"in use", b"8000"} <= listed.keys() and b"9999" not in listed
+    assert held.held and len(table._latest) < 2100
+    add(b"held", set(), ended=False)
+    assert not held.held

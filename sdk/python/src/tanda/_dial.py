@@ -14,6 +14,8 @@ S = TypeVar("S")
 _CONNECT_DELAY = 0.25  # RFC 8305, section 5.
 # A password check takes time, and each overlapping attempt would be another login.
 _HANDSHAKE_DELAY = 1.0
+# After so many handshake delays, another connection may reach another node behind a load balancer.
+_SILENT_ROUNDS = 2, 4
 
 
 class Target(NamedTuple):
@@ -31,6 +33,9 @@ class Attempt:
     is_repeat: bool = False
     accepted: bool = False
     """Whether the node has accepted the TCP connection."""
+    silent_rounds: int = 0
+    is_spare: bool = False
+    """Whether the attempt overlaps a silent one to the same target."""
 
 
 class Dialer(Generic[S]):
@@ -55,7 +60,7 @@ class Dialer(Generic[S]):
         for host in _after(hosts, previous and previous._replace(ip=None)):
             self._waiting += (Attempt(it) for it in (*known, host) if it.address == host.address)
         try:
-            while self._waiting or self._running:
+            while self._waiting or not all(it.is_spare for it in self._running.values()):
                 for task in await self._advance():
                     attempt = self._running.pop(task)
                     try:
@@ -87,6 +92,11 @@ class Dialer(Generic[S]):
         # An election ends long before the attempt on a dead node does.
         if not self._waiting and not all(it.is_repeat for it in self._running.values()):
             self._waiting, self._not_ready = deque(self._not_ready), []
+        for it in self._running.values():
+            if it.accepted and not it.is_repeat:
+                it.silent_rounds += 1
+                if it.silent_rounds in _SILENT_ROUNDS:
+                    self._waiting.append(Attempt(it.target, is_repeat=True, is_spare=True))
         return set()
 
     async def _run(self, attempt: Attempt) -> S | list[Target]:

@@ -13,6 +13,9 @@ class TandaError(Exception):
     outcome_unknown: bool = False
     """Whether the request may have taken effect, so that a retry may repeat it."""
 
+    _is_from_peer: bool = False
+    """Whether a broker or a proxy has caused the error, which shows that the address exists."""
+
     def _copy(self, *, outcome_unknown: bool = False) -> Self:
         # Each caller gets its own instance, because raising an exception extends its traceback.
         error = type(self)(*self.args)
@@ -35,6 +38,13 @@ class ConnectionLostError(TandaError, ConnectionError):
     retryable = True
 
 
+def connection_closed(message: str) -> ConnectionLostError:
+    """Return the error of a connection that the peer has ended, as it does during a restart."""
+    error = ConnectionLostError(message)
+    error._is_from_peer = True
+    return error
+
+
 class ProtocolError(TandaError):
     """The peer sent data that is malformed or exceeds a limit."""
 
@@ -45,6 +55,8 @@ class StaleDeliveryError(TandaError):
 
 class ServerError(TandaError):
     """The broker refused a handshake, a request or a message, or ended a subscription."""
+
+    _is_from_peer = True
 
     code: int
     """A `tanda.fila.ErrorCode`, or a FireMQ reply code such as 404."""
@@ -83,6 +95,8 @@ class NackedError(ServerError):
 class ManagementError(TandaError):
     """The HTTP API refused a request."""
 
+    _is_from_peer = True
+
     status: int
     """The HTTP status."""
 
@@ -93,5 +107,5 @@ class ManagementError(TandaError):
         super().__init__(message)
         self.status = status
         self.code = code
-        self.retryable = status in (429, 503)
+        self.retryable = status in (429, 502, 503, 504)
         self.outcome_unknown = code == "outcome_unknown"

@@ -8,7 +8,7 @@ from contextlib import asynccontextmanager, suppress
 from typing import Protocol, cast
 
 from ._dial import Attempt, Target
-from ._errors import ConnectionLostError, TandaError
+from ._errors import ConnectionLostError, TandaError, connection_closed
 from ._fork import inherited_error, watch_forks
 from ._options import Settings
 from ._socket import connect
@@ -161,7 +161,7 @@ class Link(asyncio.BufferedProtocol):
     def connection_lost(self, exc: Exception | None) -> None:
         self._closed.set()
         reason = exc or "the peer closed it"
-        self._fail(ConnectionLostError(f"lost the connection to {self.address}: {reason}"))
+        self._fail(connection_closed(f"lost the connection to {self.address}: {reason}"))
 
     def pause_writing(self) -> None:
         self.writable.clear()

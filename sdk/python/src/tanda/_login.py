@@ -41,7 +41,7 @@ class TokenLogin:
 
 async def _renew(session: Session[Any], tokens: TokenCache, accepted: Token) -> None:
     latest = accepted
-    while not session.link.error:
+    while not session.error:
         await asyncio.sleep(accepted.renewal_delay)
         tokens.invalidate(latest)
         try:

@@ -30,6 +30,8 @@ class Upgrade:
     path: str
     authorization: str | None = field(repr=False)
     """The header's value for a client without an API key or a token."""
+    on_connected: Callable[[str], None] = lambda _: None
+    """Receives the address of each node that the client moves to."""
 
 
 class Options(TypedDict, total=False):

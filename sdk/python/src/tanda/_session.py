@@ -45,6 +45,9 @@ class Session(ABC, Generic[T]):
     def __init__(self, link: Link, settings: Settings) -> None:
         self.link = link
         self.lost = asyncio.Event()
+        """Set once the session takes no more requests."""
+        self.stopping: TandaError | None = None
+        """Set once the broker has announced its stop. Replies may still arrive."""
         self.renewal: asyncio.Task[None] | None = None
         """Renews the token, if the session has logged in with one."""
         self._settings = settings
@@ -54,6 +57,11 @@ class Session(ABC, Generic[T]):
         self._deadlines: dict[int, float] = {}
         """In ascending order, so that one timer serves all requests."""
         self._timer: asyncio.TimerHandle | None = None
+
+    @property
+    def error(self) -> TandaError | None:
+        """Why the session takes no more requests."""
+        return self.stopping or self.link.error
 
     def on_data(self, data: bytes) -> None:
         for frame in self._framer.feed(data):
@@ -66,7 +74,7 @@ class Session(ABC, Generic[T]):
         if self.renewal:
             self.renewal.cancel()
         for future in self._requests.values():
-            reject(future, error._copy(outcome_unknown=True))
+            reject(future, error._copy(outcome_unknown=self._leaves_outcomes_unknown()))
 
     def discard(self) -> None:
         self.link.abort(ConnectionLostError("the client uses another connection"))
@@ -78,11 +86,15 @@ class Session(ABC, Generic[T]):
     @abstractmethod
     def _on_frame(self, frame: bytes) -> None: ...
 
+    def _leaves_outcomes_unknown(self) -> bool:
+        """Return whether a request that the lost connection has not answered may have an effect."""
+        return True
+
     def _expect(self, request_id: int, *, timed: bool = True) -> asyncio.Future[T]:
         """Return the future of a request's reply."""
         future: asyncio.Future[T] = self._loop.create_future()
-        if self.link.error:
-            future.set_exception(self.link.error._copy())
+        if error := self.error:
+            future.set_exception(error._copy())
             return future
         if timed:
             self._start_deadline(request_id)

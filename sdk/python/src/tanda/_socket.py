@@ -6,7 +6,7 @@ import ipaddress
 import math
 import socket
 import threading
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from typing import Any
 
@@ -42,9 +42,29 @@ async def resolve(host: str, port: int) -> Sequence[AddressInfo]:
             thread.join()
 
 
+class _Socket(socket.socket):
+    """Leaves it to a read to report that the peer has closed the connection.
+
+    After a failed write, asyncio would discard the replies that it has not read yet.
+    """
+
+    def send(self, data: Any, flags: int = 0, /) -> int:
+        try:
+            return super().send(data, flags)
+        except (BrokenPipeError, ConnectionResetError):
+            return len(data)
+
+    def sendmsg(self, buffers: Iterable[Any], /, *options: Any) -> int:
+        buffers = list(buffers)
+        try:
+            return super().sendmsg(buffers, *options)
+        except (BrokenPipeError, ConnectionResetError):
+            return sum(map(len, buffers))
+
+
 async def connect(address: AddressInfo, keepalive: float) -> socket.socket:
     family, kind, protocol, _, target = address
-    sock = socket.socket(family, kind, protocol)
+    sock = _Socket(family, kind, protocol)
     try:
         sock.setblocking(False)
         if keepalive:

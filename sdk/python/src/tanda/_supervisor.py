@@ -3,6 +3,7 @@
 import asyncio
 import random
 from collections.abc import Awaitable, Callable, Iterable
+from math import inf
 from time import monotonic
 from typing import Any, Generic, TypeVar
 
@@ -15,6 +16,8 @@ from ._session import Session
 S = TypeVar("S", bound=Session[Any])
 
 _FAILURES_PER_REMINDER = 8
+_LONGEST_EARLY_DELAY = 0.5
+_IMMEDIATE_DIAL_INTERVAL = 1
 
 
 async def cancel_all(tasks: Iterable[asyncio.Future[Any] | None]) -> None:
@@ -42,6 +45,8 @@ class Supervisor(Generic[S]):
         """Gives the client a new supervisor in a forked child, and returns that supervisor."""
         self.finish_recovery: Callable[[], Awaitable[bool]] | None = None
         """Runs while calls use a new session, and returns whether the client is restored."""
+        self.last_failure: TandaError | None = None
+        """Why the client is reconnecting."""
         self.log = Log()
         self._dial = dial
         self._on_closed = on_closed
@@ -49,7 +54,7 @@ class Supervisor(Generic[S]):
         self._changed = asyncio.Event()
         self._starting = asyncio.Lock()
         self._starts_on_demand = False
-        self._last_failure: TandaError | None = None
+        self._dialled_at_once = -inf
         self._task: asyncio.Task[None] | None = None
 
     async def start(self) -> None:
@@ -69,7 +74,7 @@ class Supervisor(Generic[S]):
     @property
     def live(self) -> S | None:
         session = self.session
-        return session if session and not session.link.error and not self.error else None
+        return session if session and not session.error and not self.error else None
 
     async def wait(self, deadline: float | None = None) -> S:
         """Return the session, waiting for a reconnect until `deadline` or `reconnect_wait`."""
@@ -87,7 +92,7 @@ class Supervisor(Generic[S]):
                 async with asyncio.timeout(deadline - monotonic()):
                     await self._changed.wait()
             except TimeoutError:
-                raise ConnectionLostError(f"still reconnecting: {self._last_failure}") from None
+                raise ConnectionLostError(f"still reconnecting: {self.last_failure}") from None
         return session
 
     async def stop(self) -> None:
@@ -105,12 +110,12 @@ class Supervisor(Generic[S]):
         try:
             while True:
                 await session.lost.wait()
-                self._last_failure = session.link.error
+                self.last_failure = session.error
                 if not self._settings.reconnect:
-                    raise ClosedError(f"the client is closed: {session.link.error}")
-                self.log.warning("reconnecting: %s", session.link.error)
+                    raise ClosedError(f"the client is closed: {session.error}")
+                self.log.warning("reconnecting: %s", session.error)
                 self._announce(State.RECONNECTING)
-                self.session = session = await self._redial()
+                self.session = session = await self._redial(session)
                 self._wake_calls()
                 if self.finish_recovery is None or await self.finish_recovery():
                     self.log.warning("reconnected to %s", session.link.address)
@@ -126,12 +131,19 @@ class Supervisor(Generic[S]):
                 )
             raise
 
-    async def _redial(self) -> S:
-        delay, longest = self._settings.reconnect_delay
-        failures = 0
+    async def _redial(self, lost: S) -> S:
+        first, longest = self._settings.reconnect_delay
+        delay, failures, lost_at = first, 0, monotonic()
+        # After a graceful stop, another node can serve at once.
+        if at_once := lost.stopping and lost_at > self._dialled_at_once + _IMMEDIATE_DIAL_INTERVAL:
+            self._dialled_at_once = lost_at
         while True:
-            await asyncio.sleep(delay * random.uniform(0.5, 1))
-            delay = min(2 * delay, longest)
+            if failures or not at_once:
+                await asyncio.sleep(delay * random.uniform(0.5, 1))
+                delay = min(2 * delay, longest)
+            # A longer delay would fail the waiting calls, although the broker is back in time.
+            if monotonic() < lost_at + self._settings.reconnect_wait:
+                delay = min(delay, max(first, _LONGEST_EARLY_DELAY))
             try:
                 return await self._dial()
             except TandaError as error:
@@ -140,7 +152,7 @@ class Supervisor(Generic[S]):
                 failures += 1
                 if failures % _FAILURES_PER_REMINDER == 0:
                     self.log.warning("still reconnecting: %s", error)
-                self._last_failure = error
+                self.last_failure = error
 
     def _give_up(self, error: TandaError) -> None:
         self.error = self.error or error

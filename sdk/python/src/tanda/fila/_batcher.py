@@ -6,7 +6,7 @@ import struct
 from collections import defaultdict
 from collections.abc import Callable
 from dataclasses import dataclass
-from functools import partial
+from math import inf
 from time import monotonic
 from typing import Generic, TypeVar
 
@@ -17,6 +17,7 @@ from .._window import Window
 from . import _wire as wire
 from ._lease import Lease, lease_lost
 from ._message import payload_size
+from ._owner import NAME
 from ._router import Retry, Router
 from ._session import FilaSession, Reply, read_reply
 from ._wire import Op, Reader
@@ -29,6 +30,8 @@ _BATCH_ITEMS = 256
 _BATCH_BYTES = 63 << 10
 # The lowest `limits.max_message` that a broker can have.
 _SMALL_MESSAGE_BYTES = 1 << 10
+# The end of a lease, or a worker's shutdown, can shorten the wait of any item.
+_DEADLINE_CHECK_INTERVAL = 1
 
 Item = tuple[str, bytes, bool]
 """A queue, an encoded item, and whether the item may be repeated after an unknown outcome."""
@@ -47,6 +50,13 @@ class _Call(Generic[T]):
     retry: Retry | None = None
 
 
+@dataclass(slots=True)
+class _Batch(Generic[T]):
+    session: FilaSession
+    calls: list[_Call[T]]
+    queues: set[str]
+
+
 class Batcher(Generic[T]):
     """Sends the items of one loop iteration together, so that no item waits for a timer.
 
@@ -60,7 +70,7 @@ class Batcher(Generic[T]):
         self._build = build
         self._numbers = itertools.count()
         self._waiting: list[_Call[T]] = []
-        self._in_flight: dict[asyncio.Future[Reply], tuple[FilaSession, set[str]]] = {}
+        self._in_flight: dict[asyncio.Future[Reply], _Batch[T]] = {}
         self._resume_at: float | None = None
         self._scheduled = False
         self._task: asyncio.Task[None] | None = None
@@ -95,6 +105,19 @@ class Batcher(Generic[T]):
             return False
         self._add(item, future, lease, on_sent)
         return True
+
+    def withdraw(self, future: AnyFuture[T], reason: str) -> None:
+        """Fail an item that has no result yet. Unless it has left, it is never sent."""
+        unknown = any(it.future is future for sent in self._in_flight.values() for it in sent.calls)
+        supervisor = self._router.supervisor
+        if not supervisor.live:
+            reason += f"; still reconnecting: {supervisor.last_failure}"
+        error = ConnectionLostError(reason)._copy(outcome_unknown=unknown)
+        for index, call in enumerate(self._waiting):
+            if call.future is future:
+                self._fail(self._waiting.pop(index), error)
+                return
+        reject(future, error)
 
     def write_through(self) -> None:
         """Pass the queued items to the kernel, because the caller may block the loop."""
@@ -155,8 +178,9 @@ class Batcher(Generic[T]):
             await asyncio.wait(self._in_flight)
 
     async def _dispatch(self) -> None:
+        check_at = min(self._deadline(self._waiting[0]), monotonic() + _DEADLINE_CHECK_INTERVAL)
         try:
-            default = await self._router.any(self._waiting[0].deadline)
+            default = await self._router.any(check_at)
         except TandaError as error:
             self._fail_waiting(error)
             return
@@ -169,9 +193,9 @@ class Batcher(Generic[T]):
         targets = {queue: self._router.shortcut(queue) or default for queue in queues}
         # A message on a new route must not overtake the messages on the old one.
         if self._op == Op.ENQUEUE and any(
-            targets[queue] is not session
-            for session, sent in self._in_flight.values()
-            for queue in sent & queues
+            targets[queue] is not sent.session
+            for sent in self._in_flight.values()
+            for queue in sent.queues & queues
         ):
             return False
         groups: dict[FilaSession, list[_Call[T]]] = defaultdict(list)
@@ -179,8 +203,10 @@ class Batcher(Generic[T]):
         for call in calls:
             if call.future.done():  # The caller was cancelled.
                 self.window.release(len(call.data))
-            elif call.lease and not call.lease.held:
-                self._fail(call, lease_lost())
+            elif call.lease and not call.lease.allows_request(targets[call.queue].resumable):
+                # After a nack that has worked, the client may have received the message again.
+                if not (self._op == Op.NACK and call.lease.ended and self._settle_repeat(call)):
+                    self._fail(call, lease_lost())
             else:
                 groups[targets[call.queue]].append(call)
         for session, calls in groups.items():
@@ -189,27 +215,31 @@ class Batcher(Generic[T]):
 
     def _split(self, session: FilaSession, calls: list[_Call[T]]) -> None:
         start = size = 0
+        trailer = 0 if self._op == Op.ENQUEUE else NAME.size
         for end, call in enumerate(calls, 1):
-            size += len(call.data)
+            size += len(call.data) + trailer
             if (
                 end == len(calls)
                 or end - start == _BATCH_ITEMS
-                or size + len(calls[end].data) > _BATCH_BYTES
+                or size + len(calls[end].data) + trailer > _BATCH_BYTES
             ):
                 self._send(session, calls[start:end])
                 start, size = end, 0
 
     def _send(self, session: FilaSession, batch: list[_Call[T]]) -> None:
         body = wire.u32(len(batch)) + b"".join([call.data for call in batch])
+        if session.resumable:
+            body += b"".join([call.lease.name for call in batch if call.lease])
         for call in batch:
             if call.on_sent:
                 call.on_sent()
         reply = session.start(self._op, body)
-        reply.add_done_callback(partial(self._on_reply, batch))
-        self._in_flight[reply] = session, {call.queue for call in batch}
+        reply.add_done_callback(self._on_reply)
+        self._in_flight[reply] = _Batch(session, batch, {call.queue for call in batch})
 
-    def _on_reply(self, batch: list[_Call[T]], reply: asyncio.Future[Reply]) -> None:
-        session, _ = self._in_flight.pop(reply)
+    def _on_reply(self, reply: asyncio.Future[Reply]) -> None:
+        sent = self._in_flight.pop(reply)
+        session, batch = sent.session, sent.calls
         try:
             results = self._decode(read_reply(self._op, reply.result()), len(batch))
         except TandaError as error:
@@ -220,12 +250,25 @@ class Batcher(Generic[T]):
                 self._retry(call, self._with_size(error, call) if is_large else error)
             return
         for call, (code, value) in zip(batch, results, strict=True):
-            if code:
-                refusal = wire.server_error(code, f"{self._op.name} on {call.queue!r}")
-                self._fail(call, self._with_size(refusal, call))
-            else:
+            is_gone = code == wire.ErrorCode.MESSAGE_NOT_FOUND
+            if call.lease and (is_gone or (not code and self._op != Op.EXTEND_LEASE)):
+                call.lease.ended = call.lease.is_answered = True
+            if not code:
                 self.window.release(len(call.data))
                 resolve(call.future, value)
+            elif not (is_gone and self._op != Op.EXTEND_LEASE and self._settle_repeat(call)):
+                refusal = wire.server_error(code, f"{self._op.name} on {call.queue!r}")
+                self._fail(call, self._with_size(refusal, call))
+
+    def _settle_repeat(self, call: _Call[T]) -> bool:
+        """Complete a worker's settlement if an earlier attempt of it may have ended the lease."""
+        if not (
+            call.lease and call.lease.is_of_worker and call.retry and call.retry.outcome_unknown
+        ):
+            return False
+        self.window.release(len(call.data))
+        resolve(call.future, self._build())
+        return True
 
     def _with_size(self, error: TandaError, call: _Call[T]) -> TandaError:
         """Add the size of a message to an error that it may have caused."""
@@ -258,7 +301,7 @@ class Batcher(Generic[T]):
     def _retry(self, call: _Call[T], error: TandaError) -> None:
         call.retry = call.retry or Retry(self._router.settings.reconnect_wait)
         call.deadline = call.retry.deadline
-        delay = call.retry.delay(error, idempotent=call.idempotent)
+        delay = call.retry.delay(error, idempotent=call.idempotent, until=self._persistence(call))
         if delay is None or self._router.supervisor.error:
             self._fail(call, error)
         else:
@@ -266,12 +309,23 @@ class Batcher(Generic[T]):
             self._resume_at = max(self._resume_at or 0, monotonic() + delay)
             self._wake()
 
+    def _deadline(self, call: _Call[T]) -> float:
+        return max(call.deadline, self._persistence(call))
+
+    def _persistence(self, call: _Call[T]) -> float:
+        """Return the time until which a worker's request outlasts `reconnect_wait`."""
+        if not (call.lease and call.lease.is_persistent) or call.future.done():
+            return 0
+        # A restarted broker or a new leader gives each lease a whole visibility timeout again.
+        is_endless = self._op != Op.EXTEND_LEASE and self._router.resumable
+        return inf if is_endless else call.lease.deadline
+
     def _fail_waiting(self, error: TandaError) -> None:
         """Fail the items whose time is up, or all of them if waiting cannot help."""
         now = monotonic()
         calls, self._waiting = self._waiting, []
         for call in calls:
-            if isinstance(error, ConnectionLostError) and call.deadline > now:
+            if isinstance(error, ConnectionLostError) and self._deadline(call) > now:
                 self._waiting.append(call)
             else:
                 self._fail(call, error)

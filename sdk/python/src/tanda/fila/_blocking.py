@@ -120,6 +120,10 @@ class Producer:
         backend = self._backends.current()
         return backend.pipeline.after(lambda: backend.client.producer.send_batch(batch))
 
+    def _send_within(self, message: Message, seconds: float, reason: str) -> Receipt:
+        backend = self._backends.current()
+        return backend.portal.run(backend.client.producer._send_within(message, seconds, reason))
+
 
 class Delivery(Envelope, Facade[AsyncDelivery]):
     """A leased message. Its methods raise `LeaseLostError` once the lease has ended."""

@@ -17,6 +17,7 @@ from . import _wire as wire
 from ._batcher import Batcher
 from ._failure import MAX_ERROR_LENGTH, PermanentError, describe, is_permanent
 from ._lease import Lease, LeaseTable, lease_lost
+from ._owner import Owner
 from ._retries import Retries
 from ._router import Router
 from ._wire import Op, Reader
@@ -37,6 +38,7 @@ class Leases:
     """A client's leases, and the batchers that settle and extend them."""
 
     def __init__(self, router: Router) -> None:
+        self.router = router
         self.table = LeaseTable()
         self.acks = Batcher(router, Op.ACK, "", lambda: None)
         self.nacks = Batcher(router, Op.NACK, "", lambda: None)
@@ -104,13 +106,18 @@ class AsyncDelivery(Envelope):
     """A leased message. Its methods raise `LeaseLostError` once the lease has ended.
 
     Leases outlive connections, so the client repeats a call whose connection was lost. If the first
-    attempt had succeeded, the `LeaseLostError` of the second has `outcome_unknown`.
+    attempt had succeeded, the `LeaseLostError` of the second has `outcome_unknown`. In a worker,
+    the second counts as a success.
     """
 
     _retries = Retries()
 
     def __init__(
-        self, reader: Reader, leases: Leases, release: Callable[["AsyncDelivery"], None]
+        self,
+        reader: Reader,
+        leases: Leases,
+        owner: Owner,
+        release: Callable[["AsyncDelivery"], None],
     ) -> None:
         super().__init__(reader)
         self._leases = leases
@@ -118,7 +125,8 @@ class AsyncDelivery(Envelope):
         self._settled = False
         self._extending = 0
         self._key = wire.string(self.queue) + self._id
-        self._lease = Lease(self._leased_ms, self._expires_ms)
+        name = owner.name(self.attempt, self.redrives)
+        self._lease = Lease(self, name, self._leased_ms, self._expires_ms)
         leases.table.add(self._key, self._lease)
 
     async def ack(self) -> None:
@@ -226,7 +234,7 @@ class AsyncDelivery(Envelope):
 
     async def _call(self, batcher: Batcher[T], fields: bytes) -> T:
         lease = self._lease
-        if lease.nacked or not lease.held:
+        if lease.nacked or not lease.allows_request(self._leases.router.resumable):
             self._release(self)
             raise lease_lost()
         lease.nacked = is_nack = batcher is self._leases.nacks

@@ -2,7 +2,7 @@
 
 import asyncio
 from collections.abc import Awaitable, Callable
-from contextlib import nullcontext
+from contextlib import nullcontext, suppress
 from dataclasses import dataclass, field
 from math import inf
 from time import monotonic
@@ -63,6 +63,7 @@ class Job:
         self.source = source
         self._name = plan.name
         delivery._retries = plan.retries
+        delivery._lease.is_of_worker = delivery._lease.is_persistent = True
         self._context = context
         self._owner = owner
         self._loop = asyncio.get_running_loop()
@@ -85,6 +86,12 @@ class Job:
     @property
     def has_started(self) -> bool:
         return self._started_at is not None
+
+    @property
+    def _awaits_confirmation(self) -> bool:
+        """Whether the lease has passed before the start, so that `_confirm_lease` decides."""
+        lease = self.delivery._lease
+        return not self.has_started and not lease.ended and not lease.held
 
     def supervise(self) -> asyncio.Future[None]:
         """Start the renewals and the time limit, if the job still needs them.
@@ -119,7 +126,8 @@ class Job:
         async with context.slots:
             if pacer:
                 await pacer.turn()
-            if context.stopping.is_set() or not delivery._lease.held:
+            is_held = delivery._lease.is_held_by_both_clocks or await self._confirm_lease()
+            if context.stopping.is_set() or not is_held:
                 return False
             self._started_at = self._loop.time()
             self._start_time_limit()
@@ -128,6 +136,14 @@ class Job:
                 await (pacer.run(running) if pacer else running)
             self._try_ack()
             return True
+
+    async def _confirm_lease(self) -> bool:
+        """Ask the broker, because a clock may be wrong, and a restart prolongs a lease."""
+        lease = self.delivery._lease
+        with suppress(TandaError):
+            await self.delivery.extend(lease.duration)
+            return lease.held
+        return False
 
     def _try_ack(self) -> None:
         """Queue the ack before another handler runs. Otherwise, `_run` settles the message."""
@@ -190,7 +206,8 @@ class Job:
             clear_frames(self._error)
 
     def _renewal_delay(self) -> float:
-        delay = self.delivery._lease.renewal_due - monotonic()
+        lease = self.delivery._lease
+        delay = lease.duration / 3 if self._awaits_confirmation else lease.renewal_due - monotonic()
         return min(max(delay, _SHORTEST_RENEWAL_INTERVAL), self._context.renew_interval)
 
     async def _renew(self) -> None:
@@ -207,18 +224,18 @@ class Job:
         delivery, lease = self.delivery, self.delivery._lease
         # A renewal must not undo a longer extension by the handler.
         remaining = lease.deadline - monotonic()
-        if delivery._extending and remaining > 0:
+        if (delivery._extending and remaining > 0) or self._awaits_confirmation:
             return
         try:
             # A reconnect can take longer than the rest of the lease.
             async with asyncio.timeout(remaining):
                 await self._extend(max(lease.duration, remaining))
         except TimeoutError:
-            if monotonic() > lease.deadline and not delivery._settled:
+            if monotonic() > lease.deadline and self.has_started and not delivery._settled:
                 raise TandaError("the lease expired before it was renewed") from None
         except TandaError as error:
             lost = not error.retryable or monotonic() > lease.deadline
-            if lost and not delivery._settled:
+            if lost and not delivery._settled and not self._awaits_confirmation:
                 raise
 
     async def _extend(self, seconds: float) -> None:

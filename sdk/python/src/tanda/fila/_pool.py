@@ -11,9 +11,11 @@ from .._options import Settings
 from ._session import FilaSession
 from ._wire import ErrorCode, Op
 
+_MAX_STOPPING = 64
+
 
 class Pool:
-    """Holds at most one connection to each IP address of each address."""
+    """Holds at most one connection to each IP address of each address, apart from stopping ones."""
 
     def __init__(self, api_key: str | None, keepalive: float, settings: Settings) -> None:
         if api_key is not None and settings.token:
@@ -27,7 +29,7 @@ class Pool:
 
     def live(self, address: str) -> FilaSession | None:
         session = self._latest.get(address)
-        return session if session and not session.link.error else None
+        return session if session and not session.error else None
 
     async def connect(self, host: Target) -> FilaSession:
         return await self._login.open(lambda token: self._dial([host], None, token, probe=False))
@@ -41,7 +43,7 @@ class Pool:
             session.link.write_through()
 
     async def close(self, error: TandaError) -> None:
-        live = self._by_target().values()
+        live = [it for it in self._sessions if not it.link.error]
         for session in live:
             session.send(Op.DISCONNECT, session.next_id())
         await asyncio.gather(*(session.link.close(error) for session in live))
@@ -88,7 +90,10 @@ class Pool:
         # A concurrent round may have connected to the same target.
         sessions = self._by_target()
         session = sessions.setdefault(winner.link.target, winner)
-        self._sessions = list(sessions.values())
+        stopping = [it for it in self._sessions if it.stopping and not it.link.error]
+        self._sessions = [*stopping[-_MAX_STOPPING:], *sessions.values()]
+        for it in stopping[:-_MAX_STOPPING]:
+            it.discard()
         self._latest[session.link.address] = session
         self._discard(winner)
         return session
@@ -98,4 +103,4 @@ class Pool:
             session.discard()
 
     def _by_target(self) -> dict[Target, FilaSession]:
-        return {it.link.target: it for it in self._sessions if not it.link.error}
+        return {it.link.target: it for it in self._sessions if not it.error}

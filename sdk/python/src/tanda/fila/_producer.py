@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Iterable
+from contextlib import suppress
 from typing import TYPE_CHECKING
 from uuid import UUID
 
@@ -71,6 +72,21 @@ class AsyncProducer:
     async def send_batch(self, messages: Iterable[Message]) -> list[Receipt | TandaError]:
         """Send the messages in order, and return the receipt or the error of each."""
         return await submit_all(messages, self.submit)
+
+    async def _send_within(self, message: Message, seconds: float, reason: str) -> Receipt:
+        """Like `send`, but without a span, and fail with `reason` after `seconds`."""
+        future: asyncio.Future[Receipt] = asyncio.Future()
+        try:
+            with suppress(TimeoutError):
+                async with asyncio.timeout(seconds):
+                    if seconds > 0:
+                        await self._batcher.submit(self._encode(message), future)
+                        await asyncio.wait([future])
+            if not future.done():
+                self._batcher.withdraw(future, reason)
+            return future.result()
+        finally:
+            future.cancel()
 
     def _encode(self, message: Message) -> Item:
         return (

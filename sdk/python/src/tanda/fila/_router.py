@@ -47,8 +47,11 @@ class Retry:
         self._wait = wait
         self._delay = 0.0
 
-    def delay(self, error: TandaError, *, idempotent: bool) -> float | None:
-        """Return the delay before the next attempt, or None if the request fails."""
+    def delay(self, error: TandaError, *, idempotent: bool, until: float = 0) -> float | None:
+        """Return the delay before the next attempt, or None if the request fails.
+
+        The attempts continue at least `until` that monotonic time.
+        """
         self.outcome_unknown |= error.outcome_unknown
         if not self._delay:  # The time that the first attempt took does not count.
             self.deadline = monotonic() + self._wait
@@ -58,7 +61,7 @@ class Retry:
                 delay = max(delay, int(error.metadata.get("retry_after_ms", 0)) / 1000)
         elif not is_transient(error) or (error.outcome_unknown and not idempotent):
             return None
-        return delay if monotonic() + delay < self.deadline else None
+        return delay if monotonic() + delay < max(self.deadline, until) else None
 
     def final(self, error: TandaError) -> TandaError:
         return error._copy(outcome_unknown=self.outcome_unknown)
@@ -69,6 +72,11 @@ def is_transient(error: TandaError) -> bool:
     if isinstance(error, ServerError):
         return error.code in FAILOVER
     return isinstance(error, ConnectionLostError)
+
+
+def is_resubscription(error: TandaError) -> bool:
+    """Return whether the error has ended a subscription on a connection that still serves."""
+    return isinstance(error, ServerError) and error.metadata.get("resubscribe") == "now"
 
 
 class Router:
@@ -93,6 +101,12 @@ class Router:
         self._failover: asyncio.Task[None] | None = None
         self._dials: dict[str, asyncio.Task[FilaSession | TandaError]] = {}
         self._dialled_at: dict[str, float] = {}
+
+    @property
+    def resumable(self) -> bool:
+        """Whether the current connection, or during an outage the last one, names deliveries."""
+        session = self._pool.live(self._default) or self.supervisor.session
+        return session is not None and session.resumable
 
     async def call(self, op: Op, body: bytes, *, idempotent: bool) -> Reader:
         retry = Retry(self.settings.reconnect_wait)
@@ -166,7 +180,7 @@ class Router:
 
     def on_failure(self, session: FilaSession, error: TandaError, queue: str | None) -> None:
         """Direct later requests away from a node that cannot serve them."""
-        if not is_transient(error):
+        if not is_transient(error) or is_resubscription(error):
             return
         failed = session.link.address
         self._leaders = {queue: it for queue, it in self._leaders.items() if it != failed}
@@ -211,6 +225,8 @@ class Router:
         hosts = list(self._hosts.values())
         session = await self._pool.connect_any(hosts, previous.link.target if previous else None)
         self._default = session.link.address
+        if upgrade := self.settings.upgrade:
+            upgrade.on_connected(self._default)
         return session
 
     async def _connect(self, address: str) -> FilaSession:

@@ -3,7 +3,7 @@
 import asyncio
 from typing import Protocol
 
-from .._errors import ConnectionLostError, ProtocolError, ServerError, TandaError
+from .._errors import ProtocolError, ServerError, TandaError, connection_closed
 from .._future import reject, resolve
 from .._link import Link
 from .._options import Settings
@@ -14,6 +14,8 @@ from ._wire import ErrorCode, Op, Reader
 
 _VERSION = 1
 _CREDIT_FLOW_CONTROL = 1
+_RESUME = 1 << 31
+_DRAIN_TIMEOUT = 5
 _DEFAULT_MAX_FRAME = 16 << 20
 _MAX_REQUEST_ID = 2**31 - 1
 _MAX_PARTIAL_BODIES = 1024
@@ -43,6 +45,9 @@ class FilaSession(Session[Reply]):
     def __init__(self, link: Link, settings: Settings) -> None:
         super().__init__(link, settings)
         self.max_frame = HANDSHAKE_FRAME_SIZE
+        self.resumable = False
+        """Whether both sides have the capability `TANDA_RESUME`."""
+        self._drain_timer: asyncio.TimerHandle | None = None
         self.sinks: dict[int, Sink] = {}
         self._node_id = 0
         self._last_id = 0
@@ -60,14 +65,15 @@ class FilaSession(Session[Reply]):
             await self._upgraded.wait()
             api_key = None  # The connection keeps the login of the request.
         key = wire.optional(wire.string, api_key)
-        body = wire.u16(_VERSION) + key + wire.u32(_CREDIT_FLOW_CONTROL)
+        body = wire.u16(_VERSION) + key + wire.u32(_CREDIT_FLOW_CONTROL | _RESUME)
         reply = await self.request(Op.HANDSHAKE, body, 0)
-        version, self._node_id, max_frame, _capabilities = (
+        version, self._node_id, max_frame, capabilities = (
             reply.u16(),
             reply.u64(),
             reply.u32(),
             reply.u32(),
         )
+        self.resumable = bool(capabilities & _RESUME)
         self.max_frame = max_frame or _DEFAULT_MAX_FRAME
         if version != _VERSION:
             raise wire.server_error(
@@ -106,6 +112,8 @@ class FilaSession(Session[Reply]):
         return reply
 
     def send(self, op: Op, request_id: int, body: bytes = b"") -> None:
+        if self.stopping:
+            return
         for frame in wire.frames(op, request_id, body, self.max_frame):
             self.link.write(frame)
 
@@ -123,6 +131,22 @@ class FilaSession(Session[Reply]):
     def on_lost(self, error: TandaError) -> None:
         super().on_lost(error)
         self._upgraded.set()
+        if self._drain_timer:
+            self._drain_timer.cancel()
+        self._interrupt_sinks(error)
+
+    def _leaves_outcomes_unknown(self) -> bool:
+        return not (self.stopping and self.resumable)
+
+    def _on_disconnect(self) -> None:
+        """Keep reading until the socket closes, because a broker may send replies afterwards."""
+        if self.stopping is None:
+            error = self.stopping = connection_closed(f"{self.link.address} closed the connection")
+            self._drain_timer = self._loop.call_later(_DRAIN_TIMEOUT, self.link.abort, error)
+            self.lost.set()
+            self._interrupt_sinks(error)
+
+    def _interrupt_sinks(self, error: TandaError) -> None:
         while self.sinks:
             self.sinks.popitem()[1]._on_interrupted(error)
 
@@ -135,7 +159,7 @@ class FilaSession(Session[Reply]):
             if self.link.writable.is_set():  # A peer that does not read must not fill the buffer.
                 self.send(Op.PONG, request_id)
         elif op == Op.DISCONNECT:
-            raise ConnectionLostError(f"{self.link.address} closed the connection")
+            self._on_disconnect()
         elif op == Op.DELIVERY and request_id in self.sinks:
             self.sinks[request_id]._on_deliveries(Reader(body))
         elif op == Op.ERROR:

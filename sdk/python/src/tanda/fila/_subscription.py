@@ -3,6 +3,7 @@
 import asyncio
 from collections.abc import Callable, Sequence
 from contextlib import suppress
+from math import inf
 from time import monotonic
 
 from .._arguments import require_count
@@ -11,13 +12,15 @@ from .._inbox import Inbox
 from .._supervisor import cancel_all
 from . import _wire as wire
 from ._delivery import AsyncDelivery, Leases
+from ._owner import Owner
 from ._records import Throttle, encode_throttle
-from ._router import Retry, Router
+from ._router import Retry, Router, is_resubscription
 from ._session import FilaSession
 from ._wire import Op, Reader
 
 _EXPIRY_CHECK_INTERVAL = 1
 _CANCEL_TIMEOUT = 1
+_IMMEDIATE_RESUBSCRIPTION_INTERVAL = 0.025
 
 
 class AsyncSubscription(Inbox[AsyncDelivery]):
@@ -36,17 +39,18 @@ class AsyncSubscription(Inbox[AsyncDelivery]):
         self.queue = queue
         self._router = router
         self._leases = leases
+        self._owner = Owner(leases.table)
+        self._resubscribed_at = -inf
         self._prefetch = prefetch
         self._throttles = wire.array(wire.u16, encode_throttle, throttles)
         self._session: FilaSession | None = None
         self._id = 0
         self._credit = 0
-        """What the broker may still send. `_credit + _untaken + len(_taken) <= _prefetch`."""
+        """What the broker may still send. Only a `Consume` gives more than `_room` allows."""
         self._untaken = 0
         self._taken: set[AsyncDelivery] = set()
         self._handling: set[AsyncDelivery] = set()
         """The deliveries of a worker's unfinished handlers."""
-        self._handled = asyncio.Event()
         self._late: list[AsyncDelivery] = []
         self._grant_scheduled = False
         self._changed = asyncio.Event()
@@ -113,20 +117,20 @@ class AsyncSubscription(Inbox[AsyncDelivery]):
         if isinstance(error, ServerError) and not error.retryable:
             raise error
         self._router.on_failure(session, error, self.queue)
-        # A nack that is being repeated would apply to a delivery of the new subscription.
-        while any(it._lease.nacked for it in self._taken):
-            self._changed.clear()
-            await self._changed.wait()
-        self._taken.clear()
         self._credit = 0
         while self._untaken >= self._prefetch:  # A credit of 0 would mean no limit.
             self._changed.clear()
             await self._changed.wait()
-            self._taken.clear()
+        healthy = session if is_resubscription(error) else None
+        is_due = (
+            healthy and monotonic() > self._resubscribed_at + _IMMEDIATE_RESUBSCRIPTION_INTERVAL
+        )
         while True:
-            await asyncio.sleep(self._router.settings.reconnect_delay[0] / 4)
+            if not is_due:
+                await asyncio.sleep(self._router.settings.reconnect_delay[0] / 4)
+            self._resubscribed_at, is_due = monotonic(), False
             try:
-                return await self._subscribe()
+                return await self._subscribe(healthy)
             except TandaError as error:
                 if not error.retryable:
                     raise
@@ -134,12 +138,12 @@ class AsyncSubscription(Inbox[AsyncDelivery]):
                     "still resubscribing to %s: %s", self.queue, error
                 )
 
-    async def _subscribe(self) -> None:
+    async def _subscribe(self, first: FilaSession | None = None) -> None:
         retry = Retry(self._router.settings.reconnect_wait)
         while True:
-            session = None
+            session, first = first, None
             try:
-                session = await self._router.leader(self.queue, retry.deadline)
+                session = session or await self._router.leader(self.queue, retry.deadline)
                 return await self._consume(session)
             except TandaError as error:
                 await self._router.back_off(
@@ -147,8 +151,17 @@ class AsyncSubscription(Inbox[AsyncDelivery]):
                 )
 
     async def _consume(self, session: FilaSession) -> None:
-        self._credit = max(self._prefetch - self._untaken - len(self._handling), 1)
+        # A repeated nack without a name would apply to a delivery of the new subscription.
+        while not session.resumable and any(it._lease.nacked for it in self._taken):
+            self._changed.clear()
+            await self._changed.wait()
+        if error := session.error:
+            raise error._copy()
+        self._credit = max(self._credit + self._room(), 1)  # A credit of 0 would mean no limit.
         body = wire.string(self.queue) + wire.u32(self._credit) + self._throttles
+        self._owner.next_epoch()
+        if session.resumable:
+            body += self._owner.encode(session.max_frame - wire.HEADER.size - len(body))
         self._id, self._interruption = session.next_id(), None
         session.sinks[self._id] = self
         try:
@@ -182,28 +195,25 @@ class AsyncSubscription(Inbox[AsyncDelivery]):
         occupied = len(self._taken) + len(self._handling - self._taken)
         return self._prefetch - self._credit - self._untaken - occupied
 
-    def _withhold_credit(self, delivery: AsyncDelivery) -> None:
-        """Count a delivery until `_on_handled`, even if its lease ends earlier."""
+    def _withhold_credit(self, delivery: AsyncDelivery) -> bool:
+        """Count a delivery until `_on_handled`, even if its lease ends earlier.
+
+        Return whether it is within the prefetch, which the credit of a `Consume` can exceed.
+        """
         self._handling.add(delivery)
+        return len(self._handling) <= self._prefetch
 
     def _on_handled(self, delivery: AsyncDelivery) -> None:
         self._handling.discard(delivery)
-        self._handled.set()
         if delivery not in self._taken:
             self._on_room()
-
-    async def _wait_for_handlers(self) -> None:
-        """Limit the excess from reconnects, each of which needs some credit."""
-        while len(self._handling) >= 2 * self._prefetch:
-            self._handled.clear()
-            await self._handled.wait()
 
     def _on_deliveries(self, body: Reader) -> None:
         count = body.u32()
         if count > self._credit:
             raise ProtocolError(f"the broker sent {count} messages for a credit of {self._credit}")
         for _ in range(count):
-            delivery = AsyncDelivery(body, self._leases, self._release)
+            delivery = AsyncDelivery(body, self._leases, self._owner, self._release)
             self._credit -= 1
             self._untaken += 1
             if self._ended:

@@ -3,7 +3,7 @@
 import json
 import re
 
-from .._errors import ConnectionLostError, ProtocolError, TandaError
+from .._errors import ConnectionLostError, ProtocolError, TandaError, connection_closed
 from .._options import Upgrade
 from ._wire import ErrorCode, server_error
 
@@ -11,6 +11,7 @@ _MAX_RESPONSE_SIZE = 65536
 _STATUS = re.compile(rb"HTTP/1\.[01] (\d{3})")
 _CONTENT_LENGTH = re.compile(rb"\r\ncontent-length: *(\d{1,9})", re.IGNORECASE)
 _NEED_ADDRESS = "upgrades_disabled", "protocol_disabled", "tls_required"
+_USE_ADDRESSES = "pass the address of the Fila listener as `addresses`"
 
 
 class UpgradeExchange:
@@ -58,11 +59,13 @@ class UpgradeExchange:
         except (ValueError, LookupError, TypeError, RecursionError):
             code, reason, advice = None, f"HTTP {status}", "check the URL and any proxy"
         if code in _NEED_ADDRESS:
-            advice = "pass the address of the Fila listener as `addresses`"
+            advice = _USE_ADDRESSES
+        elif status == 426 or (status in (400, 403) and not code):
+            advice = f"a proxy may pass only WebSocket upgrades, so {_USE_ADDRESSES}"
         text = f"{self._address} refused the upgrade to Fila: {reason}; {advice}"
         if status == 401:
             return server_error(ErrorCode.UNAUTHORIZED, text)
         # A proxy can answer with any status while the broker restarts.
         if status == 403 or (code and status < 500 and status != 429):
             return server_error(ErrorCode.FORBIDDEN, text)
-        return ConnectionLostError(text)
+        return (connection_closed if status in (502, 503, 504) else ConnectionLostError)(text)

@@ -110,9 +110,10 @@ class AsyncWorker:
     async def _receive(self) -> None:
         try:
             async for delivery in self._subscription:
-                self._subscription._withhold_credit(delivery)
-                self._assign(delivery)
-                await self._subscription._wait_for_handlers()
+                if self._subscription._withhold_credit(delivery):
+                    self._assign(delivery)
+                else:  # No handler is free, so the job is requeued for another worker.
+                    self._start(delivery, self._subscription, DEFAULT_PLAN).cancel("shutdown")
         except TandaError as error:
             self._fail(error)
         # A callback may have posted a stop with another grace period.
@@ -139,11 +140,12 @@ class AsyncWorker:
     def _accepts(self, source: AsyncSubscription) -> bool:
         return source._router is self._subscription._router and not self._stopping.is_set()
 
-    def _start(self, delivery: AsyncDelivery, source: AsyncSubscription, plan: Plan) -> None:
+    def _start(self, delivery: AsyncDelivery, source: AsyncSubscription, plan: Plan) -> Job:
         self._jobs[delivery] = job = Job(self._context, delivery, source, plan, self)
         self._handlers.add(job.handler)
         if job.due < self._due:
             self._set_due(job.due)
+        return job
 
     def _on_handled(self, job: Job) -> None:
         self._handlers.discard(job.handler)
@@ -189,4 +191,5 @@ class AsyncWorker:
 
     def _cancel_handlers(self) -> None:
         for job in self._jobs.values():
+            job.delivery._lease.is_persistent = False  # A handler may wait for its own settlement.
             job.cancel("shutdown")
