@@ -5,7 +5,7 @@ import enum
 import os
 import subprocess
 import sys
-import time
+import threading
 from collections.abc import AsyncIterator, Iterator
 from contextlib import asynccontextmanager, contextmanager
 from contextvars import ContextVar
@@ -24,7 +24,7 @@ from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanE
 
 import tanda
 from tanda.jobs import Definition, Middleware, Send
-from tanda.jobs._failure import SharedFailure
+from tanda.jobs._shared import SharedCalls
 from tanda.jobs.testing import AsyncFakeJobs, FakeJobs
 from tanda.jobs.tracing import Tracing
 
@@ -220,14 +220,12 @@ def test_a_handler_without_async_fails_for_good(result: Any) -> None:
 
 
 def test_only_callers_that_were_waiting_share_a_failure() -> None:
-    failure, began = SharedFailure(), time.monotonic() - 1
-    lost = tanda.ConnectionLostError("no answer")
-    with pytest.raises(tanda.ConnectionLostError), failure.attempt(began):
-        raise lost
-    with pytest.raises(tanda.ConnectionLostError), failure.attempt(began):
-        pytest.fail("the waiter has repeated the attempt")
-    with failure.attempt(time.monotonic()):
-        pass
+    calls, may_fail = SharedCalls[object](), threading.Event()
+    first = calls.start(lambda: may_fail.wait() / 0)
+    assert calls.start(lambda: "repeated") is first
+    may_fail.set()
+    assert isinstance(first.exception(), ZeroDivisionError)
+    assert calls.start(lambda: "later").result() == "later"
 
 
 @pytest.mark.parametrize("with_baggage", [False, True])

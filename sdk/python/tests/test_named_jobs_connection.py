@@ -11,7 +11,7 @@ from datetime import timedelta
 from typing import Any
 
 import pytest
-from peer import TIMEOUT, Connection, fila_frame, peer, until
+from peer import TIMEOUT, Connection, fila_frame, lease_times, peer, until
 from queue_peer import queue_peer
 from test_clients import enqueue_result, error_body
 
@@ -65,7 +65,7 @@ def serve_fila(link: Connection, seen: list[Any]) -> None:
             link.send(fila_frame(op + 1, request_id, body[:4] + b"\0"))
         elif op == Op.CONSUME:
             job = wire.string("jobs") + wire.string_map({"tanda-job": "a"}) + wire.blob("{}")
-            job += b"\0\0" + struct.pack(">IIIQQQ", 1, 1, 0, 1, 1, 60_001)
+            job += b"\0\0" + struct.pack(">III", 1, 1, 0) + lease_times()
             link.send(fila_frame(op + 1, request_id, b"\0\0"))
             link.send(fila_frame(Op.DELIVERY, request_id, wire.u32(1) + bytes(16) + job))
 
@@ -103,10 +103,10 @@ def test_a_refused_upgrade_leaves_the_object_usable() -> None:
         read_head(link)
         link.send(b"220 mail.example.com ready\r\n")
 
-    scripts = answer(502, "Bad Gateway"), refuse(403, "tls_required"), greet, upgrade([])
+    scripts = answer(404, "Not Found"), refuse(403, "tls_required"), greet, upgrade([])
     with peer(*scripts) as address, tanda.Jobs(f"http://{address}") as jobs:
         job = define(jobs)
-        for text, retryable in ("HTTP 502", True), ("addresses", False), ("check the URL", False):
+        for text, retryable in ("HTTP 404", True), ("addresses", False), ("check the URL", False):
             with pytest.raises(tanda.TandaError, match=text) as raised:
                 job.send()
             assert raised.value.retryable == retryable
@@ -212,7 +212,7 @@ def test_replacing_the_schedule_of_another_job_warns(
 
 
 def test_the_error_of_an_ignored_unique_key_names_all_settings() -> None:
-    with peer(answer(200, SETTINGS), answer(200, SETTINGS)) as address:
+    with peer(answer(200, SETTINGS)) as address:
         job = tanda.Jobs(f"http://{address}").define("a", unique=lambda: 1)(lambda job: None)
         with pytest.raises(tanda.InvalidArgumentError) as raised:
             job.send()

@@ -107,10 +107,13 @@ async def open(
     jobs: str,
     middleware: bool = False,
     middleware_tenant: str | None = None,
+    wait_ms: int | None = None,
     **options: Any,
 ) -> None:
     if tls := options.get("tls"):
         options["tls"] = ssl.create_default_context(cafile=tls["ca"])
+    if wait_ms is not None:
+        options["reconnect_wait"] = wait_ms / 1000
     options["middleware"] = [_Letter("a"), _Letter("b")] if middleware else []
     if middleware_tenant is not None:
         options["middleware"].append(_Tenant(middleware_tenant))

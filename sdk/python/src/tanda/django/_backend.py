@@ -18,7 +18,7 @@ from ._parameters import Parameters
 from ._runner import CloseOldConnections, run_task
 from ._tasks import BaseTaskBackend, Task, TaskResult, TaskResultStatus, signals
 
-_CLIENT_OPTIONS = "url", "api_key", "token", "vhost", "addresses", "tls"
+_CLIENT_OPTIONS = "url", "api_key", "token", "vhost", "addresses", "tls", "reconnect_wait"
 _RETRY_OPTIONS = "attempts", "backoff"
 _OPTIONS = *_CLIENT_OPTIONS, *_RETRY_OPTIONS, "middleware", "tenant"
 # Django's priorities are -100 to 100, and Tanda's are 0 to 255.

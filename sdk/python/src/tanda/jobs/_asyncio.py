@@ -37,6 +37,7 @@ class AsyncJobs(Registry):
         tls: ssl.SSLContext | None = None,
         middleware: Iterable[Middleware] = (),
         check_arguments: bool = True,
+        reconnect_wait: Duration | None = None,
     ) -> None:
         fila, http = client_arguments(
             url, api_key=api_key, token=token, vhost=vhost, addresses=addresses, tls=tls
@@ -44,7 +45,7 @@ class AsyncJobs(Registry):
         self.management = AsyncManagement(**http)
         """A client with the same login, for job controls, batches and schedules."""
         super().__init__(self.management._inner, middleware, check_arguments)
-        self._sender = AsyncSender(fila, self.management, self._queues)
+        self._sender = AsyncSender(fila, self.management, self._queues, reconnect_wait)
         self._workers: weakref.WeakSet[AsyncWorker] = weakref.WeakSet()
 
     def define(

@@ -10,6 +10,7 @@ from ..management import FinalJob
 from ._format import BATCH_HEADER
 from ._outgoing import tenant_of, with_tenant
 from ._queues import Queues
+from ._wait import Wait
 
 
 class Batch:
@@ -31,17 +32,17 @@ class Batch:
             advice = f"it must be the batch's, {self.tenant!r}"
             raise invalid("the final job's tenant", tenant_of(then), advice)
 
-    def prepare(self, queues: Queues) -> dict[str, Any]:
+    def prepare(self, queues: Queues, wait: Wait) -> dict[str, Any]:
         """Create the missing queues, and return the arguments of `send_job_batch`. It blocks."""
         start, label = monotonic(), {BATCH_HEADER: self.name}
         for queue in {self.queue, (self.then or self).queue}:
-            queues.ensure(queue, start)
-        queues.adapt(Message(self.queue, b"", headers=label))  # An empty batch needs it too.
-        then = self.then and queues.adapt(self.then)
+            queues.ensure(queue, start, wait)
+        queues.adapt(Message(self.queue, b"", headers=label), wait)  # An empty batch needs it too.
+        then = self.then and queues.adapt(self.then, wait)
         return {
             "queue": self.queue,
             "name": self.name,
-            "messages": [queues.adapt(it) for it in self.messages],
+            "messages": [queues.adapt(it, wait) for it in self.messages],
             "fairness_key": self.tenant or None,
             "then": then and FinalJob(then.queue, then.payload, headers=then.headers),
         }

@@ -35,6 +35,9 @@ class Jobs(Registry):
         tls: The CAs and the client certificate.
         middleware: Wraps each send and each run. The first is the outermost.
         check_arguments: Whether a send fails if the handler would not get its arguments.
+        reconnect_wait: Limits the whole wait of a send: for the connection, the queue's settings,
+            its creation and the confirmation. By default, each of these steps waits up to 10 s
+            for a broker, and a broker that answers pings has 60 s to confirm.
     """
 
     def __init__(
@@ -48,6 +51,7 @@ class Jobs(Registry):
         tls: ssl.SSLContext | None = None,
         middleware: Iterable[Middleware] = (),
         check_arguments: bool = True,
+        reconnect_wait: Duration | None = None,
     ) -> None:
         fila, http = client_arguments(
             url, api_key=api_key, token=token, vhost=vhost, addresses=addresses, tls=tls
@@ -55,7 +59,7 @@ class Jobs(Registry):
         self.management = Management(**http)
         """A client with the same login, for job controls, batches and schedules."""
         super().__init__(self.management, middleware, check_arguments)
-        self._sender = Sender(fila, self.management, self._queues)
+        self._sender = Sender(fila, self.management, self._queues, reconnect_wait)
         self._workers: weakref.WeakSet[Worker] = weakref.WeakSet()
 
     def define(

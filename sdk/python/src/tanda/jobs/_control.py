@@ -18,7 +18,7 @@ from ..management import Management
 from ..management._schedules import decode_schedule
 from ._format import NAME_HEADER, Handle
 from ._outgoing import tenant_of
-from ._queues import MAX_AGE, Queues, QueueSettings, is_missing_queue, require_settings
+from ._queues import Queues, QueueSettings, is_missing_queue, require_settings
 from ._replacement import check_replacement
 from ._spec import Spec
 
@@ -196,7 +196,8 @@ class Control:
         return {"by": "idempotency_key", "fairness_key": handle.tenant if needs_tenant else None}
 
     def _settings(self, queue: str) -> QueueSettings:
-        return require_settings(self._queues.settings(queue, monotonic() - MAX_AGE))
+        queues = self._queues
+        return require_settings(queues.cached(queue) or queues.settings(queue, monotonic()))
 
 
 def stored(spec: Spec, id: UUID, tenant: str, payload: bytes) -> StoredJob:

@@ -1,18 +1,20 @@
 """Reads the settings on which jobs depend, and creates missing queues. Its calls block."""
 
-import os
-import threading
 from collections.abc import Mapping
+from contextlib import suppress
 from dataclasses import dataclass, replace
+from functools import partial
 from time import monotonic
+from typing import NamedTuple
 
 from .._errors import InvalidArgumentError, ManagementError, ServerError, TandaError
 from .._options import PRIORITY_HEADER, TTL_HEADER
 from ..fila import ErrorCode, Message
 from ..management import Management
 from ..management._records import decode_record
-from ._failure import SharedFailure
 from ._format import BATCH_HEADER, COST_HEADER, NAME_HEADER, UNIQUE_HEADER
+from ._shared import SharedCalls
+from ._wait import Wait
 
 MAX_AGE = 60
 
@@ -61,6 +63,11 @@ class QueueSettings:
     dead_letter_queue: str | None
 
 
+class _Cached(NamedTuple):
+    read_at: float
+    settings: QueueSettings | None
+
+
 class Queues:
     """The settings of a queue are None on a broker before 0.1.5."""
 
@@ -68,72 +75,84 @@ class Queues:
         self.with_unique: set[str] = set()
         """The queues that need an ordering key when they are created."""
         self._management = management
-        self._failure = SharedFailure()
-        self._cache: dict[str, tuple[float, QueueSettings | None]] = {}
-        # Each process has its own locks, because another thread may hold one at a fork.
-        self._locks: dict[tuple[int, str], threading.Lock] = {}
+        self._cache: dict[str, _Cached] = {}
+        self._reads: SharedCalls[_Cached] = SharedCalls()
+        self._creations: SharedCalls[None] = SharedCalls()
 
     def adapt_cached(self, message: Message) -> Message | None:
-        """Like `adapt`, but return None instead of making a request."""
+        """Like `adapt`, but return None instead of waiting for a request."""
         is_plain = _HEADERS.keys().isdisjoint(message.headers or ())
         if is_plain and message.idempotency_key is None:
             return message
-        read_at, settings = self._cache.get(message.queue, (0, None))
-        if settings is None or read_at < monotonic() - MAX_AGE:
+        if (settings := self.cached(message.queue)) is None:
             return None
         if is_plain and settings.has_idempotency_keys:
             return message
         return None if _lack(message, settings) else _renamed(message, settings)
 
-    def adapt(self, message: Message) -> Message:
+    def cached(self, queue: str) -> QueueSettings | None:
+        """Return any known settings at once, and refresh old ones in the background."""
+        if (cached := self._cache.get(queue)) is None:
+            return None
+        if cached.read_at < monotonic() - MAX_AGE and not self._reads.running(queue):
+            self._reads.start(partial(self._refresh, queue), queue)
+        return cached.settings
+
+    def adapt(self, message: Message, wait: Wait | None = None) -> Message:
         """Give a message the headers that its queue reads, or refuse an option that it ignores."""
         if adapted := self.adapt_cached(message):
             return adapted
         self._note(message)
-        start = monotonic()
-        settings = self.ensure(message.queue, start - MAX_AGE)
-        if settings is None or _lack(message, settings):
-            settings = require_settings(self.ensure(message.queue, start))
+        settings = require_settings(self.ensure(message.queue, monotonic(), wait))
         if lack := _lack(message, settings):
             raise InvalidArgumentError(f"the queue {message.queue!r} would ignore {lack}")
         return _renamed(message, settings)
 
-    def ensure(self, queue: str, since: float) -> QueueSettings | None:
+    def ensure(self, queue: str, since: float, wait: Wait | None = None) -> QueueSettings | None:
         """Like `settings`, but create a missing queue."""
         try:
-            return self.settings(queue, since)
+            return self.settings(queue, since, wait)
         except TandaError as error:
             if not is_missing_queue(error):
                 raise
-        self.create(queue)
-        return self.settings(queue, since)
+        self.create(queue, wait)
+        # A running read may have begun before the queue existed.
+        if earlier := self._reads.running(queue):
+            with suppress(ManagementError):
+                (wait or Wait()).result(earlier, f"the request for the settings of {queue!r}")
+        return self.settings(queue, since, wait)
 
-    def settings(self, queue: str, since: float) -> QueueSettings | None:
+    def settings(self, queue: str, since: float, wait: Wait | None = None) -> QueueSettings | None:
         """Return settings that were read after the monotonic time `since`, if the broker is up."""
-        began = monotonic()
-        with self._locks.setdefault((os.getpid(), queue), threading.Lock()):
-            cached = self._cache.get(queue)
-            if cached and cached[0] >= since:
-                return cached[1]
-            start = monotonic()
-            try:
-                with self._failure.attempt(began):
-                    settings = self._read(queue)
-            except TandaError as error:
-                if not (cached and error.retryable):
-                    self._cache.pop(queue, None)
-                    raise
-                start, settings = monotonic(), cached[1]
-            self._cache[queue] = start, settings
-            return settings
+        cached = self._cache.get(queue)
+        while cached is None or cached.read_at < since:
+            read = self._reads.start(partial(self._refresh, queue), queue)
+            cached = (wait or Wait()).result(read, f"the request for the settings of {queue!r}")
+        return cached.settings
 
-    def recreate(self, message: Message) -> Message:
+    def recreate(self, message: Message, wait: Wait | None = None) -> Message:
         """Create the queue that a send has not found, and adapt the message to it."""
         self._note(message)
-        self.create(message.queue)
-        return self.adapt(message)
+        self.create(message.queue, wait)
+        return self.adapt(message, wait)
 
-    def create(self, queue: str) -> None:
+    def create(self, queue: str, wait: Wait | None = None) -> None:
+        creation = self._creations.start(partial(self._create, queue), queue)
+        (wait or Wait()).result(creation, f"the creation of the queue {queue!r}")
+
+    def _refresh(self, queue: str) -> _Cached:
+        start = monotonic()
+        try:
+            cached = _Cached(start, self._read(queue))
+        except TandaError as error:
+            if not (error.retryable and (old := self._cache.get(queue))):
+                self._cache.pop(queue, None)
+                raise
+            cached = _Cached(monotonic(), old.settings)
+        self._cache[queue] = cached
+        return cached
+
+    def _create(self, queue: str) -> None:
         self._cache.pop(queue, None)
         settings = _NEW_QUEUE | (_UNIQUE if queue in self.with_unique else {})
         try:

@@ -2,111 +2,193 @@
 
 import asyncio
 import os
-import threading
 from collections.abc import Callable
+from concurrent.futures import Future
+from dataclasses import replace
+from functools import partial
 from time import monotonic
 from typing import Any, TypeVar
 
-from .._arguments import Duration, to_seconds
-from .._errors import ServerError
-from .._options import State
+from .._arguments import Duration, to_seconds, to_timeout
+from .._errors import ClosedError, ServerError, TandaError
+from .._options import Settings, State
+from .._supervisor import cancel_all
+from .._thread import start_thread
 from ..fila import AsyncClient, Client, Message, Receipt
 from ..management import AsyncManagement, JobBatch, Management
 from ._batch import Batch
-from ._failure import SharedFailure
 from ._queues import Queues, is_missing_queue
+from ._shared import SharedCalls
+from ._wait import Wait
 
 T = TypeVar("T")
 
+_CONNECTING, _SENDING = "the connection attempt", "the send"
 
-class Sender:
-    def __init__(self, fila: dict[str, Any], management: Management, queues: Queues) -> None:
-        self._arguments = fila
-        self._management = management
+
+class _BaseSender:
+    def __init__(
+        self, fila: dict[str, Any], management: Management, queues: Queues, limit: Duration | None
+    ) -> None:
+        self._arguments = fila = dict(fila)
         self._queues = queues
-        self._client: Client | None = None
-        self._failure = SharedFailure()
-        # Each process has its own lock, because another thread may hold it at a fork.
-        self._locks: dict[int, threading.RLock] = {}
+        self._limit = None if limit is None else to_timeout("reconnect_wait", limit)
+        # A short limit for sends must not shorten the shutdown of the workers.
+        fila["reconnect_wait"] = max(self._limit or 0, Settings.reconnect_wait)
+        if upgrade := fila.get("upgrade"):
+            fila["upgrade"] = replace(upgrade, on_connected=management._http.hosts.prefer)
 
-    def client(self) -> Client:
+
+class Sender(_BaseSender):
+    """Each process has its own client."""
+
+    def __init__(
+        self, fila: dict[str, Any], management: Management, queues: Queues, limit: Duration | None
+    ) -> None:
+        super().__init__(fila, management, queues, limit)
+        self._management = management
+        self._clients: dict[int, Client] = {}
+        self._connecting: SharedCalls[Client] = SharedCalls()
+
+    def client(self, wait: Wait | None = None) -> Client:
         """Return a connected client. One that has stopped for good is replaced."""
-        if (client := self._client) and client.state is not State.CLOSED:
-            return client
-        began = monotonic()
-        with self._locks.setdefault(os.getpid(), threading.RLock()):
-            if (previous := self._client) and previous.state is not State.CLOSED:
-                return previous
-            with self._failure.attempt(began):
-                client = self._client = Client(**self._arguments)
-        if previous:  # Its handlers may need the lock before they end.
-            previous.close(0)
-        return client
+        return self._live() or (wait or Wait()).result(
+            self._connecting.start(self._connect), _CONNECTING
+        )
 
     def send(self, message: Message) -> Receipt:
-        adapted = self._queues.adapt(message)
+        queues, wait = self._queues, self._wait()
+        adapted = queues.adapt_cached(message) or wait.repeat(partial(queues.adapt, message, wait))
         try:
-            return self.client().producer.send(adapted)
+            return self._send(adapted, wait)
         except ServerError as error:
             if not is_missing_queue(error):
                 raise
-        return self.client().producer.send(self._queues.recreate(message))
+        return self._send(wait.repeat(partial(queues.recreate, message, wait)), wait)
 
     def send_batch(self, batch: Batch) -> JobBatch:
-        arguments = batch.prepare(self._queues)
-        return self._management.send_job_batch(self.client().producer, **arguments)
+        wait = self._wait()
+        arguments = wait.repeat(partial(batch.prepare, self._queues, wait))
+        client = wait.repeat(partial(self.client, wait))
+        return self._management.send_job_batch(client.producer, **arguments)
 
     def close(self, timeout: Duration) -> None:
-        if self._client:
-            self._client.close(timeout)
+        def close_late(connected: Future[Client]) -> None:
+            if not connected.exception():
+                connected.result().close(0)
+
+        connecting = self._connecting.running()
+        if client := self._clients.get(os.getpid()):
+            client.close(timeout)
+        if connecting:  # It may have outlasted the wait of its send.
+            connecting.add_done_callback(close_late)
+
+    def _wait(self) -> Wait:
+        return Wait(self._limit, has_connected=bool(self._clients))
+
+    def _send(self, message: Message, wait: Wait) -> Receipt:
+        producer = (self._live() or wait.repeat(partial(self.client, wait))).producer
+        if wait.limit is None:
+            return producer.send(message)
+        return producer._send_within(message, wait.remaining, wait.overdue(_SENDING))
+
+    def _live(self) -> Client | None:
+        client = self._clients.get(os.getpid())
+        return client if client and client.state is not State.CLOSED else None
+
+    def _connect(self) -> Client:
+        if client := self._live():  # An earlier attempt has just succeeded.
+            return client
+        previous = self._clients.get(os.getpid())
+        client = self._clients[os.getpid()] = Client(**self._arguments)
+        if previous:  # Its handlers may wait for the new client before they end.
+            start_thread(partial(previous.close, 0))
+        return client
 
 
-class AsyncSender:
+class AsyncSender(_BaseSender):
     """Each event loop has its own client, because a module outlives the loops of tests."""
 
-    def __init__(self, fila: dict[str, Any], management: AsyncManagement, queues: Queues) -> None:
-        self._arguments = fila
+    def __init__(
+        self,
+        fila: dict[str, Any],
+        management: AsyncManagement,
+        queues: Queues,
+        limit: Duration | None,
+    ) -> None:
+        super().__init__(fila, management._inner, queues, limit)
         self._management = management
-        self._queues = queues
         self._clients: dict[asyncio.AbstractEventLoop, AsyncClient] = {}
-        self._locks: dict[asyncio.AbstractEventLoop, asyncio.Lock] = {}
-        self._failure = SharedFailure()
+        self._connecting: dict[
+            asyncio.AbstractEventLoop, asyncio.Task[AsyncClient | TandaError]
+        ] = {}
 
     async def client(self) -> AsyncClient:
-        loop = asyncio.get_running_loop()
-        if (client := self._clients.get(loop)) and client.state is not State.CLOSED:
+        if client := self._live():
             return client
-        for ended in [it for it in list(self._locks) if it.is_closed()]:
+        for ended in [it for it in list(self._connecting) if it.is_closed()]:
             self._clients.pop(ended, None)
-            self._locks.pop(ended, None)
-        began = monotonic()
-        async with self._locks.setdefault(loop, asyncio.Lock()):
-            if (client := self._clients.get(loop)) is None or client.state is State.CLOSED:
-                with self._failure.attempt(began):
-                    client = self._clients[loop] = await AsyncClient(**self._arguments).connect()
-            return client
+            self._connecting.pop(ended, None)
+        loop = asyncio.get_running_loop()
+        if (task := self._connecting.get(loop)) is None or task.done():
+            task = self._connecting[loop] = loop.create_task(self._connect(), name="tanda-connect")
+        await asyncio.wait([task])  # The attempt outlasts a short wait, so a later send can use it.
+        result = ClosedError("the client is closed") if task.cancelled() else task.result()
+        if isinstance(result, TandaError):
+            raise result._copy()
+        return result
 
     async def send(self, message: Message) -> Receipt:
-        queues = self._queues
-        adapted = queues.adapt_cached(message) or await self.in_thread(queues.adapt, message)
-        producer = (await self.client()).producer
+        queues, wait = self._queues, self._wait()
+        # A refresh in the background may need this loop for its token.
+        self._management._loop = asyncio.get_running_loop()
+        adapted = queues.adapt_cached(message) or await self._request(wait, queues.adapt, message)
         try:
-            return await producer.send(adapted)
+            return await self._send(adapted, wait)
         except ServerError as error:
             if not is_missing_queue(error):
                 raise
-        return await producer.send(await self.in_thread(queues.recreate, message))
+        return await self._send(await self._request(wait, queues.recreate, message), wait)
 
     async def send_batch(self, batch: Batch) -> JobBatch:
-        arguments = await self.in_thread(batch.prepare, self._queues)
-        return await self._management.send_job_batch((await self.client()).producer, **arguments)
+        wait = self._wait()
+        arguments = await self._request(wait, batch.prepare, self._queues)
+        client = await wait.repeat_async(self.client, _CONNECTING)
+        return await self._management.send_job_batch(client.producer, **arguments)
 
     async def in_thread(self, function: Callable[..., T], *args: object) -> T:
         """Run a function that makes HTTP requests."""
         return await self._management._run(function, *args)
 
     async def close(self, timeout: Duration) -> None:
-        deadline = monotonic() + to_seconds("timeout", timeout)
-        if client := self._clients.get(asyncio.get_running_loop()):
+        deadline, loop = monotonic() + to_seconds("timeout", timeout), asyncio.get_running_loop()
+        await cancel_all([self._connecting.get(loop)])
+        if client := self._clients.get(loop):
             await client.close(timeout)
         await self._management._wait_for_requests(deadline - monotonic())
+
+    def _wait(self) -> Wait:
+        return Wait(self._limit, has_connected=bool(self._clients))
+
+    async def _request(self, wait: Wait, step: Callable[[Any, Wait], T], subject: object) -> T:
+        run = partial(self.in_thread, step, subject, wait)
+        return await wait.repeat_async(run, "the creation of the queue, or a request for settings,")
+
+    async def _send(self, message: Message, wait: Wait) -> Receipt:
+        producer = (self._live() or await wait.repeat_async(self.client, _CONNECTING)).producer
+        if wait.limit is None:
+            return await producer.send(message)
+        return await producer._send_within(message, wait.remaining, wait.overdue(_SENDING))
+
+    def _live(self) -> AsyncClient | None:
+        client = self._clients.get(asyncio.get_running_loop())
+        return client if client and client.state is not State.CLOSED else None
+
+    async def _connect(self) -> AsyncClient | TandaError:
+        """The error is the result, because every caller may have stopped waiting."""
+        try:
+            client = await AsyncClient(**self._arguments).connect()
+        except TandaError as error:
+            return error
+        self._clients[asyncio.get_running_loop()] = client
+        return client

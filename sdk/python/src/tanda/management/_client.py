@@ -42,11 +42,12 @@ Encoding = Literal["auto", "base64"]
 
 
 class Management:
-    """A thread-safe client of the HTTP API. It keeps no connection, and repeats no request.
+    """A thread-safe client of the HTTP API. It keeps no connection, and repeats no write.
 
     Args:
         url: The broker's HTTP listener, such as `http://127.0.0.1:15672`. With several hosts,
             as in `http://a:15672,b:15672`, a request skips those that are down or cannot serve.
+            A slow read also goes to the next host.
         api_key: The secret of an API key. A user passes `username` and `password` instead.
         token: Returns an access token (a JWT), which the client uses for half of its lifetime.
         vhost: The virtual host; by default, the one that a Fila client with the same key uses.

@@ -5,19 +5,26 @@ import ssl
 from base64 import b64encode
 from collections.abc import Callable
 from contextlib import closing, suppress
+from functools import partial
 from http.client import HTTPConnection, HTTPException, HTTPSConnection, IncompleteRead
 from typing import Any, TypeVar
 from urllib.parse import quote, urlencode
 
 from .._arguments import Duration, to_timeout
-from .._errors import ConnectionLostError, InvalidArgumentError, ManagementError, ProtocolError
+from .._errors import (
+    ConnectionLostError,
+    InvalidArgumentError,
+    ManagementError,
+    ProtocolError,
+    connection_closed,
+)
 from .._token import Token, TokenCache
 from .._url import Host, HttpUrl
+from ._hosts import Attempt, Hosts
 
 T = TypeVar("T")
 
 _MAX_RESPONSE_SIZE = 16 << 20
-_NOT_SERVING = "no_quorum", "no_leader", "catching_up", "starting"
 _WRONG_SHAPE = (ValueError, LookupError, TypeError, AttributeError, RecursionError)
 
 
@@ -39,8 +46,7 @@ class Http:
         if tls and not parsed.secure:
             raise InvalidArgumentError("tls is set, but the URL's scheme is not https")
         self._url = parsed
-        self._host = parsed.hosts[0]
-        """The host that has answered last."""
+        self.hosts = Hosts(parsed.hosts)
         self._tls = (tls or ssl.create_default_context()) if parsed.secure else None
         self._headers = {"Content-Type": "application/json", **login}
         self._timeout = to_timeout("timeout", timeout)
@@ -55,7 +61,7 @@ class Http:
         try:
             return decode(json.loads(data))
         except _WRONG_SHAPE as cause:
-            error = ProtocolError(f"{self._host} sent an unexpected response; check the URL")
+            error = ProtocolError(f"{self.hosts.first} sent an unexpected response; check the URL")
             raise error._copy(outcome_unknown=method != "GET") from cause
 
     def fetch_pages(
@@ -75,30 +81,21 @@ class Http:
             query = query | {"cursor": cursor}
 
     def request(self, method: str, path: str, body: object = None) -> bytes:
-        """Try the hosts in turn, for as long as the request has had no effect."""
         payload = None if body is None else encode(body).encode()
         token = self._tokens.current_blocking() if self._tokens else None
-        first = self._url.hosts.index(self._host)
-        *others, last = self._url.hosts[first:] + self._url.hosts[:first]
-        for host in others:
-            try:
-                return self._request_from(host, method, path, payload, token)
-            except ConnectionLostError as error:
-                if error.outcome_unknown:
-                    raise
-            except ManagementError as error:
-                if error.code not in _NOT_SERVING:
-                    raise
-        return self._request_from(last, method, path, payload, token)
+        send = partial(self._send, method, path, payload, token)
+        return self.hosts.request(send, is_read=method == "GET")
 
-    def _request_from(
-        self, host: Host, method: str, path: str, payload: bytes | None, token: Token | None
+    def _send(
+        self, method: str, path: str, payload: bytes | None, token: Token | None, attempt: Attempt
     ) -> bytes:
+        host = attempt.host
         headers = self._headers | ({"Authorization": f"Bearer {token.text}"} if token else {})
         written = False
         try:
             with closing(self._connection(host)) as connection:
                 connection.connect()
+                attempt.on_connected(connection.sock)
                 written = method != "GET"
                 connection.request(method, self._url.prefix + path, payload, headers)
                 with connection.getresponse() as response:
@@ -110,12 +107,15 @@ class Http:
                         raise IncompleteRead(data, response.length)
         except (OSError, HTTPException) as cause:
             text = f"the HTTP request to {host} failed: {cause!r:.300}"
-            raise ConnectionLostError(text)._copy(outcome_unknown=written) from None
-        self._host = host
+            is_closed = isinstance(cause, ConnectionResetError | BrokenPipeError | IncompleteRead)
+            error = connection_closed(text) if is_closed else ConnectionLostError(text)
+            raise error._copy(outcome_unknown=written) from None
         if self._tokens and token and response.status == 401:
             self._tokens.invalidate(token)
         if response.status >= 300:
-            raise _refusal(response.status, data)
+            # A proxy may have passed the request on before it lost the broker.
+            is_in_doubt = written and response.status in (502, 504)
+            raise _refusal(response.status, data)._copy(outcome_unknown=is_in_doubt)
         return data
 
     def _connection(self, host: Host) -> HTTPConnection:
