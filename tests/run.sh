@@ -83,6 +83,7 @@ select_tests() {
     can_run 'sdk/python, sdk/conformance, tests/*' python || return 0
     sdks+=' python' drivers+=' --sdk python --sdk python-asyncio'
     can_run 'sdk/python on Python 3.14' python3.14
+    can_run 'tests/failover' haproxy
     pytest_needs faketime amaquet test_clock.py
     pytest_needs faketime queues test_batches.py::test_an_idle_batch_is_listed
     pytest_needs haproxy queues test_proxy_protocol.py::test_the_{connection_list,audit_log}
@@ -177,9 +178,18 @@ test_sdks() {
     ! { has python && has python3.14; } || step sdk-python-newest "${make[@]}" -C sdk/python test-newest
 }
 
+# The rate is low, because the step shares the cores. A killed worker would add a lease of 30 s.
+test_failover() {
+    export PYTHONDONTWRITEBYTECODE=1 PYTHONPATH=sdk/conformance
+    # shellcheck disable=SC2086
+    "$bin/pytest" tests/failover && "$bin/python" tests/failover/main.py --seed 1 --faults 8 --rate 60 \
+        --sdks rust $sdks python-asyncio --kinds {restart,kill,freeze}-node freeze-worker --logs "$logs/failover"
+}
+
 test_applications() {
     has python || return 0
     step conformance "${make[@]}" -C sdk/conformance test ARGS="$drivers"
+    ! has haproxy || step failover test_failover
     ! has postgres || step example "${make[@]}" test-example
     ! has postgres || step recipes "${make[@]}" -C sdk/python recipes
 }
@@ -200,6 +210,7 @@ expected_steps() {
     has python || return 0
     echo "${python_suites[@]}" conformance
     ! has python3.14 || echo sdk-python-newest
+    ! has haproxy || echo failover
     ! has postgres || echo example recipes
 }
 
