@@ -19,6 +19,7 @@ import (
 
 	"tanda.invalid/tanda"
 	"tanda.invalid/tanda/fila"
+	"tanda.invalid/tanda/internal/hook"
 	"tanda.invalid/tanda/internal/link"
 )
 
@@ -46,9 +47,14 @@ type Client struct {
 	log   *slog.Logger
 }
 
+func init() {
+	hook.FollowAddr = func(c *Client, connected func() string) { c.api.hosts.connected = connected }
+}
+
 // New creates a client for an HTTP listener, such as "http://127.0.0.1:15672", or for those of a
 // cluster, as in "http://a:15672,b:15672". If a node is unreachable or cannot serve, the client
-// tries the next one. opts may be nil.
+// tries the next one, and it does not wait long for a silent node before it sends a GET there too.
+// opts may be nil.
 func New(baseURL string, opts *Options) (*Client, error) {
 	opts = cmp.Or(opts, &Options{})
 	api, err := newEndpoint(baseURL, opts)

@@ -2,6 +2,7 @@ package manage
 
 import (
 	"bufio"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -102,11 +103,68 @@ func TestFailuresMatchTheirErrors(t *testing.T) {
 func TestOnlyARequestWithoutEffectMovesToTheNextHost(t *testing.T) {
 	for answer, moves := range map[string]bool{"no_quorum": true, "outcome_unknown": false} {
 		first, _ := serve(t, `503 {"error":{"code":"`+answer+`"}}`)
-		second, requests := serve(t, "204", "204")
-		first.api.bases = append(first.api.bases, second.api.bases...)
-		err := first.Resume(t.Context(), "q")
+		second, requests := serve(t, "201 {}")
+		_, err := join(t, first, second).CreateQueue(t.Context(), "q", nil)
 		if (err == nil) != moves || (len(requests) == 1) != moves {
 			t.Errorf("after %s: %v", answer, err)
 		}
 	}
+}
+
+func TestAGatewayErrorIsRetryableAndOnlyAGetMovesOn(t *testing.T) {
+	for _, status := range []string{"502", "504"} {
+		first, _ := serve(t, status, status, status)
+		_, err := first.JobSettings(t.Context(), "q")
+		if !tanda.Retryable(err) || errors.Is(err, tanda.ErrOutcomeUnknown) {
+			t.Errorf("GET: %v", err)
+		}
+		second, requests := serve(t, "200 {}")
+		_, err = join(t, first, second).CreateQueue(t.Context(), "q", nil)
+		if !tanda.Retryable(err) || !errors.Is(err, tanda.ErrOutcomeUnknown) || len(requests) > 0 {
+			t.Errorf("POST: %v", err)
+		}
+		if _, err := join(t, first, second).JobSettings(t.Context(), "q"); err != nil {
+			t.Errorf("GET with a second host: %v", err)
+		}
+	}
+}
+
+func TestASilentHostIsOvertakenAndThenAvoided(t *testing.T) {
+	second, _ := serve(t, "200 {}", "201 {}")
+	silent, _ := New("http://"+testenv.Listen(t, testenv.Ignore), nil)
+	client := join(t, silent, second)
+	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Second)
+	defer cancel()
+	_, read := client.JobSettings(ctx, "q")
+	_, created := client.CreateQueue(ctx, "q", nil)
+	if err := errors.Join(read, created); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestAHostThatOutlastsTheCallersDeadlineIsAvoided(t *testing.T) {
+	second, _ := serve(t, "201 {}")
+	ctx, cancel := context.WithCancelCause(t.Context())
+	silent, _ := New("http://"+testenv.Listen(t, func(c net.Conn) {
+		http.ReadRequest(bufio.NewReader(c))
+		cancel(context.DeadlineExceeded)
+		testenv.Ignore(c)
+	}), nil)
+	client := join(t, silent, second)
+	if _, err := client.CreateQueue(ctx, "q", nil); !errors.Is(err, tanda.ErrOutcomeUnknown) {
+		t.Fatal(err)
+	}
+	if _, err := client.CreateQueue(t.Context(), "q", nil); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// join returns a client for the hosts of two others.
+func join(t *testing.T, first, second *Client) *Client {
+	host := func(c *Client) string { return strings.Split(c.api.bases[0], "/")[2] }
+	client, err := New("http://"+host(first)+","+host(second), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return client
 }

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -13,11 +12,9 @@ import (
 	"net/http/httptrace"
 	"net/url"
 	"strings"
-	"sync/atomic"
 	"time"
 	"unicode"
 
-	"tanda.invalid/tanda"
 	"tanda.invalid/tanda/internal/link"
 )
 
@@ -26,7 +23,7 @@ const maxResponse = 16 << 20
 // endpoint exchanges JSON with the HTTP listeners of one broker or cluster.
 type endpoint struct {
 	bases   []string
-	first   atomic.Int64 // The index of the base that the next request tries first.
+	hosts   hosts // In the order of bases.
 	header  http.Header
 	tokens  *link.TokenCache
 	timeout time.Duration
@@ -75,7 +72,7 @@ func newEndpoint(base string, opts *Options) (*endpoint, error) {
 		}.Dial(ctx)
 	}
 	tokens := link.NewTokenCache(opts.Token, slog.New(slog.DiscardHandler))
-	e := &endpoint{header: header, tokens: tokens, timeout: timeout, transport: transport}
+	e := &endpoint{hosts: hosts{addrs: u.Hosts}, header: header, tokens: tokens, timeout: timeout, transport: transport}
 	for _, host := range u.Hosts {
 		e.bases = append(e.bases, u.Base(host))
 	}
@@ -90,52 +87,46 @@ func (e *endpoint) call(ctx context.Context, r request, result any) (err error) 
 			return err
 		}
 	}
-	first := int(e.first.Load())
-	for i := range e.bases {
-		host := (first + i) % len(e.bases)
-		err = e.callHost(ctx, e.bases[host], token, r, result)
-		if !errors.Is(err, tanda.ErrDisconnected) && !isUnserved(err) {
-			break
-		}
-		e.first.Store(int64(host + 1))
-		if errors.Is(err, tanda.ErrOutcomeUnknown) {
-			break
-		}
+	exchange := func(ctx context.Context, a *attempt) { a.err = e.callHost(ctx, a, token, r) }
+	a := round{&e.hosts, r.method, exchange}.run(ctx)
+	if a.err != nil || a.status == http.StatusNoContent && result == nil || json.Unmarshal(a.body, result) == nil {
+		return a.err
 	}
-	return err
+	return decodeError(a.status, a.body)
 }
 
-func (e *endpoint) callHost(
-	ctx context.Context, base string, token *link.Token, r request, result any,
-) error {
-	var connected atomic.Bool
-	trace := &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }}
-	attempt, cancel := context.WithTimeout(httptrace.WithClientTrace(ctx, trace), e.timeout)
+func (e *endpoint) callHost(ctx context.Context, a *attempt, token *link.Token, r request) error {
+	trace := &httptrace.ClientTrace{
+		GotConn:              func(httptrace.GotConnInfo) { a.connected.Store(true) },
+		GotFirstResponseByte: func() { a.responding.Store(true) },
+	}
+	limited, cancel := context.WithTimeout(httptrace.WithClientTrace(ctx, trace), e.timeout)
 	defer cancel()
-	encoded, err := e.encode(attempt, base, r)
+	base := e.bases[a.host]
+	encoded, err := e.encode(limited, base, r)
 	if err != nil {
 		return link.Invalid(err)
 	}
 	if token != nil {
 		encoded.Header.Set("Authorization", "Bearer "+token.Text)
 	}
-	status, body, err := e.exchange(encoded)
-	if token != nil && status == http.StatusUnauthorized {
+	a.status, a.body, err = e.exchange(encoded)
+	if token != nil && a.status == http.StatusUnauthorized {
 		e.tokens.Invalidate(token)
 	}
+	mayHaveEffect := a.connected.Load() && r.method != http.MethodGet
 	if err != nil {
 		if err = link.Disconnected(fmt.Errorf("%s: %w", base, err)); ctx.Err() != nil {
 			err = context.Cause(ctx)
 		}
-		if connected.Load() && r.method != http.MethodGet {
-			return link.Unknown(err)
-		}
-		return err
+	} else if a.status >= 300 {
+		err = decodeError(a.status, a.body)
+		mayHaveEffect = mayHaveEffect && isGatewayError(err)
 	}
-	if status == http.StatusNoContent && result == nil || status < 300 && json.Unmarshal(body, result) == nil {
-		return nil
+	if mayHaveEffect {
+		return link.Unknown(err)
 	}
-	return decodeError(status, body)
+	return err
 }
 
 func (e *endpoint) encode(

@@ -55,7 +55,14 @@ func (e *Error) Is(target error) bool {
 
 // Retryable reports whether the status describes a temporary condition.
 func (e *Error) Retryable() bool {
-	return e.Status == http.StatusTooManyRequests || e.Status == http.StatusServiceUnavailable
+	return e.Status == http.StatusTooManyRequests || e.Status == http.StatusServiceUnavailable || isGatewayError(e)
+}
+
+// isGatewayError reports whether a proxy got no answer from a node, which may have had the request.
+func isGatewayError(err error) bool {
+	var refusal *Error
+	return errors.As(err, &refusal) &&
+		(refusal.Status == http.StatusBadGateway || refusal.Status == http.StatusGatewayTimeout)
 }
 
 func decodeError(status int, body []byte) error {

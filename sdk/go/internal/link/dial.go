@@ -11,11 +11,14 @@ import (
 	"tanda.invalid/tanda"
 )
 
+// The times after which another attempt overlaps one that has no answer.
 const (
-	connectDelay = 250 * time.Millisecond // RFC 8305, section 5.
+	ConnectDelay = 250 * time.Millisecond // RFC 8305, section 5.
 	// A password check takes time, and each overlapping attempt would be another login.
-	handshakeDelay = time.Second
+	HandshakeDelay = time.Second
 )
+
+const maxOverlaps = 3
 
 var lookupHost = func(ctx context.Context, host string) ([]string, error) {
 	return net.DefaultResolver.LookupHost(ctx, host)
@@ -29,6 +32,8 @@ type Target struct{ Addr, IP string }
 type Attempt struct {
 	Target
 	repeat   bool
+	deadline time.Time
+	overlaps int         // The further attempts on this target that its silence has caused.
 	accepted atomic.Bool // The node has accepted the TCP connection.
 }
 
@@ -41,7 +46,10 @@ type Dialer[C any] struct {
 	Known []Target
 	// Timeout limits each attempt. The default is 10 s.
 	Timeout time.Duration
-	Open    func(context.Context, *Attempt) (C, error)
+	// Balanced means that a target may be a load balancer. A silent one then gets further attempts,
+	// which may reach other nodes.
+	Balanced bool
+	Open     func(context.Context, *Attempt) (C, error)
 	// Discard receives each connection that succeeds but loses.
 	Discard func(C)
 }
@@ -101,10 +109,13 @@ func (r *round[C]) advance(ctx context.Context) *result[C] {
 	var started *Attempt
 	if len(r.waiting) > 0 {
 		started, r.waiting = r.waiting[0], r.waiting[1:]
+		if started.deadline.IsZero() {
+			started.deadline = time.Now().Add(Default(r.Timeout, 10*time.Second))
+		}
 		r.running = append(r.running, started)
 		go r.run(ctx, started)
 	}
-	for _, delay := range []time.Duration{connectDelay, handshakeDelay - connectDelay} {
+	for _, delay := range []time.Duration{ConnectDelay, HandshakeDelay - ConnectDelay} {
 		select {
 		case ended := <-r.results:
 			r.running = slices.DeleteFunc(r.running, func(a *Attempt) bool { return a == ended.Attempt })
@@ -118,12 +129,22 @@ func (r *round[C]) advance(ctx context.Context) *result[C] {
 	// An election ends long before the attempt on a dead node does.
 	if len(r.waiting) == 0 && slices.ContainsFunc(r.running, func(a *Attempt) bool { return !a.repeat }) {
 		r.waiting, r.notReady = r.notReady, nil
+		r.overlapSilent()
 	}
 	return nil
 }
 
+func (r *round[C]) overlapSilent() {
+	for _, a := range r.running {
+		if r.Balanced && !a.repeat && a.accepted.Load() && a.overlaps < maxOverlaps {
+			a.overlaps++
+			r.waiting = append(r.waiting, &Attempt{Target: a.Target, repeat: true, deadline: a.deadline})
+		}
+	}
+}
+
 func (r *round[C]) run(ctx context.Context, a *Attempt) {
-	ctx, cancel := context.WithTimeout(ctx, Default(r.Timeout, 10*time.Second))
+	ctx, cancel := context.WithDeadline(ctx, a.deadline)
 	defer cancel()
 	ended := result[C]{Attempt: a}
 	if a.IP == "" {

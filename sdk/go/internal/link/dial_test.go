@@ -31,8 +31,11 @@ func TestDialerSchedule(t *testing.T) {
 		return strings.Split(host, "+"), nil
 	}
 	for want, d := range map[string]Dialer[string]{
-		"dead 0s, closed 250ms, up 250ms: up <nil>":         {Addrs: []string{"dead+closed:1", "up:1"}},
-		"slow 0s, up 1s, discard slow: up <nil>":            {Addrs: []string{"slow:1", "up:1"}},
+		"dead 0s, closed 250ms, up 250ms: up <nil>": {Addrs: []string{"dead+closed:1", "up:1"}},
+		"slow 0s, up 1s, discard slow: up <nil>":    {Addrs: []string{"slow:1", "up:1"}},
+		"slow 0s, slow 1s, slow 2s, slow 3s, discard slow, discard slow, discard slow: slow <nil>": {
+			Addrs: []string{"slow:1"}, Balanced: true,
+		},
 		"up 250ms: up <nil>":                                {Addrs: []string{"nodns:1", "up:1"}},
 		"cached 0s: cached <nil>":                           {Addrs: []string{"nodns:1"}, Known: []Target{{"nodns:1", "cached:1"}}},
 		"b 0s: b <nil>":                                     {Addrs: []string{"a+b:1"}, Previous: Target{"a+b:1", "a:1"}},

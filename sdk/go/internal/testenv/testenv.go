@@ -4,6 +4,7 @@ package testenv
 import (
 	"encoding/hex"
 	"encoding/json"
+	"io"
 	"net"
 	"os"
 	"runtime"
@@ -71,6 +72,41 @@ func Listen(t *testing.T, serve func(net.Conn)) string {
 		running.Wait()
 	})
 	return listener.Addr().String()
+}
+
+// Ignore behaves like a frozen node, until the client closes the connection.
+func Ignore(c net.Conn) { io.Copy(io.Discard, c) }
+
+// Forward connects c to addr, until either side closes.
+func Forward(c net.Conn, addr string) {
+	server, err := net.Dial("tcp", addr)
+	if err != nil {
+		return
+	}
+	go func() {
+		io.Copy(server, c)
+		server.Close()
+	}()
+	io.Copy(c, server)
+}
+
+// Log collects a logger's output, which a test may read at any time.
+type Log struct {
+	mu   sync.Mutex
+	text []byte
+}
+
+func (l *Log) Write(p []byte) (int, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.text = append(l.text, p...)
+	return len(p), nil
+}
+
+func (l *Log) String() string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return string(l.text)
 }
 
 // CheckGoroutines fails the test if goroutines that it has started outlast it. A goroutine gets

@@ -1,0 +1,15 @@
+// Package hook gives package jobs the functions of packages fila and manage that are not public.
+// Those packages set the variables when they are initialized. The types are any, because naming
+// them would be an import cycle.
+package hook
+
+var (
+	// StartRoutingWorker is the method startRoutingWorker of fila.Consumer.
+	StartRoutingWorker any
+	// ConnectedAddr is a func(*fila.Client) string. It returns the address of the default
+	// connection, or "" during a reconnect.
+	ConnectedAddr any
+	// FollowAddr is a func(*manage.Client, func() string). Whenever the function returns another
+	// address, the client's requests start with that host.
+	FollowAddr any
+)

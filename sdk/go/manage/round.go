@@ -1,0 +1,103 @@
+package manage
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"sync/atomic"
+	"time"
+
+	"tanda.invalid/tanda"
+	"tanda.invalid/tanda/internal/link"
+)
+
+const (
+	// A load balancer may pass another attempt to another node, so a silent host gets a few more.
+	maxRepeats  = 2
+	repeatDelay = 2 * time.Second
+)
+
+// round tries the hosts for one request. Only the attempts of a GET overlap.
+type round struct {
+	hosts    *hosts
+	method   string
+	exchange func(context.Context, *attempt)
+}
+
+// attempt is a request to one host.
+type attempt struct {
+	host                  int
+	started               time.Time
+	connected, responding atomic.Bool
+	failed                bool // The round has moved on from it.
+
+	status int
+	body   []byte
+	err    error // It is also set for a status of 300 or above.
+}
+
+// run returns the attempt that a host has served, or else the one that failed last.
+func (r round) run(ctx context.Context) *attempt {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	count := len(r.hosts.addrs)
+	first := r.hosts.start()
+	ended := make(chan *attempt, count+maxRepeats)
+	var latest *attempt
+	var started, running int
+	start := func() {
+		latest = &attempt{host: (first + started) % count, started: time.Now()}
+		started++
+		running++
+		go func(a *attempt) {
+			r.exchange(ctx, a)
+			ended <- a
+		}(latest)
+	}
+	ticker := time.NewTicker(link.ConnectDelay / 2)
+	defer ticker.Stop()
+	for start(); ; {
+		select {
+		case <-ticker.C:
+			if r.method == http.MethodGet && started < count+maxRepeats && latest.isOverdue(started >= count) {
+				r.hosts.failed(latest.host)
+				start()
+			}
+		case a := <-ended:
+			running--
+			if !r.movesOn(ctx, a) || started >= count && running == 0 {
+				return a
+			}
+			a.failed = true
+			if started < count {
+				start()
+			}
+		}
+	}
+}
+
+func (a *attempt) isOverdue(wouldRepeat bool) bool {
+	switch waited := time.Since(a.started); {
+	case a.responding.Load() && !a.failed:
+		return false
+	case wouldRepeat:
+		return waited >= repeatDelay
+	case a.connected.Load():
+		return waited >= link.HandshakeDelay
+	default:
+		return waited >= link.ConnectDelay
+	}
+}
+
+// movesOn records how the host has done, and reports whether another one may get the request.
+func (r round) movesOn(ctx context.Context, a *attempt) bool {
+	if a.status != 0 && !errors.Is(a.err, tanda.ErrDisconnected) && !isUnserved(a.err) && !isGatewayError(a.err) {
+		r.hosts.worked(a.host)
+		return false
+	}
+	if errors.Is(a.err, tanda.ErrInvalid) {
+		return false
+	}
+	r.hosts.failed(a.host)
+	return ctx.Err() == nil && !errors.Is(a.err, tanda.ErrOutcomeUnknown)
+}
