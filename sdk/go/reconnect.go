@@ -8,6 +8,7 @@ type Reconnect struct {
 	// Disabled closes the client when the connection fails.
 	Disabled bool
 	// The delay between attempts doubles from MinDelay (100 ms) to MaxDelay (5 s), with jitter.
+	// Until an outage has lasted for Wait, a Fila client stops doubling it at 500 ms.
 	MinDelay, MaxDelay time.Duration
 	// Wait is how long a call waits for a connection or a cluster's leader. The default is 10 s.
 	Wait time.Duration

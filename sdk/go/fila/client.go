@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"tanda.invalid/tanda"
+	"tanda.invalid/tanda/internal/hook"
 	"tanda.invalid/tanda/internal/link"
 )
 
@@ -65,6 +66,11 @@ type Client struct {
 	requests      *dispatcher
 	subscriptions link.Group
 	leases        leaseTable
+}
+
+func init() {
+	hook.StartRoutingWorker = Consumer.startRoutingWorker
+	hook.ConnectedAddr = func(c *Client) string { return c.pool.homeAddr() }
 }
 
 // Dial connects to the first node that serves. addrs is a "host:port", or a comma-separated

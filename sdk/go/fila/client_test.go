@@ -60,7 +60,7 @@ func connect(t *testing.T, addr string, opts *Options) *Client {
 func deliveries(n int, length time.Duration) []Delivery {
 	list := make([]Delivery, n)
 	for i := range list {
-		now := time.Now().Add(-time.Hour) // The broker's clock may differ.
+		now := time.Now().Add(time.Hour) // The broker's clock may differ.
 		list[i] = Delivery{ID: ID{byte(i)}, Queue: "q", LeasedAt: now, LeaseExpiresAt: now.Add(length)}
 	}
 	return list

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"time"
@@ -16,9 +17,14 @@ import (
 const (
 	protocolVersion  = 1
 	capabilityCredit = 1
+	capabilityResume = 1 << 31 // Tanda's extension, with which requests name their deliveries.
 	defaultMaxFrame  = 16 << 20
 	maxName          = 255
+	// drainTimeout limits the wait for replies on a connection that sends nothing more.
+	drainTimeout = 5 * time.Second
 )
+
+var errDisconnect = errors.New("the broker closed the connection")
 
 // conn moves the frames of a mux over a socket.
 type conn struct {
@@ -28,6 +34,7 @@ type conn struct {
 	socket    *link.Socket
 	keepAlive time.Duration
 	leave     chan struct{} // Asks the writer to say goodbye.
+	draining  chan struct{} // Closed when the broker has sent Disconnect.
 	done      chan struct{} // Closed when the reader has stopped.
 }
 
@@ -55,7 +62,7 @@ func dial(
 	ctx context.Context, a *link.Attempt, token string, opts *Options, u *upgrade,
 ) (*conn, error) {
 	secret := cmp.Or(token, string(opts.APIKey))
-	hello, err := filawire.Append(nil, handshake{protocolVersion, secret, capabilityCredit})
+	hello, err := filawire.Append(nil, handshake{protocolVersion, secret, capabilityCredit | capabilityResume})
 	if err != nil {
 		return nil, link.Invalid(err)
 	}
@@ -63,7 +70,9 @@ func dial(
 	if err != nil {
 		return nil, link.Invalid(err)
 	}
-	c := &conn{target: a.Target, leave: make(chan struct{}, 1), done: make(chan struct{})}
+	c := &conn{
+		target: a.Target, leave: make(chan struct{}, 1), draining: make(chan struct{}), done: make(chan struct{}),
+	}
 	var reply handshakeReply
 	err = a.Handshake(ctx, opts.TCPKeepAlive, opts.TLS, func(s *link.Socket) error {
 		c.socket = s
@@ -77,6 +86,7 @@ func dial(
 		}
 		c.mux = newMux(int(min(cmp.Or(reply.MaxFrame, defaultMaxFrame), link.MaxMessage)))
 		c.hasToken = token != ""
+		c.resume = reply.Capabilities&capabilityResume != 0
 		if opts.Name == "" {
 			return nil
 		}
@@ -138,10 +148,28 @@ func (c *conn) checkReady(ctx context.Context) error {
 func (c *conn) checkOpen() error {
 	select {
 	case <-c.done:
-		return fmt.Errorf("%w: %s closed the connection", tanda.ErrDisconnected, c.target.Addr)
+	case <-c.draining:
 	default:
 		return nil
 	}
+	return fmt.Errorf("%w: %s closed the connection", tanda.ErrDisconnected, c.target.Addr)
+}
+
+func (c *conn) isDraining() bool {
+	select {
+	case <-c.draining:
+		return true
+	default:
+		return false
+	}
+}
+
+// closeAfterDrain gives the reader time for the remaining replies, unless ctx ends.
+func (c *conn) closeAfterDrain(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, drainTimeout)
+	defer cancel()
+	link.Await(ctx, c.done)
+	c.socket.Close()
 }
 
 // RenewToken replaces the token of the login. After a refusal, the previous token still applies.
@@ -159,8 +187,9 @@ func (c *conn) RenewToken(ctx context.Context, token string) error {
 
 func (c *conn) Done() <-chan struct{} { return c.done }
 
-// read passes each answered batch to answered, until the connection fails.
-func (c *conn) read(answered func(*conn, *batch)) error {
+// read passes each answered batch to answered, until the connection fails. It calls disconnected
+// for the broker's Disconnect, and continues, because broker 0.1.5 sends replies after that frame.
+func (c *conn) read(answered func(*conn, *batch), disconnected func(*conn)) error {
 	defer close(c.done)
 	defer c.socket.Close()
 	r := bufio.NewReaderSize(c.socket, 64<<10)
@@ -172,7 +201,10 @@ func (c *conn) read(answered func(*conn, *batch)) error {
 		}
 		f, complete, err := frames.Add(raw)
 		var b *batch
-		if complete {
+		if complete && f.Op == filawire.Disconnect && !c.isDraining() {
+			close(c.draining)
+			disconnected(c)
+		} else if complete {
 			b, err = c.receive(f)
 		}
 		if err != nil {
@@ -185,7 +217,7 @@ func (c *conn) read(answered func(*conn, *batch)) error {
 }
 
 // write sends what has accumulated during the previous write, or during a [burst].
-func (c *conn) write() {
+func (c *conn) write(ctx context.Context) {
 	ping := time.NewTicker(max(c.keepAlive/3, time.Millisecond))
 	defer ping.Stop()
 	var buf []byte
@@ -205,7 +237,8 @@ func (c *conn) write() {
 			continue
 		}
 		if _, err := c.socket.Write(buf); err != nil {
-			break
+			c.closeAfterDrain(ctx)
+			return
 		}
 	}
 	c.socket.Close()

@@ -17,6 +17,8 @@ type connector struct {
 	previous link.Target
 	// probe prefers a node that is ready.
 	probe bool
+	// inCluster means that the previous node belongs to a cluster.
+	inCluster bool
 
 	opts    *Options
 	upgrade *upgrade
@@ -32,6 +34,7 @@ func (r connector) dial(ctx context.Context, token string) (*conn, error) {
 		Previous: r.previous,
 		Known:    slices.Collect(maps.Keys(r.open)),
 		Timeout:  r.opts.DialTimeout,
+		Balanced: r.inCluster || r.upgrade != nil,
 		Discard:  r.discard,
 		Open: func(ctx context.Context, a *link.Attempt) (*conn, error) {
 			c, err := r.connect(ctx, a, token)

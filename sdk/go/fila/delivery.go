@@ -31,7 +31,8 @@ const (
 // Delivery is a leased message. The broker delivers it again unless it is acked before the lease
 // expires. A lease outlives its connection, so the client retries settlements after a reconnect.
 //
-// The methods fail with [MessageNotFound] once the lease has ended.
+// The methods fail with [MessageNotFound] once the lease has ended. The error also matches
+// [tanda.invalid/tanda.ErrOutcomeUnknown] if an earlier attempt of the call may have ended it.
 type Delivery struct {
 	ID          ID
 	Queue       string
@@ -49,6 +50,7 @@ type Delivery struct {
 	sub      *Subscription
 	lease    *leaseState
 	burst    *burst
+	surplus  bool        // The worker has no room for it.
 	settled  atomic.Bool // A settlement has been submitted.
 	handling atomic.Bool // A handler runs, so the delivery keeps its share of the prefetch.
 	released atomic.Bool
@@ -190,15 +192,18 @@ func (d *Delivery) submit(ctx context.Context, abandoned <-chan struct{}, op fil
 }
 
 func (d *Delivery) request(op filawire.Op, fields ...any) (*request, error) {
-	if d.lease.nacked.Load() || !d.lease.held() {
+	if d.lease.nacked.Load() || !d.lease.mayBeHeld() {
 		return nil, leaseEnded()
 	}
-	r := &request{op: op, queue: d.Queue, repeatable: true, lease: d.lease}
+	r := &request{op: op, queue: d.Queue, repeatable: true, persistent: d.sub.forWorker, lease: d.lease}
 	return r, r.add(append([]any{d.Queue, d.ID}, fields...)...)
 }
 
 func (d *Delivery) release() {
 	if !d.handling.Load() && !d.released.Swap(true) {
+		if !d.settled.Load() {
+			d.sub.owner.giveUp(d.lease)
+		}
 		d.sub.inbox.Release()
 		d.burst.finish()
 	}

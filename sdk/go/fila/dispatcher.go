@@ -13,8 +13,9 @@ import (
 )
 
 const (
-	maxOverloads  = 8
-	maxRetryAfter = 30 * time.Second
+	maxOverloads    = 8
+	maxRetryAfter   = 30 * time.Second
+	firstRetryDelay = 25 * time.Millisecond
 )
 
 // dispatcher limits the requests in flight, and retries them until they have a result.
@@ -66,7 +67,10 @@ func (d *dispatcher) submit(ctx context.Context, r *request) error {
 		return r.err
 	}
 	err := d.send(ctx, r)
-	if err != nil {
+	if err != nil && r.persists(err) {
+		d.startRetry([]*request{r}, firstRetryDelay, err)
+		return nil
+	} else if err != nil {
 		d.finish(r, err)
 	}
 	return err
@@ -91,8 +95,11 @@ func (d *dispatcher) slots(r *request) chan struct{} {
 func (d *dispatcher) send(ctx context.Context, r *request) error {
 	for {
 		c, err := d.pool.route(ctx, r.queue)
-		if err == nil && r.lease != nil && !r.lease.held() {
+		if err == nil && r.lease != nil && !r.lease.allowsRequest(c.resume) {
 			err = leaseEnded()
+		}
+		if err == nil && r.prepare != nil {
+			err = r.prepare(c.mux)
 		}
 		if err == nil {
 			err = d.join(ctx, c, r)
@@ -168,7 +175,7 @@ func (d *dispatcher) answered(c *conn, b *batch) {
 // failed retries the requests that allow it, together and in order, and fails the others.
 func (d *dispatcher) failed(c *conn, requests []*request, err error) {
 	d.leave(requests...)
-	if errors.Is(err, NodeNotReady) || errors.Is(err, AuthStateStale) {
+	if errors.Is(err, NodeNotReady) && !isInterruption(err) || errors.Is(err, AuthStateStale) {
 		d.pool.avoid(c)
 	}
 	var refusal *Error
@@ -179,14 +186,18 @@ func (d *dispatcher) failed(c *conn, requests []*request, err error) {
 		if redirected {
 			d.pool.redirect(r.queue, refusal.Metadata["leader_addr"])
 		}
-		if after, ok := r.retryAfter(err, time.Now(), d.pool.Wait); ok {
+		if after, ok := r.retryAfter(err, time.Now(), d.pool.Wait); ok || r.persists(err) {
 			retries, delay = append(retries, r), max(delay, after)
 		} else {
 			d.finish(r, err)
 		}
 	}
-	if len(retries) > 0 && !d.pool.tasks.Go(func() { d.retry(retries, delay, err) }) {
-		d.retry(retries, 0, err) // The pool has closed, so this fails them at once.
+	d.startRetry(retries, delay, err)
+}
+
+func (d *dispatcher) startRetry(requests []*request, delay time.Duration, cause error) {
+	if len(requests) > 0 && !d.pool.tasks.Go(func() { d.retry(requests, delay, cause) }) {
+		d.retry(requests, 0, cause) // The pool has closed, so this fails them at once.
 	}
 }
 
@@ -194,16 +205,20 @@ func (d *dispatcher) retry(requests []*request, delay time.Duration, cause error
 	ctx, cancel := context.WithTimeoutCause(d.pool.alive, delay+d.pool.Wait, cause)
 	defer cancel()
 	link.Sleep(ctx, delay)
+	var persistent []*request
 	for _, r := range requests {
 		select {
 		case <-r.abandoned:
 			d.finish(r, cause)
 		default:
-			if err := d.send(ctx, r); err != nil {
+			if err := d.send(ctx, r); err != nil && r.persists(err) {
+				persistent = append(persistent, r)
+			} else if err != nil {
 				d.finish(r, err)
 			}
 		}
 	}
+	d.startRetry(persistent, firstRetryDelay, cause)
 }
 
 // retryAfter counts an attempt that failed with err, and returns the delay before the next one.
@@ -223,7 +238,7 @@ func (r *request) retryAfter(err error, now time.Time, wait time.Duration) (time
 		if r.failovers++; r.failovers == 1 {
 			r.giveUp = now.Add(wait)
 		}
-		return link.Backoff(25*time.Millisecond, 500*time.Millisecond, r.failovers-1), now.Before(r.giveUp)
+		return link.Backoff(firstRetryDelay, 500*time.Millisecond, r.failovers-1), now.Before(r.giveUp)
 	}
 	return 0, false
 }
@@ -232,4 +247,10 @@ func (r *request) retryAfter(err error, now time.Time, wait time.Duration) (time
 func isFailover(err error) bool {
 	return !errors.Is(err, tanda.ErrClosed) && (errors.Is(err, tanda.ErrDisconnected) ||
 		errors.Is(err, NotLeader) || errors.Is(err, NodeNotReady) || errors.Is(err, AuthStateStale))
+}
+
+// isInterruption reports whether the broker has ended a subscription on a healthy connection.
+func isInterruption(err error) bool {
+	var refusal *Error
+	return errors.As(err, &refusal) && refusal.Code == NodeNotReady && refusal.Metadata["resubscribe"] == "now"
 }

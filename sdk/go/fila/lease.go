@@ -9,9 +9,17 @@ import (
 
 const minSweepSize = 1024
 
-// leaseState is what the client knows about the lease of one delivery. A settlement names only the
-// message, so the broker could apply a late one to a later delivery.
+// leaseState is what the client knows about the lease of one delivery. Without capabilityResume, a
+// settlement names only the message, so the broker could apply a late one to a later delivery.
 type leaseState struct {
+	owner *owner
+	id    ID
+	name  deliveryName
+	// resumable means that the delivery's connection had capabilityResume. The broker then decides
+	// whether the lease has ended, because a restart or a new leader grants it again.
+	resumable bool
+	givenUp   bool // The owner's mutex guards it.
+
 	received  time.Time
 	length    atomic.Int64 // The time from received to the end of the lease.
 	requested atomic.Int64 // The length that the application last asked for, which renewals keep.
@@ -22,6 +30,11 @@ type leaseState struct {
 func (l *leaseState) held() bool {
 	return !l.ended.Load() && int64(time.Since(l.received)) < l.length.Load()
 }
+
+// allowsRequest reports whether a request may be sent, which names the delivery if isNamed.
+func (l *leaseState) allowsRequest(isNamed bool) bool { return isNamed && !l.ended.Load() || l.held() }
+
+func (l *leaseState) mayBeHeld() bool { return l.allowsRequest(l.resumable) }
 
 func (l *leaseState) deadline() time.Time { return l.received.Add(time.Duration(l.length.Load())) }
 
@@ -49,8 +62,8 @@ type messageKey struct {
 }
 
 // add returns the lease of d, and ends that of the message's previous delivery.
-func (t *leaseTable) add(d *Delivery, now time.Time) *leaseState {
-	l, key := &leaseState{received: now}, messageKey{d.Queue, d.ID}
+func (t *leaseTable) add(d *Delivery, now time.Time, resumable bool) *leaseState {
+	l, key := &leaseState{received: now, resumable: resumable}, messageKey{d.Queue, d.ID}
 	l.length.Store(int64(d.LeaseExpiresAt.Sub(d.LeasedAt)))
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -61,10 +74,11 @@ func (t *leaseTable) add(d *Delivery, now time.Time) *leaseState {
 	}
 	if t.latest[key] = l; len(t.latest) >= t.sweepSize {
 		maps.DeleteFunc(t.latest, func(_ messageKey, l *leaseState) bool {
-			if !l.held() {
+			held := l.held()
+			if !held && !l.resumable {
 				l.ended.Store(true)
 			}
-			return l.ended.Load()
+			return !held
 		})
 		t.sweepSize = max(2*len(t.latest), minSweepSize)
 	}

@@ -27,6 +27,7 @@ const (
 type mux struct {
 	maxFrame    int
 	hasToken    bool
+	resume      bool // Both sides have capabilityResume.
 	burstLimits burstLimits
 	wake        chan struct{} // Signals that flush has output.
 
@@ -41,12 +42,15 @@ type mux struct {
 	sent    map[uint32]*batch
 	streams map[uint32]*stream
 	pongs   map[uint32]*pong
-	err     error
+	err     error // Why the mux sends nothing more.
+	// discarded means that the broker has not applied the unanswered requests.
+	discarded bool
 }
 
 // batch is the requests of one frame.
 type batch struct {
 	frame    filawire.Frame
+	names    []byte // The trailer that names the delivery of each item.
 	number   uint64
 	items    int
 	ticks    int // The time without a reply; see [link.WatchRequests].
@@ -65,14 +69,6 @@ type routeHint struct {
 	Queue  string
 	NodeID uint64
 	Addr   string
-}
-
-// stream is a subscription on one connection.
-type stream struct {
-	deliver func(m *mux, body []byte) error
-	ended   chan error // Has room for the one error.
-	mux     *mux
-	id      uint32
 }
 
 func newMux(maxFrame int) *mux {
@@ -96,19 +92,27 @@ func (m *mux) send(r *request) error {
 		return m.err
 	}
 	b := m.open[r.op]
+	size := len(r.body)
+	named := m.resume && r.lease != nil
+	if named {
+		size += nameBytes
+	}
 	// The broker's limit for a continued body is unknown, and may be as low as that for a frame.
 	limit := min(batchBytes, m.maxFrame-filawire.HeaderSize)
-	if b == nil || b.items+r.items > batchItems || len(b.frame.Body)+len(r.body) > limit {
+	if b == nil || b.items+r.items > batchItems || len(b.frame.Body)+len(b.names)+size > limit {
 		m.created++
 		b = &batch{frame: filawire.Frame{Op: r.op, ID: m.nextID()}, number: m.created}
 		m.unsent = append(m.unsent, b)
 		if r.op.ResultSize() > 0 {
-			b.frame.Body = make([]byte, 4, 4+len(r.body)) // flush writes the count.
+			b.frame.Body = make([]byte, 4, 4+size) // flush writes the count.
 			m.open[r.op] = b
 		}
 		link.Notify(m.wake)
 	}
 	b.frame.Body = append(b.frame.Body, r.body...)
+	if named {
+		b.names = r.lease.name.append(b.names)
+	}
 	b.items += r.items
 	b.requests = append(b.requests, r)
 	if s := r.stream; s != nil {
@@ -180,8 +184,9 @@ func (m *mux) flush(buf []byte) []byte {
 		if b.frame.Op.ResultSize() > 0 {
 			binary.BigEndian.PutUint32(b.frame.Body, uint32(b.items))
 		}
+		b.frame.Body = append(b.frame.Body, b.names...)
 		buf = b.frame.Append(buf, m.maxFrame)
-		b.frame.Body = nil
+		b.frame.Body, b.names = nil, nil
 		m.sent[b.frame.ID] = b
 	}
 	for id, credit := range m.credit {
@@ -220,8 +225,6 @@ func (m *mux) receive(f filawire.Frame) (*batch, error) {
 	case f.Op == filawire.Ping:
 		m.post(filawire.Frame{Op: filawire.Pong, ID: f.ID})
 		return nil, nil
-	case f.Op == filawire.Disconnect:
-		return nil, errors.New("the broker closed the connection")
 	case m.endsLogin(f):
 		// Subscriptions continue with a new token, so the error must not match Unauthorized.
 		return nil, fmt.Errorf("the broker ended the login: %v", decodeError(f.Body))
@@ -266,14 +269,23 @@ func (m *mux) endsLogin(f filawire.Frame) bool {
 	return m.pongs[f.ID] == nil
 }
 
+// drain follows the broker's Disconnect. It stops sending, and returns the unsent requests.
+func (m *mux) drain(err error) []*request {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	// Without the capability, a delivery that the client drops would use an attempt.
+	if m.resume {
+		m.discarded = true
+		m.endStreams(err)
+	}
+	return m.stopSending(err)
+}
+
 // fail ends the streams, and returns the unanswered requests in the order of their frames.
 func (m *mux) fail(err error) (requests []*request) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.err = err
-	for _, s := range m.streams {
-		s.ended <- err
-	}
+	m.endStreams(err)
 	for _, pong := range m.pongs {
 		close(pong.done)
 	}
@@ -282,13 +294,26 @@ func (m *mux) fail(err error) (requests []*request) {
 		requests = append(requests, b.requests...)
 	}
 	for _, r := range requests {
-		r.uncertain = true
+		r.uncertain = r.uncertain || !m.discarded
 	}
+	m.pongs, m.sent = nil, nil
+	return append(requests, m.stopSending(err)...)
+}
+
+func (m *mux) endStreams(err error) {
+	for _, s := range m.streams {
+		s.ended <- err
+	}
+	clear(m.streams)
+}
+
+func (m *mux) stopSending(err error) (unsent []*request) {
 	for _, b := range m.unsent {
-		requests = append(requests, b.requests...)
+		unsent = append(unsent, b.requests...)
 	}
-	m.streams, m.pongs, m.sent, m.unsent = nil, nil, nil, nil
-	return requests
+	m.err, m.unsent, m.control = err, nil, nil
+	clear(m.credit)
+	return unsent
 }
 
 // answer gives each request its part of the reply.
@@ -328,25 +353,4 @@ func decodeError(body []byte) error {
 		return invalidReply(err)
 	}
 	return refusal
-}
-
-func (s *stream) grant(credit int) {
-	s.mux.mu.Lock()
-	defer s.mux.mu.Unlock()
-	s.mux.credit[s.id] += uint32(credit)
-	link.Notify(s.mux.wake)
-}
-
-// cancel asks the broker to stop. Deliveries that are on their way still arrive until end.
-func (s *stream) cancel() {
-	s.mux.post(filawire.Frame{Op: filawire.Cancel, ID: s.id})
-}
-
-func (s *stream) end(err error) {
-	s.mux.mu.Lock()
-	defer s.mux.mu.Unlock()
-	if s.mux.streams[s.id] == s {
-		delete(s.mux.streams, s.id)
-		s.ended <- err
-	}
 }

@@ -19,6 +19,8 @@ import (
 const (
 	maxNodes  = 64
 	maxRoutes = 4096
+	// promptDelay limits the backoff early in an outage, so that calls that wait find a node that is back.
+	promptDelay = 500 * time.Millisecond
 )
 
 // pool keeps the connections to the nodes, and chooses one for each request.
@@ -81,7 +83,7 @@ func (p *pool) start(ctx context.Context, addrs string, l listener) error {
 				tanda.ErrInvalid, maxNodes)
 		}
 	}
-	home, err := p.moveHome(ctx, link.Target{})
+	home, err := p.moveHome(ctx, connector{})
 	if err != nil {
 		p.close(ctx)
 		return err
@@ -102,26 +104,48 @@ func (p *pool) node(addr string) *node {
 // supervise replaces the default connection until the client ends.
 func (p *pool) supervise(home *conn) {
 	move := func() error {
-		c, err := p.moveHome(p.closing, home.target)
+		c, err := p.moveHome(p.closing, connector{previous: home.target, inCluster: home.inCluster})
 		if err == nil {
 			home = c
 		}
 		return err
 	}
+	var lastLoss time.Time
 	for p.alive.Err() == nil {
 		select {
 		case <-p.alive.Done():
+			continue
 		case <-p.rotate:
 			move()
+			continue
+		case <-home.draining:
 		case <-home.done:
-			if err := p.Redial(p.closing, p.awaitLoss(), move, isFatal); err != nil {
-				p.stop(err)
-			} else {
-				p.Report(tanda.Connected, nil)
-			}
+		}
+		// A node that ends each new connection must not cause a busy loop.
+		delays := p.delays(home.isDraining() && time.Since(lastLoss) > promptDelay)
+		lastLoss = time.Now()
+		if err := p.Redial(p.closing, p.awaitLoss(), delays, move, isFatal); err != nil {
+			link.Await(p.alive, home.done) // A draining connection may still get replies.
+			p.stop(err)
+		} else {
+			p.Report(tanda.Connected, nil)
 		}
 	}
 	p.Report(tanda.Closed, context.Cause(p.alive))
+}
+
+// delays returns the backoff for an outage that begins now.
+func (p *pool) delays(startAtOnce bool) func(attempt int) time.Duration {
+	start := time.Now()
+	return func(attempt int) time.Duration {
+		switch {
+		case startAtOnce && attempt == 0:
+			return 0
+		case time.Since(start) < p.Wait:
+			return link.Backoff(p.MinDelay, min(p.MaxDelay, max(p.MinDelay, promptDelay)), attempt)
+		}
+		return p.Delay(attempt)
+	}
 }
 
 func isFatal(err error) bool {
@@ -137,11 +161,12 @@ func (p *pool) awaitLoss() error {
 	return p.lost
 }
 
-// moveHome finds a node that serves, beginning after previous.
-func (p *pool) moveHome(ctx context.Context, previous link.Target) (*conn, error) {
+// moveHome finds a node that serves, beginning after r.previous.
+func (p *pool) moveHome(ctx context.Context, r connector) (*conn, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	c, err := p.connect(ctx, connector{addrs: slices.Clone(p.addrs), previous: previous, probe: true})
+	r.addrs, r.probe = slices.Clone(p.addrs), true
+	c, err := p.connect(ctx, r)
 	if err == nil {
 		p.home = c
 		p.changed.Broadcast()
@@ -160,7 +185,7 @@ func (p *pool) connect(ctx context.Context, r connector) (*conn, error) {
 	}
 	// A concurrent call may have connected to the same target.
 	if other := p.open[c.target]; other != nil && other != c {
-		c.socket.Close()
+		r.discard(c)
 		c = other
 	}
 	if err := cmp.Or(context.Cause(p.alive), c.checkOpen()); err != nil {
@@ -175,7 +200,8 @@ func (p *pool) connect(ctx context.Context, r connector) (*conn, error) {
 // run starts the goroutines of a connection, or closes it if the pool has closed.
 func (p *pool) run(c *conn) error {
 	watch := func() { link.WatchRequests(c.socket, c.done, p.opts.RequestTimeout, c.age) }
-	if p.tasks.Go(c.write) && p.tasks.Go(watch) && p.tasks.Go(func() { p.serve(c) }) {
+	write := func() { c.write(p.alive) }
+	if p.tasks.Go(write) && p.tasks.Go(watch) && p.tasks.Go(func() { p.serve(c) }) {
 		return nil
 	}
 	c.socket.Close()
@@ -184,11 +210,31 @@ func (p *pool) run(c *conn) error {
 }
 
 func (p *pool) serve(c *conn) {
-	err := link.Disconnected(fmt.Errorf("%s: %w", c.target.Addr, c.read(p.listener.answered)))
+	cause := c.read(p.listener.answered, p.drain)
+	if c.isDraining() {
+		cause = errDisconnect
+	}
+	err := p.remove(c, cause)
+	p.listener.failed(c, c.fail(err), err)
+}
+
+// drain moves new and unsent requests to other connections, while c receives its last replies.
+func (p *pool) drain(c *conn) {
+	err := p.remove(c, errDisconnect)
+	if !p.tasks.Go(func() { c.closeAfterDrain(p.alive) }) {
+		c.socket.Close()
+	}
+	p.listener.failed(c, c.drain(err), err)
+}
+
+// remove stops routing to c, and returns the error for its requests.
+func (p *pool) remove(c *conn, cause error) error {
+	err := link.Disconnected(fmt.Errorf("%s: %w", c.target.Addr, cause))
 	if p.alive.Err() != nil {
 		err = context.Cause(p.alive)
 	}
 	p.mu.Lock()
+	defer p.mu.Unlock()
 	if p.open[c.target] == c {
 		delete(p.open, c.target)
 	}
@@ -199,8 +245,17 @@ func (p *pool) serve(c *conn) {
 		p.home, p.lost = nil, err
 	}
 	p.changed.Broadcast()
-	p.mu.Unlock()
-	p.listener.failed(c, c.fail(err), err)
+	return err
+}
+
+// homeAddr returns the address of the default connection, or "" during a reconnect.
+func (p *pool) homeAddr() string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.home == nil {
+		return ""
+	}
+	return p.home.target.Addr
 }
 
 // route returns the connection to the queue's leader if there is one, and otherwise the default

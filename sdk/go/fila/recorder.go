@@ -54,7 +54,7 @@ func NewRecorder(payload []byte) *Recorder {
 	rand.Read(d.ID[:])
 	r := &Recorder{Delivery: d}
 	d.sub = &Subscription{requests: r, inbox: link.NewInbox[*Delivery](1)}
-	d.lease = new(leaseTable).add(d, now)
+	d.lease = new(leaseTable).add(d, now, false)
 	return r
 }
 

@@ -12,7 +12,7 @@ import (
 // until stop is called. It calls lost if the lease ends. It uses only durations, because the
 // broker's clock may differ.
 func keepLease(d *Delivery, interval time.Duration, lost context.CancelCauseFunc) (stop func()) {
-	length := max(d.LeaseExpiresAt.Sub(d.LeasedAt), 10*time.Millisecond)
+	length := leaseLength(d)
 	interval = min(interval, length/3)
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
@@ -40,4 +40,18 @@ func keepLease(d *Delivery, interval time.Duration, lost context.CancelCauseFunc
 			<-done
 		}
 	}
+}
+
+// confirmLease reports whether a job may start. It asks the broker if the lease has passed on either
+// clock. Only the wall clock shows that a delivery has waited in the socket of a suspended process.
+func confirmLease(ctx context.Context, d *Delivery) bool {
+	if d.lease.held() && time.Now().Before(d.LeaseExpiresAt) {
+		return true
+	}
+	_, err := d.extend(ctx, leaseLength(d))
+	return err == nil
+}
+
+func leaseLength(d *Delivery) time.Duration {
+	return max(d.LeaseExpiresAt.Sub(d.LeasedAt), 10*time.Millisecond)
 }

@@ -2,6 +2,7 @@ package fila
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"tanda.invalid/tanda/internal/filawire"
@@ -16,9 +17,13 @@ type request struct {
 	body  []byte
 	// repeatable allows another attempt after one whose outcome is unknown.
 	repeatable bool
-	stream     *stream         // Set for Consume.
-	lease      *leaseState     // Set for settlements and extensions, which are sent only while it is held.
-	abandoned  <-chan struct{} // Stops the retries when it is closed.
+	// persistent retries a request for as long as its lease may be held.
+	persistent bool
+	// prepare sets the body of a Consume, which depends on the connection and changes with each attempt.
+	prepare   func(*mux) error
+	stream    *stream         // Set for Consume.
+	lease     *leaseState     // Set for settlements and extensions, which need a lease that may be held.
+	abandoned <-chan struct{} // Stops the retries when it is closed.
 
 	overloads, failovers int       // The failed attempts of each kind.
 	giveUp               time.Time // When retries after a failover stop.
@@ -77,15 +82,23 @@ func (r *request) failure(err error) error {
 	return err
 }
 
+// persists reports whether the request outlasts err, although the usual limits of retries are reached.
+func (r *request) persists(err error) bool {
+	return r.persistent && r.lease.mayBeHeld() && (isFailover(err) || errors.Is(err, ChannelFull))
+}
+
 // updateLease applies the result of a settlement or an extension to its lease.
 func (r *request) updateLease() {
 	if r.lease == nil {
 		return
 	}
-	if r.err == nil && len(r.reply) > 0 {
-		if code := Code(r.reply[0]); code == MessageNotFound || code == 0 && r.op != filawire.Extend {
-			r.lease.ended.Store(true)
-		}
+	answered := r.err == nil && len(r.reply) > 0
+	settles := r.op != filawire.Extend
+	if answered && (Code(r.reply[0]) == MessageNotFound || r.reply[0] == 0 && settles) {
+		r.lease.ended.Store(true)
+		r.lease.owner.remove(r.lease)
+	} else if settles {
+		r.lease.owner.giveUp(r.lease)
 	}
 	if r.op == filawire.Nack {
 		r.lease.nacked.Store(r.uncertain)

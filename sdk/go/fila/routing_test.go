@@ -53,7 +53,7 @@ func passTwoJobs(t *testing.T) *passedJobs {
 	}
 	start := func(queue string, pool *link.HandlerPool) *Worker {
 		opts := WorkOptions{RenewInterval: time.Hour}
-		w, err := client.Consumer().StartRoutingWorker(t.Context(), queue, opts, pool, func(*Delivery) route { return toOwner })
+		w, err := client.Consumer().startRoutingWorker(t.Context(), queue, opts, pool, func(*Delivery) route { return toOwner })
 		if err != nil {
 			t.Fatal(err)
 		}

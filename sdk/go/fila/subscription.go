@@ -35,8 +35,11 @@ type Subscription struct {
 	ctx       context.Context
 	cancel    context.CancelCauseFunc
 	done      chan struct{}
+	owner     owner
 	nacks     atomic.Int32 // The nacks without a result.
 }
+
+var errNackPending = errors.New("a repeated nack could apply to a delivery of the new subscription")
 
 // Subscribe returns once the queue's leader has accepted the subscription. ctx limits only this
 // call, and opts may be nil.
@@ -112,6 +115,7 @@ func (s *Subscription) run(opened chan<- error) {
 	defer close(s.done)
 	st, err := s.open()
 	opened <- err
+	var lastEnd time.Time
 	for err == nil {
 		select {
 		case err = <-st.ended:
@@ -120,9 +124,13 @@ func (s *Subscription) run(opened chan<- error) {
 			s.stop(st)
 			err = context.Cause(s.ctx)
 		}
-		for (isFailover(err) || errors.Is(err, ChannelFull)) && s.ctx.Err() == nil {
-			// A nack that is being repeated would apply to a delivery of the new subscription.
-			if link.Sleep(s.ctx, 25*time.Millisecond) == nil && !s.inbox.Overfull() && s.nacks.Load() == 0 {
+		delay := firstRetryDelay
+		if isInterruption(err) && time.Since(lastEnd) > firstRetryDelay {
+			delay = 0
+		}
+		lastEnd = time.Now()
+		for ; mayResubscribe(err) && s.ctx.Err() == nil; delay = firstRetryDelay {
+			if link.Sleep(s.ctx, delay) == nil && !s.inbox.Overfull() {
 				if st, err = s.open(); isFailover(err) && s.ctx.Err() == nil {
 					s.client.pool.Log.Warn("still resubscribing", "queue", s.queue, "error", err)
 				}
@@ -137,13 +145,17 @@ func (s *Subscription) run(opened chan<- error) {
 	s.requeue()
 }
 
+func mayResubscribe(err error) bool {
+	return isFailover(err) || errors.Is(err, ChannelFull) || errors.Is(err, errNackPending)
+}
+
 func (s *Subscription) open() (*stream, error) {
 	st := &stream{deliver: s.deliver, ended: make(chan error, 1)}
 	r := &request{op: filawire.Consume, queue: s.queue, repeatable: true, stream: st, abandoned: s.ctx.Done()}
-	if err := r.add(s.queue, uint32(s.inbox.Open())); err != nil {
-		return nil, err
+	r.prepare = func(m *mux) (err error) {
+		r.body, err = s.encodeConsume(m)
+		return err
 	}
-	r.body = append(r.body, s.throttles...)
 	if err := s.requests.submit(s.ctx, r); err != nil {
 		return nil, err
 	}
@@ -153,6 +165,20 @@ func (s *Subscription) open() (*stream, error) {
 	}
 	s.inbox.Start(st.grant)
 	return st, nil
+}
+
+// encodeConsume begins an epoch. Only the reader of a connection ends a stream that is then
+// replaced, so no delivery of an earlier epoch can follow.
+func (s *Subscription) encodeConsume(m *mux) ([]byte, error) {
+	if !m.resume && s.nacks.Load() > 0 {
+		return nil, errNackPending
+	}
+	body, err := filawire.Append(nil, s.queue, uint32(s.inbox.Open()))
+	body = append(body, s.throttles...)
+	if trailer := s.owner.nextEpoch(m.maxFrame - filawire.HeaderSize - len(body)); m.resume {
+		body = append(body, trailer...)
+	}
+	return body, link.Invalid(err)
 }
 
 func (s *Subscription) deliver(m *mux, body []byte) error {
@@ -165,7 +191,10 @@ func (s *Subscription) deliver(m *mux, body []byte) error {
 	for now := time.Now(); err == nil && count > 0; count-- {
 		d := &Delivery{sub: s, burst: jobs}
 		if body, err = filawire.Decode(body, d); err == nil {
-			d.lease = s.client.leases.add(d, now)
+			d.lease = s.client.leases.add(d, now, m.resume)
+			s.owner.add(d)
+			// A full worker still subscribes to keep its leases, which needs a credit of 1.
+			d.surplus = s.forWorker && m.resume && s.inbox.Full()
 			err = s.inbox.Push(d)
 		}
 	}

@@ -11,7 +11,11 @@ import (
 	"tanda.invalid/tanda/internal/link"
 )
 
-const maxUpgradeResponse = 64 << 10
+const (
+	maxUpgradeResponse = 64 << 10
+	useListeners       = "give the client the addresses of the Fila listeners, in jobs.Options.FilaAddrs or fila.Dial"
+	onlyWebSocket      = "; a proxy may pass only WebSocket upgrades, so " + useListeners
+)
 
 // upgrade switches a connection from HTTP to Fila.
 type upgrade struct {
@@ -56,14 +60,20 @@ func upgradeRefusal(status int, body []byte) error {
 	message = fmt.Sprintf("%s (HTTP %d)", message, status)
 	switch {
 	case code == "upgrades_disabled", code == "protocol_disabled", code == "tls_required":
-		return &upgradeError{message + "; give the client the Fila listener's address"}
+		return &upgradeError{message + "; " + useListeners}
+	case status == http.StatusUpgradeRequired, status == http.StatusForbidden && code == "":
+		return &upgradeError{message + onlyWebSocket}
+	case status == http.StatusBadRequest && code == "":
+		return fmt.Errorf("the upgrade to Fila failed: %s", message+onlyWebSocket)
+	case status >= http.StatusBadGateway && status <= http.StatusGatewayTimeout:
+		return fmt.Errorf("%w: %s", link.ErrGateway, message)
 	case status == http.StatusUnauthorized:
 		return &Error{Code: Unauthorized, Message: message}
 	case status == http.StatusForbidden:
 		return &Error{Code: Forbidden, Message: message}
 	case status == http.StatusTooManyRequests, status >= http.StatusInternalServerError,
 		// A proxy can answer with any status while the broker restarts.
-		code == "" && status != http.StatusUpgradeRequired:
+		code == "":
 		return fmt.Errorf("the upgrade to Fila failed: %s", message)
 	}
 	return &upgradeError{message}

@@ -43,8 +43,19 @@ func TestRefusedUpgradeAsksForTheAddress(t *testing.T) {
 	for _, code := range []string{"upgrades_disabled", "protocol_disabled", "tls_required"} {
 		addr, _ := refuseUpgrades(t, http.StatusForbidden, code)
 		_, err := DialURL(t.Context(), "http://"+addr, "", nil)
-		if tanda.Retryable(err) || !strings.Contains(fmt.Sprint(err), "listener's address") {
+		if tanda.Retryable(err) || !strings.Contains(fmt.Sprint(err), "FilaAddrs") {
 			t.Error(code, err)
+		}
+	}
+}
+
+func TestAProxysRefusalNamesTheOptionThatAvoidsUpgrades(t *testing.T) {
+	for _, status := range []int{http.StatusBadRequest, http.StatusForbidden, http.StatusUpgradeRequired} {
+		addr, _ := refuseUpgrades(t, status, "")
+		_, err := DialURL(t.Context(), "http://"+addr, "", nil)
+		if text := fmt.Sprint(err); !strings.Contains(text, "WebSocket") || !strings.Contains(text, "FilaAddrs") ||
+			errors.Is(err, Forbidden) || tanda.Retryable(err) != (status == http.StatusBadRequest) {
+			t.Error(status, err)
 		}
 	}
 }

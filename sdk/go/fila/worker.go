@@ -3,11 +3,13 @@ package fila
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"sync"
 	"time"
 
+	"tanda.invalid/tanda"
 	"tanda.invalid/tanda/internal/link"
 )
 
@@ -34,7 +36,8 @@ type WorkOptions struct {
 
 // Work runs handler for each message of the queue, and renews the lease while the handler runs. A
 // nil result acks the message, and an error or a panic nacks it; see also [Permanent],
-// [RetryAfter], [Postpone] and [CoolDown]. opts may be nil.
+// [RetryAfter], [Postpone] and [CoolDown]. Work retries a settlement for as long as the lease may
+// be held. opts may be nil.
 //
 // When ctx ends, Work takes no more messages, waits for the running handlers and returns nil. It
 // cancels the handlers that outlast the shutdown timeout, and requeues their messages without
@@ -70,12 +73,12 @@ func (c Consumer) StartWorker(ctx context.Context, queue string, opts *WorkOptio
 	opts = cmp.Or(opts, &WorkOptions{})
 	pool := link.NewHandlerPool(ctx, opts.Concurrency)
 	only := route{Pool: pool, Handler: handler, Timeout: opts.Timeout}
-	return c.StartRoutingWorker(ctx, queue, *opts, pool, func(*Delivery) route { return only })
+	return c.startRoutingWorker(ctx, queue, *opts, pool, func(*Delivery) route { return only })
 }
 
-// StartRoutingWorker is StartWorker for package jobs, which selects the handler, the timeout and the
-// pool of each delivery. Its types are internal, so an application cannot call it.
-func (c Consumer) StartRoutingWorker(
+// startRoutingWorker is StartWorker for package jobs, which selects the handler, the timeout and the
+// pool of each delivery.
+func (c Consumer) startRoutingWorker(
 	ctx context.Context, queue string, opts WorkOptions, pool *link.HandlerPool, route func(*Delivery) link.Route[*Delivery],
 ) (*Worker, error) {
 	if opts.Timeout < 0 || opts.RenewInterval < 0 {
@@ -119,10 +122,13 @@ func (w *Worker) process(ctx context.Context, r route, d *Delivery) {
 	defer d.release()
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
+	if !d.lease.held() {
+		confirmLease(ctx, d) // Otherwise keepLease would give the lease up without asking the broker.
+	}
 	stopRenewing := keepLease(d, w.renewInterval, cancel)
-	if !w.acquire(ctx, r.Pool, d) {
+	if d.surplus || !w.acquire(ctx, r.Pool, d) {
 		stopRenewing()
-		w.settle(ctx, d, requeue)
+		w.settle(ctx, r.Pool, d, requeue)
 		return
 	}
 	w.run(ctx, r, d, func(cancelled bool, err error) {
@@ -131,12 +137,12 @@ func (w *Worker) process(ctx context.Context, r route, d *Delivery) {
 		case d.settled.Load(), cancelled && err == ErrLeaseLost:
 			// The handler has settled the message, or its cancellation is logged.
 		case cancelled && err == ErrShutdown:
-			w.settle(ctx, d, requeue)
+			w.settle(ctx, r.Pool, d, requeue)
 		default:
 			if cancelled && r.OnTimeout != nil {
 				err = r.OnTimeout(d, err)
 			}
-			w.settle(ctx, d, func(ctx context.Context, d *Delivery) error { return report(ctx, d, err) })
+			w.settle(ctx, r.Pool, d, func(ctx context.Context, d *Delivery) error { return report(ctx, d, err) })
 		}
 	})
 }
@@ -145,7 +151,7 @@ func (w *Worker) process(ctx context.Context, r route, d *Delivery) {
 func (w *Worker) acquire(ctx context.Context, pool *link.HandlerPool, d *Delivery) bool {
 	if !pool.Acquire(ctx, w.pool) {
 		return false
-	} else if ctx.Err() == nil && d.lease.held() && !pool.IsStopping() {
+	} else if confirmLease(ctx, d) && ctx.Err() == nil && !pool.IsStopping() {
 		return true
 	}
 	<-pool.Slots
@@ -214,14 +220,23 @@ func logAttrs(r route, d *Delivery) []any {
 	return attrs
 }
 
-func (w *Worker) settle(ctx context.Context, d *Delivery, send func(context.Context, *Delivery) error) {
+// settle waits for as long as the lease may be held. The end of the pool's grace period ends the
+// wait, but not before [link.DefaultBound], because cancelled jobs are requeued only then.
+func (w *Worker) settle(
+	ctx context.Context, pool *link.HandlerPool, d *Delivery, send func(context.Context, *Delivery) error,
+) {
 	err := context.Cause(ctx)
-	if err != ErrLeaseLost {
-		ctx, cancel := link.Bounded(context.WithoutCancel(ctx))
-		defer cancel()
+	if err != ErrLeaseLost || d.lease.mayBeHeld() {
+		ctx, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
+		defer cancel(nil)
+		defer time.AfterFunc(link.DefaultBound, func() {
+			link.Await(ctx, pool.Aborted())
+			cancel(ErrShutdown)
+		}).Stop()
 		err = send(ctx, d)
 	}
-	if err != nil {
+	// The broker finds no lease for a repeated settlement whose first attempt has worked.
+	if err != nil && !(d.lease.ended.Load() && errors.Is(err, tanda.ErrOutcomeUnknown)) {
 		w.log.Warn("cannot settle a message, so the broker may deliver it again", "id", d.ID, "error", err)
 	}
 }

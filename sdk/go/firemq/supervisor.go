@@ -147,7 +147,7 @@ func (s *supervisor) reconnect(old *conn) (c *conn, r *recovery, err error) {
 	})
 	defer expiry.Stop()
 	s.detach()
-	err = s.Redial(s.ctx, old.err, func() (err error) {
+	err = s.Redial(s.ctx, old.err, s.Delay, func() (err error) {
 		if c, err = s.dial(s.ctx); err != nil {
 			return err
 		}

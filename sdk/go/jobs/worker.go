@@ -131,5 +131,5 @@ func (w *Worker) subscribe(ctx context.Context, r *router) (*fila.Worker, error)
 	}
 	opts := fila.WorkOptions{Timeout: r.timeout, Throttles: w.throttles}
 	route := func(d *fila.Delivery) link.Route[*fila.Delivery] { return b.peers.route(r, d) }
-	return client.Consumer().StartRoutingWorker(ctx, queue, opts, r.pool, route)
+	return startRoutingWorker(client.Consumer(), ctx, queue, opts, r.pool, route)
 }

@@ -7,6 +7,9 @@ import (
 	"tanda.invalid/tanda"
 )
 
+// ErrGateway marks an upgrade that a proxy could not pass to a node, with HTTP 502, 503 or 504.
+var ErrGateway = errors.New("no node has served the upgrade to Fila")
+
 // Disconnected marks err as the cause of a failed connection.
 func Disconnected(err error) error { return mark(tanda.ErrDisconnected, err) }
 

@@ -69,6 +69,9 @@ func (p *HandlerPool) Acquire(ctx context.Context, receiver *HandlerPool) bool {
 // IsStopping reports whether the worker takes no more deliveries.
 func (p *HandlerPool) IsStopping() bool { return p.accepting.Err() != nil }
 
+// Aborted returns a channel that is closed when the worker's grace period has ended.
+func (p *HandlerPool) Aborted() <-chan struct{} { return p.handlers.Done() }
+
 // Close ends the waits for a slot, and waits for the tasks.
 func (p *HandlerPool) Close() {
 	p.stop()

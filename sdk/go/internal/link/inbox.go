@@ -44,11 +44,19 @@ func (b *Inbox[T]) Open() int {
 	return b.credit
 }
 
+// Full reports whether another delivery would exceed the prefetch.
+func (b *Inbox[T]) Full() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.unsettled >= b.prefetch
+}
+
 // Overfull reports whether the minimum credit of Open has filled the buffer beyond the prefetch.
+// A worker empties the buffer at once, so all its unsettled deliveries count.
 func (b *Inbox[T]) Overfull() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return len(b.items) > b.prefetch
+	return len(b.items) > b.prefetch || b.Eager && b.unsettled > b.prefetch
 }
 
 // Start sets the function that sends credit. It must not block or call the inbox.

@@ -28,9 +28,11 @@ func NewReconnector(r tanda.Reconnect, log *slog.Logger) Reconnector {
 }
 
 // Redial calls dial after a connection has failed with cause, until dial succeeds, an error is
-// fatal, or ctx ends. An error means that the client must close. After a success, the caller
-// reports [tanda.Connected] once it has restored its state.
-func (r *Reconnector) Redial(ctx context.Context, cause error, dial func() error, fatal func(error) bool) error {
+// fatal, or ctx ends. It waits for delay before each attempt. An error means that the client must
+// close. After a success, the caller reports [tanda.Connected] once it has restored its state.
+func (r *Reconnector) Redial(
+	ctx context.Context, cause error, delay func(attempt int) time.Duration, dial func() error, fatal func(error) bool,
+) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
@@ -39,7 +41,7 @@ func (r *Reconnector) Redial(ctx context.Context, cause error, dial func() error
 	}
 	r.Report(tanda.Reconnecting, cause)
 	for attempt := 0; ; attempt++ {
-		if err := Sleep(ctx, Backoff(r.MinDelay, r.MaxDelay, attempt)); err != nil {
+		if err := Sleep(ctx, delay(attempt)); err != nil {
 			return err
 		}
 		err := dial()
@@ -53,6 +55,11 @@ func (r *Reconnector) Redial(ctx context.Context, cause error, dial func() error
 			r.Log.Warn("still reconnecting", "attempt", attempt+1, "error", err)
 		}
 	}
+}
+
+// Delay returns the configured backoff.
+func (r *Reconnector) Delay(attempt int) time.Duration {
+	return Backoff(r.MinDelay, r.MaxDelay, attempt)
 }
 
 // Report announces a change of state. Only the goroutine that calls Redial may call it.
@@ -88,10 +95,13 @@ func Default[T ~int | ~int64](value, fallback T) T {
 	return fallback
 }
 
-// Bounded gives ctx a deadline of 10 s unless it has one.
+// DefaultBound limits the requests of a shutdown.
+const DefaultBound = 10 * time.Second
+
+// Bounded gives ctx a deadline of [DefaultBound] unless it has one.
 func Bounded(ctx context.Context) (context.Context, context.CancelFunc) {
 	if _, ok := ctx.Deadline(); ok {
 		return context.WithCancel(ctx)
 	}
-	return context.WithTimeout(ctx, 10*time.Second)
+	return context.WithTimeout(ctx, DefaultBound)
 }
