@@ -48,6 +48,7 @@ func newBroker(url string, opts Options) (*broker, error) {
 		}
 		return fila.DialURL(ctx, url, opts.VHost, o)
 	}
+	followAddr(api, conn.addr)
 	queues := &queues{api: api, alive: alive}
 	log := link.Limited(cmp.Or(opts.Logger, slog.Default()))
 	return &broker{api: api, fila: conn, queues: queues, log: log, stop: stop}, nil
@@ -71,7 +72,7 @@ func httpOptions(u link.URL, opts Options) *manage.Options {
 }
 
 func (b *broker) send(ctx context.Context, m fila.Message) (receipt fila.Receipt, err error) {
-	client, err := b.fila.get(ctx)
+	client, err := b.fila.getForSend(ctx)
 	if err != nil {
 		return receipt, err
 	}
@@ -86,7 +87,7 @@ func (b *broker) send(ctx context.Context, m fila.Message) (receipt fila.Receipt
 }
 
 func (b *broker) sendBatch(ctx context.Context, batch batch) error {
-	client, err := b.fila.get(ctx)
+	client, err := b.fila.getForSend(ctx)
 	if err != nil {
 		return err
 	}
@@ -94,7 +95,7 @@ func (b *broker) sendBatch(ctx context.Context, batch batch) error {
 	if m := batch.final; m != nil {
 		// The broker would report a missing queue only after it has stored the other jobs.
 		err := b.queues.ensure(ctx, m.Queue, func() error {
-			if _, err := b.queues.read(ctx, m.Queue); err != nil {
+			if _, err := b.queues.readForSend(ctx, m.Queue); err != nil {
 				return err
 			}
 			adapted, err := b.adapt(ctx, *m)
@@ -112,9 +113,18 @@ func (b *broker) sendBatch(ctx context.Context, batch batch) error {
 				return err
 			}
 		}
-		_, err = b.api.SendJobBatch(ctx, client.Producer(), batch.id, jobs, final)
-		return err
+		return outlast(ctx, precedesBatch, func() error {
+			_, err := b.api.SendJobBatch(ctx, client.Producer(), batch.id, jobs, final)
+			return err
+		})
 	})
+}
+
+// precedesBatch reports whether err is a temporary refusal of the request that comes before a
+// batch's jobs. SendJobBatch wraps every later error.
+func precedesBatch(err error) bool {
+	refusal, ok := err.(*manage.Error)
+	return ok && refusal.Retryable()
 }
 
 func (b *broker) schedule(ctx context.Context, s schedule) error {

@@ -29,6 +29,23 @@ func (c *connection) get(ctx context.Context) (*fila.Client, error) {
 	return share(ctx, &c.dialing, "", c.replace)
 }
 
+// getForSend is get, but outlasts a proxy that has no node for the moment.
+func (c *connection) getForSend(ctx context.Context) (client *fila.Client, err error) {
+	err = outlast(ctx, isGatewayError, func() (err error) {
+		client, err = c.get(ctx)
+		return err
+	})
+	return client, err
+}
+
+// addr returns the address of the connected node, or "".
+func (c *connection) addr() string {
+	if client := c.current.Load(); client != nil {
+		return connectedAddr(client)
+	}
+	return ""
+}
+
 func (c *connection) replace() (*fila.Client, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

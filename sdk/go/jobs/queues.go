@@ -43,11 +43,12 @@ func (q *queues) ensure(ctx context.Context, queue string, use func() error) err
 		return err
 	}
 	q.cache.Delete(queue)
-	if err := q.create(ctx, queue); isRefusedLogin(err) {
+	err = outlast(ctx, tanda.Retryable, func() error { return q.create(ctx, queue) })
+	if isRefusedLogin(err) {
 		return fmt.Errorf("the queue %q is missing, and creating it needs the grant admin; "+
 			"add that grant, or create the queue first: %w", queue, err)
 	} else if err != nil {
-		return fmt.Errorf("the queue %q is missing, and creating it failed: %w", queue, err)
+		return fmt.Errorf("the queue %q is missing, and creating it failed: %w", queue, unsent{err})
 	}
 	return use()
 }
@@ -93,7 +94,7 @@ func (q *queues) require(
 	if settings, ok := q.cached(queue); ok && check(settings) == nil {
 		return nil
 	}
-	settings, err := q.read(ctx, queue)
+	settings, err := q.readForSend(ctx, queue)
 	if err != nil {
 		return err
 	}
@@ -107,10 +108,33 @@ func (q *queues) settings(ctx context.Context, queue string) (manage.JobSettings
 	return q.read(ctx, queue)
 }
 
-func (q *queues) cached(queue string) (_ manage.JobSettings, isFresh bool) {
-	entry, _ := q.cache.Load(queue)
-	cached, ok := entry.(cachedSettings)
-	return cached.JobSettings, ok && time.Now().Before(cached.expires)
+// cached also returns expired settings, which it then refreshes in the background.
+func (q *queues) cached(queue string) (manage.JobSettings, bool) {
+	entry, ok := q.cache.Load(queue)
+	if !ok {
+		return manage.JobSettings{}, false
+	}
+	cached := entry.(cachedSettings)
+	if now := time.Now(); now.After(cached.expires) {
+		renewed := cachedSettings{cached.JobSettings, now.Add(settingsLifetime)}
+		if q.cache.CompareAndSwap(queue, cached, renewed) {
+			go func() {
+				if _, err := q.read(q.alive, queue); err != nil {
+					q.cache.CompareAndDelete(queue, renewed) // The next caller gets the error.
+				}
+			}()
+		}
+	}
+	return cached.JobSettings, true
+}
+
+// readForSend is read, but outlasts a short outage.
+func (q *queues) readForSend(ctx context.Context, queue string) (settings manage.JobSettings, err error) {
+	err = outlast(ctx, tanda.Retryable, func() (err error) {
+		settings, err = q.read(ctx, queue)
+		return err
+	})
+	return settings, err
 }
 
 func (q *queues) read(ctx context.Context, queue string) (manage.JobSettings, error) {

@@ -2,6 +2,8 @@ package jobs
 
 import (
 	"bufio"
+	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net"
@@ -9,8 +11,11 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
+	"tanda.invalid/tanda"
 	"tanda.invalid/tanda/fila"
+	"tanda.invalid/tanda/internal/link"
 	"tanda.invalid/tanda/internal/testenv"
 	"tanda.invalid/tanda/manage"
 )
@@ -44,7 +49,85 @@ func TestSettingsAreCachedAndOutlastAnOutage(t *testing.T) {
 	check(1)
 	check(1)
 	b.queues.cache.Store("q", cachedSettings{JobSettings: manage.JobSettings{CostHeader: "price"}})
+	if _, err := b.queues.read(t.Context(), "q"); err != nil {
+		t.Error(err)
+	}
 	check(2)
+}
+
+// hold passes the connection of each request to the test, which answers it.
+func hold(t *testing.T) (*broker, <-chan net.Conn) {
+	requests := make(chan net.Conn, 10)
+	b, err := newBroker("http://"+testenv.Listen(t, func(c net.Conn) {
+		http.ReadRequest(bufio.NewReader(c))
+		requests <- c
+		testenv.Ignore(c)
+	}), Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { b.close(t.Context()) })
+	return b, requests
+}
+
+func TestOldSettingsServeWhileTheyAreRefreshed(t *testing.T) {
+	b, requests := hold(t)
+	b.queues.cache.Store("q", cachedSettings{JobSettings: manage.JobSettings{CostHeader: "old"}})
+	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Second)
+	defer cancel()
+	if got, err := b.queues.settings(ctx, "q"); got.CostHeader != "old" {
+		t.Fatal(got, err)
+	}
+	c := <-requests
+	fmt.Fprint(c, "HTTP/1.1 200 X\r\n\r\n", `{"cost_header":"new"}`)
+	c.Close()
+	for got := (manage.JobSettings{}); got.CostHeader != "new"; got, _ = b.queues.settings(ctx, "q") {
+		if err := link.Sleep(ctx, time.Millisecond); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func TestAContextLimitsTheWaitForAnotherCallersRequest(t *testing.T) {
+	b, requests := hold(t)
+	m := fila.Message{Queue: "q", IdempotencyKey: "k"}
+	go b.adapt(t.Context(), m)
+	<-requests
+	ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+	defer cancel()
+	if _, err := b.adapt(ctx, m); err != context.DeadlineExceeded {
+		t.Fatal(err)
+	}
+}
+
+func TestSettingsAndCreationOutlastAProxysErrors(t *testing.T) {
+	b, _ := serve(t, "502", `404 {"error":{"code":"queue_not_found"}}`, "504", "201 {}", "200 {}")
+	err := b.queues.ensure(t.Context(), "q", func() error {
+		return b.queues.require(t.Context(), "q", func(manage.JobSettings) error { return nil })
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestAnInterruptedCreationLeavesNoSendInDoubt(t *testing.T) {
+	b, requests := hold(t)
+	ctx, cancel := context.WithCancel(t.Context())
+	go func() {
+		<-requests
+		cancel()
+	}()
+	err := b.queues.ensure(ctx, "q", func() error { return fila.QueueNotFound })
+	if !errors.Is(err, context.Canceled) || errors.Is(err, tanda.ErrOutcomeUnknown) {
+		t.Fatal(err)
+	}
+}
+
+func TestTheFirstSendOutlastsAProxysErrors(t *testing.T) {
+	b, _ := serve(t, "502", "503", `401 {"error":{"code":"unauthorized"}}`)
+	if _, err := b.send(t.Context(), fila.Message{Queue: "q"}); !errors.Is(err, fila.Unauthorized) {
+		t.Fatal(err)
+	}
 }
 
 func TestOnlyOptionsNeedANewBroker(t *testing.T) {

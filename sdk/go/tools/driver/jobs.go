@@ -4,6 +4,7 @@ import (
 	"context"
 	"strings"
 	"sync"
+	"time"
 
 	"tanda.invalid/tanda/fila"
 	"tanda.invalid/tanda/jobs"
@@ -13,8 +14,9 @@ import (
 // jobsHandle is a client with its definitions and workers.
 type jobsHandle struct {
 	client      *jobs.Client
-	definitions sync.Map // By name.
-	workers     sync.Map // The keys are the workers.
+	sendWait    time.Duration // 0 is no limit.
+	definitions sync.Map      // By name.
+	workers     sync.Map      // The keys are the workers.
 }
 
 func jobsOf(a object) *jobsHandle { return lookup[*jobsHandle](a, "jobs") }
@@ -31,11 +33,20 @@ func (h *jobsHandle) definition(name string) *jobs.Definition[jobArgs] {
 }
 
 func (h *jobsHandle) send(ctx context.Context, a object) (jobs.Receipt, error) {
+	ctx, cancel := h.limit(ctx)
+	defer cancel()
 	if d, ok := definitionOf[typedArgs](h, a.string("name")); ok {
 		return d.Send(ctx, h.client, typedArgsOf(a.object("args")), sendOptions(a)...)
 	}
 	d := h.definition(a.string("name"))
 	return d.Send(ctx, h.client, argsOf(a.object("args")), sendOptions(a)...)
+}
+
+func (h *jobsHandle) limit(ctx context.Context) (context.Context, context.CancelFunc) {
+	if h.sendWait == 0 {
+		return ctx, func() {}
+	}
+	return context.WithTimeout(ctx, h.sendWait)
 }
 
 func (h *jobsHandle) Close(ctx context.Context) error {
@@ -58,7 +69,7 @@ var jobsCommands = map[string]command{
 			opts.Middleware = append(opts.Middleware, tenantMiddleware(tenant))
 		}
 		client, err := jobs.NewClient(a.string("url"), opts)
-		return keep(a, "jobs", &jobsHandle{client: client}, err)
+		return keep(a, "jobs", &jobsHandle{client: client, sendWait: a.ms("wait_ms")}, err)
 	},
 	"jobs.define": func(_ context.Context, a object) (object, error) {
 		backoff := a.object("backoff")
@@ -92,6 +103,8 @@ var jobsCommands = map[string]command{
 	},
 	"jobs.send_batch": func(ctx context.Context, a object) (object, error) {
 		h := jobsOf(a)
+		ctx, cancel := h.limit(ctx)
+		defer cancel()
 		var final *jobs.Final
 		if f := a.object("final"); f != nil {
 			final = h.definition(f.string("name")).Final(argsOf(f.object("args")))
