@@ -80,7 +80,7 @@ def test_a_load_balancer_carries_a_named_job_with_two_nodes_down(
     # The path of the health check is not a file.
     config = machine.translate(sample).replace(f"{machine.root}/readyz", "/readyz")
     machine.path("haproxy.cfg").write_text(config)
-    machine.listen("haproxy -db -f haproxy.cfg", port)
+    machine.listen("haproxy -db -n 100 -f haproxy.cfg", port)
     haproxy = machine.processes[-1]
     until(lambda: machine.read(haproxy, "err").count("is DOWN") == 2, "the checks have run")
 
