@@ -106,9 +106,11 @@ class SendChecker:
 
 
 def _outlasted_wait(job: Job, fault: Fault) -> bool:
-    # The margins are for the SDK's backoff, and for the proxy's health checks.
-    waited = job.answered - job.sent > RECONNECT_WAIT_S - 1
-    return fault.outage_s > RECONNECT_WAIT_S - 3 or (fault.kind in NODE_FAILURES and waited)
+    # The margins are for the SDK's backoff and timers, and for the proxy's health checks.
+    if fault.outage_s > RECONNECT_WAIT_S - 3:
+        # An SDK may count the wait from the loss of its connection.
+        return job.answered - min(job.sent, fault.began) > RECONNECT_WAIT_S - 1
+    return fault.kind in NODE_FAILURES and job.answered - job.sent > RECONNECT_WAIT_S - 1
 
 
 def _succeeded(run: Run) -> bool:

@@ -14,9 +14,8 @@ from servers import PATIENCE_S, Servers
 from suite.jobs import url_of
 
 TICK_S = 0.01
-# Limits the sends that wait during an outage, and how many seconds of them follow it.
-PENDING_MAX = 16
-CATCH_UP_S = 5
+# The sends of an outage of up to this length follow it.
+CATCH_UP_S = 20
 BURST = 3
 UNIQUE_KEYS = 8
 SHARES = {"plain": 40, "tracked": 10, "unique": 20, "once": 30}
@@ -102,7 +101,7 @@ class Load:
 
     def _send(self, sender: Sender) -> bool:
         with self._lock:
-            if self._is_draining or len(sender.pending) >= PENDING_MAX:
+            if self._is_draining or not sender.has_room():
                 return False
             job = self._draw(sender)
             self._history.jobs.append(job)

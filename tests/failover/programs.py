@@ -21,6 +21,9 @@ DEFINITIONS: dict[str, dict[str, Any]] = {
     "unique": {"unique": True},
     "once": {"attempts": 1},
 }
+# These limit the sends that an outage uses up. The others follow it, so that the rate holds.
+PENDING_MAX = 16
+FAILURE_PAUSE_S = 0.5
 _START = time.monotonic()
 
 
@@ -56,6 +59,10 @@ class Sender:
         """When the newest confirmed job was sent."""
         self._url = url
         self._jobs = _open(driver, url)
+        self._paused_until = 0.0
+
+    def has_room(self) -> bool:
+        return len(self.pending) < PENDING_MAX and now() >= self._paused_until
 
     def reconnect(self) -> None:
         """Replaces the client with one that starts at the URL's first host."""
@@ -78,6 +85,8 @@ class Sender:
         if error := reply.result().get("error"):
             job.reply = Reply.IN_DOUBT if error.get("outcome_unknown") else Reply.FAILED
             job.detail = error["message"]
+            if job.reply is Reply.FAILED:
+                self._paused_until = now() + FAILURE_PAUSE_S
         else:
             job.reply = Reply.CONFIRMED
             job.detail = reply.result()["ok"]["id"]

@@ -45,11 +45,11 @@ class Servers:
         if len(self.nodes) > 1:
             until(lambda: all(map(is_healthy, self.nodes)), "the cluster is healthy", PATIENCE_S)
 
-    def get(self, path: str) -> Any:
+    def get(self, path: str, node: int = 0) -> Any:
         """Repeats a request while the cluster moves a leader or a queue."""
 
         def ask() -> list[Any]:
-            status, answer = self.nodes[0].request("GET", path)
+            status, answer = self.nodes[node].request("GET", path)
             assert status == 200 or status >= 500, f"GET {path}: {status} {answer}"
             return [answer] if status == 200 else []
 
@@ -64,7 +64,7 @@ class Servers:
         }
 
     def led_queues(self, node: int) -> list[str]:
-        cluster = self.nodes[node].api("tanda/cluster")
+        cluster = self.get("tanda/cluster", node)
         groups = [it["id"] for it in cluster["groups"] if it["leader"] == cluster["node_id"]]
         queues = self.get("tanda/cluster/queues")["queues"]
         return [it["name"] for it in queues if it["group"] in groups and "." not in it["name"]]

@@ -92,6 +92,7 @@ def test_a_send_fails_only_after_its_wait() -> None:
     assert forbidden(waited) == []
     assert forbidden(waited, faults=[RESTART]) == [Count.FAILED]
     assert forbidden(waited, faults=[replace(RESTART, outage_s=13)]) == []
+    assert forbidden(failed, faults=[replace(RESTART, outage_s=13)]) == [Count.FAILED]
 
 
 @pytest.mark.parametrize("leases", [{1: 19}, {}])
