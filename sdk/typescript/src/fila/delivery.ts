@@ -1,6 +1,6 @@
 import { toText } from "../core/bytes.js";
 import { errorText } from "../core/error-text.js";
-import { TandaError, withUnknownOutcome } from "../core/errors.js";
+import { TandaError } from "../core/errors.js";
 import { hasCode, isTransient, leaseLost } from "./errors.js";
 import { type CancelCause, permanent } from "./failure.js";
 import { Lease } from "./lease.js";
@@ -58,8 +58,6 @@ export class Delivery {
   #settled = false;
   #released = false;
   #handling = false;
-  /** Whether a settlement that has failed may have taken effect. */
-  #inDoubt = false;
   #settleAgain: (() => Promise<void>) | undefined;
 
   /** @internal */
@@ -250,7 +248,7 @@ export class Delivery {
     this.#settleAgain = undefined;
     if (!this.mayBeHeld) {
       this.release();
-      throw this.#inDoubt ? withUnknownOutcome(leaseLost()) : leaseLost();
+      throw leaseLost();
     }
     lease.settling = true;
     try {
@@ -260,9 +258,8 @@ export class Delivery {
       lease.onGone();
     } catch (error) {
       lease.ended ||= hasCode(error, "MessageNotFound");
-      this.#inDoubt ||= error instanceof TandaError && error.outcomeUnknown;
       if (isTransient(error) && this.mayBeHeld) this.#settleAgain = () => this.#settle(send);
-      throw this.#inDoubt ? withUnknownOutcome(error) : error;
+      throw error;
     } finally {
       lease.settling = false;
       this.release();

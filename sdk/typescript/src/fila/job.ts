@@ -140,12 +140,14 @@ export class Job {
   async #settle(settle: Settle): Promise<void> {
     const { closed, report } = this.#context;
     const delivery = this.#delivery;
+    // An earlier attempt, also the handler's own, may have settled the message.
+    let inDoubt = delivery.settled;
     for (;;) {
       try {
         return await settle();
       } catch (error) {
-        // The settlement was repeated, and its first attempt may have worked.
-        if (hasCode(error, "MessageNotFound") && error.outcomeUnknown) return;
+        inDoubt ||= error instanceof TandaError && error.outcomeUnknown;
+        if (inDoubt && hasCode(error, "MessageNotFound")) return;
         if (!delivery.settleAgain || closed.aborted) {
           return report("cannot settle a message", error, delivery);
         }
