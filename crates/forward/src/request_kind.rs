@@ -24,7 +24,7 @@ impl RequestKind {
             Request::Queue(_, QueueRequest::Settle(_)) => Self::Settle,
             Request::Queue(_, QueueRequest::Transaction(..)) => Self::Transaction,
             Request::Queue(_, QueueRequest::Get(_)) => Self::Get,
-            Request::Sub(_, SubRequest::Subscribe(_)) => Self::Subscribe,
+            Request::Sub(_, SubRequest::Subscribe(_) | SubRequest::Resume(..)) => Self::Subscribe,
             Request::Watch(_, WatchRequest::Start(_)) => Self::Watch,
             Request::Kv(_, KvInput::Command(_)) => Self::Kv,
             Request::Admin { .. } => Self::Admin,

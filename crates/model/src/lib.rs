@@ -85,6 +85,7 @@ pub use limits::share::{LimitReached, SharedLimit, UsageByVhost};
 pub use messaging::publish::{
     PublishBatch, PublishError, PublishItem, PublishResult, PublishTarget, Reasons,
 };
+pub use messaging::resume::{LeaseOwner, ReceivedDelivery, Resumption};
 pub use messaging::settle::{
     SettleBatch, SettleError, SettleItem, SettleQueue, SettleResult, Settlement, holder_of,
 };

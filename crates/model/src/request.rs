@@ -100,6 +100,10 @@ pub enum SubRequest {
     Grant(u32),
     /// Ends the subscription; unknown ones are ignored. No reply.
     Unsubscribe(Held),
+    /// Like `Subscribe` with timed leases, for a worker that names what it has received. The
+    /// subscription ends with [`crate::SubscriptionEnd::Interrupted`] where another would be
+    /// attached again. Needs [`crate::Feature::LeaseOwners`].
+    Resume(SubscribeSpec, Box<crate::Resumption>),
 }
 
 /// A request about a key-value command.
@@ -135,7 +139,8 @@ impl Request {
             Self::Queue(reply, _)
             | Self::Kv(reply, KvInput::Command(_))
             | Self::Admin { reply, .. } => Some(*reply),
-            Self::Sub(sub, SubRequest::Subscribe(_)) | Self::Watch(sub, WatchRequest::Start(_)) => {
+            Self::Sub(sub, SubRequest::Subscribe(_) | SubRequest::Resume(..))
+            | Self::Watch(sub, WatchRequest::Start(_)) => {
                 let SubId { conn, token } = *sub;
                 Some(ReplyTo { conn, token })
             }
@@ -174,6 +179,7 @@ impl Request {
             Self::Kv(_, KvInput::Command(request)) => request.weight_bytes(),
             Self::Watch(_, WatchRequest::Start(spec)) => spec.exchange.len() + spec.pattern.len(),
             Self::Admin { request, .. } => request.weight_bytes(),
+            Self::Sub(_, SubRequest::Resume(_, it)) => size_of_val(it.held.as_slice()),
             Self::Conn(..)
             | Self::Queue(_, QueueRequest::Get(_))
             | Self::Sub(..)

@@ -33,7 +33,7 @@ impl LeaseGuard {
     pub const fn on_request(&mut self, request: &Request) {
         self.is_consumer |= matches!(
             request,
-            Request::Sub(_, SubRequest::Subscribe(_))
+            Request::Sub(_, SubRequest::Subscribe(_) | SubRequest::Resume(..))
                 | Request::Watch(_, WatchRequest::Start(_))
                 | Request::Queue(_, QueueRequest::Get(_))
         );

@@ -46,7 +46,7 @@ pub(crate) trait Fuzzed: Protocol {
                 let results = vec![PublishResult::Stored(id(1)); publish.items.len()];
                 vec![QueueEvent::Committed(results, Vec::new())]
             }
-            Request::Sub(_, SubRequest::Subscribe(_)) => vec![
+            Request::Sub(_, SubRequest::Subscribe(_) | SubRequest::Resume(..)) => vec![
                 QueueEvent::Subscribed(1, QueueId(1)),
                 QueueEvent::Delivery(Self::deliveries(1, 2)),
             ],

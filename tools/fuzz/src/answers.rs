@@ -84,7 +84,8 @@ pub(crate) fn answer(script: &mut Script<'_>, request: &Request) -> Option<Event
         Request::Queue(reply, QueueRequest::Settle(_)) => {
             Event::Queue(reply.token, QueueEvent::Settled(Vec::new()))
         }
-        Request::Sub(sub, SubRequest::Subscribe(_)) => match script.byte() {
+        Request::Sub(sub, SubRequest::Subscribe(_) | SubRequest::Resume(..)) => match script.byte()
+        {
             0..=200 => Event::Queue(sub.token, QueueEvent::Subscribed(1, QueueId(1))),
             _ => Event::Queue(
                 sub.token,

@@ -43,6 +43,14 @@ impl MetaLink {
             .is_none_or(|it| it.addresses.contains_key(&id))
     }
 
+    pub(crate) fn has_address(&self, id: NodeId, address: &str) -> bool {
+        let known = self
+            .assignment
+            .as_ref()
+            .and_then(|it| it.addresses.get(&id));
+        known.is_some_and(|it| **it == *address)
+    }
+
     /// Sends a packet of the gateway to the forwarder on node `to`.
     pub(crate) fn answer(&self, to: NodeId, downstream: Downstream, out: &mut Outbox) {
         if to == self.host {

@@ -135,7 +135,9 @@ fn may_refuse(request: &Request) -> bool {
     match request {
         Request::Admin { reply, .. } => reply.conn != CALLS,
         Request::Queue(..) => !is_settlement(request),
-        Request::Sub(_, request) => matches!(request, SubRequest::Subscribe(_)),
+        Request::Sub(_, request) => {
+            matches!(request, SubRequest::Subscribe(_) | SubRequest::Resume(..))
+        }
         Request::Kv(..) | Request::Watch(..) | Request::Conn(..) | Request::ScriptDone { .. } => {
             false
         }

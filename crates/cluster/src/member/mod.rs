@@ -130,9 +130,20 @@ impl<D: Disk> Member<D> {
     /// Reports that the node at `address` has closed its connection and refuses a new one. Call it
     /// on the member of each group. A wrong report is safe.
     pub fn on_peer_closed(&mut self, now: Millis, address: &str) {
-        let (mut cx, stage, _) = self.parts(now);
-        if let Some(it) = stage.membership_mut() {
-            it.on_peer_closed(&mut cx, address);
+        let (mut cx, stage, context) = self.parts(now);
+        let Some(it) = stage.membership_mut() else {
+            return;
+        };
+        it.on_peer_closed(&mut cx, address);
+        if let Some(leadership) = cx.role.leadership_mut() {
+            // A session has its node's ID in the meta group.
+            leadership
+                .gateway
+                .end_sessions_of(|id| match context.meta_link {
+                    Some(link) => link.has_address(id, address),
+                    None => it.peers.has_address(id, address),
+                });
+            self.forwarding.has_requests = true;
         }
     }
 

@@ -2,7 +2,7 @@
 
 use crate::net::{Net, address};
 
-fn report_closed(net: &mut Net, to: usize, closed: usize) {
+pub(crate) fn report_closed(net: &mut Net, to: usize, closed: usize) {
     let (now, host) = (net.time_of(to), &mut net.hosts[to]);
     for member in host.member.iter_mut().chain(host.replicas.values_mut()) {
         member.on_peer_closed(now, &address(closed));

@@ -26,6 +26,7 @@ mod places;
 mod publisher;
 mod reads;
 mod recovery;
+mod resumed_workers;
 mod routes;
 mod settings;
 mod slow_disks;

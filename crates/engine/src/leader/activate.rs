@@ -182,7 +182,7 @@ fn inherited_lease(
     }
     let is_due = queue.due(slot).is_none_or(|due| due <= now);
 
-    let (expires_at, holder) = match queue.lease_end(slot) {
+    let (expires_at, holder) = match queue.logged_lease(slot).map(|it| it.end) {
         Some(end) if end != Millis::NEVER => (
             end.max(serves_at.after_ms(config.lease_ms)),
             Holder::UNKNOWN,

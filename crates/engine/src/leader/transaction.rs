@@ -291,7 +291,7 @@ impl Transaction<'_> {
                 .filter(|_| missing != SettleError::Elsewhere)
                 .ok_or(missing)?;
             let queue = self.core.queue(index);
-            let lease = queue.leases.settled_by(&queue.entries, item);
+            let lease = queue.leases.settled_by(&queue.state, item);
             let is_new = seen.insert((index, item.id));
             match lease.filter(|_| is_new) {
                 Some(_) => Ok(Default::default()),

@@ -4,6 +4,7 @@ use tanda_model::{Form, Lsn, MessageId, Millis, QueueId, ReplayError};
 
 use super::classified::UnclassifiedFields;
 use super::job_batch::JobBatchNumber;
+use super::lease::LoggedLease;
 use super::lifetime::Lifetime;
 use super::page::PagedLane;
 use super::reader::{Reader, decode_narrow, form_of};
@@ -65,8 +66,7 @@ pub(crate) struct Image<'a> {
     pub(crate) due: Option<Millis>,
     /// `due` comes from a [`Kind::ConsumerDelay`].
     pub(crate) has_consumer_delay: bool,
-    /// The end of the logged lease; `Millis(u64::MAX)` = when its connection closes.
-    pub(crate) lease: Option<Millis>,
+    pub(crate) lease: Option<LoggedLease>,
     pub(crate) group: Option<u128>,
     pub(crate) dedup: bool,
     /// Attributes follow the payload in the content.
@@ -111,8 +111,11 @@ impl Image<'_> {
             out.extend_from_slice(&self.weight.to_be_bytes());
             out.extend_from_slice(&self.key_weight.to_be_bytes());
         }
-        for time in [self.due, self.lease].into_iter().flatten() {
+        if let Some(time) = self.due {
             out.extend_from_slice(&time.0.to_be_bytes());
+        }
+        if let Some(lease) = self.lease {
+            lease.encode(out);
         }
         if let Some(hash) = self.group {
             out.extend_from_slice(&hash.to_be_bytes());
@@ -238,7 +241,7 @@ impl<'a> Image<'a> {
             image.due = Some(reader.millis()?);
         }
         if has(has::LEASE) {
-            image.lease = Some(reader.millis()?);
+            image.lease = Some(LoggedLease::decode(reader)?);
         }
         if has(has::GROUP) {
             image.group = Some(reader.u128()?);

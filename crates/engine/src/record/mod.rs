@@ -14,6 +14,7 @@ pub(crate) mod dedup_key;
 pub(crate) mod definition;
 pub(crate) mod image;
 pub(crate) mod job_batch;
+pub(crate) mod lease;
 pub(crate) mod ledger;
 pub(crate) mod lifetime;
 pub(crate) mod orphan;

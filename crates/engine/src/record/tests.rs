@@ -236,7 +236,13 @@ fn image(n: u64) -> Image<'static> {
         failures: if plain { 0 } else { 300 },
         redrives: if plain { 0 } else { 2 },
         due: (!plain).then_some(Millis(50)),
-        lease: (!plain).then_some(Millis(u64::MAX)),
+        lease: (!plain).then_some(lease::LoggedLease {
+            end: Millis(9),
+            owner: Some(tanda_model::LeaseOwner {
+                worker: core::num::NonZeroU64::MAX,
+                epoch: 3,
+            }),
+        }),
         group: (!plain).then_some(u128::MAX - 1),
         dedup: !plain,
         attributes: !plain,

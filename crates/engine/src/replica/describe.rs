@@ -124,7 +124,7 @@ fn logged_part<'a>(image: &Image<'a>, config: &QueueSettings, now: Millis) -> Im
         due: image
             .due
             .filter(|due| *due > now || *due <= DEAD_LETTER_MARKER_MAX),
-        lease: image.lease.filter(|end| *end != Millis::NEVER),
+        lease: image.lease.filter(|it| it.end != Millis::NEVER),
         ..*image
     }
 }

@@ -77,9 +77,13 @@ fn hash_record(
             let place = crate::storage::page::PagedMessage::from(&it);
             let content = read(place.at, place.len).ok_or_else(|| reader.problem("unreadable"))?;
             let lane = (it.key, it.priority, it.weight, it.group, it.job_batch);
-            let attempts = (it.deliveries, it.failures, it.redrives, it.lease);
+            let end = it.lease.map(|it| it.end);
+            let attempts = (it.deliveries, it.failures, it.redrives, end);
             let message = (queue, it.position, it.id, lane, attempts, content);
             sum = sum.wrapping_add(hasher.hash_one(message));
+            // Without an owner, the hash is that of earlier releases.
+            let owner = it.lease.and_then(|it| it.owner);
+            sum = sum.wrapping_add(owner.map_or(0, |owner| hasher.hash_one((it.id, owner))));
         }
     } else if kind == Kind::Remembered {
         for _ in 0..reader.u32()? {

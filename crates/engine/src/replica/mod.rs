@@ -26,6 +26,7 @@ use self::messages::{Address, IndexedQueue, MessageReplay};
 use self::pages::{PageOrigin, PageReplay};
 use crate::record::atomic::records_in;
 use crate::record::catalog::CatalogRecord;
+use crate::record::lease::LoggedLease;
 use crate::record::queue::Identity;
 use crate::record::reader::{Header, Reader};
 use crate::record::{DEAD_LETTER_MARKER_MAX, Kind};
@@ -199,7 +200,7 @@ impl Replica {
         if header.kind != Kind::Leased {
             return Err(reader.problem(&format!("{:?} is not a record of deliveries", header.kind)));
         }
-        let (_, positions) = (reader.millis()?, reader.positions()?);
+        let (_, positions) = (LoggedLease::decode(&mut reader)?, reader.positions()?);
         self.newest_time = self.newest_time.max(header.time);
         let Some(index) = self.state.queues.index_of(header.queue) else {
             return Ok(());
@@ -216,7 +217,8 @@ impl Replica {
             let is_new =
                 |slot: &Slot| queue.state.entries.at(*slot).deliveries == 0 && !is_dead(*slot);
             if let Some(slot) = slot.filter(is_new) {
-                let change = MessageChange::Lease(slot, LeaseChange::Leased(Millis::NEVER));
+                let lease = LoggedLease::until(Millis::NEVER);
+                let change = MessageChange::Lease(slot, LeaseChange::Leased(lease));
                 self.messages().apply(index, change);
                 self.journaled.entry(index).or_default().push(position);
             }
@@ -261,8 +263,8 @@ impl Replica {
             }
             Kind::Stored => self.messages().stored(at, queue, reader),
             Kind::Leased => {
-                let end = reader.millis()?;
-                self.messages().leases(queue, reader, |_| Ok(Leased(end)))
+                let lease = LoggedLease::decode(reader)?;
+                self.messages().leases(queue, reader, |_| Ok(Leased(lease)))
             }
             Kind::Extended => self.messages().leases(queue, reader, timed(Extended)),
             Kind::Failed => self.messages().leases(queue, reader, timed(Failed)),

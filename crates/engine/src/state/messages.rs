@@ -13,6 +13,7 @@ use crate::record::MoveReason;
 use crate::record::classified::Classified;
 use crate::record::dedup_key::{KeyImage, Outcome};
 use crate::record::image::Image;
+use crate::record::lease::LoggedLease;
 use crate::record::lifetime::Lifetime;
 use crate::record::page::PagedLane;
 use crate::record::relay::RelayRecord;
@@ -85,8 +86,8 @@ pub(crate) enum MessageChange<'a> {
 /// The start or end of a delivery attempt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum LeaseChange {
-    /// The message was delivered, and its lease ends at this time.
-    Leased(Millis),
+    /// The message was delivered.
+    Leased(LoggedLease),
     Extended(Millis),
     /// The attempt failed, and the message is due again at this time.
     Failed(Millis),

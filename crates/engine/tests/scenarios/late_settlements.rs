@@ -46,7 +46,7 @@ impl Broker {
         )
     }
 
-    fn settle_on(&mut self, conn: ConnId, batch: SettleBatch) -> SettleResult {
+    pub(super) fn settle_on(&mut self, conn: ConnId, batch: SettleBatch) -> SettleResult {
         self.handle(Request::Queue(
             ReplyTo { conn, token: 9 },
             QueueRequest::Settle(batch),

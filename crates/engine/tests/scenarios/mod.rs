@@ -40,6 +40,7 @@ mod pops;
 mod protocol_features;
 mod quotas;
 mod requeue_overflow;
+mod resumed_workers;
 mod retry;
 mod sample_changes;
 mod script_enqueue;

@@ -213,11 +213,11 @@ impl ConnectionMirror {
                 }
             }
             (
-                Request::Sub(sub, SubRequest::Subscribe(spec)),
+                Request::Sub(sub, request),
                 Event::Queue(_, QueueEvent::Subscribed(number, queue)),
             ) => {
                 self.consumers
-                    .on_subscribed(sub.token, *number, *queue, spec);
+                    .on_subscribed(sub.token, *number, *queue, request);
                 for dependent in dependents {
                     if let Request::Sub(_, change) = dependent {
                         self.consumers.on_change(sub.token, &change);

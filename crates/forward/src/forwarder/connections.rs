@@ -9,7 +9,7 @@ use super::connection::ConnectionMirror;
 use super::pending::Unanswered;
 use super::retry::Ending;
 use crate::undo::{is_undo, undo_request};
-use tanda_model::{AttachedConsumer, QueueEvent, QueueId, SubId};
+use tanda_model::{AttachedConsumer, QueueEvent, QueueId, SubId, SubscriptionEnd};
 
 #[derive(Debug, Default)]
 pub(super) struct Connections {
@@ -141,6 +141,10 @@ impl Connections {
         let mut unanswered = Unanswered::default();
         self.all.retain(|conn, connection| {
             connection.on_session_ended(*conn, ending, &mut unanswered);
+            for token in connection.consumers().interrupt() {
+                let ended = QueueEvent::SubscriptionEnded(SubscriptionEnd::Interrupted);
+                self.events.push((*conn, Event::Queue(token, ended)));
+            }
             !connection.is_unused()
         });
         unanswered.unknown.sort_unstable();

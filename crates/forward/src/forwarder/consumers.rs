@@ -36,6 +36,8 @@ struct Consumer {
     held: BTreeMap<MessageId, Hold>,
     /// The engine has released the consumer, and the multiplexer has yet to take it.
     has_left: bool,
+    /// The client subscribes again after a session, to say which deliveries it has received.
+    is_resumed: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -80,9 +82,14 @@ impl Consumers {
         token: u32,
         number: u64,
         queue: QueueId,
-        spec: SubscribeSpec,
+        request: SubRequest,
     ) {
+        let is_resumed = matches!(request, SubRequest::Resume(..));
+        let (SubRequest::Subscribe(spec) | SubRequest::Resume(spec, _)) = request else {
+            return;
+        };
         let mut consumer = Consumer::new(number, token, ConsumerState::Live, spec);
+        consumer.is_resumed = is_resumed;
         consumer.queue = Some(queue);
         self.by_holder.insert(holder_of(number), consumer);
         self.subscriptions.insert(token, holder_of(number));
@@ -150,7 +157,7 @@ impl Consumers {
                 self.subscriptions.remove(&token);
                 self.remove_if_unused(holder);
             }
-            SubRequest::Subscribe(_) => {}
+            SubRequest::Subscribe(_) | SubRequest::Resume(..) => {}
         }
         true
     }
@@ -159,6 +166,14 @@ impl Consumers {
         if let Some(holder) = self.subscriptions.remove(&token) {
             self.by_holder.remove(&holder);
         }
+    }
+
+    /// Removes the subscriptions that their clients resume, and returns their tokens.
+    pub(super) fn interrupt(&mut self) -> Vec<u32> {
+        let resumed = self.by_holder.values().filter(|it| it.is_resumed);
+        let tokens: Vec<_> = resumed.map(|it| it.token).collect();
+        tokens.iter().for_each(|it| self.on_ended(*it));
+        tokens
     }
 
     pub(super) fn on_delivery(&mut self, token: u32, batch: &DeliveryBatch) {
@@ -280,7 +295,13 @@ fn ending_hold(item: &SettleItem) -> Option<(u32, &SettleItem)> {
             holder_of(consumer)
         }
         (_, SettleQueue::Held { holder, .. } | SettleQueue::Delivered { holder, .. }) => holder,
-        (_, SettleQueue::Name(_) | SettleQueue::Received { .. } | SettleQueue::Id(_)) => {
+        (
+            _,
+            SettleQueue::Name(_)
+            | SettleQueue::Received { .. }
+            | SettleQueue::Owned { .. }
+            | SettleQueue::Id(_),
+        ) => {
             return None;
         }
     };
@@ -298,6 +319,7 @@ impl Consumer {
             spec,
             held: BTreeMap::new(),
             has_left: false,
+            is_resumed: false,
         }
     }
 

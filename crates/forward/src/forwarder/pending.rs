@@ -10,7 +10,7 @@ use crate::request_kind::RequestKind;
 
 #[derive(Debug)]
 pub(super) struct PendingRequest {
-    /// A copy of the request, if it may be resent or its reply may hold a lease.
+    /// A copy of the request, if it may be resent or it may lead to leases.
     pub(super) copy: Option<Unsent>,
     /// The settlements of a transaction.
     pub(super) settlements: Vec<SettleItem>,
@@ -51,9 +51,9 @@ impl PendingRequests {
             settlements.clone_from(&settle.items);
         }
         // Even a get without acknowledgements leases a message that may exceed its frame size.
-        let is_get = matches!(request, Request::Queue(_, QueueRequest::Get(_)));
+        let may_lease = matches!(kind, RequestKind::Get | RequestKind::Subscribe);
         let pending = PendingRequest {
-            copy: (retry.is_harmless || retry.is_blocking || is_get).then(|| Unsent {
+            copy: (retry.is_harmless || retry.is_blocking || may_lease).then(|| Unsent {
                 request: request.clone(),
                 ..*unsent
             }),

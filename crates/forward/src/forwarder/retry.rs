@@ -3,7 +3,7 @@
 use tanda_model::manage::{self, browse, messages, policy, quotas};
 use tanda_model::{
     AdminRequest, GroupRequest, KvInput, KvOp, Millis, QueueRequest, Request, SettleError,
-    SettleItem, SettleQueue, SettleResult, Settlement, Take,
+    SettleItem, SettleQueue, SettleResult, Settlement, SubRequest, Take,
 };
 
 use super::backlog::Unsent;
@@ -54,6 +54,8 @@ impl RetrySafety {
                             | GroupRequest::Locate(_)
                             | GroupRequest::AwaitDeletion(..))),
             ),
+            // A repeat would not requeue the lost deliveries of its own epoch.
+            Request::Sub(_, SubRequest::Resume(..)) => (false, false),
             Request::Queue(_, QueueRequest::Settle(_)) | Request::Sub(..) | Request::Watch(..) => {
                 (true, false)
             }
@@ -109,7 +111,8 @@ pub(super) const fn restrict(item: &mut SettleItem, deliveries: Option<u32>) {
             | Settlement::Unsent { .. }
             | Settlement::Refused(_),
             ..,
-        ) => {}
+        )
+        | (_, SettleQueue::Owned { .. }, _) => {}
         (_, SettleQueue::Held { .. } | SettleQueue::Delivered { .. }, Some(deliveries)) => {
             item.queue.restrict(deliveries);
         }

@@ -227,6 +227,12 @@ impl Gateway {
         self.end_sessions(|_| true);
     }
 
+    /// Ends the sessions of the nodes whose processes have ended, so that their consumers get no
+    /// further leases.
+    pub fn end_sessions_of(&mut self, has_ended: impl Fn(NodeId) -> bool) {
+        self.end_sessions(|it| has_ended(it.node));
+    }
+
     fn end_sessions(&mut self, has_ended: impl Fn(&GatewaySession) -> bool) {
         while let Some(at) = self.sessions.iter().position(&has_ended) {
             self.end_session(at);

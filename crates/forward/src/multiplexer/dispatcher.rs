@@ -377,7 +377,8 @@ impl Dispatcher {
             return;
         };
         let is_ended = |it: &Request| matches!(it, Request::Sub(_, SubRequest::Unsubscribe(_)));
-        if let Request::Sub(_, SubRequest::Subscribe(spec)) = &it.request
+        if let Request::Sub(_, SubRequest::Subscribe(spec) | SubRequest::Resume(spec, _)) =
+            &it.request
             && let Event::Queue(_, QueueEvent::Subscribed(..)) = event
         {
             self.subscriptions.add(token, group, spec);

@@ -29,7 +29,9 @@ pub(super) fn copy_key(batch: &PublishBatch, name: Option<&str>, id: Option<Queu
 
 pub(super) fn settle_key(batch: &SettleBatch, queue: SettleQueue) -> QueueKey {
     match queue {
-        SettleQueue::Name(name) | SettleQueue::Received { name, .. } => {
+        SettleQueue::Name(name)
+        | SettleQueue::Received { name, .. }
+        | SettleQueue::Owned { name, .. } => {
             QueueKey::Name(batch.vhost, name.text(&batch.data).into())
         }
         SettleQueue::Id(id)

@@ -143,7 +143,11 @@ impl Single {
     }
 
     pub(super) const fn needs_leader(&self) -> bool {
-        matches!(&self.request, Request::Sub(_, SubRequest::Subscribe(it)) if it.needs_leader)
+        matches!(
+            &self.request,
+            Request::Sub(_, SubRequest::Subscribe(it) | SubRequest::Resume(it, _))
+                if it.needs_leader
+        )
     }
 }
 

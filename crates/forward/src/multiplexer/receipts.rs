@@ -70,6 +70,10 @@ impl Receipts {
                     receipt.is_returned = true;
                     self.deliveries.insert(reply.conn.0, key, receipt);
                 }
+            } else if let SettleQueue::Owned { name, .. } = item.queue {
+                // This client identifies the delivery itself.
+                let key = (name.of(&batch.data), item.id);
+                self.deliveries.remove(reply.conn.0, key);
             }
         }
         if has_receipt && let Some(pending) = self.pending.get_mut(&reply.conn) {

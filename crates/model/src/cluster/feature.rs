@@ -1,7 +1,7 @@
 //! What each cluster version adds (docs/development/formats/versions.md).
 
 /// The newest cluster version of this release.
-pub const CLUSTER_VERSION: u16 = 5;
+pub const CLUSTER_VERSION: u16 = 6;
 
 macro_rules! features {
     ($($(#[$doc:meta])* $name:ident since $version:literal,)*) => {
@@ -160,6 +160,9 @@ features! {
     KnownJobs since 5,
     /// Requests can read the times, types and tenants of [`crate::manage::times`].
     JobTimes since 5,
+
+    /// The log has the [`crate::LeaseOwner`] of a lease, and requests can name it.
+    LeaseOwners since 6,
 }
 
 impl Feature {

@@ -332,7 +332,7 @@ impl Request {
     pub fn queue(&self) -> Option<QueueKey> {
         let (vhost, name) = if let Self::Queue(_, QueueRequest::Get(it)) = self {
             (it.vhost, &it.queue)
-        } else if let Self::Sub(_, SubRequest::Subscribe(it)) = self {
+        } else if let Self::Sub(_, SubRequest::Subscribe(it) | SubRequest::Resume(it, _)) = self {
             (it.vhost, &it.queue)
         } else if let Self::Admin { request, .. } = self {
             return request.queue();

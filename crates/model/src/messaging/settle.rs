@@ -76,6 +76,16 @@ pub enum SettleQueue {
         /// The connection's last delivery of the message; see [`Self::delivery`].
         delivery: u32,
     },
+    /// Like `Name`, but only for the delivery that the client names. Needs
+    /// [`crate::Feature::LeaseOwners`].
+    Owned {
+        /// The queue.
+        name: Span,
+        /// [`crate::LeaseOwner::tag`]
+        owner: u32,
+        /// [`Self::delivery`] of the attempt and the redrives.
+        attempt: u32,
+    },
 }
 
 impl SettleQueue {
@@ -89,7 +99,7 @@ impl SettleQueue {
     #[inline]
     pub const fn name(self) -> Option<Span> {
         match self {
-            Self::Name(name) | Self::Received { name, .. } => Some(name),
+            Self::Name(name) | Self::Received { name, .. } | Self::Owned { name, .. } => Some(name),
             Self::Id(_) | Self::Held { .. } | Self::Delivered { .. } => None,
         }
     }
@@ -98,7 +108,7 @@ impl SettleQueue {
     #[inline]
     pub const fn id(self) -> Option<QueueId> {
         match self {
-            Self::Name(_) | Self::Received { .. } => None,
+            Self::Name(_) | Self::Received { .. } | Self::Owned { .. } => None,
             Self::Id(queue) | Self::Held { queue, .. } | Self::Delivered { queue, .. } => {
                 Some(queue)
             }
@@ -119,7 +129,7 @@ impl SettleQueue {
     /// Whether a lease of `consumer` matches. `count` gives the message's delivery count.
     pub fn matches_lease(self, consumer: u64, count: impl FnOnce() -> u32) -> bool {
         match self {
-            Self::Name(_) | Self::Received { .. } | Self::Id(_) => true,
+            Self::Name(_) | Self::Received { .. } | Self::Owned { .. } | Self::Id(_) => true,
             Self::Held { holder, .. } => holder == holder_of(consumer),
             Self::Delivered {
                 holder, deliveries, ..

@@ -149,6 +149,8 @@ pub enum SubscriptionEnd {
         /// [`crate::SubscribeSpec::ack_timeout_ms`]
         timeout_ms: u64,
     },
+    /// Deliveries may have been lost, so the worker must [resume](crate::SubRequest::Resume) again.
+    Interrupted,
 }
 
 /// Messages delivered together to one subscription, leased in the same instant.

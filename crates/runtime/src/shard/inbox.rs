@@ -474,7 +474,7 @@ const fn admission(request: &Request) -> RequestClass {
             RequestClass::Bookkeeping
         }
         Request::Queue(..)
-        | Request::Sub(_, SubRequest::Subscribe(_))
+        | Request::Sub(_, SubRequest::Subscribe(_) | SubRequest::Resume(..))
         | Request::Kv(_, KvInput::Command(_))
         | Request::Watch(_, WatchRequest::Start(_))
         | Request::Admin { .. } => RequestClass::Ordinary,

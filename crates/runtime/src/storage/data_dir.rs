@@ -34,6 +34,7 @@ const HEADERS: [&str; CLUSTER_VERSION as usize] = [
     "tanda data directory, version 6",
     "tanda data directory, version 7",
     "tanda data directory, version 8",
+    "tanda data directory, version 9",
 ];
 /// The identity file during a restore or a salvage. Every release refuses it.
 pub(crate) const UNFINISHED: &str = "tanda restore has not finished\n";

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use tanda_model::{
     CredentialError, Millis, Permission, PublishError, PublishItem, PublishTarget, SettleError,
-    SettleItem, SettleQueue, Settlement,
+    SettleItem, Settlement,
 };
 use tanda_wire::fila::ErrorCode;
 
@@ -155,7 +155,7 @@ impl Link {
         }
         let mut check = PermissionCheck::new(&self.protocol.caller, Permission::Consume);
         for item in items {
-            let SettleQueue::Name(queue) = item.queue else {
+            let Some(queue) = item.queue.name() else {
                 continue;
             };
             if !check.admits(queue.text(&call.body)) {

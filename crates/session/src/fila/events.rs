@@ -8,6 +8,7 @@ use tanda_wire::fila::consume::ConsumeOk;
 use tanda_wire::fila::delivery::{DeliveryItem, DeliveryMeta};
 use tanda_wire::fila::enqueue::{EnqueueResultWriter, RouteHint};
 use tanda_wire::fila::frame::HEADER_BYTES;
+use tanda_wire::fila::resume::{META_RESUBSCRIBE, RESUBSCRIBE_NOW};
 use tanda_wire::fila::settle::{CodesWriter, ExtendResultWriter};
 use tanda_wire::fila::{ErrorCode, Opcode};
 
@@ -250,6 +251,12 @@ fn subscription_ended(link: &mut Link, token: u32, reason: SubscriptionEnd) {
                 let refusal = link.protocol.cluster.as_ref().map(|it| it.not_leader(id));
                 let refusal = refusal.unwrap_or(ClusterRefusal::Unavailable(Outcome::NotExecuted));
                 return refusal.send(&mut link.outbound, entry.request_id);
+            }
+            SubscriptionEnd::Interrupted => {
+                let text = "deliveries may have been lost between the nodes; subscribe again";
+                let metadata = [(META_RESUBSCRIBE, RESUBSCRIBE_NOW)];
+                let code = ErrorCode::NodeNotReady;
+                return link.outbound.error(entry.request_id, code, text, &metadata);
             }
             // Unreachable: Fila subscriptions set no ack timeout.
             SubscriptionEnd::AckTimedOut { .. } => (

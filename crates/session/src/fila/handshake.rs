@@ -12,8 +12,6 @@ use super::link::{Fila, Link, RawRequest};
 use crate::lifecycle::{HandshakeState, Protocol, Transition};
 use crate::login::LoginResult;
 
-const SERVER_CAPABILITIES: Capabilities = Capabilities::CREDIT_FLOW_CONTROL;
-
 const OLDER_DRAFT: &str = "; the client may follow an older draft of the Fila protocol, which has \
     other opcodes and is not supported: use one of Tanda's SDKs";
 
@@ -79,8 +77,9 @@ impl AwaitHandshake {
             refuse_version(link, handshake.protocol_version);
             return None;
         }
-        let active = handshake.client_capabilities & SERVER_CAPABILITIES;
-        link.protocol.has_credit = active.contains(Capabilities::CREDIT_FLOW_CONTROL);
+        let offered = handshake.client_capabilities;
+        link.protocol.has_credit = offered.contains(Capabilities::CREDIT_FLOW_CONTROL);
+        link.protocol.can_resume = offered.contains(Capabilities::RESUME);
         link.authenticate(handshake.api_key).then_some(())
     }
 
@@ -93,11 +92,18 @@ impl AwaitHandshake {
         }
         link.frame_max = link.outbound.encoder.max_frame_size;
         let node_id = link.protocol.cluster.as_ref().and_then(|it| it.view.own_id);
+        // The published protocol reserves the bit, so only a client that knows it sees it.
+        let extensions = match link.protocol.can_resume {
+            true => Capabilities::RESUME,
+            false => Capabilities::NONE,
+        };
         let answer = HandshakeOk {
             negotiated_version: PROTOCOL_VERSION,
             node_id: node_id.map_or(0, |id| id.0),
             max_frame_size: link.frame_max,
-            server_capabilities: SERVER_CAPABILITIES,
+            server_capabilities: Capabilities::from_bits(
+                Capabilities::CREDIT_FLOW_CONTROL.bits() | extensions.bits(),
+            ),
         };
         link.outbound.body(0, &answer);
         link.register();

@@ -55,6 +55,8 @@ pub struct Fila {
     pub(super) reasons: PendingReasons,
     /// Both sides support `CREDIT_FLOW_CONTROL`.
     pub(super) has_credit: bool,
+    /// Both sides support `RESUME`.
+    pub(super) can_resume: bool,
 }
 
 impl Fila {

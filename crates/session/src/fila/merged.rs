@@ -167,7 +167,7 @@ impl Item for SettleItem {
     }
 
     fn shifted(mut self, offset: u32) -> Self {
-        if let SettleQueue::Name(name) = &mut self.queue {
+        if let SettleQueue::Name(name) | SettleQueue::Owned { name, .. } = &mut self.queue {
             name.start += offset;
         }
         self

@@ -13,6 +13,7 @@
 
 mod access_token;
 mod authority;
+mod closing;
 mod cluster;
 mod cluster_replies;
 mod config;
@@ -37,6 +38,7 @@ mod permissions;
 mod protocol;
 mod queue_settings;
 mod replies;
+mod resume;
 mod slots;
 mod throttles;
 mod unsent;
@@ -89,6 +91,7 @@ impl FilaSession {
             cluster: None,
             reasons: PendingReasons::default(),
             has_credit: false,
+            can_resume: false,
         };
         let mut link = Link::new(fila, Encoder { max_frame_size }, conn, config, limits, now);
         link.requests.retry = Retry::Unordered;

@@ -11,6 +11,7 @@ use tanda_wire::fila::{COOLDOWN_PREFIX, POSTPONE_PREFIX, REJECT_PREFIX, REQUEUE_
 use super::link::{Link, RawRequest};
 use super::merged;
 use super::on_publish::{span, too_many};
+use super::resume::Trailer;
 use super::slots::RequestKind;
 
 pub(super) fn on_ack(link: &mut Link, call: RawRequest) {
@@ -77,7 +78,7 @@ fn decode_items<'a, T: Field<'a>>(
     call: &'a RawRequest,
     convert: impl Fn(&T) -> SettleItem,
 ) -> Option<Vec<SettleItem>> {
-    let batch = match Batch::<'a, T>::decode_header(&call.body) {
+    let mut batch = match Batch::<'a, T>::decode_header(&call.body) {
         Ok(batch) if too_many(link, call, batch.item_count()) => return None,
         Ok(batch) => batch,
         Err(error) => {
@@ -87,7 +88,7 @@ fn decode_items<'a, T: Field<'a>>(
     };
     // `decode_header` checked the count against the body size.
     let mut items = Vec::with_capacity(batch.item_count() as usize);
-    for item in batch {
+    for item in &mut batch {
         match item {
             Ok(item) => items.push(convert(&item)),
             Err(error) => {
@@ -95,6 +96,11 @@ fn decode_items<'a, T: Field<'a>>(
                 return None;
             }
         }
+    }
+    let rest = call.body.get(batch.offset()..).unwrap_or_default();
+    if let Some(Err(error)) = Trailer::of(&link.protocol, rest).map(|it| it.restrict(&mut items)) {
+        link.invalid_frame(call.request_id, &format!("{}: {error}", call.opcode));
+        return None;
     }
     Some(items)
 }

@@ -6,6 +6,7 @@ use tanda_wire::fila::consume::{CancelConsume, Consume, Credit};
 
 use super::cluster::Cluster;
 use super::link::{Link, RawRequest};
+use super::resume::Trailer;
 use super::slots::RequestKind;
 use super::throttles;
 
@@ -13,6 +14,14 @@ use super::throttles;
 pub(super) fn on_consume(link: &mut Link, call: &RawRequest, tag: &str) {
     let Some(consume) = link.decode::<Consume<'_>>(call) else {
         return;
+    };
+    let rest = call.body.get(consume.encoded_size()..).unwrap_or_default();
+    let resumption = match Trailer::of(&link.protocol, rest).map(Trailer::resumption) {
+        Some(Err(error)) => {
+            return link.invalid_frame(call.request_id, &format!("Consume: {error}"));
+        }
+        Some(Ok(it)) => Some(Box::new(it)),
+        None => None,
     };
     if link.refuses(call.request_id, Cluster::consume_refusal) {
         return;
@@ -46,8 +55,11 @@ pub(super) fn on_consume(link: &mut Link, call: &RawRequest, tag: &str) {
         link.pending.set_queue(token, &spec.queue);
     }
     let sub = link.sub_id(token);
-    link.requests
-        .push(Request::Sub(sub, SubRequest::Subscribe(spec)));
+    let request = match resumption {
+        Some(it) => SubRequest::Resume(spec, it),
+        None => SubRequest::Subscribe(spec),
+    };
+    link.requests.push(Request::Sub(sub, request));
 }
 
 /// Returns true, after replying and auditing, if the client may not name one of the throttles.

@@ -251,7 +251,7 @@ fn needs_current_keys(opcode: Opcode) -> bool {
 }
 
 /// Whether the frame does not start a new request.
-fn has_own_id_rules(opcode: Opcode) -> bool {
+pub(super) fn has_own_id_rules(opcode: Opcode) -> bool {
     matches!(
         opcode,
         Opcode::Pong | Opcode::Disconnect | Opcode::Credit | Opcode::CancelConsume

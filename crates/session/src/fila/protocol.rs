@@ -3,11 +3,11 @@
 use std::convert::Infallible;
 use std::sync::Arc;
 
-use tanda_model::{ApiKey, ClusterView, CredentialError, Event, Outcome, Request, VhostId};
-use tanda_wire::fila::ErrorCode;
-use tanda_wire::fila::control::Disconnect;
+use tanda_model::{ApiKey, ClusterView, CredentialError, Outcome, Request, VhostId};
 use tanda_wire::fila::frame::LENGTH_BYTES;
 
+use super::SessionConfig;
+use super::closing::Closing;
 use super::cluster::{Cluster, ClusterRefusal};
 use super::handshake::AwaitHandshake;
 use super::keepalive::Keepalive;
@@ -17,10 +17,9 @@ use super::open::Open;
 use super::outbound::Encoder;
 use super::slots::Slots;
 use super::unsent::Undelivered;
-use super::{SessionConfig, events, input};
 use crate::Actor;
 use crate::Buffers;
-use crate::lifecycle::{CloseReason, ClosingState, KeyAccess, Protocol};
+use crate::lifecycle::{KeyAccess, Protocol};
 use crate::login::Identity;
 use crate::status::Status;
 
@@ -140,49 +139,4 @@ impl Protocol for Fila {
     fn assert_invariants(link: &Link, _open: Option<&Open>) {
         link.pending.assert_invariants();
     }
-}
-
-/// Finishes the requests in flight, also after the end of the input, since the peer may still read.
-#[derive(Debug)]
-pub(crate) struct Closing;
-
-impl ClosingState<Fila> for Closing {
-    /// No request caused these errors, so they have request ID 0.
-    fn begin(link: &mut Link, open: Option<&Open>, reason: CloseReason<Fila>) -> Self {
-        match (&reason, open) {
-            (CloseReason::HandshakeTimeout, _) if input::check_lone_length(link).is_ok() => {
-                let waited_ms = link.config.handshake_timeout_ms;
-                let problem = format!("no Handshake arrived within {waited_ms} ms");
-                link.invalid_frame(0, &problem);
-            }
-            (CloseReason::Overload, _) => link.channel_full(0),
-            (
-                CloseReason::Shutdown | CloseReason::Dismissed(_) | CloseReason::NodeUnavailable,
-                Some(_),
-            ) => disconnect(link),
-            // `Disconnect` has no field for a reason, and the protocol has no code for this one.
-            (CloseReason::Forced(reason), Some(_)) => {
-                let text = format!("an operator closed the connection: {reason}");
-                link.outbound.error(0, ErrorCode::InternalError, &text, &[]);
-                disconnect(link);
-            }
-            _ => {}
-        }
-        link.cancel_all();
-        // Without subscriptions and further requests, a revocation has no effect.
-        link.access.watched = None;
-        Self
-    }
-
-    fn is_done(&self, link: &Link) -> bool {
-        link.pending.waiting() == 0
-    }
-
-    fn on_event(&mut self, link: &mut Link, event: Event) {
-        events::on_event(link, event);
-    }
-}
-
-fn disconnect(link: &mut Link) {
-    link.outbound.body(link.timer.next_id(), &Disconnect {});
 }

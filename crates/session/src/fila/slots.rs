@@ -3,7 +3,7 @@
 //! Fila lets a client reuse a request ID before its reply, so the ID cannot be the engine token. A
 //! token names a slot and its generation, so a late event never reaches the slot's next user.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use tanda_model::NodeId;
@@ -251,6 +251,16 @@ impl Slots {
         slot.entry
             .as_mut()
             .filter(|_| slot.generation == generation_of(token))
+    }
+
+    /// All tokens in use. A merged frame follows the request that contains it.
+    pub(super) fn tokens(&self) -> Vec<u32> {
+        let used = (0_u32..).zip(&self.slots).filter_map(|(index, slot)| {
+            let token = u32::from(slot.generation) << 16 | index;
+            Some((slot.entry.as_ref()?.merged.is_empty(), token))
+        });
+        let ordered = BTreeSet::from_iter(used);
+        ordered.into_iter().map(|(_, token)| token).collect()
     }
 
     /// The request IDs of all live and pending subscriptions.

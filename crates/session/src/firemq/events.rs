@@ -81,7 +81,7 @@ impl Open {
                 Fault::new(ReplyCode::NotFound, "the queue was deleted")
             }
             // Only Fila asks for a subscription on the leader.
-            SubscriptionEnd::NotLeader(_) => {
+            SubscriptionEnd::NotLeader(_) | SubscriptionEnd::Interrupted => {
                 Fault::new(ReplyCode::InternalError, "the queue has another leader")
             }
             SubscriptionEnd::AckTimedOut { timeout_ms } => {

@@ -25,7 +25,9 @@ pub(super) fn answer(script: &mut Script<'_>, request: &Request) -> Option<Event
             reply.token,
             QueueEvent::Settled(settled(script, batch.items.len())),
         ),
-        Request::Sub(sub, SubRequest::Subscribe(_)) => subscribed(script, sub.token),
+        Request::Sub(sub, SubRequest::Subscribe(_) | SubRequest::Resume(..)) => {
+            subscribed(script, sub.token)
+        }
         Request::Admin { reply, request } => Event::Admin {
             token: reply.token,
             reply: Box::new(admin_replies::to(script, request)),

@@ -142,7 +142,7 @@ impl Peer {
             protocol_version: if version > 200 { u16::from(version) } else { 1 },
             api_key: (!key.is_empty()).then_some(&key),
             client_capabilities: if version.is_multiple_of(2) {
-                Capabilities::CREDIT_FLOW_CONTROL
+                Capabilities::from_bits(u32::MAX)
             } else {
                 Capabilities::default()
             },
@@ -286,7 +286,7 @@ impl Peer {
             (_, ConnPhase::Connect) => {}
             (_, phase) => unreachable!("{request:?} after {phase:?}"),
         }
-        if let Request::Sub(sub, SubRequest::Subscribe(_)) = &request {
+        if let Request::Sub(sub, SubRequest::Subscribe(_) | SubRequest::Resume(..)) = &request {
             if self.subscriptions.len() == SUBSCRIPTIONS_MAX {
                 self.subscriptions.remove(0);
             }

@@ -41,10 +41,9 @@ fn a_cluster_upgrades_returns_and_finalizes_under_load() {
     let mut upgrade = Upgrade::start();
     let version = upgrade.version(0);
     let has_new_version = upgrade.can_finalize();
-    assert_eq!(
-        requests::NEW.is_empty(),
-        !has_new_version,
-        "list the requests that a new cluster version adds"
+    assert!(
+        requests::NEW.is_empty() || has_new_version,
+        "only a new cluster version adds requests"
     );
     upgrade.check_work();
     for release in [Release::Current, Release::Previous, Release::Current] {

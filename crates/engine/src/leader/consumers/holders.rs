@@ -68,8 +68,13 @@ impl Holders {
     pub(crate) fn is_superseded(&self, sender: Holder, queue: &Queue, item: &SettleItem) -> bool {
         let received = match item.queue {
             SettleQueue::Received { delivery, .. } => Some(delivery),
-            SettleQueue::Name(_) if self.ended.has_owner(sender.0.into()) => None,
+            SettleQueue::Name(_) | SettleQueue::Owned { .. }
+                if self.ended.has_owner(sender.0.into()) =>
+            {
+                None
+            }
             SettleQueue::Name(_)
+            | SettleQueue::Owned { .. }
             | SettleQueue::Id(_)
             | SettleQueue::Held { .. }
             | SettleQueue::Delivered { .. } => return false,
@@ -77,6 +82,12 @@ impl Holders {
         let Some(lease) = queue.leases.find(item.id).filter(|it| it.holder != sender) else {
             return false;
         };
+        if matches!(item.queue, SettleQueue::Owned { .. })
+            && queue.lease_owner(lease.slot).is_some()
+        {
+            // The owner decides, and may use any of its connections.
+            return false;
+        }
         let entry = queue.entries.at(lease.slot);
         let present = SettleQueue::delivery(entry.deliveries, entry.redrives.into());
         let key = (queue.identity().id.0, item.id);

@@ -242,6 +242,7 @@ impl Consumers {
             holder: conn.holder,
             number: it.number,
             lease: it.options.lease,
+            owner: it.options.owner,
             frame_limit: it.options.frame_limit,
             lease_ms: it.options.once.and_then(|once| once.lease_ms),
         })

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tanda_model::{FrameLimit, LeaseMode, ThrottleSpec};
+use tanda_model::{FrameLimit, LeaseMode, LeaseOwner, ThrottleSpec};
 
 use super::Once;
 
@@ -12,6 +12,8 @@ pub(crate) struct ConsumerOptions {
     /// Initial credit; `None` = unlimited.
     pub(crate) credit: Option<u32>,
     pub(crate) lease: LeaseMode,
+    /// Set if the worker resumes its subscription.
+    pub(crate) owner: Option<LeaseOwner>,
     /// Set for a one-shot consumer.
     pub(crate) once: Option<Once>,
     /// The prefetch pool shared with other consumers of the connection.

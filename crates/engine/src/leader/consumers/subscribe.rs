@@ -60,6 +60,7 @@ impl Subscriptions<'_> {
         ConsumerOptions {
             credit: spec.credit,
             lease: spec.lease,
+            owner: None,
             once: None,
             pool: spec.pool,
             priority: spec.priority,
@@ -251,6 +252,10 @@ impl Subscriptions<'_> {
             let (token, outcome) = (it.sub.token, Outcome::Elsewhere);
             let event = match it.options.once {
                 Some(_) if it.state == ConsumerState::Live => Event::Unavailable { token, outcome },
+                None if it.options.owner.is_some() => Event::Queue(
+                    token,
+                    QueueEvent::SubscriptionEnded(SubscriptionEnd::Interrupted),
+                ),
                 Some(_) | None => Event::Queue(token, QueueEvent::Left(it.number)),
             };
             cx.emit(it.sub.conn, cx.journal.end(), event);

@@ -2,12 +2,13 @@
 
 use core::ops::Range;
 
-use tanda_model::{DeliveryBatch, FrameLimit, LeaseMode, Millis, SubId};
+use tanda_model::{DeliveryBatch, FrameLimit, LeaseMode, LeaseOwner, SubId};
 
 use crate::leader::paging::READS_MAX;
 use crate::leader::queue::leases::Holder;
 use crate::leader::throttle::admit::CONTENT_READS_MAX;
 use crate::leader::throttle::wanted::Scratch;
+use crate::record::lease::LoggedLease;
 use crate::state::queue::entries::Slot;
 
 /// Buffers reused across passes.
@@ -17,8 +18,8 @@ pub(crate) struct PassScratch {
     pub(crate) batches: Vec<OpenDeliveryBatch>,
     /// Positions leased without a timeout.
     pub(crate) untimed: Vec<u64>,
-    /// Expiry times and positions of leases with a client-chosen duration.
-    pub(crate) custom_leases: Vec<(Millis, u64)>,
+    /// Leases with an owner or a client-chosen duration, and their positions.
+    pub(crate) custom_leases: Vec<(LoggedLease, u64)>,
     /// One-shot consumers that were served.
     pub(crate) served: Vec<u32>,
     /// Messages removed on delivery.
@@ -55,6 +56,7 @@ pub(crate) struct Recipient {
     pub(crate) number: u64,
     pub(crate) holder: Holder,
     pub(crate) lease: LeaseMode,
+    pub(crate) owner: Option<LeaseOwner>,
     /// The largest message the consumer can receive.
     pub(crate) frame_limit: FrameLimit,
     /// How long a timed lease lasts; `None` = the queue's visibility timeout.

@@ -174,6 +174,7 @@ impl Gets<'_> {
         let (index, reply, spec) = (get.index, get.reply, &get.spec);
         self.core.queue_mut(index).used_at = cx.now;
         let recipient = Recipient {
+            owner: None,
             holder: Holder::UNKNOWN,
             number: getter.map_or(0, |(_, number)| number),
             lease: if spec.take == Take::NoAck {

@@ -43,6 +43,7 @@ use crate::leader::store::accounting::Accounting;
 use crate::leader::store::recorder::Recorder;
 use crate::leader::throttle::admit::CONTENT_READS_MAX;
 use crate::leader::throttle::claim_gate::ClaimGate;
+use crate::record::lease::LoggedLease;
 use crate::state::messages::LeaseChange;
 use crate::state::queue::entries::{Flags, Location, Slot};
 
@@ -318,8 +319,12 @@ impl Scheduler<'_> {
             TenantGate(queue).on_delivery(cx.now, delivered);
         }
         Accounting::new(self.core).on_taken(index, slot);
+        let lease = LoggedLease {
+            end: expires_at,
+            owner: recipient.owner,
+        };
         self.core
-            .change_lease(index, slot, LeaseChange::Leased(expires_at));
+            .change_lease(index, slot, LeaseChange::Leased(lease));
         if has_woken {
             self.core.gate().unwake(cx.now, index, slot);
         }
@@ -366,10 +371,12 @@ impl Scheduler<'_> {
         let entry = queue.entries.at(slot);
         let mut ack_timer = None;
         let durable = !entry.flags.has(Flags::TRANSIENT);
+        let owner = it.options.owner;
         it.timed += u32::from(it.options.lease == LeaseMode::Timed);
         match it.options.lease {
-            LeaseMode::Timed if durable && it.options.once.is_some() => {
-                pass.custom_leases.push((expires_at, entry.position));
+            LeaseMode::Timed if durable && (it.options.once.is_some() || owner.is_some()) => {
+                let end = expires_at;
+                (pass.custom_leases).push((LoggedLease { end, owner }, entry.position));
             }
             LeaseMode::Timed if durable => pass.positions.push(entry.position),
             LeaseMode::Timed => {}

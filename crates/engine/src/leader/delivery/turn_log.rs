@@ -9,6 +9,7 @@ use crate::leader::core::LeaderCore;
 use crate::leader::store::dedup_keys::{DedupKeys, KeyFate};
 use crate::leader::store::lease_log::LeaseLog;
 use crate::leader::store::messages::Messages;
+use crate::record::lease::LoggedLease;
 
 /// Logs what a turn has delivered.
 #[derive(derive_more::Constructor)]
@@ -78,36 +79,47 @@ impl TurnLog<'_> {
     }
 
     fn write_leased(&mut self, cx: &mut Cx<'_>, index: QueueIndex, pass: &mut PassScratch) {
-        let queue = self.core.queue(index);
-        let timed_end = cx.now.after_ms(queue.settings().lease_ms);
-        let fast = queue.is_fast();
+        let timed_end = cx.now.after_ms(self.core.queue(index).settings().lease_ms);
+        self.write(
+            cx,
+            index,
+            LoggedLease::until(timed_end),
+            &mut pass.positions,
+        );
+        self.write(
+            cx,
+            index,
+            LoggedLease::until(Millis::NEVER),
+            &mut pass.untimed,
+        );
         pass.custom_leases.sort_unstable();
-        let mut custom_leases: Vec<(Millis, Vec<u64>)> = Vec::new();
-        for (end, position) in pass.custom_leases.drain(..) {
-            match custom_leases.last_mut().filter(|last| last.0 == end) {
-                Some((_, positions)) => positions.push(position),
-                None => custom_leases.push((end, vec![position])),
+        for run in pass.custom_leases.chunk_by(|a, b| a.0 == b.0) {
+            pass.positions.extend(run.iter().map(|it| it.1));
+            if let Some((lease, _)) = run.first() {
+                self.write(cx, index, *lease, &mut pass.positions);
             }
         }
-        let custom_leases = custom_leases
-            .iter_mut()
-            .map(|(end, positions)| (positions, *end));
-        let others = [
-            (&mut pass.positions, timed_end),
-            (&mut pass.untimed, Millis::NEVER),
-        ];
-        for (positions, end) in others.into_iter().chain(custom_leases) {
-            if positions.is_empty() {
-                continue;
-            }
-            positions.sort_unstable();
-            LeaseLog::new(self.core).put_leased(cx, index, end, positions);
-            positions.clear();
-            let end = self.core.append(cx);
-            if fast {
-                cx.journal.journal_deliveries(self.core.record());
-            }
-            self.core.queue_mut(index).last_lsn = end;
+        pass.custom_leases.clear();
+    }
+
+    /// Logs that the messages at `positions` have this lease, and empties that list.
+    fn write(
+        &mut self,
+        cx: &mut Cx<'_>,
+        index: QueueIndex,
+        lease: LoggedLease,
+        positions: &mut Vec<u64>,
+    ) {
+        if positions.is_empty() {
+            return;
         }
+        positions.sort_unstable();
+        LeaseLog::new(self.core).put_leased(cx, index, lease, positions);
+        positions.clear();
+        let end = self.core.append(cx);
+        if self.core.queue(index).is_fast() {
+            cx.journal.journal_deliveries(self.core.record());
+        }
+        self.core.queue_mut(index).last_lsn = end;
     }
 }

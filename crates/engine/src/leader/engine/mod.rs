@@ -59,6 +59,7 @@ use crate::leader::schedules::runner::ScheduleRunner;
 use crate::leader::script::Scripts;
 use crate::leader::script::runner::AfterScript;
 use crate::leader::settle::outcome::SettleScratch;
+use crate::leader::settle::resume::Resumptions;
 use crate::leader::settle::returns::Requeuer;
 use crate::leader::store::guard::Guarded;
 use crate::leader::store::lease_log::LeaseLog;
@@ -360,6 +361,9 @@ impl Engine {
                     .change()
                     .subscriptions()
                     .on_subscribe(cx, sub, &spec),
+                SubRequest::Resume(spec, it) => {
+                    Resumptions::new(&mut self.core.change()).on_resume(cx, sub, &spec, &it);
+                }
                 SubRequest::Grant(credit) => self.core.change().flow().on_grant(sub, credit),
                 SubRequest::Unsubscribe(held) => {
                     let consumer = self.core.consumers.find(sub);

@@ -3,6 +3,7 @@
 pub(crate) mod late;
 pub(crate) mod outcome;
 mod requeues;
+pub(crate) mod resume;
 pub(crate) mod returns;
 
 use tanda_model::ids::QueueIndex;
@@ -164,7 +165,7 @@ impl Settlements<'_> {
         let queue = self.core.queue(index);
         let fails = matches!(item.settlement, Settlement::Fail { .. });
         let lease = (fails && queue.decides_failures())
-            .then(|| queue.leases.settled_by(&queue.entries, item))?;
+            .then(|| queue.leases.settled_by(&queue.state, item))?;
         lease.filter(|it| !RetryRules(queue).is_over_delivery_limit(it.slot, RequeueCause::Failed))
     }
 
@@ -287,7 +288,7 @@ fn settled_lease(queue: &Queue, item: &SettleItem) -> Result<Lease, SettleError>
         return Err(error);
     }
     let named = item.settlement.of_lease();
-    let lease = queue.leases.settled_by(&queue.entries, item);
+    let lease = queue.leases.settled_by(&queue.state, item);
     lease
         .filter(|lease| {
             named.is_none_or(|(consumer, deliveries, redrives)| {

@@ -12,6 +12,7 @@ use tanda_model::ids::QueueIndex;
 use super::QueueStore;
 use crate::leader::context::Cx;
 use crate::leader::policy::agenda::LeaseScan;
+use crate::record::lease::LoggedLease;
 use crate::record::{Kind, POSITIONS_MAX, begin, put_positions};
 use crate::state::messages::LeaseChange;
 use crate::state::queue::entries::{Flags, Location, Slot};
@@ -106,7 +107,7 @@ impl LeaseLog<'_> {
             return;
         }
         positions.sort_unstable();
-        self.put_leased(cx, index, Millis::NEVER, &positions);
+        self.put_leased(cx, index, LoggedLease::until(Millis::NEVER), &positions);
         cx.journal.journal_deliveries(&self.store.record);
     }
 
@@ -119,17 +120,23 @@ impl LeaseLog<'_> {
         for (index, mut positions) in journaled {
             positions.sort_unstable();
             for positions in positions.chunks(POSITIONS_MAX) {
-                self.put_leased(cx, index, Millis::NEVER, positions);
+                self.put_leased(cx, index, LoggedLease::until(Millis::NEVER), positions);
                 self.store.append(cx);
             }
         }
     }
 
-    /// Encodes the record of leases that end at `end`.
-    pub(crate) fn put_leased(&mut self, cx: &Cx<'_>, index: QueueIndex, end: Millis, all: &[u64]) {
+    /// Encodes the record of messages that have the same lease.
+    pub(crate) fn put_leased(
+        &mut self,
+        cx: &Cx<'_>,
+        index: QueueIndex,
+        lease: LoggedLease,
+        all: &[u64],
+    ) {
         let id = self.store.queue(index).identity().id;
         begin(&mut self.store.record, Kind::Leased, id, cx.now);
-        self.store.record.extend_from_slice(&end.0.to_be_bytes());
+        lease.encode(&mut self.store.record);
         put_positions(&mut self.store.record, all);
     }
 

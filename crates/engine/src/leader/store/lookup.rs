@@ -132,7 +132,9 @@ impl Lookup<'_> {
         batch: &SettleBatch,
     ) -> Option<QueueIndex> {
         match item.queue {
-            SettleQueue::Name(name) | SettleQueue::Received { name, .. } => {
+            SettleQueue::Name(name)
+            | SettleQueue::Received { name, .. }
+            | SettleQueue::Owned { name, .. } => {
                 self.store.find_in(batch.vhost, name.text(&batch.data))
             }
             SettleQueue::Id(id)
@@ -143,10 +145,7 @@ impl Lookup<'_> {
 
     /// Any connection can settle a lease by its queue's name, except in an exclusive queue.
     pub(crate) fn is_locked_for(&self, item: &SettleItem, index: QueueIndex, conn: ConnId) -> bool {
-        matches!(
-            item.queue,
-            SettleQueue::Name(_) | SettleQueue::Received { .. }
-        ) && self.check_owner(index, conn).is_err()
+        item.queue.name().is_some() && self.check_owner(index, conn).is_err()
     }
 
     pub(crate) fn missing_lease(&self, index: Option<QueueIndex>) -> SettleError {

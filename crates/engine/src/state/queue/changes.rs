@@ -11,6 +11,7 @@ use super::unclassified::Unclassified;
 use super::{QueueState, Timing};
 use crate::record::classified::{ClassifiedFields, FailedTry};
 use crate::record::image::Image;
+use crate::record::lease::LoggedLease;
 use crate::record::page::PagedLane;
 use crate::record::relay::RelayRecord;
 use crate::record::stored::StoredMessage;
@@ -113,8 +114,8 @@ impl QueueState {
         if image.has_consumer_delay {
             self.timings.set(slot, image.due.map(Timing::ConsumerDelay));
         }
-        if let Some(end) = image.lease {
-            self.timings.set(slot, Some(Timing::LeasedUntil(end)));
+        if let Some(lease) = image.lease {
+            self.timings.set(slot, Some(lease.into()));
         }
         slot
     }
@@ -127,11 +128,14 @@ impl QueueState {
             tracker.on_lease(entry.position, change);
         }
         let timing = match change {
-            LeaseChange::Leased(end) => {
+            LeaseChange::Leased(lease) => {
                 entry.deliveries = entry.deliveries.saturating_add(1);
-                Some(Timing::LeasedUntil(end))
+                Some(lease.into())
             }
-            LeaseChange::Extended(end) => Some(Timing::LeasedUntil(end)),
+            LeaseChange::Extended(end) => {
+                let owner = self.lease_owner(slot);
+                Some(LoggedLease { end, owner }.into())
+            }
             LeaseChange::Failed(due) => {
                 entry.failures = entry.failures.saturating_add(1);
                 Some(Timing::Due(due))

@@ -74,6 +74,11 @@ pub(crate) struct Entry {
 }
 
 impl Entry {
+    /// [`tanda_model::SettleQueue::delivery`] of the attempt and the redrives that a consumer sees.
+    pub(crate) const fn attempt(&self) -> u32 {
+        tanda_model::SettleQueue::delivery(self.failures.saturating_add(1), self.redrives as u32)
+    }
+
     /// A `fast` queue does not log its deliveries, and a requeue may count no failure.
     pub(crate) const fn has_used_attempt(&self) -> bool {
         self.deliveries > 0 || self.failures > 0

@@ -22,6 +22,7 @@ pub(crate) mod transit;
 pub(crate) mod unclassified;
 pub(crate) mod unready;
 
+use core::num::NonZeroU64;
 use std::sync::Arc;
 
 use tanda_base::collections::{IncrementalMap, ShrinkIfSparse};
@@ -29,7 +30,9 @@ use tanda_model::cluster::group::QueuePlacement;
 use tanda_model::ids::NIL;
 use tanda_model::manage::browse::Load;
 use tanda_model::settings::{QueueDefinition, QueueSettings};
-use tanda_model::{DeliveryDurability, EngineConfig, Ledger, Millis, PageSlot, ReplayError};
+use tanda_model::{
+    DeliveryDurability, EngineConfig, LeaseOwner, Ledger, Millis, PageSlot, ReplayError,
+};
 
 use self::controls::Controls;
 use self::copies::Copies;
@@ -52,6 +55,7 @@ use super::queues::UNNAMED;
 use crate::record::clients::QueueClients;
 use crate::record::control::{Control, ControlRecord};
 use crate::record::job_batch::JobBatchNumber;
+use crate::record::lease::LoggedLease;
 use crate::record::lifetime::Lifetime;
 use crate::record::queue::{Identity, Role};
 
@@ -114,7 +118,22 @@ pub(crate) enum Timing {
     Due(Millis),
     /// A due time that holds only in this queue.
     ConsumerDelay(Millis),
-    LeasedUntil(Millis),
+    /// The fields of a [`LoggedLease`], which would be larger as a struct.
+    Leased {
+        end: Millis,
+        worker: Option<NonZeroU64>,
+        epoch: u32,
+    },
+}
+
+impl From<LoggedLease> for Timing {
+    fn from(lease: LoggedLease) -> Self {
+        Self::Leased {
+            end: lease.end,
+            worker: lease.owner.map(|it| it.worker),
+            epoch: lease.owner.map_or(0, |it| it.epoch),
+        }
+    }
 }
 
 impl QueueState {
@@ -356,15 +375,20 @@ impl QueueState {
     pub(crate) fn due(&self, slot: Slot) -> Option<Millis> {
         match *self.timings.get(slot)? {
             Timing::Due(at) | Timing::ConsumerDelay(at) => Some(at),
-            Timing::LeasedUntil(_) => None,
+            Timing::Leased { .. } => None,
         }
     }
 
-    pub(crate) fn lease_end(&self, slot: Slot) -> Option<Millis> {
-        match *self.timings.get(slot)? {
-            Timing::LeasedUntil(at) => Some(at),
-            Timing::Due(_) | Timing::ConsumerDelay(_) => None,
-        }
+    pub(crate) fn logged_lease(&self, slot: Slot) -> Option<LoggedLease> {
+        let Timing::Leased { end, worker, epoch } = *self.timings.get(slot)? else {
+            return None;
+        };
+        let owner = worker.map(|worker| LeaseOwner { worker, epoch });
+        Some(LoggedLease { end, owner })
+    }
+
+    pub(crate) fn lease_owner(&self, slot: Slot) -> Option<LeaseOwner> {
+        self.logged_lease(slot)?.owner
     }
 
     pub(crate) fn has_consumer_delay(&self, slot: Slot) -> bool {

@@ -136,7 +136,7 @@ impl QueueState {
             redrives: entry.redrives,
             due: self.due(slot),
             has_consumer_delay: self.has_consumer_delay(slot),
-            lease: self.lease_end(slot).filter(|_| is_committed),
+            lease: self.logged_lease(slot).filter(|_| is_committed),
             group: self.group(slot),
             dedup: entry.flags.has(Flags::DEDUP),
             attributes: entry.flags.has(Flags::ATTRIBUTES),

@@ -446,7 +446,9 @@ fn the_overhead_examples_of_the_protocol_decode() {
 
 fn name_of(queue: SettleQueue, data: &[u8]) -> &str {
     match queue {
-        SettleQueue::Name(name) | SettleQueue::Received { name, .. } => name.text(data),
+        SettleQueue::Name(name)
+        | SettleQueue::Received { name, .. }
+        | SettleQueue::Owned { name, .. } => name.text(data),
         SettleQueue::Id(id)
         | SettleQueue::Held { queue: id, .. }
         | SettleQueue::Delivered { queue: id, .. } => panic!("{id} and no name"),

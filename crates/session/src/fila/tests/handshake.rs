@@ -20,7 +20,7 @@ fn a_handshake_opens_the_connection() {
     assert_eq!(ok.negotiated_version, 1);
     assert_eq!(ok.node_id, 0);
     assert_eq!(ok.max_frame_size, 16 << 20);
-    assert_eq!(ok.server_capabilities, Capabilities::CREDIT_FLOW_CONTROL);
+    assert_eq!(ok.server_capabilities.bits(), 0x8000_0001);
     let Request::Conn(_, ConnRequest::Connect(limits)) = peer.request() else {
         panic!("no Connect")
     };

@@ -23,7 +23,7 @@ use crate::test_random::Random;
 fn conversation() -> Vec<Vec<u8>> {
     let message = b"\0\0\0\x01\0\x01q\0\x01\0\x01a\0\x01b\0\0\0\x03abc\x01\0\x01k\0\0\0";
     vec![
-        handshake(1, Capabilities::CREDIT_FLOW_CONTROL),
+        handshake(1, Capabilities::from_bits(u32::MAX)),
         frame_of(
             1,
             &CreateQueue {
@@ -179,7 +179,7 @@ impl Fuzzed for Fila {
                     batch.items.len()
                 ]),
             ),
-            Request::Sub(sub, SubRequest::Subscribe(_)) => {
+            Request::Sub(sub, SubRequest::Subscribe(_) | SubRequest::Resume(..)) => {
                 Event::Queue(sub.token, QueueEvent::Subscribed(1, QueueId(1)))
             }
             Request::Admin { reply, .. } => Event::Admin {

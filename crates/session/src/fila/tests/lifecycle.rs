@@ -5,7 +5,7 @@ use tanda_wire::fila::consume::Consume;
 use tanda_wire::fila::control::Disconnect;
 use tanda_wire::fila::frame::FrameHeader;
 use tanda_wire::fila::queue_admin::ListQueues;
-use tanda_wire::fila::{Capabilities, Opcode};
+use tanda_wire::fila::{Capabilities, ErrorCode, Opcode};
 
 use super::{Peer, config, deliveries, frame_of, raw_frame, token};
 use crate::Session;
@@ -272,21 +272,58 @@ fn missing_replies_do_not_keep_a_closing_connection_open() {
 }
 
 #[test]
-fn shutdown_sends_disconnect() {
+fn a_shutdown_that_times_out_reports_each_outcome_as_unknown() {
+    let mut peer = Peer::open();
+    // The second ack is merged into the first.
+    let ack = |id| raw_frame(0x17, 0, id, b"\0\0\0\x01\0\x01qaaaaaaaaaaaaaaaa");
+    peer.send(&[raw_frame(0x10, 0, 1, &[0; 4]), ack(2), ack(3)].concat());
+    peer.session.begin_shutdown(peer.now);
+    // A cluster node shortens the wait for other protocols' consumers in this way.
+    peer.session.on_forced_close(peer.now, "");
+    peer.pass_ms(2_000);
+    assert!(!peer.session.is_closing());
+    peer.pass_ms(config().pong_timeout_ms);
+    assert!(peer.session.is_closing());
+    let mut frames = peer.frames();
+    frames.pop().unwrap().decode::<Disconnect>();
+    frames.sort_by_key(|it| it.header.request_id);
+    let outcomes = frames
+        .iter()
+        .map(|it| (it.header.request_id, it.error().meta("outcome")));
+    assert_eq!(
+        Vec::from_iter(outcomes),
+        [1, 2, 3].map(|id| (id, Some("unknown")))
+    );
+}
+
+#[test]
+fn a_shutdown_refuses_new_requests_and_sends_disconnect_last() {
     let mut peer = Peer::open();
     peer.send(&raw_frame(0x10, 0, 1, &[0; 4]));
     let token = token(&peer.request());
     peer.session.begin_shutdown(peer.now);
-    assert_eq!(
-        peer.frame().header,
-        FrameHeader::new(Opcode::Disconnect, 0x8000_0001)
+    assert!(peer.frames().is_empty());
+    // The first frame of a request, and credit, have no reply.
+    peer.send(
+        &[
+            raw_frame(0x10, 1, 2, &[0; 2]),
+            raw_frame(0x15, 0, 7, &[0; 4]),
+        ]
+        .concat(),
     );
-    peer.send(&raw_frame(0x10, 0, 2, &[0; 4]));
+    assert!(peer.frames().is_empty());
+    peer.send(&raw_frame(0x10, 0, 2, &[0; 2]));
+    let refusal = peer.frame();
+    assert_eq!(refusal.error().error_code, ErrorCode::NodeNotReady);
+    assert_eq!(refusal.error().meta("outcome"), None);
     assert!(peer.requests().is_empty());
     assert!(!peer.session.is_closing());
     peer.queue_event(token, QueueEvent::Published(vec![]));
-    assert_eq!(peer.frames().len(), 1);
+    let opcodes = Vec::from_iter(peer.frames().iter().map(|it| it.header.opcode));
+    assert_eq!(opcodes, [Opcode::EnqueueResult, Opcode::Disconnect]);
     assert!(peer.session.is_closing());
+    peer.send(&raw_frame(0x10, 0, 3, &[0; 4]));
+    assert!(peer.frames().is_empty());
     // No `Disconnect` is sent before the handshake.
     let mut peer = Peer::accepted(config());
     peer.session.begin_shutdown(peer.now);

@@ -353,9 +353,9 @@ fn a_node_without_a_lease_disconnects_a_publisher_but_not_an_operator() {
     assert!(peer.frames().is_empty());
     peer.enqueue_to(&["q"]);
     peer.pass_ms_without_lease(7_000);
-    peer.frame()
-        .decode::<tanda_wire::fila::control::Disconnect>();
     peer.pass_ms(1_000);
+    let opcodes = Vec::from_iter(peer.frames().iter().map(|it| it.header.opcode));
+    assert_eq!(opcodes, [Opcode::Error, Opcode::Disconnect]);
     assert!(peer.session.is_closing());
 }
 

@@ -15,6 +15,7 @@ mod name;
 mod outbound;
 mod permissions;
 mod refusals;
+mod resume;
 mod revocation;
 mod subscriptions;
 mod throttles;

@@ -292,8 +292,12 @@ fn a_batch_is_refused_item_by_item() {
 
 #[test]
 fn settlements_are_refused_item_by_item() {
-    for opcode in [0x17, 0x19, 0x1B] {
+    for (opcode, is_named) in [0x17, 0x19, 0x1B]
+        .into_iter()
+        .flat_map(|it| [(it, false), (it, true)])
+    {
         let mut peer = peer_with(&[(Permission::Consume, "a"), (Permission::Produce, "*")]);
+        peer.session.link.protocol.can_resume = is_named;
         let mut body = 3_u32.to_be_bytes().to_vec();
         for queue in [b"a", b"b", b"a"] {
             body.extend([0, 1]);
@@ -306,6 +310,7 @@ fn settlements_are_refused_item_by_item() {
                 _ => {}
             }
         }
+        body.extend([1; 3 * 20]);
         peer.send(&raw_frame(opcode, 0, 5, &body));
         let request = peer.request();
         let Request::Queue(reply, QueueRequest::Settle(batch)) = &request else {

@@ -6,9 +6,10 @@ use std::collections::BTreeSet;
 
 use ahash::RandomState;
 use tanda_base::collections::{BATCH_RESERVE, ChunkedDeque, IncrementalMap, ShrinkIfSparse};
-use tanda_model::{HeldLease, MessageId, Millis, SettleItem};
+use tanda_model::{HeldLease, MessageId, Millis, SettleItem, SettleQueue};
 
 use super::consumers::awaited::GRACE_MS;
+use crate::state::queue::QueueState;
 use crate::state::queue::entries::{Entries, Location, Slot};
 
 /// A message's holder and lease period.
@@ -225,11 +226,24 @@ impl Leases {
     }
 
     /// The lease that a settlement refers to.
-    pub(crate) fn settled_by(&self, entries: &Entries, item: &SettleItem) -> Option<Lease> {
-        let lease = self.find(item.id);
-        lease.filter(|lease| {
-            (item.queue).matches_lease(lease.consumer, || entries.at(lease.slot).deliveries)
+    pub(crate) fn settled_by(&self, state: &QueueState, item: &SettleItem) -> Option<Lease> {
+        self.find(item.id).filter(|lease| {
+            let entry = || state.entries.at(lease.slot);
+            if let SettleQueue::Owned { owner, attempt, .. } = item.queue {
+                // A lease has no owner if it is older than the cluster version that logs them.
+                let present = state.lease_owner(lease.slot);
+                return entry().attempt() == attempt && present.is_none_or(|it| it.tag() == owner);
+            }
+            (item.queue).matches_lease(lease.consumer, || entry().deliveries)
         })
+    }
+
+    /// Gives a lease to another consumer of the same worker.
+    pub(crate) fn reassign(&mut self, id: MessageId, consumer: u64, holder: Holder) {
+        if let Some(lease) = self.by_id.get_mut(&id) {
+            lease.consumer = consumer;
+            lease.holder = holder;
+        }
     }
 
     /// The lease that is kept for this delivery.

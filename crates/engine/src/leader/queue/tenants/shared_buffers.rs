@@ -73,7 +73,7 @@ impl SharedBuffers {
         }
         let end = JobEnd::of(item.settlement).map_or(End::Returned, |_| End::Finished);
         let queue = queues(index)?;
-        let lease = queue.leases.settled_by(&queue.entries, item)?;
+        let lease = queue.leases.settled_by(&queue.state, item)?;
         let buffer = self.0.get_mut(&lease.holder)?;
         buffer.remove_ended(now, queues);
         let position = (buffer.messages.iter()).position(|it| *it == (index, item.id))?;

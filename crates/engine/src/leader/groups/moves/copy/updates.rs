@@ -2,6 +2,7 @@
 
 use tanda_model::{Millis, QueueId, ReplayError};
 
+use crate::record::lease::LoggedLease;
 use crate::record::page::encode_page_loaded;
 use crate::record::reader::Reader;
 use crate::record::{Kind, begin, put_positions};
@@ -14,9 +15,9 @@ pub(super) fn encode(
     now: Millis,
     updates: &[Update],
 ) -> impl Iterator<Item = Vec<u8>> {
-    let runs = updates.chunk_by(|a, b| match (fields(a), fields(b)) {
-        ((Kind::Leased, _, a), (Kind::Leased, _, b)) => a == b,
-        ((a, ..), (b, ..)) => a == b && a != Kind::PageLoaded,
+    let runs = updates.chunk_by(|a, b| {
+        let kind = fields(a).0;
+        kind == fields(b).0 && kind != Kind::PageLoaded && lease_of(a) == lease_of(b)
     });
     runs.filter_map(move |run| {
         let ((kind, number, _), mut record) = (fields(run.first()?), Vec::new());
@@ -26,17 +27,22 @@ pub(super) fn encode(
         }
         let positions: Vec<_> = run.iter().map(|it| fields(it).1).collect();
         let times = run.iter().filter_map(|it| fields(it).2);
-        let mut times = times.map(|it| it.0.to_be_bytes());
+        let times = times.map(|it| it.0.to_be_bytes());
         begin(&mut record, kind, queue, now);
-        if kind == Kind::Leased {
-            record.extend(times.next()?);
-            put_positions(&mut record, &positions);
-        } else {
-            put_positions(&mut record, &positions);
-            record.extend(times.flatten());
+        if let Some(lease) = lease_of(run.first()?) {
+            lease.encode(&mut record);
         }
+        put_positions(&mut record, &positions);
+        record.extend(times.flatten());
         Some(record)
     })
+}
+
+const fn lease_of(update: &Update) -> Option<LoggedLease> {
+    let Update::Lease(_, LeaseChange::Leased(lease)) = *update else {
+        return None;
+    };
+    Some(lease)
 }
 
 /// The kind of record, the position or page, and the time.
@@ -44,7 +50,7 @@ const fn fields(update: &Update) -> (Kind, u64, Option<Millis>) {
     match *update {
         Update::PageLoaded(id) => (Kind::PageLoaded, id, None),
         Update::Removed(at) => (Kind::Removed, at, None),
-        Update::Lease(at, LeaseChange::Leased(end)) => (Kind::Leased, at, Some(end)),
+        Update::Lease(at, LeaseChange::Leased(_)) => (Kind::Leased, at, None),
         Update::Lease(at, LeaseChange::Extended(end)) => (Kind::Extended, at, Some(end)),
         Update::Lease(at, LeaseChange::Failed(due)) => (Kind::Failed, at, Some(due)),
         Update::Lease(at, LeaseChange::Postponed(due)) => (Kind::Postponed, at, Some(due)),
@@ -64,14 +70,15 @@ pub(super) fn decode(
     reader: &mut Reader<'_>,
     shift: impl Fn(Millis) -> Millis,
 ) -> Result<Vec<Update>, ReplayError> {
-    let end = (kind == Kind::Leased)
-        .then(|| reader.millis())
-        .transpose()?;
+    let lease = match kind {
+        Kind::Leased => LoggedLease::decode(reader)?,
+        _ => LoggedLease::until(Millis::NEVER),
+    };
     let positions = reader.positions()?;
     let update = |position| {
         let change = match kind {
             Kind::Removed => return Ok(Update::Removed(position)),
-            Kind::Leased => LeaseChange::Leased(end.unwrap_or(Millis::NEVER)),
+            Kind::Leased => LeaseChange::Leased(lease),
             Kind::Extended => LeaseChange::Extended(reader.millis()?),
             Kind::Failed => LeaseChange::Failed(shift(reader.millis()?)),
             Kind::Postponed => LeaseChange::Postponed(shift(reader.millis()?)),

@@ -1,0 +1,178 @@
+//! A worker that subscribes again names what it has received, and settles only those deliveries.
+
+use tanda_model::manage::work::{QueueScope, SampleRunning};
+use tanda_model::{
+    Event, Feature, LeaseMode, LeaseOwner, QueueEvent, ReceivedDelivery, Request, Resumption,
+    SettleQueue, SettleResult, Settlement, SubId, SubRequest, SubscribeSpec,
+};
+
+use crate::harness::{build, settle_batch};
+use crate::scenarios::broker::{Broker, CLIENT, NOT_LEASED, OK, fail, jobs, queue};
+
+const LEASE_MS: u64 = 30_000;
+/// What can happen between two subscriptions of a worker.
+const OUTAGES: [fn(&mut Broker, SubId); 4] = [
+    |b, former| b.disconnect(former),
+    |b, _| b.restart(0),
+    |b, _| {
+        b.snapshot();
+        b.restart(0);
+    },
+    |b, former| {
+        b.settle("jobs", &[("a", Settlement::Extend { by_ms: LEASE_MS })]);
+        b.disconnect(former);
+        b.restart(0);
+    },
+];
+
+fn owner(worker: u64, epoch: u32) -> LeaseOwner {
+    let worker = worker.try_into().unwrap();
+    LeaseOwner { worker, epoch }
+}
+
+impl Broker {
+    /// `held` has the name, the epoch and the attempt of each delivery.
+    fn resume(&mut self, owner: LeaseOwner, credit: u32, held: &[(&str, u32, u32)]) -> SubId {
+        let held = held.iter().map(|&(name, epoch, attempt)| ReceivedDelivery {
+            id: self.id(name),
+            epoch,
+            attempt,
+        });
+        let held = held.collect();
+        let spec = SubscribeSpec {
+            queue: "jobs".to_owned(),
+            credit: Some(credit),
+            lease: LeaseMode::Timed,
+            tag: format!("w{}.{}", owner.worker, owner.epoch),
+            ..SubscribeSpec::default()
+        };
+        let conn = self.connect(build::conn_limits(1 << 30, 8));
+        let token = self.h.token();
+        let sub = SubId { conn, token };
+        self.name_worker(sub, &spec.tag);
+        let resumption = Box::new(Resumption { owner, held });
+        self.handle(Request::Sub(sub, SubRequest::Resume(spec, resumption)));
+        self.run();
+        self.out
+            .retain(|it| !matches!(it.event, Event::Queue(_, QueueEvent::Subscribed(..))));
+        sub
+    }
+
+    /// Settles the message `a`.
+    fn settle_named(&mut self, owner: LeaseOwner, attempt: u32, how: Settlement) -> SettleResult {
+        let mut batch = settle_batch("jobs", &[(self.id("a"), how)]);
+        batch.items[0].queue = SettleQueue::Owned {
+            name: batch.items[0].queue.name().unwrap(),
+            owner: owner.tag(),
+            attempt,
+        };
+        self.settle_on(CLIENT, batch)
+    }
+
+    fn running_workers(&mut self) -> Vec<String> {
+        let request = SampleRunning {
+            from: 0,
+            scope: QueueScope::default(),
+            limit: 9,
+        };
+        let rows = self.call(request).part.remove(0).rows.into_iter();
+        let mut tags = Vec::from_iter(rows.filter_map(|it| Some(it.consumer?.tag?.to_string())));
+        tags.sort();
+        tags
+    }
+}
+
+#[test]
+fn only_the_workers_leases_that_it_has_not_received_return() {
+    for outage in OUTAGES {
+        let mut b = Broker::with(queue("jobs"));
+        b.send(&jobs(["a", "b", "c", "d", "e"]));
+        let former = b.resume(owner(1, 1), 3, &[]);
+        b.resume(owner(2, 1), 1, &[]);
+        b.worker("plain", "jobs", Some(1));
+        assert_eq!(b.got(), ["w1.1: a b c", "w2.1: d", "plain: e"]);
+        outage(&mut b, former);
+        b.resume(owner(1, 2), 9, &[("a", 1, 1)]);
+        assert_eq!(b.got(), ["w1.2: b c"]);
+        let own = b.running_workers().into_iter().filter(|it| it == "w1.2");
+        assert_eq!(own.count(), 3);
+        assert_eq!(b.settle_named(owner(1, 1), 1, Settlement::Ack), OK);
+    }
+}
+
+#[test]
+fn a_named_delivery_does_not_keep_a_later_one_of_its_message() {
+    for (returned, redelivery) in [
+        (fail(Some(0)), "w1.3: a#2"),
+        (Settlement::Release, "w1.3: a"),
+    ] {
+        let mut b = Broker::with(queue("jobs"));
+        b.send(&jobs(["a"]));
+        b.resume(owner(1, 1), 1, &[]);
+        // The reply to this settlement is lost, and so is the next delivery.
+        assert_eq!(b.settle_named(owner(1, 1), 1, returned), OK);
+        let former = b.resume(owner(1, 2), 1, &[("a", 1, 1)]);
+        b.disconnect(former);
+        b.out.clear();
+        b.resume(owner(1, 3), 1, &[("a", 1, 1)]);
+        assert_eq!(b.got(), [redelivery]);
+    }
+}
+
+#[test]
+fn a_repeated_settlement_does_not_settle_the_next_delivery() {
+    let postpone = Settlement::Postpone {
+        error: tanda_model::Span::default(),
+        delay_ms: 1,
+        cools_key: false,
+    };
+    let others = [Settlement::Ack, Settlement::Extend { by_ms: 1 }];
+    for (first, attempt) in [(fail(Some(0)), 2), (Settlement::Release, 1), (postpone, 1)] {
+        for (next, outage) in [owner(1, 2), owner(2, 1)].into_iter().cycle().zip(OUTAGES) {
+            let mut b = Broker::with(queue("jobs"));
+            b.send(&jobs(["a"]));
+            b.resume(owner(1, 1), 1, &[]);
+            assert_eq!(b.settle_named(owner(1, 1), 1, first), OK);
+            let holder = b.resume(next, 1, &[]);
+            b.advance(1);
+            outage(&mut b, holder);
+            for late in others.into_iter().chain([first]) {
+                assert_eq!(b.settle_named(owner(1, 1), 1, late), NOT_LEASED);
+            }
+            assert_eq!(b.settle_named(next, attempt, Settlement::Ack), OK);
+        }
+    }
+}
+
+#[test]
+fn the_former_consumer_ends_and_an_overtaken_subscription_fails() {
+    let mut b = Broker::with(queue("jobs"));
+    b.resume(owner(1, 1), 9, &[]);
+    let last = b.resume(owner(1, 3), 9, &[]);
+    assert_eq!(b.got(), ["w1.1 Interrupted"]);
+    b.send(&jobs(["a"]));
+    assert_eq!(b.got(), ["w1.3: a"]);
+    b.resume(owner(1, 2), 9, &[]);
+    assert!(b.got().concat().contains("TokenInUse"));
+    // Without the later consumer, the subscription starts, but leaves that consumer's lease.
+    b.disconnect(last);
+    b.resume(owner(1, 2), 9, &[]);
+    assert_eq!(b.held("jobs"), (0, 1));
+    assert!(b.got().is_empty());
+}
+
+#[test]
+fn a_lease_without_an_owner_expires_and_is_settled_by_its_attempt() {
+    let mut b = Broker::with(queue("jobs"));
+    let version = Feature::LeaseOwners.version();
+    b.h.engine.conditions().set_cluster_version(version - 1);
+    b.send(&jobs(["a"]));
+    let former = b.resume(owner(1, 1), 1, &[]);
+    b.disconnect(former);
+    b.out.clear();
+    b.h.engine.conditions().set_cluster_version(version);
+    b.resume(owner(1, 2), 1, &[]);
+    assert!(b.got().is_empty());
+    assert_eq!(b.settle_named(owner(1, 1), 2, fail(Some(0))), NOT_LEASED);
+    assert_eq!(b.settle_named(owner(1, 1), 1, fail(Some(0))), OK);
+}
