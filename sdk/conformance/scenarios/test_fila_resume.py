@@ -106,9 +106,8 @@ def test_an_interrupted_subscription_resumes_on_its_connection(connect, fila_pee
     acking, ack = fila.settle("ack", deliveries[1]), server.expect(Op.ACK)
     send, enqueue = fila.send(QUEUE), server.expect(Op.ENQUEUE)
     buffered = first.deliver()
-    first.interrupt()
 
-    second = Consume(server).accept()
+    second = first.interrupt().accept()
     assert (second.worker, second.epoch) == (first.worker, 2)
     assert second.held == sorted([taken, settling, buffered])
     answer(server, ack)
@@ -127,8 +126,7 @@ def test_a_delivery_is_named_after_its_lease_has_passed_on_the_clients_clock(con
     lease = first.deliver()
     settle(fila, server, "extend", subscription.next(), by_ms=1)
     subscription.assert_quiet()
-    first.interrupt()
-    assert Consume(server).accept().held == [lease]
+    assert first.interrupt().accept().held == [lease]
 
 
 @with_and_without_resume

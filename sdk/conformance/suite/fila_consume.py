@@ -50,8 +50,13 @@ class Consume:
         self._server.send(Op.DELIVERY, self.frame.request, body)
         return lease
 
-    def interrupt(self) -> None:
+    def interrupt(self) -> "Consume":
+        """Returns the next `Consume` on the same connection."""
         self._server.refuse(self.frame, Code.NODE_NOT_READY, resubscribe="now")
+        # A client may cancel the subscription that has ended.
+        while (frame := self._server.expect(Op.CONSUME, Op.CANCEL_CONSUME)).op != Op.CONSUME:
+            assert frame.request == self.frame.request
+        return Consume(self._server, frame)
 
 
 def answer(server: FilaConnection, request: Frame, code: int = 0) -> bytes:

@@ -30,6 +30,7 @@ class Op(IntEnum):
     CONSUME_OK = 0x13
     DELIVERY = 0x14
     CREDIT = 0x15
+    CANCEL_CONSUME = 0x16
     ACK = 0x17
     ACK_RESULT = 0x18
     NACK = 0x19
