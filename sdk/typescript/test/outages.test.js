@@ -3,6 +3,7 @@ import { once } from "node:events";
 import { createServer } from "node:http";
 import { test } from "node:test";
 import { defineJob, Jobs, Management } from "tanda-client";
+import { ConnectionError } from "../dist/esm/core/errors.js";
 import { Broker as Backend } from "../dist/esm/jobs/broker.js";
 import { Endpoint } from "../dist/esm/jobs/endpoint.js";
 import { Hosts } from "../dist/esm/jobs/hosts.js";
@@ -79,6 +80,12 @@ for (const [step, answers] of Object.entries({
     await Promise.all([assert.rejects(jobs.send(MESSAGE), expected), advance(100, 400)]);
   });
 }
+
+test("a send does not wait after a refused certificate", async (t) => {
+  const error = new ConnectionError("bad certificate", { retryable: false });
+  const { advance, jobs } = await backend(t, [() => Promise.reject(error)]);
+  await Promise.all([assert.rejects(jobs.send(MESSAGE), error), advance(50)]);
+});
 
 test("a waitMs of 0 still allows the first send", async (t) => {
   const slow = () => new Promise((resolve) => setTimeout(resolve, 50, SETTINGS));

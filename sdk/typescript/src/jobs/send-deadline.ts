@@ -1,5 +1,5 @@
 import { backoff, deferred, sleep } from "../core/async.js";
-import { ConnectionError, messageOf } from "../core/errors.js";
+import { ConnectionError, messageOf, TandaError } from "../core/errors.js";
 import { isHostFailure } from "./hosts.js";
 
 /** One time limit for the steps before a send: the connection, the settings and the new queue. */
@@ -34,7 +34,7 @@ export class SendDeadline {
       try {
         return await step();
       } catch (error) {
-        if (!isTransient(error)) throw error;
+        if (!(error instanceof TandaError && error.retryable && isTransient(error))) throw error;
         this.#lastError = error;
       }
       const leftMs = this.#endsAt - performance.now();
