@@ -135,16 +135,16 @@ impl<D: Disk> Member<D> {
             return;
         };
         it.on_peer_closed(&mut cx, address);
+        // Sessions know a node by its ID in the meta group.
+        let has_ended = |id| match context.meta_link {
+            Some(link) => link.has_address(id, address),
+            None => it.peers.has_address(id, address),
+        };
         if let Some(leadership) = cx.role.leadership_mut() {
-            // A session has its node's ID in the meta group.
-            leadership
-                .gateway
-                .end_sessions_of(|id| match context.meta_link {
-                    Some(link) => link.has_address(id, address),
-                    None => it.peers.has_address(id, address),
-                });
-            self.forwarding.has_requests = true;
+            leadership.gateway.end_sessions_of(has_ended);
         }
+        context.multiplexer.on_nodes_ended(now, has_ended);
+        self.forwarding.has_requests = true;
     }
 
     /// Passes on what the links have observed about an address. Call it on the meta group's member.

@@ -1,6 +1,7 @@
 //! Elections that start because the leader's connections have closed.
 
 use crate::net::{Net, address};
+use crate::settings::with_queue;
 
 pub(crate) fn report_closed(net: &mut Net, to: usize, closed: usize) {
     let (now, host) = (net.time_of(to), &mut net.hosts[to]);
@@ -60,4 +61,16 @@ fn a_wrong_report_to_a_minority_changes_nothing() {
             assert_eq!((net.view(host).term, net.view(host).leader), before);
         }
     }
+}
+
+#[test]
+fn a_publish_after_the_leaders_link_has_closed_waits_for_the_next_leader() {
+    let mut net = with_queue();
+    net.publish(2, 0..1);
+    net.crash(1);
+    for host in [0, 2] {
+        report_closed(&mut net, host, 1);
+    }
+    net.publish(2, 1..2);
+    net.assert_holds(0, 0..2);
 }

@@ -120,6 +120,16 @@ impl Forwarder {
         }
     }
 
+    /// Ends an open session if the leader's process has ended. Later requests then wait for the
+    /// next leader, and their outcome stays known.
+    pub(crate) fn on_nodes_ended(&mut self, now: Millis, has_ended: impl Fn(NodeId) -> bool) {
+        self.advance(now);
+        let is_lost = |it: &ForwarderSession| it.phase == Phase::Open && has_ended(it.leader.id);
+        if self.session.as_ref().is_some_and(is_lost) {
+            self.restart(Ending::Lost);
+        }
+    }
+
     /// Accepts a request from a local connection. It is never [`Request::ScriptDone`].
     pub fn on_request(&mut self, now: Millis, request: Request) {
         self.advance(now);

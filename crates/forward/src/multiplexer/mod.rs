@@ -111,6 +111,13 @@ impl Multiplexer {
         }
     }
 
+    /// Stops sending requests to the leaders whose processes have ended.
+    pub fn on_nodes_ended(&mut self, now: Millis, has_ended: impl Fn(NodeId) -> bool) {
+        for (_, forwarder) in self.forwarders.iter_mut() {
+            forwarder.on_nodes_ended(now, &has_ended);
+        }
+    }
+
     /// Accepts a request from a local connection. It is never [`Request::ScriptDone`].
     pub fn on_request(&mut self, now: Millis, mut request: Request, replica: MetaReplica<'_>) {
         self.receipts.on_request(&mut request);
