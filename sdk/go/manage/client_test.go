@@ -168,3 +168,20 @@ func join(t *testing.T, first, second *Client) *Client {
 	}
 	return client
 }
+
+func TestRequestsFollowEachMoveOfTheFilaConnection(t *testing.T) {
+	var connected string
+	h := hosts{addrs: []string{"a:1", "a:2", "b:1"}, connected: func() string { return connected }}
+	expect := func(addr string, want int) {
+		t.Helper()
+		if connected = addr; h.start() != want {
+			t.Errorf("with %q, a request starts at host %d, want %d", addr, h.start(), want)
+		}
+	}
+	expect("a:2", 1)
+	expect("b:5555", 2)
+	h.failed(2)
+	expect("b:5555", 0)
+	expect("", 0)
+	expect("c:1", 0)
+}
