@@ -2,12 +2,14 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use data_encoding::BASE64;
 use serde_json::{Value, json};
 use tanda_client::Receipt;
 use tanda_client::jobs::{Batch, Definition, JobWorker, Jobs, JobsBuilder, NewJob};
 use tanda_client::management::{CancelOptions, ScheduleSpec};
+use tokio::time::timeout;
 
 use crate::arguments::{Arguments, With};
 use crate::failure::{Failure, Reply, done};
@@ -31,6 +33,7 @@ struct State {
     jobs: Jobs,
     replaced: Vec<Jobs>,
     has_worker: bool,
+    send_wait: Duration,
 }
 
 impl Clients {
@@ -46,7 +49,7 @@ impl Clients {
             "stop" => self.workers.stop(command).await?,
             "close" => self.close(&client()?).await,
             "send" | "message" | "send_batch" | "schedule" => {
-                return client()?.send(op, command).await;
+                return client()?.send_in_time(op, command).await;
             }
             "status" | "cancel" | "list" => return client()?.inspect(op, command).await,
             _ => return Err(Failure::unsupported(op)),
@@ -119,6 +122,7 @@ impl Client {
             definitions: BTreeMap::new(),
             replaced: Vec::new(),
             has_worker: false,
+            send_wait: command.duration("wait_ms").unwrap_or(Duration::MAX),
         })))
     }
 
@@ -132,6 +136,15 @@ impl Client {
         let name = command.text("name").to_owned();
         state.definitions.insert(name, definition);
         Ok(())
+    }
+
+    async fn send_in_time(&self, op: &str, command: Arguments<'_>) -> Reply {
+        let wait = self.state().send_wait;
+        let sent = timeout(wait, Box::pin(self.send(op, command))).await;
+        sent.unwrap_or_else(|elapsed| {
+            let failure = Failure::new("closed", elapsed).set("retryable", true);
+            Err(failure.set("outcome_unknown", true))
+        })
     }
 
     async fn send(&self, op: &str, command: Arguments<'_>) -> Reply {

@@ -98,7 +98,7 @@ async fn first_success<T: Send + 'static>(
 }
 
 /// RFC 8305, section 5.
-pub(super) const ATTEMPT_DELAY: Duration = Duration::from_millis(250);
+pub(crate) const ATTEMPT_DELAY: Duration = Duration::from_millis(250);
 
 /// TLS over TCP. The certificate must match the address's host, unless the settings override the
 /// name.

@@ -5,13 +5,13 @@ use std::sync::{Arc, OnceLock};
 
 use futures_util::future::join_all;
 
-use super::broker::Broker;
+use super::broker::{Broker, outlast_outage};
 use super::fake::Recorder;
 use super::job::current_tenant;
 use super::message::BATCH_HEADER;
 use super::settings::Settings;
 use super::{JobError, JobMessage, Jobs, NewJob, NextSend};
-use crate::management::{CloseJobBatchOptions, FinalJob, JobBatchId};
+use crate::management::{CloseJobBatchOptions, FinalJob, JobBatchId, Management};
 
 /// Jobs of one queue and tenant that the broker counts together, from
 /// [`Definition::batch`](super::Definition::batch).
@@ -108,14 +108,15 @@ impl EncodedBatch {
         let is_unique = self.is_unique || self.messages.iter().any(JobMessage::is_unique);
         let queue = broker.queues.get(&self.template.queue, is_unique);
         let final_settings = match &self.final_job {
-            Some(message) => Some(final_settings(broker, message).await?),
+            Some(message) => Some(outlast_outage(|| final_settings(broker, message)).await?),
             None => None,
         };
         let mut options = CloseJobBatchOptions::default();
         if self.messages.is_empty() {
             options = options.allow_empty();
         }
-        let settings = queue.create_if_missing(|| queue.current_settings()).await?;
+        let settings =
+            outlast_outage(|| queue.create_if_missing(|| queue.current_settings())).await?;
         settings.check(&self.template)?;
         self.messages.iter().try_for_each(|it| settings.check(it))?;
 
@@ -127,12 +128,13 @@ impl EncodedBatch {
         }
         let id = &JobBatchId::new(&self.template.queue, &self.name).fairness_key(self.tenant());
         let options = &options;
-        let close = broker.hosts.call(|host| async move {
-            if stored > 0 {
-                host.job_batch(id).await?.require_complete(stored)?;
-            }
-            host.close_job_batch(id, options.clone()).await
-        });
+        if stored > 0 {
+            let read = |host: Management| async move { host.job_batch(id).await };
+            broker.hosts.read(read).await?.require_complete(stored)?;
+        }
+        let close = broker
+            .hosts
+            .change(|host| async move { host.close_job_batch(id, options.clone()).await });
         close.await.map(drop)
     }
 

@@ -1,14 +1,21 @@
 //! A value that concurrent callers load with one request.
 
+use std::panic::resume_unwind;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use tokio::sync::RwLock;
+use tokio::sync::{Mutex as AsyncMutex, OwnedMutexGuard};
+use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
 use super::JobError;
 
+/// A load runs on its own task, so that callers with a short timeout do not keep restarting it.
 /// Only the callers that waited for a failed load get its error. The next one loads again.
-pub(super) struct Cached<T>(RwLock<Option<Load<T>>>);
+pub(super) struct Cached<T> {
+    last: Arc<Mutex<Option<Load<T>>>>,
+    loading: Arc<AsyncMutex<()>>,
+}
 
 struct Load<T> {
     started_at: Instant,
@@ -18,28 +25,28 @@ struct Load<T> {
 
 impl<T> Default for Cached<T> {
     fn default() -> Self {
-        Self(RwLock::new(None))
+        Self {
+            last: Arc::default(),
+            loading: Arc::default(),
+        }
     }
 }
 
-impl<T: Clone> Cached<T> {
-    /// Returns a value that `is_usable` accepts at its age, or the result of the running load.
-    /// `load` receives the previous value.
-    pub(super) async fn get<F: Future<Output = Result<T, JobError>>>(
+impl<T: Clone + Send + 'static> Cached<T> {
+    /// Returns a value that `is_usable` accepts, or the result of the running load. `load` receives
+    /// the previous value.
+    pub(super) async fn get<F: Future<Output = Result<T, JobError>> + Send + 'static>(
         &self,
-        is_usable: impl Fn(&T, Duration) -> bool,
+        is_usable: impl Fn(&T) -> bool,
         load: impl FnOnce(Option<T>) -> F,
     ) -> Result<T, JobError> {
         let now = Instant::now();
-        let accepts = |it: &Load<T>| {
-            let age = now.duration_since(it.ended_at);
-            it.ended_at > now || it.result.as_ref().is_ok_and(|it| is_usable(it, age))
-        };
+        let accepts = |it: &Load<T>| it.ended_at > now || it.result.as_ref().is_ok_and(&is_usable);
         self.load_unless(accepts, load).await
     }
 
     /// Returns the result of a load that starts after this call.
-    pub(super) async fn reload<F: Future<Output = Result<T, JobError>>>(
+    pub(super) async fn reload<F: Future<Output = Result<T, JobError>> + Send + 'static>(
         &self,
         load: impl FnOnce(Option<T>) -> F,
     ) -> Result<T, JobError> {
@@ -47,31 +54,71 @@ impl<T: Clone> Cached<T> {
         self.load_unless(|it| it.started_at > now, load).await
     }
 
-    pub(super) async fn take(&self) -> Option<T> {
-        self.0.write().await.take()?.result.ok()
+    /// Starts a load in the background if the value has reached `age`, and no load is running.
+    pub(super) fn refresh<F: Future<Output = Result<T, JobError>> + Send + 'static>(
+        &self,
+        age: Duration,
+        load: impl FnOnce(Option<T>) -> F,
+    ) {
+        if let Some(Ok(_)) = self.result_if(|it| it.ended_at.elapsed() >= age)
+            && let Ok(loading) = Arc::clone(&self.loading).try_lock_owned()
+        {
+            drop(self.spawn(loading, load));
+        }
     }
 
-    async fn load_unless<F: Future<Output = Result<T, JobError>>>(
+    /// Waits for a running load, and removes the value.
+    pub(super) async fn take(&self) -> Option<T> {
+        let _loading = self.loading.lock().await;
+        lock(&self.last).take()?.result.ok()
+    }
+
+    async fn load_unless<F: Future<Output = Result<T, JobError>> + Send + 'static>(
         &self,
         accepts: impl Fn(&Load<T>) -> bool,
         load: impl FnOnce(Option<T>) -> F,
     ) -> Result<T, JobError> {
-        if let Some(last) = self.0.read().await.as_ref().filter(|it| accepts(it)) {
-            return last.result.clone();
+        if let Some(result) = self.result_if(&accepts) {
+            return result;
         }
-        let mut last = self.0.write().await;
-        if let Some(last) = last.as_ref().filter(|it| accepts(it)) {
-            return last.result.clone();
+        let loading = Arc::clone(&self.loading).lock_owned().await;
+        if let Some(result) = self.result_if(&accepts) {
+            return result;
         }
-        let started_at = Instant::now();
-        let previous = last.as_ref().and_then(|it| it.result.clone().ok());
-        // The rare load would otherwise enlarge the future of every send.
-        let result = Box::pin(load(previous)).await;
-        *last = Some(Load {
-            started_at,
-            ended_at: Instant::now(),
-            result: result.clone(),
-        });
-        result
+        match self.spawn(loading, load).await {
+            Ok(result) => result,
+            Err(error) if error.is_panic() => resume_unwind(error.into_panic()),
+            // The runtime is shutting down.
+            Err(_) => Err(JobError::Closed),
+        }
     }
+
+    fn result_if(&self, accepts: impl Fn(&Load<T>) -> bool) -> Option<Result<T, JobError>> {
+        let last = lock(&self.last);
+        Some(last.as_ref().filter(|it| accepts(it))?.result.clone())
+    }
+
+    fn spawn<F: Future<Output = Result<T, JobError>> + Send + 'static>(
+        &self,
+        loading: OwnedMutexGuard<()>,
+        load: impl FnOnce(Option<T>) -> F,
+    ) -> JoinHandle<Result<T, JobError>> {
+        let started_at = Instant::now();
+        let last = Arc::clone(&self.last);
+        let load = load(self.result_if(|_| true).and_then(Result::ok));
+        tokio::spawn(async move {
+            let result = load.await;
+            *lock(&last) = Some(Load {
+                started_at,
+                ended_at: Instant::now(),
+                result: result.clone(),
+            });
+            drop(loading);
+            result
+        })
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -61,6 +61,9 @@ impl Jobs {
 
     /// Sends a job, and waits until it is on disk.
     ///
+    /// To limit the wait, use `tokio::time::timeout`. The broker may still store the job of a
+    /// dropped call.
+    ///
     /// # Errors
     /// Fails if the job is invalid, the broker refuses it, or its outcome is unknown.
     pub async fn send(&self, job: NewJob) -> Result<Receipt, JobError> {

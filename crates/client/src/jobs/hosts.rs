@@ -1,79 +1,135 @@
-//! Sends each HTTP request to the first host that can serve it.
+//! Sends each HTTP request to a host that can serve it.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
-use hyper::Method;
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
 use serde::de::DeserializeOwned;
-use serde_json::Value;
+use tokio::time::timeout;
 
 use super::JobError;
+use crate::driver::dial::ATTEMPT_DELAY;
 use crate::management::{Management, ManagementError};
 
-/// Clones share the host that answered last.
+/// While a read waits for a silent host, it is repeated at this interval. A load balancer may then
+/// choose another node, and an election may have ended.
+const REPEAT_DELAY: Duration = Duration::from_secs(1);
+const REPEATS_MAX: u32 = 4;
+
+/// Clones share their order: the host that answered last is first, and those that failed are last.
 #[derive(Clone)]
-pub(super) struct Hosts {
-    all: Arc<[Management]>,
-    current: Arc<AtomicUsize>,
-}
+pub(super) struct Hosts(Arc<Mutex<Vec<Management>>>);
 
 impl Hosts {
+    /// `all` is not empty.
     pub(super) fn new(all: Vec<Management>) -> Self {
-        Self {
-            all: all.into(),
-            current: Arc::default(),
-        }
+        Self(Arc::new(Mutex::new(all)))
     }
 
-    /// Calls a route of a queue.
-    pub(super) async fn request<T: DeserializeOwned>(
+    /// Reads a route of a queue.
+    pub(super) async fn get<T: DeserializeOwned>(
         &self,
-        method: &Method,
         queue: &str,
         route: &str,
-        body: Option<&Value>,
     ) -> Result<T, JobError> {
-        self.call(|host| async move {
-            let path = host.path(queue, route)?;
-            host.http.call(method.clone(), &path, body.cloned()).await
-        })
-        .await
+        self.read(|host| async move { host.http.get(&host.path(queue, route)?).await })
+            .await
     }
 
-    pub(super) async fn call<T, F: Future<Output = Result<T, ManagementError>>>(
+    /// Sends a request that changes nothing, so its attempts may overlap.
+    pub(super) async fn read<T, F: Future<Output = Result<T, ManagementError>>>(
         &self,
         request: impl Fn(Management) -> F,
     ) -> Result<T, JobError> {
-        Ok(self.try_each(is_unavailable, request).await?)
+        Ok(self.overlap(is_unavailable, request).await?)
     }
 
-    /// Tries each host once, and returns the first result that is not an outage, or the last one.
-    pub(super) async fn try_each<T, E, F: Future<Output = Result<T, E>>>(
+    /// Tries one host at a time, until the request may have taken effect.
+    pub(super) async fn change<T, F: Future<Output = Result<T, ManagementError>>>(
+        &self,
+        request: impl Fn(Management) -> F,
+    ) -> Result<T, JobError> {
+        let mut untried = self.order().clone();
+        loop {
+            let host = untried.remove(0);
+            let result = Box::pin(request(host.clone())).await;
+            let error = result.as_ref().err();
+            if error.is_some_and(ManagementError::retryable) {
+                self.demote(&host);
+            } else {
+                self.promote(&host);
+            }
+            if untried.is_empty() || !error.is_some_and(is_unavailable) {
+                return Ok(result?);
+            }
+        }
+    }
+
+    /// Starts the next host's attempt after a failure or [`ATTEMPT_DELAY`]. Returns the first
+    /// result that is not an outage, or the last one once every host has failed.
+    pub(super) async fn overlap<T, E, F: Future<Output = Result<T, E>>>(
         &self,
         is_outage: fn(&E) -> bool,
         request: impl Fn(Management) -> F,
     ) -> Result<T, E> {
-        let first = self.current.load(Ordering::Relaxed);
-        let mut index = first;
+        let attempt = |host: Management| {
+            let response = request(host.clone());
+            async move { (host, response.await) }
+        };
+        let mut untried = self.order().clone().into_iter();
+        let mut silent = Vec::new();
+        let mut running = FuturesUnordered::new();
+        let mut repeats = 0;
         loop {
-            #[expect(clippy::indexing_slicing, reason = "a URL has at least one host")]
-            let result = Box::pin(request(self.all[index].clone())).await;
+            if let Some(host) = untried.next() {
+                silent.push(host.clone());
+                running.push(attempt(host));
+            }
+            let is_last = untried.len() == 0;
+            let delay = if is_last { REPEAT_DELAY } else { ATTEMPT_DELAY };
+            let Ok(Some((host, result))) = timeout(delay, running.next()).await else {
+                silent.iter().for_each(|it| self.demote(it));
+                if is_last && repeats < REPEATS_MAX {
+                    repeats += 1;
+                    let first = self.order().first().cloned();
+                    running.extend(first.map(&attempt));
+                }
+                continue;
+            };
             if !result.as_ref().is_err_and(is_outage) {
-                self.current.store(index, Ordering::Relaxed);
+                self.promote(&host);
                 return result;
             }
-            index = (index + 1) % self.all.len();
-            if index == first {
+            self.demote(&host);
+            silent.retain(|it| !is_same(it, &host));
+            if is_last && silent.is_empty() {
                 return result;
             }
         }
     }
+
+    fn promote(&self, host: &Management) {
+        self.order().sort_by_key(|it| !is_same(it, host));
+    }
+
+    fn demote(&self, host: &Management) {
+        self.order().sort_by_key(|it| is_same(it, host));
+    }
+
+    fn order(&self) -> MutexGuard<'_, Vec<Management>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+fn is_same(a: &Management, b: &Management) -> bool {
+    Arc::ptr_eq(&a.http, &b.http)
 }
 
 /// Whether the request had no effect, and another node may serve it.
-pub(super) fn is_unavailable(error: &ManagementError) -> bool {
-    match error.code() {
-        Some(code) => matches!(code, "no_quorum" | "no_leader" | "catching_up" | "starting"),
-        None => error.retryable() && !error.outcome_unknown(),
+fn is_unavailable(error: &ManagementError) -> bool {
+    match error.code().unwrap_or_default() {
+        "" => error.retryable() && !error.outcome_unknown(),
+        code => matches!(code, "no_quorum" | "no_leader" | "catching_up" | "starting"),
     }
 }

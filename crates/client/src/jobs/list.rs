@@ -1,6 +1,5 @@
 //! Lists the waiting or failed jobs of a definition.
 
-use hyper::Method;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use tanda_http::percent_encode;
@@ -91,10 +90,7 @@ async fn items(
         let end = items.len().saturating_add(limit);
         let mut next = Some(first.clone());
         while let Some(route) = next.filter(|_| items.len() < end) {
-            let page: Page = broker
-                .hosts
-                .request(&Method::GET, &queue, &route, None)
-                .await?;
+            let page: Page = broker.hosts.get(&queue, &route).await?;
             items.extend(page.messages.into_iter().filter(is_listed));
             next = page
                 .next_cursor

@@ -9,12 +9,13 @@ use hyper::Method;
 use serde::de::IgnoredAny;
 
 use super::cached::Cached;
-use super::hosts::{Hosts, is_unavailable};
+use super::hosts::Hosts;
 use super::peers::Peers;
 use super::settings::{Settings, TYPE_SETTING};
 use super::{JobError, JobMessage};
-use crate::management::ManagementError;
+use crate::management::{Management, ManagementError};
 
+/// Older settings stay in use while they are read again.
 const SETTINGS_AGE_MAX: Duration = Duration::from_mins(1);
 
 pub(super) struct Queues {
@@ -63,14 +64,15 @@ impl Queues {
 impl Queue {
     /// Calls `request`. If the queue is missing, creates it and repeats the call once.
     pub(super) async fn create_if_missing<T, F: Future<Output = Result<T, JobError>>>(
-        &self,
+        self: &Arc<Self>,
         request: impl Fn() -> F,
     ) -> Result<T, JobError> {
         match request().await {
             Err(error) if error.is_queue_not_found() => {}
             result => return result,
         }
-        self.creation.get(|(), _| false, |_| self.create()).await?;
+        let create = |_| Arc::clone(self).create();
+        self.creation.get(|()| false, create).await?;
         // The cached settings, or a read in progress, belong to the time before the creation.
         self.settings.take().await;
         request().await
@@ -78,42 +80,44 @@ impl Queue {
 
     /// Returns the message's headers under this queue's names, and checks its options.
     pub(super) async fn headers(
-        &self,
+        self: &Arc<Self>,
         message: &JobMessage,
     ) -> Result<BTreeMap<String, String>, JobError> {
         if !Settings::are_needed_for(message) {
             return Ok(message.headers.clone());
         }
         // Settings that refuse the message are read again, because an operator may have fixed them.
-        let is_usable = |settings: &Arc<Settings>, age| {
-            age < SETTINGS_AGE_MAX && settings.check(message).is_ok()
-        };
-        let settings = self.settings.get(is_usable, |old| self.read(old)).await?;
-        settings.headers(message)
+        let settings = self.cached_settings(|it| it.check(message).is_ok());
+        settings.await?.headers(message)
     }
 
-    pub(super) async fn settings(&self) -> Result<Arc<Settings>, JobError> {
-        let is_usable = |_: &Arc<Settings>, age| age < SETTINGS_AGE_MAX;
-        self.settings.get(is_usable, |old| self.read(old)).await
+    pub(super) async fn settings(self: &Arc<Self>) -> Result<Arc<Settings>, JobError> {
+        self.cached_settings(|_| true).await
     }
 
     /// Reads the settings from the broker, which also shows that the queue exists.
-    pub(super) async fn current_settings(&self) -> Result<Arc<Settings>, JobError> {
-        self.settings.reload(|old| self.read(old)).await
+    pub(super) async fn current_settings(self: &Arc<Self>) -> Result<Arc<Settings>, JobError> {
+        self.settings.reload(|old| Arc::clone(self).read(old)).await
     }
 
-    async fn read(&self, old: Option<Arc<Settings>>) -> Result<Arc<Settings>, JobError> {
-        let settings = self
-            .hosts
-            .request(&Method::GET, &self.name, "job-settings", None);
-        match (settings.await, old) {
+    async fn cached_settings(
+        self: &Arc<Self>,
+        is_usable: impl Fn(&Arc<Settings>) -> bool,
+    ) -> Result<Arc<Settings>, JobError> {
+        let read = |old| Arc::clone(self).read(old);
+        self.settings.refresh(SETTINGS_AGE_MAX, read);
+        self.settings.get(is_usable, read).await
+    }
+
+    async fn read(self: Arc<Self>, old: Option<Arc<Settings>>) -> Result<Arc<Settings>, JobError> {
+        match (self.hosts.get(&self.name, "job-settings").await, old) {
             (Err(error), _) if error.has_code("not_found") => Ok(Arc::new(Settings::unsupported())),
-            (Err(JobError::Management(error)), Some(old)) if is_unavailable(&error) => Ok(old),
+            (Err(error), Some(old)) if error.retryable() => Ok(old),
             (result, _) => result.map(Arc::new),
         }
     }
 
-    async fn create(&self) -> Result<(), JobError> {
+    async fn create(self: Arc<Self>) -> Result<(), JobError> {
         match self.define(true).await {
             Err(JobError::Management(ManagementError::Rejected {
                 status: 400,
@@ -126,11 +130,13 @@ impl Queue {
     }
 
     async fn define(&self, has_types: bool) -> Result<(), JobError> {
-        let settings = Settings::of_new_queue(self.is_unique.load(Ordering::Relaxed), has_types);
-        let created = self
-            .hosts
-            .request(&Method::POST, &self.name, "settings", Some(&settings));
-        match created.await {
+        let settings = &Settings::of_new_queue(self.is_unique.load(Ordering::Relaxed), has_types);
+        let create = |host: Management| async move {
+            let path = host.path(&self.name, "settings")?;
+            let body = Some(settings.clone());
+            host.http.call(Method::POST, &path, body).await
+        };
+        match self.hosts.change(create).await {
             Err(error) if error.has_code("queue_exists") => Ok(()),
             Err(JobError::Management(ManagementError::Rejected { status: 403, .. })) => {
                 Err(JobError::QueueMissing(self.name.clone()))

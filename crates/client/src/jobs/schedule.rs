@@ -41,7 +41,7 @@ impl<'a> JobSchedule<'a> {
             });
             let old = self.existing(broker, log).await?;
             old.iter().try_for_each(|it| self.require_tenant(it))?;
-            let set = broker.hosts.call(|host| async move {
+            let set = broker.hosts.change(|host| async move {
                 host.set_schedule(queue_name, self.name, spec.clone()).await
             });
             set.await.map(|_| old)
@@ -59,7 +59,7 @@ impl<'a> JobSchedule<'a> {
     ) -> Result<Option<ScheduledMessage>, JobError> {
         let (name, queue) = (self.name, &self.message.queue);
         let read = |host: Management| async move { host.schedule(queue, name).await };
-        match broker.hosts.call(read).await {
+        match broker.hosts.read(read).await {
             Err(JobError::Management(ManagementError::Rejected { status: 404, .. })) => Ok(None),
             Err(JobError::Management(error @ ManagementError::Rejected { status: 403, .. })) => {
                 let detail = format!("queue {queue:?}, schedule {name:?}: {error}");

@@ -1,15 +1,12 @@
 //! What needs no broker. The conformance suite has the rest.
 
 mod arguments;
+mod outages;
 mod tenants;
-
-use std::sync::atomic::{AtomicU32, Ordering};
-use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use super::cached::Cached;
 use super::settings::Settings;
 use super::url::Url;
 use super::*;
@@ -212,25 +209,6 @@ fn a_url_has_hosts_and_a_login_that_no_error_shows() {
         let error = builder.clone().build().unwrap_err();
         assert!(!format!("{builder:?} {error:?}").contains("secret"));
     }
-}
-
-#[tokio::test(start_paused = true)]
-async fn concurrent_callers_share_a_load_and_its_error_is_not_kept() {
-    let cached = Cached::default();
-    let loads = &AtomicU32::new(0);
-    let load = |_| async move {
-        tokio::time::sleep(Duration::from_secs(1)).await;
-        match loads.fetch_add(1, Ordering::Relaxed) {
-            0 => Err(JobError::Closed),
-            number => Ok(number),
-        }
-    };
-    let get = || cached.get(|_, age| age < Duration::from_mins(1), load);
-    assert!(matches!(tokio::join!(get(), get()), (Err(_), Err(_))));
-    assert!(matches!(tokio::join!(get(), get()), (Ok(1), Ok(1))));
-    assert_eq!(get().await.unwrap(), 1);
-    tokio::time::advance(Duration::from_mins(1)).await;
-    assert_eq!(get().await.unwrap(), 2);
 }
 
 #[cfg(feature = "opentelemetry")]

@@ -61,7 +61,7 @@ impl JobHandle {
         let show = async {
             let selector = &self.selector(broker).await?;
             let options = ShowOptions::default().outcome().payload_bytes(0);
-            let info = broker.hosts.call(|host| async move {
+            let info = broker.hosts.read(|host| async move {
                 host.show_with(&self.queue, selector.clone(), options).await
             });
             info.await
@@ -77,7 +77,7 @@ impl JobHandle {
     ) -> Result<bool, JobError> {
         let cancel = async {
             let selector = &self.selector(broker).await?;
-            let info = broker.hosts.call(|host| async move {
+            let info = broker.hosts.change(|host| async move {
                 host.cancel_with(&self.queue, selector.clone(), options)
                     .await
             });

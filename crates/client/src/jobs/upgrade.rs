@@ -18,6 +18,7 @@ use crate::{Dial, shared_error};
 /// The time that each host has for its upgrade.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(5);
 const ERROR_BYTES_MAX: usize = 64 << 10;
+const UNAVAILABLE: io::ErrorKind = io::ErrorKind::ResourceBusy;
 
 type Stream = TokioIo<Upgraded>;
 
@@ -32,7 +33,12 @@ impl Dial for UpgradeDial {
             let address = &host.http.address;
             match timeout(TIMEOUT, upgrade(&host)).await {
                 Ok(Err(error)) if shared_error::is_retryable(&error) => {
-                    Err(io::Error::other(format!("{address}: {error}")))
+                    let kind = if is_unavailable(&error) {
+                        UNAVAILABLE
+                    } else {
+                        io::ErrorKind::Other
+                    };
+                    Err(io::Error::new(kind, format!("{address}: {error}")))
                 }
                 Ok(result) => result,
                 Err(_elapsed) => Err(io::Error::other(format!(
@@ -40,8 +46,13 @@ impl Dial for UpgradeDial {
                 ))),
             }
         };
-        self.0.try_each(shared_error::is_retryable, attempt).await
+        self.0.overlap(shared_error::is_retryable, attempt).await
     }
+}
+
+/// Whether a host has accepted the connection but cannot serve now, as a proxy during a restart.
+pub(super) fn is_unavailable(error: &io::Error) -> bool {
+    error.kind() == UNAVAILABLE
 }
 
 async fn upgrade(host: &Management) -> io::Result<Stream> {
@@ -55,7 +66,8 @@ async fn upgrade(host: &Management) -> io::Result<Stream> {
     let request = request.body(Bytes::new()).map_err(io::Error::other)?;
     let connection = Connection::open(host.http.dial().await?).await;
     let mut connection = connection.map_err(io::Error::other)?;
-    let response = connection.send(request).await.map_err(io::Error::other)?;
+    let response = connection.send(request).await;
+    let response = response.map_err(|error| io::Error::new(UNAVAILABLE, error))?;
     let status = response.status();
     if status != StatusCode::SWITCHING_PROTOCOLS {
         let body = read_body(response.into_body(), ERROR_BYTES_MAX).await;
@@ -66,21 +78,30 @@ async fn upgrade(host: &Management) -> io::Result<Stream> {
 }
 
 fn refusal(status: StatusCode, body: &[u8]) -> io::Error {
-    let error = ManagementError::of_response(status, body);
-    // A proxy can answer with any status while the broker restarts.
-    let is_of_proxy =
-        error.code().is_none_or(str::is_empty) && !matches!(status.as_u16(), 401 | 403 | 426);
-    if status.is_server_error() || error.retryable() || is_of_proxy {
+    let error = ManagementError::of_response(&Method::GET, status, body);
+    if error.retryable() {
+        return io::Error::new(UNAVAILABLE, error);
+    }
+    if status.is_server_error() {
         return io::Error::other(error);
     }
-    let text = match error.code().unwrap_or_default() {
-        "upgrades_disabled" | "protocol_disabled" | "tls_required" | "upgrade_required"
-        | "not_found" | "" => format!(
-            "the HTTP port does not serve Fila: {error}; pass the Fila listener's address to \
-             JobsBuilder::fila_address"
+    let code = error.code().unwrap_or_default();
+    let text = match (status.as_u16(), code) {
+        (_, "upgrades_disabled" | "protocol_disabled" | "tls_required" | "not_found") => {
+            format!("the HTTP port does not serve Fila: {error}; {REMEDY}")
+        }
+        (426, _) | (400 | 403, "") => format!(
+            "the upgrade to Fila was refused with HTTP {status}, perhaps by a proxy that passes \
+             only WebSocket; {REMEDY}"
         ),
         _ => error.to_string(),
     };
+    // A proxy can answer with any status while the broker restarts.
+    if code.is_empty() && !matches!(status.as_u16(), 401 | 403 | 426) {
+        return io::Error::other(text);
+    }
     // This kind stops the reconnects.
     io::Error::new(io::ErrorKind::PermissionDenied, text)
 }
+
+const REMEDY: &str = "pass the addresses of the Fila listeners to JobsBuilder::fila_address";

@@ -119,9 +119,16 @@ impl ManagementBuilder {
         if self.timeout.is_zero() {
             return Err(invalid("the timeout is zero: set a positive duration"));
         }
+        let address = format!("{}:{port}", authority.host());
+        // A proxy may route by the exact header, which usually lacks a default port.
+        let host = if port == default_port {
+            authority.host().to_owned()
+        } else {
+            address.clone()
+        };
         let http = Http {
-            address: format!("{}:{port}", authority.host()),
-            host: authority.to_string(),
+            address,
+            host,
             prefix: url.path().trim_end_matches('/').to_owned(),
             authorization: self.authorization()?,
             tokens: self.tokens,

@@ -1,9 +1,11 @@
 //! The errors of management requests.
 
-use hyper::StatusCode;
+use hyper::{Method, StatusCode};
 use serde_json::Value;
 
 use crate::shared_error;
+
+const OUTCOME_UNKNOWN: &str = "outcome_unknown";
 
 /// Why a management request failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -17,7 +19,8 @@ pub enum ManagementError {
     Rejected {
         /// The HTTP status.
         status: u16,
-        /// A stable code, such as `queue_not_found`. Empty if the answer is not a broker's.
+        /// A stable code, such as `queue_not_found`. Empty if the answer is not a broker's, except
+        /// that a proxy's 502 or 504 for a change has the code `outcome_unknown`.
         code: String,
         /// What was wrong, and what to do.
         message: String,
@@ -55,7 +58,7 @@ impl ManagementError {
             self,
             Self::Connection { .. }
                 | Self::Rejected {
-                    status: 429 | 503,
+                    status: 429 | 502..=504,
                     ..
                 }
         )
@@ -66,7 +69,7 @@ impl ManagementError {
     pub fn outcome_unknown(&self) -> bool {
         match self {
             Self::InvalidArgument(_) => false,
-            Self::Rejected { code, .. } => code == "outcome_unknown",
+            Self::Rejected { code, .. } => code == OUTCOME_UNKNOWN,
             Self::Connection {
                 outcome_unknown, ..
             } => *outcome_unknown,
@@ -75,7 +78,20 @@ impl ManagementError {
     }
 
     /// Reads an error in Tanda's or RabbitMQ's format.
-    pub(crate) fn of_response(status: StatusCode, body: &[u8]) -> Self {
+    pub(crate) fn of_response(method: &Method, status: StatusCode, body: &[u8]) -> Self {
+        // Only a proxy sends these, and it may have passed the request on.
+        if matches!(status.as_u16(), 502 | 504) {
+            let code = if method == Method::GET {
+                ""
+            } else {
+                OUTCOME_UNKNOWN
+            };
+            return Self::Rejected {
+                status: status.as_u16(),
+                code: code.to_owned(),
+                message: "a proxy got no response from the broker".to_owned(),
+            };
+        }
         let body: Value = serde_json::from_slice(body).unwrap_or_default();
         let text = |pointers: [&str; 2]| pointers.iter().find_map(|it| body.pointer(it)?.as_str());
         let message = text(["/error/message", "/reason"])

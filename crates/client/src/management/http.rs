@@ -35,7 +35,7 @@ pub(crate) struct Http {
 }
 
 impl Http {
-    pub(super) async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, ManagementError> {
+    pub(crate) async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, ManagementError> {
         self.call(Method::GET, path, None).await
     }
 
@@ -69,7 +69,7 @@ impl Http {
         path: &str,
         body: Option<Value>,
     ) -> Result<T, ManagementError> {
-        let (request, token) = self.request(method, path).await?;
+        let (request, token) = self.request(method.clone(), path).await?;
         let request = request.header(CONTENT_TYPE, "application/json");
         let body = body.map_or_else(Bytes::new, |it| it.to_string().into());
         let request = request.body(body).map_err(|error| {
@@ -82,7 +82,7 @@ impl Http {
             tokens.invalidate(token);
         }
         if !status.is_success() {
-            return Err(ManagementError::of_response(status, &body));
+            return Err(ManagementError::of_response(&method, status, &body));
         }
         let json: &[u8] = if status == StatusCode::NO_CONTENT {
             b"null"

@@ -75,12 +75,20 @@ fn a_url_gives_the_address_and_the_prefix() {
     }
 }
 
+#[test]
+fn the_host_header_omits_a_default_port() {
+    for (url, host) in [("http://h:80", "h"), ("http://h:443", "h:443")] {
+        assert_eq!(Management::builder(url).build().unwrap().http.host, host);
+    }
+}
+
 #[tokio::test]
 async fn a_change_without_a_usable_response_has_an_unknown_outcome() {
     for responses in [
         vec![String::new()],
         vec![response(200, "{}").replace("{}", "{")],
         vec![response(200, "<html>")],
+        vec![response(502, "<html>")],
         vec![response(404, &" ".repeat((16 << 20) + 1))],
         vec![job("running"), String::new()],
         vec![job("running"), response(404, "")],
