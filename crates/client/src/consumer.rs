@@ -12,7 +12,8 @@ use crate::message_id::MessageId;
 use crate::settle::{Settled, encode_acks, release_settled};
 use crate::shell::Fila;
 use crate::shell::job::{Job, SubscribeJob};
-use crate::shell::retry::Retry;
+use crate::shell::resume::HeldLeases;
+use crate::shell::retry::{Interruptions, Retry};
 use crate::shell::subscriber::Subscriber;
 use crate::subscription::Subscription;
 use crate::throttle::{Throttle, check_all};
@@ -123,8 +124,8 @@ pub struct Subscribe {
 }
 
 impl Subscribe {
-    /// Sets the maximum number of unsettled messages; 100 by default, 0 counts as 1. After a
-    /// reconnect it may be exceeded by one.
+    /// Sets the maximum number of unsettled messages; 100 by default, 0 counts as 1. Each
+    /// reconnect or failover may exceed it by one.
     pub const fn prefetch(mut self, messages: u32) -> Self {
         self.prefetch = Some(messages);
         self
@@ -180,6 +181,8 @@ impl Subscribe {
             feed,
             throttles: self.throttles,
             leases: Arc::clone(&handle.shared.leases),
+            held: HeldLeases::default(),
+            interruptions: Interruptions::default(),
             buffered_bytes: Arc::clone(&buffered_bytes),
             buffer_bytes_max: self.prefetch.is_none().then_some(self.buffer_bytes_max),
             is_draining: false,

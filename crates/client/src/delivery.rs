@@ -43,6 +43,10 @@ pub struct Delivery {
     payload_end: u32,
     /// `None` means the subscription's queue.
     queue: Option<Arc<str>>,
+    /// A worker retries the delivery's settlements and renewals while the lease may be held.
+    pub(crate) is_in_worker: bool,
+    /// It has arrived beyond the prefetch, because a resubscription cannot ask for no message.
+    pub(crate) exceeds_prefetch: bool,
     is_released: AtomicBool,
     cancel_cause: OnceLock<CancelCause>,
 }
@@ -70,6 +74,8 @@ impl Delivery {
             headers_bytes: bounded(message.headers.as_bytes().len()),
             payload_end: bounded(message.content.len()),
             queue,
+            is_in_worker: false,
+            exceeds_prefetch: false,
             is_released: AtomicBool::new(false),
             cancel_cause: OnceLock::new(),
         };

@@ -6,7 +6,9 @@ use std::fmt;
 use std::io;
 use std::sync::Arc;
 
-use tanda_wire::fila::error::{META_OUTCOME, META_RETRY_AFTER_MS, OUTCOME_UNKNOWN};
+use tanda_wire::cursor::DecodeError;
+use tanda_wire::fila::error::{ErrorFrame, META_OUTCOME, META_RETRY_AFTER_MS, OUTCOME_UNKNOWN};
+use tanda_wire::fila::resume::{META_RESUBSCRIBE, RESUBSCRIBE_NOW};
 use tanda_wire::fila::{EncodeError, ErrorCode};
 
 use crate::driver::LossError;
@@ -37,6 +39,19 @@ impl Rejection {
         }
     }
 
+    /// Decodes the body of an `Error` frame.
+    pub(crate) fn decode(body: &[u8]) -> Result<Self, DecodeError> {
+        let frame = ErrorFrame::decode(body)?;
+        let pairs = frame.metadata.iter();
+        Ok(Self {
+            code: frame.error_code,
+            message: frame.message.to_owned(),
+            metadata: pairs
+                .map(|(key, value)| ((*key).to_owned(), (*value).to_owned()))
+                .collect(),
+        })
+    }
+
     /// Whether retrying the same request may succeed.
     #[must_use]
     pub const fn retryable(&self) -> bool {
@@ -48,6 +63,12 @@ impl Rejection {
         self.metadata
             .get(META_OUTCOME)
             .is_some_and(|it| it == OUTCOME_UNKNOWN)
+    }
+
+    /// Whether a subscription has ended although its connection can serve the next one.
+    pub(crate) fn is_interruption(&self) -> bool {
+        let resubscribe = self.metadata.get(META_RESUBSCRIBE);
+        self.code == ErrorCode::NodeNotReady && resubscribe.is_some_and(|it| it == RESUBSCRIBE_NOW)
     }
 
     /// The retry delay requested by the server, in milliseconds.

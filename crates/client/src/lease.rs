@@ -1,36 +1,61 @@
-//! Tells the deliveries of one message apart. A settlement names only the message, so the broker
-//! could apply a late one to a later delivery.
+//! Tells the deliveries of one message apart. Without the capability `RESUME`, a settlement names
+//! only the message, so the broker could apply a late one to a later delivery.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use tanda_wire::fila::ErrorCode;
-use tanda_wire::fila::delivery::DeliveryBatch;
+use tanda_wire::fila::delivery::{DeliveryBatch, DeliveryMeta};
+use tanda_wire::fila::resume::{DeliveryName, HeldDelivery};
 use tokio::time::Instant;
 
 use crate::error::RequestError;
 use crate::message::whole_ms;
 use crate::shell::job::SettleKind;
+use crate::shell::resume::Resume;
 
 const SWEEP_LEN_MIN: usize = 1024;
+
+/// The `Consume` on which deliveries arrive.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Origin {
+    pub(crate) worker: u64,
+    pub(crate) epoch: u32,
+    /// Its connection has the capability `RESUME`.
+    pub(crate) has_resume: bool,
+}
 
 /// What the client knows about the lease of one delivery.
 #[derive(Debug)]
 pub(crate) struct Lease {
+    pub(crate) origin: Origin,
+    message_id: [u8; 16],
+    attempt_count: u32,
+    redrive_count: u32,
     received_at: Instant,
+    /// The end of the lease on the broker's clock, in Unix milliseconds.
+    expires_at_ms: AtomicU64,
     /// The time from `received_at` to the end of the lease.
     length_ms: AtomicU64,
+    /// The broker has shown that the lease is gone.
     is_ended: AtomicBool,
     /// A nack may have reached the broker, so no other request may be sent.
     is_nacked: AtomicBool,
 }
 
 impl Lease {
-    fn new(length_ms: u64, received_at: Instant) -> Self {
+    fn new(origin: Origin, meta: &DeliveryMeta, received_at: Instant) -> Self {
+        // Only the difference of the broker's times is used, so the clocks need not agree.
+        let length_ms = meta.lease_expires_at_ms.saturating_sub(meta.leased_at_ms);
         Self {
+            origin,
+            message_id: meta.message_id,
+            attempt_count: meta.attempt_count,
+            redrive_count: meta.redrive_count,
             received_at,
+            expires_at_ms: meta.lease_expires_at_ms.into(),
             length_ms: length_ms.into(),
             is_ended: false.into(),
             is_nacked: false.into(),
@@ -38,7 +63,8 @@ impl Lease {
     }
 
     pub(crate) fn ended() -> Arc<Self> {
-        Arc::new(Self::new(0, Instant::now()))
+        let meta = DeliveryMeta::default();
+        Arc::new(Self::new(Origin::default(), &meta, Instant::now()))
     }
 
     /// The error of a request that the lease does not permit.
@@ -46,8 +72,42 @@ impl Lease {
         RequestError::from_code(ErrorCode::MessageNotFound)
     }
 
+    pub(crate) const fn name(&self) -> DeliveryName {
+        DeliveryName {
+            worker: self.origin.worker,
+            epoch: self.origin.epoch,
+            attempt_count: self.attempt_count,
+            redrive_count: self.redrive_count,
+        }
+    }
+
+    pub(crate) const fn to_held(&self) -> HeldDelivery {
+        HeldDelivery {
+            message_id: self.message_id,
+            epoch: self.origin.epoch,
+            attempt_count: self.attempt_count,
+            redrive_count: self.redrive_count,
+        }
+    }
+
+    pub(crate) fn is_ended(&self) -> bool {
+        self.is_ended.load(SeqCst)
+    }
+
     pub(crate) fn is_held(&self, now: Instant) -> bool {
-        !self.is_ended.load(SeqCst) && !self.remaining(now).is_zero()
+        !self.is_ended() && !self.remaining(now).is_zero()
+    }
+
+    /// Whether both clocks show the lease as held. Only the wall clock shows the time that the
+    /// delivery has spent in the socket, for example while the process was suspended.
+    pub(crate) fn is_surely_held(&self) -> bool {
+        self.is_held(Instant::now()) && unix_ms() < self.expires_at_ms.load(SeqCst)
+    }
+
+    /// Whether to ask the broker. A restart or a new leader renews every lease, but a request after
+    /// the time has passed is safe only if it names the delivery.
+    pub(crate) fn may_be_held(&self) -> bool {
+        (self.origin.has_resume && !self.is_ended()) || self.is_held(Instant::now())
     }
 
     pub(crate) fn remaining(&self, now: Instant) -> Duration {
@@ -60,16 +120,23 @@ impl Lease {
 
     /// Returns whether a request may start.
     pub(crate) fn begin(&self, kind: SettleKind) -> bool {
-        self.is_held(Instant::now()) && !self.is_nacked.fetch_or(kind == SettleKind::Nack, SeqCst)
+        self.may_be_held() && !self.is_nacked.fetch_or(kind == SettleKind::Nack, SeqCst)
     }
 
     /// Whether a request that has started may be sent, or sent again.
-    pub(crate) fn permits(&self, kind: SettleKind, now: Instant) -> bool {
-        self.is_held(now) && (kind == SettleKind::Nack || !self.is_nacked())
+    pub(crate) fn permits(&self, kind: SettleKind, resume: Resume) -> bool {
+        let is_safe = match resume {
+            Resume::On { .. } => self.may_be_held(),
+            Resume::Off => self.is_held(Instant::now()),
+        };
+        is_safe && (kind == SettleKind::Nack || !self.is_nacked())
     }
 
     /// Records the broker's answer to a request.
     pub(crate) fn on_answer(&self, kind: SettleKind, result: &Result<u64, RequestError>) {
+        if let (SettleKind::Extend, Ok(expires_at_ms)) = (kind, result) {
+            self.expires_at_ms.store(*expires_at_ms, SeqCst);
+        }
         let is_ended = match result {
             Ok(_) => kind != SettleKind::Extend,
             Err(error) => error.code() == Some(ErrorCode::MessageNotFound),
@@ -105,7 +172,7 @@ struct Entries {
 impl LeaseTable {
     /// Returns the leases of a `Delivery` body up to its first malformed message, and ends those of
     /// the messages' previous deliveries.
-    pub(crate) fn add(&self, queue: &Arc<str>, body: &[u8]) -> Vec<Arc<Lease>> {
+    pub(crate) fn add(&self, queue: &Arc<str>, origin: Origin, body: &[u8]) -> Vec<Arc<Lease>> {
         let now = Instant::now();
         let mut entries = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if entries.latest.len() >= entries.sweep_len {
@@ -118,9 +185,7 @@ impl LeaseTable {
         let messages = DeliveryBatch::decode_header(body).into_iter().flatten();
         let leases = messages.map_while(Result::ok).map(|message| {
             let meta = message.meta;
-            // Only the difference of the broker's times is used, so the clocks need not agree.
-            let length_ms = meta.lease_expires_at_ms.saturating_sub(meta.leased_at_ms);
-            let lease = Arc::new(Lease::new(length_ms, now));
+            let lease = Arc::new(Lease::new(origin, &meta, now));
             let key = (Arc::clone(queue), u128::from_ne_bytes(meta.message_id));
             let previous = entries.latest.insert(key, Arc::downgrade(&lease));
             if let Some(previous) = previous.and_then(|it| it.upgrade()) {
@@ -130,4 +195,8 @@ impl LeaseTable {
         });
         leases.collect()
     }
+}
+
+pub(crate) fn unix_ms() -> u64 {
+    whole_ms(SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default())
 }

@@ -8,7 +8,8 @@ use crate::message::whole_ms;
 /// How the client reconnects after losing its connection.
 ///
 /// While it reconnects, new requests wait for up to [`request_wait`](Self::request_wait). In-flight
-/// requests fail immediately unless they are safe to retry.
+/// requests fail immediately unless they are safe to retry, or a stopping broker has shown that
+/// they had no effect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ReconnectPolicy {
     pub(crate) enabled: bool,
@@ -49,7 +50,8 @@ impl ReconnectPolicy {
     }
 
     /// Sets how long requests wait for a connection (10 s by default). After that, waiting and new
-    /// requests fail as not sent until the client reconnects.
+    /// requests fail as not sent until the client reconnects. Unless the attempts are limited, one
+    /// starts just before that.
     #[must_use]
     pub fn request_wait(mut self, wait: Duration) -> Self {
         self.request_wait_ms = whole_ms(wait);

@@ -12,6 +12,7 @@ use tanda_wire::fila::EncodeError;
 use tanda_wire::fila::settle::{
     AckItem, AckWriter, ExtendItem, ExtendWriter, NackItem, NackWriter,
 };
+use tokio::time::sleep;
 
 use crate::delivery::Delivery;
 use crate::driver::feed::Source;
@@ -23,6 +24,9 @@ use crate::message_id::MessageId;
 use crate::shell::Fila;
 use crate::shell::job::{Job, Responder, SettleJob, SettleKind, SettleResult};
 use crate::shell::retry::Retry;
+
+/// The time between a worker's attempts to settle or renew a delivery.
+const RETRY_DELAY: Duration = Duration::from_millis(250);
 
 /// A future for a batch of settlements, with one result per message, in order.
 #[derive(Debug)]
@@ -143,21 +147,37 @@ async fn settle_one(delivery: &Delivery, kind: SettleKind, body: Vec<u8>) -> Set
     if !lease.begin(kind) {
         return Err(Lease::lost());
     }
-    let (reply, answer) = Response::channel();
-    let items = Items {
-        body: Bytes::from(body),
-        count: 1,
-        leases: vec![Arc::clone(lease)],
-    };
+    let body = Bytes::from(body);
     let handle = &delivery.source().handle;
-    let result = match settle(handle, kind, items, Responder::One(reply)).await {
-        Ok(()) => answer.await,
-        Err(error) => Err(error),
+    let mut may_have_run = false;
+    let error = loop {
+        let (reply, answer) = Response::channel();
+        let items = Items {
+            body: body.clone(),
+            count: 1,
+            leases: vec![Arc::clone(lease)],
+        };
+        let result = match settle(handle, kind, items, Responder::One(reply)).await {
+            Ok(()) => answer.await,
+            Err(error) => Err(error),
+        };
+        let Err(mut error) = result else {
+            return result;
+        };
+        may_have_run |= error.outcome_unknown();
+        if may_have_run {
+            error = error.with_unknown_outcome();
+        }
+        let may_succeed = error.retryable() && lease.may_be_held() && !handle.is_closed();
+        if !(delivery.is_in_worker && may_succeed) {
+            break error;
+        }
+        sleep(RETRY_DELAY).await;
     };
-    if let (SettleKind::Nack, Err(error)) = (kind, &result) {
-        lease.on_nack_failed(error);
+    if kind == SettleKind::Nack {
+        lease.on_nack_failed(&error);
     }
-    result
+    Err(error)
 }
 
 async fn settle(

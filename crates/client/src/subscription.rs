@@ -113,8 +113,10 @@ impl Subscription {
         // Only a malformed message has no lease.
         let lease = frame.leases.next().unwrap_or_else(Lease::ended);
         match Delivery::decode(&self.reader.source, &frame.body, frame.offset, lease) {
-            Ok((delivery, next)) => {
+            Ok((mut delivery, next)) => {
                 frame.offset = next;
+                let taken = self.reader.taken - u64::from(frame.left);
+                delivery.exceeds_prefetch = self.reader.source.exceeds_prefetch(taken);
                 Some(delivery)
             }
             Err(error) => {

@@ -3,11 +3,9 @@
 use std::collections::{BTreeMap, HashMap, VecDeque};
 
 use bytes::{Bytes, BytesMut};
-use tanda_wire::cursor::DecodeError;
 use tanda_wire::fila::consume::{CancelConsume, Credit};
 use tanda_wire::fila::control::{Disconnect, Handshake, HandshakeOk, NamePing, Ping, Pong};
 use tanda_wire::fila::delivery::DeliveryBatch;
-use tanda_wire::fila::error::ErrorFrame;
 use tanda_wire::fila::frame::{
     FrameHeader, MAX_FRAME_DEFAULT, effective_max_frame, write_body, write_frame_split,
 };
@@ -15,6 +13,7 @@ use tanda_wire::fila::{Body, Capabilities, EncodeError, ErrorCode, Opcode, PROTO
 
 use super::config::ConnectionConfig;
 use super::event::{Event, Failure, ProtocolError};
+use super::handshake::decode_response;
 use super::inbound::{Inbound, Splitter};
 use super::keepalive::{Due, Keepalive};
 use super::readiness::Readiness;
@@ -54,7 +53,11 @@ pub struct Connection<C> {
     keepalive: Keepalive,
     entries: HashMap<u32, RequestState<C>>,
     newest_id: u32,
-    peer_frame_bytes_max: u32,
+    pub(crate) peer_frame_bytes_max: u32,
+    /// The server has the capability `RESUME`.
+    pub(crate) has_resume: bool,
+    /// The server has sent `Disconnect`.
+    pub(crate) is_peer_closing: bool,
     output: Outbox,
     pub(crate) token_login: TokenLogin,
     events: VecDeque<Event<C>>,
@@ -66,10 +69,19 @@ impl<C> Connection<C> {
     /// # Errors
     /// Fails if the API key is too long for the protocol.
     pub fn new(config: &ConnectionConfig, now_ms: u64) -> Result<Self, EncodeError> {
+        Self::offering(Capabilities::CREDIT_FLOW_CONTROL, config, now_ms)
+    }
+
+    /// The caller must write the request bodies that these capabilities need.
+    pub(crate) fn offering(
+        client_capabilities: Capabilities,
+        config: &ConnectionConfig,
+        now_ms: u64,
+    ) -> Result<Self, EncodeError> {
         let handshake = Handshake {
             protocol_version: PROTOCOL_VERSION,
             api_key: config.api_key.as_deref(),
-            client_capabilities: Capabilities::CREDIT_FLOW_CONTROL,
+            client_capabilities,
         };
         let mut output = Outbox::default();
         write_body(output.buffer(), HANDSHAKE_ID, MAX_FRAME_DEFAULT, &handshake)?;
@@ -81,6 +93,8 @@ impl<C> Connection<C> {
             entries: HashMap::new(),
             newest_id: 0,
             peer_frame_bytes_max: MAX_FRAME_DEFAULT,
+            has_resume: false,
+            is_peer_closing: false,
             output,
             token_login: TokenLogin::default(),
             events: VecDeque::new(),
@@ -324,7 +338,14 @@ impl<C> Connection<C> {
     fn on_frame(&mut self, inbound: Inbound) -> Result<(), ProtocolError> {
         let Inbound { header, body } = inbound;
         if self.phase == Phase::Handshaking {
-            return self.on_handshake_frame(header, &body);
+            match decode_response(header.opcode, &body)? {
+                Ok(ok) => self.on_accepted(ok),
+                Err(rejection) => {
+                    self.phase = Phase::Closing;
+                    self.events.push_back(Event::Refused(rejection));
+                }
+            }
+            return Ok(());
         }
         let request_id = header.request_id;
         match header.opcode {
@@ -334,6 +355,7 @@ impl<C> Connection<C> {
             Opcode::Pong if self.token_login.on_reply(request_id.into()) => {}
             Opcode::Disconnect => {
                 self.phase = Phase::Closing;
+                self.is_peer_closing = true;
                 self.events.push_back(Event::Closing);
             }
             Opcode::Error => return self.on_error_frame(request_id, &body),
@@ -342,42 +364,16 @@ impl<C> Connection<C> {
         Ok(())
     }
 
-    #[expect(
-        clippy::wildcard_enum_match_arm,
-        reason = "no other opcode is valid during the handshake"
-    )]
-    fn on_handshake_frame(
-        &mut self,
-        header: FrameHeader,
-        body: &[u8],
-    ) -> Result<(), ProtocolError> {
-        let opcode = header.opcode;
-        let decode = |error| ProtocolError::Decode { opcode, error };
-        match opcode {
-            Opcode::HandshakeOk => {
-                let ok = HandshakeOk::decode(body).map_err(decode)?;
-                let negotiated = ok.negotiated_version;
-                if negotiated != PROTOCOL_VERSION {
-                    return Err(ProtocolError::Version { negotiated });
-                }
-                self.peer_frame_bytes_max = effective_max_frame(ok.max_frame_size);
-                self.splitter.allow_frame_bytes(self.peer_frame_bytes_max);
-                self.phase = Phase::Open;
-                if ok.node_id != 0 {
-                    self.keepalive.on_cluster();
-                    self.readiness = Readiness::Unasked;
-                }
-                self.events.push_back(Event::Ready(ok));
-                Ok(())
-            }
-            Opcode::Error => {
-                let rejection = decode_rejection(body).map_err(decode)?;
-                self.phase = Phase::Closing;
-                self.events.push_back(Event::Refused(rejection));
-                Ok(())
-            }
-            opcode => Err(ProtocolError::BeforeHandshake { opcode }),
+    fn on_accepted(&mut self, ok: HandshakeOk) {
+        self.peer_frame_bytes_max = effective_max_frame(ok.max_frame_size);
+        self.splitter.allow_frame_bytes(self.peer_frame_bytes_max);
+        self.has_resume = ok.server_capabilities.contains(Capabilities::RESUME);
+        self.phase = Phase::Open;
+        if ok.node_id != 0 {
+            self.keepalive.on_cluster();
+            self.readiness = Readiness::Unasked;
         }
+        self.events.push_back(Event::Ready(ok));
     }
 
     /// Ignores deliveries for cancelled or unknown subscriptions.
@@ -410,7 +406,7 @@ impl<C> Connection<C> {
     }
 
     fn on_error_frame(&mut self, request_id: u32, body: &[u8]) -> Result<(), ProtocolError> {
-        let decoded = decode_rejection(body);
+        let decoded = Rejection::decode(body);
         let login = &mut self.token_login;
         let failure = match &decoded {
             Ok(it) if login.on_error(request_id.into(), it) => return Ok(()),
@@ -475,18 +471,6 @@ impl<C> Connection<C> {
         }
         self.entries.remove(&request_id)
     }
-}
-
-fn decode_rejection(body: &[u8]) -> Result<Rejection, DecodeError> {
-    let frame = ErrorFrame::decode(body)?;
-    let pairs = frame.metadata.iter();
-    Ok(Rejection {
-        code: frame.error_code,
-        message: frame.message.to_owned(),
-        metadata: pairs
-            .map(|(key, value)| ((*key).to_owned(), (*value).to_owned()))
-            .collect(),
-    })
 }
 
 #[cfg(test)]

@@ -40,6 +40,7 @@ mod config;
 mod connection;
 mod credit;
 mod event;
+mod handshake;
 mod inbound;
 mod keepalive;
 mod readiness;

@@ -8,19 +8,22 @@ use std::time::Duration;
 
 use tokio::time::timeout;
 
+use super::clock::Clock;
 use super::config::TaskConfig;
 use super::dial::Dial;
 use super::nodes::{Nodes, Redirect};
 use super::protocol::{ConnectionCore, OpenError};
 use super::round::Round;
 use super::stream::BufferedStream;
-use super::task::Clock;
 use crate::token::RENEWAL_FAILED;
 
 /// A connection after its handshake.
 pub(super) type Opened<D, E> = (BufferedStream<<D as Dial>::Stream>, E);
 pub(super) type OpenResult<D, E> = Result<Opened<D, E>, <E as ConnectionCore>::OpenError>;
 type Opening<D, E> = Pin<Box<dyn Future<Output = OpenResult<D, E>> + Send>>;
+
+/// After this time, a redirect to another leader replaces one whose node has not answered.
+const REDIRECT_PATIENCE_MS: u64 = 1_000;
 
 /// Where a client connects.
 pub(crate) enum Servers<D> {
@@ -37,6 +40,7 @@ pub(super) struct Connector<D: Dial, E: ConnectionCore> {
     /// A redirect's connection. It is opened while the present one still serves, because the
     /// client may be unable to reach the address that a node advertises.
     opening: Option<Opening<D, E>>,
+    opening_since_ms: u64,
     opened: Option<Opened<D, E>>,
 }
 
@@ -47,6 +51,7 @@ impl<D: Dial, E: ConnectionCore> Connector<D, E> {
             config: Arc::new(config),
             clock,
             opening: None,
+            opening_since_ms: 0,
             opened: None,
         }
     }
@@ -67,11 +72,14 @@ impl<D: Dial, E: ConnectionCore> Connector<D, E> {
 
     /// Starts to connect to another node, unless a redirect is in progress.
     pub(super) fn follow(&mut self, redirect: Redirect) {
+        let now_ms = self.clock.now_ms();
+        let is_overdue = now_ms >= self.opening_since_ms + REDIRECT_PATIENCE_MS;
         if let Servers::Cluster(nodes) = &mut self.servers
-            && self.opening.is_none()
+            && (self.opening.is_none() || (is_overdue && !nodes.is_prepared(&redirect)))
             && self.opened.is_none()
-            && let Some(address) = nodes.prepare(redirect, self.clock.now_ms())
+            && let Some(address) = nodes.prepare(redirect, now_ms)
         {
+            self.opening_since_ms = now_ms;
             let mut dial = nodes.transport(&address, None, self.config.tcp_keepalive);
             let (config, clock) = (Arc::clone(&self.config), self.clock);
             self.opening = Some(Box::pin(
@@ -93,6 +101,10 @@ impl<D: Dial, E: ConnectionCore> Connector<D, E> {
             let address = nodes.on_unreachable(self.clock.now_ms());
             format!("{}: {error}", address.unwrap_or_default())
         }))
+    }
+
+    pub(super) const fn is_redirecting(&self) -> bool {
+        self.opening.is_some() || self.is_moving()
     }
 
     /// Whether a redirect's connection waits for the present one to end.

@@ -145,6 +145,12 @@ pub(crate) struct Source<P: CreditProtocol> {
 }
 
 impl<P: CreditProtocol> Source<P> {
+    /// Whether more messages than the prefetch are unsettled, of the first `taken`.
+    pub(crate) fn exceeds_prefetch(&self, taken: u64) -> bool {
+        let window = self.window.as_ref();
+        window.is_some_and(|it| taken > u64::from(it.prefetch()) + it.released())
+    }
+
     /// Records settled or dropped messages.
     pub(crate) fn release(&self, messages: u64) {
         if self.window.as_ref().is_some_and(|it| it.release(messages)) {

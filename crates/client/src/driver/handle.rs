@@ -78,6 +78,10 @@ impl<P: Protocol> Handle<P> {
         sent.map_err(|_closed| P::Error::closed(false))
     }
 
+    pub(crate) fn is_closed(&self) -> bool {
+        self.commands.is_closed()
+    }
+
     /// Does nothing if the task has ended.
     pub(crate) fn control(&self, control: P::Control) {
         drop(self.commands.send(TaskCommand::Control(control)));

@@ -7,10 +7,12 @@
 //! ```
 
 mod backlog;
+mod clock;
 mod config;
 pub(crate) mod connector;
 mod deadlines;
 pub(crate) mod dial;
+mod drain;
 pub(crate) mod feed;
 pub(crate) mod handle;
 pub(crate) mod nodes;
@@ -73,6 +75,10 @@ impl<P: Protocol> Driver<P> {
 
     fn is_finished(&self) -> bool {
         self.is_closing && self.has_left()
+    }
+
+    fn is_peer_closing(&self) -> bool {
+        (self.connection.as_ref()).is_some_and(|it| it.is_peer_closing())
     }
 
     fn is_congested(&self) -> bool {

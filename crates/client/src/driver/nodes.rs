@@ -117,6 +117,11 @@ impl<D> Nodes<D> {
         Some(address)
     }
 
+    /// Whether the prepared node satisfies this redirect.
+    pub(super) fn is_prepared(&self, redirect: &Redirect) -> bool {
+        !matches!(redirect, Redirect::To(address) if self.order.get(1) != Some(address))
+    }
+
     /// Moves the prepared node to the end, and returns its address.
     pub(super) fn on_unreachable(&mut self, now_ms: u64) -> Option<Arc<str>> {
         let address = self.order.remove(1)?;

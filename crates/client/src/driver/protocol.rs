@@ -140,6 +140,11 @@ pub(crate) trait ConnectionCore: Sized + Send + 'static {
     /// Whether requests can be sent.
     fn is_open(&self) -> bool;
 
+    /// Whether the server has announced that it closes the connection after its last replies.
+    fn is_peer_closing(&self) -> bool {
+        false
+    }
+
     /// Whether the connection has closed, and has nothing left to send or receive.
     fn is_finished(&self) -> bool;
 

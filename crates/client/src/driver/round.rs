@@ -9,13 +9,13 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout, timeout_at};
 
+use super::clock::Clock;
 use super::config::TaskConfig;
 use super::connector::{OpenResult, Opened};
 use super::dial::{ATTEMPT_DELAY, Dial};
 use super::nodes::Nodes;
 use super::protocol::{ConnectionCore, OpenError};
 use super::stream::BufferedStream;
-use super::task::Clock;
 
 /// The time that a handshake has to itself, so that a slow password check does not multiply logins.
 const HANDSHAKE_DELAY: Duration = Duration::from_secs(1);
@@ -203,6 +203,10 @@ impl<'a, D: Dial, E: ConnectionCore> Round<'a, D, E> {
             Kind::Retry => true,
             Kind::Fallback => false,
         };
+        // The only address may be a load balancer that has chosen the lost node again.
+        if attempt.kind == Kind::First && !has_choice && self.nodes.last_ip.is_some() {
+            self.retry_later(&attempt);
+        }
         let settings = self.settings.clone();
         let now_ms = self.clock.now_ms();
         self.spawn(attempt, async move {

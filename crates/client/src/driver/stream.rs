@@ -21,6 +21,8 @@ pub(super) struct BufferedStream<S> {
     stream: S,
     input: BytesMut,
     is_flushed: bool,
+    has_failed_write: bool,
+    has_failed_read: bool,
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin> BufferedStream<S> {
@@ -35,6 +37,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> BufferedStream<S> {
             stream,
             input: BytesMut::with_capacity(READ_BYTES),
             is_flushed: true,
+            has_failed_write: false,
+            has_failed_read: false,
         };
         loop {
             opened.exchange(&mut connection, now_ms).await?;
@@ -88,8 +92,24 @@ impl<S: AsyncRead + AsyncWrite + Unpin> BufferedStream<S> {
         self.input.len() > READ_BYTES
     }
 
+    /// Whether replies may still arrive although the connection can send no more requests.
+    pub(super) fn must_drain(&self, connection: &impl ConnectionCore) -> bool {
+        !self.has_failed_read && (self.has_failed_write || connection.is_peer_closing())
+    }
+
     /// Writes as much output as the stream accepts. Returns whether any was written.
     pub(super) fn poll_send<E: ConnectionCore>(
+        &mut self,
+        cx: &mut Context<'_>,
+        connection: &mut E,
+        now_ms: u64,
+    ) -> Result<bool, Loss> {
+        let sent = self.poll_write(cx, connection, now_ms);
+        self.has_failed_write |= sent.is_err();
+        sent
+    }
+
+    fn poll_write<E: ConnectionCore>(
         &mut self,
         cx: &mut Context<'_>,
         connection: &mut E,
@@ -129,7 +149,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> BufferedStream<S> {
         if self.input.capacity() - self.input.len() < missing {
             self.input.reserve(missing.max(READ_BYTES));
         }
-        match pin!(self.stream.read_buf(&mut self.input)).poll(cx) {
+        let received = match pin!(self.stream.read_buf(&mut self.input)).poll(cx) {
             Poll::Pending => Ok(false),
             Poll::Ready(Ok(0)) => Err(Loss::new("the server closed the connection")),
             Poll::Ready(Ok(_)) => {
@@ -137,7 +157,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin> BufferedStream<S> {
                 received.map(|()| true).map_err(Loss::new)
             }
             Poll::Ready(Err(error)) => Err(Loss::new(error)),
-        }
+        };
+        self.has_failed_read |= received.is_err();
+        received
     }
 
     /// Shuts down the write side. Errors no longer matter.

@@ -42,6 +42,10 @@ impl<S, W: Copy + Ord> Subscriptions<S, W> {
         Some(&self.by_id.get(&id)?.0)
     }
 
+    pub(crate) fn get_mut(&mut self, id: SubscriptionId) -> Option<&mut S> {
+        Some(&mut self.by_id.get_mut(&id)?.0)
+    }
+
     /// A subscription and its wire ID, if it is open.
     pub(crate) fn get_open(&mut self, id: SubscriptionId) -> Option<(W, &mut S)> {
         let (subscriber, wire_id) = self.by_id.get_mut(&id)?;

@@ -1,17 +1,19 @@
 //! The task behind a client: the connection loop, timers and reconnection.
 
 use std::future::{Future, poll_fn};
-use std::pin::{Pin, pin};
+use std::pin::pin;
 use std::task::{Context, Poll};
-use std::time::Duration;
 
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::mpsc;
-use tokio::time::{Instant, Sleep, sleep_until};
+use tokio::time::sleep_until;
 
+use super::clock::{Clock, Timer};
 use super::config::TaskConfig;
 use super::connector::{Connector, Opened, Servers};
 use super::deadlines::Deadlines;
 use super::dial::Dial;
+use super::drain::Drain;
 use super::handle::TaskSender;
 use super::renewer::Renewer;
 use super::stream::BufferedStream;
@@ -23,6 +25,8 @@ use crate::state::ConnectionState;
 const COMMANDS_PER_TURN: usize = 1_024;
 /// How long closing waits for responses.
 const CLOSE_WAIT_MS: u64 = 5_000;
+/// The last attempt to reconnect starts this long before the waiting requests fail.
+const LAST_ATTEMPT_MS: u64 = 250;
 /// Failed attempts to reconnect per log line.
 const FAILURES_PER_REMINDER: u32 = 8;
 
@@ -54,33 +58,13 @@ pub(crate) fn start_in_background<D: Dial, P: Protocol>(
     drop(tokio::spawn(async move {
         let stream = match task.connector.open().await {
             Ok(opened) => Some(task.attach(opened)),
-            Err(error) => task.reconnect(Loss::new(error)).await,
+            Err(error) => task.reconnect(Loss::new(error), None).await,
         };
         if let Some(stream) = stream {
             task.run(stream).await;
         }
     }));
     sender
-}
-
-/// Milliseconds since the client was created.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct Clock {
-    epoch: Instant,
-}
-
-impl Clock {
-    pub(super) fn now_ms(self) -> u64 {
-        u64::try_from(self.epoch.elapsed().as_millis()).unwrap_or(u64::MAX)
-    }
-
-    fn instant(self, at_ms: u64) -> Instant {
-        // On overflow, use a time that is effectively never.
-        let far = self.epoch + Duration::from_hours(24 * 365);
-        self.epoch
-            .checked_add(Duration::from_millis(at_ms))
-            .unwrap_or(far)
-    }
 }
 
 /// The receiving end of the command channel.
@@ -116,33 +100,6 @@ impl<P: Protocol> Inbox<P> {
     }
 }
 
-/// A timer that is reset only when its deadline changes.
-#[derive(Debug)]
-struct Timer {
-    sleep: Pin<Box<Sleep>>,
-    at_ms: u64,
-    clock: Clock,
-}
-
-impl Timer {
-    fn new(clock: Clock) -> Self {
-        let at_ms = clock.now_ms();
-        Self {
-            sleep: Box::pin(sleep_until(clock.instant(at_ms))),
-            at_ms,
-            clock,
-        }
-    }
-
-    fn poll_at(&mut self, cx: &mut Context<'_>, at_ms: u64) -> Poll<()> {
-        if at_ms != self.at_ms {
-            self.at_ms = at_ms;
-            self.sleep.as_mut().reset(self.clock.instant(at_ms));
-        }
-        self.sleep.as_mut().poll(cx)
-    }
-}
-
 struct Task<D: Dial, P: Protocol> {
     connector: Connector<D, P::Connection>,
     clock: Clock,
@@ -156,9 +113,7 @@ struct Task<D: Dial, P: Protocol> {
 impl<D: Dial, P: Protocol> Task<D, P> {
     fn new(servers: Servers<D>, config: ConfigOf<P>, protocol: P) -> (Self, TaskSender<P>) {
         let (sender, commands) = mpsc::unbounded_channel();
-        let clock = Clock {
-            epoch: Instant::now(),
-        };
+        let clock = Clock::start();
         let task = Self {
             connector: Connector::new(servers, config, clock),
             clock,
@@ -187,14 +142,7 @@ impl<D: Dial, P: Protocol> Task<D, P> {
                 stream.shutdown().await;
                 break;
             };
-            // Close the socket now instead of after reconnecting.
-            drop(stream);
-            let loss = self.driver.on_lost(loss);
-            let next = match self.connector.take_redirected().await {
-                Some(opened) => Some(self.attach(opened)),
-                None => self.reconnect(loss).await,
-            };
-            let Some(next) = next else {
+            let Some(next) = self.replace(stream, loss).await else {
                 break;
             };
             stream = next;
@@ -206,6 +154,28 @@ impl<D: Dial, P: Protocol> Task<D, P> {
             self.driver.on_command(command);
         }
         self.report(ConnectionState::Closed);
+    }
+
+    /// Ends a connection, and returns the next. Returns `None` if the client must stop.
+    async fn replace(
+        &mut self,
+        stream: BufferedStream<D::Stream>,
+        loss: Loss,
+    ) -> Option<BufferedStream<D::Stream>> {
+        if self.driver.is_closing && self.driver.is_peer_closing() {
+            // `serve` has read the last replies.
+            let loss = self.driver.on_lost(loss);
+            return self.reconnect(loss, None).await;
+        }
+        let mut drain = Drain::new(stream, loss, self.clock);
+        // A stopping server may need time for its last replies, so the client connects meanwhile.
+        if !self.driver.is_peer_closing() || self.connector.is_redirecting() {
+            drain.finish(&mut self.driver).await;
+        }
+        match self.connector.take_redirected().await {
+            Some(opened) => Some(self.attach(opened)),
+            None => self.reconnect(drain.loss.clone(), Some(drain)).await,
+        }
     }
 
     fn report(&self, state: ConnectionState) {
@@ -229,6 +199,9 @@ impl<D: Dial, P: Protocol> Task<D, P> {
         poll_fn(|cx| {
             loop {
                 match self.turn(cx, stream, &mut timer, &mut close_by_ms, &mut renewer) {
+                    Ok(_) if self.driver.is_peer_closing() && !self.driver.is_closing => {
+                        return Poll::Ready(Some(Loss::new("the server ended the connection")));
+                    }
                     Ok(true) => {}
                     Ok(false) if self.connector.is_moving() && self.driver.has_left() => {
                         return Poll::Ready(Some(Loss::new("the client moved to another node")));
@@ -324,8 +297,31 @@ impl<D: Dial, P: Protocol> Task<D, P> {
         connection.on_timer(now_ms).map_err(Loss::new)
     }
 
-    /// Reconnects according to the policy. Returns `None` if the client must stop.
-    async fn reconnect(&mut self, mut loss: Loss) -> Option<BufferedStream<D::Stream>> {
+    /// Reconnects, and finishes the previous connection. Returns `None` if the client must stop.
+    async fn reconnect(
+        &mut self,
+        mut loss: Loss,
+        mut drain: Option<Drain<D::Stream>>,
+    ) -> Option<BufferedStream<D::Stream>> {
+        let opened = self.open_with_retries(&mut loss, &mut drain).await;
+        if let Some(drain) = &mut drain {
+            drain.finish(&mut self.driver).await;
+        }
+        let Some(opened) = opened else {
+            self.driver.give_up(&loss);
+            return None;
+        };
+        let stream = self.attach(opened);
+        self.report_restored();
+        Some(stream)
+    }
+
+    /// Follows the reconnect policy, and keeps the latest failure in `loss`.
+    async fn open_with_retries(
+        &mut self,
+        loss: &mut Loss,
+        drain: &mut Option<Drain<D::Stream>>,
+    ) -> Option<Opened<D, P::Connection>> {
         let policy = self.connector.config.reconnect;
         let refuse_at_ms = self.clock.now_ms().saturating_add(policy.request_wait_ms);
         let log = self.connector.config.log.clone();
@@ -338,7 +334,6 @@ impl<D: Dial, P: Protocol> Task<D, P> {
                 if policy.enabled && is_over {
                     log.write("the client has stopped", &loss.reason);
                 }
-                self.driver.give_up(&loss);
                 return None;
             }
             if attempt == 0 {
@@ -349,11 +344,17 @@ impl<D: Dial, P: Protocol> Task<D, P> {
             } else if attempt % FAILURES_PER_REMINDER == 0 {
                 log.write("still reconnecting", &loss.reason);
             }
-            let delay_ms = policy.delay_ms(attempt, random());
-            let wake_at_ms = self.clock.now_ms().saturating_add(delay_ms);
+            let now_ms = self.clock.now_ms();
+            let mut wake_at_ms = now_ms.saturating_add(policy.delay_ms(attempt, random()));
+            let last_at_ms = refuse_at_ms.saturating_sub(LAST_ATTEMPT_MS);
+            // An extra attempt must not use up a limited number of them sooner.
+            if now_ms < last_at_ms && policy.attempts_max.is_none() {
+                wake_at_ms = wake_at_ms.min(last_at_ms);
+            }
             let mut waiting = Waiting {
                 driver: &mut self.driver,
                 inbox: &mut self.inbox,
+                drain: drain.as_mut(),
                 clock: self.clock,
                 refuse_at_ms,
                 loss: loss.clone(),
@@ -363,22 +364,17 @@ impl<D: Dial, P: Protocol> Task<D, P> {
                 .await?;
             let opened = waiting.until(self.connector.open()).await?;
             match opened {
-                Ok((stream, connection)) => {
-                    self.driver.attach(connection);
-                    log.write(
-                        "reconnected",
-                        format_args!("attempt {}", attempt.saturating_add(1)),
-                    );
-                    self.report_restored();
-                    return Some(stream);
+                Ok(opened) => {
+                    let number = attempt.saturating_add(1);
+                    log.write("reconnected", format_args!("attempt {number}"));
+                    return Some(opened);
                 }
                 Err(error) => {
-                    loss = Loss::new(&error);
+                    *loss = Loss::new(&error);
                     // Unlike a password, the next token may be accepted.
                     let has_tokens = self.connector.config.tokens.is_some();
                     if !(error.is_retryable() || (has_tokens && error.is_login_refused())) {
                         log.write("the client has stopped", &loss.reason);
-                        self.driver.give_up(&loss);
                         return None;
                     }
                 }
@@ -389,31 +385,34 @@ impl<D: Dial, P: Protocol> Task<D, P> {
 }
 
 /// Handles commands while disconnected.
-struct Waiting<'a, P: Protocol> {
+struct Waiting<'a, S, P: Protocol> {
     driver: &'a mut Driver<P>,
     inbox: &'a mut Inbox<P>,
+    /// The previous connection.
+    drain: Option<&'a mut Drain<S>>,
     clock: Clock,
     /// When waiting requests fail.
     refuse_at_ms: u64,
     loss: Loss,
 }
 
-impl<P: Protocol> Waiting<'_, P> {
+impl<S: AsyncRead + AsyncWrite + Unpin, P: Protocol> Waiting<'_, S, P> {
     /// Processes commands until `event` completes. Returns `None` if the client is closing.
     async fn until<F: Future>(&mut self, event: F) -> Option<F::Output> {
         let mut event = pin!(event);
         let mut refusal = Timer::new(self.clock);
         let mut is_refusing = false;
         poll_fn(|cx| {
+            let drain = self.drain.as_mut();
+            let is_drained = drain.is_none_or(|it| it.poll(cx, self.driver).is_ready());
             if let Poll::Ready(output) = event.as_mut().poll(cx) {
                 return Poll::Ready(Some(output));
             }
             while self.inbox.poll(cx, self.driver) {}
             if self.driver.is_closing {
-                self.driver.give_up(&self.loss);
                 return Poll::Ready(None);
             }
-            if !is_refusing && refusal.poll_at(cx, self.refuse_at_ms).is_ready() {
+            if is_drained && !is_refusing && refusal.poll_at(cx, self.refuse_at_ms).is_ready() {
                 is_refusing = true;
                 self.driver.refuse(&self.loss);
             }

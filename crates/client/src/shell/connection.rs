@@ -1,7 +1,7 @@
 //! Adapts the Fila connection to the shared connection task.
 
 use bytes::BytesMut;
-use tanda_wire::fila::Opcode;
+use tanda_wire::fila::{Capabilities, Opcode};
 
 use super::job::InFlight;
 use crate::core::{Connection, ConnectionConfig, Event, ProtocolError};
@@ -15,7 +15,9 @@ impl ConnectionCore for Connection<InFlight> {
     type Fault = ProtocolError;
 
     fn begin(config: &ConnectionConfig, now_ms: u64) -> Result<Self, ConnectError> {
-        Self::new(config, now_ms).map_err(ConnectError::Unencodable)
+        let bits = Capabilities::CREDIT_FLOW_CONTROL.bits() | Capabilities::RESUME.bits();
+        Self::offering(Capabilities::from_bits(bits), config, now_ms)
+            .map_err(ConnectError::Unencodable)
     }
 
     fn with_token(config: &ConnectionConfig, token: &str) -> ConnectionConfig {
@@ -63,6 +65,10 @@ impl ConnectionCore for Connection<InFlight> {
 
     fn is_open(&self) -> bool {
         self.is_open()
+    }
+
+    fn is_peer_closing(&self) -> bool {
+        self.is_peer_closing
     }
 
     fn is_finished(&self) -> bool {

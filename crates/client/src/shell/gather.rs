@@ -1,6 +1,8 @@
 //! Batching of requests into shared frames.
 
 use bytes::Bytes;
+use tanda_wire::fila::field::Field;
+use tanda_wire::fila::resume::DeliveryName;
 
 use super::job::{EnqueueJob, SettleJob};
 
@@ -14,6 +16,9 @@ pub(super) const COUNT_BYTES: usize = 4;
 
 /// A request that can share a frame with others of its kind.
 pub(super) trait Gather {
+    /// The bytes that may follow the body for each item.
+    const TRAILER_BYTES: usize = 0;
+
     /// The complete body: a `u32` count, then the items.
     fn body(&self) -> &Bytes;
     fn count(&self) -> usize;
@@ -36,6 +41,8 @@ impl Gather for EnqueueJob {
 }
 
 impl Gather for SettleJob {
+    const TRAILER_BYTES: usize = DeliveryName::SIZE_MIN;
+
     fn body(&self) -> &Bytes {
         &self.body
     }
@@ -70,7 +77,8 @@ impl<J> Default for Gathering<J> {
 impl<J: Gather> Gathering<J> {
     /// Adds a request. If it does not fit, returns the previous batch, which must be sent first.
     pub(super) fn push(&mut self, job: J) -> Option<Vec<J>> {
-        let bytes = self.bytes + job.body().len();
+        let job_bytes = job.body().len() + job.count() * J::TRAILER_BYTES;
+        let bytes = self.bytes + job_bytes;
         let items = self.items + job.count();
         let fits = bytes <= GATHER_BYTES_MAX && items <= GATHER_ITEMS_MAX;
         let shares = job.gathers() && self.jobs.last().is_none_or(Gather::gathers);
@@ -79,7 +87,7 @@ impl<J: Gather> Gathering<J> {
         } else {
             self.take()
         };
-        self.bytes += job.body().len();
+        self.bytes += job_bytes;
         self.items += job.count();
         self.jobs.push(job);
         full

@@ -3,15 +3,16 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use tanda_wire::fila::field::Field;
 use tanda_wire::fila::settle::AckBatch;
 use tanda_wire::fila::{EncodeError, Opcode};
 use tokio::sync::oneshot;
-use tokio::time::Instant;
 
 use super::gather::write_body;
+use super::resume::Resume;
 use super::retry::Retry;
 use super::subscriber::Subscriber;
-use crate::driver::{Permit, SubscriptionId, Subscriptions};
+use crate::driver::{Permit, SubscriptionId};
 use crate::error::RequestError;
 use crate::lease::Lease;
 use crate::message_id::MessageId;
@@ -93,9 +94,8 @@ pub(crate) struct SettleJob {
 
 impl SettleJob {
     /// Withdraws the items whose lease has ended, and returns whether any item is left.
-    pub(super) fn retain_held(&mut self) -> bool {
-        let now = Instant::now();
-        let permits = |lease: &Arc<Lease>| lease.permits(self.kind, now);
+    pub(super) fn retain_held(&mut self, resume: Resume) -> bool {
+        let permits = |lease: &Arc<Lease>| lease.permits(self.kind, resume);
         if self.leases.iter().all(permits) {
             return true;
         }
@@ -114,6 +114,14 @@ impl SettleJob {
             (item.queue, MessageId::from_bytes(id))
         });
         encode_acks(items).map(|acks| self.body = acks.body).is_ok()
+    }
+
+    /// Appends the name of each item's delivery; an empty name if the caller gave only an ID.
+    fn write_names(&self, out: &mut Vec<u8>) -> Result<(), EncodeError> {
+        (0..self.count).try_for_each(|index| {
+            let name = self.leases.get(index).map(|it| it.name());
+            name.unwrap_or_default().write(out)
+        })
     }
 }
 
@@ -161,23 +169,18 @@ pub(crate) enum InFlight {
 }
 
 impl InFlight {
-    /// Appends the request's body.
-    pub(super) fn write(
-        &self,
-        subscriptions: &Subscriptions<Subscriber, u32>,
-        out: &mut Vec<u8>,
-    ) -> Result<(), EncodeError> {
+    /// Appends the request's body, unless it is that of a `Consume`.
+    pub(super) fn write(&self, resume: Resume, out: &mut Vec<u8>) -> Result<(), EncodeError> {
         match self {
             Self::Enqueue(jobs) => write_body(jobs, out),
-            Self::Settle(jobs) => write_body(jobs, out),
-            Self::Call(job) => out.extend_from_slice(&job.body),
-            Self::Subscribe(job) => job.new.write_consume(out)?,
-            Self::Resubscribe(id, _) => {
-                if let Some(subscriber) = subscriptions.get(*id) {
-                    subscriber.write_consume(out)?;
+            Self::Settle(jobs) => {
+                write_body(jobs, out);
+                if resume != Resume::Off {
+                    jobs.iter().try_for_each(|it| it.write_names(out))?;
                 }
             }
-            Self::Drain(_) => {}
+            Self::Call(job) => out.extend_from_slice(&job.body),
+            Self::Subscribe(_) | Self::Resubscribe(..) | Self::Drain(_) => {}
         }
         Ok(())
     }

@@ -12,10 +12,12 @@ pub(crate) mod job;
 pub(crate) mod linger;
 pub(crate) mod protocol;
 mod results;
+pub(crate) mod resume;
 pub(crate) mod retry;
 mod route_hints;
 pub(crate) mod siblings;
 pub(crate) mod subscriber;
+mod subscribers;
 mod subscription_errors;
 
 #[cfg(test)]

@@ -12,17 +12,17 @@ use super::control::Control;
 use super::job::{InFlight, Job};
 use super::linger::Linger;
 use super::results::{answer_enqueue, answer_settle};
+use super::resume::Resume;
 use super::retry::{Failover, Retry};
 use super::route_hints::RouteHints;
 use super::siblings::Role;
-use super::subscriber::{DeliveryFrame, Subscriber};
+use super::subscriber::DeliveryFrame;
+use super::subscribers::Subscribers;
 use super::subscription_errors::{resubscribe_error, subscription_error};
 use crate::core::{Event, Failure};
 use crate::driver::feed::CreditProtocol;
 use crate::driver::nodes::Redirect;
-use crate::driver::{
-    Backlog, ConnectionCore, Handle, Loss, Protocol, SubscriptionId, Subscriptions, TaskCommand,
-};
+use crate::driver::{Backlog, ConnectionCore, Handle, Loss, Protocol, SubscriptionId, TaskCommand};
 use crate::error::{Rejection, RequestError, SubscriptionError};
 use crate::lease::Lease;
 use crate::log::Log;
@@ -32,15 +32,12 @@ type Connection = crate::core::Connection<InFlight>;
 
 #[derive(Debug)]
 pub(crate) struct Fila {
-    /// The wire ID is the request ID of `Consume`.
-    subscriptions: Subscriptions<Subscriber, u32>,
+    subscribers: Subscribers,
     overload: OverloadRetry,
     failover: Failover,
     redirect: Option<Redirect>,
     hints: RouteHints,
-    /// The subscriptions that wait for their first `ConsumeOk`.
-    opening: BTreeSet<SubscriptionId>,
-    /// Their credit follows the settlements that have freed it, so that one commit covers both.
+    /// Credit follows the settlements that have freed it, so that one commit covers both.
     credit_due: BTreeSet<SubscriptionId>,
     linger: Option<(SubscriptionId, Linger)>,
     role: Role,
@@ -73,14 +70,14 @@ impl Protocol for Fila {
         if !self.name.is_empty() {
             connection.send_name(&self.name);
         }
-        for id in self.subscriptions.ids() {
+        for id in self.subscribers.opened.ids() {
             backlog.push(Job::Resubscribe(id, Retry::new(self.overload)));
         }
     }
 
     fn on_queued(&mut self, job: &mut Job) {
         if let Job::Subscribe(job) = job {
-            self.opening.insert(job.new.feed.id);
+            self.subscribers.opening.insert(job.new.feed.id);
         }
     }
 
@@ -92,7 +89,7 @@ impl Protocol for Fila {
     ) {
         match control {
             // `on_connected` reopens it.
-            Control::Adopt(it) => self.subscriptions.insert(it.feed.id, *it),
+            Control::Adopt(it) => self.subscribers.opened.insert(it.feed.id, *it),
             Control::Credit(id) => {
                 self.role.forward(id, control);
                 self.credit_due.insert(id);
@@ -100,7 +97,7 @@ impl Protocol for Fila {
             Control::Linger(id, linger) => self.linger = Some((id, linger)),
             Control::Cancel(id) => {
                 self.role.cancel(id);
-                self.remove(connection, id);
+                self.subscribers.remove(connection, id);
             }
             Control::Drain(id) => {
                 self.role.forward(id, control);
@@ -111,7 +108,7 @@ impl Protocol for Fila {
 
     fn linger(&mut self) -> bool {
         if let Some((id, linger)) = self.linger {
-            linger.wait(self.subscriptions.get(id));
+            linger.wait(self.subscribers.opened.get(id));
         }
         self.linger.is_some()
     }
@@ -125,7 +122,7 @@ impl Protocol for Fila {
             let request = match job {
                 Job::Enqueue(job) => batches.push_enqueue(job),
                 Job::Settle(mut job) => {
-                    if job.retain_held() {
+                    if job.retain_held(Resume::of(connection)) {
                         batches.push_settle(job)
                     } else {
                         self.fail_with(Job::Settle(job), &Lease::lost());
@@ -135,7 +132,7 @@ impl Protocol for Fila {
                 Job::Call(job) => Some((job.opcode, InFlight::Call(job))),
                 Job::Subscribe(job) => Some((Opcode::Consume, InFlight::Subscribe(job))),
                 // It may have been cancelled while queued.
-                Job::Resubscribe(id, _) if self.subscriptions.get(id).is_none() => None,
+                Job::Resubscribe(id, _) if self.subscribers.opened.get(id).is_none() => None,
                 Job::Resubscribe(id, retry) => {
                     // A repeated nack must not follow a delivery of the new subscription.
                     self.send_batches(connection, std::mem::take(&mut batches));
@@ -148,7 +145,7 @@ impl Protocol for Fila {
         }
         self.send_batches(connection, batches);
         while let Some(id) = self.credit_due.pop_first() {
-            self.grant(connection, id);
+            self.subscribers.grant(connection, id);
         }
     }
 
@@ -172,14 +169,9 @@ impl Protocol for Fila {
                     request_id,
                     messages,
                     body,
-                } => match self.subscriptions.find(request_id) {
-                    Some((id, subscriber)) => {
-                        if !subscriber.deliver(body, messages) {
-                            self.remove(Some(connection), id);
-                        }
-                    }
-                    None => connection.cancel(request_id),
-                },
+                } => self
+                    .subscribers
+                    .on_delivery(connection, request_id, body, messages),
                 Event::SubscriptionEnded {
                     request_id,
                     failure,
@@ -200,7 +192,7 @@ impl Protocol for Fila {
     }
 
     fn is_unused(&self) -> bool {
-        matches!(self.role, Role::Sibling) && self.ids().next().is_none()
+        matches!(self.role, Role::Sibling) && self.subscribers.ids().next().is_none()
     }
 
     fn on_closing(&mut self) {
@@ -209,26 +201,28 @@ impl Protocol for Fila {
 
     fn close_when_idle(&mut self, connection: &mut Connection) {
         // The server answers pending requests before it closes.
-        self.subscriptions.take_all();
+        self.subscribers.opened.take_all();
         connection.disconnect();
     }
 
     fn on_lost(&mut self, connection: Connection, loss: Loss, backlog: &mut Backlog<Job>) -> Loss {
         let loss = loss.after(self.async_error.take());
-        self.subscriptions.detach_all();
-        self.subscriptions.remove_if(|_, it| it.is_draining);
+        self.subscribers.opened.detach_all();
+        self.subscribers.opened.remove_if(|_, it| it.is_draining);
+        // With `RESUME`, a server answers every request that it has accepted before `Disconnect`.
+        let had_no_effect = connection.has_resume && connection.is_peer_closing;
         let unanswered = connection.into_unanswered().into_iter();
         let mut repeated = Vec::new();
         for mut job in unanswered.flat_map(InFlight::into_jobs) {
-            if job.repeats_after_unknown_outcome() {
+            if had_no_effect || job.repeats_after_unknown_outcome() {
                 repeated.push(job);
             } else if !matches!(job, Job::Resubscribe(..)) {
                 self.fail_with(job, &loss.error(true));
             }
         }
+        backlog.prepend(repeated);
         // The next connection resubscribes everything, so these would be duplicates.
         backlog.retain(|job| !matches!(job, Job::Resubscribe(..)));
-        backlog.prepend(repeated);
         loss
     }
 
@@ -237,7 +231,7 @@ impl Protocol for Fila {
     }
 
     fn end_subscriptions(&mut self, loss: &Loss) {
-        for mut it in self.subscriptions.take_all() {
+        for mut it in self.subscribers.opened.take_all() {
             let reason = Arc::clone(&loss.reason);
             it.feed.fail(SubscriptionError::ConnectionLost { reason });
         }
@@ -253,12 +247,11 @@ impl Fila {
         log: Log,
     ) -> Self {
         Self {
-            subscriptions: Subscriptions::default(),
+            subscribers: Subscribers::default(),
             overload,
             failover,
             redirect: None,
             hints: RouteHints::default(),
-            opening: BTreeSet::new(),
             credit_due: BTreeSet::new(),
             linger: None,
             role,
@@ -275,9 +268,13 @@ impl Fila {
         }
     }
 
-    fn request(&mut self, connection: &mut Connection, opcode: Opcode, in_flight: InFlight) {
-        let subscriptions = &self.subscriptions;
-        let written = connection.request(opcode, in_flight, |it, out| it.write(subscriptions, out));
+    fn request(&mut self, connection: &mut Connection, opcode: Opcode, mut in_flight: InFlight) {
+        let resume = Resume::of(connection);
+        let consume = self.subscribers.next_consume(&mut in_flight, resume);
+        let written = connection.request(opcode, in_flight, |it, out| match consume {
+            Some(body) => body.map(|body| out.extend(body)),
+            None => it.write(resume, out),
+        });
         if let Err((in_flight, error)) = written {
             for job in in_flight.into_jobs() {
                 self.fail_with(job, &RequestError::Unencodable(error));
@@ -285,32 +282,15 @@ impl Fila {
         }
     }
 
-    /// A subscription that is not open gets its due credit when it is reopened.
-    fn grant(&mut self, connection: &mut Connection, id: SubscriptionId) {
-        if let Some((request_id, subscriber)) = self.subscriptions.get_open(id)
-            && let Some(credit) = subscriber.feed.take_grant()
-        {
-            connection.grant(request_id, credit);
-        }
-    }
-
     fn drain(&mut self, connection: Option<&mut Connection>, id: SubscriptionId) {
-        match (self.subscriptions.get_open(id), connection) {
+        match (self.subscribers.opened.get_open(id), connection) {
             (Some((request_id, subscriber)), Some(connection)) if connection.is_open() => {
                 subscriber.is_draining = true;
                 connection.stop_deliveries(request_id);
                 self.request(connection, Opcode::Ping, InFlight::Drain(id));
             }
-            (_, connection) => self.remove(connection, id),
+            (_, connection) => self.subscribers.remove(connection, id),
         }
-    }
-
-    /// Cancels a subscription. The reader's stream ends after the buffered frames.
-    fn remove(&mut self, connection: Option<&mut Connection>, id: SubscriptionId) {
-        if let (Some(request_id), Some(connection)) = (self.subscriptions.detach(id), connection) {
-            connection.cancel(request_id);
-        }
-        self.subscriptions.remove(id);
     }
 
     fn on_answer(
@@ -323,30 +303,17 @@ impl Fila {
     ) {
         match in_flight {
             InFlight::Enqueue(jobs) => {
-                let any = self.ids().next();
+                let any = self.subscribers.ids().next();
                 let redirect = self.hints.follow(now_ms, answer_enqueue(jobs, &body), any);
                 self.redirect = redirect.or_else(|| self.redirect.take());
             }
             InFlight::Settle(jobs) => answer_settle(jobs, &body),
             // The caller may have dropped its future.
             InFlight::Call(job) => drop(job.reply.send(Ok(body))),
-            InFlight::Subscribe(job) => {
-                let id = job.new.feed.id;
-                self.opening.remove(&id);
-                self.subscriptions.insert(id, job.new);
-                self.subscriptions.attach(id, request_id);
-                if job.reply.send(Ok(())).is_err() {
-                    self.remove(Some(connection), id);
-                }
-            }
-            InFlight::Drain(id) => self.remove(Some(connection), id),
+            InFlight::Subscribe(job) => self.subscribers.on_opened(connection, request_id, *job),
+            InFlight::Drain(id) => self.subscribers.remove(Some(connection), id),
             InFlight::Resubscribe(id, _) => {
-                if self.subscriptions.attach(id, request_id) {
-                    // Grant the credit released since the request was sent.
-                    self.grant(connection, id);
-                } else {
-                    connection.cancel(request_id);
-                }
+                self.subscribers.on_reopened(connection, request_id, id);
             }
         }
     }
@@ -384,10 +351,6 @@ impl Fila {
         }
     }
 
-    fn ids(&self) -> impl Iterator<Item = SubscriptionId> {
-        self.subscriptions.ids().chain(self.opening.iter().copied())
-    }
-
     /// The subscription of a job, if following its redirect would move other subscriptions too.
     fn conflict_of(&mut self, job: &Job) -> Option<SubscriptionId> {
         let id = match job {
@@ -396,13 +359,13 @@ impl Fila {
             Job::Enqueue(_) | Job::Settle(_) | Job::Call(_) => return None,
         };
         self.role.siblings()?;
-        (self.failover.wait_ms > 0 && self.ids().any(|it| it != id)).then_some(id)
+        (self.failover.wait_ms > 0 && self.subscribers.ids().any(|it| it != id)).then_some(id)
     }
 
     fn move_to_sibling(&mut self, id: SubscriptionId, leader: &str, job: Job) {
-        let first = match self.subscriptions.remove(id) {
+        let first = match self.subscribers.opened.remove(id) {
             Some(subscriber) => TaskCommand::Control(Control::Adopt(Box::new(subscriber))),
-            None if self.opening.remove(&id) => TaskCommand::Job(job),
+            None if self.subscribers.opening.remove(&id) => TaskCommand::Job(job),
             // The subscription was cancelled.
             None => return,
         };
@@ -419,22 +382,21 @@ impl Fila {
         request_id: u32,
         failure: Failure,
     ) {
-        let Some((id, subscriber)) = self.subscriptions.find(request_id) else {
+        let Some((id, subscriber)) = self.subscribers.opened.find(request_id) else {
             return;
         };
         let is_draining = subscriber.is_draining;
-        self.subscriptions.detach(id);
+        let is_interruption = matches!(&failure, Failure::Rejected(it) if it.is_interruption());
+        let due_ms = is_interruption.then(|| subscriber.interruptions.next_due_ms(now_ms));
+        self.subscribers.opened.detach(id);
         if !matches!(&failure, Failure::Rejected(it) if self.failover.covers(it)) {
-            self.end(id, subscription_error(failure));
+            self.subscribers.end(id, subscription_error(failure));
         } else if !is_draining {
-            let in_flight = InFlight::Resubscribe(id, Retry::new(self.overload));
-            self.on_failed(now_ms, backlog, in_flight, &failure);
-        }
-    }
-
-    fn end(&mut self, id: SubscriptionId, error: SubscriptionError) {
-        if let Some(mut subscriber) = self.subscriptions.remove(id) {
-            subscriber.feed.fail(error);
+            let retry = Retry::new(self.overload);
+            match due_ms {
+                Some(due_ms) => backlog.delay(due_ms, Job::Resubscribe(id, retry)),
+                None => self.on_failed(now_ms, backlog, InFlight::Resubscribe(id, retry), &failure),
+            }
         }
     }
 
@@ -445,10 +407,10 @@ impl Fila {
             Job::Settle(job) => job.reply.fail(job.retry.final_error(error)),
             Job::Call(job) => drop(job.reply.send(Err(error.clone()))),
             Job::Subscribe(job) => {
-                self.opening.remove(&job.new.feed.id);
+                self.subscribers.opening.remove(&job.new.feed.id);
                 drop(job.reply.send(Err(error.clone())));
             }
-            Job::Resubscribe(id, _) => self.end(id, resubscribe_error(error)),
+            Job::Resubscribe(id, _) => self.subscribers.end(id, resubscribe_error(error)),
         }
     }
 }

@@ -36,6 +36,29 @@ pub(crate) struct Failover {
     pub(crate) keeps_subscriptions: bool,
 }
 
+/// Delays a resubscription only if the broker keeps interrupting the subscription.
+#[derive(Debug, Default)]
+pub(crate) struct Interruptions {
+    /// An interruption before this time is a repetition.
+    repeats_until_ms: u64,
+    repeats: u32,
+}
+
+impl Interruptions {
+    /// Records an interruption, and returns when to subscribe again.
+    pub(super) fn next_due_ms(&mut self, now_ms: u64) -> u64 {
+        let mut due_ms = now_ms;
+        if now_ms < self.repeats_until_ms {
+            due_ms += exponential_ms(FAILOVER_DELAY_MS, FAILOVER_DELAY_MS_MAX, self.repeats);
+            self.repeats = self.repeats.saturating_add(1);
+        } else {
+            self.repeats = 0;
+        }
+        self.repeats_until_ms = due_ms + FAILOVER_DELAY_MS_MAX;
+        due_ms
+    }
+}
+
 impl Retry {
     pub(crate) const fn new(overload: OverloadRetry) -> Self {
         Self {
@@ -86,7 +109,7 @@ impl Failover {
                 Redirect::To(Arc::from(it.as_str()))
             })
         };
-        self.covers(rejection).then(to)
+        (self.covers(rejection) && !rejection.is_interruption()).then(to)
     }
 
     /// The delay before `job` is sent again; `None` if it must fail.

@@ -6,9 +6,12 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use bytes::Bytes;
 use tanda_wire::fila::EncodeError;
 use tanda_wire::fila::consume::Consume;
+use tanda_wire::fila::field::Field;
 
 use super::Fila;
 use super::gather::COUNT_BYTES;
+use super::resume::{HeldLeases, Resume};
+use super::retry::Interruptions;
 use crate::driver::feed::Feed;
 use crate::error::SubscriptionError;
 use crate::lease::{Lease, LeaseTable};
@@ -30,6 +33,8 @@ pub(crate) struct Subscriber {
     pub(crate) feed: Feed<Fila>,
     pub(crate) throttles: Vec<Throttle>,
     pub(crate) leases: Arc<LeaseTable>,
+    pub(crate) held: HeldLeases,
+    pub(crate) interruptions: Interruptions,
     /// Bytes of frames the reader has not taken yet.
     pub(crate) buffered_bytes: Arc<AtomicUsize>,
     /// `None` if a prefetch limits the buffer.
@@ -39,20 +44,27 @@ pub(crate) struct Subscriber {
 }
 
 impl Subscriber {
-    /// Appends the body of the `Consume` that opens or reopens the subscription.
-    pub(super) fn write_consume(&self, out: &mut Vec<u8>) -> Result<(), EncodeError> {
+    /// Returns the body of a `Consume` that opens or reopens the subscription. The deliveries of
+    /// earlier ones must no longer reach [`deliver`](Self::deliver).
+    pub(super) fn next_consume(&mut self, resume: Resume) -> Result<Vec<u8>, EncodeError> {
         let consume = Consume {
             queue: &self.feed.queue,
             credit: self.feed.opening_credit(),
             throttles: self.throttles.iter().map(Throttle::to_wire).collect(),
         };
-        consume.encode(out)
+        let mut body = Vec::new();
+        consume.encode(&mut body)?;
+        if let Some(resumption) = self.held.next_epoch(resume, body.len()) {
+            resumption.write(&mut body)?;
+        }
+        Ok(body)
     }
 
     /// Passes a frame on to the reader. Returns `false` if the subscription has ended.
     pub(super) fn deliver(&mut self, body: Bytes, messages: u32) -> bool {
         // A previous delivery is stale from now on, even if the reader never takes this one.
-        let leases = self.leases.add(&self.feed.queue, &body).into_iter();
+        let leases = self.leases.add(&self.feed.queue, self.held.origin(), &body);
+        self.held.extend(&leases);
         let buffered = self.buffered_bytes.fetch_add(body.len(), Ordering::Relaxed) + body.len();
         if let Some(buffer_bytes_max) = self.buffer_bytes_max.filter(|max| buffered > *max) {
             let error = SubscriptionError::BufferFull { buffer_bytes_max };
@@ -63,7 +75,7 @@ impl Subscriber {
             body,
             offset: COUNT_BYTES,
             left: messages,
-            leases,
+            leases: leases.into_iter(),
         };
         self.feed.send(frame, messages)
     }

@@ -22,12 +22,15 @@ mod linger;
 mod overload;
 mod produce;
 mod reconnect;
+mod resume;
 mod tls;
 mod worker;
 
 const CONSUME_OK: ConsumeOk<'_> = ConsumeOk { consumer_id: "c" };
 /// The text of the peer's errors.
 const REASON: &str = "the peer's reason";
+/// Far in the future, so that no lease passes by the wall clock.
+const LEASED_AT_MS: u64 = 1 << 50;
 
 impl Network {
     /// Accepts the next connection and completes its handshake.
@@ -175,8 +178,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Peer<S> {
                     attempt_count: 1,
                     redrive_count: 0,
                     enqueued_at_ms: 10,
-                    leased_at_ms: 20,
-                    lease_expires_at_ms: 20 + lease_ms,
+                    leased_at_ms: LEASED_AT_MS,
+                    lease_expires_at_ms: LEASED_AT_MS + lease_ms,
                 };
                 let item = DeliveryItem {
                     meta,

@@ -53,8 +53,11 @@ pub(crate) const REQUEUE_TIMEOUT: Duration = Duration::from_secs(5);
 ///
 /// If the broker refuses a renewal, or none succeeds before the lease ends, the message was
 /// cancelled or another consumer may have it. The worker then cancels the handler: it sets
-/// [`Delivery::cancel_cause`] and drops the handler's future. If a settlement fails, the broker
-/// redelivers the message, so handlers must tolerate duplicates. The worker
+/// [`Delivery::cancel_cause`] and drops the handler's future. No handler starts after its lease
+/// has ended.
+///
+/// The worker retries a settlement, also a handler's own, for as long as the lease may be held. If
+/// that fails, the broker redelivers the message, so handlers must tolerate duplicates. The worker
 /// [logs](crate::ClientBuilder::log) these failures, and those of handlers.
 ///
 /// Renewals and the time limit run on the handler's task, so move blocking work to

@@ -8,9 +8,9 @@ use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
-use tanda_wire::fila::REQUEUE_ERROR;
+use tanda_wire::fila::{ErrorCode, REQUEUE_ERROR};
 use tokio::runtime::Handle;
-use tokio::sync::{Mutex, Semaphore, watch};
+use tokio::sync::{Mutex, Semaphore, SemaphorePermit, watch};
 use tokio::task::yield_now;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -77,26 +77,22 @@ where
         }
     }
 
-    pub(super) async fn process(self: Arc<Self>, delivery: Delivery) {
+    pub(super) async fn process(self: Arc<Self>, mut delivery: Delivery) {
+        delivery.is_in_worker = true;
         let delivery = Arc::new(delivery);
         let mut is_cancelled = self.is_cancelled.subscribe();
-        // `select!` drops the handler before it runs a branch, so this future sets the cause.
-        let lease_lost = async {
-            renew_until_lost(&delivery, self.renew_interval).await;
-            delivery.cancel(CancelCause::LeaseLost);
-        };
         let started_at = Instant::now();
         let outcome = tokio::select! {
             biased;
-            outcome = self.handle(&delivery) => outcome,
+            outcome = self.run(&delivery) => outcome,
             _ = is_cancelled.wait_for(|it| *it) => {
                 log(&delivery, CANCELLED, "the shutdown timeout has passed");
-                Outcome::Interrupted
+                Some(Outcome::Interrupted)
             }
-            () = lease_lost => {
-                log(&delivery, CANCELLED, "the lease has ended");
-                return delivery.release();
-            }
+        };
+        let Some(outcome) = outcome else {
+            log(&delivery, CANCELLED, "the lease has ended");
+            return delivery.release();
         };
         if let Outcome::Failed(error) | Outcome::Rejected(error) = &outcome {
             log(&delivery, "the handler failed", error);
@@ -112,24 +108,63 @@ where
         // reply, so that the broker commits both together.
         let settle = settle(&delivery, outcome, self.retry.as_ref());
         let (settled, ()) = tokio::join!(settle, async { delivery.release() });
-        if let Err(error) = settled {
+        // A repeated settlement finds no lease if its first attempt has succeeded.
+        if let Err(error) = settled
+            && !(error.outcome_unknown() && error.code() == Some(ErrorCode::MessageNotFound))
+        {
             log(&delivery, "cannot settle a message", error);
         }
     }
 
-    async fn handle(&self, delivery: &Arc<Delivery>) -> Outcome {
-        let Ok(_slot) = self.slots.acquire().await else {
-            return Outcome::Interrupted;
+    /// Returns `None` if the lease is lost.
+    async fn run(&self, delivery: &Arc<Delivery>) -> Option<Outcome> {
+        // A broker without the capability may count a requeue as an attempt.
+        if delivery.exceeds_prefetch && delivery.lease().origin.has_resume {
+            return Some(Outcome::Interrupted);
+        }
+        // Until its handler starts, a job can wait for the broker's word on its lease.
+        let lost_while_waiting = async {
+            renew_until_lost(delivery, self.renew_interval).await;
+            while confirm_lease(delivery).await {
+                renew_until_lost(delivery, self.renew_interval).await;
+            }
         };
+        let slot = tokio::select! {
+            biased;
+            slot = self.take_slot() => slot,
+            () = lost_while_waiting => return None,
+        };
+        if slot.is_some() && !delivery.lease().is_surely_held() && !confirm_lease(delivery).await {
+            return None;
+        }
+        if self.slots.is_closed() {
+            return Some(Outcome::Interrupted);
+        }
+        // `select!` drops the handler before it runs a branch, so this future sets the cause.
+        let lost_while_running = async {
+            renew_until_lost(delivery, self.renew_interval).await;
+            delivery.cancel(CancelCause::LeaseLost);
+        };
+        tokio::select! {
+            biased;
+            outcome = self.handle(delivery) => Some(outcome),
+            () = lost_while_running => None,
+        }
+    }
+
+    /// Returns `None` once the slots are closed.
+    async fn take_slot(&self) -> Option<SemaphorePermit<'_>> {
+        let slot = self.slots.acquire().await.ok()?;
         // On one thread, handlers that block would run back to back, before any ack or renewal is
         // sent. On several, the lock would keep them from running in parallel.
         if Handle::current().metrics().num_workers() == 1 {
             let _turn = self.turn.lock().await;
             yield_now().await;
         }
-        if self.slots.is_closed() || !delivery.lease().is_held(Instant::now()) {
-            return Outcome::Interrupted;
-        }
+        Some(slot)
+    }
+
+    async fn handle(&self, delivery: &Arc<Delivery>) -> Outcome {
         let mut handler = pin!(async {
             match (self.handler)(Arc::clone(delivery)).await {
                 Ok(()) => Outcome::Done,
@@ -210,40 +245,56 @@ impl Drop for Run<'_> {
     }
 }
 
+/// Renews a lease that may have ended, and returns whether it is held.
+async fn confirm_lease(delivery: &Delivery) -> bool {
+    // After an outage, the client may be unable to tell when the broker applied the first renewal.
+    for _ in 0..2 {
+        // This rare request would otherwise enlarge the task of every job.
+        let renewal = Box::pin(delivery.extend_lease(lease_length(delivery)));
+        if renewal.await.is_err() {
+            return false;
+        }
+        if delivery.lease().is_held(Instant::now()) {
+            return true;
+        }
+    }
+    false
+}
+
 /// Returns when the lease is lost, or can no longer be assumed to hold.
 async fn renew_until_lost(delivery: &Delivery, interval: Duration) {
-    // Only the difference of the broker's times is used, so the clocks need not agree.
-    let lease_ms = delivery
-        .lease_expires_at_ms()
-        .saturating_sub(delivery.leased_at_ms());
-    let lease = Duration::from_millis(lease_ms);
-    let mut sent_at = Instant::now();
-    let (mut renewed_at, mut held) = (sent_at, lease);
-    while renewed_at.elapsed() < held {
-        // A slow reply must delay neither the next renewal nor the end of the handler.
-        let next = interval.min(lease / 3).saturating_sub(sent_at.elapsed());
-        sleep(next.min(held.saturating_sub(renewed_at.elapsed()))).await;
-        if delivery.is_released() {
+    let length = lease_length(delivery);
+    let interval = interval.min(length / 3);
+    let remaining = || delivery.lease().remaining(Instant::now());
+    let mut wait = interval.saturating_sub(length.saturating_sub(remaining()));
+    loop {
+        sleep(wait.min(remaining())).await;
+        let left = remaining();
+        if delivery.is_released() || left.is_zero() {
             break;
         }
-        sent_at = Instant::now();
+        let sent_at = Instant::now();
         // A renewal must not shorten a lease that the handler has extended.
-        let by = lease.max(delivery.lease().remaining(sent_at));
-        if by > lease {
-            (renewed_at, held) = (sent_at, by);
+        let renewal = timeout(left, delivery.extend_lease(length.max(left)));
+        // The handler's own nack may be waiting for its answer.
+        if let Ok(Err(error)) = renewal.await
+            && !(error.retryable() || delivery.lease().is_nacked())
+        {
+            break;
         }
-        let left = held.saturating_sub(renewed_at.elapsed());
-        match timeout(left, delivery.extend_lease(by)).await {
-            Ok(Ok(_)) => (renewed_at, held) = (sent_at, by),
-            // The handler's own nack may be waiting for its answer.
-            Ok(Err(error)) if error.retryable() || delivery.lease().is_nacked() => {}
-            Ok(Err(_)) | Err(_) => break,
-        }
+        // A slow reply must not delay the next renewal.
+        wait = interval.saturating_sub(sent_at.elapsed());
     }
     // A handler that has settled its message needs no lease.
     if delivery.is_released() {
         pending::<()>().await;
     }
+}
+
+/// Only the difference of the broker's times is used, so the clocks need not agree.
+const fn lease_length(delivery: &Delivery) -> Duration {
+    let expires_at_ms = delivery.lease_expires_at_ms();
+    Duration::from_millis(expires_at_ms.saturating_sub(delivery.leased_at_ms()))
 }
 
 fn log(delivery: &Delivery, event: &'static str, cause: impl Display) {

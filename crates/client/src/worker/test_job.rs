@@ -3,7 +3,7 @@
 use std::fmt::Display;
 use std::future::Future;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use bytes::Bytes;
 use tanda_wire::fila::delivery::{DeliveryItem, DeliveryMeta, DeliveryWriter};
@@ -16,9 +16,9 @@ use super::RENEW_INTERVAL;
 use super::processor::Processor;
 use crate::delivery::Delivery;
 use crate::driver::{Handle, TaskCommand, feed};
-use crate::lease::Lease;
+use crate::lease::{Lease, Origin, unix_ms};
 use crate::log::Log;
-use crate::message::{HeaderNames, Message, whole_ms};
+use crate::message::{HeaderNames, Message};
 use crate::policy::OverloadRetry;
 use crate::shell::client_state::ClientState;
 use crate::shell::job::{Job, Responder, SettleJob, SettleKind};
@@ -125,7 +125,10 @@ impl TestJob {
         };
         state.header_names.apply(&mut self.message);
         let body = self.encode().expect("the message cannot be sent");
-        let lease = state.leases.add(&self.message.queue, &body).pop();
+        let lease = state
+            .leases
+            .add(&self.message.queue, Origin::default(), &body)
+            .pop();
         let (commands, mut received) = mpsc::unbounded_channel();
         let handle = Handle::new(commands, state, 1);
         let (_, reader) = feed::channel(&handle, self.message.queue, None, None);
@@ -205,10 +208,6 @@ fn outcome_of_nack(body: &[u8]) -> Option<JobOutcome> {
         error: item.error.to_owned(),
         retry_after,
     }))
-}
-
-fn unix_ms() -> u64 {
-    whole_ms(SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default())
 }
 
 #[cfg(test)]

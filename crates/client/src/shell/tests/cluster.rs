@@ -353,3 +353,46 @@ async fn an_unready_node_is_tried_again_while_another_is_silent() {
     client.unwrap();
     assert_eq!(start.elapsed(), Duration::from_secs(1));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_send_reaches_a_node_that_returns_late_in_its_wait() {
+    let policy = ReconnectPolicy::default().delays(Duration::from_mins(1), Duration::from_mins(1));
+    let (cluster, client, a) = Cluster::connect(Client::builder().reconnect(policy), "a").await;
+    drop(a);
+    tokio::time::sleep(Duration::from_secs(9)).await;
+    let mut a = cluster.listen("a");
+    let producer = client.producer();
+    tokio::spawn(async move {
+        a.accept().await;
+        a.confirm().await;
+    });
+    producer.send(message("m")).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_reconnect_tries_a_silent_load_balancer_twice() {
+    let (cluster, _client, a) = Cluster::connect(Client::builder(), "a").await;
+    let mut silent = cluster.listen("a");
+    drop(a);
+    silent.expect(Opcode::Handshake).await;
+    let start = tokio::time::Instant::now();
+    cluster.listen("a").accept().await;
+    assert_eq!(start.elapsed(), Duration::from_secs(1));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_new_leader_replaces_the_redirect_to_a_silent_one() {
+    let (cluster, client, mut a) = Cluster::connect(Client::builder(), "a").await;
+    let [_silent, mut c] = ["b", "c"].map(|it| cluster.listen(it));
+    let start = tokio::time::Instant::now();
+    tokio::spawn(async move {
+        a.redirect("b").await;
+        while a.redirect("c").await {}
+    });
+    let (subscription, _) = join!(client.consumer().subscribe("q").open(), async {
+        c.accept().await;
+        c.start_subscription().await
+    });
+    subscription.unwrap();
+    assert!(start.elapsed() < Duration::from_secs(2));
+}

@@ -53,7 +53,7 @@ async fn a_delivery_is_read_as_it_was_sent() {
         second.leased_at_ms(),
         second.lease_expires_at_ms(),
     );
-    assert_eq!(times, (10, 20, 600_020));
+    assert_eq!(times, (10, LEASED_AT_MS, LEASED_AT_MS + 600_000));
 }
 
 #[tokio::test(start_paused = true)]

@@ -106,7 +106,7 @@ impl TestWorker {
             assert_eq!(item.ok().map(|it| it.extend_by_ms), Some(LEASE_MS));
             ExtendItemResult {
                 error_code,
-                lease_expires_at_ms: 1,
+                lease_expires_at_ms: LEASED_AT_MS,
             }
         };
         let batch = ExtendBatch::decode_header(&sent.body).unwrap();
