@@ -85,7 +85,9 @@ class Injector:
             _freeze(worker.driver.process)
         fault.struck = now()
         # A long freeze outlasts the leases, so the list at its end would lack them.
-        _wait(step.hold_s, lambda: self._list_leases(worker.queue) is None, pause_s=1)
+        while (left_s := fault.struck + step.hold_s - now()) > 0:
+            self._list_leases(worker.queue)
+            time.sleep(min(1, left_s))
         if step.kind is Kind.FREEZE_WORKER:
             worker.driver.process.send_signal(signal.SIGCONT)
         else:
@@ -112,7 +114,7 @@ def _freeze(process: subprocess.Popen[bytes]) -> None:
     os.waitpid(process.pid, os.WUNTRACED)
 
 
-def _wait(limit_s: float, is_done: Callable[[], bool], pause_s: float = 0.05) -> None:
+def _wait(limit_s: float, is_done: Callable[[], bool]) -> None:
     deadline = now() + limit_s
     while now() < deadline and not is_done():
-        time.sleep(max(0, min(pause_s, deadline - now())))
+        time.sleep(0.05)
