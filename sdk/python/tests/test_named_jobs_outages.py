@@ -11,7 +11,7 @@ import pytest
 from manual_peer import manual_peer
 from peer import TIMEOUT, Connection, fila_frame, peer, until
 from test_clients import error_body
-from test_named_jobs_connection import SETTINGS, answer, read_head, serve_fila, upgrade
+from test_named_jobs_connection import SETTINGS, answer, read_head, refuse, serve_fila, upgrade
 
 import tanda
 from tanda import _dial
@@ -105,6 +105,24 @@ def test_the_error_of_a_gateway_is_retryable(status: int) -> None:
             management.delete_schedule("jobs", "daily")
     assert (read.value.retryable, read.value.outcome_unknown) == (True, False)
     assert (write.value.retryable, write.value.outcome_unknown) == (True, True)
+
+
+def test_only_a_read_goes_to_the_next_host_after_the_503_of_a_proxy() -> None:
+    with peer(answer(503, ""), answer(503, "")) as proxy, peer(NO_SCHEDULES) as other:
+        with pytest.raises(tanda.ManagementError, match="503"):
+            Management(f"http://{proxy},{other}").delete_schedule("jobs", "daily")
+        assert Management(f"http://{proxy},{other}").schedules("jobs") == []
+
+
+def test_a_send_outlasts_a_503_to_the_creation_of_its_queue(open_app: Open) -> None:
+    missing = refuse(404, "queue_not_found")
+    scripts = missing, answer(503, ""), missing, answer(200, {}), answer(200, SETTINGS)
+    with (
+        peer(*scripts) as address,
+        peer(lambda link: serve_fila(link, [])) as fila,
+        open_app(f"http://{address}", addresses=fila) as app,
+    ):
+        app.send(priority=1)
 
 
 def test_a_send_outlasts_a_proxy_without_a_backend(open_app: Open) -> None:

@@ -60,7 +60,7 @@ impl Hosts {
             } else {
                 self.promote(&host);
             }
-            if untried.is_empty() || !error.is_some_and(is_unavailable) {
+            if untried.is_empty() || !error.is_some_and(had_no_effect) {
                 return Ok(result?);
             }
         }
@@ -126,10 +126,15 @@ fn is_same(a: &Management, b: &Management) -> bool {
     Arc::ptr_eq(&a.http, &b.http)
 }
 
-/// Whether the request had no effect, and another node may serve it.
+/// Whether another node may serve a read.
 fn is_unavailable(error: &ManagementError) -> bool {
-    match error.code().unwrap_or_default() {
-        "" => error.retryable() && !error.outcome_unknown(),
-        code => matches!(code, "no_quorum" | "no_leader" | "catching_up" | "starting"),
+    had_no_effect(error) || (error.code() == Some("") && error.retryable())
+}
+
+/// Whether another node may get a change. A proxy may have forwarded one that it answers with 503.
+fn had_no_effect(error: &ManagementError) -> bool {
+    match error.code() {
+        None => error.retryable() && !error.outcome_unknown(),
+        Some(code) => matches!(code, "no_quorum" | "no_leader" | "catching_up" | "starting"),
     }
 }

@@ -1,4 +1,4 @@
-//! Slow loads and silent hosts, on a paused clock.
+//! Slow loads, silent hosts and failing proxies.
 
 use std::future::pending;
 use std::sync::Arc;
@@ -9,6 +9,7 @@ use futures_util::future::BoxFuture;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::jobs::JobError;
+use crate::jobs::broker::outlast_outage;
 use crate::jobs::cached::Cached;
 use crate::jobs::hosts::Hosts;
 use crate::management::{Management, ManagementError};
@@ -39,12 +40,17 @@ async fn respond(host: Management) -> Result<String, ManagementError> {
             outcome_unknown: true,
             reason: String::new(),
         }),
-        "proxy:1" => Err(ManagementError::Rejected {
-            status: 503,
-            code: String::new(),
-            message: String::new(),
-        }),
+        "proxy:1" => Err(rejected(503, "")),
+        "electing:1" => Err(rejected(503, "no_leader")),
         address => Ok(address.to_owned()),
+    }
+}
+
+fn rejected(status: u16, code: &str) -> ManagementError {
+    ManagementError::Rejected {
+        status,
+        code: code.to_owned(),
+        message: String::new(),
     }
 }
 
@@ -84,7 +90,7 @@ async fn a_read_overtakes_a_silent_host_which_later_requests_avoid() {
 
 #[tokio::test(start_paused = true)]
 async fn a_change_with_an_unknown_outcome_fails_and_the_next_uses_another_host() {
-    let hosts = hosts(&["proxy", "cut", "up"]);
+    let hosts = hosts(&["electing", "cut", "up"]);
     assert!(hosts.change(respond).await.unwrap_err().outcome_unknown());
     assert_eq!(hosts.change(respond).await.unwrap(), "up:1");
 }
@@ -99,4 +105,12 @@ async fn a_read_is_repeated_at_a_silent_load_balancer_but_not_for_ever() {
     let hosts = hosts(&["silent"]);
     timeout(60 * SECOND, hosts.read(request)).await.unwrap_err();
     assert_eq!(attempts.into_inner(), 5);
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_a_send_repeats_a_change_after_the_503_of_a_proxy() {
+    let plain = hosts(&["proxy", "up"]);
+    assert!(plain.change(respond).await.unwrap_err().retryable());
+    let of_send = hosts(&["proxy", "up"]);
+    outlast_outage(|| of_send.change(respond)).await.unwrap();
 }

@@ -55,7 +55,7 @@ class Hosts:
             try:
                 response = send(Attempt(host := hosts.popleft()))
             except (ConnectionLostError, ManagementError) as error:
-                if not self._on_failure(host, error) or not hosts:
+                if not self._on_failure(host, error, is_read=False) or not hosts:
                     raise
             else:
                 self.first = host
@@ -86,18 +86,22 @@ class Hosts:
                 if isinstance(result, bytes):
                     self.first = attempt.host
                     return result
-                if not self._on_failure(attempt.host, result) or not (hosts or running):
+                may_go_on = self._on_failure(attempt.host, result, is_read=True)
+                if not may_go_on or not (hosts or running):
                     raise result
         finally:
             for attempt in running:
                 attempt.abandon()
 
-    def _on_failure(self, host: Host, error: Exception) -> bool:
+    def _on_failure(self, host: Host, error: Exception, *, is_read: bool) -> bool:
         """Return whether the request may go to another host."""
         if isinstance(error, ManagementError):
             is_of_proxy = error.status in (502, 503, 504) and not error.code
             if not is_of_proxy and error.code not in _NOT_SERVING:
                 self.first = host
+                return False
+            if is_of_proxy and not is_read:  # The proxy may have forwarded the change.
+                self._avoid(host)
                 return False
         elif not isinstance(error, ConnectionLostError):
             return False
