@@ -17,10 +17,12 @@ import tanda
 from tanda import _dial
 from tanda._options import Upgrade
 from tanda._portal import Portal
+from tanda._url import Host
 from tanda.fila._upgrade import UpgradeExchange
 from tanda.fila._wire import ErrorCode, Op
 from tanda.jobs import _queues
 from tanda.management import Management
+from tanda.management._hosts import Attempt, Hosts
 
 HOUR = 3600
 NO_SCHEDULES = answer(200, {"schedules": [], "next_cursor": None})
@@ -233,3 +235,26 @@ def test_an_upgrade_that_a_proxy_refuses_names_the_alternative(
     with pytest.raises(tanda.TandaError) as raised:
         exchange.feed(b"HTTP/1.1 %d X\r\n\r\n%s" % (status, body))
     assert [it in str(raised.value) for it in ("WebSocket", "`addresses`")] == [is_of_proxy] * 2
+
+
+@pytest.mark.parametrize("first_answers", [[None], [None, "no_leader"]], ids=["single", "failed"])
+def test_a_get_is_repeated_while_a_host_is_silent(
+    first_answers: list[str | None], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("tanda.management._hosts._OVERLAP_DELAY", 0.01)
+    monkeypatch.setattr("tanda.management._hosts._REPEAT_DELAY", 0.01)
+    hosts = [Host("host", port) for port in range(len(first_answers))]
+    unused = dict(zip(hosts, first_answers, strict=True))
+    has_ended = threading.Event()
+
+    def send(attempt: Attempt) -> bytes:
+        code = unused.pop(attempt.host, "")
+        if code:
+            raise tanda.ManagementError("", 503, code)
+        if code is None or attempt.host != hosts[-1]:
+            has_ended.wait(TIMEOUT)
+            raise tanda.ConnectionLostError("silent")
+        return b"ok"
+
+    assert Hosts(hosts).request(send, is_read=True) == b"ok"
+    has_ended.set()

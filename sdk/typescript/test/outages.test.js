@@ -36,10 +36,12 @@ function hostsOf(...answers) {
 /** Returns a backend with the scripted broker, whose HTTP requests take `answers` in turn. */
 async function backend(t, answers, options) {
   const advance = pauseClock(t);
-  const client = await new Broker().connect(t);
+  const broker = new Broker();
+  const client = await broker.connect(t, options);
   t.mock.method(Endpoint.prototype, "connect", async () => client);
   const { mock } = t.mock.method(Endpoint.prototype, "request", async () => answers.shift()());
-  return { advance, jobs: new Backend({ url: "http://127.0.0.1:1", ...options }), requests: mock };
+  const jobs = new Backend({ url: "http://127.0.0.1:1", ...options });
+  return { advance, broker, jobs, requests: mock };
 }
 
 async function listen(t, listener) {
@@ -109,13 +111,24 @@ test("a GET overlaps a silent host, passes a 502, and then starts at the working
   assert.deepEqual(log, ["GET 0", "GET 1", "GET 2", "POST 2"]);
 });
 
-test("a GET to a single host is overlapped once, and its failure is not repeated", async (t) => {
+test("a GET to a single host is overlapped a few times, and its failure is not repeated", async (t) => {
   const advance = pauseClock(t);
   const [silent, failing] = [hostsOf(silence), hostsOf(refuse(502))];
   void silent.hosts.request("GET", "/");
   await assert.rejects(failing.hosts.request("GET", "/"), { status: 502 });
+  await advance(...Array(8).fill(1000));
+  assert.deepEqual([silent.log, failing.log], [Array(5).fill("GET 0"), ["GET 0"]]);
+});
+
+test("while a host is silent, a GET is repeated at the hosts that have failed", async (t) => {
+  const advance = pauseClock(t);
+  const electing = refuse(503, "no_leader");
+  const answers = [electing, ok];
+  const { log, hosts } = hostsOf(silence, electing, () => answers.shift()());
+  const response = hosts.request("GET", "/");
   await advance(1000, 1000, 1000);
-  assert.deepEqual([silent.log, failing.log], [["GET 0", "GET 0"], ["GET 0"]]);
+  assert.deepEqual(log, ["GET 0", "GET 1", "GET 2", "GET 1", "GET 2"]);
+  assert.equal(await response, "ok");
 });
 
 test("a POST goes only to a host that has answered lately, and is not overlapped", async (t) => {

@@ -8,6 +8,7 @@ import type { Http } from "../management/http.js";
 const NOT_READY = ["no_quorum", "no_leader", "catching_up", "starting"];
 /** For this long after a host's answer, a request that cannot be overlapped goes straight to it. */
 const TRUSTED_MS = 2000;
+const REPEATS_MAX = 4;
 
 type Client = Pick<Http, "request">;
 
@@ -55,20 +56,26 @@ export class Hosts {
     }
   }
 
-  /** Starts with the next host when one has failed or is slow. The first answer counts. */
+  /**
+   * Starts with the next host when one has failed or is slow. The first answer counts. While a host
+   * stays silent, the request is repeated a few times: an election may have ended, or a load
+   * balancer may choose another node.
+   */
   #get<T>(path: string, signal: AbortSignal | undefined): Promise<T> {
     const { promise, resolve, reject } = deferred<T>();
     const { length } = this.#clients;
     const first = this.#preferred;
     const stop = new AbortController();
     let started = 0;
-    let failed = 0;
+    let remaining = length;
+    const failed: number[] = [];
     let timer: ReturnType<typeof setTimeout> | undefined;
     const start = async () => {
-      const index = (first + started++) % length;
+      const isRepeat = started >= length;
+      const next = (first + started++) % length;
+      const index = isRepeat ? (failed.shift() ?? next) : next;
       clearTimeout(timer);
-      // A single host may be a load balancer, which passes a second request to another node.
-      if (started < Math.max(length, 2)) timer = setTimeout(start, HANDSHAKE_DELAY_MS);
+      if (started < length + REPEATS_MAX) timer = setTimeout(start, HANDSHAKE_DELAY_MS);
       try {
         resolve(await this.#at(index).request<T>("GET", path, stop.signal));
         this.prefer(index);
@@ -79,9 +86,10 @@ export class Hosts {
           return reject(error);
         }
         this.#avoid(index);
-        failed++;
-        if (started < length) void start();
-        else if (failed === started) reject(error);
+        failed.push(index);
+        // A repeat must not prolong the caller's timeout.
+        if (!isRepeat && --remaining === 0) reject(error);
+        else if (started < length) void start();
       }
     };
     const unregister = onAbort(signal, () => reject(signal?.reason));

@@ -12,6 +12,8 @@ from .._thread import start_thread
 from .._url import Host
 
 _OVERLAP_DELAY = 0.5
+_REPEAT_DELAY = 1.0
+_MAX_REPEATS = 4
 _NOT_SERVING = "no_quorum", "no_leader", "catching_up", "starting"
 
 
@@ -49,7 +51,7 @@ class Hosts:
     def request(self, send: Callable[[Attempt], bytes], *, is_read: bool) -> bytes:
         index = self._hosts.index(self.first)
         hosts = deque([*self._hosts[index:], *self._hosts[:index]])
-        if is_read and len(hosts) > 1:
+        if is_read:
             return self._overlap(send, hosts)
         while True:
             try:
@@ -62,9 +64,15 @@ class Hosts:
                 return response
 
     def _overlap(self, send: Callable[[Attempt], bytes], hosts: deque[Host]) -> bytes:
-        """Ask the next host whenever one has failed or is slow, and return the first answer."""
+        """Ask the next host whenever one has failed or is slow, and return the first answer.
+
+        While a host stays silent, repeat the request a few times: an election may have ended, or
+        a load balancer may choose another node.
+        """
         ended: queue.SimpleQueue[tuple[Attempt, bytes | Exception]] = queue.SimpleQueue()
         running: list[Attempt] = []
+        repeats: list[Attempt] = []
+        failed: deque[Host] = deque()
 
         def run(attempt: Attempt) -> None:
             try:
@@ -72,23 +80,31 @@ class Hosts:
             except Exception as error:  # noqa: BLE001 - The caller receives it.
                 ended.put((attempt, error))
 
+        def start(host: Host) -> Attempt:
+            running.append(attempt := Attempt(host))
+            start_thread(partial(run, attempt))
+            return attempt
+
         try:
             while True:
                 if hosts:
-                    running.append(Attempt(hosts.popleft()))
-                    start_thread(partial(run, running[-1]))
+                    start(hosts.popleft())
                 try:
-                    attempt, result = ended.get(timeout=_OVERLAP_DELAY if hosts else None)
+                    attempt, result = ended.get(timeout=_OVERLAP_DELAY if hosts else _REPEAT_DELAY)
                 except queue.Empty:
                     self._avoid(running[-1].host)
+                    if not hosts and len(repeats) < _MAX_REPEATS:
+                        repeats.append(start(failed.popleft() if failed else self.first))
                     continue
                 running.remove(attempt)
                 if isinstance(result, bytes):
                     self.first = attempt.host
                     return result
                 may_go_on = self._on_failure(attempt.host, result, is_read=True)
-                if not may_go_on or not (hosts or running):
+                # A repeat must not prolong the caller's timeout.
+                if not may_go_on or not (hosts or set(running).difference(repeats)):
                     raise result
+                failed.append(attempt.host)
         finally:
             for attempt in running:
                 attempt.abandon()
