@@ -83,6 +83,16 @@ for (const [step, answers] of Object.entries({
   });
 }
 
+test("the settings and a reconnect share one waitMs", async (t) => {
+  const slow = () => new Promise((resolve) => setTimeout(resolve, 400, SETTINGS));
+  const { advance, broker, jobs } = await backend(t, [slow], { waitMs: 500 });
+  broker.takeDown();
+  const errors = [];
+  jobs.send(MESSAGE).catch((error) => errors.push([error.name, error.outcomeUnknown]));
+  await advance(400, 100);
+  assert.deepEqual(errors, [["ConnectionError", false]]);
+});
+
 test("a send does not wait after a refused certificate", async (t) => {
   const error = new ConnectionError("bad certificate", { retryable: false });
   const { advance, jobs } = await backend(t, [() => Promise.reject(error)]);

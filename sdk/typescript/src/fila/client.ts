@@ -121,6 +121,11 @@ export class FilaClient {
     this.admin = new Admin(cluster);
   }
 
+  /** @internal */
+  get link(): Cluster["link"] {
+    return this.#cluster.link;
+  }
+
   /**
    * Cancels subscriptions, stops the workers as `Worker.stop` does, waits for confirms and
    * settlements, and disconnects. Only the workers wait for a reconnect. If a cancelled handler has

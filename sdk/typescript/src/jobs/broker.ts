@@ -79,7 +79,7 @@ export class Broker implements Backend {
     const send = () => {
       // The usual case avoids the CPU time of further promises. It must not overtake another send.
       const client = this.#preparing === 0 ? this.#connected : undefined;
-      const adapted = client && this.#queues.adaptFromCache(message);
+      const adapted = client?.link.current && this.#queues.adaptFromCache(message);
       return adapted
         ? client.producer.send(adapted, signal && { signal })
         : this.#prepareAndSend(message, deadline, signal);
@@ -148,8 +148,9 @@ export class Broker implements Backend {
   async #prepareAndSend(message: JobMessage, deadline: SendDeadline, signal?: AbortSignal) {
     this.#preparing++;
     try {
-      const { producer } = await deadline.run(() => this.client(), isUpgradeUnavailable);
+      const { producer, link } = await deadline.run(() => this.client(), isUpgradeUnavailable);
       const adapted = await deadline.run(() => this.#queues.adapt(message));
+      if (!link.current) await link.ready(deadline.leftMs);
       return producer.send(adapted, signal && { signal });
     } finally {
       this.#preparing--;

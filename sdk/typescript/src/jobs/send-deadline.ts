@@ -15,6 +15,10 @@ export class SendDeadline {
     this.#closed = closed;
   }
 
+  get leftMs(): number {
+    return Math.max(0, this.#endsAt - performance.now());
+  }
+
   /**
    * Repeats `step` through transient failures. At the deadline, a running step continues, so that
    * a later send can use its result.
@@ -23,8 +27,7 @@ export class SendDeadline {
     // Without any time for a first attempt, no client could ever send its first job.
     if (this.#waitMs === 0) return step();
     const { promise, resolve, reject } = deferred<T>();
-    const leftMs = Math.max(0, this.#endsAt - performance.now());
-    const timer = setTimeout(() => reject(this.#expired()), leftMs);
+    const timer = setTimeout(() => reject(this.#expired()), this.leftMs);
     this.#retry(step, isTransient).then(resolve, reject);
     return promise.finally(() => clearTimeout(timer));
   }
@@ -37,7 +40,7 @@ export class SendDeadline {
         if (!(error instanceof TandaError && error.retryable && isTransient(error))) throw error;
         this.#lastError = error;
       }
-      const leftMs = this.#endsAt - performance.now();
+      const { leftMs } = this;
       const delayMs = backoff(failures, 50, 500);
       if (leftMs > 0) await sleep(Math.min(delayMs, leftMs), this.#closed);
       if (delayMs >= leftMs) throw this.#expired();
