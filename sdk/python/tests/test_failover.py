@@ -270,6 +270,18 @@ def test_a_busy_worker_requeues_the_job_that_a_new_subscription_brings(start: St
     assert scene.started.empty()
 
 
+def test_without_the_extension_a_busy_worker_keeps_that_job(start: Start) -> None:
+    scene = start(resumable=False)
+    worker = scene.work()
+    scene.run(1)
+    link = scene.reconnect()
+    link.deliver(scene.confirm_subscription(), 2)
+    until(lambda: len(worker._inner._handlers) == 2 or link.of(Op.NACK))
+    assert not link.of(Op.NACK)
+    scene.release.set()
+    scene.started.get(timeout=TIMEOUT)
+
+
 @pytest.mark.parametrize("resumable", [True, False])
 def test_a_settlement_outlasts_reconnect_wait(start: Start, resumable: bool) -> None:
     scene = start(resumable, reconnect_wait=0)

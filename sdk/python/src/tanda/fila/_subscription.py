@@ -44,6 +44,8 @@ class AsyncSubscription(Inbox[AsyncDelivery]):
         self._prefetch = prefetch
         self._throttles = wire.array(wire.u16, encode_throttle, throttles)
         self._session: FilaSession | None = None
+        self._is_resumable = False
+        """Whether the connection of the latest `Consume` has the capability."""
         self._id = 0
         self._credit = 0
         """What the broker may still send. Only a `Consume` gives more than `_room` allows."""
@@ -160,6 +162,7 @@ class AsyncSubscription(Inbox[AsyncDelivery]):
         self._credit = max(self._credit + self._room(), 1)  # A credit of 0 would mean no limit.
         body = wire.string(self.queue) + wire.u32(self._credit) + self._throttles
         self._owner.next_epoch()
+        self._is_resumable = session.resumable
         if session.resumable:
             body += self._owner.encode(session.max_frame - wire.HEADER.size - len(body))
         self._id, self._interruption = session.next_id(), None

@@ -112,8 +112,14 @@ class AsyncWorker:
             async for delivery in self._subscription:
                 if self._subscription._withhold_credit(delivery):
                     self._assign(delivery)
-                else:  # No handler is free, so the job is requeued for another worker.
+                elif self._subscription._is_resumable:
+                    # No handler is free, so the job is requeued for another worker.
                     self._start(delivery, self._subscription, DEFAULT_PLAN).cancel("shutdown")
+                else:  # On another Fila broker, a requeue can use an attempt.
+                    self._assign(delivery)
+                    # Each reconnect can bring one more job.
+                    while len(self._handlers) >= self._concurrency + self._subscription._prefetch:
+                        await asyncio.wait(self._handlers, return_when=asyncio.FIRST_COMPLETED)
         except TandaError as error:
             self._fail(error)
         # A callback may have posted a stop with another grace period.
