@@ -63,6 +63,14 @@ impl JobError {
             || matches!(self, Self::Management(it) if it.outcome_unknown())
     }
 
+    /// Converts the error of a step before a request to the error of that request.
+    pub(super) fn without_doubt(mut self) -> Self {
+        if let Self::Management(error) = &mut self {
+            error.clear_outcome_unknown();
+        }
+        self
+    }
+
     pub(super) fn has_code(&self, code: &str) -> bool {
         matches!(self, Self::Management(it) if it.code() == Some(code))
     }

@@ -72,7 +72,9 @@ impl Queue {
             result => return result,
         }
         let create = |_| Arc::clone(self).create();
-        self.creation.get(|()| false, create).await?;
+        let created = self.creation.get(|()| false, create).await;
+        // The queue may exist now, but the caller's request has had no effect.
+        created.map_err(JobError::without_doubt)?;
         // The cached settings, or a read in progress, belong to the time before the creation.
         self.settings.take().await;
         request().await

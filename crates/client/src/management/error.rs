@@ -77,6 +77,16 @@ impl ManagementError {
         }
     }
 
+    pub(crate) fn clear_outcome_unknown(&mut self) {
+        match self {
+            Self::Rejected { code, .. } if code == OUTCOME_UNKNOWN => code.clear(),
+            Self::Connection {
+                outcome_unknown, ..
+            } => *outcome_unknown = false,
+            Self::InvalidArgument(_) | Self::Rejected { .. } | Self::InvalidReply { .. } => {}
+        }
+    }
+
     /// Reads an error in Tanda's or RabbitMQ's format.
     pub(crate) fn of_response(method: &Method, status: StatusCode, body: &[u8]) -> Self {
         // Only a proxy sends these, and it may have passed the request on.

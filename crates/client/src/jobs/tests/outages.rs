@@ -6,12 +6,15 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpListener;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::jobs::JobError;
 use crate::jobs::broker::outlast_outage;
 use crate::jobs::cached::Cached;
 use crate::jobs::hosts::Hosts;
+use crate::jobs::queues::Queues;
 use crate::management::{Management, ManagementError};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -113,4 +116,23 @@ async fn only_a_send_repeats_a_change_after_the_503_of_a_proxy() {
     assert!(plain.change(respond).await.unwrap_err().retryable());
     let of_send = hosts(&["proxy", "up"]);
     outlast_outage(|| of_send.change(respond)).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_failed_creation_of_a_queue_leaves_no_send_in_doubt() {
+    for response in ["HTTP/1.1 502 X\r\ncontent-length: 0\r\n\r\n", ""] {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("http://{}", listener.local_addr().unwrap());
+        let hosts = Hosts::new(vec![Management::builder(url).build().unwrap()]);
+        let queue = Queues::new(hosts).get("q", false);
+        let proxy = async {
+            let (mut stream, _) = listener.accept().await.unwrap();
+            while stream.read_u8().await.unwrap() != b'}' {}
+            stream.write_all(response.as_bytes()).await.unwrap();
+        };
+        let send = || async { Err::<(), _>(rejected(404, "queue_not_found").into()) };
+        let (sent, ()) = tokio::join!(queue.create_if_missing(send), proxy);
+        let error = sent.unwrap_err();
+        assert!(error.retryable() && !error.outcome_unknown(), "{error:?}");
+    }
 }
