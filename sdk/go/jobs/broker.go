@@ -49,7 +49,7 @@ func newBroker(url string, opts Options) (*broker, error) {
 		return fila.DialURL(ctx, url, opts.VHost, o)
 	}
 	followAddr(api, conn.addr)
-	queues := &queues{api: api, alive: alive}
+	queues := &queues{api: api, alive: alive, timeout: outageWait}
 	log := link.Limited(cmp.Or(opts.Logger, slog.Default()))
 	return &broker{api: api, fila: conn, queues: queues, log: log, stop: stop}, nil
 }

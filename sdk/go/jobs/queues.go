@@ -13,6 +13,7 @@ import (
 
 	"tanda.invalid/tanda"
 	"tanda.invalid/tanda/fila"
+	"tanda.invalid/tanda/internal/link"
 	"tanda.invalid/tanda/manage"
 )
 
@@ -27,6 +28,7 @@ var errOldBroker = errors.New("this feature needs Tanda 0.1.5; upgrade the broke
 type queues struct {
 	api     *manage.Client
 	alive   context.Context
+	timeout time.Duration // Limits each request, for which api would wait 30 s.
 	reading singleflight.Group
 	cache   sync.Map // From a queue's name to its cachedSettings.
 }
@@ -54,6 +56,8 @@ func (q *queues) ensure(ctx context.Context, queue string, use func() error) err
 }
 
 func (q *queues) create(ctx context.Context, queue string) error {
+	ctx, cancel := q.limit(ctx)
+	defer cancel()
 	settings := initialSettings(queue)
 	_, err := q.api.CreateQueue(ctx, queue, settings)
 	// A broker before 0.1.5, or a cluster that is not finalized, refuses this setting by name.
@@ -139,7 +143,9 @@ func (q *queues) readForSend(ctx context.Context, queue string) (settings manage
 
 func (q *queues) read(ctx context.Context, queue string) (manage.JobSettings, error) {
 	return share(ctx, &q.reading, queue, func() (manage.JobSettings, error) {
-		settings, err := q.api.JobSettings(q.alive, queue)
+		limited, cancel := q.limit(q.alive)
+		defer cancel()
+		settings, err := q.api.JobSettings(limited, queue)
 		if previous, ok := q.cache.Load(queue); ok && tanda.Retryable(err) {
 			settings, err = previous.(cachedSettings).JobSettings, nil
 		}
@@ -150,4 +156,9 @@ func (q *queues) read(ctx context.Context, queue string) (manage.JobSettings, er
 		}
 		return settings, err
 	})
+}
+
+func (q *queues) limit(ctx context.Context) (context.Context, context.CancelFunc) {
+	cause := fmt.Errorf("the HTTP API has not answered within %v; check the broker", q.timeout)
+	return context.WithTimeoutCause(ctx, q.timeout, link.Disconnected(cause))
 }

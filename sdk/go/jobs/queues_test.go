@@ -70,6 +70,19 @@ func hold(t *testing.T) (*broker, <-chan net.Conn) {
 	return b, requests
 }
 
+func TestRequestsForAQueueHaveTheirOwnTimeout(t *testing.T) {
+	b, _ := hold(t)
+	b.queues.timeout = time.Millisecond
+	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Second)
+	defer cancel()
+	_, readErr := b.queues.read(ctx, "q")
+	for _, err := range []error{readErr, b.queues.create(ctx, "q")} {
+		if !errors.Is(err, tanda.ErrDisconnected) || !tanda.Retryable(err) {
+			t.Error(err)
+		}
+	}
+}
+
 func TestOldSettingsServeWhileTheyAreRefreshed(t *testing.T) {
 	b, requests := hold(t)
 	b.queues.cache.Store("q", cachedSettings{JobSettings: manage.JobSettings{CostHeader: "old"}})
