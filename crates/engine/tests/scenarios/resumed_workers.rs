@@ -101,6 +101,40 @@ fn only_the_workers_leases_that_it_has_not_received_return() {
 }
 
 #[test]
+fn a_lost_delivery_counts_against_no_limit() {
+    for limit in ["max-attempts=2", "queue-type=quorum delivery-limit=1"] {
+        for outage in &OUTAGES[..3] {
+            let mut b = Broker::with_settings(&format!("{limit} durability=committed"));
+            b.send(&jobs(["a"]));
+            for epoch in 1..4 {
+                let former = b.resume(owner(1, epoch), 1, &[]);
+                outage(&mut b, former);
+            }
+            b.resume(owner(1, 4), 9, &[]);
+            assert_eq!(b.settle_named(owner(1, 4), 1, fail(Some(0))), OK);
+            assert_eq!(b.held("jobs"), (0, 1), "{limit}");
+        }
+    }
+}
+
+#[test]
+fn a_worker_finds_its_leases_among_many_that_have_ended() {
+    let mut b = Broker::with(queue("jobs"));
+    for epoch in 1..200 {
+        b.send(&jobs([&*format!("m{epoch}")]));
+        let former = b.resume(owner(1, epoch), 999, &[]);
+        assert_eq!(
+            b.order().len(),
+            epoch as usize % 7 + 7 * usize::from(epoch % 7 == 0)
+        );
+        if epoch % 7 == 0 {
+            (epoch - 6..=epoch).for_each(|n| b.ack("jobs", [&format!("m{n}")]));
+        }
+        b.disconnect(former);
+    }
+}
+
+#[test]
 fn a_named_delivery_does_not_keep_a_later_one_of_its_message() {
     for (returned, redelivery) in [
         (fail(Some(0)), "w1.3: a#2"),

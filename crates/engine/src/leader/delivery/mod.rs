@@ -318,6 +318,10 @@ impl Scheduler<'_> {
             };
             TenantGate(queue).on_delivery(cx.now, delivered);
         }
+        if let Some(owner) = recipient.owner {
+            let id = queue.entries.at(slot).id;
+            queue.leases.note_owner(id, owner);
+        }
         Accounting::new(self.core).on_taken(index, slot);
         let lease = LoggedLease {
             end: expires_at,

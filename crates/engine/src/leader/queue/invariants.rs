@@ -12,7 +12,7 @@ use crate::state::queue::entries::{Flags, Location};
 pub(crate) fn assert_all(queue: &Queue) {
     queue.lanes.assert_invariants(&queue.state);
     queue.groups.assert_invariants(&queue.state.entries);
-    queue.leases.assert_invariants(&queue.state.entries);
+    queue.leases.assert_invariants(&queue.state);
 
     queue.delayed.assert_invariants(&queue.state.entries);
     if let Some(unready) = &queue.entries.unready {

@@ -69,7 +69,7 @@ impl Queue {
             + self.lanes.bytes_with(|it| it.memory_bytes(&self.keys))
             + self.paged.bytes_with(PageIndex::memory_bytes)
             + self.delayed.bytes_with(Delayed::memory_bytes)
-            + self.leases.bytes_with(|it| it.len() * lease_bytes)
+            + (self.leases).bytes_with(|it| it.len() * lease_bytes + it.owners_memory_bytes())
             + self.groups.bytes_with(OrderingGroups::memory_bytes)
             + self.behind_due.bytes_with(BehindDue::memory_bytes)
             + self.parking.bytes_with(Parking::memory_bytes)

@@ -88,31 +88,26 @@ impl Resumptions<'_> {
         resumption: &Resumption,
     ) -> Vec<SettleItem> {
         let held = BTreeSet::from_iter(&resumption.held);
-        let queue = self.core.queue(index);
-        let former = queue.leases.iter().filter_map(|(id, lease)| {
-            let owner = queue.lease_owner(lease.slot)?;
+        let queue = self.core.store.queue_mut(index);
+        let former = queue.leases.owned_before(&queue.state, resumption.owner);
+        let former = former.into_iter().filter(|(_, lease)| lease.is_timed());
+        let former = former.map(|(owner, lease)| {
+            let entry = queue.entries.at(lease.slot);
             let delivery = ReceivedDelivery {
-                id: *id,
+                id: entry.id,
                 epoch: owner.epoch,
-                attempt: queue.entries.at(lease.slot).attempt(),
+                attempt: entry.attempt(),
             };
-            let is_former = lease.is_timed() && owner.precedes(resumption.owner);
-            is_former.then(|| (*lease, held.contains(&delivery)))
+            (lease, held.contains(&delivery))
         });
         let mut former: Vec<_> = former.collect();
         former.sort_unstable_by_key(|(lease, _)| queue.entries.at(lease.slot).position);
         let unsent = former.iter().filter(|(_, is_held)| !is_held);
-        let unsent = unsent.map(|(lease, _)| {
-            let entry = queue.entries.at(lease.slot);
-            SettleItem {
-                queue: SettleQueue::Id(queue.identity().id),
-                id: entry.id,
-                settlement: Settlement::Unsent {
-                    consumer: lease.consumer,
-                    deliveries: entry.deliveries,
-                    redrives: entry.redrives.into(),
-                },
-            }
+        let unsent = unsent.map(|(lease, _)| SettleItem {
+            queue: SettleQueue::Id(queue.identity().id),
+            id: queue.entries.at(lease.slot).id,
+            // `Unsent` would count against a delivery limit.
+            settlement: Settlement::Release,
         });
         let unsent = unsent.collect();
         for (lease, _) in former.into_iter().filter(|(_, is_held)| *is_held) {

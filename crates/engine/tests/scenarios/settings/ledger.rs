@@ -19,7 +19,7 @@ const LOG_DELAY_MS: u64 = 5_000;
 type Step = fn(&mut Broker);
 
 impl Broker {
-    pub(super) fn with_settings(settings: &str) -> Self {
+    pub(crate) fn with_settings(settings: &str) -> Self {
         let mut b = scripted();
         b.declare_jobs(settings).unwrap();
         b

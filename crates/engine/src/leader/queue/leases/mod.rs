@@ -1,13 +1,15 @@
 //! Leases and their expiry times.
 
+mod owners;
 pub(crate) mod retry;
 
 use std::collections::BTreeSet;
 
 use ahash::RandomState;
 use tanda_base::collections::{BATCH_RESERVE, ChunkedDeque, IncrementalMap, ShrinkIfSparse};
-use tanda_model::{HeldLease, MessageId, Millis, SettleItem, SettleQueue};
+use tanda_model::{HeldLease, LeaseOwner, MessageId, Millis, SettleItem, SettleQueue};
 
+use self::owners::OwnerIndex;
 use super::consumers::awaited::GRACE_MS;
 use crate::state::queue::QueueState;
 use crate::state::queue::entries::{Entries, Location, Slot};
@@ -87,6 +89,7 @@ pub(crate) struct Leases {
     by_id: IncrementalMap<MessageId, Lease, BATCH_RESERVE>,
     ends: ChunkedDeque<End>,
     unordered_ends: BTreeSet<End>,
+    by_owner: Option<OwnerIndex>,
 }
 
 impl Leases {
@@ -95,6 +98,7 @@ impl Leases {
             by_id: IncrementalMap::new(hasher),
             ends: ChunkedDeque::new(),
             unordered_ends: BTreeSet::new(),
+            by_owner: None,
         }
     }
 
@@ -131,6 +135,29 @@ impl Leases {
         }
     }
 
+    /// Call for each new lease that has an owner.
+    pub(crate) fn note_owner(&mut self, id: MessageId, owner: LeaseOwner) {
+        if let Some(it) = &mut self.by_owner {
+            it.add(owner, id);
+        }
+    }
+
+    /// The leases of the worker's subscriptions before `later`, with their owners.
+    pub(crate) fn owned_before(
+        &mut self,
+        state: &QueueState,
+        later: LeaseOwner,
+    ) -> Vec<(LeaseOwner, Lease)> {
+        let mut index = (self.by_owner.take()).unwrap_or_else(|| OwnerIndex::of(self, state));
+        let found = index.before(later, self, state);
+        self.by_owner = Some(index);
+        found
+    }
+
+    pub(crate) fn owners_memory_bytes(&self) -> usize {
+        self.by_owner.as_ref().map_or(0, OwnerIndex::memory_bytes)
+    }
+
     pub(crate) fn remove(&mut self, id: MessageId) -> Option<Lease> {
         let gone = self.by_id.remove(&id)?;
         self.remove_unordered_end(&gone);
@@ -157,6 +184,7 @@ impl Leases {
 
     /// Drops stale entries from the front, and some others while they are the majority.
     pub(crate) fn sweep(&mut self, entries: &Entries) {
+        (self.by_owner).take_if(|it| it.is_mostly_stale(self.by_id.len()));
         while let Some(end) = self.ends.front() {
             if self.is_live(entries, *end) {
                 break;
@@ -197,8 +225,11 @@ impl Leases {
         }
     }
 
-    pub(crate) fn assert_invariants(&self, entries: &Entries) {
-        let mut leased = 0;
+    pub(crate) fn assert_invariants(&self, state: &QueueState) {
+        if let Some(it) = &self.by_owner {
+            it.assert_invariants(self, state);
+        }
+        let (entries, mut leased) = (&state.entries, 0);
         for slot in entries.live_slots(0, entries.slots()) {
             let entry = entries.at(slot);
             let lease = self.find(entry.id).filter(|lease| lease.slot == slot);
