@@ -12,6 +12,9 @@ use super::{events, input};
 use crate::lifecycle::{CloseReason, ClosingState};
 use crate::session::FORCED_CLOSE_MS;
 
+/// How long a stopping node waits for replies. Its listeners wait only a second longer.
+const SHUTDOWN_MS: u64 = 5_000;
+
 /// Finishes the requests in flight, also after the end of the input, since the peer may still read.
 #[derive(Debug, Default)]
 pub(crate) struct Closing {
@@ -36,6 +39,7 @@ impl ClosingState<Fila> for Closing {
             (CloseReason::Overload, _) => link.channel_full(0),
             (CloseReason::Shutdown, Some(_)) => {
                 this.owes_disconnect = true;
+                link.close_by = link.close_by.min(link.now.after_ms(SHUTDOWN_MS));
                 this.is_shutdown = true;
                 this.refuses_requests = true;
             }

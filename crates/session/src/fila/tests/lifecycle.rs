@@ -282,7 +282,8 @@ fn a_shutdown_that_times_out_reports_each_outcome_as_unknown() {
     peer.session.on_forced_close(peer.now, "");
     peer.pass_ms(2_000);
     assert!(!peer.session.is_closing());
-    peer.pass_ms(config().pong_timeout_ms);
+    // The listeners wait for 6 s.
+    peer.pass_ms(3_000);
     assert!(peer.session.is_closing());
     let mut frames = peer.frames();
     frames.pop().unwrap().decode::<Disconnect>();
