@@ -195,6 +195,12 @@ canaries! {
     ResetWeights,
     /// A queue remembers batches for longer than their retention.
     KeptBatches,
+    /// A worker's settlements do not name their deliveries.
+    UnnamedDeliveries,
+    /// A worker's new subscription lists none of the deliveries that it holds.
+    ForgottenHeldJobs,
+    /// A worker's new subscription does not resume its former one.
+    ForgottenResumptions,
 }
 
 impl Canary {
@@ -239,6 +245,14 @@ impl Canary {
                 | Self::LostFinalJobs
                 | Self::RepeatedFinalJobs
                 | Self::IgnoredCosts
+        )
+    }
+
+    /// Whether this is a bug that the workers must find.
+    pub(crate) const fn is_of_workers(self) -> bool {
+        matches!(
+            self,
+            Self::UnnamedDeliveries | Self::ForgottenHeldJobs | Self::ForgottenResumptions
         )
     }
 

@@ -81,6 +81,9 @@ skippable! {
     TIMING_REPLACEMENTS "timing/debounce" (800, 100) (1000, 100);
     TIMING_STALE "timing/cooldowns: stale settlements" (50, 100) (60, 100);
     TIMING_TRIALS "timing/cooldowns: trials" (20, 100) (5, 100);
+    WORKERS_REPEATS "workers/named_deliveries: repeats" (80, 100) (80, 100);
+    WORKERS_UNANSWERED "workers/sends: unanswered at Disconnect" (10, 100) (4, 100);
+    WORKERS_UNRECEIVED "workers/unreceived: dropped deliveries" (80, 60) (60, 50);
     AMQP_ALL_OR_NOTHING "amqp/all_or_nothing" (1, 100) (1, 10);
     AMQP_COUNTS "amqp/counts" (9, 15) (4, 4);
     AMQP_COUNTS_AT_ONCE "amqp/counts: without a grace period" (10, 100) (10, 50);

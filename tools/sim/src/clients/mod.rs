@@ -16,10 +16,11 @@ mod producer;
 pub(crate) mod settings;
 mod settle;
 pub(crate) mod timing;
+pub(crate) mod worker;
 
 use tanda_model::Millis;
 use tanda_wire::fila::error::{ErrorFrame, META_LEADER_ADDR, META_OUTCOME, OUTCOME_UNKNOWN};
-use tanda_wire::fila::{ErrorCode, Opcode};
+use tanda_wire::fila::{Capabilities, ErrorCode, Opcode};
 
 use crate::failure::{Check, Violation};
 use crate::history::History;
@@ -34,6 +35,7 @@ pub(crate) use consumer::{Behavior, Consumer, RETRY_MS_MAX};
 pub(crate) use peer::{Hello, Incoming, Peer};
 pub(crate) use producer::Producer;
 pub(crate) use settings::SettingsClient;
+use worker::Worker;
 
 /// The context in which a client acts.
 pub(crate) struct Cx<'a> {
@@ -47,6 +49,7 @@ pub(crate) enum Role {
     Producer(Producer),
     Consumer(Consumer),
     Admin(Admin),
+    Worker(Worker),
     Amqp(Box<AmqpClient>),
     Amaquet(Box<AmaquetClient>),
 }
@@ -80,17 +83,33 @@ impl Role {
                 admin.on_error(request_id, error, cx);
                 Ok(())
             }
-            Self::Amqp(_) | Self::Amaquet(_) => Ok(()),
+            Self::Worker(_) | Self::Amqp(_) | Self::Amaquet(_) => Ok(()),
         }
     }
 
     /// Whether the client uses the configured root key.
     pub(crate) const fn is_root(&self) -> bool {
         match self {
-            Self::Admin(_) => true,
+            Self::Admin(_) | Self::Worker(_) => true,
             Self::Consumer(consumer) => consumer.is_drainer(),
             Self::Producer(_) | Self::Amqp(_) | Self::Amaquet(_) => false,
         }
+    }
+
+    pub(crate) const fn worker(&self) -> Option<&Worker> {
+        if let Self::Worker(it) = self {
+            Some(it)
+        } else {
+            None
+        }
+    }
+
+    pub(crate) const fn capabilities(&self) -> Capabilities {
+        let extensions = match self.worker() {
+            Some(_) => Capabilities::RESUME,
+            None => Capabilities::NONE,
+        };
+        Capabilities::from_bits(Capabilities::CREDIT_FLOW_CONTROL.bits() | extensions.bits())
     }
 }
 
@@ -129,7 +148,9 @@ impl Client {
         match &self.role {
             Role::Amqp(client) => client.link.is_none(),
             Role::Amaquet(client) => client.line.is_none(),
-            Role::Producer(_) | Role::Consumer(_) | Role::Admin(_) => self.peer.is_none(),
+            Role::Producer(_) | Role::Consumer(_) | Role::Admin(_) | Role::Worker(_) => {
+                self.peer.is_none()
+            }
         }
     }
 
@@ -144,7 +165,7 @@ impl Client {
                 let line = client.line.as_mut()?;
                 Some((line.conn, &mut line.out))
             }
-            Role::Producer(_) | Role::Consumer(_) | Role::Admin(_) => {
+            Role::Producer(_) | Role::Consumer(_) | Role::Admin(_) | Role::Worker(_) => {
                 let peer = self.peer.as_mut()?;
                 Some((peer.conn, &mut peer.out))
             }
@@ -202,6 +223,7 @@ impl Client {
             Role::Producer(producer) => producer.act(&mut self.random, peer, cx),
             Role::Consumer(consumer) => consumer.act(&mut self.random, peer, cx),
             Role::Admin(admin) => admin.act(&mut self.random, peer, cx),
+            Role::Worker(worker) => worker.act(&mut self.random, peer, cx),
             Role::Amqp(_) | Role::Amaquet(_) => {}
         }
     }
@@ -219,6 +241,11 @@ impl Client {
         };
         peer.receive(bytes);
         while let Some(frame) = peer.next_frame()? {
+            if let Role::Worker(worker) = &mut self.role {
+                worker.on_frame(&frame, cx)?;
+                self.redirect.clone_from(&worker.leaves_for);
+                continue;
+            }
             if frame.opcode == Opcode::Disconnect && cx.history.leaders.cut_off.contains(&peer.conn)
             {
                 peer.has_ended = true;
@@ -244,7 +271,7 @@ impl Client {
                 Role::Producer(producer) => producer.on_frame(&mut self.random, &frame, cx)?,
                 Role::Consumer(consumer) => consumer.on_frame(&frame, cx)?,
                 Role::Admin(admin) => admin.on_frame(&frame, cx)?,
-                Role::Amqp(_) | Role::Amaquet(_) => {}
+                Role::Worker(_) | Role::Amqp(_) | Role::Amaquet(_) => {}
             }
         }
         if peer.is_open && cx.history.keys.are_required {
@@ -264,6 +291,10 @@ impl Client {
             }
             Role::Admin(admin) => {
                 admin.on_lost(cx);
+                Ok(())
+            }
+            Role::Worker(worker) => {
+                worker.on_lost();
                 Ok(())
             }
             Role::Amqp(client) => {

@@ -14,13 +14,14 @@ use crate::failure::Violation;
 use crate::history::{Holder, Right};
 use crate::invariants::protocol;
 
-/// The credentials of a handshake.
+/// The credentials and capabilities of a handshake.
 #[derive(Clone, Debug)]
 pub(crate) struct Hello {
     pub(crate) holder: Holder,
     pub(crate) secret: Option<String>,
     /// The right to connect.
     pub(crate) right: Right,
+    pub(crate) capabilities: Capabilities,
 }
 
 pub(crate) struct Peer {
@@ -74,7 +75,7 @@ impl Peer {
         let handshake = Handshake {
             protocol_version: PROTOCOL_VERSION,
             api_key: hello.secret.as_deref(),
-            client_capabilities: Capabilities::CREDIT_FLOW_CONTROL,
+            client_capabilities: hello.capabilities,
         };
         peer.body(0, &handshake);
         peer

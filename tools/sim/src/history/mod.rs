@@ -21,6 +21,7 @@ mod settled;
 pub(crate) mod throttle_owners;
 pub(crate) mod timing;
 mod wall_errors;
+pub(crate) mod workers;
 
 use std::collections::BTreeMap;
 
@@ -109,6 +110,7 @@ pub(crate) struct History {
     /// Faults have stopped, and every delivery is part of the final drain.
     pub(crate) is_draining: bool,
     pub(crate) drain_began: Millis,
+    pub(crate) workers: workers::WorkerHistory,
     pub(crate) counts: Counts,
     pub(crate) purges: Vec<Purge>,
     /// Deliveries during the final drain.

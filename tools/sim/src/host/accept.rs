@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
-use tanda_model::{ConnId, Millis};
-use tanda_session::Session;
+use tanda_model::{Caller, ConnId, Millis};
 use tanda_session::amaquet::{AmaquetSession, Dialect};
 use tanda_session::amqp::AmqpSession;
 use tanda_session::fila::FilaSession;
 use tanda_session::firemq::FireSession;
 use tanda_session::login::Unrestricted;
+use tanda_session::{Actor, Session};
 
 use super::{Conn, Host};
 use crate::invariants::bounded_memory::Bounds;
@@ -19,6 +19,20 @@ const RETURNED_BYTES: u64 = 300_000;
 impl Host {
     /// Accepts a Fila connection; `None` while the process is down.
     pub(crate) fn accept(&mut self, client: usize, now: Millis) -> Option<u64> {
+        self.accept_fila(client, now, |it| it)
+    }
+
+    /// Accepts a Fila connection that began as an HTTP request with every permission.
+    pub(crate) fn accept_upgraded(&mut self, client: usize, now: Millis) -> Option<u64> {
+        self.accept_fila(client, now, |it| it.upgraded(Actor::Caller(Caller::Anyone)))
+    }
+
+    fn accept_fila(
+        &mut self,
+        client: usize,
+        now: Millis,
+        prepare: fn(FilaSession) -> FilaSession,
+    ) -> Option<u64> {
         let now = self.clock.local(now);
         let config = Arc::clone(&self.session_config);
         let bounds = Bounds {
@@ -27,7 +41,10 @@ impl Host {
             requests: config.requests_in_flight_max as u64,
         };
         self.accept_with(client, now, |conn| {
-            (Box::new(FilaSession::new(conn, config, now)), bounds)
+            (
+                Box::new(prepare(FilaSession::new(conn, config, now))),
+                bounds,
+            )
         })
     }
 

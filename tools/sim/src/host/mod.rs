@@ -27,6 +27,7 @@ mod settings;
 mod shard;
 mod timing_canary;
 mod wall_clock;
+mod worker_canary;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;

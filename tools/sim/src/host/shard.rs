@@ -4,7 +4,9 @@ use tanda_model::{ConnId, ConnRequest, Event, GroupId, Millis, QueueEvent, Queue
 use tanda_node::Node;
 
 use super::http::BACKUP_CONN;
-use super::{DiskWork, HTTP_CONN, Host, OPERATOR_CONN, Process, canary, timing_canary};
+use super::{
+    DiskWork, HTTP_CONN, Host, OPERATOR_CONN, Process, canary, timing_canary, worker_canary,
+};
 use crate::Canary;
 use crate::disk::SimDisk;
 use crate::invariants::commit_first::CONN_BITS;
@@ -53,6 +55,7 @@ impl Host {
             };
             canary::strip(self.canary, &mut request);
             timing_canary::strip(self.canary, &mut request);
+            worker_canary::strip(self.canary, &mut request);
             let binding = self.canary_counters.forget_binding(self.canary, &request);
             let forgotten =
                 binding.or_else(|| self.canary_counters.forget(self.canary, now, &request));

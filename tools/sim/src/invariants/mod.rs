@@ -46,3 +46,4 @@ pub(crate) mod settings_last;
 pub(crate) mod statistics;
 pub(crate) mod throttles;
 pub(crate) mod timing;
+pub(crate) mod workers;

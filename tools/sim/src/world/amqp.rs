@@ -62,7 +62,7 @@ impl World {
             .all(|(index, client)| match &client.role {
                 Role::Amqp(client) => client.is_idle() || self.is_restricted(index),
                 Role::Amaquet(client) => client.is_idle(),
-                Role::Producer(_) | Role::Consumer(_) | Role::Admin(_) => true,
+                Role::Producer(_) | Role::Consumer(_) | Role::Admin(_) | Role::Worker(_) => true,
             })
     }
 

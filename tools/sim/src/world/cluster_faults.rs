@@ -8,7 +8,7 @@ use crate::Canary;
 use crate::clients::Role;
 use crate::cluster::ClusterFault;
 use crate::failure::{Check, ensure};
-use crate::history::{batches, timing};
+use crate::history::{batches, timing, workers};
 use crate::host::{Death, MemberSettings};
 use crate::invariants::recovers;
 use crate::job_batches::TARGET;
@@ -156,6 +156,8 @@ impl World {
         let batched = batched.filter(|_| self.batches.is_some());
         let batched = Vec::from_iter(batched.map(str::to_owned));
         let names = names.chain(timed.iter().cycle().take(3));
+        let resumed = self.workers.as_ref().map(|_| workers::QUEUE.to_owned());
+        let names = names.chain(resumed.iter().cycle().take(3));
         let names: Vec<_> = names.chain(&batched).collect();
         self.cluster
             .operator

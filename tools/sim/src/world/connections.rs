@@ -3,7 +3,7 @@
 use super::{World, keys};
 use crate::clients::{Cx, Role};
 use crate::failure::Violation;
-use crate::host::host_of;
+use crate::host::{Host, host_of};
 
 impl World {
     /// Lets a random client act.
@@ -35,8 +35,12 @@ impl World {
             self.connect_amaquet(index, host);
         } else if client.is_away() {
             let hello = keys::hello(&self.history.keys, client, self.now);
+            let accept = match client.role.worker() {
+                Some(it) if it.is_upgraded => Host::accept_upgraded,
+                Some(_) | None => Host::accept,
+            };
             if let Some(hello) = hello
-                && let Some(conn) = self.hosts[host].accept(index, self.now)
+                && let Some(conn) = accept(&mut self.hosts[host], index, self.now)
             {
                 client.connect(conn, &hello);
                 self.trace.event(self.now, "connect", conn, &[]);

@@ -43,6 +43,7 @@ impl World {
             self.quiet_cluster()?;
         }
         self.end_backup()?;
+        self.finish_workers()?;
         self.finish_timing()?;
         self.finish_batches()?;
         self.renew_scripts()?;
@@ -225,6 +226,7 @@ impl World {
             let is_idle = match &client.role {
                 Role::Producer(producer) => producer.is_idle(),
                 Role::Admin(admin) => admin.is_idle(),
+                Role::Worker(worker) => worker.is_idle(),
                 Role::Consumer(consumer) => consumer.is_answered(),
                 Role::Amqp(client) => client.is_idle() || self.is_restricted(index),
                 Role::Amaquet(client) => client.is_idle(),

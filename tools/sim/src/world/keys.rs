@@ -25,6 +25,7 @@ pub(super) fn hello(keys: &Keys, client: &mut Client, now: Millis) -> Option<Hel
         holder,
         secret,
         right: keys.right(holder, now, Need::Connect),
+        capabilities: client.role.capabilities(),
     })
 }
 

@@ -33,6 +33,7 @@ mod step;
 mod tenants;
 mod timing;
 mod topology;
+mod workers;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -131,6 +132,7 @@ struct World {
     settings: SettingsWorkload,
     timing: Option<timing::TimingWorkload>,
     batches: Option<BatchClient>,
+    workers: Option<workers::Workers>,
     binder: Option<Binder>,
     /// Whether this run takes backups.
     backups: bool,
@@ -154,9 +156,8 @@ impl World {
             1
         };
         let hosts = Hosts::new(seed, count, options.canary);
-        let host = hosts.operated();
-        let is_small = host.config.memory_limit_bytes > 0;
-        let mut keys = Keys::new(host.requires_keys());
+        let is_small = hosts.operated().config.memory_limit_bytes > 0;
+        let mut keys = Keys::new(hosts.operated().requires_keys());
         keys.may_expire = !options.is_cluster;
         let mut amqp = Amqp::draw(seed, options);
         let amaquet = if options.is_cluster {
@@ -168,8 +169,8 @@ impl World {
         let has_keys = amaquet.exists;
         let plan = Plan::draw(seed);
         amqp.may_be_full = is_small || plan.has_disk_faults();
-        let clients = clients(seed, &amqp, &amaquet);
-        let history = History {
+        let mut clients = clients(seed, &amqp, &amaquet);
+        let mut history = History {
             queues: queues(seed, options.is_cluster && cluster.settings.shards > 0),
             checks: amqp.checks.clone(),
             is_small,
@@ -188,6 +189,7 @@ impl World {
             canary: options.canary,
             interrupts_confirms: options.interrupts_confirms(),
             is_healed: false,
+            workers: workers::Workers::draw(seed, options, &mut history, &mut clients),
             clients,
             timing: timing::TimingWorkload::draw(seed, options, &history),
             batches: batches::draw(seed, options, &history),
@@ -310,6 +312,7 @@ impl World {
             self.step_settings()?;
             self.step_timing()?;
             self.step_batches()?;
+            self.step_workers()?;
             self.compactions
                 .step(self.now, &mut self.hosts, &self.history)?;
             let host_count = self.host_count();

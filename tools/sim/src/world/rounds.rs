@@ -128,7 +128,7 @@ impl World {
     }
 
     /// Passes a connection's events to its session, and its output to its client.
-    fn serve(&mut self, number: u64) -> Result<usize, Violation> {
+    pub(super) fn serve(&mut self, number: u64) -> Result<usize, Violation> {
         let host = self.hosts.of_conn(number);
         let mut moved = host.deliver_mail(number, usize::MAX, self.now);
         moved += host.transmit(number, usize::MAX, self.now);

@@ -12,6 +12,7 @@ use crate::clients::{Cx, SettingsClient};
 use crate::failure::{Check, Violation, ensure};
 use crate::history::History;
 use crate::history::settings::{FamilyHistory, tag_of};
+use crate::history::workers;
 use crate::invariants::jobs::{self, free_slots, lookups, outcomes, removals};
 use crate::invariants::{demand, discards, protocol, recovers, settings_last};
 use crate::random::Random;
@@ -75,7 +76,8 @@ impl World {
     /// creators. No client may see a queue between its creation and its update.
     pub(super) fn provision(&mut self) -> Check {
         let creators = self.settings.creators.take();
-        if creators.is_none() && self.history.liveness_queues.is_empty() {
+        let of_workers = self.workers.as_mut().and_then(|it| it.creation.take());
+        if creators.is_none() && of_workers.is_none() && self.history.liveness_queues.is_empty() {
             return Ok(());
         }
         let clients = core::mem::take(&mut self.clients);
@@ -87,6 +89,7 @@ impl World {
             self.converge()?;
         }
         self.create_liveness_queues()?;
+        of_workers.map_or(Ok(()), |it| self.apply(workers::QUEUE, &it))?;
         let operations = creators.map(|mut it| provision(&mut it, &mut self.history));
         for (name, operation) in operations.into_iter().flatten() {
             self.apply(&name, &operation)?;

@@ -74,6 +74,7 @@ fn violates(seed: u64, options: &Options, invariants: &[&str]) -> bool {
 
 const ANY: &[&str] = &[""];
 const SCHEDULES: &str = "an occurrence is stored once and on time";
+const OWN_SETTLEMENT: &[&str] = &["only its own settlement ends a delivery"];
 const AMAQUET: &str = "Amaquet's keys, queues and topics are as answered";
 
 /// The invariant that reports a lost or a repeated message depends on which one runs first.
@@ -124,10 +125,12 @@ const IN_CLUSTER: &[(Canary, u64, u64, &[&str])] = &[
     (Canary::ForgottenCloses, 0, LONG, &["finishes with its last job"]),
     (Canary::ForgottenCooldowns, 0, LONG, &["a cooling key starts no lease"]),
     (Canary::ForgottenDecisions, 10, SHORT, &["scripts are followed"]),
+    (Canary::ForgottenHeldJobs, 0, LONG, OWN_SETTLEMENT),
     (Canary::ForgottenMessages, 11, LONG, LOST),
     (Canary::ForgottenPauses, 9, LONG, &["no lease starts during a pause"]),
     (Canary::ForgottenPurges, 3, LONG, &["a purge is exact"]),
     (Canary::ForgottenReleases, 8, LONG, &["a confirmed release lasts"]),
+    (Canary::ForgottenResumptions, 2, LONG, &["an unreceived job returns at once"]),
     (Canary::ForgottenRevocations, 4, LONG, &["keys decide who does what"]),
     (Canary::ForgottenSettings, 2, LONG, &["confirmed settings last"]),
     (Canary::ForgottenThrottles, 0, SHORT, &["throttles hold in every window"]),
@@ -163,6 +166,7 @@ const IN_CLUSTER: &[(Canary, u64, u64, &[&str])] = &[
     (Canary::UnfilteredRemovals, 2, LONG, &["a removal takes only what it selects"]),
     (Canary::UnfinishedCompactions, 2, LONG, &["a compaction erases what has gone"]),
     (Canary::UnfitLeaders, 29, SHORT, &["a healthy majority serves"]),
+    (Canary::UnnamedDeliveries, 0, LONG, OWN_SETTLEMENT),
     (Canary::UnpausedBackups, 1, LONG, &["a backup is one moment"]),
     (Canary::UnsyncedPages, 8, LONG, &["the broker recovers"]),
     (Canary::UnsyncedSnapshots, 2, LONG, &["the broker recovers"]),
@@ -216,10 +220,12 @@ const ON_SINGLE_NODE: &[(Canary, u64, &[&str])] = &[
     (Canary::ForgottenCloses, 0, &["finishes with its last job"]),
     (Canary::ForgottenCooldowns, 1, &["a cooling key starts no lease"]),
     (Canary::ForgottenDecisions, 19, &["scripts are followed"]),
+    (Canary::ForgottenHeldJobs, 2, OWN_SETTLEMENT),
     (Canary::ForgottenMessages, 1, ANY),
     (Canary::ForgottenPauses, 8, &["no lease starts during a pause"]),
     (Canary::ForgottenPurges, 0, &["a purge is exact"]),
     (Canary::ForgottenReleases, 9, &["a confirmed release lasts"]),
+    (Canary::ForgottenResumptions, 1, &["an unreceived job uses no attempt"]),
     (Canary::ForgottenRevocations, 11, &["keys decide who does what"]),
     (Canary::ForgottenSettings, 8, &["confirmed settings last"]),
     (Canary::ForgottenThrottles, 12, &["throttles hold in every window"]),
@@ -249,6 +255,7 @@ const ON_SINGLE_NODE: &[(Canary, u64, &[&str])] = &[
     (Canary::UncancelledBatches, 1, &["no lease follows the cancellation"]),
     (Canary::UnfilteredRemovals, 41, &["a removal takes only what it selects"]),
     (Canary::UnfinishedCompactions, 17, &["a compaction erases what has gone"]),
+    (Canary::UnnamedDeliveries, 7, OWN_SETTLEMENT),
     (Canary::UnsyncedPages, 2, ANY),
     (Canary::UnsyncedSnapshots, 0, &["the broker recovers"]),
     (Canary::UnrecordedOutcomes, 8, &["a key says how its job ended"]),
