@@ -12,7 +12,7 @@ fn runs_reach_every_situation() {
     for (situation, hint) in [
         (Situation::ExpiryDuringRestore, 0),
         (Situation::PagedRestore, 0),
-        (Situation::ResentSettlement, 48),
+        (Situation::ResentSettlement, 0),
     ] {
         find_seed(&format!("{situation:?}"), hint, SEEDS_MAX, |seed| {
             passes(seed, &options).coverage.has_reached(situation)
