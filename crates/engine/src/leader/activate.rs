@@ -80,7 +80,11 @@ impl Activator<'_> {
                 .receipts
                 .on_received(QueuePair { target, source }, cx.now);
         }
-        if queue.limits().counts_bytes()
+        // The summary of a page has no sizes for each tenant.
+        if queue.needs_tenant_sizes() && queue.mixed.messages() > 0 {
+            queue.forget_sizes();
+            agenda.measure_later(queue);
+        } else if queue.limits().counts_bytes()
             && !logs_all_body_lens(queue.definition())
             && queue.messages() > 0
         {

@@ -117,7 +117,7 @@ fn a_few_large_messages_do_not_push_out_many_small_ones() {
 }
 
 #[test]
-fn messages_that_were_stored_without_a_byte_limit_count_with_their_sizes() {
+fn messages_count_with_their_sizes_whenever_they_were_stored() {
     const LIMIT: &str = "max-length-bytes=30000 overflow=drop-largest";
     type Arrival = fn(&mut Broker, &[Msg]);
     let before_the_limit: Arrival = |b, messages| {
@@ -134,8 +134,24 @@ fn messages_that_were_stored_without_a_byte_limit_count_with_their_sizes() {
         b.unsubscribe(worker);
         assert_eq!(b.redrive("jobs.dlq", 0), 29);
     };
-    for (case, arrive) in [before_the_limit, by_redrive].into_iter().enumerate() {
-        for (hot_bytes, restarts) in [(1 << 30, false), (1 << 30, true), (0, false), (0, true)] {
+    let under_the_limit: Arrival = |b, messages| {
+        b.change("jobs", LIMIT).unwrap();
+        b.send(messages);
+    };
+    let before_the_overflow: Arrival = |b, messages| {
+        b.change("jobs", "max-length-bytes=30000").unwrap();
+        b.send(messages);
+        b.advance(1_000);
+        b.change("jobs", LIMIT).unwrap();
+    };
+    let arrivals = [
+        before_the_limit,
+        by_redrive,
+        under_the_limit,
+        before_the_overflow,
+    ];
+    for (case, arrive) in arrivals.into_iter().enumerate() {
+        for (hot_bytes, restarts) in [(1 << 30, 0), (1 << 30, 1), (0, 0), (0, 1), (0, 2)] {
             let mut b = Broker::over(Harness::with_config(EngineConfig {
                 hot_bytes,
                 pageable_hot: hot_bytes as u64 + 4,
@@ -144,8 +160,10 @@ fn messages_that_were_stored_without_a_byte_limit_count_with_their_sizes() {
             b.define_queue("jobs", "max-attempts=1").unwrap();
             let large = |n| job(&format!("a{n:02}{}", "x".repeat(997))).key("a");
             arrive(&mut b, &Vec::from_iter((0..29).map(large)));
-            if restarts {
+            for _ in 0..restarts {
                 b.restart(0);
+                b.advance(1_000);
+                b.snapshot();
             }
             b.advance(1_000);
             b.fill(0..400, |n| job(&format!("b{n:03}")).key("b"));
@@ -154,6 +172,30 @@ fn messages_that_were_stored_without_a_byte_limit_count_with_their_sizes() {
             assert_eq!(counts, [28, 400], "{case} {hot_bytes} {restarts}");
         }
     }
+}
+
+#[test]
+fn the_sizes_of_paged_messages_are_known_after_a_restart() {
+    let mut b = Broker::over(Harness::with_config(EngineConfig {
+        hot_bytes: 0,
+        pageable_hot: 4,
+        ..build::paging_config(8, 4)
+    }));
+    let settings = "max-length-bytes=100000 overflow=drop-largest";
+    b.define_queue("jobs", settings).unwrap();
+    // The messages at both ends stay in memory, and say nothing about the others.
+    let len = |n| if (40..136).contains(&n) { 996 } else { 0 };
+    b.fill(0..176, |n| {
+        job(&format!("a{n:03}{}", "x".repeat(len(n)))).key("a")
+    });
+    b.advance(1_000);
+    b.snapshot();
+    b.restart(0);
+    b.advance(1_000);
+    b.fill(0..200, |n| {
+        job(&format!("b{n:03}{}", "y".repeat(96))).key("b")
+    });
+    assert_eq!(b.take_all("jobs").matches('b').count(), 200);
 }
 
 #[test]

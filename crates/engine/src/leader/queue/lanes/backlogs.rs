@@ -24,8 +24,8 @@ pub(crate) struct Backlogs {
     /// grew last has a bound for all of them together.
     bounds: MinTree<(u64, u64)>,
     grown: BTreeSet<u32>,
-    /// With a limit on bytes: each lane's waiting messages whose sizes are known. Those that were
-    /// in pages at the start, preceded this index or are not measured yet are not among them.
+    /// With a limit on bytes: each lane's waiting messages whose sizes are known. Those that are
+    /// not measured yet are not among them.
     sizes: SparseVec<Load>,
     /// The bytes that one message counts as at least.
     unit: u64,
@@ -99,6 +99,12 @@ impl Lanes {
 
     pub(crate) fn backlogs_mut(&mut self) -> Option<&mut Backlogs> {
         self.backlogs.as_deref_mut()
+    }
+
+    pub(crate) fn forget_sizes(&mut self) {
+        if let Some(it) = &mut self.backlogs {
+            it.sizes = SparseVec::new();
+        }
     }
 
     /// Call when the size of a pending message becomes known, in a queue with a limit on bytes.

@@ -54,6 +54,13 @@ impl BodyLens {
         }
     }
 
+    /// Forgets all lengths below this position, so that they can be measured again.
+    pub(in crate::leader::queue) fn forget_below(&mut self, limited_from: u64) {
+        let reservations = core::mem::take(&mut self.reservations);
+        *self = Self::starting_at(limited_from);
+        self.reservations = reservations;
+    }
+
     /// Records a measured length. Returns whether it is new.
     pub(crate) fn insert(&mut self, position: u64, len: u32) -> bool {
         self.measured.insert(position, len).is_none()
