@@ -139,7 +139,8 @@ fn is_idempotent(request: &AdminRequest) -> bool {
         // A repeat with a generated name creates a second queue, which is harmless only if the
         // first is deleted with the connection.
         AdminRequest::DeclareQueue(it) => !it.name.is_empty() || it.exclusive || it.passive,
-        AdminRequest::Manage(request) => is_read(request),
+        // An import compares the queue with its entry if the name is taken.
+        AdminRequest::Manage(it) => is_read(it) || matches!(**it, manage::Request::ImportQueue(_)),
         AdminRequest::Group(request) => !matches!(
             **request,
             GroupRequest::Call(_) | GroupRequest::Return(_) | GroupRequest::CountRouted(_)
@@ -221,7 +222,9 @@ const fn is_read(request: &manage::Request) -> bool {
             manage::import::Request::ImportMessages(_)
                 | manage::import::Request::RestoreMessages(_)
         ),
-        manage::Request::DefineQueue(_) | manage::Request::ChangeSettings(_) => false,
+        manage::Request::DefineQueue(_)
+        | manage::Request::ImportQueue(_)
+        | manage::Request::ChangeSettings(_) => false,
         manage::Request::Catalog(_)
         | manage::Request::Consumers(_)
         | manage::Request::Settings(_)

@@ -7,7 +7,7 @@ pub(super) mod import;
 
 use tanda_model::{
     DeclareQueue,
-    settings::{Changes, Setting, SettingValue},
+    settings::{Changes, ImportedSettings, Setting, SettingValue},
 };
 
 use super::{
@@ -22,8 +22,7 @@ const TYPE_ARGUMENT: &str = "x-queue-type";
 pub(super) struct Queue {
     pub(super) name: String,
     creation: Creation,
-    settings: Changes,
-    dead_letter_queue_settings: Changes,
+    settings: ImportedSettings,
 }
 
 #[derive(Clone, Debug)]
@@ -67,12 +66,14 @@ impl Queue {
                 return Err(problem.to_owned());
             }
         };
-        let dead_letter_queue_settings = changes(entry, "dead_letter_queue_settings")?;
+        let settings = ImportedSettings {
+            own: settings,
+            dead_letters: changes(entry, "dead_letter_queue_settings")?,
+        };
         Ok(Self {
             name,
             creation,
             settings,
-            dead_letter_queue_settings,
         })
     }
 
@@ -81,7 +82,7 @@ impl Queue {
     }
 
     pub(super) const fn has_settings(&self) -> bool {
-        !self.settings.0.is_empty() || !self.dead_letter_queue_settings.0.is_empty()
+        !self.settings.is_empty()
     }
 
     /// Copies `dead-letter-queue: true` to the arguments, because only a declaration can create
@@ -89,6 +90,7 @@ impl Queue {
     pub(super) fn declare_dead_letter_queue(&mut self) {
         let wanted = self
             .settings
+            .own
             .values()
             .filtered(|it| it == Setting::DeadLetterQueue);
         if let Creation::Declared(it) = &mut self.creation
@@ -121,11 +123,8 @@ impl Queue {
 
     fn changes(&self) -> [(String, &Changes); 2] {
         [
-            (self.name.clone(), &self.settings),
-            (
-                format!("{}.dlq", self.name),
-                &self.dead_letter_queue_settings,
-            ),
+            (self.name.clone(), &self.settings.own),
+            (format!("{}.dlq", self.name), &self.settings.dead_letters),
         ]
     }
 }

@@ -1,3 +1,4 @@
+mod interruptions;
 mod policies;
 mod settings;
 

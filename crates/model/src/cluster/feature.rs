@@ -163,6 +163,8 @@ features! {
 
     /// The log has the [`crate::LeaseOwner`] of a lease, and requests can name it.
     LeaseOwners since 6,
+    /// One request creates an imported queue with all its settings.
+    QueueImport since 6,
 }
 
 impl Feature {

@@ -111,6 +111,8 @@ pub enum Request {
     Schedules(schedules::Request),
     /// Closes, cancels and lists job batches.
     JobBatches(job_batches::Request),
+    /// The reply is [`crate::AdminReply::Created`].
+    ImportQueue(settings::ImportQueue),
 }
 
 /// The reply to a [`Request`] of the same family.

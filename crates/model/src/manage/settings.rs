@@ -3,8 +3,13 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::settings::{Changes, QueueDefinition, Setting, SettingValue, Source, Values};
-use crate::{AdminReply, AdminRequest, AppliedPolicy, QueueNotFound, Subject, VhostId};
+use crate::settings::{
+    Changes, ImportedSettings, QueueDefinition, Setting, SettingValue, Source, Values,
+};
+use crate::{
+    AdminReply, AdminRequest, AppliedPolicy, DeclareQueue, QueueNotFound, QueueSpec, Subject,
+    VhostId,
+};
 
 family! { Settings:
     /// Reports each effective value of a queue.
@@ -37,6 +42,35 @@ pub struct DefineQueue {
     pub creator: Option<Subject>,
 }
 
+/// Creates a queue and changes its settings in one record, unless the name is taken. Needs
+/// [`crate::Feature::QueueImport`].
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct ImportQueue {
+    /// What creates the queue.
+    pub origin: QueueOrigin,
+    /// The settings that differ from it.
+    pub settings: ImportedSettings,
+}
+
+/// The request that an application may repeat after an [`ImportQueue`].
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub enum QueueOrigin {
+    /// That of AMQP or FireMQ.
+    Declared(Box<DeclareQueue>),
+    /// That of Fila.
+    Fila(Box<QueueSpec>),
+}
+
+impl ImportQueue {
+    /// The queue's virtual host and name.
+    pub fn queue(&self) -> (VhostId, &str) {
+        match &self.origin {
+            QueueOrigin::Declared(it) => (it.vhost, &it.name),
+            QueueOrigin::Fila(it) => (it.vhost, &it.name),
+        }
+    }
+}
+
 /// Changes some of a queue's settings, or none if one change is refused.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ChangeSettings {
@@ -57,6 +91,18 @@ impl crate::AdminCall for DefineQueue {
 
     fn from_reply(reply: AdminReply) -> Option<Self::Reply> {
         crate::admin::admin_call::CreateQueue::from_reply(reply)
+    }
+}
+
+impl crate::AdminCall for ImportQueue {
+    type Reply = Result<String, crate::CreateQueueError>;
+
+    fn into_request(self) -> AdminRequest {
+        AdminRequest::Manage(Box::new(super::Request::ImportQueue(self)))
+    }
+
+    fn from_reply(reply: AdminReply) -> Option<Self::Reply> {
+        DefineQueue::from_reply(reply)
     }
 }
 

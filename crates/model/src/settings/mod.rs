@@ -7,6 +7,7 @@ mod conflicts;
 mod definition;
 mod effective;
 mod fairness_mark;
+mod imported;
 pub(crate) mod key_text;
 mod key_value;
 mod legacy;
@@ -21,6 +22,7 @@ pub use definition::{QueueDefinition, QueueType};
 pub use effective::{
     CooldownRule, CostRule, DeadLetterTarget, DebounceRule, HistoryMode, QueueSettings,
 };
+pub use imported::ImportedSettings;
 pub use key_value::{KeyTable, KeyValue};
 pub use presets::Presets;
 pub use resolver::{PolicyValues, Resolver, Source};

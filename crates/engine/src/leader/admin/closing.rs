@@ -235,6 +235,7 @@ impl<'a> Declared<'a> {
                 Destination::Exchange(_) => return None,
             },
             AdminRequest::Manage(it) => match &**it {
+                manage::Request::ImportQueue(it) => Self::new(it.queue().0, it.queue().1, None),
                 manage::Request::DefineQueue(it) => {
                     Self::new(it.vhost, &it.name, it.creator.as_ref())
                 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use tanda_model::ids::QueueIndex;
 use tanda_model::manage::settings::DefineQueue;
-use tanda_model::settings::{QueueDefinition, Setting, SettingError, Values};
+use tanda_model::settings::{ImportedSettings, QueueDefinition, Setting, SettingError, Values};
 use tanda_model::{
     AdminReply, CheckScriptsError, CreateQueueError, Feature, QueueId, QueueSpec, ReplyTo,
 };
@@ -30,16 +30,50 @@ pub(crate) struct Creator<'a> {
 }
 
 impl Creator<'_> {
-    pub(crate) fn on_create_queue(&mut self, cx: &mut Cx<'_>, to: ReplyTo, mut spec: QueueSpec) {
-        let checked = check_spec(&spec, self.core.config());
+    pub(crate) fn on_create_queue(&mut self, cx: &mut Cx<'_>, to: ReplyTo, spec: QueueSpec) {
+        let new = self.check_fila(spec);
+        self.begin(cx, to, new);
+    }
+
+    pub(crate) fn check_fila(&self, mut spec: QueueSpec) -> Result<NewQueue, CreateQueueError> {
+        check_spec(&spec, self.core.config())?;
         if self.core.config().supports(Feature::TenantKeys) {
             spec.use_tenant_keys();
         }
-        let new = checked.map(|()| NewQueue {
+        Ok(NewQueue {
             definition: QueueDefinition::of_fila(&spec.resolve(&self.core.config().defaults)),
             vhost: spec.vhost,
             name: spec.name,
             creator: spec.creator,
+        })
+    }
+
+    pub(crate) fn on_import_queue(
+        &mut self,
+        cx: &mut Cx<'_>,
+        to: ReplyTo,
+        new: Result<NewQueue, CreateQueueError>,
+        settings: &ImportedSettings,
+    ) {
+        let config = self.core.config();
+        let new = new.and_then(|mut new| {
+            let missing = settings.missing_in(&new.definition, true, config.cluster_version)?;
+            let changers = [
+                QueueDefinition::changed,
+                QueueDefinition::with_dead_letter_changes,
+            ];
+            let steps = missing.iter().zip(changers);
+            for (changes, change) in steps.filter(|(changes, _)| !changes.0.is_empty()) {
+                let next = change(&new.definition, changes, &config.defaults)?;
+                check_settings(
+                    self.core,
+                    &self.core.throttles,
+                    new.vhost,
+                    &changes.values(),
+                )?;
+                new.definition = storable(next, changes.0.iter().map(|it| it.0), config)?;
+            }
+            Ok(new)
         });
         self.begin(cx, to, new);
     }

@@ -5,8 +5,8 @@ use tanda_model::policy::arguments::{QueueText, queue_text, refused};
 use tanda_model::policy::equivalence::check_same;
 use tanda_model::settings::{QueueType, Setting};
 use tanda_model::{
-    AdminReply, ConnId, DeclareQueue, DeclaredQueue, Millis, QueueId, QueueKind, ReplyTo,
-    TopologyCode, TopologyError, VhostId,
+    AdminReply, ConnId, CreateQueueError, DeclareQueue, DeclaredQueue, Millis, QueueId, QueueKind,
+    ReplyTo, TopologyCode, TopologyError, VhostId,
 };
 use tanda_wire::amqp::{ShortStr, Table, TableWriter, Value};
 
@@ -142,6 +142,23 @@ impl Declarer<'_> {
         ) {
             reply_after(cx, to, after, reply);
         }
+    }
+
+    /// The queue that the declaration of an import creates.
+    pub(crate) fn check_imported(
+        &mut self,
+        declare: &DeclareQueue,
+    ) -> Result<NewQueue, CreateQueueError> {
+        let typed = self.with_default_type(declare);
+        let new = check_name(&declare.name)
+            .and_then(|()| self.check_new(typed.as_ref().unwrap_or(declare), declare.name.clone()));
+        new.map_err(|error| match error.code == TopologyCode::NotFound {
+            true => CreateQueueError::VhostNotFound,
+            false => CreateQueueError::InvalidSetting {
+                setting: "arguments".to_owned(),
+                problem: error.text,
+            },
+        })
     }
 
     fn declare_queue(

@@ -5,8 +5,11 @@ use tanda_model::manage::Request;
 use tanda_model::manage::import::Request::{
     CheckImport, FindKnownJobs, FindMessages, ImportMessages, RestoreMessages,
 };
+use tanda_model::manage::settings::QueueOrigin;
 use tanda_model::typed::DataType;
-use tanda_model::{AdminReply, AdminRequest, ConfigRequest, Lsn, ReplyTo, VhostCounts, VhostId};
+use tanda_model::{
+    AdminReply, AdminRequest, ConfigRequest, CreateQueueError, Lsn, ReplyTo, VhostCounts, VhostId,
+};
 
 use crate::Engine;
 use crate::leader::admin::controls::ControlAdmin;
@@ -290,6 +293,16 @@ impl Engine {
             Request::Import(FindMessages(it)) => operation_starter!(self).find(cx, to, it),
             Request::Import(FindKnownJobs(it)) => operation_starter!(self).find_known(cx, to, &it),
             Request::DefineQueue(it) => creator!(self).on_define_queue(cx, to, it),
+            Request::ImportQueue(it) => {
+                let new = match &it.origin {
+                    _ if self.core.find_in(it.queue().0, it.queue().1).is_some() => {
+                        Err(CreateQueueError::AlreadyExists)
+                    }
+                    QueueOrigin::Declared(spec) => declarer!(self).check_imported(spec),
+                    QueueOrigin::Fila(spec) => creator!(self).check_fila((**spec).clone()),
+                };
+                creator!(self).on_import_queue(cx, to, new, &it.settings);
+            }
             Request::ChangeSettings(it) => updater!(self).on_change_settings(cx, to, it),
             Request::Settings(it) => cx.answer(to, self.inspector().on_settings(&it).into()),
             Request::Throttles(it) => {

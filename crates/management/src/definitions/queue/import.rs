@@ -1,10 +1,10 @@
 //! Creates the queue of an entry, or compares the entry with the existing queue.
 
 use tanda_model::{
-    DeclareQueue, Defaults, Feature, QueueSpec, VhostId,
+    CreateQueueError, DeclareQueue, Feature, QueueSpec, VhostId,
     admin::admin_call,
-    manage::settings::ChangeSettings,
-    settings::{Changes, KeyTable, NEEDS_FINALIZE, QueueDefinition, Resolver, Setting, Values},
+    manage::settings::{ChangeSettings, ImportQueue, QueueOrigin},
+    settings::{KeyTable, NEEDS_FINALIZE, QueueDefinition, Values},
 };
 use tanda_runtime::client::ClientError;
 
@@ -27,17 +27,18 @@ pub(in crate::definitions) struct QueueImport<'a, T> {
 
 impl<T: Admin> QueueImport<'_, T> {
     pub(in crate::definitions) async fn run(mut self) -> Result<Outcome, ClientError> {
-        let Queue {
-            name,
-            settings,
-            dead_letter_queue_settings,
-            ..
-        } = self.queue;
-        if settings.0.is_empty() && dead_letter_queue_settings.0.is_empty() {
+        let Queue { name, settings, .. } = self.queue;
+        if settings.is_empty() {
             return self.create().await;
         }
         if !self.target.supports(Feature::AllSettings) {
             return Ok(invalid(format!("an entry with settings {NEEDS_FINALIZE}")));
+        }
+        if let Some(request) = self.request() {
+            match self.target.ask(request).await? {
+                Err(CreateQueueError::AlreadyExists) => {}
+                created => return Ok(created.map(drop).map_err(Refusal::from)),
+            }
         }
         let is_new = self.definition(name).await?.is_none();
         if let failed @ Err(_) = self.create().await? {
@@ -59,6 +60,25 @@ impl<T: Admin> QueueImport<'_, T> {
             drop(self.target.ask(remove).await?);
         }
         Ok(outcome)
+    }
+
+    /// Without this request, a queue gets its settings after its creation.
+    fn request(&self) -> Option<ImportQueue> {
+        let vhost = self.vhost;
+        let origin = match &self.queue.creation {
+            _ if !self.target.supports(Feature::QueueImport) => return None,
+            Creation::Automatic => return None,
+            Creation::Declared(it) => QueueOrigin::Declared(Box::new(DeclareQueue {
+                vhost,
+                ..it.clone()
+            })),
+            Creation::Fila(it) => QueueOrigin::Fila(Box::new(QueueSpec {
+                vhost,
+                ..it.spec.clone()
+            })),
+        };
+        let settings = self.queue.settings.clone();
+        Some(ImportQueue { origin, settings })
     }
 
     async fn create(&mut self) -> Result<Outcome, ClientError> {
@@ -112,53 +132,24 @@ impl<T: Admin> QueueImport<'_, T> {
         &mut self,
         is_new: bool,
     ) -> Result<Result<Vec<ChangeSettings>, Refusal>, ClientError> {
-        let (mut all, vhost, queue) = (Vec::new(), self.vhost, self.queue);
+        let (vhost, queue) = (self.vhost, self.queue);
         let Some(source) = self.definition(&queue.name).await? else {
             return Ok(invalid(
                 "the queue was deleted during the import".to_owned(),
             ));
         };
-        if !source.is_paired && !queue.dead_letter_queue_settings.0.is_empty() {
-            return Ok(invalid(
-                "dead_letter_queue_settings needs an automatic dead-letter queue".to_owned(),
-            ));
-        }
-        let defaults = Defaults::default();
-        let own = [&source.values, &source.dead_letter_values];
-        for ((name, wanted), own) in queue.changes().into_iter().zip(own) {
-            // In a new queue, an argument of the same text does not decide the meaning.
-            let current = own.filtered(|_| !is_new);
-            let wanted = match wanted.stored(&current, self.target.cluster_version()) {
-                Ok(it) => it,
-                Err(error) => return Ok(invalid(error.problem)),
-            };
-            let differing =
-                wanted
-                    .0
-                    .iter()
-                    .filter(|(setting, value)| match setting.spec().is_fixed {
-                        true => *value != Resolver::new(&source, None, &defaults).get(*setting),
-                        false => value.as_ref() != own.get(*setting),
-                    });
-            let mut changes = Changes(differing.cloned().collect());
-            // The first delay alone would raise the maximum.
-            if is_new && changes.has(Setting::RetryInitial) && !changes.has(Setting::RetryMax) {
-                changes.0.extend(
-                    wanted
-                        .0
-                        .into_iter()
-                        .find(|(setting, _)| *setting == Setting::RetryMax),
-                );
-            }
-            if !changes.0.is_empty() {
-                all.push(ChangeSettings {
-                    vhost,
-                    name,
-                    changes,
-                });
-            }
-        }
-        Ok(Ok(all))
+        let version = self.target.cluster_version();
+        let missing = match queue.settings.missing_in(&source, is_new, version) {
+            Ok(it) => it,
+            Err(error) => return Ok(invalid(error.problem)),
+        };
+        let all = queue.changes().into_iter().zip(missing);
+        let all = all.map(|((name, _), changes)| ChangeSettings {
+            vhost,
+            name,
+            changes,
+        });
+        Ok(Ok(all.filter(|it| !it.changes.0.is_empty()).collect()))
     }
 
     async fn change(&mut self, requests: Vec<ChangeSettings>) -> Result<Outcome, ClientError> {
