@@ -31,6 +31,11 @@ fn packets_of_0_1_4_keep_their_kind_and_their_bytes() {
     check(include_str!("../../tests/fixtures/packets-0.1.4.tsv"));
 }
 
+#[test]
+fn packets_of_0_1_5_keep_their_kind_and_their_bytes() {
+    check(include_str!("../../tests/fixtures/packets-0.1.5.tsv"));
+}
+
 fn check(fixture: &str) {
     assert!(fixture.lines().count() > 300);
     for line in fixture.lines() {
