@@ -10,9 +10,9 @@ use super::claims::{Claim, ClaimState};
 use super::entry::Throttle;
 use super::history::NextAvailable;
 use super::lead::LeadCapacity;
+use super::recent_tenants::{SEVERAL_TENANTS, turn_ms};
 use super::registry::Throttles;
 use super::tokens::{Need, Tokens};
-use super::users::{SEVERAL_TENANTS, turn_ms};
 
 #[derive(Clone, Copy, derive_more::Constructor)]
 pub(crate) struct Availability<'a> {
@@ -100,7 +100,7 @@ impl<'a> Availability<'a> {
         let window_ms = self.capacity().map_or(0, |it| it.limits().longest_ms());
         let last = self
             .throttles
-            .users
+            .recent_tenants
             .last_other(self.bucket, claim.job.tenant);
         !claim.is_oversized && last.is_some_and(|at| self.now < at.after_ms(turn_ms(window_ms)))
     }

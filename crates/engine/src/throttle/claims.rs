@@ -23,7 +23,7 @@ pub(crate) struct Claimant {
     pub(crate) queue: QueueIndex,
     pub(crate) slot: u32,
     pub(crate) id: MessageId,
-    /// See [`super::users::tenant_hash`].
+    /// See [`super::recent_tenants::tenant_hash`].
     pub(crate) tenant: u32,
 }
 

@@ -19,10 +19,10 @@ use super::history::{History, NextAvailable};
 use super::lines::Lines;
 use super::overrides::{BucketLimits, Overrides};
 use super::permits::Permits;
+use super::recent_tenants::RecentTenants;
 use super::rules::{Declarer, Rules};
 use super::term::TERM_MS_MIN;
 use super::tokens::Tokens;
-use super::users::Users;
 
 /// All throttles of the shard.
 #[derive(Debug)]
@@ -33,7 +33,7 @@ pub(crate) struct Throttles {
     by_name: BTreeMap<Arc<str>, Vec<u32>>,
     pub(crate) buckets: Buckets,
     pub(crate) claims: Claims,
-    pub(crate) users: Users,
+    pub(crate) recent_tenants: RecentTenants,
     pub(crate) permits: Permits,
     /// Only in a leader.
     pub(crate) overrides: Overrides,
@@ -61,7 +61,7 @@ impl Throttles {
             by_name: BTreeMap::new(),
             buckets: Buckets::new(hasher),
             claims: Claims::default(),
-            users: Users::default(),
+            recent_tenants: RecentTenants::default(),
             permits: Permits::default(),
             overrides: Overrides::default(),
             recheck: VecDeque::new(),
@@ -378,7 +378,7 @@ impl Throttles {
                     .remove(&it.vhost, it.memory_bytes());
             }
             self.claims.on_bucket_removed(bucket);
-            self.users.on_bucket_removed(bucket);
+            self.recent_tenants.on_bucket_removed(bucket);
             self.drop_idle(throttle);
         }
     }
@@ -463,7 +463,7 @@ impl Throttles {
 
     /// The memory that stays while no job waits.
     pub(crate) fn bucket_bytes(&self) -> usize {
-        self.buckets.memory_bytes() + self.users.memory_bytes()
+        self.buckets.memory_bytes() + self.recent_tenants.memory_bytes()
     }
 
     pub(crate) fn memory_bytes(&self) -> usize {

@@ -15,7 +15,7 @@ use super::{Inbound, RefusedMessage};
 use crate::leader::context::Cx;
 use crate::leader::queue::dead_letters::rules::dead_letters_refusal;
 use crate::leader::queue::incoming::{Incoming, MessageKeys, NewParked};
-use crate::leader::queue::ordering::bursts::Successor;
+use crate::leader::queue::ordering::debounce::Successor;
 use crate::leader::queue::retention::limits::{PlannedLength, body_bytes};
 use crate::leader::quota::PlannedBytes;
 use crate::leader::store::QueueStore;

@@ -6,7 +6,7 @@ use tanda_model::ids::QueueIndex;
 
 use super::replacements::Replacements;
 use crate::leader::queue::incoming::Incoming;
-use crate::leader::queue::ordering::bursts::Successor;
+use crate::leader::queue::ordering::debounce::Successor;
 use crate::leader::queue::retention::limits::body_bytes;
 
 /// A size as `max-length-bytes` and as quotas count it.

@@ -11,7 +11,7 @@ use tanda_model::{DepartureReason, MessageId};
 use crate::leader::context::Cx;
 use crate::leader::queue::Queue;
 use crate::leader::queue::lanes::extract::{Extracted, Extractor};
-use crate::leader::queue::ordering::bursts::{Debounced, is_replaceable};
+use crate::leader::queue::ordering::debounce::{Debounced, is_replaceable};
 use crate::leader::store::QueueStore;
 use crate::leader::store::dedup_keys::{DedupKeys, KeyFate};
 use crate::leader::store::recorder::Recorder;

@@ -16,7 +16,7 @@ use crate::leader::core::LeaderCore;
 use crate::leader::delivery::trim::Trimmer;
 use crate::leader::queue::activity::key_matches::KeyMatches;
 use crate::leader::queue::incoming::{Incoming, MessageKeys, Origin};
-use crate::leader::queue::ordering::bursts::Successor;
+use crate::leader::queue::ordering::debounce::Successor;
 use crate::leader::store::RECORD_BYTES;
 use crate::leader::store::accounting::Accounting;
 use crate::leader::store::atomic::AtomicStep;

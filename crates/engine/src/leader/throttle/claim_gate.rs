@@ -29,7 +29,7 @@ use crate::throttle::capacity::Capacity;
 use crate::throttle::claims::{ClaimState, Claimant};
 use crate::throttle::entry::{Scope, Throttle};
 use crate::throttle::history::NextAvailable;
-use crate::throttle::users::{Source, Use, Users, tenant_hash};
+use crate::throttle::recent_tenants::{RecentTenants, Source, Use, tenant_hash};
 
 #[derive(derive_more::Constructor)]
 pub(crate) struct ClaimGate<'a> {
@@ -225,9 +225,10 @@ impl ClaimGate<'_> {
     fn set_aside_if_busy(&mut self, job: Claimant, scratch: &Scratch) -> bool {
         let busy = scratch.wanted.iter().find_map(|wanted| {
             let it = self.oversized(job, wanted, scratch)?;
-            let users = &mut self.gate.throttles.users;
-            users.on_oversized(wanted.bucket?, job.tenant, job.queue);
-            let until = users.busy_until(wanted.bucket?, job.tenant, it.limit, self.now)?;
+            let recent_tenants = &mut self.gate.throttles.recent_tenants;
+            recent_tenants.on_oversized(wanted.bucket?, job.tenant, job.queue);
+            let until =
+                recent_tenants.busy_until(wanted.bucket?, job.tenant, it.limit, self.now)?;
             Some((it, until))
         });
         busy.map(|(it, until)| it.set_aside(&mut self.gate, self.now, until))
@@ -262,7 +263,7 @@ impl ClaimGate<'_> {
                 at: self.now,
                 is_waiting,
             };
-            Users::on_use(self.gate.throttles, bucket, new);
+            RecentTenants::on_use(self.gate.throttles, bucket, new);
         }
     }
 

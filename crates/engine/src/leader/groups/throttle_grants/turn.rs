@@ -7,9 +7,9 @@ use super::{RETRY_MS, TURN_MS};
 use crate::throttle::availability::Availability;
 use crate::throttle::capacity::Capacity;
 use crate::throttle::history::NextAvailable;
+use crate::throttle::recent_tenants::{RecentTenants, Source, Use};
 use crate::throttle::registry::Throttles;
 use crate::throttle::term::TERM_MS_MIN;
-use crate::throttle::users::{Source, Use, Users};
 
 /// A group confirms its job's turn this often, because cheaper jobs of others could go instead.
 const CONFIRM_MS: u64 = 1_000;
@@ -47,17 +47,21 @@ impl GroupTurn {
                 at: now,
                 is_waiting: true,
             };
-            Users::on_use(throttles, bucket, new);
+            RecentTenants::on_use(throttles, bucket, new);
             let answer = self.answer(throttles, wanted)?;
             if matches!(answer, Answer::Tokens { .. }) {
                 // A group whose own deliveries fill the window asks again only after that window.
                 new.at = now.after_ms(TURN_MS + self.term_ms - TERM_MS_MIN);
                 new.is_waiting = false;
             }
-            Users::on_use(throttles, bucket, new);
+            RecentTenants::on_use(throttles, bucket, new);
             return Some(answer);
         };
-        if (throttles.users.busy_until(bucket, job.tenant, limit, now)).is_none() {
+        if (throttles
+            .recent_tenants
+            .busy_until(bucket, job.tenant, limit, now))
+        .is_none()
+        {
             return self.answer(throttles, wanted);
         }
         throttles.lines.wait(bucket, self.group, now);

@@ -1,12 +1,12 @@
 //! Ordering groups: only the head of each group can be delivered.
 
-pub(crate) mod bursts;
+pub(crate) mod debounce;
 mod tails;
 
 use ahash::RandomState;
 use tanda_base::collections::{IncrementalMap, Slab};
 
-use self::bursts::Bursts;
+use self::debounce::Bursts;
 use self::tails::Tails;
 use crate::state::queue::entries::{Entries, NIL, Slot};
 

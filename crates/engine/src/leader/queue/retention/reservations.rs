@@ -6,7 +6,7 @@ use tanda_model::{MessageId, Millis, QueueId};
 
 use super::limits::{BodyLens, PlannedLength};
 use crate::leader::queue::Queue;
-use crate::throttle::users::tenant_hash;
+use crate::throttle::recent_tenants::tenant_hash;
 
 /// Any final job can take a free place, so further ones need no reservation of their own.
 const PLACES_MAX: usize = 256;

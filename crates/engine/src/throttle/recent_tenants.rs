@@ -16,7 +16,7 @@ pub(super) const SEVERAL_TENANTS: u32 = 0;
 
 /// By bucket, the last two tenants with a job that fits the limits; the later one comes first.
 #[derive(Debug, Default)]
-pub(crate) struct Users(BTreeMap<u32, [Option<User>; 2]>);
+pub(crate) struct RecentTenants(BTreeMap<u32, [Option<LastUse>; 2]>);
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Use {
@@ -36,7 +36,7 @@ pub(crate) enum Source {
 }
 
 #[derive(Clone, Copy, Debug)]
-struct User {
+struct LastUse {
     tenant: u32,
     at: Millis,
     /// The source of the last job that has begun to wait, and when it did.
@@ -56,7 +56,7 @@ pub(super) const fn turn_ms(window_ms: u64) -> u64 {
     window_ms.saturating_mul(3).saturating_add(2_000)
 }
 
-impl Users {
+impl RecentTenants {
     /// When another tenant has last used a bucket.
     pub(super) fn last_other(&self, bucket: u32, tenant: u32) -> Option<Millis> {
         let mut all = self.0.get(&bucket)?.iter().flatten();
@@ -86,8 +86,8 @@ impl Users {
     /// A tenant whose next job exceeds the limit no longer waits in that queue with one that fits.
     pub(crate) fn on_oversized(&mut self, bucket: u32, tenant: u32, queue: QueueIndex) {
         let all = self.0.get_mut(&bucket).into_iter().flatten().flatten();
-        for user in all.filter(|it| it.tenant == tenant) {
-            user.waiting.take_if(|it| it.0 == Source::Queue(queue));
+        for last_use in all.filter(|it| it.tenant == tenant) {
+            last_use.waiting.take_if(|it| it.0 == Source::Queue(queue));
         }
     }
 
@@ -96,12 +96,12 @@ impl Users {
     }
 
     pub(super) fn memory_bytes(&self) -> usize {
-        self.0.len() * 2 * size_of::<[Option<User>; 2]>()
+        self.0.len() * 2 * size_of::<[Option<LastUse>; 2]>()
     }
 
     /// Notes a use, which ends the claim of another tenant's job above the limit.
     pub(crate) fn on_use(throttles: &mut Throttles, bucket: u32, new: Use) {
-        throttles.users.insert(bucket, new);
+        throttles.recent_tenants.insert(bucket, new);
         let claim = Availability::new(throttles, bucket, new.at).oversized_claim();
         if claim.is_some_and(|it| it.job.tenant != new.tenant) {
             throttles.claims.remove(bucket);
@@ -110,19 +110,19 @@ impl Users {
     }
 
     fn insert(&mut self, bucket: u32, new: Use) {
-        let users = self.0.entry(bucket).or_default();
-        let own = users.iter().flatten().find(|it| it.tenant == new.tenant);
+        let tenants = self.0.entry(bucket).or_default();
+        let own = tenants.iter().flatten().find(|it| it.tenant == new.tenant);
         let waiting = match new.is_waiting {
             true => Some((new.source, new.at)),
             false => own.and_then(|it| it.waiting.filter(|it| it.0 != new.source)),
         };
-        let user = User {
+        let last_use = LastUse {
             tenant: new.tenant,
             at: new.at,
             waiting,
         };
-        let [last, earlier] = users;
-        if let Some(other) = last.replace(user).filter(|it| it.tenant != new.tenant) {
+        let [last, earlier] = tenants;
+        if let Some(other) = last.replace(last_use).filter(|it| it.tenant != new.tenant) {
             *earlier = Some(other);
         }
     }
@@ -148,17 +148,17 @@ mod tests {
 
     #[test]
     fn only_its_own_queue_or_a_timeout_ends_the_wait_of_a_tenant() {
-        let endings: [fn(&mut Users, QueueIndex); 2] = [
-            |users, queue| users.on_oversized(0, 1, queue),
-            |users, queue| users.insert(0, at_start(1, queue, false)),
+        let endings: [fn(&mut RecentTenants, QueueIndex); 2] = [
+            |tenants, queue| tenants.on_oversized(0, 1, queue),
+            |tenants, queue| tenants.insert(0, at_start(1, queue, false)),
         ];
         let [own, other] = [1, 2];
         for (end, queue) in endings.into_iter().flat_map(|it| [(it, own), (it, other)]) {
-            let mut users = Users::default();
-            users.insert(0, at_start(1, own, true));
-            users.insert(0, at_start(2, other, false));
-            end(&mut users, queue);
-            let is_busy = |ms| users.busy_until(0, 2, LIMIT, Millis(ms)).is_some();
+            let mut tenants = RecentTenants::default();
+            tenants.insert(0, at_start(1, own, true));
+            tenants.insert(0, at_start(2, other, false));
+            end(&mut tenants, queue);
+            let is_busy = |ms| tenants.busy_until(0, 2, LIMIT, Millis(ms)).is_some();
             let times = [999, 1_000, turn_ms(1_000)];
             assert_eq!(times.map(is_busy), [true, queue == other, false]);
         }
