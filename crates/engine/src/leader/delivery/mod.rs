@@ -375,11 +375,10 @@ impl Scheduler<'_> {
         let entry = queue.entries.at(slot);
         let mut ack_timer = None;
         let durable = !entry.flags.has(Flags::TRANSIENT);
-        let owner = it.options.owner;
+        let (end, owner) = (expires_at, it.options.owner);
         it.timed += u32::from(it.options.lease == LeaseMode::Timed);
         match it.options.lease {
             LeaseMode::Timed if durable && (it.options.once.is_some() || owner.is_some()) => {
-                let end = expires_at;
                 (pass.custom_leases).push((LoggedLease { end, owner }, entry.position));
             }
             LeaseMode::Timed if durable => pass.positions.push(entry.position),
