@@ -131,19 +131,7 @@ impl<D: Disk> Member<D> {
     /// on the member of each group. A wrong report is safe.
     pub fn on_peer_closed(&mut self, now: Millis, address: &str) {
         let (mut cx, stage, context) = self.parts(now);
-        let Some(it) = stage.membership_mut() else {
-            return;
-        };
-        it.on_peer_closed(&mut cx, address);
-        // Sessions know a node by its ID in the meta group.
-        let has_ended = |id| match context.meta_link {
-            Some(link) => link.has_address(id, address),
-            None => it.peers.has_address(id, address),
-        };
-        if let Some(leadership) = cx.role.leadership_mut() {
-            leadership.gateway.end_sessions_of(has_ended);
-        }
-        context.multiplexer.on_nodes_ended(now, has_ended);
+        stage.on_peer_closed(&mut cx, address, context);
         self.forwarding.has_requests = true;
     }
 

@@ -14,6 +14,7 @@ use crate::leader::policy::Policies;
 use crate::leader::queue::Queue;
 use crate::leader::queue::leases::{Holder, Lease};
 use crate::leader::queue::pages::residency::Residency;
+use crate::leader::queue::retention::limits::BodyLens;
 use crate::leader::reconfigure::Reconfigurer;
 use crate::leader::script::{ScriptRuns, Scripts};
 use crate::leader::store::access::QueueParts;
@@ -81,8 +82,8 @@ impl Activator<'_> {
                 .on_received(QueuePair { target, source }, cx.now);
         }
         // The summary of a page has no sizes for each tenant.
-        if queue.needs_tenant_sizes() && queue.mixed.messages() > 0 {
-            queue.forget_sizes();
+        if queue.limits().needs_tenant_sizes() && queue.mixed.messages() > 0 {
+            BodyLens::forget_all(queue);
             agenda.measure_later(queue);
         } else if queue.limits().counts_bytes()
             && !logs_all_body_lens(queue.definition())

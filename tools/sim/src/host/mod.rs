@@ -25,9 +25,7 @@ mod replica;
 mod scripts;
 mod settings;
 mod shard;
-mod timing_canary;
 mod wall_clock;
-mod worker_canary;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;

@@ -4,9 +4,7 @@ use tanda_model::{ConnId, ConnRequest, Event, GroupId, Millis, QueueEvent, Queue
 use tanda_node::Node;
 
 use super::http::BACKUP_CONN;
-use super::{
-    DiskWork, HTTP_CONN, Host, OPERATOR_CONN, Process, canary, timing_canary, worker_canary,
-};
+use super::{DiskWork, HTTP_CONN, Host, OPERATOR_CONN, Process, canary};
 use crate::Canary;
 use crate::disk::SimDisk;
 use crate::invariants::commit_first::CONN_BITS;
@@ -54,13 +52,13 @@ impl Host {
                 break;
             };
             canary::strip(self.canary, &mut request);
-            timing_canary::strip(self.canary, &mut request);
-            worker_canary::strip(self.canary, &mut request);
+            canary::timing::strip(self.canary, &mut request);
+            canary::workers::strip(self.canary, &mut request);
             let binding = self.canary_counters.forget_binding(self.canary, &request);
             let forgotten =
                 binding.or_else(|| self.canary_counters.forget(self.canary, now, &request));
             let forgotten =
-                forgotten.or_else(|| timing_canary::remove_newest(self.canary, now, &request));
+                forgotten.or_else(|| canary::timing::remove_newest(self.canary, now, &request));
             match forgotten.or_else(|| self.read_cache.answer(self.canary, &request)) {
                 None => self.submit(now, request),
                 Some((conn, event)) => self.post(ConnId(conn), event),
@@ -159,9 +157,9 @@ impl Host {
         let mut released = core::mem::take(&mut self.released);
         for (id, mut event) in released.drain(..) {
             canary::spoil(self.canary, &mut event);
-            timing_canary::raise_demand(self.canary, &mut event);
+            canary::timing::raise_demand(self.canary, &mut event);
             self.channel
-                .extend(timing_canary::repeat_occurrence(self.canary, id, &event));
+                .extend(canary::timing::repeat_occurrence(self.canary, id, &event));
             self.read_cache.on_event(id, &event);
             trace.note(now, || {
                 format!("  released to c{}: {:.300}", id.0, format!("{event:?}"))

@@ -35,7 +35,7 @@ impl Creator<'_> {
         self.begin(cx, to, new);
     }
 
-    pub(crate) fn check_fila(&self, mut spec: QueueSpec) -> Result<NewQueue, CreateQueueError> {
+    pub(super) fn check_fila(&self, mut spec: QueueSpec) -> Result<NewQueue, CreateQueueError> {
         check_spec(&spec, self.core.config())?;
         if self.core.config().supports(Feature::TenantKeys) {
             spec.use_tenant_keys();
@@ -48,7 +48,7 @@ impl Creator<'_> {
         })
     }
 
-    pub(crate) fn on_import_queue(
+    pub(super) fn begin_import(
         &mut self,
         cx: &mut Cx<'_>,
         to: ReplyTo,

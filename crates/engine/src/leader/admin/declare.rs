@@ -1,6 +1,7 @@
 //! Declares queues for AMQP and FireMQ.
 
 use tanda_model::ids::QueueIndex;
+use tanda_model::manage::settings::{ImportQueue, QueueOrigin};
 use tanda_model::policy::arguments::{QueueText, queue_text, refused};
 use tanda_model::policy::equivalence::check_same;
 use tanda_model::settings::{QueueType, Setting};
@@ -144,11 +145,22 @@ impl Declarer<'_> {
         }
     }
 
+    pub(crate) fn on_import_queue(&mut self, cx: &mut Cx<'_>, to: ReplyTo, it: ImportQueue) {
+        let (vhost, name) = it.queue();
+        let new = match (self.core.find_in(vhost, name), it.origin) {
+            (Some(_), _) => Err(CreateQueueError::AlreadyExists),
+            (None, QueueOrigin::Declared(spec)) => self.check_imported(&spec),
+            (None, QueueOrigin::Fila(spec)) => self.creator().check_fila(*spec),
+        };
+        self.creator().begin_import(cx, to, new, &it.settings);
+    }
+
+    fn creator(&mut self) -> Creator<'_> {
+        Creator::new(self.core, self.policies, self.scripts, self.directory)
+    }
+
     /// The queue that the declaration of an import creates.
-    pub(crate) fn check_imported(
-        &mut self,
-        declare: &DeclareQueue,
-    ) -> Result<NewQueue, CreateQueueError> {
+    fn check_imported(&mut self, declare: &DeclareQueue) -> Result<NewQueue, CreateQueueError> {
         let typed = self.with_default_type(declare);
         let new = check_name(&declare.name)
             .and_then(|()| self.check_new(typed.as_ref().unwrap_or(declare), declare.name.clone()));
@@ -260,8 +272,7 @@ impl Declarer<'_> {
             .consumers
             .origin_of(conn)
             .filter(|_| declare.exclusive);
-        let index = Creator::new(self.core, self.policies, self.scripts, self.directory)
-            .add(cx, new, owner);
+        let index = self.creator().add(cx, new, owner);
         if declare.exclusive {
             let queue = self.core.store.queue_mut(index);
             queue.consumers.set_owner(conn);

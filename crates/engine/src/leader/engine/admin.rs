@@ -5,11 +5,8 @@ use tanda_model::manage::Request;
 use tanda_model::manage::import::Request::{
     CheckImport, FindKnownJobs, FindMessages, ImportMessages, RestoreMessages,
 };
-use tanda_model::manage::settings::QueueOrigin;
 use tanda_model::typed::DataType;
-use tanda_model::{
-    AdminReply, AdminRequest, ConfigRequest, CreateQueueError, Lsn, ReplyTo, VhostCounts, VhostId,
-};
+use tanda_model::{AdminReply, AdminRequest, ConfigRequest, Lsn, ReplyTo, VhostCounts, VhostId};
 
 use crate::Engine;
 use crate::leader::admin::controls::ControlAdmin;
@@ -265,9 +262,7 @@ impl Engine {
             Request::Consumers(it) => ConsumerQueries::new(&self.core, &self.core.consumers)
                 .on_consumer_request(cx, to, it),
             Request::Monitor(it) => metric_queries!(self).on_metrics_request(cx, to, it),
-            Request::Catalog(it) => {
-                cx.answer(to, CatalogQueries(&self.core).on_request(&it).into());
-            }
+            Request::Catalog(q) => cx.answer(to, CatalogQueries(&self.core).on_request(&q).into()),
             Request::Work(it) => {
                 let reply = WorkQueries::new(&self.core, cx.now).on_request(cx, &it);
                 reply_after(cx, to, Lsn::ZERO, reply.into());
@@ -293,16 +288,7 @@ impl Engine {
             Request::Import(FindMessages(it)) => operation_starter!(self).find(cx, to, it),
             Request::Import(FindKnownJobs(it)) => operation_starter!(self).find_known(cx, to, &it),
             Request::DefineQueue(it) => creator!(self).on_define_queue(cx, to, it),
-            Request::ImportQueue(it) => {
-                let new = match &it.origin {
-                    _ if self.core.find_in(it.queue().0, it.queue().1).is_some() => {
-                        Err(CreateQueueError::AlreadyExists)
-                    }
-                    QueueOrigin::Declared(spec) => declarer!(self).check_imported(spec),
-                    QueueOrigin::Fila(spec) => creator!(self).check_fila((**spec).clone()),
-                };
-                creator!(self).on_import_queue(cx, to, new, &it.settings);
-            }
+            Request::ImportQueue(it) => declarer!(self).on_import_queue(cx, to, it),
             Request::ChangeSettings(it) => updater!(self).on_change_settings(cx, to, it),
             Request::Settings(it) => cx.answer(to, self.inspector().on_settings(&it).into()),
             Request::Throttles(it) => {

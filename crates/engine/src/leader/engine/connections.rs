@@ -1,13 +1,36 @@
-//! Dispatches the requests that concern a whole connection.
+//! Dispatches the requests that concern a whole connection or a subscription.
 
-use tanda_model::{ConnId, ConnRequest, Held, ReplyTo};
+use tanda_model::{ConnId, ConnRequest, Held, ReplyTo, SubId, SubRequest};
 
 use crate::Engine;
 use crate::leader::context::Cx;
 use crate::leader::delivery::pop::Pops;
+use crate::leader::settle::resume::Resumptions;
 use crate::leader::settle::returns::Requeuer;
 
 impl Engine {
+    #[inline]
+    pub(super) fn on_subscription(&mut self, cx: &mut Cx<'_>, sub: SubId, request: SubRequest) {
+        match request {
+            SubRequest::Subscribe(spec) => self
+                .core
+                .change()
+                .subscriptions()
+                .on_subscribe(cx, sub, &spec),
+            SubRequest::Resume(spec, it) => {
+                Resumptions::new(&mut self.core.change()).on_resume(cx, sub, &spec, &it);
+            }
+            SubRequest::Grant(credit) => self.core.change().flow().on_grant(sub, credit),
+            SubRequest::Unsubscribe(held) => {
+                let consumer = self.core.consumers.find(sub);
+                let abandoned = consumer.and_then(|it| {
+                    Requeuer::new(&mut self.core.change()).end_consumer(cx, it, held)
+                });
+                self.delete_queues(cx, abandoned);
+            }
+        }
+    }
+
     pub(super) fn on_connection(&mut self, cx: &mut Cx<'_>, conn: ConnId, request: ConnRequest) {
         match request {
             ConnRequest::Connect(limits) => {

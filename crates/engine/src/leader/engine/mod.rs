@@ -18,7 +18,7 @@ use std::collections::VecDeque;
 
 use tanda_model::{
     ConnId, DeliveryBatch, KvInput, Millis, Output, PublishBatch, PublishItem, QueueRequest,
-    ReplyTo, Request, SubRequest, WatchRequest,
+    ReplyTo, Request, WatchRequest,
 };
 
 use crate::Journal;
@@ -59,7 +59,6 @@ use crate::leader::schedules::runner::ScheduleRunner;
 use crate::leader::script::Scripts;
 use crate::leader::script::runner::AfterScript;
 use crate::leader::settle::outcome::SettleScratch;
-use crate::leader::settle::resume::Resumptions;
 use crate::leader::settle::returns::Requeuer;
 use crate::leader::store::guard::Guarded;
 use crate::leader::store::lease_log::LeaseLog;
@@ -355,24 +354,7 @@ impl Engine {
                     transaction!(self).on_transaction(cx, reply, (&publish, &settle));
                 }
             },
-            Request::Sub(sub, request) => match request {
-                SubRequest::Subscribe(spec) => self
-                    .core
-                    .change()
-                    .subscriptions()
-                    .on_subscribe(cx, sub, &spec),
-                SubRequest::Resume(spec, it) => {
-                    Resumptions::new(&mut self.core.change()).on_resume(cx, sub, &spec, &it);
-                }
-                SubRequest::Grant(credit) => self.core.change().flow().on_grant(sub, credit),
-                SubRequest::Unsubscribe(held) => {
-                    let consumer = self.core.consumers.find(sub);
-                    let abandoned = consumer.and_then(|it| {
-                        Requeuer::new(&mut self.core.change()).end_consumer(cx, it, held)
-                    });
-                    self.delete_queues(cx, abandoned);
-                }
-            },
+            Request::Sub(sub, request) => self.on_subscription(cx, sub, request),
             Request::Kv(reply, input) => match input {
                 KvInput::Command(request) => kv!(self).on_kv(cx, reply, request),
                 KvInput::Undelivered(vhost, answer) => {

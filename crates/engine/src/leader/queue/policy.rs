@@ -160,7 +160,7 @@ impl Queue {
         if before.max_bytes.is_some() != self.limits().counts_bytes() {
             *self.body_lens = BodyLens::starting_at(self.next_position());
         }
-        let needs_tenant_sizes = self.needs_tenant_sizes() && !before.drops_largest;
+        let needs_tenant_sizes = self.limits().needs_tenant_sizes() && !before.drops_largest;
         let limits = |it: &QueueSettings| {
             (
                 it.max_messages,
@@ -174,7 +174,7 @@ impl Queue {
         let needs_scan = has_new_ttl || has_new_limit || needs_tenant_sizes;
         if self.messages() > 0 && self.placement().is_here() && needs_scan {
             if needs_tenant_sizes {
-                self.forget_sizes();
+                BodyLens::forget_all(self);
             }
             let scan = self.policy.backlog.get_or_insert_default();
             if has_new_byte_limit || needs_tenant_sizes {
@@ -184,18 +184,6 @@ impl Queue {
                 self.expiry.start_indexing();
             }
         }
-    }
-
-    /// Whether `drop-largest` compares the tenants' bytes.
-    pub(crate) fn needs_tenant_sizes(&self) -> bool {
-        self.settings().drops_largest && self.limits().counts_bytes()
-    }
-
-    /// Call before the bodies are measured again, because only their total is known.
-    pub(crate) fn forget_sizes(&mut self) {
-        let next = self.next_position();
-        self.body_lens.forget_below(next);
-        self.lanes.forget_sizes();
     }
 
     /// Call when the effective settings have changed, or a pending update has failed.

@@ -11,7 +11,6 @@ use super::unclassified::Unclassified;
 use super::{QueueState, Timing};
 use crate::record::classified::{ClassifiedFields, FailedTry};
 use crate::record::image::Image;
-use crate::record::lease::LoggedLease;
 use crate::record::page::PagedLane;
 use crate::record::relay::RelayRecord;
 use crate::record::stored::StoredMessage;
@@ -132,10 +131,7 @@ impl QueueState {
                 entry.deliveries = entry.deliveries.saturating_add(1);
                 Some(lease.into())
             }
-            LeaseChange::Extended(end) => {
-                let owner = self.lease_owner(slot);
-                Some(LoggedLease { end, owner }.into())
-            }
+            LeaseChange::Extended(end) => Some(Timing::extended(self.timings.get(slot), end)),
             LeaseChange::Failed(due) => {
                 entry.failures = entry.failures.saturating_add(1);
                 Some(Timing::Due(due))

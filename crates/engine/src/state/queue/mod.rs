@@ -16,13 +16,13 @@ pub(crate) mod own_settings;
 pub(crate) mod schedules;
 pub(crate) mod snapshot;
 mod spilled;
+mod timing;
 pub(crate) mod tracker;
 pub(crate) mod transient;
 pub(crate) mod transit;
 pub(crate) mod unclassified;
 pub(crate) mod unready;
 
-use core::num::NonZeroU64;
 use std::sync::Arc;
 
 use tanda_base::collections::{IncrementalMap, ShrinkIfSparse};
@@ -47,6 +47,7 @@ use self::own_settings::OwnSettings;
 use self::schedules::{ScheduleChange, Schedules};
 use self::snapshot::Generation;
 use self::spilled::Spilled;
+use self::timing::Timing;
 use self::transient::TransientBodies;
 use self::transit::Transit;
 use self::unclassified::Unclassified;
@@ -110,30 +111,6 @@ pub(crate) struct QueueState {
     ledger: LedgerState,
     pub(in crate::state) generation: Generation,
     pub(crate) copies: Lazy<Copies>,
-}
-
-/// The last time that the log recorded for a message. It stays after it has passed.
-#[derive(Clone, Copy, Debug)]
-pub(crate) enum Timing {
-    Due(Millis),
-    /// A due time that holds only in this queue.
-    ConsumerDelay(Millis),
-    /// The fields of a [`LoggedLease`], which would be larger as a struct.
-    Leased {
-        end: Millis,
-        worker: Option<NonZeroU64>,
-        epoch: u32,
-    },
-}
-
-impl From<LoggedLease> for Timing {
-    fn from(lease: LoggedLease) -> Self {
-        Self::Leased {
-            end: lease.end,
-            worker: lease.owner.map(|it| it.worker),
-            epoch: lease.owner.map_or(0, |it| it.epoch),
-        }
-    }
 }
 
 impl QueueState {
@@ -373,18 +350,11 @@ impl QueueState {
     }
 
     pub(crate) fn due(&self, slot: Slot) -> Option<Millis> {
-        match *self.timings.get(slot)? {
-            Timing::Due(at) | Timing::ConsumerDelay(at) => Some(at),
-            Timing::Leased { .. } => None,
-        }
+        self.timings.get(slot)?.due()
     }
 
     pub(crate) fn logged_lease(&self, slot: Slot) -> Option<LoggedLease> {
-        let Timing::Leased { end, worker, epoch } = *self.timings.get(slot)? else {
-            return None;
-        };
-        let owner = worker.map(|worker| LeaseOwner { worker, epoch });
-        Some(LoggedLease { end, owner })
+        self.timings.get(slot)?.lease()
     }
 
     pub(crate) fn lease_owner(&self, slot: Slot) -> Option<LeaseOwner> {

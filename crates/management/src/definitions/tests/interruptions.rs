@@ -53,7 +53,8 @@ fn another_import_succeeds_after_every_request() {
     let entries = json!({"queues": [
         {"name": "q", "settings": own},
         {"name": "q", "fila": {}, "settings": own, "dead_letter_queue_settings": dead},
-        {"name": "q", "arguments": {"x-dead-letter-queue": true}, "dead_letter_queue_settings": dead},
+        {"name": "q", "arguments": {"x-dead-letter-queue": true},
+         "dead_letter_queue_settings": dead},
     ]});
     let entries = read(entries.to_string().as_bytes(), None).unwrap().queues;
     assert_eq!(entries.len(), 3);

@@ -54,11 +54,14 @@ impl BodyLens {
         }
     }
 
-    /// Forgets all lengths below this position, so that they can be measured again.
-    pub(in crate::leader::queue) fn forget_below(&mut self, limited_from: u64) {
-        let reservations = core::mem::take(&mut self.reservations);
-        *self = Self::starting_at(limited_from);
-        self.reservations = reservations;
+    /// Call before the bodies are measured again, because only their total is known.
+    pub(crate) fn forget_all(queue: &mut Queue) {
+        let reservations = core::mem::take(&mut queue.body_lens.reservations);
+        *queue.body_lens = Self {
+            reservations,
+            ..Self::starting_at(queue.next_position())
+        };
+        queue.lanes.forget_sizes();
     }
 
     /// Records a measured length. Returns whether it is new.
@@ -99,6 +102,11 @@ impl LengthLimits<'_> {
     pub(crate) fn bytes_per_message(&self) -> Option<u64> {
         let max_messages = self.0.settings().max_messages.unwrap_or(u64::MAX);
         Some((self.max_bytes()? / max_messages.max(1)).max(1))
+    }
+
+    /// Whether `drop-largest` compares the tenants' bytes.
+    pub(crate) fn needs_tenant_sizes(&self) -> bool {
+        self.0.settings().drops_largest && self.counts_bytes()
     }
 
     /// Whether the queue cannot tell yet if it has room, as after a restart.

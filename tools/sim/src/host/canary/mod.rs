@@ -1,5 +1,8 @@
 //! Canaries: deliberate bugs between the sessions and the node.
 
+pub(super) mod timing;
+pub(super) mod workers;
+
 use tanda_model::manage::browse::Filter;
 use tanda_model::manage::controls::{self, ControlChange};
 use tanda_model::manage::messages::{self, Action};

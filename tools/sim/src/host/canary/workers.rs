@@ -6,7 +6,7 @@ use tanda_model::{QueueRequest, Request, SettleQueue, SubRequest};
 
 use crate::Canary;
 
-pub(super) fn strip(canary: Canary, request: &mut Request) {
+pub(in crate::host) fn strip(canary: Canary, request: &mut Request) {
     if let Request::Queue(_, QueueRequest::Settle(batch)) = request
         && canary == Canary::UnnamedDeliveries
     {

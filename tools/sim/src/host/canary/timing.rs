@@ -14,7 +14,7 @@ use crate::history::GROUP_HEADER;
 use crate::history::timing::QUEUE;
 
 /// Applies the canaries that modify requests.
-pub(super) fn strip(canary: Canary, request: &mut Request) {
+pub(in crate::host) fn strip(canary: Canary, request: &mut Request) {
     if canary == Canary::IgnoredDueHeaders
         && let Request::Admin {
             request: AdminRequest::Manage(request),
@@ -47,7 +47,7 @@ pub(super) fn strip(canary: Canary, request: &mut Request) {
 }
 
 /// Returns a fake confirm if a message would replace another and is dropped instead.
-pub(super) fn remove_newest(
+pub(in crate::host) fn remove_newest(
     canary: Canary,
     now: Millis,
     request: &Request,
@@ -67,7 +67,7 @@ pub(super) fn remove_newest(
         .then_some((reply.conn.0, event))
 }
 
-pub(super) fn raise_demand(canary: Canary, event: &mut Event) {
+pub(in crate::host) fn raise_demand(canary: Canary, event: &mut Event) {
     if canary == Canary::RaisedDemand
         && let Event::Admin { reply, .. } = event
         && let AdminReply::Manage(reply) = &mut **reply
@@ -79,7 +79,11 @@ pub(super) fn raise_demand(canary: Canary, event: &mut Event) {
 }
 
 /// Returns a request that stores a delivered message of a schedule again.
-pub(super) fn repeat_occurrence(canary: Canary, conn: ConnId, event: &Event) -> Option<Request> {
+pub(in crate::host) fn repeat_occurrence(
+    canary: Canary,
+    conn: ConnId,
+    event: &Event,
+) -> Option<Request> {
     let (Canary::RepeatedOccurrences, Event::Queue(_, QueueEvent::Delivery(batch))) =
         (canary, event)
     else {
