@@ -10,6 +10,7 @@ from enum import StrEnum
 from history import NODE_FAILURES, WORKER_FAILURES, Fault, History, Job, Outcome, Reply, Run
 
 RECONNECT_WAIT_S = 10
+NOTICE_S = 1
 
 
 class Count(StrEnum):
@@ -85,7 +86,10 @@ class SendChecker:
         """Whether a node failed, and the send began before its sender could know that.
 
         A sender knows once it has reported a doubt, or has a reply to a send after the failure.
+        A node that forwards the send may learn of the failure a moment later.
         """
+        if "lost its leader" in job.detail and job.sent < fault.struck + NOTICE_S:
+            return fault.kind in NODE_FAILURES
         return fault.kind in NODE_FAILURES and not any(
             fault.began <= it.answered < job.sent
             and (it.reply is Reply.IN_DOUBT or it.sent > fault.struck)

@@ -80,6 +80,14 @@ def test_a_send_is_not_in_flight_once_its_sender_knows_of_the_failure() -> None:
     assert forbidden(job(success(13), sent=10), late) == []
 
 
+def test_another_node_needs_a_moment_to_notice_the_failure() -> None:
+    first = job(reply=Reply.IN_DOUBT)
+    forwarded = job(sent=11.1, reply=Reply.IN_DOUBT, detail="this node lost its leader")
+    assert forbidden(first, forwarded) == []
+    assert forbidden(first, replace(forwarded, detail="closed")) == [Count.IN_DOUBT]
+    assert forbidden(first, replace(forwarded, sent=12.1, answered=13)) == [Count.IN_DOUBT]
+
+
 def test_a_doubt_must_be_reported() -> None:
     assert forbidden(job(success(12), reply=Reply.FAILED)) == [Count.UNREPORTED]
     assert forbidden(job(reply=Reply.NONE)) == [Count.UNREPORTED]
