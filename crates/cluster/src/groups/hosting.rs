@@ -59,6 +59,12 @@ impl Hosting {
         essence(&old) != essence(&it.report)
     }
 
+    /// The groups whose members this node has started.
+    pub(crate) fn started(&self) -> impl Iterator<Item = GroupId> {
+        let started = self.hosted.iter().filter(|(_, it)| it.is_started);
+        started.map(|(group, _)| *group)
+    }
+
     /// The groups that this node leads.
     pub(crate) fn led(&self) -> impl Iterator<Item = &LedGroup> {
         self.hosted.values().filter_map(|it| it.report.led.as_ref())

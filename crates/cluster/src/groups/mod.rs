@@ -19,6 +19,7 @@ pub(crate) use self::hosting::Hosting;
 pub(crate) use self::meta_link::MetaLink;
 pub(crate) use self::plan::{GroupPlan, Host, Planner};
 use crate::fitness::{Grades, Observation};
+use crate::member::peer_end::PeerEnd;
 use crate::{MemberConfig, PeerAlarms};
 
 /// A message between two members of one node. None may be lost or reordered while both run.
@@ -38,6 +39,7 @@ pub(crate) enum HandoffBody {
     Call(CallOrigin, GroupId, Call),
     Report(GroupId, Box<ReplicaReport>),
     Observed(Observation),
+    PeerEnded(PeerEnd),
 }
 
 /// An instruction to the caller to start or discard a replica of a data group.

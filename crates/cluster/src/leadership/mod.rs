@@ -155,6 +155,10 @@ impl<D: Disk> Leadership<D> {
         self.resume(now);
         let is_suspended = self.node.is_suspended(now);
         self.suspended.set_suspended(now, is_suspended);
+        if self.handover.is_some() {
+            // The policies cannot arrive through paused sessions.
+            self.suspended.end_waits(now);
+        }
         self.suspended.expire(now, &mut self.gateway);
         self.is_running() && self.node.run(now)
     }
@@ -315,8 +319,15 @@ impl<D: Disk> Leadership<D> {
             && self.changes.is_due(now);
         let step_ms = handover_step_ms(succession.own_grade);
         let change = may_change.then(|| self.changes.next(cluster, config, out));
+        // A handover would refuse the requests that wait for the policy lease after an election.
+        let must_wait =
+            |it: &Action| matches!(it, Action::HandOver(_)) && self.suspended.is_recent(now);
         let leave = || members.due_successor(&succession).map(Action::HandOver);
-        match change.flatten().or_else(leave)? {
+        match change
+            .flatten()
+            .filter(|it| !must_wait(it))
+            .or_else(leave)?
+        {
             Action::Commit(configuration) => {
                 let mut log = self.node.store_mut().replicated_log();
                 log.append_configuration(&configuration.encode());

@@ -43,6 +43,17 @@ impl SuspendedRequests {
             .is_some_and(|since| since.after_ms(REPORT_AFTER_MS) <= now)
     }
 
+    /// Whether the leader is suspended, but not for longer than is normal after an election.
+    pub(crate) fn is_recent(&self, now: Millis) -> bool {
+        self.suspended_since.is_some() && !self.is_prolonged(now)
+    }
+
+    /// Lets [`Self::expire`] refuse the requests without waiting for their deadlines.
+    pub(crate) fn end_waits(&mut self, now: Millis) {
+        let waiting = self.requests.iter_mut().rev().take_while(|it| now < it.0);
+        waiting.for_each(|it| (it.0, self.check_at) = (now, now));
+    }
+
     pub(crate) fn push(&mut self, now: Millis, request: Request, gateway: &mut Gateway) {
         let has_session = |conn| gateway.origin_of(conn).is_some();
         let is_full = self.bytes > BYTES_MAX && request.conn().is_some_and(has_session);

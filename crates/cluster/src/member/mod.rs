@@ -4,6 +4,7 @@ pub(crate) mod config;
 pub(crate) mod forwarding;
 pub(crate) mod maintenance;
 pub(crate) mod opening;
+pub(crate) mod peer_end;
 pub(crate) mod probe;
 pub(crate) mod role;
 pub(crate) mod stage;
@@ -25,6 +26,7 @@ use tanda_wal::{Disk, FlushJob, FlushOutcome};
 use self::forwarding::Forwarding;
 use self::maintenance::Maintenance;
 use self::opening::{OpenError, Opened};
+use self::peer_end::PeerEnd;
 use self::probe::Probe;
 use self::role::Role;
 use self::stage::{PacketContext, Stage};
@@ -130,8 +132,21 @@ impl<D: Disk> Member<D> {
     /// Reports that the node at `address` has closed its connection and refuses a new one. Call it
     /// on the member of each group. A wrong report is safe.
     pub fn on_peer_closed(&mut self, now: Millis, address: &str) {
+        let address = address.to_owned();
+        self.on_peer_ended(
+            now,
+            &PeerEnd {
+                address,
+                successor: None,
+            },
+        );
+    }
+
+    fn on_peer_ended(&mut self, now: Millis, end: &PeerEnd) {
         let (mut cx, stage, context) = self.parts(now);
-        stage.on_peer_closed(&mut cx, address, context);
+        if let Some(it) = stage.membership_mut() {
+            end.apply(it, &mut cx, context);
+        }
         self.forwarding.has_requests = true;
     }
 
@@ -147,6 +162,9 @@ impl<D: Disk> Member<D> {
         self.now = self.now.max(now);
         if let HandoffBody::Report(group, report) = handoff.body {
             return self.on_report(group, *report);
+        }
+        if let HandoffBody::PeerEnded(end) = &handoff.body {
+            return self.on_peer_ended(now, end);
         }
         if let HandoffBody::Observed(observation) = handoff.body
             && let Some(it) = self.stage.membership_mut()

@@ -120,27 +120,6 @@ impl<D: Disk> Stage<D> {
         self.stop_on(cx, result);
     }
 
-    pub(crate) fn on_peer_closed(
-        &mut self,
-        cx: &mut Cx<'_, D>,
-        address: &str,
-        context: PacketContext<'_>,
-    ) {
-        let Some(it) = self.membership_mut() else {
-            return;
-        };
-        it.on_peer_closed(cx, address);
-        // Sessions know a node by its ID in the meta group.
-        let has_ended = |id| match context.meta_link {
-            Some(link) => link.has_address(id, address),
-            None => it.peers.has_address(id, address),
-        };
-        if let Some(leadership) = cx.role.leadership_mut() {
-            leadership.gateway.end_sessions_of(has_ended);
-        }
-        context.multiplexer.on_nodes_ended(cx.now, has_ended);
-    }
-
     pub(crate) fn on_background(&mut self, cx: &mut Cx<'_, D>, outcome: BackgroundOutcome<D>) {
         if cx.role.store().is_some() {
             return cx.role.on_background(cx.now, outcome);
@@ -271,7 +250,12 @@ fn receive<D: Disk>(
             answer_applicant(it, cx, *applicant)
         }
         Body::Status(status) if is_valid_info(&status.info) && is_member => {
-            it.on_status(cx.now, from, *status);
+            // A node can restart so soon that the links never find its listener closed.
+            if let Some(end) = it.on_status(cx.now, from, *status)
+                && context.meta_link.is_none()
+            {
+                end.apply_to_node(it, cx, context);
+            }
         }
         Body::Status(status) if is_valid_info(&status.info) && is_for_us => {
             let address = status.info.address.as_str();

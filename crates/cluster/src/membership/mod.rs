@@ -27,6 +27,7 @@ use crate::leadership::pending_reads::PendingReads;
 use crate::leadership::{Leadership, MemberStates};
 use crate::leases::node::NodeLease;
 use crate::leases::routes::RouteLease;
+use crate::member::peer_end::PeerEnd;
 use crate::member::role::Role;
 use crate::member::stop::Stop;
 use crate::network::packet::{Body, Transfer};
@@ -192,14 +193,25 @@ impl<D: Disk> GroupMembership<D> {
         }
     }
 
-    pub(crate) fn on_status(&mut self, now: Millis, from: NodeId, status: Status) {
+    /// Returns the end of the peer's former process, if the status comes from another one.
+    pub(crate) fn on_status(
+        &mut self,
+        now: Millis,
+        from: NodeId,
+        status: Status,
+    ) -> Option<PeerEnd> {
         let (wants_reply, busy_ms, term) = (status.wants_reply, status.busy_ms, status.term);
         self.engine_clock.on_status(now, &status);
         let terms = Status::led_terms;
         self.is_view_outdated |= self.peers.status(from).map(terms) != Some(terms(&status));
-        let is_new = self.peers.status(from).map(|it| it.incarnation) != Some(status.incarnation);
+        let former = self.peers.status(from).map(|it| it.incarnation);
+        let is_new = former != Some(status.incarnation);
+        let end = (is_new && former.is_some()).then(|| PeerEnd {
+            address: status.info.address.clone(),
+            successor: Some(status.incarnation),
+        });
         if !self.peers.on_status(now, from, status) {
-            return;
+            return None;
         }
         if is_new {
             self.fitness.reports.on_restart(from);
@@ -210,6 +222,7 @@ impl<D: Disk> GroupMembership<D> {
         if term >= self.group().term() && (busy_ms > 0 || self.group().leader() == Some(from.0)) {
             self.candidacy.postpone(now, busy_ms);
         }
+        end
     }
 
     /// `may_send` is false while an operator's backup is in progress.

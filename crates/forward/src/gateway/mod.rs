@@ -228,9 +228,9 @@ impl Gateway {
     }
 
     /// Ends the sessions of the nodes whose processes have ended, so that their consumers get no
-    /// further leases.
-    pub fn end_sessions_of(&mut self, has_ended: impl Fn(NodeId) -> bool) {
-        self.end_sessions(|it| has_ended(it.node));
+    /// further leases. It spares the process with the incarnation `successor`.
+    pub fn end_sessions_of(&mut self, has_ended: impl Fn(NodeId) -> bool, successor: Option<u64>) {
+        self.end_sessions(|it| has_ended(it.node) && Some(it.id.incarnation) != successor);
     }
 
     fn end_sessions(&mut self, has_ended: impl Fn(&GatewaySession) -> bool) {
