@@ -12,7 +12,7 @@ def throttle(**fields):
     return [{"name": "api", "max_deliveries": 10, "window_ms": HOUR_MS, **fields}]
 
 
-def test_conflicts_and_oversized_jobs_are_named_at_once(start_broker):
+def test_conflicts_and_jobs_above_the_limit_are_named_at_once(start_broker):
     broker = start_broker("--shards=2", "--attention-threshold=1s")
     by_cost = {"cost-header": "cost", "throttles": throttle(counts="cost")}
     with Clients(broker) as clients:

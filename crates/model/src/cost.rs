@@ -64,7 +64,7 @@ pub struct CostFaults {
     /// Deliveries whose header was no number from 0.
     pub invalid: Option<CostFault>,
     /// Deliveries that cost more than a limit, and the throttle of the last.
-    pub oversized: Option<(CostFault, String)>,
+    pub above_limit: Option<(CostFault, String)>,
 }
 
 /// The deliveries with one kind of fault, under this leader and the present `cost-header`.

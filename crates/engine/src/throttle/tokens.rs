@@ -57,7 +57,7 @@ struct Supply {
     demand: u32,
     /// The last ask got less than it wanted.
     is_short: bool,
-    /// The last answer was [`Grant::Oversized`].
+    /// The last answer was [`Grant::AboveLimit`].
     is_oversized: bool,
     state: State,
 }
@@ -417,7 +417,7 @@ impl Throttles {
         let mut out_of_buckets = Vec::new();
         for (bucket, grant) in buckets.iter().zip(grants) {
             let (state, until) = match grant {
-                Grant::Tokens { id, count } | Grant::Oversized { id, count } => {
+                Grant::Tokens { id, count } | Grant::AboveLimit { id, count } => {
                     let until = asked_at.after_ms(it.term_ms).min(now.after_ms(keep_ms));
                     (
                         State::Holding {
@@ -453,7 +453,7 @@ impl Throttles {
             if let Some(supply) = it.supplies.get_mut(bucket) {
                 supply.is_short =
                     !matches!(grant, Grant::Tokens { count, .. } if count >= supply.demand);
-                supply.is_oversized = matches!(grant, Grant::Oversized { .. });
+                supply.is_oversized = matches!(grant, Grant::AboveLimit { .. });
                 supply.state = state;
             }
         }

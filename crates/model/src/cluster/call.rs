@@ -400,7 +400,7 @@ pub enum Grant {
         ms: u64,
     },
     /// Tokens that exceed a limit, so only one job may use them. Needs [`crate::Feature::Costs`].
-    Oversized {
+    AboveLimit {
         /// As for `Tokens`.
         id: u64,
         /// The job's cost.

@@ -16,7 +16,7 @@ pub struct ThrottleFaults {
     /// By name.
     pub conflicts: Vec<ThrottleConflict>,
     /// One of the jobs that wait because they cost more than a limit.
-    pub oversized: Option<OversizedJob>,
+    pub above_limit: Option<AboveLimitJob>,
     /// A throttle for which jobs wait because it can create no more buckets.
     pub out_of_buckets: Option<String>,
 }
@@ -32,7 +32,7 @@ pub struct ThrottleConflict {
 
 /// A job that costs more than a limit.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct OversizedJob {
+pub struct AboveLimitJob {
     /// The message.
     pub message: MessageId,
     /// Its cost.

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use tanda_model::Millis;
-use tanda_model::throttle::faults::{OversizedJob, ThrottleConflict, ThrottleFaults};
+use tanda_model::throttle::faults::{AboveLimitJob, ThrottleConflict, ThrottleFaults};
 
 use crate::leader::queue::Queue;
 use crate::state::queue::entries::Location;
@@ -32,12 +32,12 @@ impl ThrottleCheck<'_> {
             .applying()
             .find(|it| it.out_of_buckets_at.is_some_and(is_recent)))
         .filter(|_| self.queue.counts().throttled > 0);
-        let oversized = self.oversized();
-        (!conflicts.is_empty() || full.is_some() || oversized.is_some()).then(|| ThrottleFaults {
+        let above_limit = self.above_limit();
+        (!conflicts.is_empty() || full.is_some() || above_limit.is_some()).then(|| ThrottleFaults {
             vhost: self.queue.identity().vhost,
             name: Arc::clone(&self.queue.identity().name),
             conflicts,
-            oversized,
+            above_limit,
             out_of_buckets: full.map(|it| it.declared_name().to_owned()),
         })
     }
@@ -55,7 +55,7 @@ impl ThrottleCheck<'_> {
         })
     }
 
-    fn oversized(&self) -> Option<OversizedJob> {
+    fn above_limit(&self) -> Option<AboveLimitJob> {
         let wait = self.queue.throttled.oversized.as_ref()?;
         let entry = self.queue.entries.live(wait.slot);
         let is_pending = match entry.filter(|it| it.id == wait.job.message) {

@@ -3,7 +3,7 @@
 //! The job waits as a delayed one, so it holds back only its ordering group, and can be paged. The
 //! delay is leader state.
 
-use tanda_model::throttle::faults::OversizedJob;
+use tanda_model::throttle::faults::AboveLimitJob;
 use tanda_model::{Millis, ThrottleLimit};
 
 use super::admit::ThrottleGate;
@@ -50,7 +50,7 @@ impl Oversized {
         let Some(throttle) = gate.throttles.at(self.throttle) else {
             return;
         };
-        let job = OversizedJob {
+        let job = AboveLimitJob {
             message: self.job.id,
             cost: self.cost,
             throttle: throttle.declared_name().to_owned(),

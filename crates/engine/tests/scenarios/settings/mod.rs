@@ -1,5 +1,6 @@
 //! Queue settings on every type of queue, however the queue gets them.
 
+mod above_limit;
 mod changes;
 mod controls;
 mod cooldowns;
@@ -23,7 +24,6 @@ mod lifetimes;
 mod messages;
 mod move_sizes;
 mod outcomes;
-mod oversized_jobs;
 mod pools;
 mod presets;
 pub(crate) mod queue_restore;

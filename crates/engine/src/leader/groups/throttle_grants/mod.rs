@@ -205,11 +205,11 @@ impl Granting<'_> {
             }
             Answer::Tokens {
                 count,
-                is_oversized,
+                is_above_limit,
             } => {
                 let id = self.open_grant(cx, bucket, count, term_ms);
-                match is_oversized {
-                    true => Grant::Oversized { id, count },
+                match is_above_limit {
+                    true => Grant::AboveLimit { id, count },
                     false => Grant::Tokens { id, count },
                 }
             }

@@ -26,7 +26,7 @@ pub(super) struct GroupTurn {
 }
 
 pub(super) enum Answer {
-    Tokens { count: u32, is_oversized: bool },
+    Tokens { count: u32, is_above_limit: bool },
     Wait { ms: u64 },
     Busy(ThrottleLimit),
 }
@@ -83,7 +83,7 @@ impl GroupTurn {
             available - available % cost
         };
         let count = count.max(cost);
-        let is_oversized = u64::from(cost) > capacity.limits().lowest();
+        let is_above_limit = u64::from(cost) > capacity.limits().lowest();
         let next = capacity.next_available(cost.into(), now);
         let is_renewal = self.job.is_some_and(|it| it.keeps_turn) && self.returned >= cost;
         let lines = &mut throttles.lines;
@@ -119,7 +119,7 @@ impl GroupTurn {
         }
         Some(Answer::Tokens {
             count,
-            is_oversized,
+            is_above_limit,
         })
     }
 

@@ -27,7 +27,7 @@ pub(crate) struct CostWatch {
     period_jobs: u32,
     missing: FaultCount,
     invalid: FaultCount,
-    oversized: FaultCount,
+    above_limit: FaultCount,
     exceeded: String,
 }
 
@@ -60,7 +60,7 @@ impl CostWatch {
             Some(Cost::Valid(_)) | None => {}
         }
         if let Some(throttle) = delivered.exceeded {
-            this.oversized.add(now, fault);
+            this.above_limit.add(now, fault);
             this.exceeded = throttle;
         }
     }
@@ -76,7 +76,7 @@ impl CostWatch {
         if has_new_header {
             jobs.costs = None;
         } else if let Some(this) = jobs.costs.as_mut().filter(|_| has_new_limits) {
-            this.oversized = FaultCount::default();
+            this.above_limit = FaultCount::default();
         }
     }
 
@@ -91,8 +91,8 @@ impl CostWatch {
         Some(CostFaults {
             missing: this.missing.read(now),
             invalid: this.invalid.read(now),
-            oversized: this
-                .oversized
+            above_limit: this
+                .above_limit
                 .read(now)
                 .map(|it| (it, this.exceeded.clone())),
             ..CostFaults::default()

@@ -16,7 +16,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use tanda_base::collections::ShrinkIfSparse;
 use tanda_model::Millis;
-use tanda_model::throttle::faults::OversizedJob;
+use tanda_model::throttle::faults::AboveLimitJob;
 
 use self::wait::Wait;
 use self::wait_lists::{ListKey, WaitLists};
@@ -64,7 +64,7 @@ pub(crate) struct Throttled {
 
 #[derive(Debug)]
 pub(crate) struct OversizedWait {
-    pub(crate) job: OversizedJob,
+    pub(crate) job: AboveLimitJob,
     pub(crate) slot: Slot,
     /// The job may be in a page until then.
     pub(crate) until: Millis,

@@ -98,8 +98,8 @@ pub(crate) enum CostCause {
     OutOfBuckets,
     Missing { deliveries: u64 },
     Invalid { deliveries: u64 },
-    Oversized { deliveries: u64, cost: u32 },
-    OversizedWaiting { cost: u32, limit: ThrottleLimit },
+    AboveLimit { deliveries: u64, cost: u32 },
+    AboveLimitWaiting { cost: u32, limit: ThrottleLimit },
 }
 
 /// The worst is the greatest.
@@ -159,12 +159,12 @@ impl Cause {
             Self::Cost(CostCause::Conflict) => (State::Failing, "cost_conflict"),
             Self::Cost(CostCause::KeyConflict) => (State::Failing, "throttle_conflict"),
             Self::Cost(CostCause::OutOfBuckets) => (State::Stuck, "throttle_buckets"),
-            Self::Cost(CostCause::OversizedWaiting { .. }) => {
+            Self::Cost(CostCause::AboveLimitWaiting { .. }) => {
                 (State::Failing, "cost_oversized_waiting")
             }
             Self::Cost(CostCause::Missing { .. }) => (State::Failing, "cost_missing"),
             Self::Cost(CostCause::Invalid { .. }) => (State::Failing, "cost_invalid"),
-            Self::Cost(CostCause::Oversized { .. }) => (State::Failing, "cost_oversized"),
+            Self::Cost(CostCause::AboveLimit { .. }) => (State::Failing, "cost_oversized"),
             Self::WaitExceeded => (State::Slow, "wait_exceeded"),
             Self::DeadLetters => (State::Failing, "dead_letters"),
             Self::Retrying => (State::Failing, "retrying"),

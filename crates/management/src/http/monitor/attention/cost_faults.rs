@@ -35,8 +35,8 @@ pub(super) fn conditions(faults: &CostFaults, now: Millis, threshold_ms: u64) ->
     if let last @ Some(CostFault { deliveries, .. }) = faults.invalid {
         all.extend(condition(CostCause::Invalid { deliveries }, last, None));
     }
-    if let Some((last, throttle)) = &faults.oversized {
-        let cause = CostCause::Oversized {
+    if let Some((last, throttle)) = &faults.above_limit {
+        let cause = CostCause::AboveLimit {
             deliveries: last.deliveries,
             cost: last.cost,
         };

@@ -16,8 +16,8 @@ pub(super) fn conditions(faults: &ThrottleFaults, now: Millis) -> impl Iterator<
     };
     let full = faults.out_of_buckets.iter();
     let full = full.map(move |it| condition(CostCause::OutOfBuckets, it, None));
-    let oversized = faults.oversized.iter().map(move |it| {
-        let cause = CostCause::OversizedWaiting {
+    let above_limit = faults.above_limit.iter().map(move |it| {
+        let cause = CostCause::AboveLimitWaiting {
             cost: it.cost,
             limit: it.limit,
         };
@@ -30,5 +30,5 @@ pub(super) fn conditions(faults: &ThrottleFaults, now: Millis) -> impl Iterator<
         };
         condition(cause, &it.throttle, None)
     });
-    full.chain(oversized).chain(conflicts)
+    full.chain(above_limit).chain(conflicts)
 }

@@ -37,10 +37,10 @@ impl CostText<'_> {
                  overrides. Until then, the jobs wait for older buckets to expire."
                     .to_owned(),
             ),
-            CostCause::OversizedWaiting { cost, limit } => self.waiting(&throttle, cost, limit),
+            CostCause::AboveLimitWaiting { cost, limit } => self.waiting(&throttle, cost, limit),
             CostCause::Missing { deliveries } => self.charged_one(deliveries, "missing"),
             CostCause::Invalid { deliveries } => self.charged_one(deliveries, "invalid"),
-            CostCause::Oversized { deliveries, cost } => (
+            CostCause::AboveLimit { deliveries, cost } => (
                 format!(
                     "The queue has delivered {} whose cost exceeded a whole limit. The last one \
                      cost {}, which is more than {throttle} allows.",

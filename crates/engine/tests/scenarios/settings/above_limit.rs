@@ -14,7 +14,7 @@ fn reported(b: &mut Broker) -> Option<(String, u32, u64)> {
         .call(SampleThrottleFaults { from: 0 })
         .part
         .pop()?
-        .oversized?;
+        .above_limit?;
     let name = b.name_of(job.message).to_owned();
     Some((name, job.cost, job.limit.max_deliveries))
 }
