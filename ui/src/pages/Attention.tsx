@@ -164,6 +164,7 @@ const OTHER_PROBLEMS: Record<string, string> = {
   cost_oversized: "A job also costs more than a limit.",
   cost_header_unset: "The queue also lacks a cost header.",
   cost_conflict: "A throttle also conflicts with another declaration.",
+  throttle_starvation: "Jobs are also starved at a throttle.",
   batch_idle: "A batch has also been left open.",
   schedule_missed: "A schedule has also missed an occurrence.",
 };

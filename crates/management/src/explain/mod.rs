@@ -19,6 +19,7 @@ mod pending;
 mod quotas;
 pub(crate) mod rules;
 pub(crate) mod schedules;
+pub(crate) mod starvation;
 pub(crate) mod tenant;
 pub(crate) mod text;
 mod waiting;
@@ -34,6 +35,7 @@ use tanda_model::{
         outcomes::JobReport, schedules::ScheduleReport, settings::SettingsReport, work::WorkReport,
     },
     settings::{Setting, SettingValue, Source},
+    throttle::faults::Starvation,
 };
 use tanda_runtime::host::alarms::Alarms;
 use tanda_text::{ahead, counted, grouped};
@@ -67,6 +69,7 @@ pub(crate) struct Facts<'a> {
     /// not list overrides.
     pub(crate) overridden: &'a [ThrottleOverride],
     pub(crate) turns: &'a [CostTurn],
+    pub(crate) starvation: Option<&'a Starvation>,
     /// A schedule that has a miss.
     pub(crate) missed: Option<&'a ScheduleReport>,
     pub(crate) job_batches: Option<&'a JobBatchSummary>,
@@ -96,6 +99,7 @@ pub(crate) fn findings(facts: &Facts<'_>, id: Option<MessageId>) -> Vec<Finding>
         memory::findings(facts),
         controls,
         consumers::findings(facts),
+        starvation::findings(facts),
         waiting::findings(facts),
         arrivals::findings(facts),
         schedules::finding(facts).into_iter().collect(),

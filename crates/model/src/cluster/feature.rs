@@ -165,6 +165,8 @@ features! {
     LeaseOwners since 6,
     /// One request creates an imported queue with all its settings.
     QueueImport since 6,
+    /// Requests can read a [`crate::throttle::faults::Starvation`].
+    Starvation since 6,
 }
 
 impl Feature {

@@ -13,7 +13,7 @@ use super::shares::ShareReport;
 use super::tenant::TenantSample;
 use super::times::{LateAcks, QueueRows, QueueTimes, RunningRow, TenantOrder, TenantRow};
 use crate::cost::CostFaults;
-use crate::throttle::faults::ThrottleFaults;
+use crate::throttle::faults::{Starvation, ThrottleFaults};
 use crate::{MessageId, QueueId, QueueNotFound, StateKind, VhostId};
 
 /// The most cooldowns in a [`WorkReport`].
@@ -147,6 +147,18 @@ family! { Work:
         /// 0, or the `next` of the previous slice.
         from: u32,
     } -> Slice<Vec<LateAcks>>;
+    /// Reports the starvation of one queue. This and the next need [`crate::Feature::Starvation`].
+    ShowStarvation {
+        /// The virtual host.
+        vhost: VhostId,
+        /// The queue's name.
+        name: String,
+    } -> Result<Option<Starvation>, QueueNotFound>;
+    /// Like [`super::monitor::SampleQueues`], for the queues that have a [`Starvation`].
+    SampleStarvation {
+        /// 0, or the `next` of the previous slice.
+        from: u32,
+    } -> Slice<Vec<(VhostId, Arc<str>, Starvation)>>;
 }
 
 /// Selects the queues that match every field.
@@ -304,6 +316,8 @@ impl Reply {
                 slice.part.iter().map(|it| it.rows.len()).sum::<usize>() * KEY_BYTES
             }
             Self::SampleLateAcks(slice) => slice.part.len() * KEY_BYTES,
+            Self::ShowStarvation(_) => KEY_BYTES,
+            Self::SampleStarvation(slice) => slice.part.len() * KEY_BYTES,
             Self::SampleTenant(slice) => slice.part.len() * KEY_BYTES,
             Self::SampleTimingFaults(slice) => size_of_val(slice.part.as_slice()),
             Self::SampleWork(slice) => size_of_val(slice.part.as_slice()),

@@ -42,3 +42,29 @@ pub struct AboveLimitJob {
     /// Of the limits that the job exceeds, the one with the longest window.
     pub limit: ThrottleLimit,
 }
+
+/// A job that has waited at a bucket for many windows, while the bucket served others.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Starvation {
+    /// The throttle's declared name.
+    pub throttle: String,
+    /// The values of the bucket's key.
+    pub bucket: Vec<String>,
+    /// `None` if the whole queue is starved.
+    pub tenant: Option<String>,
+    /// How long the job has waited at the bucket.
+    pub waited_ms: u64,
+    /// The window against which the wait was measured.
+    pub window_ms: u64,
+    /// Why the job has not been served.
+    pub cause: StarvationCause,
+}
+
+/// The reason for a [`Starvation`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum StarvationCause {
+    /// The bucket offered capacity, but no worker of the queue was free.
+    BusyWorkers,
+    /// Many other queues or tenants, or higher priorities, get the bucket's capacity first.
+    Competition,
+}

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use tanda_model::Millis;
-use tanda_model::throttle::faults::{AboveLimitJob, ThrottleConflict, ThrottleFaults};
+use tanda_model::throttle::faults::{AboveLimitJob, Starvation, ThrottleConflict, ThrottleFaults};
 
 use crate::leader::queue::Queue;
 use crate::state::queue::entries::Location;
@@ -40,6 +40,10 @@ impl ThrottleCheck<'_> {
             above_limit,
             out_of_buckets: full.map(|it| it.declared_name().to_owned()),
         })
+    }
+
+    pub(super) fn starvation(&self) -> Option<Starvation> {
+        None
     }
 
     fn applying(&self) -> impl Iterator<Item = &Throttle> {

@@ -60,6 +60,20 @@ impl<'a> WorkQueries<'a> {
                     ThrottleCheck::new(throttles, queue, now).faults()
                 }))
             }
+            Request::ShowStarvation(it) => {
+                let core = self.core;
+                let index = core.find_in(it.vhost, &it.name).ok_or(QueueNotFound);
+                Reply::ShowStarvation(index.map(|it| {
+                    ThrottleCheck::new(&core.throttles, core.queue(it), self.now).starvation()
+                }))
+            }
+            Request::SampleStarvation(it) => {
+                let throttles = &self.core.throttles;
+                Reply::SampleStarvation(self.faults(it.from, |queue, now| {
+                    let found = ThrottleCheck::new(throttles, queue, now).starvation()?;
+                    Some((queue.identity().vhost, queue.identity().name.clone(), found))
+                }))
+            }
             Request::SampleVhostMemory(it) => {
                 Reply::SampleVhostMemory(super::vhost_memory::slice(self.core, it.from))
             }

@@ -9,8 +9,9 @@ use tanda_model::{
         outcomes::JobReport,
         schedules::{ListSchedules, ScheduleReport},
         shares::ShareReport,
-        work::{Demand, ShowJobs, ShowShares, ShowWork, WorkReport},
+        work::{Demand, ShowJobs, ShowShares, ShowStarvation, ShowWork, WorkReport},
     },
+    throttle::faults::Starvation,
 };
 
 use crate::http::deps::ApiDeps;
@@ -97,6 +98,22 @@ pub(crate) async fn cost_turns(
     };
     let report = deps.client.ask(request).await?.unwrap_or_default();
     Ok(report.costs.unwrap_or_default().turns)
+}
+
+/// `None` until the cluster is finalized, and if the queue has been deleted.
+pub(crate) async fn starvation(
+    deps: &ApiDeps,
+    vhost: VhostId,
+    queue: &QueueExplanation,
+) -> Result<Option<Starvation>, Problem> {
+    if queue.throttles.is_empty() || !deps.client.supports(Feature::Starvation) {
+        return Ok(None);
+    }
+    let request = ShowStarvation {
+        vhost,
+        name: queue.name.clone(),
+    };
+    Ok(deps.client.ask(request).await?.unwrap_or_default())
 }
 
 /// The first schedule that has a miss. Call this only if a report has counted one.

@@ -6,6 +6,7 @@ use tanda_api::attention::{AttentionState, AttentionSubject};
 use tanda_model::{
     ConnId, Millis, PublishError, ThrottleLimit,
     manage::{job_batches::JobBatchReport, outcomes::UnmatchedKey, schedules::ScheduleReport},
+    throttle::faults::Starvation,
 };
 
 use crate::explain::losses::Loss;
@@ -33,6 +34,7 @@ pub(crate) struct Subject {
     /// The job batch that is idle, or whose final job waits.
     pub(crate) job_batch: Option<Box<JobBatchReport>>,
     pub(crate) unmatched_key: Option<UnmatchedKey>,
+    pub(crate) starvation: Option<Box<Starvation>>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -68,6 +70,9 @@ pub(crate) enum Cause {
         count: u64,
     },
     Cost(CostCause),
+    ThrottleStarvation {
+        waited_ms: u64,
+    },
     WaitExceeded,
     CoolingDown {
         keys: u64,
@@ -165,6 +170,7 @@ impl Cause {
             Self::Cost(CostCause::Missing { .. }) => (State::Failing, "cost_missing"),
             Self::Cost(CostCause::Invalid { .. }) => (State::Failing, "cost_invalid"),
             Self::Cost(CostCause::AboveLimit { .. }) => (State::Failing, "cost_oversized"),
+            Self::ThrottleStarvation { .. } => (State::Slow, "throttle_starvation"),
             Self::WaitExceeded => (State::Slow, "wait_exceeded"),
             Self::DeadLetters => (State::Failing, "dead_letters"),
             Self::Retrying => (State::Failing, "retrying"),

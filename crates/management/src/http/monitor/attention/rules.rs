@@ -55,6 +55,12 @@ impl Rules<'_> {
         found.min_by_key(|it| Reverse(it.cause.state()))
     }
 
+    /// Whether `condition` is a starvation that the queue's `max-wait` allows.
+    pub(super) fn tolerates(&self, condition: &Condition) -> bool {
+        let allowed_ms = self.trend.jobs.wait_ms_max(0);
+        matches!(condition.cause, Cause::ThrottleStarvation { waited_ms } if waited_ms < allowed_ms)
+    }
+
     /// Whether the queue may have been stuck since before this node started.
     pub(super) fn is_undecided(&self) -> bool {
         let stall = self.trend.stall;

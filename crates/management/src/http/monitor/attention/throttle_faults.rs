@@ -1,9 +1,12 @@
 //! The conditions of a queue's throttles. They need attention at once, without a threshold.
 
-use tanda_api::attention::AttentionSubject;
-use tanda_model::{Millis, throttle::faults::ThrottleFaults};
+use std::sync::Arc;
 
-use super::condition::{Cause, Condition, CostCause};
+use tanda_api::attention::AttentionSubject;
+use tanda_model::Millis;
+use tanda_model::throttle::faults::{Starvation, ThrottleFaults};
+
+use super::condition::{Cause, Condition, CostCause, Subject};
 
 pub(super) fn conditions(faults: &ThrottleFaults, now: Millis) -> impl Iterator<Item = Condition> {
     let condition = move |cause, throttle: &String, message_id| {
@@ -31,4 +34,21 @@ pub(super) fn conditions(faults: &ThrottleFaults, now: Millis) -> impl Iterator<
         condition(cause, &it.throttle, None)
     });
     full.chain(above_limit).chain(conflicts)
+}
+
+pub(super) fn starved(starvation: Starvation, now: Millis) -> Condition {
+    let waited_ms = starvation.waited_ms;
+    let subject = Subject {
+        names: AttentionSubject {
+            fairness_key: starvation.tenant.clone(),
+            throttle: Some(starvation.throttle.clone()),
+            ..AttentionSubject::default()
+        },
+        starvation: Some(Box::new(starvation)),
+        ..Subject::default()
+    };
+    Condition {
+        subject: Some(Arc::new(subject)),
+        ..Cause::ThrottleStarvation { waited_ms }.since(now)
+    }
 }

@@ -222,7 +222,11 @@ pub(super) fn fill(
         };
         let found = rules.condition();
         let mut lost = losses.remove(&queue).unwrap_or_default();
-        lost.extend(own.independent);
+        lost.extend(
+            own.independent
+                .into_iter()
+                .filter(|it| !rules.tolerates(it)),
+        );
         if let Some(entry) = Entry::new(queue.clone(), trend.depths, found, own.conditions, lost) {
             trend.on_listed(&entry.condition);
             snapshot.entries.push(entry);

@@ -7,8 +7,8 @@ use tanda_api::attention::AttentionSubject;
 use tanda_model::Feature;
 use tanda_model::manage::times::LateAcks;
 use tanda_model::manage::work::{
-    SampleJobBatches, SampleLateAcks, SampleThrottleFaults, SampleTimingFaults, Selection,
-    WorkStats,
+    SampleJobBatches, SampleLateAcks, SampleStarvation, SampleThrottleFaults, SampleTimingFaults,
+    Selection, WorkStats,
 };
 use tokio::time::{Instant, timeout_at};
 
@@ -117,6 +117,10 @@ impl WorkProblems {
         for faults in found.await.ok()? {
             let conditions = throttle_faults::conditions(&faults, now);
             conditions.for_each(|it| add(faults.vhost, &faults.name, it));
+        }
+        let found = scan.list(Feature::Starvation, |from| SampleStarvation { from });
+        for (vhost, name, starvation) in found.await.ok()? {
+            add(vhost, &name, throttle_faults::starved(starvation, now));
         }
         let found = scan.list(Feature::TimingFaults, |from| SampleTimingFaults { from });
         for faults in found.await.ok()? {

@@ -10,6 +10,7 @@ use crate::explain::{
     keys::KeyText,
     losses::LossText,
     schedules,
+    starvation::StarvationText,
     text::{Commands, exact_flag, key_flag, key_or, quoted},
 };
 use crate::http::monitor::attention::{
@@ -76,6 +77,7 @@ impl Sentences<'_> {
                 subject: self.subject,
             }
             .of(cause),
+            Cause::ThrottleStarvation { .. } => self.starvation(),
             Cause::Backoff { messages } => self.backoff(messages),
             Cause::WaitExceeded => self.wait_exceeded(),
             Cause::NoConsumer => (
@@ -105,6 +107,20 @@ impl Sentences<'_> {
             Some(found) => text.unmatched(found, self.subject.throttle.as_deref()),
             None => self.with_explain("A key of the queue matches no job.".to_owned()),
         }
+    }
+
+    fn starvation(&self) -> (String, String) {
+        let found = (self.condition.subject.as_ref()).and_then(|it| it.starvation.as_deref());
+        // A caller who may not see the throttle may not see its bucket or the tenant either.
+        let Some(starvation) = found.filter(|_| self.subject.throttle.is_some()) else {
+            return self.with_explain("Jobs wait at a throttle that serves others.".to_owned());
+        };
+        let text = StarvationText {
+            starvation,
+            queue: &self.entry.queue.name,
+            commands: self.commands,
+        };
+        (text.cause(), text.advice())
     }
 
     fn invalid_due_times(&self, messages: u64) -> (String, String) {
