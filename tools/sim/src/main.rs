@@ -20,7 +20,7 @@ usage: tanda-sim [OPTIONS]
   --differential compares a single node with groups, without faults
   --pairs        combines all settings, consumer modes and operator actions, with slow disks
   --shares       checks that every tenant gets its share of the deliveries, time or costs
-  --costs        checks throttles that count costs, with pauses, bucket limits and crashes
+  --costs        checks shared throttles, with costs, busy workers, pauses and crashes
   --ageing       compares a broker after months of use with a new one that holds the same
   --restores     restores one queue from a backup, beside failing jobs and with crashes
   --batches      closes and cancels job batches during crashes, leader changes and moves

@@ -43,7 +43,7 @@ impl Buckets {
             it
         };
         Self {
-            declared: queues.map(|it| (*it, scenario.throttles.clone())).collect(),
+            declared: queues.map(|it| (it.name, it.throttles.clone())).collect(),
             meters: limits.iter().map(|it| (*it.0, meter(*it.1))).collect(),
             limits,
             uses: BTreeMap::new(),
@@ -59,6 +59,18 @@ impl Buckets {
     pub(super) fn of(&self, stream: StreamSpec) -> impl Iterator<Item = Bucket> {
         let throttles = self.throttles(stream.queue).iter();
         throttles.map(move |it| stream.bucket(it))
+    }
+
+    pub(super) fn are_shared(&self, a: StreamSpec, b: StreamSpec) -> bool {
+        self.of(a).any(|own| self.of(b).any(|it| it == own))
+    }
+
+    /// What `fairness: cost` charges for a job.
+    pub(super) fn fairness_cost(&self, stream: StreamSpec, cost: u64) -> u64 {
+        let buckets = self.of(stream).filter(|it| it.counts_cost);
+        let limits = buckets.filter_map(|it| Some(self.meters.get(&it)?.limit.max_deliveries));
+        let cost = cost.min(limits.max().unwrap_or(cost));
+        cost.clamp(1, FAIRNESS_COST_MAX.into())
     }
 
     /// The buckets whose limit is below a cost.

@@ -68,6 +68,15 @@ impl Meter {
         recent.map(|it| it.amount).sum()
     }
 
+    pub(super) fn last_charge_at(&self) -> Option<Millis> {
+        self.charges.last().map(|it| it.at)
+    }
+
+    /// For how long a queue without a free worker may keep one job's amount unused.
+    pub(super) const fn reservation_ms(&self) -> u64 {
+        2 * self.limit.window_ms + 1_000
+    }
+
     fn used(&self, now: Millis, window_ms: u64) -> u64 {
         let newest_first = self.charges.iter().rev();
         let recent = newest_first.take_while(|it| it.at.until(now) + self.jitter_ms < window_ms);

@@ -2,19 +2,23 @@
 //! changes limits and declarations, and restarts nodes (`docs/development/internals/simulator.md`).
 
 mod buckets;
+mod credit;
+mod draw;
 pub(crate) mod meter;
 mod operator;
 mod phase;
 mod scenario;
 pub(crate) mod stream;
 pub(crate) mod throttle;
-mod worker_time;
+mod view;
+mod wait;
 mod workers;
 mod workload;
+pub mod written;
 
 use self::scenario::Scenario;
 use self::workload::Workload;
-use crate::failure::run_steps;
+use crate::failure::{Check, run_steps};
 use crate::faultless::{Broker, Client};
 use crate::random::Random;
 use crate::{Failure, Options};
@@ -27,16 +31,24 @@ pub(crate) const COST_HEADER: &str = "cost";
 /// A violated invariant or a panic. The failure's step is the number of its phase.
 pub fn run(seed: u64, options: &Options) -> Result<(), Box<Failure>> {
     let mut random = Random::stream(seed, "costs");
-    let scenario = Scenario::draw(seed, &mut random);
+    let scenario = draw::scenario(seed, &mut random);
+    run_phases(seed, &scenario, random, options, |it| it.run_phase())
+}
+
+fn run_phases(
+    seed: u64,
+    scenario: &Scenario,
+    random: Random,
+    options: &Options,
+    run_phase: fn(&mut Workload<'_>) -> Check,
+) -> Result<(), Box<Failure>> {
     let outcome = run_steps(seed, options, |phase, trace| {
         let broker = Broker::start(seed, scenario.layout, options.canary)?;
         let mut client = Client::connect(broker, trace)?;
         client.note(|| format!("{scenario:?}"));
-        let mut workload = Workload::create(&scenario, client, random, options.canary)?;
-        // An idle cluster needs CPU time too.
-        let phases = if scenario.layout.nodes > 1 { 4 } else { 8 };
-        while *phase < phases {
-            workload.run_phase()?;
+        let mut workload = Workload::create(scenario, client, random, options.canary)?;
+        while *phase < scenario.phases {
+            run_phase(&mut workload)?;
             *phase += 1;
         }
         Ok(())

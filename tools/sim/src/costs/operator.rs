@@ -2,16 +2,19 @@
 
 use tanda_model::admin::admin_call::PurgeQueue;
 use tanda_model::manage::controls::{ControlChange, SetControl};
+use tanda_model::settings::{Changes, Setting};
 use tanda_model::{GetSpec, LeaseMode, QueueRequest, VhostId};
 use tanda_wal::mem_disk::MemDisk;
 
+use super::scenario::Scenario;
 use super::stream::StreamSpec;
-use super::workers::Workers;
+use super::workers::{Stall, Workers};
 use crate::Canary;
 use crate::failure::{Check, ensure};
 use crate::faultless::Client;
 use crate::invariants::recovers::{self, stuck};
 use crate::random::Random;
+use crate::settings::Operation;
 
 const VHOST: VhostId = VhostId::DEFAULT;
 const RESTART_MS_MAX: u64 = 120_000;
@@ -27,19 +30,30 @@ pub(super) enum Hold {
     /// The only client sends one get.
     SingleGet,
     NoCredit,
+    /// The workers take three jobs, which never end.
+    HungWorkers,
+    /// The queue may have one job in flight, which never ends.
+    QueueLimit,
     Purge,
 }
 
 impl Hold {
-    pub(super) const ALL: [Self; 7] = [
+    pub(super) const ALL: [Self; 9] = [
         Self::TenantPause,
         Self::TenantLimit,
         Self::QueuePause,
         Self::NoConsumer,
         Self::SingleGet,
         Self::NoCredit,
+        Self::HungWorkers,
+        Self::QueueLimit,
         Self::Purge,
     ];
+
+    /// Whether the queue may reserve a job's amount of its buckets for a while.
+    pub(super) const fn reserves(self) -> bool {
+        matches!(self, Self::NoCredit | Self::HungWorkers | Self::QueueLimit)
+    }
 
     /// Whether holding back `target` also holds back `other`.
     pub(super) fn affects(self, target: &StreamSpec, other: &StreamSpec) -> bool {
@@ -49,6 +63,7 @@ impl Hold {
 }
 
 pub(super) struct Operator<'a, 'b> {
+    pub(super) scenario: &'a Scenario,
     pub(super) client: &'a mut Client<'b>,
     pub(super) workers: &'a mut Workers,
     pub(super) random: &'a mut Random,
@@ -57,6 +72,9 @@ pub(super) struct Operator<'a, 'b> {
 
 impl Operator<'_, '_> {
     pub(super) fn serve(&mut self, queue: &'static str) -> Check {
+        if let Some(pool) = self.scenario.pool(queue) {
+            return self.workers.start_pool(self.client, queue, pool);
+        }
         let lease = match self.random.below(3) {
             0 => LeaseMode::NoAck,
             1 => LeaseMode::Timed,
@@ -74,10 +92,13 @@ impl Operator<'_, '_> {
                 self.control(queue, key, ControlChange::Pause(None))?;
             }
             Hold::TenantLimit => {
-                self.workers.stalled = Some((queue, tenant));
-                self.workers
-                    .start(self.client, queue, LeaseMode::Connection, None)?;
+                self.stall(queue, Some(tenant), None)?;
                 self.control(queue, Some(tenant), ControlChange::Limit(Some(1)))?;
+            }
+            Hold::HungWorkers => self.stall(queue, None, Some(3))?,
+            Hold::QueueLimit => {
+                self.stall(queue, None, None)?;
+                self.set_max_in_flight(queue, Some(1))?;
             }
             Hold::QueuePause => self.control(queue, None, ControlChange::Pause(None))?,
             Hold::NoConsumer => self.workers.stop(self.client, queue),
@@ -105,9 +126,18 @@ impl Operator<'_, '_> {
         self.workers.stalled = None;
         match hold {
             Hold::TenantPause => self.control(queue, Some(tenant), ControlChange::Resume),
-            Hold::TenantLimit => self.control(queue, Some(tenant), ControlChange::Limit(None)),
+            Hold::TenantLimit => {
+                self.control(queue, Some(tenant), ControlChange::Limit(None))?;
+                self.restore_pool(queue)
+            }
+            Hold::QueueLimit => {
+                self.set_max_in_flight(queue, None)?;
+                self.restore_pool(queue)
+            }
             Hold::QueuePause => self.control(queue, None, ControlChange::Resume),
-            Hold::NoConsumer | Hold::SingleGet | Hold::NoCredit => self.serve(queue),
+            Hold::NoConsumer | Hold::SingleGet | Hold::NoCredit | Hold::HungWorkers => {
+                self.serve(queue)
+            }
             Hold::Purge => Ok(()),
         }
     }
@@ -121,7 +151,7 @@ impl Operator<'_, '_> {
     }
 
     /// Cuts the power of a node. A cluster has time to elect other leaders.
-    pub(super) fn restart_node(&mut self, queues: &[&'static str]) -> Check {
+    pub(super) fn restart_node(&mut self) -> Check {
         let nodes = self.client.broker.nodes();
         let node = self.random.index(nodes);
         self.client.note(|| format!("node {node} loses its power"));
@@ -137,14 +167,37 @@ impl Operator<'_, '_> {
             })?;
         }
         if nodes == 1 {
-            self.workers.time.reset();
+            self.workers.credit.reset();
         }
         // Only the first node has a connection.
         if node == 0 {
             self.client.open_connection();
-            queues.iter().try_for_each(|it| self.serve(it))?;
+            let mut queues = self.scenario.queue_names();
+            queues.try_for_each(|it| self.serve(it))?;
         }
         Ok(())
+    }
+
+    fn stall(
+        &mut self,
+        queue: &'static str,
+        tenant: Option<&'static str>,
+        credit: Option<u32>,
+    ) -> Check {
+        self.workers.stalled = Some(Stall { queue, tenant });
+        self.workers
+            .start(self.client, queue, LeaseMode::Connection, credit)
+    }
+
+    fn set_max_in_flight(&mut self, queue: &str, limit: Option<u64>) -> Check {
+        let changes = Changes(vec![(Setting::MaxInFlight, limit.map(Into::into))]);
+        self.client.apply(queue, &Operation::Update(changes))
+    }
+
+    fn restore_pool(&mut self, queue: &'static str) -> Check {
+        self.scenario
+            .pool(queue)
+            .map_or(Ok(()), |_| self.serve(queue))
     }
 
     fn control(&mut self, queue: &str, key: Option<&str>, change: ControlChange) -> Check {

@@ -2,81 +2,112 @@
 
 use tanda_model::Millis;
 
-use super::buckets::Buckets;
 use super::meter::Meter;
-use super::scenario::Scenario;
-use super::stream::{Costs, Stream, StreamSpec};
-use super::worker_time::WorkerTime;
-use crate::failure::{Check, ensure};
+use super::scenario::Fairness;
+use super::stream::{Bucket, Costs, Stream, StreamSpec};
+use super::view::View;
+use super::wait::Wait;
+use crate::failure::{Check, Violation, ensure};
 
 const WINDOWS_MIN: u64 = 5;
-/// A phase that has not passed after this many windows fails.
+/// The buckets must have reached their limits after this many windows.
 const WINDOWS_MAX: u64 = 100;
 /// After this many windows, every stream has had a turn at its bucket.
 const SETTLING_WINDOWS: u64 = 3;
+/// Besides reservations, a bucket may be unused for this many windows and this margin, while it
+/// empties for a job above the limit or another group has its tokens.
+const UNUSED_WINDOWS: u64 = 3;
+const UNUSED_MARGIN_MS: u64 = 2_000;
 
-pub(super) struct Phase<'a> {
-    scenario: &'a Scenario,
+pub(super) struct Phase {
     start: Millis,
-    /// Of each stream that is not held back, the oldest job and the oldest that exceeds no limit.
-    oldest: Vec<(StreamSpec, u64)>,
-    /// Each stream that fairness may keep waiting, and the stream that goes first.
-    rivals: Vec<(StreamSpec, StreamSpec)>,
+    /// The queue that has consumers, but can start no job.
+    hung_queue: Option<&'static str>,
+    /// When the reservations of that queue have ended.
+    unreserved_at: Millis,
+    /// The streams that are not held back.
+    active: Vec<StreamSpec>,
+    /// Of each of those, the oldest job and the oldest that exceeds no limit.
+    waits: Vec<Wait>,
+    has_used_limits: bool,
 }
 
-impl<'a> Phase<'a> {
-    pub(super) fn new<'s>(
-        scenario: &'a Scenario,
-        start: Millis,
-        active: impl Iterator<Item = &'s Stream>,
-        buckets: &Buckets,
-        time: &WorkerTime,
+impl Phase {
+    pub(super) fn new(
+        view: View<'_>,
+        active: &[&Stream],
+        hung_queue: Option<&'static str>,
     ) -> Self {
-        let streams = &scenario.streams;
-        let pairs = streams
+        let reservations = view.buckets.meters.values().map(Meter::reservation_ms);
+        let reservation_ms = hung_queue.and_then(|_| reservations.max()).unwrap_or(0);
+        let mut phase = Self {
+            start: view.now,
+            hung_queue,
+            unreserved_at: view.now.after_ms(reservation_ms),
+            active: active.iter().map(|it| it.spec).collect(),
+            waits: Vec::new(),
+            has_used_limits: false,
+        };
+        let first = active
             .iter()
-            .flat_map(|own| streams.iter().map(|rival| (*own, *rival)));
-        let rivals = pairs.filter(|(own, rival)| {
-            // A rival keeps credit from the time when another declaration gave it its own bucket.
-            let has_credit = !scenario.variants.is_empty() && buckets.is_ahead(own, rival);
-            (buckets.of(*own).zip(buckets.of(*rival))).any(|(a, b)| a == b)
-                && (scenario.fairness == "time" && time.may_wait_for(own, rival)
-                    || scenario.fairness == "cost" && has_credit)
-        });
-        let oldest = active.flat_map(|it| {
-            let fits = |tag: &u64| buckets.exceeded(it.spec, it.cost(*tag)).next().is_none();
+            .filter(|it| !phase.is_outranked(view, &it.spec));
+        let waits = first.flat_map(|it| {
+            let fits = |tag: &u64| {
+                view.buckets
+                    .exceeded(it.spec, it.cost(*tag))
+                    .next()
+                    .is_none()
+            };
             let tags = it.backlog().next().into_iter();
             tags.chain(it.backlog().find(fits))
-                .map(|tag| (it.spec, tag))
+                .map(|tag| Wait::new(view, it, tag))
         });
-        Self {
-            scenario,
-            start,
-            oldest: oldest.collect(),
-            rivals: rivals.collect(),
+        phase.waits = waits.collect();
+        phase
+    }
+
+    /// Call after each step.
+    pub(super) fn has_passed(&mut self, view: View<'_>) -> Result<bool, Violation> {
+        let windows = self.unreserved_at.until(view.now) / view.scenario.scale.window_ms;
+        let mut has_passed = windows >= WINDOWS_MIN;
+        for wait in &mut self.waits {
+            has_passed &= wait.is_over(view)?;
         }
+        // With two throttles, either may keep the other from being used.
+        if view.scenario.throttles.len() > 1 {
+            return Ok(has_passed);
+        }
+        self.check_oversized(view)?;
+        self.check_reservations(view)?;
+        if windows >= WINDOWS_MAX && !self.has_used_limits {
+            self.check_use(view)?;
+            self.has_used_limits = true;
+        }
+        Ok(has_passed && (self.has_used_limits || self.check_use(view).is_ok()))
     }
 
-    pub(super) fn may_pass(&self, now: Millis) -> bool {
-        self.start.until(now) >= WINDOWS_MIN * self.scenario.scale.window_ms
+    /// Whether a higher priority of the stream's queue may keep it waiting for ever.
+    fn is_outranked(&self, view: View<'_>, own: &StreamSpec) -> bool {
+        let mut others = self.active.iter();
+        others.any(|it| it.priority > own.priority && view.are_rivals(own, it))
     }
 
-    pub(super) fn may_fail(&self, now: Millis) -> bool {
-        self.start.until(now) >= WINDOWS_MAX * self.scenario.scale.window_ms
+    fn streams_of(&self, view: View<'_>, bucket: Bucket) -> impl Iterator<Item = &StreamSpec> {
+        let all = self.active.iter();
+        all.filter(move |it| view.buckets.of(**it).any(|it| it == bucket))
     }
 
     /// A job above the limit must not go while another tenant has a backlog of cheap jobs.
-    pub(super) fn check_oversized(&self, buckets: &Buckets) -> Check {
+    fn check_oversized(&self, view: View<'_>) -> Check {
         // Otherwise, something else may keep the cheap jobs from the bucket.
-        if self.scenario.throttles.len() > 1 || self.scenario.fairness == "time" {
+        if view.scenario.fairness == Fairness::Time {
             return Ok(());
         }
-        let settled_at = (self.start).after_ms(SETTLING_WINDOWS * self.scenario.scale.window_ms);
-        let cheap = self.oldest.iter().filter(|it| it.0.costs == Costs::Cheap);
-        for (stream, _) in cheap {
-            let mut jobs = buckets
-                .of(*stream)
-                .filter_map(|it| buckets.oversized.get(&it));
+        let settled_at = (self.start).after_ms(SETTLING_WINDOWS * view.scenario.scale.window_ms);
+        let cheap = self.active.iter().filter(|it| it.costs == Costs::Cheap);
+        for stream in cheap.filter(|it| !view.is_busy(it) && !self.is_outranked(view, it)) {
+            let buckets = view.buckets.of(*stream);
+            let mut jobs = buckets.filter_map(|it| view.buckets.oversized.get(&it));
             let found = jobs.find(|(at, tenant)| *at > settled_at && *tenant != stream.tenant);
             let name = "a job above the limit holds back no other tenant";
             ensure(found.is_none(), name, || {
@@ -86,43 +117,39 @@ impl<'a> Phase<'a> {
         Ok(())
     }
 
-    pub(super) fn check(&self, now: Millis, streams: &[Stream], buckets: &Buckets) -> Check {
-        let active = self
-            .oldest
-            .iter()
-            .filter_map(|(spec, tag)| Some((streams.iter().find(|it| it.spec == *spec)?, *tag)));
-        for (stream, tag) in active.clone() {
-            let (spec, cost) = (stream.spec, stream.cost(tag));
-            let mut served = active.clone().filter(|it| !it.0.waiting.contains(&it.1));
-            // Jobs above a limit keep their order while no other tenant uses the bucket.
-            let is_in_line = |earlier: u64| {
-                let mut exceeded = buckets.exceeded(spec, stream.cost(earlier)).peekable();
-                exceeded.peek().is_some()
-                    && !exceeded.any(|it| buckets.has_other_tenant(it, spec.tenant, now))
-            };
-            let waits_rightly = self.may_fail(now)
-                && served.any(|it| {
-                    self.rivals.contains(&(spec, it.0.spec))
-                        || it.0.spec == spec
-                            && stream.backlog().any(|it| it < tag && is_in_line(it))
-                })
-                || (buckets.exceeded(spec, cost))
-                    .any(|it| buckets.has_other_tenant(it, spec.tenant, now));
-            let is_served = !stream.waiting.contains(&tag);
-            ensure(is_served || waits_rightly, "no job starves", || {
-                format!("job {tag} of {spec:?} costs {cost}, and is not delivered")
+    /// Each queue without a free worker may stop a bucket for one reservation at a time.
+    fn check_reservations(&self, view: View<'_>) -> Check {
+        let queues = view.scenario.queues.iter();
+        let slow = queues.filter(|it| it.pool.is_some() || Some(it.name) == self.hung_queue);
+        let count = slow.count() as u64;
+        for (bucket, meter) in view.buckets.meters.iter().filter(|_| count > 0) {
+            let mut streams = self.streams_of(view, *bucket);
+            let idle = streams.find(|it| !view.is_busy(it) && it.costs != Costs::Mixed);
+            let used_at = meter.last_charge_at().unwrap_or(self.start).max(self.start);
+            let unused_ms = used_at.until(view.now);
+            let unused_ms_max = count * meter.reservation_ms()
+                + UNUSED_WINDOWS * meter.limit.window_ms
+                + UNUSED_MARGIN_MS;
+            let name = "busy workers stop no other queue";
+            ensure(idle.is_none() || unused_ms <= unused_ms_max, name, || {
+                format!("{bucket:?} is unused for {unused_ms} ms, while {idle:?} has free workers")
             })?;
         }
-        // With two throttles, either may keep the other from being used.
-        if self.scenario.throttles.len() > 1 {
-            return Ok(());
-        }
-        for (bucket, meter) in buckets.meters.iter().filter(|it| it.0.counts_cost) {
-            let specs = active.clone().map(|it| it.0.spec);
-            let own = specs.filter(|it| buckets.of(*it).any(|it| it == *bucket));
-            let costs = own.map(|it| it.costs.max(self.scenario.scale.max_deliveries));
-            let due = costs.max().map_or(0, |it| self.charges_due(now, meter, it));
-            let charged = meter.charged_since(self.start);
+        Ok(())
+    }
+
+    fn check_use(&self, view: View<'_>) -> Check {
+        for (bucket, meter) in view.buckets.meters.iter().filter(|it| it.0.counts_cost) {
+            // A busy queue may reserve a job's amount again after each of its deliveries.
+            if self.streams_of(view, *bucket).any(|it| view.is_busy(it)) {
+                continue;
+            }
+            let streams = self.streams_of(view, *bucket);
+            let costs = streams.map(|it| it.costs.max(view.scenario.scale.max_deliveries));
+            let due = costs
+                .max()
+                .map_or(0, |it| self.charges_due(view, meter, it));
+            let charged = meter.charged_since(self.unreserved_at);
             ensure(charged >= due, "a bucket's limit is used", || {
                 format!(
                     "{bucket:?} with {:?} has delivered {charged} instead of {due}",
@@ -135,10 +162,10 @@ impl<'a> Phase<'a> {
 
     /// A job waits only while it does not fit. A window therefore lacks less than one job, and two
     /// windows together hold more than the limit.
-    fn charges_due(&self, now: Millis, meter: &Meter, cost_max: u64) -> u64 {
+    fn charges_due(&self, view: View<'_>, meter: &Meter, cost_max: u64) -> u64 {
         let limit = meter.limit.max_deliveries;
         let per_window = limit.saturating_sub(cost_max).max(limit / 2);
-        let percent = if self.scenario.has_grants() { 75 } else { 95 };
-        per_window * percent * self.start.until(now) / (100 * meter.limit.window_ms)
+        let percent = if view.scenario.has_grants() { 75 } else { 95 };
+        per_window * percent * self.unreserved_at.until(view.now) / (100 * meter.limit.window_ms)
     }
 }

@@ -1,25 +1,24 @@
-//! Draws the queues, the throttles and the streams of a run.
+//! The queues, the throttles and the streams of a run.
 
 use std::fmt;
 
 use tanda_model::ThrottleLimit;
 use tanda_model::settings::{Setting, Values};
-use tanda_node::NodeConfig;
 
 use super::COST_HEADER;
-use super::stream::{Costs, StreamSpec, TENANTS};
-use super::throttle::{Throttle, ThrottleKey};
+use super::stream::StreamSpec;
+use super::throttle::Throttle;
+use super::workers::Pool;
 use crate::Canary;
 use crate::faultless::Layout;
-use crate::random::Random;
 use crate::settings::PRIORITY_HEADER;
 
 #[derive(Debug)]
 pub(super) struct Scenario {
     pub(super) layout: Layout,
     pub(super) sync_ms: u64,
-    pub(super) queues: Vec<&'static str>,
-    /// Every queue declares all of them at first.
+    pub(super) queues: Vec<QueueSpec>,
+    /// The first declaration of each name.
     pub(super) throttles: Vec<Throttle>,
     /// Declarations of the same names, which may have another key or unit. A queue can change to
     /// any of them.
@@ -27,36 +26,43 @@ pub(super) struct Scenario {
     /// The limit of the first throttle, to which the costs and times of the run are scaled.
     pub(super) scale: ThrottleLimit,
     pub(super) streams: Vec<StreamSpec>,
-    pub(super) fairness: &'static str,
+    pub(super) fairness: Fairness,
+    pub(super) phases: u64,
+}
+
+#[derive(Debug)]
+pub(super) struct QueueSpec {
+    pub(super) name: &'static str,
+    /// The declarations at the start.
+    pub(super) throttles: Vec<Throttle>,
+    /// Without a pool, a worker is always free.
+    pub(super) pool: Option<Pool>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Fairness {
+    Deliveries,
+    Cost,
+    Time,
 }
 
 impl Scenario {
-    pub(super) fn draw(seed: u64, random: &mut Random) -> Self {
-        let mut layout = match seed % 5 {
-            0 | 1 => Layout::new(1, 0),
-            2 | 3 => Layout::new(1, 2),
-            _ => Layout::new(3, 1),
-        };
-        if random.one_in(2) {
-            layout.configure = configure;
-        }
-        let scale = ThrottleLimit {
-            max_deliveries: random.one_of(&[20, 1_000, 200_000, 1_000_000_000]),
-            window_ms: random.one_of(&[400, 1_000, 4_000]),
-        };
-        let queues = Vec::from_iter(["a", "b", "c"].into_iter().take(1 + random.index(3)));
-        let throttles = draw_throttles(random, scale);
-        let variants = draw_variants(&mut Random::stream(seed, "variants"), &throttles, scale);
-        Self {
-            layout,
-            sync_ms: random.one_of(&[0, 0, 3]),
-            streams: draw_streams(random, &queues, &[&throttles[..], &variants].concat()),
-            variants,
-            queues,
-            throttles,
-            scale,
-            fairness: random.one_of(&["deliveries", "deliveries", "cost", "cost", "time"]),
-        }
+    pub(super) fn queue_names(&self) -> impl Iterator<Item = &'static str> {
+        self.queues.iter().map(|it| it.name)
+    }
+
+    pub(super) fn pool(&self, queue: &str) -> Option<Pool> {
+        self.queues.iter().find(|it| it.name == queue)?.pool
+    }
+
+    pub(super) fn pools(&self) -> impl Iterator<Item = Pool> {
+        self.queues.iter().filter_map(|it| it.pool)
+    }
+
+    /// Whether a queue declares only some of the throttles.
+    pub(super) fn has_subsets(&self) -> bool {
+        let mut queues = self.queues.iter();
+        queues.any(|it| it.throttles.len() < self.throttles.len())
     }
 
     pub(super) fn settings(&self, throttles: &[Throttle], canary: Canary) -> Values {
@@ -66,11 +72,16 @@ impl Scenario {
         }
         let mut values = Values::default();
         values.set(Setting::QueueType, Some("fila".into()));
-        values.set(Setting::Fairness, Some(self.fairness.into()));
-        values.set(
-            Setting::CostHeader,
-            Some(canary.cost_header(COST_HEADER).into()),
-        );
+        let fairness = match self.fairness {
+            Fairness::Deliveries => "deliveries",
+            Fairness::Cost => "cost",
+            Fairness::Time => "time",
+        };
+        values.set(Setting::Fairness, Some(fairness.into()));
+        if self.throttles.iter().any(|it| it.counts_cost) {
+            let header = canary.cost_header(COST_HEADER);
+            values.set(Setting::CostHeader, Some(header.into()));
+        }
         values.set(Setting::Throttles, Throttle::setting(&throttles));
         if canary == Canary::CheapJobsFirst {
             values.set(Setting::PriorityHeader, Some(PRIORITY_HEADER.into()));
@@ -93,102 +104,17 @@ impl Scenario {
 impl fmt::Display for Scenario {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Layout { nodes, shards, .. } = self.layout;
-        let keys = Vec::from_iter(self.throttles.iter().map(|it| it.key));
         write!(
             f,
-            "{nodes} nodes, {shards} shards, {} queues, ",
-            self.queues.len()
+            "{nodes} nodes, {shards} shards, fairness by {:?}",
+            self.fairness
         )?;
-        write!(f, "fairness by {}, throttles by {keys:?}, ", self.fairness)?;
-        write!(f, "{} variants", self.variants.len())
-    }
-}
-
-fn draw_throttles(random: &mut Random, limit: ThrottleLimit) -> Vec<Throttle> {
-    let first = Throttle {
-        name: "first",
-        key: draw_key(random),
-        limit,
-        counts_cost: true,
-    };
-    let mut second = Throttle {
-        name: "second",
-        key: draw_key(random),
-        limit,
-        counts_cost: random.one_in(2),
-    };
-    second.limit.window_ms = limit.window_ms * random.between(2, 5) / 4;
-    if !second.counts_cost {
-        second.limit.max_deliveries = random.between(2, 10);
-    }
-    [first]
-        .into_iter()
-        .chain(random.one_in(3).then_some(second))
-        .collect()
-}
-
-fn draw_key(random: &mut Random) -> ThrottleKey {
-    match random.below(3) {
-        0 => ThrottleKey::None,
-        1 => ThrottleKey::FairnessKey,
-        _ => ThrottleKey::Header,
-    }
-}
-
-fn draw_variants(random: &mut Random, first: &[Throttle], scale: ThrottleLimit) -> Vec<Throttle> {
-    if random.one_in(2) {
-        return Vec::new();
-    }
-    let mut all = first.to_vec();
-    for throttle in first {
-        // An override is restored to one limit for each unit.
-        let mut other_unit = *throttle;
-        other_unit.counts_cost = !throttle.counts_cost;
-        other_unit.limit.max_deliveries = match other_unit.counts_cost {
-            true => scale.max_deliveries,
-            false => random.between(2, 10),
-        };
-        all.push(other_unit);
-        all.extend([*throttle, other_unit].map(|it| Throttle {
-            key: draw_key(random),
-            ..it
-        }));
-    }
-    all
-}
-
-fn draw_streams(
-    random: &mut Random,
-    queues: &[&'static str],
-    throttles: &[Throttle],
-) -> Vec<StreamSpec> {
-    let has_wait_lists = throttles.iter().all(|it| it.key == ThrottleKey::Header);
-    let kinds = [Costs::Cheap, Costs::Costly, Costs::Mixed];
-    let mut all: Vec<StreamSpec> = Vec::new();
-    for costs in kinds.into_iter().cycle().take(3 + random.index(5)) {
-        let new = StreamSpec {
-            queue: random.one_of(queues),
-            tenant: random.one_of(&TENANTS),
-            account: random.one_of(&["x", "y"]),
-            costs,
-        };
-        // No stream may have to wait for the older jobs of another.
-        let is_in_line = |it: &StreamSpec| {
-            (it.queue, it.tenant) == (new.queue, new.tenant)
-                && (it.account == new.account || !has_wait_lists)
-        };
-        if !all.iter().any(is_in_line) {
-            all.push(new);
+        for queue in &self.queues {
+            let keys = Vec::from_iter(queue.throttles.iter().map(|it| (it.name, it.key)));
+            let workers = if queue.pool.is_some() { "busy" } else { "idle" };
+            write!(f, ", {workers} {} with {keys:?}", queue.name)?;
         }
+        let costs = self.throttles.iter().filter(|it| it.counts_cost).count();
+        write!(f, ", {costs} count cost, {} variants", self.variants.len())
     }
-    all
-}
-
-/// The broker must read costs from the disk, and a restart finds the charges in a snapshot.
-const fn configure(config: &mut NodeConfig) {
-    config.log.chunk_bytes = 4096;
-    config.log.cache_bytes = 0;
-    config.log.read_cache_bytes = 0;
-    config.log.window_cache_bytes = 0;
-    config.snapshot_bytes = 64 << 10;
 }

@@ -32,6 +32,9 @@ pub(super) struct StreamSpec {
     pub(super) tenant: &'static str,
     pub(super) account: &'static str,
     pub(super) costs: Costs,
+    /// The streams of a tenant have the same weight.
+    pub(super) weight: u32,
+    pub(super) priority: u8,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -152,6 +155,8 @@ impl Stream {
             tenant,
             account,
             costs,
+            weight,
+            priority,
         } = self.spec;
         let (text, cost) = match costs.draw(random, limit) {
             (_, u64::MAX) if self.is_capped => (Some((2 * limit).to_string()), 2 * limit),
@@ -181,6 +186,8 @@ impl Stream {
             form,
             content: span(start..data.len()),
             fairness_key: append(data, tenant),
+            weight,
+            priority,
             ..PublishItem::default()
         }
     }

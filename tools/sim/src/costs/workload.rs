@@ -7,11 +7,13 @@ use tanda_model::settings::{Changes, Setting};
 use tanda_model::{Content, Millis, ThrottleLimit};
 
 use super::buckets::Buckets;
+use super::credit::Credit;
 use super::operator::{Hold, Operator};
 use super::phase::Phase;
-use super::scenario::Scenario;
+use super::scenario::{Fairness, Scenario};
 use super::stream::{Stream, StreamSpec};
-use super::workers::Workers;
+use super::view::View;
+use super::workers::{Arrival, Workers};
 use crate::Canary;
 use crate::failure::{Check, Violation};
 use crate::faultless::Client;
@@ -45,12 +47,13 @@ impl<'a> Workload<'a> {
         client.arrivals = Some(Vec::new());
         client.broker.latency.sync_ms = scenario.sync_ms;
         // Without a throttle that counts cost, a tenant pays for a huge job for more than a phase.
-        let is_capped = scenario.fairness == "cost" && !scenario.variants.is_empty();
+        let is_capped = scenario.fairness == Fairness::Cost
+            && (!scenario.variants.is_empty() || scenario.has_subsets());
         let specs = (0..).zip(&scenario.streams);
         let mut it = Self {
             scenario,
             client,
-            workers: Workers::default(),
+            workers: Workers::new(Credit::new(scenario.fairness)),
             streams: specs
                 .map(|(number, it)| Stream::new(number, *it, is_capped))
                 .collect(),
@@ -60,9 +63,9 @@ impl<'a> Workload<'a> {
             canary,
         };
         for queue in &scenario.queues {
-            let settings = scenario.settings(&scenario.throttles, canary);
-            it.client.apply(queue, &Operation::Define(settings))?;
-            it.operator().serve(queue)?;
+            let settings = scenario.settings(&queue.throttles, canary);
+            it.client.apply(queue.name, &Operation::Define(settings))?;
+            it.operator().serve(queue.name)?;
         }
         it.step(&|_| true)?;
         Ok(it)
@@ -78,7 +81,7 @@ impl<'a> Workload<'a> {
         match self.random.below(6) {
             0 | 1 => self.set_limit(target)?,
             2 => {
-                self.operator().restart_node(&scenario.queues)?;
+                self.operator().restart_node()?;
                 self.list_jobs()?;
             }
             3 => self.operator().move_queue(target.queue)?,
@@ -86,10 +89,13 @@ impl<'a> Workload<'a> {
         }
         let hold = self.random.pick(&Hold::ALL);
         let Some(&hold) = hold.filter(|_| self.random.one_in(2)) else {
-            return self.finish_phase(&|_| true);
+            return self.run_undisturbed_phase();
         };
         self.operator().hold(hold, target)?;
-        self.finish_phase(&|it| !hold.affects(target, it))?;
+        self.finish_phase(
+            &|it| !hold.affects(target, it),
+            Some(target.queue).filter(|_| hold.reserves()),
+        )?;
         self.operator().release(hold, target)?;
         if hold == Hold::Purge {
             self.list_jobs()?;
@@ -97,36 +103,49 @@ impl<'a> Workload<'a> {
         self.step(&|_| true)
     }
 
-    fn finish_phase(&mut self, is_active: &dyn Fn(&StreamSpec) -> bool) -> Check {
+    pub(super) fn run_undisturbed_phase(&mut self) -> Check {
+        self.finish_phase(&|_| true, None)
+    }
+
+    fn finish_phase(
+        &mut self,
+        is_active: &dyn Fn(&StreamSpec) -> bool,
+        hung_queue: Option<&'static str>,
+    ) -> Check {
         if self.streams.iter().any(|it| !it.leased.is_empty()) {
             self.list_jobs()?;
         }
         self.step(is_active)?;
         let active = self.streams.iter().filter(|it| is_active(&it.spec));
-        let phase = Phase::new(
-            self.scenario,
-            self.client.broker.now,
-            active,
-            &self.buckets,
-            &self.workers.time,
-        );
+        let mut phase = Phase::new(self.view(), &Vec::from_iter(active), hung_queue);
         self.client.note(|| "a phase begins".to_owned());
         loop {
             self.step(is_active)?;
-            let now = self.client.broker.now;
-            phase.check_oversized(&self.buckets)?;
-            let outcome = phase.check(now, &self.streams, &self.buckets);
-            if outcome.is_ok() && phase.may_pass(now) || phase.may_fail(now) {
+            if phase.has_passed(self.view())? {
                 self.client.broker.assert_invariants();
-                return outcome;
+                return Ok(());
             }
+        }
+    }
+
+    fn view(&self) -> View<'_> {
+        View {
+            now: self.client.broker.now,
+            scenario: self.scenario,
+            streams: &self.streams,
+            buckets: &self.buckets,
+            credit: &self.workers.credit,
         }
     }
 
     fn step(&mut self, is_active: &dyn Fn(&StreamSpec) -> bool) -> Check {
         let scale = self.scenario.scale;
-        self.client
-            .pass(self.random.between(1, scale.window_ms / 2))?;
+        let step_ms = self.random.between(1, scale.window_ms / 2);
+        let job_ms = self
+            .workers
+            .next_end()
+            .map(|it| self.client.broker.now.until(it));
+        self.client.pass(step_ms.min(job_ms.unwrap_or(step_ms)))?;
         self.receive()?;
         self.workers.settle(&mut self.client)?;
         let mut active = self.streams.iter_mut().filter(|it| is_active(&it.spec));
@@ -143,9 +162,12 @@ impl<'a> Workload<'a> {
             for item in &batch.items {
                 let tag = tag_in(Content::new(item.form, batch.content(item)));
                 let stream = self.on_delivery(at, tag.unwrap_or(0))?;
-                if !self.client.auto_acks.contains(&token) {
+                if self.client.auto_acks.contains(&token) {
+                    self.workers.credit.on_unmeasured(&stream);
+                } else {
+                    let arrival = Arrival { at, token, stream };
                     self.workers
-                        .on_delivery(at, stream, &batch, item, &mut self.random);
+                        .on_delivery(arrival, &batch, item, &mut self.random);
                 }
             }
         }
@@ -170,6 +192,8 @@ impl<'a> Workload<'a> {
                 at.0
             )
         });
+        let charge = self.buckets.fairness_cost(stream.spec, cost);
+        self.workers.credit.on_delivery(&stream.spec, charge);
         if self.changing != Some(queue) {
             self.buckets.on_delivery(at, stream.spec, cost)?;
         }
@@ -181,8 +205,8 @@ impl<'a> Workload<'a> {
         let variant = self.random.pick(&self.scenario.variants);
         let variant = *variant.ok_or_else(|| stuck("the scenario has no variant"))?;
         let is_for_all = self.random.one_in(3);
-        let queues = self.scenario.queues.iter();
-        for &queue in queues.filter(|it| is_for_all || **it == target) {
+        let queues = self.scenario.queue_names();
+        for queue in queues.filter(|it| is_for_all || *it == target) {
             self.receive()?;
             self.client.note(|| format!("{queue} declares {variant:?}"));
             let throttles = self.buckets.declared.entry(queue).or_default();
@@ -230,7 +254,7 @@ impl<'a> Workload<'a> {
     /// that went to a consumer on a crashed node rejoins the backlog when its lease has ended.
     fn list_jobs(&mut self) -> Check {
         let mut states = BTreeMap::new();
-        for queue in &self.scenario.queues {
+        for queue in self.scenario.queue_names() {
             let listed = Listing::peek(queue, &mut |it| self.client.ask(it))?;
             states.extend(listed.iter().filter_map(|it| Some((tag_of(it)?, it.state))));
         }
@@ -244,6 +268,7 @@ impl<'a> Workload<'a> {
 
     const fn operator(&mut self) -> Operator<'_, 'a> {
         Operator {
+            scenario: self.scenario,
             client: &mut self.client,
             workers: &mut self.workers,
             random: &mut self.random,

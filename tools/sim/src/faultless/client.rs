@@ -153,6 +153,14 @@ impl<'a> Client<'a> {
         })
     }
 
+    pub(crate) fn grant(&mut self, token: u32, credit: u32) {
+        let conn = self.conn;
+        self.submit(Request::Sub(
+            SubId { conn, token },
+            SubRequest::Grant(credit),
+        ));
+    }
+
     pub(crate) fn unsubscribe(&mut self, token: u32) {
         let id = SubId {
             conn: self.conn,

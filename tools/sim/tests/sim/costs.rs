@@ -1,6 +1,6 @@
-//! Runs the first seeds and the canaries of the cost test.
+//! Runs the first seeds, the written scenarios and the canaries of the cost test.
 
-use tanda_sim::costs::run;
+use tanda_sim::costs::{run, written};
 use tanda_sim::{Canary, Options};
 
 use crate::search::find_seed;
@@ -13,32 +13,34 @@ fn the_first_seeds_hold_every_invariant() {
     }
 }
 
-#[test]
-fn a_tenant_behind_its_groups_claimant_keeps_its_window() {
-    for seed in [2_700_322, 3_200_538] {
-        run(seed, &Options::default()).unwrap_or_else(|it| panic!("{it}"));
-    }
+macro_rules! scenarios {
+    ($($name:ident,)*) => {
+        $(#[test]
+        fn $name() {
+            written::$name().unwrap_or_else(|it| panic!("{it}"));
+        })*
+    };
 }
 
-#[test]
-fn a_job_with_two_buckets_is_not_starved_by_another_queue_or_group() {
-    let seeds = [
-        910_140, 920_089, 930_002, 3_100_021, 3_100_505, 3_200_071, 3_200_158, 5_000_537,
-    ];
-    for seed in seeds {
-        run(seed, &Options::default()).unwrap_or_else(|it| panic!("{it}"));
-    }
+scenarios! {
+    a_job_above_the_limit_takes_no_window_of_a_tenant_in_another_group,
+    a_costly_job_gets_its_tenants_bucket_while_its_queue_waits_for_a_common_one,
+    queues_in_different_groups_share_a_tenants_bucket,
+    a_job_with_two_buckets_is_served_while_a_different_rival_fills_each,
+    a_tenant_with_two_accounts_leaves_deliveries_for_the_others,
+    a_tenant_is_served_in_a_queue_with_busy_workers,
+    a_second_throttle_of_one_queue_stops_no_other_queue,
 }
 
 #[test]
 fn the_canaries_are_found() {
     for (canary, hint, invariant) in [
-        (Canary::BlockingPauses, 1, "no job starves"),
+        (Canary::BlockingPauses, 3, "no job starves"),
         (Canary::CheapJobsFirst, 1, "no job starves"),
         (Canary::ForgottenBucketLimits, 16, "no window exceeds"),
-        (Canary::ForgottenBucketLimits, 10, "limit is used"),
-        (Canary::HalvedLimits, 1, "limit is used"),
-        (Canary::IgnoredCosts, 1, "no window exceeds"),
+        (Canary::ForgottenBucketLimits, 8, "limit is used"),
+        (Canary::HalvedLimits, 0, "limit is used"),
+        (Canary::IgnoredCosts, 0, "no window exceeds"),
     ] {
         let options = Options {
             canary,
