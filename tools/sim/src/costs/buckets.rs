@@ -23,7 +23,7 @@ pub(super) struct Buckets {
     /// By bucket and tenant, the last delivery that has fitted the limit.
     uses: BTreeMap<(Bucket, &'static str), Millis>,
     /// The last job above each bucket's limit, with its tenant.
-    pub(super) oversized: BTreeMap<Bucket, (Millis, &'static str)>,
+    pub(super) above_limit: BTreeMap<Bucket, (Millis, &'static str)>,
     /// By queue and tenant, the cost of all deliveries.
     totals: BTreeMap<(&'static str, &'static str), u64>,
 }
@@ -48,7 +48,7 @@ impl Buckets {
             limits,
             uses: BTreeMap::new(),
             totals: BTreeMap::new(),
-            oversized: BTreeMap::new(),
+            above_limit: BTreeMap::new(),
         }
     }
 
@@ -94,7 +94,7 @@ impl Buckets {
         let exceeded = Vec::from_iter(self.exceeded(stream, cost));
         for bucket in Vec::from_iter(self.of(stream)) {
             if exceeded.contains(&bucket) {
-                self.oversized.insert(bucket, (at, stream.tenant));
+                self.above_limit.insert(bucket, (at, stream.tenant));
             } else {
                 self.uses.insert((bucket, stream.tenant), at);
             }

@@ -195,7 +195,9 @@ fn draw_streams(random: &mut Random, scenario: &Scenario) -> Vec<StreamSpec> {
             weight: u32::try_from(weight).unwrap_or(1),
             priority: u8::from(has_priorities && random.one_in(2)),
         };
-        // No stream may have to wait for the older jobs of another.
+        // No stream may have to wait for the older jobs of another. With busy workers, a bucket may
+        // never move those to a wait list.
+        let has_wait_lists = has_wait_lists && scenario.pool(queue).is_none();
         let is_in_line = |it: &StreamSpec| {
             (it.queue, it.tenant) == (new.queue, new.tenant)
                 && (it.account == new.account || !has_wait_lists)

@@ -77,7 +77,7 @@ impl Phase {
         if view.scenario.throttles.len() > 1 {
             return Ok(has_passed);
         }
-        self.check_oversized(view)?;
+        self.check_above_limit(view)?;
         self.check_reservations(view)?;
         if windows >= WINDOWS_MAX && !self.has_used_limits {
             self.check_use(view)?;
@@ -98,7 +98,7 @@ impl Phase {
     }
 
     /// A job above the limit must not go while another tenant has a backlog of cheap jobs.
-    fn check_oversized(&self, view: View<'_>) -> Check {
+    fn check_above_limit(&self, view: View<'_>) -> Check {
         // Otherwise, something else may keep the cheap jobs from the bucket.
         if view.scenario.fairness == Fairness::Time {
             return Ok(());
@@ -107,7 +107,7 @@ impl Phase {
         let cheap = self.active.iter().filter(|it| it.costs == Costs::Cheap);
         for stream in cheap.filter(|it| !view.is_busy(it) && !self.is_outranked(view, it)) {
             let buckets = view.buckets.of(*stream);
-            let mut jobs = buckets.filter_map(|it| view.buckets.oversized.get(&it));
+            let mut jobs = buckets.filter_map(|it| view.buckets.above_limit.get(&it));
             let found = jobs.find(|(at, tenant)| *at > settled_at && *tenant != stream.tenant);
             let name = "a job above the limit holds back no other tenant";
             ensure(found.is_none(), name, || {
