@@ -47,9 +47,4 @@ impl DeletedQueues {
     pub(crate) fn queues(&self) -> impl Iterator<Item = &Queue> {
         self.pending.iter().map(|deleted| &*deleted.queue)
     }
-
-    /// Whether a deleted queue still occupies this index.
-    pub(crate) fn holds(&self, index: QueueIndex) -> bool {
-        self.pending.iter().any(|deleted| deleted.index == index)
-    }
 }

@@ -1,18 +1,22 @@
 //! The part of a bucket's capacity that the queues of this group may use.
 
-use std::cmp::Reverse;
-
 use tanda_model::cluster::throttle::{NextJob, TenantCost};
-use tanda_model::{GroupId, Millis, ThrottleLimit};
+use tanda_model::ids::QueueIndex;
+use tanda_model::{GroupId, MessageId, Millis, ThrottleLimit};
 
 use super::capacity::Capacity;
-use super::claims::{Claim, ClaimState};
 use super::entry::Throttle;
 use super::history::NextAvailable;
 use super::lead::LeadCapacity;
 use super::recent_tenants::{SEVERAL_TENANTS, turn_ms};
 use super::registry::Throttles;
+use super::tickets::{State, Ticket, Tickets};
 use super::tokens::{Need, Tokens};
+
+/// A ticket that fits reserves its amount for this many windows, and this much longer for reads,
+/// commits and calls.
+const RESERVED_WINDOWS: u64 = 2;
+const RESERVED_MARGIN_MS: u64 = 1_000;
 
 #[derive(Clone, Copy, derive_more::Constructor)]
 pub(crate) struct Availability<'a> {
@@ -22,107 +26,149 @@ pub(crate) struct Availability<'a> {
 }
 
 impl<'a> Availability<'a> {
-    /// How many messages without a claim may go on. A cost is known only at the message's turn, so
-    /// a bucket that counts cost tries one message at a time.
-    pub(super) fn room(self) -> u64 {
-        match (self.claim(), self.counts_cost()) {
-            (None, false) => self.amount(),
-            (None, true) => 1,
-            (Some(_), false) => self.amount().saturating_sub(1),
-            (Some((claim, _)), true) => self.fits_beside_claim(claim.rival_amount).into(),
-        }
-    }
-
-    /// When the bucket must wake a waiter.
-    pub(super) fn next_wake(self) -> NextAvailable {
-        match self.claim() {
-            None if self.counts_cost() => NextAvailable::Now,
-            None => self.next_time(1),
-            Some((claim, amount)) if claim.state == ClaimState::Waiting => {
-                self.next_time(amount.into())
+    /// How many messages the bucket wakes at once. A cost is known only at the message's turn, and
+    /// a ticket secures only one message against other queues.
+    pub(crate) fn room(self) -> u64 {
+        let now = self.now;
+        let room = match (
+            self.lead_capacity(),
+            self.single_use_tokens(),
+            self.capacity(),
+        ) {
+            _ if self.wakes_singly() => 1,
+            (Some(lead), ..) => lead.available(),
+            (_, Some(tokens), Some(it)) => {
+                tokens.available(self.bucket, now).min(it.available(now))
             }
-            Some((claim, _)) => {
-                let both = self.with_claim(claim.rival_amount);
-                both.map_or(NextAvailable::OnRelease, |it| self.next_time(it.into()))
-            }
-        }
+            (.., capacity) => capacity.map_or(u64::MAX, |it| it.available(now)),
+        };
+        room.max(1)
     }
 
-    /// The earliest time for a job of this amount, which does not precede the claimant.
-    pub(crate) fn next_turn(self, amount: u32) -> NextAvailable {
-        self.next_time(self.claim().map_or(amount, |it| it.1.max(amount)).into())
+    /// Whether a job fits beside the tickets that precede it.
+    pub(crate) fn admits(self, queue: QueueIndex, id: Option<MessageId>, amount: u32) -> bool {
+        let before = self.line().map_or(&[][..], |it| it.before(queue, id));
+        let reserving = before.iter().filter(|it| it.reserves());
+        let reserved = reserving.map(|it| u64::from(self.amount_of(it))).sum();
+        self.beside(reserved, amount)
+            .is_some_and(|it| self.fits(it))
     }
 
-    /// Whether the claimant may take this amount now.
+    /// Whether the limits and the tokens allow this amount now.
     pub(crate) fn fits(self, amount: u32) -> bool {
-        self.next_time(amount.into()) == NextAvailable::Now
-            && self
-                .single_use_tokens()
-                .is_none_or(|it| it.covers(self.bucket, self.now, amount))
+        let is_covered = |it: &Tokens| it.covers(self.bucket, self.now, amount);
+        amount == 0
+            || self.next_time(amount.into()) == NextAvailable::Now
+                && self.single_use_tokens().is_none_or(is_covered)
     }
 
-    /// Whether any other job may.
-    pub(crate) fn fits_beside_claim(self, amount: u32) -> bool {
-        self.with_claim(amount).is_some_and(|it| self.fits(it))
+    /// The first ticket that waits and fits.
+    pub(crate) fn next_ticket(self) -> Option<usize> {
+        self.waiting().find(|it| self.fits(it.1)).map(|it| it.0)
     }
 
-    /// The bucket's claim, and its amount under the present limits.
-    pub(crate) fn claim(self) -> Option<(&'a Claim, u32)> {
-        let claim = self.throttles.claims.get(self.bucket)?;
-        Some((claim, self.capacity()?.amount_of(claim.cost)))
+    /// A queue's ticket, if it fits and the bucket wakes one message at a time.
+    pub(crate) fn next_of_queue(self, queue: QueueIndex) -> Option<usize> {
+        let at = self
+            .line()?
+            .find(queue, None)
+            .filter(|_| self.wakes_singly())?;
+        let amount = self.amount_of(self.tickets().get(at)?);
+        self.admits(queue, None, amount).then_some(at)
     }
 
-    /// The bucket's claim, if its job costs more than a limit.
-    pub(crate) fn oversized_claim(self) -> Option<&'a Claim> {
-        let claim = self.throttles.claims.get(self.bucket)?;
-        self.capacity()?.exceeded_by(claim.cost).map(|_| claim)
+    /// When the bucket must wake a ticket. An answer with tokens follows the bucket again.
+    pub(super) fn next_wake(self) -> NextAvailable {
+        let times = self
+            .waiting()
+            .map(|(_, needed)| match self.next_time(needed.into()) {
+                _ if self.fits(needed) => NextAvailable::Now,
+                NextAvailable::Now => NextAvailable::OnRelease,
+                later @ (NextAvailable::At(_) | NextAvailable::OnRelease) => later,
+            });
+        times.min().unwrap_or(NextAvailable::OnRelease)
     }
 
+    /// The earliest time for a job of this amount, which does not precede the first ticket.
+    pub(crate) fn next_turn(self, amount: u32) -> NextAvailable {
+        match self.first().map_or(amount, |it| it.1.max(amount)) {
+            0 => NextAvailable::Now,
+            amount => self.next_time(amount.into()),
+        }
+    }
+
+    /// When the reservation ends of a ticket that fits now. Of several limits, the length of its
+    /// wait shows which has held it back.
+    pub(crate) fn reserved_until(self, since: Millis) -> Millis {
+        let limits = self.capacity().map(Capacity::limits).unwrap_or_default();
+        let shortest_ms = limits.iter().map(|it| it.window_ms).min().unwrap_or(0);
+        let window_ms = since
+            .until(self.now)
+            .clamp(shortest_ms, limits.longest_ms());
+        (self.now.after_ms(RESERVED_MARGIN_MS)).after_ms(window_ms.saturating_mul(RESERVED_WINDOWS))
+    }
+
+    /// The ticket that the bucket serves next, and its amount.
+    pub(crate) fn first(self) -> Option<(&'a Ticket, u32)> {
+        let all = self.tickets().iter().filter(|it| it.state != State::Idle);
+        let mut known = all.map(|it| (it, self.amount_of(it))).filter(|it| it.1 > 0);
+        known
+            .clone()
+            .find(|it| !it.0.is_stalled)
+            .or_else(|| known.next())
+    }
+
+    /// What the tickets that fit keep from other groups.
+    pub(crate) fn reserved(self) -> u32 {
+        let woken = self
+            .tickets()
+            .iter()
+            .filter(|it| it.reserves() && it.state != State::Waiting);
+        woken
+            .map(|it| self.amount_of(it))
+            .fold(0, u32::saturating_add)
+    }
+
+    /// The positions of the tickets whose jobs cost more than a limit.
+    pub(crate) fn above_limit(self) -> impl Iterator<Item = (usize, &'a Ticket)> {
+        let tickets = self.tickets().iter().enumerate();
+        tickets.filter(move |(_, it)| it.job.cost > 1 && self.is_exceeded_by(it.job.cost))
+    }
+
+    /// `None` if any token serves the next job.
     pub(crate) fn next_job(self) -> Option<NextJob> {
-        self.claim().map(|(claim, amount)| NextJob {
+        let (ticket, amount) = self.first().filter(|(it, _)| {
+            self.counts_cost() || it.job.holder.is_some() || it.state != State::Waiting
+        })?;
+        let job = &ticket.job;
+        let is_above_limit = job.holder.as_ref().is_some_and(|it| it.is_above_limit);
+        // Other tenants of this group may wait behind a job that fits.
+        let window_ms = self.capacity().map_or(0, |it| it.limits().longest_ms());
+        let other = self
+            .throttles
+            .recent_tenants
+            .last_other(self.bucket, job.tenant);
+        let has_others = other.is_some_and(|at| self.now < at.after_ms(turn_ms(window_ms)));
+        Some(NextJob {
             cost: amount,
-            keeps_turn: !claim.is_stalled,
+            keeps_turn: !ticket.is_stalled,
             tenant: Some(TenantCost {
-                tenant: match self.has_others_waiting(claim) {
+                tenant: match has_others && !is_above_limit && !self.is_exceeded_by(job.cost) {
                     true => SEVERAL_TENANTS,
-                    false => claim.job.tenant,
+                    false => job.tenant,
                 },
-                cost: match claim.is_oversized && self.oversized_claim().is_none() {
+                cost: match is_above_limit && !self.is_exceeded_by(job.cost) {
                     true => 0,
-                    false => claim.cost,
+                    false => job.cost,
                 },
             }),
         })
     }
 
-    /// Whether other tenants of this group may wait behind a claimant that fits.
-    fn has_others_waiting(self, claim: &Claim) -> bool {
-        let window_ms = self.capacity().map_or(0, |it| it.limits().longest_ms());
-        let last = self
-            .throttles
-            .recent_tenants
-            .last_other(self.bucket, claim.job.tenant);
-        !claim.is_oversized && last.is_some_and(|at| self.now < at.after_ms(turn_ms(window_ms)))
-    }
-
-    /// Whether a job keeps its claim on this bucket while it waits for another. All jobs keep
-    /// buckets in the same order, so no two wait for each other. Longer windows come first, so
-    /// that no bucket idles for several of its own.
-    pub(crate) fn is_kept_for(self, awaited: u32) -> bool {
-        let other = Self {
-            bucket: awaited,
-            ..self
-        };
-        let order = |it: Capacity<'a>| {
-            let throttle = it.throttle;
-            let first = Reverse((
-                it.limits().longest_ms(),
-                throttle.scope,
-                throttle.counts_cost(),
-            ));
-            (first, &throttle.name)
-        };
-        self.capacity().map(order) <= other.capacity().map(order) || other.awaits_grantor()
+    /// Whether a job keeps its turn at this bucket while it waits for another.
+    pub(crate) fn precedes(self, awaited: u32) -> bool {
+        let other = Capacity::of_bucket(self.throttles, awaited);
+        self.capacity().map(Capacity::order) <= other.map(Capacity::order)
     }
 
     /// What the bucket needs of its tokens.
@@ -131,10 +177,8 @@ impl<'a> Availability<'a> {
         let throttle = self.throttles.of_bucket(self.bucket)?;
         let own = self.throttles.buckets.at(self.bucket);
         let needs_tokens = throttle.owned_since().is_none();
-        let claim = self.claim();
-        let amount = claim.map_or(1, |it| it.1);
-        let is_wanted = self.renews_tokens()
-            || !own.waiters.is_empty() && (claim.is_some() || !throttle.counts_cost());
+        let amount = self.first().map_or(1, |it| it.1);
+        let is_wanted = self.renews_tokens() || self.next_needed() > 0;
         let inherited = tokens.inherited.get(&self.bucket).copied().unwrap_or(0);
         Some(Need {
             throttle: own.throttle,
@@ -146,42 +190,74 @@ impl<'a> Availability<'a> {
         })
     }
 
-    /// Whether the group must keep tokens for a job that waits for another bucket, or whose queue
-    /// does.
+    /// What lets the next ticket fit beside those before it; 0 if none waits.
+    pub(super) fn next_needed(self) -> u32 {
+        self.waiting().map(|it| it.1).max().unwrap_or(0)
+    }
+
+    /// Whether the group must keep tokens for a ticket that has been woken.
     pub(super) fn renews_tokens(self) -> bool {
-        self.claim()
-            .is_some_and(|(it, _)| it.state != ClaimState::Waiting && !it.is_stalled)
+        let is_shared = self.line().is_some_and(|it| it.is_shared);
+        self.first().is_some_and(|(it, _)| {
+            it.state != State::Waiting && it.reserves() && (is_shared || it.job.holder.is_some())
+        })
     }
 
-    /// Whether the bucket lacks only the answer to a request for tokens.
-    pub(crate) fn awaits_grantor(self) -> bool {
-        self.single_use_tokens()
-            .is_some_and(|it| !it.is_refused(self.bucket, self.now))
-            && self.next_turn(1) == NextAvailable::Now
-    }
-
-    /// Whether another group competes for the bucket.
-    pub(crate) fn has_rival_group(self) -> bool {
-        let is_refused = |it: &Tokens| it.is_refused(self.bucket, self.now);
-        self.single_use_tokens().is_some_and(is_refused) || self.throttles.lines.has(self.bucket)
+    /// The waiting tickets that may be next, each with the amount that must fit for it.
+    fn waiting(self) -> impl Iterator<Item = (usize, u32)> {
+        let tickets = self.tickets().iter().enumerate();
+        let needs = tickets.scan(Some(0), move |reserved, (at, it)| {
+            let (before, amount) = ((*reserved)?, self.amount_of(it));
+            let is_waiting = it.state == State::Waiting;
+            if it.reserves() {
+                *reserved = (!is_waiting).then_some(before + u64::from(amount));
+            }
+            Some(
+                is_waiting
+                    .then(|| Some((at, self.beside(before, amount)?)))
+                    .flatten(),
+            )
+        });
+        needs.flatten()
     }
 
     /// `None` if the two amounts never fit together.
-    fn with_claim(self, amount: u32) -> Option<u32> {
-        let Some((_, claimed)) = self.claim() else {
+    fn beside(self, reserved: u64, amount: u32) -> Option<u32> {
+        if reserved == 0 {
             return Some(amount);
-        };
+        }
         let lowest = self.capacity()?.limits().lowest();
-        claimed
-            .checked_add(amount)
+        u32::try_from(reserved + u64::from(amount))
+            .ok()
             .filter(|it| u64::from(*it) <= lowest)
+    }
+
+    fn line(self) -> Option<&'a Tickets> {
+        self.throttles.buckets.at(self.bucket).tickets.as_deref()
+    }
+
+    fn tickets(self) -> &'a [Ticket] {
+        self.throttles.buckets.at(self.bucket).tickets()
+    }
+
+    fn amount_of(self, ticket: &Ticket) -> u32 {
+        self.capacity()
+            .map_or(0, |it| it.amount_of(ticket.job.cost))
+    }
+
+    fn is_exceeded_by(self, cost: u32) -> bool {
+        self.capacity()
+            .is_some_and(|it| it.exceeded_by(cost).is_some())
+    }
+
+    fn wakes_singly(self) -> bool {
+        self.counts_cost() || self.line().is_some_and(|it| it.is_shared)
     }
 
     fn single_use_tokens(self) -> Option<&'a Tokens> {
         let tokens = self.throttles.tokens.as_deref()?;
-        let lacks_history = self
-            .throttles
-            .lacks_history(self.throttles.of_bucket(self.bucket)?);
+        let throttle = self.throttles.of_bucket(self.bucket)?;
+        let lacks_history = throttle.is_declared() && self.throttles.lacks_history(throttle);
         (lacks_history && self.lead_capacity().is_none()).then_some(tokens)
     }
 
@@ -193,15 +269,11 @@ impl<'a> Availability<'a> {
     /// the grantor does not learn how often its tokens are used. A part of a limit may be too small
     /// for a job, so a bucket that counts cost has none.
     pub(crate) fn sole_limit(self) -> Option<ThrottleLimit> {
-        let Self {
-            throttles, bucket, ..
-        } = self;
-        let throttle = throttles.of_bucket(bucket).filter(|it| !it.counts_cost())?;
-        let limits = throttles.limits_of(throttles.buckets.at(bucket).key());
-        limits.sole().filter(|_| throttle.overlapping.is_empty())
+        let it = self.capacity().filter(|it| !it.throttle.counts_cost())?;
+        (it.limits().sole()).filter(|_| it.throttle.overlapping.is_empty())
     }
 
-    fn counts_cost(self) -> bool {
+    pub(crate) fn counts_cost(self) -> bool {
         self.throttles
             .of_bucket(self.bucket)
             .is_some_and(Throttle::counts_cost)
@@ -230,57 +302,21 @@ impl<'a> Availability<'a> {
         })
     }
 
-    /// The amount that this group's queues may take now.
-    fn amount(self) -> u64 {
-        let Self {
-            throttles,
-            bucket,
-            now,
-        } = self;
-        if let Some(it) = self.lead_capacity() {
-            return it.available();
-        }
-        let Some(it) =
-            Capacity::of_bucket(throttles, bucket).filter(|it| it.throttle.is_declared())
-        else {
-            return u64::MAX;
-        };
-        if throttles.lacks_history(it.throttle) {
-            let tokens = throttles
-                .tokens
-                .as_ref()
-                .map_or(0, |it| it.available(bucket, now));
-            tokens.min(it.available(now))
-        } else if throttles
-            .lines
-            .yields_until(now, bucket, GroupId::META)
-            .is_some()
-        {
-            0
-        } else {
-            it.available(now)
-        }
-    }
-
     /// When this group's queues may take an amount, if they get any tokens that they need.
     fn next_time(self, amount: u64) -> NextAvailable {
-        let Self {
-            throttles,
-            bucket,
-            now,
-        } = self;
+        let Self { throttles, now, .. } = self;
         if let Some(it) = self.lead_capacity() {
             return it.next_available(amount);
         }
-        let Some(it) =
-            Capacity::of_bucket(throttles, bucket).filter(|it| it.throttle.is_declared())
-        else {
+        let Some(it) = self.capacity().filter(|it| it.throttle.is_declared()) else {
             return NextAvailable::Now;
         };
         if throttles.tokens.is_none() && throttles.lacks_history(it.throttle) {
             return NextAvailable::OnRelease;
         }
-        let turn = throttles.lines.yields_until(now, bucket, GroupId::META);
+        let turn = throttles
+            .lines
+            .yields_until(now, self.bucket, GroupId::META);
         it.next_available(amount, now)
             .max(turn.map_or(NextAvailable::Now, NextAvailable::At))
     }

@@ -4,12 +4,12 @@ use std::collections::{BTreeSet, VecDeque};
 
 use ahash::RandomState;
 use tanda_base::collections::{IncrementalTable, ShrinkIfSparse, Slab};
-use tanda_model::ids::{NIL, QueueIndex};
+use tanda_model::ids::NIL;
 use tanda_model::{Millis, UsageByVhost, VhostId};
 
 use super::history::{History, NextAvailable};
 use super::rules::Rules;
-use super::turns::QueueTurns;
+use super::tickets::{Ticket, Tickets};
 
 /// Identifies a bucket: a throttle and the values of its key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -21,9 +21,6 @@ pub(crate) struct BucketKey<'a> {
     pub(crate) values: &'a [u8],
 }
 
-/// A queue and priority whose messages wait for a bucket.
-pub(crate) type Waiter = (QueueIndex, u8);
-
 /// One bucket.
 #[derive(Debug)]
 pub(crate) struct Bucket {
@@ -34,11 +31,8 @@ pub(crate) struct Bucket {
     pub(crate) shared: bool,
     pub(crate) values: Box<[u8]>,
     pub(crate) history: History,
-    /// In wake-up order.
-    pub(crate) waiters: VecDeque<Waiter>,
-    pub(super) turns: QueueTurns,
-    /// A claim has been used, and no job may make the next until the waiters have had a turn.
-    pub(crate) awaits_turns: bool,
+    /// `None` while there is no ticket.
+    pub(crate) tickets: Option<Box<Tickets>>,
     /// Whether the bucket is in `open`.
     is_open: bool,
     /// The timer's deadline.
@@ -54,13 +48,14 @@ pub(crate) struct Buckets {
     table: IncrementalTable<u32>,
     hasher: RandomState,
     timers: BTreeSet<(Millis, u32)>,
-    /// Buckets that may have capacity for their waiters.
+    /// Buckets that may have capacity for a ticket.
     open: VecDeque<u32>,
     /// Memory of histories and values.
     held_bytes: UsageByVhost<Option<VhostId>>,
     /// Memory of the throttles that have a bucket, which outlast their declarations.
     pub(super) throttle_bytes: UsageByVhost<Option<VhostId>>,
     counts: UsageByVhost<Option<VhostId>>,
+    pub(super) ticket_bytes: usize,
 }
 
 impl Buckets {
@@ -82,6 +77,7 @@ impl Buckets {
             held_bytes: UsageByVhost::default(),
             throttle_bytes: UsageByVhost::default(),
             counts: UsageByVhost::default(),
+            ticket_bytes: 0,
         }
     }
 
@@ -135,7 +131,7 @@ impl Buckets {
         self.slots.get(bucket).unwrap_or(&self.removed)
     }
 
-    pub(crate) fn at_mut(&mut self, bucket: u32) -> &mut Bucket {
+    pub(super) fn at_mut(&mut self, bucket: u32) -> &mut Bucket {
         self.slots.at_mut(bucket)
     }
 
@@ -160,44 +156,42 @@ impl Buckets {
         }
     }
 
-    /// Call after any change to a bucket: arms its timer, schedules it to wake its waiters, or
-    /// removes it if idle. `next` is `None` if it has no waiters. Returns true if it was removed.
-    pub(crate) fn follow(
+    /// Modifies a bucket's tickets and updates the memory accounting.
+    pub(crate) fn change_tickets<T>(
         &mut self,
         bucket: u32,
-        rules: &Rules,
-        next: Option<NextAvailable>,
-        now: Millis,
-    ) -> bool {
-        let it = self.at_mut(bucket);
-        let at = match next {
-            None => match it.history.idle_at(rules) {
-                Some(at) if at <= now => {
-                    self.remove(bucket);
-                    return true;
-                }
-                at => at,
-            },
-            Some(NextAvailable::Now) => {
-                if !it.is_open {
-                    it.is_open = true;
-                    self.open.push_back(bucket);
-                }
-                None
-            }
-            Some(NextAvailable::At(at)) => Some(at),
-            Some(NextAvailable::OnRelease) => None,
-        };
-        self.arm(bucket, at);
-        false
+        change: impl FnOnce(&mut Tickets) -> T,
+    ) -> T {
+        let tickets = &mut self.slots.at_mut(bucket).tickets;
+        self.ticket_bytes -= tickets.as_deref().map_or(0, Tickets::memory_bytes);
+        let result = change(tickets.get_or_insert_default());
+        tickets.take_if(|it| it.all().is_empty());
+        self.ticket_bytes += tickets.as_deref().map_or(0, Tickets::memory_bytes);
+        result
     }
 
-    /// After waking, arms an exhausted bucket's timer for when it regains capacity.
-    pub(crate) fn rest(&mut self, bucket: u32, next: NextAvailable) {
+    /// Arms the timer of a bucket without tickets, or removes it if idle and then returns true.
+    pub(super) fn expire(&mut self, bucket: u32, rules: &Rules, now: Millis) -> bool {
+        let at = self.at(bucket).history.idle_at(rules);
+        let is_idle = at.is_some_and(|at| at <= now);
+        match is_idle {
+            true => self.remove(bucket),
+            false => self.arm(bucket, at),
+        }
+        is_idle
+    }
+
+    /// Schedules a bucket to wake its next ticket, or to end a reservation.
+    pub(super) fn schedule(&mut self, bucket: u32, next: NextAvailable) {
+        let it = self.at_mut(bucket);
+        let lapses = it.tickets().iter().filter_map(Ticket::lapses_at);
         let at = match next {
-            NextAvailable::At(at) => Some(at),
-            NextAvailable::Now | NextAvailable::OnRelease => None,
+            NextAvailable::At(at) => lapses.chain([at]).min(),
+            NextAvailable::Now | NextAvailable::OnRelease => lapses.min(),
         };
+        if next == NextAvailable::Now && !core::mem::replace(&mut it.is_open, true) {
+            self.open.push_back(bucket);
+        }
         self.arm(bucket, at);
     }
 
@@ -241,14 +235,13 @@ impl Buckets {
         Some(bucket)
     }
 
-    /// Pops a bucket that may have capacity for its waiters.
+    /// Pops a bucket that may have capacity for a ticket.
     pub(crate) fn pop_open(&mut self) -> Option<u32> {
         while let Some(bucket) = self.open.pop_front() {
             self.open.shrink_if_sparse();
             let it = self.slots.get_mut(bucket);
             if let Some(it) = it.filter(|it| it.is_open) {
                 it.is_open = false;
-                it.awaits_turns = false;
                 return Some(bucket);
             }
         }
@@ -289,32 +282,18 @@ impl Bucket {
             shared: key.shared,
             values: key.values.into(),
             history: History::default(),
-            waiters: VecDeque::new(),
-            turns: QueueTurns::NEW,
-            awaits_turns: false,
+            tickets: None,
             is_open: false,
             armed: None,
         }
     }
 
-    /// Sorts the waiting queues into turn order. Returns the first if there are several.
-    pub(crate) fn take_turns(&mut self, available: u64) -> Option<QueueIndex> {
-        self.turns.sort(self.waiters.make_contiguous(), available)
-    }
-
-    /// Whether a queue has received more than another one that waits.
-    pub(crate) fn is_ahead(&self, queue: QueueIndex) -> bool {
-        let own = self.turns.received(queue);
-        (self.waiters.iter()).any(|it| self.turns.received(it.0) < own)
-    }
-
-    pub(crate) fn has_waiters_besides(&self, queue: QueueIndex) -> bool {
-        self.waiters.iter().any(|it| it.0 != queue)
+    pub(crate) fn tickets(&self) -> &[Ticket] {
+        self.tickets.as_deref().map_or(&[], Tickets::all)
     }
 
     pub(crate) fn waiting_queues(&self) -> u32 {
-        let queues: BTreeSet<_> = self.waiters.iter().map(|(index, _)| *index).collect();
-        u32::try_from(queues.len()).unwrap_or(u32::MAX)
+        self.tickets.as_deref().map_or(0, Tickets::waiting_queues)
     }
 
     pub(crate) fn key(&self) -> BucketKey<'_> {

@@ -5,10 +5,12 @@
 //! other's deliveries, so no history has to be converted, and groups may switch at different times.
 //! In the same way, a throttle without the mark of a unit overlaps the marked ones.
 
+use std::cmp::Reverse;
+
 use tanda_model::{Millis, ThrottleLimit};
 
 use super::buckets::BucketKey;
-use super::entry::Throttle;
+use super::entry::{Scope, Throttle};
 use super::history::{History, NextAvailable};
 use super::overrides::{BucketLimits, Overrides};
 use super::registry::Throttles;
@@ -46,6 +48,14 @@ impl<'a> Capacity<'a> {
 
     pub(crate) fn limits(self) -> BucketLimits<'a> {
         Overrides::limits_of(self.throttles, self.throttle, self.key)
+    }
+
+    /// The order in which all jobs take their tickets. Longer windows come first, so that no bucket
+    /// idles for several of its own.
+    pub(crate) fn order(self) -> (Reverse<(u64, Scope, bool)>, &'a str) {
+        let it = self.throttle;
+        let first = (self.limits().longest_ms(), it.scope, it.counts_cost());
+        (Reverse(first), &it.name)
     }
 
     /// The buckets with the same values in overlapping throttles.

@@ -7,10 +7,11 @@ use super::registry::Throttles;
 impl Throttles {
     pub(crate) fn assert_invariants(&self) {
         self.buckets.assert_invariants();
-        for bucket in self.claims.buckets() {
+        for &bucket in &self.reviews.buckets {
+            let tickets = self.buckets.at(bucket).tickets();
             assert!(
-                self.buckets.live(bucket).is_some(),
-                "removed bucket {bucket} has a claim"
+                !tickets.is_empty(),
+                "bucket {bucket} is reviewed without a ticket"
             );
         }
         let mut reserved = vec![0_u64; self.buckets.end() as usize];

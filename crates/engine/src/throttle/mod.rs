@@ -7,7 +7,7 @@
 //! ```text
 //!  pick ── admit ──► charge ──► permit ── delivery is sent ──► history
 //!            │                     └───── delivery is unsent ─► refund
-//!            └─► block the message, lane or queue ◄── wake ◄── capacity
+//!            └─► ticket; block the message, lane or queue ◄── wake ◄── capacity
 //! ```
 
 pub(crate) mod allotments;
@@ -15,7 +15,6 @@ pub(crate) mod availability;
 pub(crate) mod backup;
 pub(crate) mod buckets;
 pub(crate) mod capacity;
-pub(crate) mod claims;
 pub(crate) mod declarations;
 pub(crate) mod entry;
 pub(crate) mod history;
@@ -29,10 +28,11 @@ pub(crate) mod recent_tenants;
 pub(crate) mod registry;
 pub(crate) mod replay;
 mod request_parts;
+mod reviews;
 pub(crate) mod rules;
 pub(crate) mod term;
+pub(crate) mod tickets;
 pub(crate) mod tokens;
 pub(crate) mod transfer;
-mod turns;
 pub(crate) mod unsent;
 pub(crate) mod values;

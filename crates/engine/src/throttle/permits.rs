@@ -7,7 +7,7 @@
 use std::collections::VecDeque;
 
 use tanda_base::collections::{BATCH_RESERVE, ShrinkIfSparse, Slab};
-use tanda_model::ids::{NIL, QueueIndex};
+use tanda_model::ids::NIL;
 use tanda_model::{Lsn, Millis};
 
 use super::registry::Throttles;
@@ -209,16 +209,6 @@ impl Throttles {
         buckets.dedup();
         for bucket in buckets {
             self.follow(bucket, now);
-        }
-    }
-
-    /// Deregisters a deleted queue from buckets, which may already have dropped it.
-    pub(crate) fn forget_waiters(&mut self, now: Millis, index: QueueIndex, buckets: &[u32]) {
-        for bucket in buckets {
-            if let Some(it) = self.buckets.live_mut(*bucket) {
-                it.waiters.retain(|unit| unit.0 != index);
-                self.follow(*bucket, now);
-            }
         }
     }
 }

@@ -41,6 +41,8 @@ struct LastUse {
     at: Millis,
     /// The source of the last job that has begun to wait, and when it did.
     waiting: Option<(Source, Millis)>,
+    /// The queue in which the tenant has taken the turn of a job above the limit.
+    displaced_in: Option<QueueIndex>,
 }
 
 /// Identifies a fairness key in every group.
@@ -84,10 +86,20 @@ impl RecentTenants {
     }
 
     /// A tenant whose next job exceeds the limit no longer waits in that queue with one that fits.
-    pub(crate) fn on_oversized(&mut self, bucket: u32, tenant: u32, queue: QueueIndex) {
-        let all = self.0.get_mut(&bucket).into_iter().flatten().flatten();
-        for last_use in all.filter(|it| it.tenant == tenant) {
-            last_use.waiting.take_if(|it| it.0 == Source::Queue(queue));
+    /// A displaced job waits aside however late its next turn comes, so that those behind it go on.
+    pub(crate) fn on_above_limit(
+        &mut self,
+        bucket: u32,
+        tenant: u32,
+        queue: QueueIndex,
+        now: Millis,
+    ) {
+        for last_use in self.0.get_mut(&bucket).into_iter().flatten().flatten() {
+            if last_use.tenant == tenant {
+                last_use.waiting.take_if(|it| it.0 == Source::Queue(queue));
+            } else if last_use.displaced_in.take_if(|it| *it == queue).is_some() {
+                last_use.at = now;
+            }
         }
     }
 
@@ -99,17 +111,24 @@ impl RecentTenants {
         self.0.len() * 2 * size_of::<[Option<LastUse>; 2]>()
     }
 
-    /// Notes a use, which ends the claim of another tenant's job above the limit.
+    /// Notes a use, which ends the ticket of another tenant's job above the limit.
     pub(crate) fn on_use(throttles: &mut Throttles, bucket: u32, new: Use) {
-        throttles.recent_tenants.insert(bucket, new);
-        let claim = Availability::new(throttles, bucket, new.at).oversized_claim();
-        if claim.is_some_and(|it| it.job.tenant != new.tenant) {
-            throttles.claims.remove(bucket);
-            throttles.buckets.arm(bucket, Some(new.at));
+        let mut displaced_in = None;
+        let first_other = |throttles: &Throttles| {
+            let mut above = Availability::new(throttles, bucket, new.at).above_limit();
+            above.find_map(|(at, it)| (it.job.tenant != new.tenant).then_some((at, it.job.queue)))
+        };
+        while let Some((at, queue)) = first_other(throttles) {
+            throttles
+                .buckets
+                .change_tickets(bucket, |it| it.release(at));
+            throttles.follow(bucket, new.at);
+            displaced_in = displaced_in.or((new.source == Source::Queue(queue)).then_some(queue));
         }
+        throttles.recent_tenants.insert(bucket, new, displaced_in);
     }
 
-    fn insert(&mut self, bucket: u32, new: Use) {
+    fn insert(&mut self, bucket: u32, new: Use, displaced_in: Option<QueueIndex>) {
         let tenants = self.0.entry(bucket).or_default();
         let own = tenants.iter().flatten().find(|it| it.tenant == new.tenant);
         let waiting = match new.is_waiting {
@@ -120,6 +139,7 @@ impl RecentTenants {
             tenant: new.tenant,
             at: new.at,
             waiting,
+            displaced_in: displaced_in.or_else(|| own?.displaced_in),
         };
         let [last, earlier] = tenants;
         if let Some(other) = last.replace(last_use).filter(|it| it.tenant != new.tenant) {
@@ -149,14 +169,14 @@ mod tests {
     #[test]
     fn only_its_own_queue_or_a_timeout_ends_the_wait_of_a_tenant() {
         let endings: [fn(&mut RecentTenants, QueueIndex); 2] = [
-            |tenants, queue| tenants.on_oversized(0, 1, queue),
-            |tenants, queue| tenants.insert(0, at_start(1, queue, false)),
+            |tenants, queue| tenants.on_above_limit(0, 1, queue, Millis(0)),
+            |tenants, queue| tenants.insert(0, at_start(1, queue, false), None),
         ];
         let [own, other] = [1, 2];
         for (end, queue) in endings.into_iter().flat_map(|it| [(it, own), (it, other)]) {
             let mut tenants = RecentTenants::default();
-            tenants.insert(0, at_start(1, own, true));
-            tenants.insert(0, at_start(2, other, false));
+            tenants.insert(0, at_start(1, own, true), None);
+            tenants.insert(0, at_start(2, other, false), None);
             end(&mut tenants, queue);
             let is_busy = |ms| tenants.busy_until(0, 2, LIMIT, Millis(ms)).is_some();
             let times = [999, 1_000, turn_ms(1_000)];

@@ -12,16 +12,17 @@ use tanda_model::{GroupId, KeyPart, Millis, ThrottleName, ThrottleSpec, Throttle
 
 use super::availability::Availability;
 use super::buckets::{BucketKey, Buckets};
-use super::claims::{ClaimState, Claims};
 use super::declarations::{Namespace, Variants};
 use super::entry::{Ownership, Throttle};
-use super::history::{History, NextAvailable};
+use super::history::History;
 use super::lines::Lines;
 use super::overrides::{BucketLimits, Overrides};
 use super::permits::Permits;
 use super::recent_tenants::RecentTenants;
+use super::reviews::Reviews;
 use super::rules::{Declarer, Rules};
 use super::term::TERM_MS_MIN;
+use super::tickets::Tickets;
 use super::tokens::Tokens;
 
 /// All throttles of the shard.
@@ -32,7 +33,7 @@ pub(crate) struct Throttles {
     slots: Vec<Option<Throttle>>,
     by_name: BTreeMap<Arc<str>, Vec<u32>>,
     pub(crate) buckets: Buckets,
-    pub(crate) claims: Claims,
+    pub(crate) reviews: Reviews,
     pub(crate) recent_tenants: RecentTenants,
     pub(crate) permits: Permits,
     /// Only in a leader.
@@ -60,7 +61,7 @@ impl Throttles {
             slots: Vec::new(),
             by_name: BTreeMap::new(),
             buckets: Buckets::new(hasher),
-            claims: Claims::default(),
+            reviews: Reviews::default(),
             recent_tenants: RecentTenants::default(),
             permits: Permits::default(),
             overrides: Overrides::default(),
@@ -254,7 +255,7 @@ impl Throttles {
 
     /// Schedules a check of the buckets and the owner of a throttle, and of those that it overlaps.
     fn on_changed(&mut self, at: u32) {
-        self.claims.review_all();
+        self.reviews.begin();
         let overlapping = self.at(at).map(|it| it.overlapping.clone());
         for at in overlapping.into_iter().flatten().chain([at]) {
             if self.at(at).is_some_and(|it| it.owner().is_some()) {
@@ -317,14 +318,6 @@ impl Throttles {
         throttle.owner().is_some() || overlapping.any(|it| it.owner().is_some())
     }
 
-    pub(crate) fn available(&self, bucket: u32, now: Millis) -> u64 {
-        Availability::new(self, bucket, now).room()
-    }
-
-    pub(crate) fn next_available(&self, bucket: u32, now: Millis) -> NextAvailable {
-        Availability::new(self, bucket, now).next_wake()
-    }
-
     /// Finds or creates a bucket.
     pub(crate) fn bucket(&mut self, key: BucketKey<'_>) -> u32 {
         let before = self.buckets.len();
@@ -341,27 +334,26 @@ impl Throttles {
         bucket
     }
 
-    /// Call after any change to a bucket or its waiters.
+    /// Call after any change to a bucket or its tickets.
     pub(crate) fn follow(&mut self, bucket: u32, now: Millis) {
         let Some(throttle) = self.buckets.live(bucket).map(|it| it.throttle) else {
             return;
         };
-        let has_waiters = !self.buckets.at(bucket).waiters.is_empty();
-        if !has_waiters
-            && self
-                .claims
-                .get(bucket)
-                .is_some_and(|it| it.state == ClaimState::Waiting)
-        {
-            self.claims.remove(bucket);
-        }
-        let next = has_waiters.then(|| self.next_available(bucket, now));
-        let need = Availability::new(self, bucket, now).need();
+        let availability = Availability::new(self, bucket, now);
+        let tickets = self.buckets.at(bucket).tickets.as_deref();
+        let next = tickets.map(|_| availability.next_wake());
+        let needs_reviews = tickets.is_some_and(Tickets::needs_reviews);
+        let need = availability.need();
         let has_tokens = (self.tokens.as_mut().zip(need))
             .is_some_and(|(tokens, need)| tokens.follow(now, bucket, need));
-        if !has_waiters
-            && (has_tokens || self.lines.has(bucket) || self.claims.get(bucket).is_some())
-        {
+        match needs_reviews {
+            true => self.reviews.buckets.insert(bucket),
+            false => self.reviews.buckets.remove(&bucket),
+        };
+        if let Some(next) = next {
+            return self.buckets.schedule(bucket, next);
+        }
+        if has_tokens || self.lines.has(bucket) {
             return;
         }
         let Some(Some(it)) = self.slots.get_mut(throttle as usize) else {
@@ -370,14 +362,13 @@ impl Throttles {
         if it.is_obsolete && !it.is_declared() && self.buckets.at(bucket).history.reserved() == 0 {
             self.buckets.change(bucket, |it| *it = History::default());
         }
-        if self.buckets.follow(bucket, &it.rules, next, now) {
+        if self.buckets.expire(bucket, &it.rules, now) {
             it.buckets -= 1;
             if it.buckets == 0 {
                 self.buckets
                     .throttle_bytes
                     .remove(&it.vhost, it.memory_bytes());
             }
-            self.claims.on_bucket_removed(bucket);
             self.recent_tenants.on_bucket_removed(bucket);
             self.drop_idle(throttle);
         }
@@ -394,7 +385,9 @@ impl Throttles {
                 tokens.lead.on_leased(now);
             }
         }
-        self.buckets.at_mut(bucket).turns.on_charged(queue, amount);
+        if let Some(tickets) = &mut self.buckets.at_mut(bucket).tickets {
+            tickets.on_charged(now, queue, amount);
+        }
         self.lines.on_served(now, bucket, GroupId::META, amount);
         self.reserve(bucket, now, amount);
     }
@@ -427,18 +420,14 @@ impl Throttles {
         }
     }
 
-    /// Idles a bucket that has woken all it can.
-    pub(crate) fn rest(&mut self, bucket: u32, now: Millis) {
-        if self
+    /// Notes that another group uses a bucket.
+    pub(crate) fn on_used_elsewhere(&mut self, bucket: u32, now: Millis) {
+        if let Some(it) = self
             .buckets
-            .live(bucket)
-            .is_some_and(|it| !it.waiters.is_empty())
+            .live_mut(bucket)
+            .and_then(|it| it.tickets.as_mut())
         {
-            self.buckets.rest(bucket, self.next_available(bucket, now));
-        } else if let Some(until) = self.claims.needs_bucket_until(bucket, now) {
-            self.buckets.arm(bucket, Some(until));
-        } else {
-            self.follow(bucket, now);
+            (it.is_shared, it.used_at) = (true, now);
         }
     }
 
@@ -446,7 +435,7 @@ impl Throttles {
     pub(crate) fn next_time(&self) -> Option<Millis> {
         let note = self.permits.log_due_at();
         let bucket = self.buckets.next_time();
-        [note, bucket, self.claims.next_time()]
+        [note, bucket, self.reviews.next_time()]
             .into_iter()
             .flatten()
             .min()
@@ -468,7 +457,7 @@ impl Throttles {
 
     pub(crate) fn memory_bytes(&self) -> usize {
         self.bucket_bytes()
-            + self.claims.memory_bytes()
+            + self.buckets.ticket_bytes
             + self.permits.memory_bytes()
             + self.tokens.as_ref().map_or(0, |it| it.memory_bytes())
     }

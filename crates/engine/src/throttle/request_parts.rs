@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use tanda_model::ThrottleSpec;
 use tanda_model::cluster::call::Ask;
 use tanda_model::cluster::throttle::{HistoryCursor, ThrottleId};
+use tanda_model::{Millis, ThrottleSpec};
 
-use super::claims::ClaimState;
+use super::availability::Availability;
 use super::entry::{Ownership, Throttle};
 use super::registry::Throttles;
 
@@ -41,15 +41,9 @@ impl RequestParts<'_> {
         specs.collect()
     }
 
-    pub(super) fn ask(&self, bucket: u32, tokens: u32) -> Ask {
+    pub(super) fn ask(&self, bucket: u32, tokens: u32, now: Millis) -> Ask {
         let (it, throttle) = (self.0.buckets.at(bucket), self.0.of_bucket(bucket));
-        // Tokens beyond the claim serve the jobs behind it.
-        let claim = self
-            .0
-            .claims
-            .get(bucket)
-            .filter(|claim| claim.state != ClaimState::Waiting && !it.waiters.is_empty());
-        let tokens = tokens.saturating_add(claim.map_or(0, |it| it.rival_amount));
+        let tokens = tokens.max(Availability::new(self.0, bucket, now).next_needed());
         Ask {
             name: throttle.map(|it| it.name.to_string()).unwrap_or_default(),
             key: throttle.map(Throttle::marked_key).unwrap_or_default(),

@@ -58,7 +58,7 @@ struct Supply {
     /// The last ask got less than it wanted.
     is_short: bool,
     /// The last answer was [`Grant::AboveLimit`].
-    is_oversized: bool,
+    is_above_limit: bool,
     state: State,
 }
 
@@ -90,17 +90,14 @@ impl Tokens {
     /// Whether the bucket has tokens for a job of this amount.
     pub(super) fn covers(&self, bucket: u32, now: Millis, amount: u32) -> bool {
         let left = self.available(bucket, now);
-        left == u64::from(amount) || left > amount.into() && !self.is_oversized(bucket)
+        left == u64::from(amount) || left > amount.into() && !self.is_above_limit(bucket)
     }
 
     /// Whether the bucket's tokens exceed a limit, which may be that of another group.
-    pub(crate) fn is_oversized(&self, bucket: u32) -> bool {
-        self.supplies.get(&bucket).is_some_and(|it| it.is_oversized)
-    }
-
-    pub(super) fn is_refused(&self, bucket: u32, now: Millis) -> bool {
-        let state = self.supplies.get(&bucket).map(|it| it.state);
-        matches!(state, Some(State::Waiting { until }) if now < until)
+    pub(crate) fn is_above_limit(&self, bucket: u32) -> bool {
+        self.supplies
+            .get(&bucket)
+            .is_some_and(|it| it.is_above_limit)
     }
 
     pub(super) fn on_used(&mut self, bucket: u32, amount: u32) {
@@ -192,7 +189,7 @@ impl Tokens {
                     .cost
                     .map_or_else(|| demand.min(ASK_TOKENS_MAX), |it| it.max(demand)),
                 is_short: false,
-                is_oversized: false,
+                is_above_limit: false,
                 state: State::Asking,
             };
             self.supplies.insert(bucket, supply);
@@ -201,26 +198,6 @@ impl Tokens {
         }
         self.supplies.remove(&bucket);
         allotted.is_some()
-    }
-
-    /// Returns a bucket's tokens if they have expired unused, and then asks for no others until the
-    /// bucket changes. Its messages wait for a consumer, and each grant is two records.
-    fn pause_if_unused(&mut self, now: Millis, bucket: u32) -> bool {
-        let Some(supply) = self.supplies.get_mut(&bucket) else {
-            return false;
-        };
-        let State::Holding {
-            id, used: 0, until, ..
-        } = supply.state
-        else {
-            return false;
-        };
-        if until <= now {
-            self.reports.push((id, 0));
-            (supply.demand, supply.state) = (1, State::Waiting { until: now });
-            self.timers.insert((now.after_ms(WAIT_MS_MAX), bucket));
-        }
-        until <= now
     }
 
     /// Whether a request for tokens is in flight or about to be sent.
@@ -293,11 +270,7 @@ impl Throttles {
             && let Some((at, bucket)) = tokens.timers.first().copied().filter(|it| it.0 <= now)
         {
             tokens.timers.remove(&(at, bucket));
-            let has_waiters = (self.buckets.live(bucket)).is_some_and(|it| !it.waiters.is_empty());
-            let may_pause = has_waiters && !Availability::new(self, bucket, now).renews_tokens();
-            if !(may_pause && self.tokens.as_mut()?.pause_if_unused(now, bucket)) {
-                self.follow(bucket, now);
-            }
+            self.follow(bucket, now);
         }
         let it = self.tokens.as_mut()?;
         it.retry_at.take_if(|at| *at <= now);
@@ -332,7 +305,7 @@ impl Throttles {
             declared: must_declare.then(|| RequestParts(self).declarations()),
             reports,
             asks: asks
-                .map(|(bucket, tokens)| RequestParts(self).ask(bucket, tokens))
+                .map(|(bucket, tokens)| RequestParts(self).ask(bucket, tokens, now))
                 .collect(),
         };
         if !may_own {
@@ -371,7 +344,7 @@ impl Throttles {
             .take_due(now, &self.buckets);
         let tokens = self.tokens.as_ref().filter(|_| !due.is_empty())?;
         let asks = due.iter().map(|(bucket, it)| AllotmentAsk {
-            ask: RequestParts(self).ask(*bucket, it.wanted),
+            ask: RequestParts(self).ask(*bucket, it.wanted, now),
             limit: it.limit,
             held: it.held,
         });
@@ -415,6 +388,7 @@ impl Throttles {
         // A message with several buckets needs its first token until it has the last.
         let keep_ms = KEEP_MS.max((it.delays.calls_per_message() + 1) * asked_at.until(now));
         let mut out_of_buckets = Vec::new();
+        let mut refused = Vec::new();
         for (bucket, grant) in buckets.iter().zip(grants) {
             let (state, until) = match grant {
                 Grant::Tokens { id, count } | Grant::AboveLimit { id, count } => {
@@ -431,17 +405,17 @@ impl Throttles {
                     )
                 }
                 Grant::Wait { ms } => {
+                    refused.push(*bucket);
                     // The next ask takes as long to arrive as this one did.
                     let left_ms = now.until(asked_at.after_ms(ms));
                     let until = now.after_ms(left_ms.clamp(ms.min(RETRY_MS), WAIT_MS_MAX));
                     (State::Waiting { until }, until)
                 }
                 Grant::Busy(limit) => {
-                    if let Some(claim) = self.claims.get_mut(*bucket) {
-                        claim.exceeded =
-                            Some(limit).filter(|it| it.max_deliveries < claim.cost.into());
-                    }
-                    (State::Waiting { until: now }, now)
+                    let leaves = self.buckets.at(*bucket).tickets.is_some()
+                        && (self.buckets).change_tickets(*bucket, |it| it.on_exceeded(limit));
+                    let until = now.after_ms(if leaves { 1 } else { RETRY_MS });
+                    (State::Waiting { until }, until)
                 }
                 Grant::OutOfBuckets => {
                     out_of_buckets.push(self.buckets.at(*bucket).throttle);
@@ -453,16 +427,17 @@ impl Throttles {
             if let Some(supply) = it.supplies.get_mut(bucket) {
                 supply.is_short =
                     !matches!(grant, Grant::Tokens { count, .. } if count >= supply.demand);
-                supply.is_oversized = matches!(grant, Grant::AboveLimit { .. });
+                supply.is_above_limit = matches!(grant, Grant::AboveLimit { .. });
                 supply.state = state;
             }
         }
         for throttle in out_of_buckets {
             self.on_out_of_buckets(throttle, now);
         }
-        self.claims.review_all();
-        for bucket in buckets {
-            self.follow(bucket, now);
+        for bucket in refused {
+            self.on_used_elsewhere(bucket, now);
         }
+        self.follow_buckets(now, buckets);
+        self.reviews.begin();
     }
 }

@@ -68,13 +68,13 @@ impl Throttle {
         }
     }
 
-    /// Whether one more delivery fits, given the times that `at` assigns to earlier ones.
-    fn has_room(&self, queue: &str, bucket: &str, now: Millis, at: fn(&Charge) -> Millis) -> bool {
+    /// How many more deliveries fit, given the times that `at` assigns to earlier ones.
+    fn room(&self, queue: &str, bucket: &str, now: Millis, at: fn(&Charge) -> Millis) -> u64 {
         let name = self.name(queue);
         let of = self.charges.iter();
         let of = of.filter(|it| it.name == name && it.bucket == bucket);
         let inside = of.filter(|it| at(it).after_ms(self.draw.window_ms) > now);
-        (inside.count() as u64) < self.draw.deliveries
+        self.draw.deliveries.saturating_sub(inside.count() as u64)
     }
 
     pub(crate) fn restart(&mut self, now: Millis) {
@@ -138,7 +138,7 @@ impl Model {
         let now = self.now;
         let bucket = self.queue(name).unwrap().get(id).bucket.clone();
         let throttle = self.throttle.as_mut().unwrap();
-        let has_room = throttle.has_room(name, &bucket, now, |charge| charge.at);
+        let has_room = throttle.room(name, &bucket, now, |charge| charge.at) > 0;
         assert!(
             has_room,
             "{name}: {id} at {now:?} in {bucket:?}: {throttle:?}"
@@ -165,6 +165,7 @@ impl Model {
     }
 
     /// Asserts that no message waits while both a consumer and its bucket certainly have capacity.
+    /// Another queue that has a consumer and a message for the bucket may reserve one delivery.
     pub(crate) fn assert_nothing_waits_without_reason(&self) {
         let Some(throttle) = &self.throttle else {
             return;
@@ -181,7 +182,18 @@ impl Model {
                 .filter(|it| it.place == Location::Ready);
             for message in ready.filter(|_| is_able) {
                 let (name, bucket) = (&queue.name, &message.bucket);
-                let has_room = throttle.has_room(name, bucket, self.now, |it| it.latest);
+                let rivals = self.queues.iter().filter(|other| {
+                    let mut ready = other
+                        .messages
+                        .iter()
+                        .filter(|it| it.place == Location::Ready);
+                    other.name != *name
+                        && throttle.name(&other.name) == throttle.name(name)
+                        && self.subs.iter().any(|it| it.queue == other.name)
+                        && ready.any(|it| it.bucket == *bucket)
+                });
+                let room = throttle.room(name, bucket, self.now, |it| it.latest);
+                let has_room = room > rivals.count() as u64;
                 assert!(
                     !has_room,
                     "{name}: {message:?} could go at {:?}: {throttle:?}",

@@ -191,8 +191,9 @@ fn queues_with_backlogs_take_turns_at_a_bucket() {
                 b.send(&[msg.payload(&format!("{name}{n}"))]);
             }
         }
-        let mut order = b.order();
-        for _ in 1..9 {
+        assert_eq!(b.order(), ["jobs0", "jobs1"]);
+        let mut order = Vec::new();
+        for _ in 0..9 {
             b.advance(1_000);
             order.extend(b.order());
         }
@@ -245,13 +246,14 @@ fn a_throttle_with_all_the_buckets_does_not_stop_another() {
 }
 
 #[test]
-fn a_queue_without_consumers_reserves_no_throttle_capacity() {
+fn a_consumer_without_credit_holds_another_queue_back_only_once() {
     let mut b = Broker::with(queue("jobs"));
     b.h.create(queue("mails"));
     let j = b.throttled("j", "jobs", None, &[by_header(per("api", 1, 1_000), "to")]);
     b.throttled("m", "mails", None, &[by_header(per("api", 1, 1_000), "to")]);
     let to = |queue: &str, name: &str| Msg::to(queue).payload(name).header("to", "x");
     b.send(&[to("jobs", "a"), to("jobs", "b"), to("mails", "c")]);
+    b.send(&[to("mails", "d")]);
     assert_eq!(b.got(), ["j: a"]);
     // The queue that is woken first has no available consumer.
     b.h.create(queue("idle"));
@@ -262,8 +264,12 @@ fn a_queue_without_consumers_reserves_no_throttle_capacity() {
         &[by_header(per("api", 1, 1_000), "to")],
     );
     b.unsubscribe(j);
-    b.advance(1_000);
+    b.advance(3_999);
+    assert!(b.got().is_empty());
+    b.advance(1);
     assert_eq!(b.got(), ["m: c"]);
+    b.advance(1_000);
+    assert_eq!(b.got(), ["m: d"]);
 }
 
 #[test]

@@ -3,8 +3,7 @@
 use tanda_model::ids::{ExchangeId, QueueIndex};
 use tanda_model::manage::job_batches::NEEDED_BY_FINAL_JOB;
 use tanda_model::{
-    ConnId, DeleteQueueError, EngineConfig, Lsn, Millis, QueueId, TopologyCode, TopologyError,
-    VhostId,
+    ConnId, DeleteQueueError, EngineConfig, Lsn, QueueId, TopologyCode, TopologyError, VhostId,
 };
 use tanda_routing::TopologyRecord;
 
@@ -20,7 +19,7 @@ use crate::leader::store::ledgers::Ledgers;
 use crate::record::POSITIONS_MAX;
 use crate::record::catalog::CatalogRecord;
 
-/// Throttle buckets detached in one slice.
+/// Waits for throttle buckets dropped in one slice.
 const SLICE_BUCKETS: usize = 1024;
 
 /// The queues that one step deletes. Each costs about as much as 16 messages.
@@ -227,7 +226,7 @@ impl Remover<'_> {
 
     /// Returns true when only memory remains to be freed.
     fn clean_up_slice(&mut self, cx: &mut Cx<'_>, deleted: &mut DeletedQueue) -> bool {
-        if !self.forget_some_waiters(cx.now, deleted) {
+        if !deleted.queue.throttled.forget_some(SLICE_BUCKETS) {
             return false;
         }
         let free_page = |slot| cx.journal.free_page(slot);
@@ -236,15 +235,5 @@ impl Remover<'_> {
             &mut self.core.storage_mut().segments,
             free_page,
         )
-    }
-
-    fn forget_some_waiters(&mut self, now: Millis, deleted: &mut DeletedQueue) -> bool {
-        let mut buckets = Vec::new();
-        let throttled = &mut deleted.queue.throttled;
-        let done = throttled.forget_some(SLICE_BUCKETS, &mut buckets);
-        self.core
-            .throttles
-            .forget_waiters(now, deleted.index, &buckets);
-        done
     }
 }

@@ -43,8 +43,8 @@ pub(crate) struct Agenda {
     pub(super) gets: WaitingGets,
     /// Queues whose wait lists need a page or can go on.
     pub(super) wait_lists: VecDeque<QueueIndex>,
-    /// A queue that uses claims has changed, so its jobs may have lost them.
-    pub(super) must_review_claims: bool,
+    /// A throttled queue has changed, so its jobs may be unable to use their tickets.
+    pub(super) must_review_tickets: bool,
     pub(super) returns: VecDeque<PendingRequeue>,
     pub(super) emptied: Emptied,
     /// Queues whose next single active consumer can start, because the last lease has ended.
@@ -83,7 +83,7 @@ impl Agenda {
             queue.runnable = true;
             self.runnable.push_back(index);
         }
-        self.must_review_claims |= queue.throttled.is_any() && queue.uses_claims();
+        self.must_review_tickets |= queue.throttled.is_any();
         if queue.throttled.must_be_scheduled() {
             queue.throttled.set_scheduled(true);
             self.wait_lists.push_back(index);
@@ -143,7 +143,7 @@ impl Agenda {
             || self.gets.has_work()
             || self.paging.has_work()
             || !self.wait_lists.is_empty()
-            || self.must_review_claims
+            || self.must_review_tickets
             || !self.handovers.is_empty()
             || !self.scripts.is_empty()
             || !self.dead_letters.is_empty()

@@ -11,7 +11,7 @@ use crate::leader::queue::lanes::peek::LanePage;
 use crate::leader::queue::tenants::trial::{Trial, TrialWait};
 use crate::leader::queue::tenants::{TenantGate, Verdict};
 use crate::leader::throttle::admit::Admission;
-use crate::leader::throttle::claim_gate::ClaimGate;
+use crate::leader::throttle::job_gate::JobGate;
 use crate::leader::throttle::wanted::Scratch;
 
 /// Applies the limits of keys and the throttles. Returns the message that goes instead of the
@@ -42,10 +42,8 @@ pub(super) fn admit(
             Err(TrialWait::Paused) => return Err(Picked::Again),
         };
     }
-    let admission = if queue.uses_claims() {
-        ClaimGate::new(core.gate(), index, cx.now).admit(cx, limit, &mut trial, scratch)
-    } else if queue.throttled.is_any() {
-        core.gate().admit(cx, index, limit, trial, scratch)
+    let admission = if queue.throttled.is_any() || queue.settings().costs.is_some() {
+        JobGate::new(core.gate(), index, cx.now).admit(cx, limit, &mut trial, scratch)
     } else {
         Admission::Go
     };

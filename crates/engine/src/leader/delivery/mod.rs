@@ -42,7 +42,7 @@ use crate::leader::store::access::QueueParts;
 use crate::leader::store::accounting::Accounting;
 use crate::leader::store::recorder::Recorder;
 use crate::leader::throttle::admit::CONTENT_READS_MAX;
-use crate::leader::throttle::claim_gate::ClaimGate;
+use crate::leader::throttle::job_gate::JobGate;
 use crate::record::lease::LoggedLease;
 use crate::state::messages::LeaseChange;
 use crate::state::queue::entries::{Flags, Location, Slot};
@@ -279,9 +279,9 @@ impl Scheduler<'_> {
         let throttled = queue.throttled.is_any();
         let has_tenants = queue.tenants.is_some();
         let mut trial = None;
-        let mut uses_claims = false;
+        let mut has_costs = false;
         if throttled || has_tenants {
-            uses_claims = queue.uses_claims();
+            has_costs = queue.settings().costs.is_some();
             match admit(
                 self.core,
                 cx,
@@ -310,7 +310,7 @@ impl Scheduler<'_> {
             let delivered = Delivered {
                 consumer: recipient.number,
                 slot,
-                cost: if uses_claims {
+                cost: if has_costs {
                     pass.throttle.fairness_cost()
                 } else {
                     1
@@ -337,8 +337,8 @@ impl Scheduler<'_> {
         } else {
             0
         };
-        if uses_claims {
-            ClaimGate::new(self.core.gate(), index, cx.now).on_delivery(slot, &pass.throttle);
+        if throttled || has_costs {
+            JobGate::new(self.core.gate(), index, cx.now).on_delivery(slot, &pass.throttle);
         }
         Picked::Message(Delivery {
             slot,

@@ -8,13 +8,12 @@ use crate::leader::context::Cx;
 use crate::leader::core::LeaderCore;
 use crate::leader::paging::READS_MAX;
 use crate::leader::paging::reads::PageReads;
-use crate::leader::queue::throttled::BucketRef;
 use crate::leader::queue::throttled::waking::Waker;
-use crate::leader::throttle::claim_review::ClaimReview;
 use crate::leader::throttle::namespace::is_outdated;
 use crate::leader::throttle::sorter::Sorter;
+use crate::leader::throttle::ticket_review::TicketReview;
 use crate::storage::fetches::Waiter;
-use crate::throttle::entry::Throttle;
+use crate::throttle::availability::Availability;
 use crate::throttle::rules::Declarer;
 
 /// Queues that one pass of [`migrate`] visits.
@@ -39,79 +38,61 @@ impl ThrottleWaker<'_> {
     /// Runs one bounded pass of throttle timers and wake-ups.
     pub(crate) fn run_throttles(&mut self, cx: &mut Cx<'_>) {
         self.serve_wait_lists(cx);
-        if core::mem::take(&mut self.core.agenda_mut().must_review_claims) {
-            self.core.throttles.claims.review_all();
+        if core::mem::take(&mut self.core.agenda_mut().must_review_tickets) {
+            self.core.throttles.reviews.begin();
         }
         if !self.core.throttles.has_work(cx.now) {
             return;
         }
         self.migrate_throttles(cx.now);
         self.recheck_buckets(cx.now);
-        self.drain_queues(cx.now);
-        self.claims(cx.now).run();
-        for _ in 0..WAKE_BUCKETS {
-            let Some(bucket) = self.core.throttles.buckets.pop_due(cx.now) else {
-                break;
-            };
-            self.core.throttles.follow(bucket, cx.now);
+        self.drain_queues();
+        let throttles = &mut self.core.throttles;
+        let mut due = throttles.reviews.take_due(cx.now, &throttles.buckets);
+        due.extend(core::iter::from_fn(|| throttles.buckets.pop_due(cx.now)).take(WAKE_BUCKETS));
+        for bucket in due {
+            let core = &mut *self.core;
+            TicketReview::new(&mut core.store, &mut core.throttles, bucket, cx.now).review_all();
+            core.throttles.follow(bucket, cx.now);
         }
         let mut left = WAKE_MESSAGES;
         for _ in 0..WAKE_BUCKETS {
-            if left == 0 {
-                break;
-            }
-            let Some(bucket) = self.core.throttles.buckets.pop_open() else {
+            let Some(bucket) = (left > 0)
+                .then(|| self.core.throttles.buckets.pop_open())
+                .flatten()
+            else {
                 break;
             };
-            if let Some(index) = self.claims(cx.now).offer(bucket) {
-                // The other queues stay registered, so that the next claim passes to them.
-                if self
-                    .core
-                    .throttles
-                    .buckets
-                    .at(bucket)
-                    .has_waiters_besides(index)
-                {
-                    Scheduler::new(self.core).catch_up(cx, index);
-                    left = left.saturating_sub(TURN_COST);
-                }
-                self.core.throttles.follow(bucket, cx.now);
-                continue;
-            }
-            let throttles = &mut self.core.throttles;
-            let available = throttles.available(bucket, cx.now);
-            // A queue can take all the capacity, and then claim as much again.
-            let burst = match throttles
-                .of_bucket(bucket)
-                .is_some_and(Throttle::counts_cost)
-            {
-                true => throttles
-                    .limits_of(throttles.buckets.at(bucket).key())
-                    .lowest()
-                    .saturating_mul(2 * available),
-                false => available,
-            };
-            let first = throttles.buckets.at_mut(bucket).take_turns(burst);
-            if available > 0 && self.claims(cx.now).claim_for_closed_queue(bucket) {
-                self.core.throttles.claims.review_all();
-                self.core.throttles.follow(bucket, cx.now);
-                continue;
-            }
-            self.open(cx.now, bucket, available, &mut left);
-            // Serve it now; otherwise a busy queue that is already scheduled would always take the
-            // capacity first.
-            if let Some(index) = first.filter(|it| self.core.queues().get(*it).is_some()) {
-                Scheduler::new(self.core).catch_up(cx, index);
-                left = left.saturating_sub(TURN_COST);
-            }
+            left = left.saturating_sub(self.wake_ticket(cx, bucket, left));
         }
         self.core
             .throttles
             .log_released(&mut cx.writer(self.core.store.record_mut()));
     }
 
-    fn claims(&mut self, now: Millis) -> ClaimReview<'_> {
-        ClaimReview::new(&mut self.core.store, &mut self.core.throttles, now)
+    /// Wakes the first ticket of a bucket that fits. Returns how much of the budget that has used.
+    fn wake_ticket(&mut self, cx: &mut Cx<'_>, bucket: u32, most: u64) -> u64 {
+        let tickets = self.core.throttles.buckets.at(bucket).tickets();
+        let has_rivals = tickets.len() > 1;
+        let next = Availability::new(&self.core.throttles, bucket, cx.now).next_ticket();
+        let mut used = 1;
+        if let Some((at, index)) = next.and_then(|at| Some((at, tickets.get(at)?.job.queue))) {
+            let core = &mut *self.core.changing(index);
+            used += TicketReview::new(&mut core.store, &mut core.throttles, bucket, cx.now)
+                .wake(at, most);
+            // Otherwise a queue that is already scheduled would take the rest of the capacity.
+            if has_rivals
+                && core
+                    .queues()
+                    .get(index)
+                    .is_some_and(|it| it.placement().is_here())
+            {
+                Scheduler::new(core).catch_up(cx, index);
+                used += TURN_COST;
+            }
+        }
+        self.core.throttles.follow(bucket, cx.now);
+        used
     }
 
     /// Loads pages for the wait lists of one queue, sorts its lanes, and lets the lists go on.
@@ -136,11 +117,14 @@ impl ThrottleWaker<'_> {
         let is_fetching = core.store.storage().fetches.is_waiting(reads.waiter);
         let throttled = &mut core.store.queue_mut(index).throttled;
         throttled.set_fetching(is_fetching);
-        for bucket in core::iter::from_fn(|| throttled.pop_to_wake()).take(WAKE_BUCKETS) {
-            core.throttles.follow(bucket, cx.now);
-        }
+        let holds =
+            Vec::from_iter(core::iter::from_fn(|| throttled.pop_to_wake()).take(WAKE_BUCKETS));
         if throttled.withdrawn().next().is_some() && !core.throttles.draining.contains(&index) {
             core.throttles.draining.push(index);
+        }
+        Waker::new(core.store.queue_mut(index)).open_for_offer();
+        for hold in holds {
+            core.gate().wake_again(cx.now, index, hold);
         }
     }
 
@@ -164,7 +148,7 @@ impl ThrottleWaker<'_> {
     }
 
     /// Releases messages waiting for withdrawn throttles.
-    pub(crate) fn drain_queues(&mut self, now: Millis) {
+    pub(crate) fn drain_queues(&mut self) {
         let Some(index) = self.core.throttles.draining.pop() else {
             return;
         };
@@ -172,66 +156,9 @@ impl ThrottleWaker<'_> {
         let Some(queue) = core.store.try_queue_mut(index) else {
             return;
         };
-        let mut waiters = Vec::new();
-        let has_more = Waker::new(queue).drain_throttled(DRAIN_MESSAGES, &mut waiters);
-        for (bucket, priority) in waiters {
-            if let Some(it) = core.throttles.buckets.live_mut(bucket) {
-                it.waiters.retain(|unit| *unit != (index, priority));
-            }
-            core.throttles.follow(bucket, now);
-        }
-        if has_more {
+        if Waker::new(queue).drain_throttled(DRAIN_MESSAGES) {
             // Other queues go first, since a backlog may take many passes.
             core.throttles.draining.insert(0, index);
-        }
-    }
-
-    /// Wakes as many messages as fit in each waiting queue. The first to deliver takes the
-    /// capacity; the others wait again.
-    fn open(&mut self, now: Millis, bucket: u32, available: u64, left: &mut u64) {
-        let Some(it) = self.core.throttles.buckets.live(bucket) else {
-            return;
-        };
-        let (throttle, waiters) = (it.throttle, it.waiters.len());
-        let hold = BucketRef { throttle, bucket };
-        let woken_max = self.core.config().throttled_hot as usize;
-        let counts_cost = self
-            .core
-            .throttles
-            .at(throttle)
-            .is_some_and(Throttle::counts_cost);
-        let mut more = false;
-        for _ in 0..waiters {
-            if available == 0 || *left == 0 {
-                break;
-            }
-            let waiters = &mut self.core.throttles.buckets.at_mut(bucket).waiters;
-            let Some((index, priority)) = waiters.pop_front() else {
-                break;
-            };
-            let core = &mut *self.core.changing(index);
-            let Some(queue) = core.store.try_queue_mut(index) else {
-                continue;
-            };
-            let woken = Waker::new(queue).wake(
-                hold,
-                priority,
-                available.min(*left),
-                woken_max,
-                counts_cost,
-            );
-            *left = left.saturating_sub(woken.steps.max(1));
-            more |= woken.more;
-            if queue.throttled.unlist(hold, priority) {
-                queue.throttled.relist(hold, priority);
-                let waiters = &mut core.throttles.buckets.at_mut(bucket).waiters;
-                waiters.push_back((index, priority));
-            }
-        }
-        if more || *left == 0 {
-            self.core.throttles.follow(bucket, now);
-        } else {
-            self.core.throttles.rest(bucket, now);
         }
     }
 

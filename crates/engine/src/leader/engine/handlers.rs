@@ -44,7 +44,7 @@ handlers! {
         core; calls, departures
     );
     explainer = crate::leader::operations::explain::Explainer(
-        core; inbound, routes, deleted_queues
+        core; inbound, routes
     );
     graces = crate::leader::attach::graces::Graces(core; grace);
     granting = crate::leader::groups::throttle_grants::Granting(
@@ -55,7 +55,7 @@ handlers! {
         core; inbound, calls, operations
     );
     operation_runner = crate::leader::operations::OperationRunner(
-        core; inbound, routes, deleted_queues
+        core; inbound, routes
     );
     operation_starter = crate::leader::operations::start::OperationStarter(core; operations);
     kv = crate::leader::kv::Kv(core; routes, watches);

@@ -148,7 +148,7 @@ impl Engine {
         self.core.change().begin_step(now);
         self.routes.end_step();
         if self.core.is_suspended(now) {
-            ThrottleWaker::new(&mut self.core.change()).drain_queues(now);
+            ThrottleWaker::new(&mut self.core.change()).drain_queues();
             // A walk waits for these scans, and the next policy lease may wait for the walk.
             LeaseLog::new(&mut self.core.change()).continue_scans(cx);
             // A data group's walks have no replies.
@@ -398,12 +398,7 @@ impl Engine {
     }
 
     fn inspector(&self) -> Inspector<'_> {
-        Inspector::new(
-            &self.core,
-            &self.inbound,
-            &self.routes,
-            &self.deleted_queues,
-        )
+        Inspector::new(&self.core, &self.inbound, &self.routes)
     }
 
     fn run_timers(&mut self, cx: &mut Cx<'_>) {

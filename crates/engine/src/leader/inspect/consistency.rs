@@ -46,7 +46,7 @@ impl Consistency<'_> {
             }
             self.assert_queue(index, queue);
         }
-        Inspector::new(self.core, self.inbound, self.routes, self.deleted_queues).assert_waiters();
+        Inspector::new(self.core, self.inbound, self.routes).assert_waiters();
         let all = self.core.queues().iter().map(|(_, queue)| queue);
         self.core.consumers.assert_invariants();
         self.core
@@ -79,8 +79,7 @@ impl Consistency<'_> {
 
     fn assert_queue(&self, index: QueueIndex, queue: &Queue) {
         invariants::assert_all(queue);
-        Inspector::new(self.core, self.inbound, self.routes, self.deleted_queues)
-            .assert_consumers(index, queue);
+        Inspector::new(self.core, self.inbound, self.routes).assert_consumers(index, queue);
         // The end of the read schedules the queue.
         let awaits_read = self.core.read_wait(index) != ReadWait::None;
         let waiting = queue.can_deliver() && !awaits_read;

@@ -12,6 +12,7 @@ use crate::leader::queue::activity::costs::CostWatch;
 use crate::leader::queue::activity::jobs::Jobs;
 use crate::leader::queue::lanes::picks::Taken;
 use crate::leader::throttle::wanted::{BucketFinder, Subject};
+use crate::throttle::availability::Availability;
 use crate::throttle::values;
 
 const TURNS_MAX: usize = 256;
@@ -75,14 +76,17 @@ impl QueueCosts<'_> {
 
     fn turn(&self, bucket: u32) -> Option<CostTurn> {
         let throttles = &self.core.throttles;
-        let claim = throttles.claims.get(bucket)?;
+        let job = &Availability::new(throttles, bucket, self.now)
+            .first()?
+            .0
+            .job;
         let throttle = throttles.of_bucket(bucket).filter(|it| it.counts_cost())?;
-        let is_own = self.core.index_of(self.queue.identity().id) == Some(claim.job.queue);
+        let is_own = self.core.index_of(self.queue.identity().id) == Some(job.queue);
         Some(CostTurn {
             throttle: throttle.declared_name().to_owned(),
             values: values::texts(&throttles.buckets.at(bucket).values),
-            message: is_own.then_some(claim.job.id),
-            cost: claim.cost,
+            message: job.id().filter(|_| is_own),
+            cost: job.cost,
         })
     }
 }

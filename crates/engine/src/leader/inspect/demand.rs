@@ -9,9 +9,10 @@ use crate::leader::core::LeaderCore;
 use crate::leader::queue::Queue;
 use crate::leader::queue::tenants::TenantLimits;
 use crate::leader::throttle::wanted::{BucketFinder, Scratch};
+use crate::throttle::availability::Availability;
 use crate::throttle::capacity::Capacity;
-use crate::throttle::claims::ClaimState;
 use crate::throttle::entry::Scope;
+use crate::throttle::history::NextAvailable;
 
 /// One computation. It changes nothing, and every estimate but that of costs errs upwards.
 pub(super) struct DemandCount<'a> {
@@ -116,8 +117,11 @@ impl<'a> DemandCount<'a> {
             });
             if capacity.is_some_and(|it| it.throttle.counts_cost()) {
                 self.is_exact = false;
-                let claim = it.bucket.and_then(|it| throttles.claims.get(it));
-                room = match is_known && claim.is_some_and(|it| it.state == ClaimState::Waiting) {
+                let is_full = |bucket| {
+                    Availability::new(throttles, bucket, self.now).next_turn(0)
+                        != NextAvailable::Now
+                };
+                room = match is_known && it.bucket.is_some_and(is_full) {
                     true => Some(0),
                     false => room
                         .filter(|_| self.cost > 0)

@@ -9,34 +9,31 @@ use super::Inspector;
 use crate::leader::queue::Queue;
 use crate::leader::queue::consumers::awaited::DETACHED;
 use crate::state::queue::entries::{Location, Slot};
+use crate::throttle::tickets::State;
 
 impl Inspector<'_> {
-    /// Panics if buckets and queues disagree about waiters.
+    /// Panics if a queue waits for a bucket without a ticket that will wake it.
     pub(crate) fn assert_waiters(&self) {
         self.throttles.assert_invariants();
-        let mut listed = Vec::new();
         for (index, queue) in self.queues.iter() {
-            listed.extend(queue.throttled.listed().map(|bucket| (bucket, index)));
+            for (hold, priority) in queue.throttled.waits() {
+                let mut tickets = self.throttles.buckets.at(hold.bucket).tickets().iter();
+                let is_blocked = queue.throttled.is_blocked_by(hold, priority);
+                let name = &queue.identity().name;
+                assert!(
+                    tickets
+                        .any(|it| it.job.queue == index
+                            && (!is_blocked || it.state == State::Waiting))
+                        || queue.throttled.withdrawn().any(|it| it == hold.throttle),
+                    "{name} waits for {hold:?} without a ticket"
+                );
+            }
             for (throttle, _) in queue.throttled.applying() {
                 let it = self.throttles.at(throttle);
                 let declared = it.is_some_and(|it| it.queues.contains_key(&index));
                 assert!(declared, "throttle {throttle} on {}", queue.identity().name);
             }
         }
-        let mut known = Vec::new();
-        for bucket in 0..self.throttles.buckets.end() {
-            let it = self.throttles.buckets.live(bucket);
-            let waiters = it.into_iter().flat_map(|it| &it.waiters);
-            let waiters = waiters.filter(|(index, _)| {
-                let dead = self.deleted_queues.holds(*index);
-                assert!(dead || self.queues.get(*index).is_some(), "queue {index}");
-                !dead
-            });
-            known.extend(waiters.map(|(index, _)| (bucket, *index)));
-        }
-        listed.sort_unstable();
-        known.sort_unstable();
-        assert_eq!(listed, known, "waiters of buckets");
     }
 
     /// Panics if a queue and its consumers are inconsistent.

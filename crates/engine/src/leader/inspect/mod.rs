@@ -20,6 +20,7 @@ pub(crate) mod routes;
 pub(crate) mod sample_changes;
 mod sampler;
 mod shares;
+mod starvation;
 pub(crate) mod stats;
 mod tenant;
 mod tenant_backlog;
@@ -33,7 +34,6 @@ use tanda_model::EngineConfig;
 use tanda_routing::Topology;
 
 use crate::leader::agenda::Agenda;
-use crate::leader::cleanup::DeletedQueues;
 use crate::leader::consumers::Consumers;
 use crate::leader::core::LeaderCore;
 use crate::leader::enqueue::Inbound;
@@ -58,7 +58,6 @@ pub(crate) struct Inspector<'a> {
     traffic: &'a Traffic,
     agenda: &'a Agenda,
     pressure: &'a Pressure,
-    deleted_queues: &'a DeletedQueues,
     leases: &'a LeaseBudget,
 }
 
@@ -67,7 +66,6 @@ impl<'a> Inspector<'a> {
         core: &'a LeaderCore,
         inbound: &'a Inbound,
         routes: &'a RouteScratch,
-        deleted_queues: &'a DeletedQueues,
     ) -> Self {
         let LeaderCore {
             store,
@@ -85,7 +83,6 @@ impl<'a> Inspector<'a> {
             traffic: &routes.traffic,
             agenda: store.agenda(),
             pressure: store.pressure(),
-            deleted_queues,
             leases: store.leases(),
         }
     }

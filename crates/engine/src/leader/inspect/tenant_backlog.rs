@@ -11,6 +11,7 @@ use crate::leader::queue::Queue;
 use crate::leader::queue::lanes::picks::Taken;
 use crate::leader::throttle::wanted::{BucketFinder, Scratch};
 use crate::state::queue::entries::Slot;
+use crate::throttle::availability::Availability;
 use crate::throttle::history::NextAvailable;
 
 /// The leases, and the wait lists, that one count visits.
@@ -103,7 +104,9 @@ impl<'a> BacklogCount<'a> {
         let mut scratch = Scratch::default();
         finder.want_queue(&mut scratch);
         finder.want_lane(lane, &mut scratch);
-        let is_full = |bucket| throttles.next_available(bucket, self.now) != NextAvailable::Now;
+        let is_full = |bucket| {
+            Availability::new(throttles, bucket, self.now).next_turn(1) != NextAvailable::Now
+        };
         let full = (scratch.wanted.iter()).filter(|it| it.bucket.is_some_and(is_full));
         self.throttles.extend(full.map(|it| it.throttle));
     }

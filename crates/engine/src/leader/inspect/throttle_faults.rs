@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use tanda_model::Millis;
-use tanda_model::throttle::faults::{AboveLimitJob, Starvation, ThrottleConflict, ThrottleFaults};
+use tanda_model::throttle::faults::{AboveLimitJob, ThrottleConflict, ThrottleFaults};
 
 use crate::leader::queue::Queue;
 use crate::state::queue::entries::Location;
@@ -42,10 +42,6 @@ impl ThrottleCheck<'_> {
         })
     }
 
-    pub(super) fn starvation(&self) -> Option<Starvation> {
-        None
-    }
-
     fn applying(&self) -> impl Iterator<Item = &Throttle> {
         (self.queue.throttled.applying()).filter_map(|it| self.throttles.at(it.0))
     }
@@ -60,7 +56,7 @@ impl ThrottleCheck<'_> {
     }
 
     fn above_limit(&self) -> Option<AboveLimitJob> {
-        let wait = self.queue.throttled.oversized.as_ref()?;
+        let wait = self.queue.throttled.above_limit.as_ref()?;
         let entry = self.queue.entries.live(wait.slot);
         let is_pending = match entry.filter(|it| it.id == wait.job.message) {
             Some(it) => it.location != Location::Leased,

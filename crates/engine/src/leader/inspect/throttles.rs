@@ -1,7 +1,7 @@
 //! Throttle and bucket statistics, gathered in slices.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BinaryHeap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, BinaryHeap, VecDeque};
 
 use tanda_model::ids::QueueIndex;
 use tanda_model::manage::throttles::{Reply, Request};
@@ -73,7 +73,7 @@ impl Inspector<'_> {
             let active = limits.any(|limit| capacity.counted(*limit, now) > 0);
             let waiting = self.waiting_for(number, bucket);
             walk.active += u64::from(active);
-            let next = capacity.next_available(self.claimed(now, number).into(), now);
+            let next = capacity.next_available(self.next_amount(now, number).into(), now);
             walk.at_limit += u64::from(next != NextAvailable::Now);
             walk.waiting += waiting;
             if active || waiting > 0 {
@@ -151,9 +151,9 @@ impl Inspector<'_> {
     }
 
     /// The amount that a bucket's next job needs, or 1 if that is unknown.
-    fn claimed(&self, now: Millis, bucket: u32) -> u32 {
+    fn next_amount(&self, now: Millis, bucket: u32) -> u32 {
         Availability::new(self.throttles, bucket, now)
-            .claim()
+            .first()
             .map_or(1, |it| it.1)
     }
 
@@ -173,7 +173,11 @@ impl Inspector<'_> {
             let limits = it.throttle.rules.limits().iter();
             limits.map(|limit| it.counted(*limit, now))
         });
-        let amount = u64::from(found.map_or(1, |it| self.claimed(now, it.0)).max(amount));
+        let amount = u64::from(
+            found
+                .map_or(1, |it| self.next_amount(now, it.0))
+                .max(amount),
+        );
         let next = capacity.map_or(NextAvailable::Now, |it| {
             let (rules, next) = (&it.throttle.rules, it.next_available(amount, now));
             let Some((_, bucket)) = found.filter(|_| next == NextAvailable::OnRelease) else {
@@ -201,9 +205,10 @@ impl Inspector<'_> {
             throttle: bucket.throttle,
             bucket: number,
         };
-        let waiting = bucket.waiters.iter().filter_map(|(index, priority)| {
-            let queue = self.queues.get(*index)?;
-            Some(queue.throttled.waiting_for(&queue.lanes, hold, *priority))
+        let queues = BTreeSet::from_iter(bucket.tickets().iter().map(|it| it.job.queue));
+        let waiting = (queues.into_iter().filter_map(|it| self.queues.get(it))).flat_map(|queue| {
+            let priorities = queue.throttled.priorities(hold);
+            priorities.map(move |it| queue.throttled.waiting_for(&queue.lanes, hold, it))
         });
         waiting.sum()
     }

@@ -13,6 +13,7 @@ use super::job_batches::{JobBatchReports, needed_queues};
 use super::jobs::JobSearch;
 use super::sampler::{QUEUE_COST, SLICE_BUDGET};
 use super::shares;
+use super::starvation::StarvationCheck;
 use super::tenant::TenantSearch;
 use super::throttle_faults::ThrottleCheck;
 use super::times::TimeReports;
@@ -64,13 +65,14 @@ impl<'a> WorkQueries<'a> {
                 let core = self.core;
                 let index = core.find_in(it.vhost, &it.name).ok_or(QueueNotFound);
                 Reply::ShowStarvation(index.map(|it| {
-                    ThrottleCheck::new(&core.throttles, core.queue(it), self.now).starvation()
+                    StarvationCheck::new(&core.throttles, core.queue(it), self.now).longest(it)
                 }))
             }
             Request::SampleStarvation(it) => {
                 let throttles = &self.core.throttles;
                 Reply::SampleStarvation(self.faults(it.from, |queue, now| {
-                    let found = ThrottleCheck::new(throttles, queue, now).starvation()?;
+                    let index = self.core.index_of(queue.identity().id)?;
+                    let found = StarvationCheck::new(throttles, queue, now).longest(index)?;
                     Some((queue.identity().vhost, queue.identity().name.clone(), found))
                 }))
             }

@@ -5,7 +5,6 @@ use tanda_model::{AdminReply, MessageId, MessageStatus, QueueNotFound, ReplyTo, 
 
 use super::search::{Search, Searched};
 use super::{Operation, Work};
-use crate::leader::cleanup::DeletedQueues;
 use crate::leader::context::Cx;
 use crate::leader::core::LeaderCore;
 use crate::leader::enqueue::Inbound;
@@ -29,7 +28,6 @@ pub(crate) struct Explainer<'a> {
     core: &'a mut LeaderCore,
     inbound: &'a Inbound,
     routes: &'a RouteScratch,
-    deleted_queues: &'a DeletedQueues,
 }
 
 impl Explainer<'_> {
@@ -122,6 +120,6 @@ impl Explainer<'_> {
     }
 
     fn inspector(&self) -> Inspector<'_> {
-        Inspector::new(self.core, self.inbound, self.routes, self.deleted_queues)
+        Inspector::new(self.core, self.inbound, self.routes)
     }
 }

@@ -41,7 +41,6 @@ use self::peek::Peeking;
 use self::purge::{Purge, Purger};
 use self::removal::Removing;
 use self::restore::{Finding, Restoring};
-use crate::leader::cleanup::DeletedQueues;
 use crate::leader::context::Cx;
 use crate::leader::core::LeaderCore;
 use crate::leader::dead_letter::receiver::Receiver;
@@ -111,7 +110,6 @@ pub(crate) struct OperationRunner<'a> {
     core: &'a mut LeaderCore,
     inbound: &'a mut Inbound,
     routes: &'a RouteScratch,
-    deleted_queues: &'a DeletedQueues,
 }
 
 impl OperationRunner<'_> {
@@ -134,7 +132,6 @@ impl OperationRunner<'_> {
                 self.core,
                 self.inbound,
                 self.routes,
-                self.deleted_queues,
             )
             .slice(cx, operation.reply, index, work),
             (Work::Message(work), Some(index)) => {
@@ -152,7 +149,7 @@ impl OperationRunner<'_> {
     }
 
     fn inspector(&self) -> Inspector<'_> {
-        Inspector::new(self.core, self.inbound, self.routes, self.deleted_queues)
+        Inspector::new(self.core, self.inbound, self.routes)
     }
 }
 

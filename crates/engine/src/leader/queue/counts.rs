@@ -5,6 +5,7 @@ use tanda_model::{MessageId, Millis, QueueCounts};
 use super::Queue;
 use super::consumers::turns::Turn;
 use super::tenants::TenantLimits;
+use super::throttled::offers::Offers;
 
 impl Queue {
     /// The queue's next timer deadline.
@@ -18,7 +19,8 @@ impl Queue {
         let expiry = self.expiry.next(&self.paged);
         let pending_dead_letters = self.pending_dead_letters.waiting.next_deadline();
         let unused = self.unused_until();
-        let waits = [due, lease, dedup, page, parked, held];
+        let worker = self.throttled.offers.awaited.as_ref().map(|it| it.until);
+        let waits = [due, lease, dedup, page, parked, held, worker];
         let pause = self.controls.as_ref().and_then(|it| it.ends.first());
         let pause = pause.map(|(at, _)| *at);
         let cooldown = self.tenants.as_ref().and_then(|it| it.cooldowns.next_end());
@@ -65,6 +67,7 @@ impl Queue {
     pub(crate) fn can_deliver(&self) -> bool {
         let open = !self.throttled.is_closed() && !self.consumers.is_returning();
         open && self.next_turn().is_some()
+            && !Offers::keeps_worker(self)
             && (self.tenants.is_none() || TenantLimits(self).is_open())
     }
 

@@ -57,6 +57,7 @@ use crate::state::queue::QueueState;
 use crate::state::queue::entries::{Flags, Location, Slot};
 use crate::state::queues::QueueRole;
 use crate::storage::fetches::Read;
+use crate::throttle::entry::Scope;
 
 #[derive(Debug)]
 pub(crate) struct Queue {
@@ -239,9 +240,19 @@ impl Queue {
         hooks.is_some_and(|hooks| hooks.decides_failures())
     }
 
-    /// Whether a job can need more than the next delivery of one bucket, and so must claim buckets.
-    pub(crate) fn uses_claims(&self) -> bool {
-        self.settings().costs.is_some() || self.throttled.applying().nth(1).is_some()
+    pub(crate) fn cost_header(&self) -> Option<&Arc<str>> {
+        self.settings().costs.as_ref()?.header.as_ref()
+    }
+
+    /// Whether the queue is paused or has no consumer.
+    pub(crate) fn is_unattended(&self) -> bool {
+        self.consumers.live().is_empty() || self.control(None).pause.is_some()
+    }
+
+    /// Whether a message must be in memory before its throttles are checked.
+    pub(crate) fn throttles_each_message(&self) -> bool {
+        let mut applying = self.throttled.applying().enumerate();
+        self.settings().costs.is_some() || applying.any(|(n, it)| n > 0 || it.1 == Scope::Message)
     }
 
     pub(crate) fn oldest_ready(&mut self) -> Option<(u32, Option<Slot>)> {

@@ -1,15 +1,14 @@
-//! Decides whether a queue's next message may be delivered, and charges its buckets.
+//! Declares a queue's throttles, charges their buckets, and blocks what waits for them.
 //!
 //! Keys are evaluated when a message's turn comes, so declaring a throttle reads no backlog. A
 //! message is charged to all its buckets or to none.
 
 use tanda_model::ids::QueueIndex;
-use tanda_model::{Feature, FrameLimit, Millis, ThrottleSpec};
+use tanda_model::{Feature, Millis, ThrottleSpec};
 
 use super::limits::ThrottleLimits;
 use super::namespace;
-use super::wait_list::WaitListEntry;
-use super::wanted::{BucketFinder, Scratch, Subject, Wanted};
+use super::wanted::{BucketFinder, Scratch, Subject};
 use crate::ContentRead;
 use crate::leader::context::Cx;
 use crate::leader::paging::prefetch::Prefetcher;
@@ -21,9 +20,8 @@ use crate::leader::store::QueueStore;
 use crate::leader::store::access::QueueParts;
 use crate::state::queue::entries::Slot;
 use crate::storage::fetches::Waiter;
-use crate::throttle::capacity::Capacity;
+use crate::throttle::availability::Availability;
 use crate::throttle::declarations::Namespace;
-use crate::throttle::entry::Scope;
 use crate::throttle::registry::Throttles;
 use crate::throttle::rules::Declarer;
 
@@ -46,7 +44,7 @@ pub(crate) const CONTENT_READS_MAX: u32 = 64;
 /// Retry delay for a lane waiting for memory or an unreadable content.
 const RETRY_MS: u64 = 1_000;
 
-/// Decides whether throttles let the next message of a queue go, and charges it.
+/// The queues and the throttles that hold their messages back.
 #[derive(derive_more::Constructor)]
 pub(crate) struct ThrottleGate<'a> {
     pub(super) store: &'a mut QueueStore,
@@ -103,43 +101,6 @@ impl ThrottleGate<'_> {
         }
     }
 
-    /// Checks the next message for a consumer with this frame limit.
-    pub(crate) fn admit(
-        &mut self,
-        cx: &mut Cx<'_>,
-        index: QueueIndex,
-        limit: FrameLimit,
-        trial: Option<Trial>,
-        scratch: &mut Scratch,
-    ) -> Admission {
-        scratch.clear();
-        if self.close_queue(cx.now, index, scratch) {
-            return Admission::Nothing;
-        }
-        let queue = self.store.queue(index);
-        let Some(lane) = queue.lanes.turn_lane(queue, limit) else {
-            return Admission::Nothing;
-        };
-        if self.block_lane(cx.now, index, lane, scratch) {
-            return Admission::Again;
-        }
-        if self.yield_to_wait_list(cx.now, index, lane, trial, scratch) {
-            return Admission::Again;
-        }
-        let queue = self.store.queue(index);
-        let by_message = queue.throttled.applying().any(|it| it.1 == Scope::Message);
-        let head = || queue.lanes.head_of(&queue.state.entries, lane);
-        match trial.map_or_else(head, |it| Taken::Message(it.slot)) {
-            Taken::Message(_) if !by_message => Admission::Go,
-            Taken::Message(slot) => {
-                let admission = self.admit_message(cx, index, slot, Waiter::Queue(index), scratch);
-                self.count_admission(cx.now, index, lane, admission, scratch)
-            }
-            Taken::InPage(lane) => Admission::InPage(lane),
-            Taken::Nothing => Admission::Nothing,
-        }
-    }
-
     /// If a wait list has the lane's next message, awaits or wakes that, and returns true.
     pub(super) fn yield_to_wait_list(
         &mut self,
@@ -151,11 +112,10 @@ impl ThrottleGate<'_> {
     ) -> bool {
         if let Some(hold) = self.releasing_bucket(index, lane) {
             // The release unblocks the lane. The bucket has capacity, and would do so at once.
-            Waker::new(self.store.queue_mut(index)).block_lane(hold, lane);
-            self.unwake_lane(now, index, lane, scratch);
+            self.block(now, index, lane, hold, scratch);
             return true;
         }
-        let has_capacity = |bucket| self.throttles.available(bucket, now) > 0;
+        let has_capacity = |bucket| Availability::new(self.throttles, bucket, now).fits(1);
         trial.is_some_and(|it| it.wake_untried(self.store.queue_mut(index), has_capacity))
     }
 
@@ -217,100 +177,24 @@ impl ThrottleGate<'_> {
         let charged = scratch.charged.get(before..).unwrap_or_default();
         let permit = self.throttles.permits.grant(charged);
         scratch.permits += u32::from(permit != 0);
-        let unkeyed = scratch
-            .wanted
-            .iter()
-            .filter(|it| it.scope == Scope::Queue && !it.counts_cost);
-        for hold in unkeyed.filter_map(Wanted::hold) {
-            if self.throttles.available(hold.bucket, now) == 0 {
-                self.close(now, index, hold);
-            }
-        }
         scratch.count_keys(self.store.queue_mut(index), self.throttles);
         permit
     }
 
-    /// Blocks the whole queue.
-    pub(super) fn close(&mut self, now: Millis, index: QueueIndex, hold: BucketRef) {
-        let is_new = self.store.queue_mut(index).throttled.close(hold);
-        self.register_waiter(now, index, 0, hold, is_new);
-    }
-
-    /// Registers a new waiter with its bucket and updates the bucket's timer.
-    pub(super) fn register_waiter(
-        &mut self,
-        now: Millis,
-        index: QueueIndex,
-        priority: u8,
-        hold: BucketRef,
-        is_new: bool,
-    ) {
-        if is_new {
-            let waiters = &mut self.throttles.buckets.at_mut(hold.bucket).waiters;
-            waiters.push_back((index, priority));
+    /// Lets a bucket look again at what a queue has waiting for it.
+    pub(crate) fn wake_again(&mut self, now: Millis, index: QueueIndex, hold: BucketRef) {
+        let bucket = self.throttles.buckets.at(hold.bucket);
+        let tickets = bucket
+            .tickets
+            .as_deref()
+            .filter(|_| bucket.throttle == hold.throttle);
+        if tickets.is_some_and(|it| it.find(index, None).is_some())
+            || self.store.queue(index).throttled.waits_for(hold)
+        {
+            (self.throttles.buckets)
+                .change_tickets(hold.bucket, |it| it.enqueue(now, index).map(drop));
+            self.throttles.follow(hold.bucket, now);
         }
-        self.throttles.follow(hold.bucket, now);
-    }
-
-    /// Checks unkeyed throttles. Returns true if the queue is now blocked.
-    fn close_queue(&mut self, now: Millis, index: QueueIndex, scratch: &mut Scratch) -> bool {
-        self.finder(index).want_queue(scratch);
-        self.add_first_missing(now, 0, scratch);
-        let Some(hold) = self.full(&scratch.wanted, now) else {
-            return false;
-        };
-        self.close(now, index, hold);
-        true
-    }
-
-    /// A bucket that does not exist can lack capacity: another group may have its history, or an
-    /// overlapping throttle may have used it up. This creates the first such bucket, so that the
-    /// message can wait for it.
-    fn add_first_missing(&mut self, now: Millis, first: usize, scratch: &mut Scratch) {
-        if let Some(tokens) = &mut self.throttles.tokens {
-            tokens.delays.on_buckets_needed(scratch.wanted.len());
-        }
-        let wanted = scratch.wanted.iter_mut().skip(first);
-        for wanted in wanted.filter(|it| it.bucket.is_none()) {
-            let key = wanted.key(&scratch.bytes);
-            let capacity = Capacity::of_missing(self.throttles, key);
-            if capacity.is_some_and(|it| {
-                self.throttles.lacks_history(it.throttle) || it.available(now) == 0
-            }) {
-                let bucket = self.throttles.bucket(key);
-                wanted.bucket = Some(bucket);
-                return self.throttles.follow_soon(bucket, now);
-            }
-        }
-    }
-
-    /// The first exhausted bucket.
-    fn full(&self, wanted: &[Wanted], now: Millis) -> Option<BucketRef> {
-        let mut holds = wanted.iter().filter_map(Wanted::hold);
-        holds.find(|it| self.throttles.available(it.bucket, now) == 0)
-    }
-
-    /// Checks throttles keyed by fairness key. Returns true if the lane is now blocked.
-    fn block_lane(
-        &mut self,
-        now: Millis,
-        index: QueueIndex,
-        lane: u32,
-        scratch: &mut Scratch,
-    ) -> bool {
-        let first = scratch.wanted.len();
-        self.finder(index).want_lane(lane, scratch);
-        if self.lacks_memory(now, scratch) {
-            self.hold_lane(now, index, lane, scratch);
-            return true;
-        }
-        self.add_first_missing(now, first, scratch);
-        let wanted = scratch.wanted.get(first..).unwrap_or_default();
-        let Some(hold) = self.full(wanted, now) else {
-            return false;
-        };
-        self.block(now, index, lane, hold, scratch);
-        true
     }
 
     pub(super) fn block(
@@ -321,10 +205,7 @@ impl ThrottleGate<'_> {
         hold: BucketRef,
         scratch: &mut Scratch,
     ) {
-        let queue = self.store.queue_mut(index);
-        let is_new = Waker::new(queue).block_lane(hold, lane);
-        let priority = queue.keys.priority(lane);
-        self.register_waiter(now, index, priority, hold, is_new);
+        Waker::new(self.store.queue_mut(index)).block_lane(hold, lane);
         self.unwake_lane(now, index, lane, scratch);
     }
 
@@ -340,7 +221,7 @@ impl ThrottleGate<'_> {
         let mut woken = core::mem::take(&mut scratch.holds);
         queue.throttled.unreserve_lane(lane, &mut woken);
         for hold in woken.drain(..) {
-            self.throttles.follow(hold.bucket, now);
+            self.wake_again(now, index, hold);
         }
         scratch.holds = woken;
     }
@@ -367,45 +248,6 @@ impl ThrottleGate<'_> {
         let again = now.after_ms(RETRY_MS);
         queue.throttled.held.push_back((again, lane));
         self.unwake_lane(now, index, lane, scratch);
-    }
-
-    /// Checks throttles keyed by header or attribute; a throttled message waits individually.
-    /// `None` if its lane must wait for memory.
-    pub(super) fn admit_message(
-        &mut self,
-        cx: &mut Cx<'_>,
-        index: QueueIndex,
-        slot: Slot,
-        waiter: Waiter,
-        scratch: &mut Scratch,
-    ) -> Option<Admission> {
-        let first = scratch.wanted.len();
-        let message = Subject::in_memory(self.store.queue(index), slot);
-        let lane = self.store.queue(index).entries.at(slot).lane;
-        if let Err(admission) = self.read_headers(cx, index, slot, waiter, scratch) {
-            return Some(admission);
-        }
-        self.finder(index).want_message(message, scratch);
-        if self.lacks_memory(cx.now, scratch) {
-            self.hold_lane(cx.now, index, lane, scratch);
-            return None;
-        }
-        self.add_first_missing(cx.now, first, scratch);
-        let message = WaitListEntry {
-            index,
-            slot,
-            now: cx.now,
-        };
-        let mut holds = scratch.wanted.iter().skip(first).filter_map(Wanted::hold);
-        let full = holds.find_map(|hold| {
-            let available = self.throttles.available(hold.bucket, cx.now);
-            (available == 0 || message.would_overtake(self.store, hold, available))
-                .then_some((hold, available))
-        });
-        match full {
-            Some((hold, available)) => message.insert(self, hold, available == 0, scratch),
-            None => Some(Admission::Go),
-        }
     }
 
     /// Reads what the keys need of a lane's next message, or says what happens instead.
@@ -460,7 +302,7 @@ impl ThrottleGate<'_> {
         }
         let lane = queue.entries.at(slot).lane;
         if let Some(hold) = queue.throttled.unwake(lane, slot) {
-            self.throttles.follow(hold.bucket, now);
+            self.wake_again(now, index, hold);
         }
     }
 }

@@ -1,16 +1,17 @@
 //! Throttle checks in the scheduler: admitting, parking and waking messages.
 
+mod above_limit;
 pub(crate) mod admit;
-pub(crate) mod claim_gate;
-pub(crate) mod claim_review;
 pub(crate) mod consumer_keys;
-mod job_claims;
+mod job_costs;
+pub(crate) mod job_gate;
+mod job_tickets;
 pub(crate) mod kept;
 pub(crate) mod limits;
 pub(crate) mod namespace;
 pub(crate) mod overrides;
-mod oversized;
 pub(crate) mod queue_keys;
 pub(crate) mod sorter;
+pub(crate) mod ticket_review;
 mod wait_list;
 pub(crate) mod wanted;

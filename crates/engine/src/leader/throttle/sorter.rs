@@ -4,7 +4,7 @@
 use tanda_model::ids::QueueIndex;
 
 use super::admit::{Admission, CONTENT_READS_MAX, ThrottleGate};
-use super::claim_gate::ClaimGate;
+use super::job_gate::JobGate;
 use super::wanted::Scratch;
 use crate::leader::context::Cx;
 use crate::leader::paging::reads::PageReads;
@@ -67,17 +67,9 @@ impl Sorter<'_> {
             let is_fetched = match queue.lanes.head_of(&queue.entries, lane) {
                 Taken::Message(slot) => {
                     scratch.clear();
-                    let uses_claims = queue.uses_claims();
-                    let mut gate = ThrottleGate::new(self.store, self.throttles);
-                    let admission = match uses_claims {
-                        true => ClaimGate::new(gate, index, cx.now).admit_message(
-                            cx,
-                            slot,
-                            reads.waiter,
-                            scratch,
-                        ),
-                        false => gate.admit_message(cx, index, slot, reads.waiter, scratch),
-                    };
+                    let gate = ThrottleGate::new(self.store, self.throttles);
+                    let mut gate = JobGate::new(gate, index, cx.now);
+                    let admission = gate.check(cx, Some(slot), lane, reads.waiter, scratch);
                     match admission {
                         None => return Turn::Done,
                         Some(Admission::Go) => return self.release(lane),

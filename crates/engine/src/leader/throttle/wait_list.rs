@@ -4,6 +4,7 @@ use tanda_model::Millis;
 use tanda_model::ids::QueueIndex;
 
 use super::admit::{Admission, ThrottleGate};
+use super::job_tickets::Refusal;
 use super::limits::ThrottleLimits;
 use super::wanted::Scratch;
 use crate::leader::queue::throttled::BucketRef;
@@ -12,6 +13,7 @@ use crate::leader::queue::throttled::waking::Waker;
 use crate::leader::store::QueueStore;
 use crate::leader::store::access::QueueParts;
 use crate::state::queue::entries::Slot;
+use crate::throttle::availability::Availability;
 
 /// A message whose turn has come.
 #[derive(Clone, Copy)]
@@ -45,13 +47,12 @@ impl WaitListEntry {
         self,
         gate: &mut ThrottleGate<'_>,
         hold: BucketRef,
-        is_full: bool,
+        refusal: Refusal,
         scratch: &mut Scratch,
     ) -> Option<Admission> {
         let Self { index, slot, now } = self;
         let queue = gate.store.queue(index);
         let lane = queue.entries.at(slot).lane;
-        let priority = queue.keys.priority(lane);
         let woken_from = queue.throttled.woken_from(lane, slot);
         // Only messages that come from pages add to the memory.
         let limits = ThrottleLimits::new(gate.store, gate.throttles);
@@ -63,18 +64,27 @@ impl WaitListEntry {
         queue.lanes.take_slot(&queue.state.entries, slot);
         let woken_by = queue.throttled.unwake(lane, slot);
         let signature = scratch.signature(&config.hasher());
-        let is_new = Waker::new(queue).add_to_wait_list(hold, slot, signature);
-        if let (Some(list), Some(signature), true) = (woken_from, signature, is_full) {
+        Waker::new(queue).add_to_wait_list(hold, slot, signature);
+        if let Some(since) = ListTurn::new(queue, hold, lane).since() {
+            since.get_or_insert(now);
+        }
+        let availability = Availability::new(gate.throttles, hold.bucket, now);
+        let counts_cost = availability.counts_cost();
+        if let Some((list, signature)) = woken_from.zip(signature)
+            && (refusal == Refusal::Full || !availability.fits(1))
+        {
             queue.throttled.suspend_for(list, hold, signature);
         }
-        let throttle = gate.throttles.at(hold.throttle);
-        if woken_by == Some(hold) && throttle.is_some_and(|it| !it.counts_cost()) {
-            ListTurn::new(queue, hold, lane).refund();
+        if woken_by == Some(hold) || refusal == Refusal::Full && counts_cost {
+            let id = Some(queue.entries.at(slot).id);
+            let tickets = gate.throttles.buckets.at(hold.bucket).tickets.as_ref();
+            // A job with its own ticket does not need another turn of its list.
+            if counts_cost || tickets.is_none_or(|it| it.find(index, id).is_none()) {
+                ListTurn::new(queue, hold, lane).keep(!counts_cost);
+            }
         }
-        gate.register_waiter(now, index, priority, hold, is_new);
-        // This can be the same bucket, which would have been freed while it had no waiter.
         if let Some(woken_by) = woken_by {
-            gate.throttles.follow(woken_by.bucket, now);
+            gate.wake_again(now, index, woken_by);
         }
         Some(Admission::Again)
     }

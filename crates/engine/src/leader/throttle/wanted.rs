@@ -122,9 +122,6 @@ impl BucketFinder<'_> {
         let next = |it: &Wanted| {
             let bucket = it.bucket?;
             let availability = Availability::new(self.throttles, bucket, cx.now);
-            if it.amount == 0 && availability.claim().is_none() {
-                return None;
-            }
             let next = availability.next_turn(it.amount);
             (next != NextAvailable::Now).then_some((next, (bucket, it.amount)))
         };
@@ -153,22 +150,19 @@ impl BucketFinder<'_> {
     pub(super) fn read_cost(&self, message: Subject, scratch: &mut Scratch) {
         let content = Content::new(message.flags.form(), &scratch.content);
         let parse = |name: &Arc<str>| Cost::parse(content.header(name.as_bytes()).as_deref());
-        scratch.header_cost = self.cost_header().map(parse);
+        scratch.header_cost = self.queue.cost_header().map(parse);
         self.set_amounts(scratch);
     }
 
     pub(super) fn set_amounts(&self, scratch: &mut Scratch) {
         let cost = scratch.cost();
-        for wanted in &mut scratch.wanted {
+        let has_costs = self.queue.settings().costs.is_some();
+        for wanted in scratch.wanted.iter_mut().filter(|_| has_costs) {
             if let Some(it) = Capacity::of_missing(self.throttles, wanted.key(&scratch.bytes)) {
                 wanted.counts_cost = it.throttle.counts_cost();
                 wanted.amount = it.amount_of(cost);
             }
         }
-    }
-
-    pub(super) fn cost_header(&self) -> Option<&Arc<str>> {
-        self.queue.settings().costs.as_ref()?.header.as_ref()
     }
 
     pub(crate) fn want_queue(&self, scratch: &mut Scratch) {
@@ -205,7 +199,7 @@ impl BucketFinder<'_> {
 
     pub(super) fn needs_content(&self, message: Subject) -> bool {
         self.key_parts().any(|it| it.header_name().is_some())
-            || self.cost_header().is_some()
+            || self.queue.cost_header().is_some()
             || self.needs_attributes(message)
     }
 
@@ -334,7 +328,7 @@ impl Scratch {
 
     /// Whether the message exceeds the limit of a bucket that tenants share. It may never be
     /// delivered, so it is no use of its other buckets either.
-    pub(super) fn is_oversized(&self, throttles: &Throttles) -> bool {
+    pub(super) fn is_above_limit(&self, throttles: &Throttles) -> bool {
         let keys = self.wanted.iter().map(|it| it.key(&self.bytes));
         keys.filter_map(|it| Capacity::of_missing(throttles, it))
             .any(|it| it.throttle.has_tenants_with_costs() && it.exceeded_by(self.cost()).is_some())

@@ -10,7 +10,7 @@ use crate::harness::Msg;
 use crate::scenarios::broker::{Broker, job};
 use crate::scenarios::declared::durable;
 
-fn add_queue(b: &mut Broker, name: &str, throttles: &str) {
+pub(super) fn add_queue(b: &mut Broker, name: &str, throttles: &str) {
     let args = table("x-", &format!("cost-header=cost throttles={throttles}"));
     let spec = DeclareQueue {
         args,
@@ -56,11 +56,10 @@ fn no_priority_earlier_message_or_other_queue_overtakes_a_costly_job() {
 
 #[test]
 fn a_job_that_something_else_holds_back_gives_up_its_turn() {
-    let causes: [fn(&mut Broker, SubId); 8] = [
+    let causes: [fn(&mut Broker, SubId); 7] = [
         |b, _| b.control("jobs", None, Pause(None)).unwrap(),
         |b, _| b.control("jobs", Some("k"), Pause(None)).unwrap(),
         |b, _| b.control("jobs", Some("k"), Limit(Some(1))).unwrap(),
-        |b, _| b.change("jobs", "max-in-flight=1").unwrap(),
         |b, _| b.change("jobs", "throttles=null").unwrap(),
         |b, _| b.change("jobs", "cost-header=other").unwrap(),
         |b, _| b.advance(100),

@@ -1,6 +1,7 @@
 //! Queue settings on every type of queue, however the queue gets them.
 
 mod above_limit;
+mod busy_workers;
 mod changes;
 mod controls;
 mod cooldowns;

@@ -53,16 +53,17 @@ impl Freezer<'_> {
                 index,
                 self.replies,
             );
-            self.drop_schedule(cx.now, index);
+            self.drop_schedule(index);
         }
         Graces::new(self.core, self.grace).resume_graces(graces, cx.now);
     }
 
-    fn drop_schedule(&mut self, now: Millis, index: QueueIndex) {
-        let queue = self.core.store.queue_mut(index);
-        let mut buckets = Vec::new();
-        while !queue.throttled.forget_some(usize::MAX, &mut buckets) {}
-        self.core.throttles.forget_waiters(now, index, &buckets);
+    fn drop_schedule(&mut self, index: QueueIndex) {
+        self.core
+            .store
+            .queue_mut(index)
+            .throttled
+            .forget_some(usize::MAX);
         Accounting::new(self.core).on_frozen(index);
         let queue = self.core.store.queue(index);
         self.inbound

@@ -181,7 +181,7 @@ impl Allotter<'_> {
             .collect();
         // Messages that leave capacity unused wait for a consumer, and not for a token.
         let own = throttles.buckets.at(bucket).waiting_queues();
-        if own > 0 && throttles.available(bucket, now) == 0 {
+        if own > 0 && !Availability::new(throttles, bucket, now).fits(1) {
             wanted.insert(GroupId::META, whole(own, Millis::NEVER));
         }
         let demands = self.0.grantor.demands.0.get(&bucket)?;

@@ -72,10 +72,13 @@ impl GroupTurn {
         let Self {
             bucket, group, now, ..
         } = *self;
+        throttles.on_used_elsewhere(bucket, now);
         self.line_up_own_job(throttles);
+        let reserved = Availability::new(throttles, bucket, now).reserved();
         let capacity = Capacity::of_bucket(throttles, bucket)?;
         let cost = self.job.map_or(1, |it| it.cost.max(1));
         let available = u32::try_from(capacity.available(now)).unwrap_or(u32::MAX);
+        let available = available.saturating_sub(reserved);
         // The next jobs probably cost about the same, and could not use a remainder.
         let count = if wanted <= available {
             wanted
@@ -84,7 +87,11 @@ impl GroupTurn {
         };
         let count = count.max(cost);
         let is_above_limit = u64::from(cost) > capacity.limits().lowest();
-        let next = capacity.next_available(cost.into(), now);
+        let needed = u64::from(cost) + u64::from(reserved);
+        let next = match reserved == 0 || needed <= capacity.limits().lowest() {
+            true => capacity.next_available(needed, now),
+            false => NextAvailable::OnRelease,
+        };
         let is_renewal = self.job.is_some_and(|it| it.keeps_turn) && self.returned >= cost;
         let lines = &mut throttles.lines;
         let yields_until = lines
@@ -123,9 +130,12 @@ impl GroupTurn {
         })
     }
 
-    /// The meta group's own queues send no asks, so their claim joins the line here.
+    /// The meta group's own queues send no asks, so their waiting ticket joins the line here.
     fn line_up_own_job(&self, throttles: &mut Throttles) {
-        let job = Availability::new(throttles, self.bucket, self.now).next_job();
+        let availability = Availability::new(throttles, self.bucket, self.now);
+        let job = availability
+            .next_job()
+            .filter(|_| availability.reserved() == 0);
         if let Some(job) = job.filter(|it| it.keeps_turn)
             && let Some(capacity) = Capacity::of_bucket(throttles, self.bucket)
         {

@@ -42,8 +42,8 @@ pub(crate) enum TrialWait {
 }
 
 impl Trial {
-    /// A job with a claim on a bucket is taken out of order like a trial.
-    pub(crate) const fn of_claimant(slot: Slot, lane: u32) -> Self {
+    /// A job with its own ticket is taken out of order like a trial.
+    pub(crate) const fn of_ticket(slot: Slot, lane: u32) -> Self {
         Self {
             slot,
             turn: lane,

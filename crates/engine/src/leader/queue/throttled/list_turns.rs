@@ -1,5 +1,7 @@
-//! The turns of wait lists. A list pays when its message is woken, and gets a refund if the message
+//! The turns of wait lists. A list pays when its message is woken, and keeps its turn if the message
 //! returns. At a bucket that counts cost, it pays at the delivery, when the cost is known.
+
+use tanda_model::Millis;
 
 use super::BucketRef;
 use super::wait_lists::ListKey;
@@ -19,32 +21,20 @@ pub(crate) struct ListTurn<'a> {
 
 impl ListTurn<'_> {
     /// Call when a woken message has returned to the list, which may have left its ring meanwhile.
-    pub(crate) fn keep(self) {
+    pub(crate) fn keep(self, has_paid: bool) {
         let throttled = &mut self.queue.throttled;
         if let Some(list) = throttled.lists.find(ListKey::of(self.hold, self.lane))
             && throttled.lists.at(list).next != NIL
         {
+            throttled.lists.at_mut(list).deficit += i64::from(has_paid);
             throttled.change_wait(list, |wait| wait.current = list);
         }
     }
 
-    /// Call when a woken message has returned to the list of a bucket that counts deliveries.
-    /// Otherwise the list could have all its turns in the windows that other queues get.
-    pub(crate) fn refund(self) {
-        let throttled = &mut self.queue.throttled;
-        let Some(list) = throttled.lists.find(ListKey::of(self.hold, self.lane)) else {
-            return;
-        };
-        let it = throttled.lists.at_mut(list);
-        if it.len == 1 {
-            // The list was empty, so it has lost its place in the round.
-            it.deficit = 1;
-            self.keep();
-        } else if it.deficit > 0 {
-            it.deficit += 1;
-        } else {
-            it.refunded = it.len.min(it.refunded + 1);
-        }
+    pub(crate) fn since(&mut self) -> Option<&mut Option<Millis>> {
+        let lists = &mut self.queue.throttled.lists;
+        let list = lists.find(ListKey::of(self.hold, self.lane))?;
+        Some(&mut lists.at_mut(list).since)
     }
 
     /// Charges a delivery, and passes the turn on to the next list that has credit.

@@ -2,11 +2,12 @@
 //!
 //! The throttle's key decides what waits: the whole queue (no key), a lane (the fairness key), or a
 //! single message. A single message leaves its lane for a wait list per bucket and lane; a bucket's
-//! wait lists take weighted turns like lanes. When a bucket has capacity, as many messages as fit
+//! wait lists take weighted turns like lanes. When the queue's ticket fits, their next messages
 //! are *woken*: returned to their lanes at their positions. A list whose messages could not be
 //! delivered is *suspended*: it takes no turns, so that its backlog stays in its pages.
 
 pub(crate) mod list_turns;
+pub(crate) mod offers;
 mod wait;
 pub(crate) mod wait_lists;
 pub(crate) mod wait_pages;
@@ -15,9 +16,10 @@ pub(crate) mod waking;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use tanda_base::collections::ShrinkIfSparse;
-use tanda_model::Millis;
 use tanda_model::throttle::faults::AboveLimitJob;
+use tanda_model::{MessageId, Millis};
 
+use self::offers::Offers;
 use self::wait::Wait;
 use self::wait_lists::{ListKey, WaitLists};
 use super::lanes::Lanes;
@@ -26,7 +28,7 @@ use crate::state::queue::entries::{NIL, Slot};
 use crate::throttle::entry::Scope;
 
 /// A bucket and the throttle it belongs to.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct BucketRef {
     pub(crate) throttle: u32,
     pub(crate) bucket: u32,
@@ -38,12 +40,13 @@ pub(crate) struct Throttled {
     /// Throttles that apply to the queue or still have waiting messages.
     pub(in crate::leader::queue) active: Vec<Active>,
     pub(crate) lists: WaitLists,
+    pub(crate) offers: Offers,
     /// The lists of the woken messages that reserve capacity, by lane and slot.
     reserved: BTreeMap<(u32, Slot), u32>,
     /// The same for the other woken messages.
     unreserved: BTreeMap<(u32, Slot), u32>,
     /// Buckets with a list that can go on, although their capacity has not changed.
-    pub(in crate::leader::queue) to_wake: BTreeSet<u32>,
+    pub(in crate::leader::queue) to_wake: BTreeSet<BucketRef>,
     /// The throttled messages that the scheduler has met in a row.
     pub(crate) skipped: usize,
     /// Lanes that are blocked while their throttled messages move to wait lists; may be stale.
@@ -57,13 +60,15 @@ pub(crate) struct Throttled {
     /// Number of buckets that block the whole queue.
     pub(in crate::leader::queue) closed: u32,
     /// The last job that has had to wait because it costs more than a limit.
-    pub(crate) oversized: Option<Box<OversizedWait>>,
+    pub(crate) above_limit: Option<Box<AboveLimitWait>>,
+    /// A bucket whose capacity the queue has left unused for lack of a free worker; may be stale.
+    pub(crate) lapsed: Option<BucketRef>,
     /// Lanes waiting for bucket memory, with their retry times.
     pub(crate) held: VecDeque<(Millis, u32)>,
 }
 
 #[derive(Debug)]
-pub(crate) struct OversizedWait {
+pub(crate) struct AboveLimitWait {
     pub(crate) job: AboveLimitJob,
     pub(crate) slot: Slot,
     /// The job may be in a page until then.
@@ -81,10 +86,18 @@ pub(crate) struct Active {
     waits: BTreeMap<(u32, u8), Wait>,
 }
 
+impl Active {
+    fn holds(&self) -> impl Iterator<Item = (BucketRef, u8)> + use<'_> {
+        let (throttle, waits) = (self.throttle, self.waits.keys());
+        waits.map(move |&(bucket, priority)| (BucketRef { throttle, bucket }, priority))
+    }
+}
+
 impl ShrinkIfSparse for Throttled {
     fn shrink_if_sparse(&mut self) {
         self.sorting.shrink_if_sparse();
         self.held.shrink_if_sparse();
+        self.offers.jobs.shrink_if_sparse();
     }
 }
 
@@ -92,10 +105,6 @@ impl Throttled {
     /// Whether a throttle blocks the whole queue.
     pub(crate) const fn is_closed(&self) -> bool {
         self.closed > 0
-    }
-
-    pub(crate) fn is_closed_besides(&self, hold: BucketRef) -> bool {
-        self.closed > u32::from(self.wait(hold, 0).is_some_and(|it| it.closed))
     }
 
     pub(crate) const fn in_wait_lists(&self) -> u64 {
@@ -119,7 +128,7 @@ impl Throttled {
         self.is_fetching = is_fetching;
     }
 
-    pub(crate) fn pop_to_wake(&mut self) -> Option<u32> {
+    pub(crate) fn pop_to_wake(&mut self) -> Option<BucketRef> {
         self.to_wake.pop_first()
     }
 
@@ -130,10 +139,7 @@ impl Throttled {
 
     /// The buckets and priorities that have a wait; those of one bucket are consecutive.
     pub(crate) fn waits(&self) -> impl Iterator<Item = (BucketRef, u8)> {
-        self.active.iter().flat_map(|it| {
-            let (throttle, waits) = (it.throttle, it.waits.keys());
-            waits.map(move |&(bucket, priority)| (BucketRef { throttle, bucket }, priority))
-        })
+        self.active.iter().flat_map(Active::holds)
     }
 
     /// The lanes that wait for a bucket, and some that no longer do.
@@ -152,6 +158,31 @@ impl Throttled {
         }
         let blocked = wait.lanes.iter().map(|lane| lanes.blocked_in(*lane));
         wait.in_wait_lists + blocked.sum::<u64>()
+    }
+
+    /// Whether anything waits for a bucket, or has been woken by it. The queue then has a ticket.
+    pub(crate) fn waits_for(&self, hold: BucketRef) -> bool {
+        self.priorities(hold).next().is_some()
+    }
+
+    /// Whether only a waiting ticket can release the queue, a lane or a list of another bucket.
+    pub(crate) fn is_blocked_by(&self, hold: BucketRef, priority: u8) -> bool {
+        let wait = self.wait(hold, priority);
+        wait.is_some_and(|it| it.closed || !it.lanes.is_empty() || !it.suspended.is_empty())
+    }
+
+    pub(crate) fn has_reserved(&self, hold: BucketRef) -> bool {
+        self.waits_of(hold).any(|(_, it)| it.reserved > 0)
+    }
+
+    pub(crate) fn priorities(&self, hold: BucketRef) -> impl DoubleEndedIterator<Item = u8> {
+        self.waits_of(hold).map(|it| it.0)
+    }
+
+    fn waits_of(&self, hold: BucketRef) -> impl DoubleEndedIterator<Item = (u8, &Wait)> {
+        let active = self.active.iter().find(|it| it.throttle == hold.throttle);
+        let waits = active.map(|it| it.waits.range((hold.bucket, 0)..=(hold.bucket, u8::MAX)));
+        waits.into_iter().flatten().map(|(key, wait)| (key.1, wait))
     }
 
     /// Whether a throttle applies or still has waiting messages.
@@ -223,14 +254,6 @@ impl Throttled {
         wait.is_some_and(|it| it.in_wait_lists.saturating_add(it.reserved) >= room)
     }
 
-    /// Whether a bucket blocks this lane, or else the whole queue.
-    pub(crate) fn blocks(&self, hold: BucketRef, lane: u32, priority: u8) -> Option<Scope> {
-        match self.wait(hold, priority) {
-            Some(it) if it.lanes.contains(&lane) => Some(Scope::Lane),
-            _ => self.wait(hold, 0)?.closed.then_some(Scope::Queue),
-        }
-    }
-
     pub(crate) fn bucket_of_list(&self, list: u32) -> Option<u32> {
         Some(self.lists.get(list)?.key.bucket)
     }
@@ -244,10 +267,7 @@ impl Throttled {
 
     /// Whether a list of a higher priority takes turns at the bucket.
     pub(crate) fn is_outranked(&self, hold: BucketRef, priority: u8) -> bool {
-        let active = self.active.iter().filter(|it| it.throttle == hold.throttle);
-        let range = (hold.bucket, priority)..=(hold.bucket, u8::MAX);
-        let mut waits = active.flat_map(|it| it.waits.range(range.clone()));
-        waits.any(|((_, other), wait)| *other > priority && wait.current != NIL)
+        (self.waits_of(hold)).any(|(other, wait)| other > priority && wait.current != NIL)
     }
 
     /// A bucket of a withdrawn throttle that still has a list for the lane.
@@ -336,61 +356,19 @@ impl Throttled {
         }
     }
 
-    /// Marks the wait as registered with the bucket. Returns true if it was not.
-    pub(super) fn list(&mut self, hold: BucketRef, priority: u8) -> bool {
-        let wait = self.wait_mut(hold, priority);
-        wait.is_some_and(|it| !core::mem::replace(&mut it.listed, true))
+    /// Blocks the whole queue on a bucket.
+    pub(crate) fn close(&mut self, hold: BucketRef) {
+        let wait = self.wait_mut(hold, 0);
+        let is_new = wait.is_some_and(|it| !core::mem::replace(&mut it.closed, true));
+        self.closed += u32::from(is_new);
     }
 
-    /// Marks the wait as deregistered. Returns true if something still waits and it must register
-    /// again.
-    pub(crate) fn unlist(&mut self, hold: BucketRef, priority: u8) -> bool {
-        let Some(wait) = self.wait_mut(hold, priority) else {
-            return false;
-        };
-        wait.listed = false;
-        let waits = wait.waits();
-        self.drop_empty(hold, priority);
-        waits
-    }
-
-    /// Marks the wait as registered again.
-    pub(crate) fn relist(&mut self, hold: BucketRef, priority: u8) {
-        self.list(hold, priority);
-    }
-
-    /// Blocks the whole queue on a bucket. Returns true if it must register with the bucket.
-    pub(crate) fn close(&mut self, hold: BucketRef) -> bool {
-        let Some(wait) = self.wait_mut(hold, 0) else {
-            return false;
-        };
-        if !core::mem::replace(&mut wait.closed, true) {
-            self.closed += 1;
+    /// Drops some waits of a deleted queue. Returns true when done.
+    pub(crate) fn forget_some(&mut self, budget: usize) -> bool {
+        for active in &mut self.active {
+            (0..budget.min(active.waits.len())).for_each(|_| _ = active.waits.pop_last());
         }
-        self.list(hold, 0)
-    }
-
-    /// Buckets that this queue is registered with.
-    pub(crate) fn listed(&self) -> impl Iterator<Item = u32> {
-        let waits = self.active.iter().flat_map(|it| &it.waits);
-        waits
-            .filter(|(_, it)| it.listed)
-            .map(|(&(bucket, _), _)| bucket)
-    }
-
-    /// Drops some waits of a deleted queue, adding their registered buckets to `out`. Returns true
-    /// when done.
-    pub(crate) fn forget_some(&mut self, budget: usize, out: &mut Vec<u32>) -> bool {
-        for _ in 0..budget {
-            let Some(active) = self.active.last_mut() else {
-                return true;
-            };
-            match active.waits.pop_last() {
-                Some(((bucket, _), wait)) if wait.listed => out.push(bucket),
-                Some(_) => {}
-                None => _ = self.active.pop(),
-            }
-        }
+        self.active.retain(|it| !it.waits.is_empty());
         self.active.is_empty()
     }
 
@@ -403,6 +381,7 @@ impl Throttled {
         self.lists.memory_bytes()
             + waits * (size_of::<((u32, u8), Wait)>() + 8)
             + self.woken() * (size_of::<((u32, Slot), u32)>() + 8)
+            + self.offers.jobs.len() * size_of::<(Slot, MessageId)>()
             + self.held.len() * size_of::<(Millis, u32)>()
     }
 
@@ -439,7 +418,7 @@ impl Throttled {
         let wait_list = self.lists.at_mut(at.list);
         wait_list.len -= 1;
         if wait_list.len == 0 {
-            wait_list.forget_turns();
+            wait_list.deficit = 0;
             self.suspend(at.list);
         }
         self.in_wait_lists -= 1;
@@ -495,7 +474,7 @@ impl Throttled {
 
     fn wake_again(&mut self, list: u32) {
         self.to_wake
-            .extend(self.lists.get(list).map(|it| it.key.bucket));
+            .extend(self.lists.get(list).map(|it| it.key.hold()));
     }
 
     fn link(&mut self, list: u32) {

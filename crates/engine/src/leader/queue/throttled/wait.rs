@@ -5,8 +5,6 @@ use crate::state::queue::entries::NIL;
 /// Everything that waits for one bucket at one priority.
 #[derive(Debug)]
 pub(super) struct Wait {
-    /// Whether this is registered with the bucket.
-    pub(super) listed: bool,
     pub(super) closed: bool,
     /// Blocked lanes; entries may be stale.
     pub(super) lanes: Vec<u32>,
@@ -23,7 +21,6 @@ pub(super) struct Wait {
 impl Default for Wait {
     fn default() -> Self {
         Self {
-            listed: false,
             closed: false,
             lanes: Vec::new(),
             current: NIL,
@@ -36,7 +33,7 @@ impl Default for Wait {
 
 impl Wait {
     pub(super) const fn is_empty(&self) -> bool {
-        !self.listed && !self.waits() && self.reserved == 0
+        !self.waits() && self.reserved == 0
     }
 
     pub(super) const fn waits(&self) -> bool {

@@ -5,6 +5,8 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use tanda_model::Millis;
+
 use super::BucketRef;
 use crate::leader::queue::pages::bookmarks::ListPosition;
 use crate::state::queue::entries::{NIL, Slot};
@@ -58,8 +60,8 @@ pub(super) struct WaitList {
     /// A hash of all the buckets of each message, if the messages agree in it.
     pub(super) signature: Option<u64>,
     pub(super) deficit: i64,
-    /// The messages that have returned since the list's last turn. They extend its next one.
-    pub(super) refunded: u32,
+    /// Its last delivery, or else the start of its wait.
+    pub(super) since: Option<Millis>,
     /// Neighbours on the bucket's ring; `NIL` while the list takes no turns.
     pub(super) prev: u32,
     pub(super) next: u32,
@@ -100,12 +102,6 @@ impl ListKey {
 }
 
 impl WaitList {
-    /// An empty list keeps no credit.
-    pub(super) const fn forget_turns(&mut self) {
-        self.deficit = 0;
-        self.refunded = 0;
-    }
-
     /// The messages that may move to a page.
     const fn surplus(&self) -> u32 {
         match self.pageable / KEPT_PART {
@@ -141,6 +137,11 @@ impl WaitLists {
     /// The lists from `key` on.
     pub(super) fn from(&self, key: ListKey) -> impl Iterator<Item = (ListKey, u32)> {
         self.by_key.range(key..).map(|(key, list)| (*key, *list))
+    }
+
+    /// The bucket and the lane of each list, and since when it waits for a delivery.
+    pub(crate) fn waits(&self) -> impl Iterator<Item = (BucketRef, u32, Millis)> {
+        (self.lists.values()).filter_map(|it| Some((it.key.hold(), it.key.lane, it.since?)))
     }
 
     /// Each bucket for which messages of a lane wait, with those of them that are in memory.

@@ -1,6 +1,6 @@
 //! Blocks and wakes the messages, lanes and queues that wait for throttles.
 
-use tanda_model::Millis;
+use tanda_model::{MessageId, Millis};
 
 use super::wait_lists::{Head, ListKey};
 use super::wait_pages::place_of;
@@ -13,14 +13,17 @@ use crate::leader::queue::retention::expiry::{Expiry, ExpiryLocation};
 use crate::state::lazy::Lazy;
 use crate::state::queue::QueueState;
 use crate::state::queue::entries::{Location, NIL, Slot};
+use crate::throttle::entry::Scope;
 
-/// The result of waking.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Woken {
-    /// Messages returned to their lanes, and lists suspended.
-    pub(crate) steps: u64,
-    /// Whether more could be woken.
-    pub(crate) more: bool,
+/// How a bucket wakes the wait lists of a queue.
+#[derive(Clone, Copy)]
+pub(crate) struct Waking {
+    pub(crate) hold: BucketRef,
+    /// How many woken messages may reserve capacity.
+    pub(crate) room: u64,
+    /// Woken messages stay in memory, so from this number on a list gets only an equal share.
+    pub(crate) woken_max: usize,
+    pub(crate) counts_cost: bool,
 }
 
 /// Moves messages and lanes between a queue's rings and its waits for throttles.
@@ -41,20 +44,13 @@ impl<'a> Waker<'a> {
         }
     }
 
-    /// Adds a message, already out of its lane, to a bucket's wait list. Returns true if
-    /// the queue must register with the bucket.
-    pub(crate) fn add_to_wait_list(
-        &mut self,
-        hold: BucketRef,
-        slot: Slot,
-        signature: Option<u64>,
-    ) -> bool {
+    /// Adds a message, already out of its lane, to a bucket's wait list.
+    pub(crate) fn add_to_wait_list(&mut self, hold: BucketRef, slot: Slot, signature: Option<u64>) {
         let lane = self.state.entries.at(slot).lane;
         let priority = self.state.keys.priority(lane);
         let list = self.throttled.lists.open(ListKey::of(hold, lane), priority);
         self.place(list, slot);
         self.throttled.count_added(list, signature);
-        self.throttled.list(hold, priority)
     }
 
     /// Adds a message to the part of its list that is in memory.
@@ -68,8 +64,8 @@ impl<'a> Waker<'a> {
         self.throttled.lists.insert(place_of(entry), slot, may_page);
     }
 
-    /// Blocks a lane on a bucket. Returns true if the queue must register with the bucket.
-    pub(crate) fn block_lane(&mut self, hold: BucketRef, lane: u32) -> bool {
+    /// Blocks a lane on a bucket.
+    pub(crate) fn block_lane(&mut self, hold: BucketRef, lane: u32) {
         self.lanes.block(lane);
         let priority = self.state.keys.priority(lane);
         if let Some(wait) = self.throttled.wait_mut(hold, priority)
@@ -77,55 +73,76 @@ impl<'a> Waker<'a> {
         {
             wait.lanes.push(lane);
         }
-        self.throttled.list(hold, priority)
     }
 
-    /// Handles a bucket regaining capacity. Unblocks the waiting lanes and queue, and returns
-    /// waiting messages to their lanes until `room` is reserved. Woken messages stay in memory, so
-    /// from `woken_max` on a list gets only an equal share of that number.
-    pub(crate) fn wake(
-        &mut self,
-        hold: BucketRef,
-        priority: u8,
-        room: u64,
-        woken_max: usize,
-        counts_cost: bool,
-    ) -> Woken {
-        self.unblock(hold, priority);
-        let mut woken = Woken::default();
-        if self.throttled.is_outranked(hold, priority) {
-            return woken;
+    /// Wakes a job whose own ticket fits.
+    pub(crate) fn offer(&mut self, hold: BucketRef, job @ (slot, _): (Slot, MessageId)) {
+        for priority in Vec::from_iter(self.throttled.priorities(hold)) {
+            self.unblock(hold, priority);
         }
-        while let Some(wait) = self
-            .throttled
-            .wait(hold, priority)
-            .filter(|it| it.reserved < room)
-        {
-            let (list, lists) = (wait.current, &self.throttled.lists);
-            let Some((_, head)) = lists.first(list).filter(|_| woken.steps < room) else {
-                // If no list is left, those of a lower priority may be next.
-                woken.more = woken.steps > 0;
-                break;
-            };
-            let wait_list = lists.at(list);
-            let has_enough = u64::from(wait_list.woken) >= room
-                || self.throttled.woken() >= woken_max
-                    && wait_list.woken as usize > woken_max / lists.len();
-            match head {
-                Head::Message(slot) if !has_enough => {
-                    if !counts_cost {
-                        self.use_turn(list);
-                    }
-                    self.wake_message(list, slot);
-                }
-                _ if has_enough && wait_list.unreserved > 0 => self.throttled.suspend(list),
-                Head::InPage(page) if lists.is_unreadable(page) => self.throttled.suspend(list),
-                // The list keeps its turn until a woken message has left or the page is loaded.
-                Head::Message(_) | Head::InPage(_) => break,
+        let entry = self.state.entries.at(slot);
+        if entry.location == Location::Throttled {
+            self.wake_message(entry.next, slot);
+        }
+        self.throttled.offers.push(job);
+        self.open_for_offer();
+    }
+
+    /// Opens the queue and the lane for the first offered job, since the job that has blocked them
+    /// may wait behind its tickets.
+    #[inline]
+    pub(crate) fn open_for_offer(&mut self) {
+        let Some(&(slot, _)) = self.throttled.offers.jobs.front() else {
+            return;
+        };
+        if let Some(entry) = self.state.entries.live(slot) {
+            self.lanes.unblock(entry.lane);
+        }
+        let unkeyed = (self.throttled.active.iter()).filter(|it| it.scope == Scope::Queue);
+        for hold in Vec::from_iter(unkeyed.filter_map(|it| it.holds().next())) {
+            self.unblock(hold.0, 0);
+        }
+    }
+
+    /// Unblocks what waits with the queue's ticket, and returns waiting messages to their lanes.
+    /// Returns the messages woken and the lists suspended, which are at most `steps_max`.
+    pub(crate) fn wake(&mut self, waking: Waking, steps_max: u64) -> u64 {
+        let mut steps = 0;
+        for priority in Vec::from_iter(self.throttled.priorities(waking.hold).rev()) {
+            self.unblock(waking.hold, priority);
+            while steps < steps_max && self.wake_next(waking, priority).is_some() {
+                steps += 1;
             }
-            woken.steps += 1;
         }
-        woken
+        steps
+    }
+
+    /// Wakes a message of the list that has the turn, or suspends that list.
+    fn wake_next(&mut self, waking: Waking, priority: u8) -> Option<()> {
+        let Waking { hold, room, .. } = waking;
+        let wait = self.throttled.wait(hold, priority)?;
+        if wait.reserved >= room || self.throttled.is_outranked(hold, priority) {
+            return None;
+        }
+        let (list, lists) = (wait.current, &self.throttled.lists);
+        let (_, head) = lists.first(list)?;
+        let wait_list = lists.at(list);
+        let has_enough = u64::from(wait_list.woken) >= room
+            || self.throttled.woken() >= waking.woken_max
+                && wait_list.woken as usize > waking.woken_max / lists.len();
+        match head {
+            Head::Message(slot) if !has_enough => {
+                if !waking.counts_cost {
+                    self.use_turn(list);
+                }
+                self.wake_message(list, slot);
+            }
+            _ if has_enough && wait_list.unreserved > 0 => self.throttled.suspend(list),
+            Head::InPage(page) if lists.is_unreadable(page) => self.throttled.suspend(list),
+            // The list keeps its turn until a woken message has left or the page is loaded.
+            Head::Message(_) | Head::InPage(_) => return None,
+        }
+        Some(())
     }
 
     /// Releases the queue, the lanes and the lists of other buckets that wait for a bucket.
@@ -142,6 +159,7 @@ impl<'a> Waker<'a> {
             self.throttled.wake_again(list);
         }
         self.throttled.closed -= u32::from(opens);
+        self.throttled.drop_empty(hold, priority);
     }
 
     fn use_turn(&mut self, list: u32) {
@@ -149,9 +167,7 @@ impl<'a> Waker<'a> {
         let (lane, next) = (wait_list.key.lane, wait_list.next);
         if wait_list.deficit <= 0 {
             let weight = self.state.weight_of(lane).max(1);
-            let turn = i64::from(weight).saturating_mul(self.lanes.quantum());
-            wait_list.deficit =
-                turn.saturating_add(core::mem::take(&mut wait_list.refunded).into());
+            wait_list.deficit = i64::from(weight).saturating_mul(self.lanes.quantum());
         }
         wait_list.deficit -= 1;
         if wait_list.deficit <= 0 {
@@ -216,9 +232,9 @@ impl<'a> Waker<'a> {
         None
     }
 
-    /// Releases at most `budget` messages that wait for withdrawn throttles. Buckets to deregister
-    /// from are added to `out`. Returns false if it is done, or must wait for a page.
-    pub(crate) fn drain_throttled(&mut self, budget: usize, out: &mut Vec<(u32, u8)>) -> bool {
+    /// Releases at most `budget` messages that wait for withdrawn throttles. Returns false if it
+    /// is done, or must wait for a page.
+    pub(crate) fn drain_throttled(&mut self, budget: usize) -> bool {
         let mut left = budget;
         for throttle in self.throttled.withdrawn().collect::<Vec<_>>() {
             let lists_of = |waker: &Self, most| -> Vec<_> {
@@ -235,7 +251,7 @@ impl<'a> Waker<'a> {
                 self.drain_list(list, &mut left);
             }
             if lists_of(self, 1).is_empty() {
-                self.drain_waits(throttle, &mut left, out);
+                self.drain_waits(throttle, &mut left);
             }
         }
         left < budget && self.throttled.withdrawn().next().is_some()
@@ -261,7 +277,7 @@ impl<'a> Waker<'a> {
     }
 
     /// Removes the waits of a withdrawn throttle that has no lists, and then the throttle.
-    fn drain_waits(&mut self, throttle: u32, left: &mut usize, out: &mut Vec<(u32, u8)>) {
+    fn drain_waits(&mut self, throttle: u32, left: &mut usize) {
         let at = self
             .throttled
             .active
@@ -272,24 +288,22 @@ impl<'a> Waker<'a> {
             && let Some(active) = self.throttled.active.get(at)
         {
             *left -= 1;
-            let Some(&(bucket, priority)) = active.waits.keys().next() else {
+            let Some((hold, priority)) = active.holds().next() else {
                 self.throttled.active.remove(at);
                 return;
             };
-            self.unblock(BucketRef { throttle, bucket }, priority);
-            let wait = self
-                .throttled
-                .active
-                .get_mut(at)
-                .and_then(|it| it.waits.remove(&(bucket, priority)));
-            if wait.is_some_and(|it| it.listed) {
-                out.push((bucket, priority));
+            self.unblock(hold, priority);
+            if let Some(it) = self.throttled.active.get_mut(at) {
+                it.waits.remove(&(hold.bucket, priority));
             }
         }
     }
 
-    /// Unblocks lanes that were waiting for bucket memory.
+    /// Ends the waits of lanes for bucket memory, and of a worker for a job.
     pub(crate) fn end_holds(&mut self, now: Millis) {
+        if (self.throttled.offers.awaited.as_ref()).is_some_and(|it| it.until <= now) {
+            self.throttled.offers.awaited = None;
+        }
         while let Some((_, lane)) = self.throttled.held.pop_front_if(|(at, _)| *at <= now) {
             self.lanes.unblock(lane);
         }
@@ -333,12 +347,6 @@ pub(crate) fn assert_invariants(queue: &Queue) {
         let resumes =
             throttled.lists.has_unreadable() || waits().any(|it| it.suspended.contains(&id));
         assert!(resumes, "{name}: {list:?} is never resumed");
-    }
-    for wait in waits() {
-        assert!(
-            wait.listed || !wait.waits(),
-            "{name}: a waiter is not registered with its bucket"
-        );
     }
     assert_eq!(
         waits().map(|it| it.reserved).sum::<u64>(),

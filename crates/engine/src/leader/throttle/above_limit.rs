@@ -3,14 +3,14 @@
 //! The job waits as a delayed one, so it holds back only its ordering group, and can be paged. The
 //! delay is leader state.
 
+use tanda_model::ids::QueueIndex;
 use tanda_model::throttle::faults::AboveLimitJob;
 use tanda_model::{Millis, ThrottleLimit};
 
 use super::admit::ThrottleGate;
-use crate::leader::queue::throttled::OversizedWait;
+use crate::leader::queue::throttled::AboveLimitWait;
 use crate::leader::queue::throttled::waking::Waker;
-use crate::state::queue::entries::Location;
-use crate::throttle::claims::Claimant;
+use crate::state::queue::entries::{Location, Slot};
 
 /// A job is checked again after at most this time, so that a raised limit takes effect.
 const RETRY_MS: u64 = 1_000;
@@ -19,19 +19,18 @@ const BACKOFF_MS_MAX: u64 = 600_000;
 
 /// A pending job, and a limit that it exceeds.
 #[derive(Clone, Copy)]
-pub(super) struct Oversized {
-    pub(super) job: Claimant,
+pub(super) struct AboveLimit {
+    pub(super) index: QueueIndex,
+    pub(super) slot: Slot,
     pub(super) cost: u32,
     pub(super) throttle: u32,
     pub(super) limit: ThrottleLimit,
 }
 
-impl Oversized {
+impl AboveLimit {
     /// The job must be in a wait list, or be one that its lane can take.
     pub(super) fn set_aside(self, gate: &mut ThrottleGate<'_>, now: Millis, busy_until: Millis) {
-        let Claimant {
-            queue: index, slot, ..
-        } = self.job;
+        let Self { index, slot, .. } = self;
         let queue = gate.store.queue_mut(index);
         let backoff_ms = queue.delayed_len().min(BACKOFF_MS_MAX);
         let due = busy_until.min(now.after_ms(RETRY_MS)).after_ms(backoff_ms);
@@ -51,13 +50,13 @@ impl Oversized {
             return;
         };
         let job = AboveLimitJob {
-            message: self.job.id,
+            message: gate.store.queue(self.index).entries.at(self.slot).id,
             cost: self.cost,
             throttle: throttle.declared_name().to_owned(),
             limit: self.limit,
         };
-        let slot = self.job.slot;
-        let throttled = &mut gate.store.queue_mut(self.job.queue).throttled;
-        throttled.oversized = Some(Box::new(OversizedWait { job, slot, until }));
+        let slot = self.slot;
+        let throttled = &mut gate.store.queue_mut(self.index).throttled;
+        throttled.above_limit = Some(Box::new(AboveLimitWait { job, slot, until }));
     }
 }
