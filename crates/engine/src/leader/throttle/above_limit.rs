@@ -9,6 +9,7 @@ use tanda_model::{Millis, ThrottleLimit};
 
 use super::admit::ThrottleGate;
 use crate::leader::queue::throttled::AboveLimitWait;
+use crate::leader::queue::throttled::list_turns::ListTurn;
 use crate::leader::queue::throttled::waking::Waker;
 use crate::state::queue::entries::{Location, Slot};
 
@@ -34,9 +35,14 @@ impl AboveLimit {
         let queue = gate.store.queue_mut(index);
         let backoff_ms = queue.delayed_len().min(BACKOFF_MS_MAX);
         let due = busy_until.min(now.after_ms(RETRY_MS)).after_ms(backoff_ms);
-        if queue.entries.at(slot).location == Location::Throttled {
+        let entry = queue.entries.at(slot);
+        if entry.location == Location::Throttled {
+            ListTurn::pass(queue, entry.next);
             Waker::new(queue).take_from_wait_list(slot);
         } else {
+            if let Some(list) = queue.throttled.woken_from(entry.lane, slot) {
+                ListTurn::pass(queue, list);
+            }
             queue.lanes.take_slot(&queue.state.entries, slot);
             gate.unwake(now, index, slot);
         }

@@ -122,7 +122,8 @@ impl Allotter<'_> {
         let taken = history
             .counted(ask.limit, cx.now)
             .saturating_sub(held - used);
-        let free = ask.limit.max_deliveries.saturating_sub(taken);
+        let reserved = Availability::new(self.0.throttles, bucket, cx.now).reserved();
+        let free = (ask.limit.max_deliveries).saturating_sub(taken + u64::from(reserved));
         let count = kept.max(fair.unwrap_or(0).min(free).min(*left));
         *left = left.saturating_sub(count);
         if let Some(fair) = fair.filter(|it| *it > kept) {
