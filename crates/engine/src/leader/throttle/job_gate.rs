@@ -258,9 +258,11 @@ impl JobGate<'_> {
         let refusals = scratch.wanted.iter();
         let refusals = refusals.filter_map(|it| Some((it, self.refusal(slot, it, scratch)?)));
         // At first, a job at its tenant's own limit must not reserve a bucket that tenants share.
+        // One that may be set aside must not hold up a wait list elsewhere.
         let (wanted, refusal) = refusals.min_by_key(|(it, _)| {
-            let narrowest = (!has_turn).then_some((Reverse(it.scope), it.counts_cost));
             let capacity = Capacity::of_missing(self.gate.throttles, it.key(&scratch.bytes));
+            let fits_limit = capacity.is_none_or(|it| it.exceeded_by(scratch.cost()).is_none());
+            let narrowest = (!has_turn).then_some((fits_limit, Reverse(it.scope), it.counts_cost));
             (narrowest, capacity.map(Capacity::order))
         })?;
         let mut wanted = wanted.clone();

@@ -35,7 +35,13 @@ impl ListTurn<'_> {
     pub(crate) fn pass(queue: &mut Queue, list: u32) {
         let next = queue.throttled.lists.get(list).map(|it| it.next);
         if let Some(next) = next.filter(|it| *it != NIL) {
-            (queue.throttled).change_wait(list, |wait| wait.current = next);
+            (queue.throttled).change_wait(list, |wait| {
+                wait.current = if wait.current == list {
+                    next
+                } else {
+                    wait.current
+                };
+            });
         }
     }
 
