@@ -73,8 +73,15 @@ impl<'a> Availability<'a> {
             .line()?
             .find(queue, None)
             .filter(|_| self.wakes_singly())?;
-        let amount = self.amount_of(self.tickets().get(at)?);
-        self.admits(queue, None, amount).then_some(at)
+        self.has_room_for(queue).then_some(at)
+    }
+
+    /// Whether the job that the bucket has last refused to a queue would pass now.
+    pub(crate) fn has_room_for(self, queue: QueueIndex) -> bool {
+        let own = self.tickets().iter().filter(|it| it.job.queue == queue);
+        let waiting = own.filter(|it| it.state == State::Waiting);
+        let amount = waiting.map(|it| self.amount_of(it)).max();
+        self.admits(queue, None, amount.unwrap_or(1))
     }
 
     /// When the bucket must wake a ticket. An answer with tokens follows the bucket again.

@@ -115,7 +115,8 @@ impl ThrottleGate<'_> {
             self.block(now, index, lane, hold, scratch);
             return true;
         }
-        let has_capacity = |bucket| Availability::new(self.throttles, bucket, now).fits(1);
+        let has_capacity =
+            |bucket| Availability::new(self.throttles, bucket, now).has_room_for(index);
         trial.is_some_and(|it| it.wake_untried(self.store.queue_mut(index), has_capacity))
     }
 
