@@ -20,6 +20,7 @@ pub(crate) use self::meta_link::MetaLink;
 pub(crate) use self::plan::{GroupPlan, Host, Planner};
 use crate::fitness::{Grades, Observation};
 use crate::member::peer_end::PeerEnd;
+use crate::view::published::PublishedState;
 use crate::{MemberConfig, PeerAlarms};
 
 /// A message between two members of one node. None may be lost or reordered while both run.
@@ -91,6 +92,15 @@ pub(crate) struct Assignment {
     /// One of the node's members finds the disk full or stalled.
     pub(crate) is_disk_impaired: bool,
     pub(crate) grades: Grades,
+}
+
+impl Assignment {
+    pub(crate) fn apply(&self, config: &mut MemberConfig, published: &mut PublishedState) {
+        config.implied_version = Some(self.version);
+        config.meta_offset_ms = self.meta_offset_ms;
+        published.is_disk_impaired = self.is_disk_impaired;
+        published.grades.clone_from(&self.grades);
+    }
 }
 
 /// The state that a data group's member reports to the meta group's member on the same node.

@@ -132,21 +132,8 @@ impl<D: Disk> Member<D> {
     /// Reports that the node at `address` has closed its connection and refuses a new one. Call it
     /// on the member of each group. A wrong report is safe.
     pub fn on_peer_closed(&mut self, now: Millis, address: &str) {
-        let address = address.to_owned();
-        self.on_peer_ended(
-            now,
-            &PeerEnd {
-                address,
-                successor: None,
-            },
-        );
-    }
-
-    fn on_peer_ended(&mut self, now: Millis, end: &PeerEnd) {
         let (mut cx, stage, context) = self.parts(now);
-        if let Some(it) = stage.membership_mut() {
-            end.apply(it, &mut cx, context);
-        }
+        stage.on_peer_ended(&mut cx, &PeerEnd::closed(address), context);
         self.forwarding.has_requests = true;
     }
 
@@ -159,12 +146,12 @@ impl<D: Disk> Member<D> {
 
     /// Handles a message from another member of this node.
     pub fn on_handoff(&mut self, now: Millis, handoff: Handoff) {
-        self.now = self.now.max(now);
+        let (mut cx, stage, context) = self.parts(now);
+        if let HandoffBody::PeerEnded(end) = &handoff.body {
+            stage.on_peer_ended(&mut cx, end, context);
+        }
         if let HandoffBody::Report(group, report) = handoff.body {
             return self.on_report(group, *report);
-        }
-        if let HandoffBody::PeerEnded(end) = &handoff.body {
-            return self.on_peer_ended(now, end);
         }
         if let HandoffBody::Observed(observation) = handoff.body
             && let Some(it) = self.stage.membership_mut()
@@ -172,10 +159,7 @@ impl<D: Disk> Member<D> {
             return it.fitness.observe(self.now, observation, &mut self.out);
         }
         if let HandoffBody::Assign(it) = &handoff.body {
-            self.config.implied_version = Some(it.version);
-            self.config.meta_offset_ms = it.meta_offset_ms;
-            self.published.is_disk_impaired = it.is_disk_impaired;
-            self.published.grades.clone_from(&it.grades);
+            it.apply(&mut self.config, &mut self.published);
         }
         let (own_id, leadership) = (self.out.from, self.role.leadership_mut());
         self.forwarding

@@ -15,6 +15,13 @@ pub(crate) struct PeerEnd {
 }
 
 impl PeerEnd {
+    pub(crate) fn closed(address: &str) -> Self {
+        Self {
+            address: address.to_owned(),
+            successor: None,
+        }
+    }
+
     /// Starts an early election if the node was the leader, and ends the sessions with it.
     pub(crate) fn apply<D: Disk>(
         &self,

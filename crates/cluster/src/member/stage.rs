@@ -13,6 +13,7 @@ use crate::MemberConfig;
 use crate::fitness::Observation;
 use crate::groups::MetaLink;
 use crate::leases::routes::RouteNotice;
+use crate::member::peer_end::PeerEnd;
 use crate::member::role::Role;
 use crate::member::stop::Stop;
 use crate::membership::configuration::{is_plain, is_valid_info};
@@ -118,6 +119,17 @@ impl<D: Disk> Stage<D> {
             .membership_mut()
             .map_or(Ok(()), |it| it.synchronize(cx));
         self.stop_on(cx, result);
+    }
+
+    pub(crate) fn on_peer_ended(
+        &mut self,
+        cx: &mut Cx<'_, D>,
+        end: &PeerEnd,
+        context: PacketContext<'_>,
+    ) {
+        if let Some(it) = self.membership_mut() {
+            end.apply(it, cx, context);
+        }
     }
 
     pub(crate) fn on_background(&mut self, cx: &mut Cx<'_, D>, outcome: BackgroundOutcome<D>) {

@@ -7,7 +7,7 @@ use tanda_model::throttle::faults::{Starvation, StarvationCause};
 use crate::leader::queue::Queue;
 use crate::leader::queue::tenants::TenantLimits;
 use crate::leader::queue::throttled::BucketRef;
-use crate::leader::queue::throttled::offers::Offers;
+use crate::leader::queue::throttled::offers::{Offers, is_unattended};
 use crate::throttle::entry::Scope;
 use crate::throttle::registry::Throttles;
 use crate::throttle::values;
@@ -35,7 +35,7 @@ struct Waiter {
 impl StarvationCheck<'_> {
     pub(super) fn longest(&self, index: QueueIndex) -> Option<Starvation> {
         let (queue, throttled) = (self.queue, &self.queue.throttled);
-        if queue.is_unattended() {
+        if is_unattended(queue) {
             return None;
         }
         let holds = throttled.waits().take(VISITS_MAX).map(|it| it.0);

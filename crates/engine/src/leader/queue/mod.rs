@@ -240,15 +240,6 @@ impl Queue {
         hooks.is_some_and(|hooks| hooks.decides_failures())
     }
 
-    pub(crate) fn cost_header(&self) -> Option<&Arc<str>> {
-        self.settings().costs.as_ref()?.header.as_ref()
-    }
-
-    /// Whether the queue is paused or has no consumer.
-    pub(crate) fn is_unattended(&self) -> bool {
-        self.consumers.live().is_empty() || self.control(None).pause.is_some()
-    }
-
     /// Whether a message must be in memory before its throttles are checked.
     pub(crate) fn throttles_each_message(&self) -> bool {
         let mut applying = self.throttled.applying().enumerate();

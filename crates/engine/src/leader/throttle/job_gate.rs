@@ -10,7 +10,7 @@ use super::job_costs::JobCosts;
 use super::job_tickets::{JobTickets, Refusal};
 use super::ticket_review::TicketReview;
 use super::wait_list::WaitListEntry;
-use super::wanted::{Scratch, Subject, Wanted};
+use super::wanted::{Scratch, Subject, Wanted, cost_header};
 use crate::leader::context::Cx;
 use crate::leader::queue::lanes::picks::Taken;
 use crate::leader::queue::tenants::trial::Trial;
@@ -317,7 +317,7 @@ impl JobGate<'_> {
                 slot,
                 id: it.id,
                 position: it.position,
-                header: finder.queue.cost_header().cloned(),
+                header: cost_header(finder.queue).cloned(),
                 is_above_limit: scratch.is_above_limit(self.gate.throttles),
             }),
         }

@@ -6,10 +6,11 @@ use tanda_model::Millis;
 
 use super::above_limit::AboveLimit;
 use super::admit::ThrottleGate;
+use super::wanted::cost_header;
 use crate::leader::queue::Queue;
 use crate::leader::queue::tenants::TenantLimits;
 use crate::leader::queue::throttled::BucketRef;
-use crate::leader::queue::throttled::offers::{Offers, pending_entry};
+use crate::leader::queue::throttled::offers::{Offers, is_unattended, pending_entry};
 use crate::leader::queue::throttled::waking::{Waker, Waking};
 use crate::leader::store::QueueStore;
 use crate::state::queue::entries::Location;
@@ -124,7 +125,7 @@ impl<'a> TicketReview<'a> {
         let may_start = || TenantLimits(queue).free_slots_of(&queue.keys.at(job.lane).name) > 0;
         let lane = (lanes.lane(job.lane)).filter(|it| it.pending() > 0 && may_start());
         let is_gone = |it: &Holder| {
-            queue.cost_header() != it.header.as_ref() || pending_entry(queue, it.key()).is_none()
+            cost_header(queue) != it.header.as_ref() || pending_entry(queue, it.key()).is_none()
         };
         let (has_job, is_ready) = match (throttle.map(|it| it.1), &job.holder) {
             (None, _) => (false, false),
@@ -150,7 +151,7 @@ impl<'a> TicketReview<'a> {
             }
         };
         match has_job || queue.throttled.waits_for(hold) {
-            true if is_ready && !queue.is_unattended() => Verdict::Keep,
+            true if is_ready && !is_unattended(queue) => Verdict::Keep,
             true => Verdict::Stall,
             false => Verdict::Remove,
         }

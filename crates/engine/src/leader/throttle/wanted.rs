@@ -108,6 +108,10 @@ impl From<&Found> for Subject {
     }
 }
 
+pub(super) fn cost_header(queue: &Queue) -> Option<&Arc<str>> {
+    queue.settings().costs.as_ref()?.header.as_ref()
+}
+
 /// Finds the buckets that apply to the messages of one queue.
 pub(crate) struct BucketFinder<'a> {
     pub(crate) queue: &'a Queue,
@@ -150,7 +154,7 @@ impl BucketFinder<'_> {
     pub(super) fn read_cost(&self, message: Subject, scratch: &mut Scratch) {
         let content = Content::new(message.flags.form(), &scratch.content);
         let parse = |name: &Arc<str>| Cost::parse(content.header(name.as_bytes()).as_deref());
-        scratch.header_cost = self.queue.cost_header().map(parse);
+        scratch.header_cost = cost_header(self.queue).map(parse);
         self.set_amounts(scratch);
     }
 
@@ -199,7 +203,7 @@ impl BucketFinder<'_> {
 
     pub(super) fn needs_content(&self, message: Subject) -> bool {
         self.key_parts().any(|it| it.header_name().is_some())
-            || self.queue.cost_header().is_some()
+            || cost_header(self.queue).is_some()
             || self.needs_attributes(message)
     }
 

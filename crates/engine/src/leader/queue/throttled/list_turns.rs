@@ -1,5 +1,5 @@
-//! The turns of wait lists. A list pays when its message is woken, and keeps its turn if the message
-//! returns. At a bucket that counts cost, it pays at the delivery, when the cost is known.
+//! The turns of wait lists. A list pays when its message is woken, and keeps its turn if the
+//! message returns. At a bucket that counts cost, it pays at the delivery, when the cost is known.
 
 use tanda_model::Millis;
 

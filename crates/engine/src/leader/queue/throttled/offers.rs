@@ -54,6 +54,11 @@ impl Offers {
     }
 }
 
+/// Whether a queue is paused or has no consumer.
+pub(crate) fn is_unattended(queue: &Queue) -> bool {
+    queue.consumers.live().is_empty() || queue.control(None).pause.is_some()
+}
+
 /// A job's message, if it waits for its delivery and its fairness key may start one.
 pub(crate) fn pending_entry(queue: &Queue, (slot, id): (Slot, MessageId)) -> Option<&Entry> {
     queue.entries.live(slot).filter(|it| {
