@@ -27,7 +27,7 @@ export PROPTEST_RNG_SEED ?= 1
 
 .PHONY: run broker cluster example help
 .PHONY: test check test-broker test-build test-example conformance sim fuzz
-.PHONY: clients programs lapin setup-sdks setup-example sdks ui docs docs-serve rust-reference
+.PHONY: clients programs lapin setup-sdks setup-example sdks ui docs docs-serve test-site rust-reference
 .PHONY: lint lint-broker lint-clippy lint-docs lint-sdks lint-peers lint-site lint-containers lint-dependencies verify fix
 
 ##@ Running
@@ -169,6 +169,9 @@ DOCS_PORT ?= 8000
 docs: rust-reference ## build the manual and the SDKs' references into target/docs, and check their links
 	$(SITE) build RUSTDOC_OUTPUT="$(abspath $(RUST_REFERENCE))/doc"
 
+test-site: docs ui/node_modules/installed ## also check in Chromium that the site cuts off no code
+	node site/src/check-layout.js target/docs
+
 docs-serve: ## serve what `make docs` has built at http://127.0.0.1:8000, or at DOCS_PORT
 	@test -d target/docs || { echo "target/docs does not exist; run make docs first" >&2; false; }
 	python3 -m http.server --bind 127.0.0.1 --directory target/docs $(DOCS_PORT)
@@ -197,7 +200,7 @@ lint-sdks:
 lint-peers:
 	$(BENCH_JOBS) lint-types
 
-lint-site:
+lint-site: ui/node_modules/installed
 	$(SITE) lint
 
 # Lint links nothing, so this replaces the build script that compiles Luau.

@@ -43,8 +43,9 @@ export const markdown: MarkdownOptions = {
   },
 };
 
-/** The position of a block's language among the tabs. */
+/** The position of a block's language among the tabs. A block `sh python` has Python's tab. */
 function place(token: Token): number | undefined {
-  const index = LANGUAGES.findIndex((it) => it.toLowerCase() === token.info.split(" ")[0]);
+  const language = token.info.replace(/^sh /, "").split(" ")[0];
+  const index = LANGUAGES.findIndex((it) => it.toLowerCase() === language);
   return token.type === "fence" && index >= 0 ? index : undefined;
 }
