@@ -38,6 +38,7 @@ install_shared() {
     cp -r --no-preserve=mode ../{README,ARCHITECTURE,CHANGELOG}.md ../docs "$prefix/share/doc/tanda"
     cp "$work/THIRD-PARTY-LICENSES.gz" "$prefix/share/doc/tanda"
     install -D -m 644 -t "$prefix/share/doc/tanda/packaging/monitoring" monitoring/{alerts.yml,dashboard.json}
+    install -m 644 haproxy.cfg "$prefix/share/doc/tanda/packaging"
 }
 
 install_configuration() {

@@ -1,4 +1,4 @@
-"""One node or three with default settings, and HAProxy with the manual's configuration."""
+"""One node or three with default settings, and HAProxy with the supplied configuration."""
 
 import http.client
 import json
