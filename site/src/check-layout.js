@@ -8,7 +8,7 @@ const ORIGIN = "http://site.test";
 const WIDTHS = [1280, 360];
 const MANUAL = /^(index|docs\/(guides|operations|reference)\/.*)\.html$/;
 /** Its tables have commands to copy. The wide tables of other pages may scroll. */
-const TUTORIAL = "docs/guides/getting-started.html";
+const TUTORIAL = "docs/guides/getting-started.md".replace(".md", ".html");
 
 const site = process.argv[2] ?? ".";
 const files = readdirSync(site, { recursive: true, encoding: "utf8" });
