@@ -78,6 +78,12 @@ impl JobCosts<'_> {
             }
         }
         let queue = self.gate.store.queue_mut(index);
+        // Such jobs block their lanes, which restarts the turn. It must end for the others to go.
+        let is_on_ring = queue.lanes.has_ready_in(lane) && !queue.lanes.at(lane).is_blocked();
+        if delivered.exceeded.is_some() && is_on_ring {
+            queue.lanes.block(lane);
+            queue.lanes.unblock(lane);
+        }
         let id = queue.entries.at(slot).id;
         if (queue.throttled.above_limit.as_ref()).is_some_and(|it| it.job.message == id) {
             queue.throttled.above_limit = None;

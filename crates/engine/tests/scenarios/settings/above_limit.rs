@@ -73,9 +73,9 @@ fn it_blocks_its_ordering_group_and_goes_once_the_limit_is_raised() {
 
 #[test]
 fn two_tenants_with_only_such_jobs_take_turns() {
-    for key in SHARED {
+    for (key, weight) in [(SHARED[0], 1), (SHARED[0], 3), (SHARED[1], 1)] {
         let mut b = throttled(&format!("api:10/1000{key}"));
-        b.send(&["a1", "a2", "a3"].map(|it| costing(it, 11).key("a")));
+        b.send(&["a1", "a2", "a3"].map(|it| costing(it, 11).key("a").weight(weight)));
         b.send(&["b1", "b2"].map(|it| costing(it, 11).key("b")));
         b.worker("w", "jobs", None);
         let tenants =
