@@ -1,6 +1,7 @@
 """What runs, what fails, who waits and what has changed, through HTTP, the CLI and the metrics."""
 
 import json
+import re
 import time
 from collections.abc import Callable
 from contextlib import ExitStack
@@ -141,6 +142,45 @@ def test_events_and_audit_lines_have_both_values_and_no_script(clients: Clients,
         clients.http("PUT", f"policies/%2F/{name}", policy)
     last = next(it for it in broker.api("GET", "events")["events"] if it["kind"] == "policy")
     assert last["changes"] == [{"name": "message-ttl", "before": "1000", "after": "2000"}]
+
+
+@pytest.mark.parametrize("protocol", ["http", "fila", "amqp", "firemq", "amaquet"])
+def test_a_deleted_queue_leaves_an_event_and_an_audit_line(
+    clients: Clients, name: str, protocol: str
+) -> None:
+    broker = clients.broker
+    clients.create(name, {})
+    if protocol == "http":
+        clients.http("DELETE", f"queues/%2F/{name}")
+    elif protocol == "amqp":
+        clients.amqp.queue_delete(name)
+    elif protocol == "amaquet":
+        clients.amaquet.call("queue.delete", queue=name)
+    elif protocol == "firemq":
+        clients.fire.ask("delete_queue", name=name)
+    else:
+        clients.fila.admin.delete_queue(name)
+    until(lambda: events(broker, f"queue={name}"), "the deletion is recorded")
+    assert events(broker, f"queue={name}") == [having(kind="deletion")]
+    line = re.compile(f"audit: DeleteQueue .*{re.escape(name)}")
+    until(lambda: line.search((broker.directory / "log").read_text()), "the log has the line")
+
+
+def test_overrides_and_paused_schedules_are_events(start_broker: Start) -> None:
+    broker = start_broker()
+    broker.tanda("queue", "create", "calls", "--throttle=api=10/1s;key=fairness-key")
+    broker.tanda("schedule", "set", "calls", "nightly", "--cron=@yearly", "job")
+    broker.tanda("throttle", "limit", "api", "--tenant=acme", "1/1h")
+    for verb in ("pause", "resume"):
+        broker.tanda("schedule", verb, "calls", "nightly")
+    resume, pause, override = broker.api("GET", "events")["events"][:3]
+    assert override == having(
+        kind="override",
+        summary='overrode the limits of the throttle "api" for "acme"',
+        changes=[{"name": "limits", "before": None, "after": "1/1h"}],
+    )
+    assert pause == having(kind="schedule_pause", summary='paused the schedule "nightly"')
+    assert resume == having(kind="schedule_resume", queue="calls")
 
 
 def test_applied_definitions_are_events(start_broker: Start) -> None:

@@ -40,7 +40,8 @@ pub struct Event {
 string_enum! {
     EventKind {
         Settings, Policy, Definitions, Pause, Resume, Limit, Purge, Redrive, Removal, AlarmStart,
-        AlarmEnd, Leader, FindingStart, FindingEnd,
+        AlarmEnd, Leader, FindingStart, FindingEnd, Deletion, Override, SchedulePause,
+        ScheduleResume,
     }
 }
 

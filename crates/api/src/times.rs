@@ -96,7 +96,7 @@ pub struct TenantList {
     pub tenants: Vec<ListedTenant>,
     /// The tenants that `limit` has left out.
     pub omitted: u64,
-    /// The earliest time from which one of the queues has counted deliveries.
+    /// The last time at which a restart, failover or move has reset the counts of a queue.
     pub since_ms: Option<u64>,
     /// Why the answer is partial.
     pub warnings: Vec<String>,
@@ -112,9 +112,13 @@ pub struct ListedTenant {
     pub in_flight: u64,
     /// In automatic dead-letter queues.
     pub dead_letters: u64,
-    /// For how long its oldest ready job has been due.
+    /// For how long its oldest ready or throttled job has been due.
     pub oldest_wait_ms: u64,
     pub completed: u64,
     pub failed: u64,
     pub wait: RecentPercentiles,
+    /// `waiting`, `in_flight` and `dead_letters` are lower bounds.
+    pub partial_backlog: bool,
+    /// `completed` and `failed` are lower bounds, and `wait` may lack some jobs.
+    pub partial_counts: bool,
 }

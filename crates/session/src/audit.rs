@@ -32,6 +32,7 @@ pub struct AuditEvent {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[expect(missing_docs, reason = "the names are enough")]
 pub enum QueueAction {
+    DeleteQueue,
     Purge,
     Redrive,
     UpdateQueue,

@@ -7895,7 +7895,7 @@ export interface components {
             before: string | null;
             name: string;
         };
-        EventKind: ("settings" | "policy" | "definitions" | "pause" | "resume" | "limit" | "purge" | "redrive" | "removal" | "alarm_start" | "alarm_end" | "leader" | "finding_start" | "finding_end") | string;
+        EventKind: ("settings" | "policy" | "definitions" | "pause" | "resume" | "limit" | "purge" | "redrive" | "removal" | "alarm_start" | "alarm_end" | "leader" | "finding_start" | "finding_end" | "deletion" | "override" | "schedule_pause" | "schedule_resume") | string;
         Events: {
             events: components["schemas"]["Event"][];
             missing_nodes?: components["schemas"]["MissingNode"][];
@@ -8191,6 +8191,8 @@ export interface components {
             in_flight: number;
             key: string;
             oldest_wait_ms: number;
+            partial_backlog: boolean;
+            partial_counts: boolean;
             wait: components["schemas"]["RecentPercentiles"];
             waiting: number;
         };

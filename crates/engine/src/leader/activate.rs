@@ -63,6 +63,9 @@ impl Activator<'_> {
         Reconfigurer::new(self.core, self.policies).match_queue(cx, index);
         // A freeze may have interrupted an update, or outlasted a policy.
         self.core.store.queue_mut(index).follow_durability();
+        if self.core.queue(index).activity.is_none() {
+            self.core.store.metrics_mut().reset_at = cx.now;
+        }
         self.core.store.queue_mut(index).body_lens = Lazy::default();
         PageRecovery::new(self.core.pager(index)).run(cx)?;
         let others = self.core.queue_bytes();

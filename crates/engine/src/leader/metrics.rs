@@ -20,6 +20,8 @@ pub(crate) struct Metrics {
     /// The time of the current step.
     pub(crate) now: Millis,
     pub(crate) started_at: Millis,
+    /// When this leader last took over a queue, whose counts then started at zero.
+    pub(crate) reset_at: Millis,
     /// The departures, refusals and duplicates of all queues.
     pub(crate) totals: Ledger,
     hasher: RandomState,
@@ -38,6 +40,7 @@ impl Metrics {
         Self {
             now,
             started_at: now,
+            reset_at: now,
             totals: Ledger::EMPTY,
             hasher,
             queues: Meters::default(),

@@ -167,6 +167,8 @@ features! {
     QueueImport since 6,
     /// Requests can read a [`crate::throttle::faults::Starvation`].
     Starvation since 6,
+    /// Requests can find a [`crate::manage::tenant::NamedJob`], and read when counts were reset.
+    TenantSearches since 6,
 }
 
 impl Feature {

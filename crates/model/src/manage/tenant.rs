@@ -106,6 +106,17 @@ pub enum KeyMatch {
     ByBothKeys,
 }
 
+/// A job in the reply to [`super::work::SampleNamedJobs`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NamedJob {
+    /// The queue that remembers the key.
+    pub queue: Arc<str>,
+    /// The idempotency key with its prefix.
+    pub stored_key: String,
+    /// How the queue remembers it.
+    pub found: KeyMatch,
+}
+
 impl TenantSample {
     /// Whether the key has a pause, cooldown, limit or weight in the queue.
     #[must_use]

@@ -41,9 +41,9 @@ pub struct QueueTimes {
     pub run: Periods,
     /// The queue's `type-header`.
     pub type_header: Option<Arc<str>>,
-    /// The most delivered first.
+    /// The most delivered first, unless a limit applies.
     pub types: Vec<TypeTimes>,
-    /// The types that the request's limit has left out.
+    /// The types that the request's limit has added to [`OTHER_TYPE`].
     pub omitted_types: usize,
 }
 
@@ -81,7 +81,7 @@ pub struct QueueRows<T> {
     pub rows: Vec<T>,
     /// The rows that the request's limit has left out.
     pub omitted: u64,
-    /// The queue has more than one request examines, or a move has paused it.
+    /// The queue has more than one request examines or than its leader counts, or a move has paused it.
     pub is_partial: bool,
 }
 
@@ -123,7 +123,7 @@ pub struct TenantRow {
     pub wait_last_hour: Histogram,
     /// The waits of [`Periods::last_day`].
     pub wait_last_day: Histogram,
-    /// For how long the leader has counted.
+    /// For how long the leader has counted; 0 if it has no counts of the tenant, or partial ones.
     pub age_ms: u64,
 }
 
@@ -136,6 +136,40 @@ pub enum TenantOrder {
     Wait,
     /// Those with the most failed deliveries.
     Failures,
+}
+
+impl QueueTimes {
+    /// Keeps the `most` busiest types, and adds the rest to [`OTHER_TYPE`].
+    pub fn limit_types(&mut self, most: usize) {
+        if self.types.len() <= most {
+            return;
+        }
+        let other = self.types.extract_if(.., |it| it.name == OTHER_TYPE).last();
+        // The sums of the rest jump when two types change places, so similar types keep theirs.
+        (self.types)
+            .sort_by_cached_key(|it| (it.counts.delivered.leading_zeros(), it.name.clone()));
+        let rest = self.types.split_off(most.min(self.types.len()));
+        self.omitted_types += rest.len();
+        let mut other = other.unwrap_or_default();
+        OTHER_TYPE.clone_into(&mut other.name);
+        rest.iter().for_each(|it| other.add(it));
+        self.types.push(other);
+    }
+}
+
+impl TypeTimes {
+    /// Adds the jobs of another type.
+    pub fn add(&mut self, other: &Self) {
+        self.counts.delivered += other.counts.delivered;
+        self.counts.completed += other.counts.completed;
+        self.counts.failed += other.counts.failed;
+        self.counts.dead_lettered += other.counts.dead_lettered;
+        for (sum, it) in [(&mut self.wait, &other.wait), (&mut self.run, &other.run)] {
+            sum.total += &it.total;
+            sum.last_hour += &it.last_hour;
+            sum.last_day += &it.last_day;
+        }
+    }
 }
 
 impl TenantOrder {

@@ -10,7 +10,7 @@ use super::job_batches::JobBatchSummary;
 use super::monitor::Slice;
 use super::outcomes::JobReport;
 use super::shares::ShareReport;
-use super::tenant::TenantSample;
+use super::tenant::{NamedJob, TenantSample};
 use super::times::{LateAcks, QueueRows, QueueTimes, RunningRow, TenantOrder, TenantRow};
 use crate::cost::CostFaults;
 use crate::throttle::faults::{Starvation, ThrottleFaults};
@@ -159,6 +159,27 @@ family! { Work:
         /// 0, or the `next` of the previous slice.
         from: u32,
     } -> Slice<Vec<(VhostId, Arc<str>, Starvation)>>;
+    /// Like [`super::monitor::SampleQueues`], for the milliseconds since each queue's leader has
+    /// last reset any counts. This and the next need [`crate::Feature::TenantSearches`].
+    SampleResets {
+        /// 0, or the `next` of the previous slice.
+        from: u32,
+        /// The queues.
+        scope: QueueScope,
+    } -> Slice<Vec<QueueRows<u64>>>;
+    /// Like [`super::monitor::SampleQueues`], for each queue's named jobs with a key.
+    SampleNamedJobs {
+        /// 0, or the `next` of the previous slice.
+        from: u32,
+        /// The queues.
+        scope: QueueScope,
+        /// The fairness key.
+        key: String,
+        /// The idempotency key, without the SDK's prefix.
+        idempotency_key: String,
+        /// The names to try, besides the types that a queue has counted.
+        names: Vec<String>,
+    } -> Slice<Vec<Vec<NamedJob>>>;
 }
 
 /// Selects the queues that match every field.
@@ -318,6 +339,11 @@ impl Reply {
             Self::SampleLateAcks(slice) => slice.part.len() * KEY_BYTES,
             Self::ShowStarvation(_) => KEY_BYTES,
             Self::SampleStarvation(slice) => slice.part.len() * KEY_BYTES,
+            Self::SampleResets(slice) => slice.part.len() * KEY_BYTES,
+            Self::SampleNamedJobs(slice) => {
+                let jobs = slice.part.iter().flatten();
+                jobs.map(|it| KEY_BYTES + it.stored_key.len()).sum()
+            }
             Self::SampleTenant(slice) => slice.part.len() * KEY_BYTES,
             Self::SampleTimingFaults(slice) => size_of_val(slice.part.as_slice()),
             Self::SampleWork(slice) => size_of_val(slice.part.as_slice()),

@@ -52,6 +52,7 @@ impl Audit {
     pub fn note(&self, peer: Option<ClientAddr>, event: &AuditEvent) {
         let change = event.request.as_ref().map(|(action, vhost)| {
             let (kind, summary) = match action {
+                QueueAction::DeleteQueue => (EventKind::Deletion, "requested the queue's deletion"),
                 QueueAction::Purge => (EventKind::Purge, "requested a purge"),
                 QueueAction::Redrive => (EventKind::Redrive, "requested a redrive"),
                 QueueAction::UpdateQueue => (EventKind::Settings, "requested other settings"),

@@ -78,6 +78,7 @@ impl Link {
             Command::QueueDelete(it) => {
                 let (vhost, name) = (self.vhost()?, it.queue.0.clone().into_owned());
                 let request = AdminRequest::DeleteQueue { vhost, name };
+                self.audit_request(QueueAction::DeleteQueue, &it.queue.0);
                 self.ask(admitted, Call::Delete(text(&it.queue.0)), request)
             }
             _ => Ok(()),

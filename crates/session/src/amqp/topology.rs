@@ -191,6 +191,7 @@ impl Open {
     ) -> Result<(), Fault> {
         let name = self.queue_name(number, delete.queue)?;
         link.authorize(Permission::Configure, "queue", &name)?;
+        link.audit_request(QueueAction::DeleteQueue, &name);
         let request = AdminRequest::RemoveQueue {
             vhost: link.access.vhost,
             name,

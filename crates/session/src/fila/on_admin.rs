@@ -65,6 +65,7 @@ pub(super) fn on_delete_queue(link: &mut Link, call: &RawRequest) {
     let Some(frame) = link.decode::<DeleteQueue<'_>>(call) else {
         return;
     };
+    link.audit_request(QueueAction::DeleteQueue, frame.queue);
     let name = frame.queue.to_owned();
     link.ask(
         call.request_id,

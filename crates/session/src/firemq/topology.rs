@@ -103,6 +103,7 @@ impl Open {
     ) -> Result<(), Fault> {
         let name = name(delete.name)?;
         link.authorize(Permission::Configure, "queue", &name)?;
+        link.audit_request(QueueAction::DeleteQueue, &name);
         let request = AdminRequest::RemoveQueue {
             vhost: link.access.vhost,
             name,

@@ -11,6 +11,7 @@ import * as format from "../../format";
 import { scope } from "../../state/preferences";
 import { setFilters, useFilters } from "../../state/route";
 import { useVhostColumn } from "../scope";
+import { withoutCode } from "./findings";
 import { changesOf, EVENTS_MAX, textOf } from "./text";
 
 type Event = Schemas["Event"];
@@ -64,7 +65,7 @@ function Description({ event }: { event: Event }) {
             {": "}
           </>
         )}
-        {summary}
+        {withoutCode(summary)}
         {actor && <span class="muted"> · by {actor}</span>}
       </p>
       <div class="pairs">

@@ -1,5 +1,6 @@
 import type { Schemas } from "../../api/client";
 import { shownName } from "../queue/settingValues";
+import { withoutCode } from "./findings";
 
 type Event = Schemas["Event"];
 
@@ -14,6 +15,7 @@ export function changesOf({ changes }: Event): string[] {
 
 export function textOf(event: Event): string {
   const { queue, fairness_key, summary, actor } = event;
-  const parts = [queue, fairness_key, summary, ...changesOf(event), actor && `by ${actor}`];
+  const text = withoutCode(summary);
+  const parts = [queue, fairness_key, text, ...changesOf(event), actor && `by ${actor}`];
   return parts.filter(Boolean).join(" · ");
 }

@@ -40,7 +40,7 @@ function Results({ vhost, found }: { vhost: string; found: Schemas["TenantMessag
   return (
     <>
       {found.messages.map((it) => (
-        <FoundMessage key={it.queue} vhost={vhost} details={it} />
+        <FoundMessage key={`${it.queue} ${it.id}`} vhost={vhost} details={it} />
       ))}
       {found.messages.length === 0 && (
         <p>No job was found. A queue remembers a finished job only for its dedup-window.</p>

@@ -12,6 +12,7 @@ import { hasVersion5 } from "../../state/session";
 import { TenantSearch, useVhosts } from "./TenantSearch";
 
 type Tenant = Schemas["ListedTenant"];
+type CountField = "waiting" | "in_flight" | "completed" | "failed" | "dead_letters";
 
 const SORTS = ["backlog", "wait", "failures"];
 
@@ -71,20 +72,20 @@ function Top({ vhost }: { vhost: string }) {
 }
 
 function columnsOf(vhost: string): Column<Tenant>[] {
-  const count = (label: string, value: (it: Tenant) => number, sort?: string) => ({
+  const count = (label: string, field: CountField, sort?: string) => ({
     label,
     sort,
     numeric: true,
     minor: !sort,
-    cell: (it: Tenant) => <Count value={value(it)} />,
+    cell: (it: Tenant) => <TenantCount tenant={it} field={field} />,
   });
   return [
     {
       label: "Tenant",
       cell: ({ key }) => (key ? <Link to={["tenants", vhost, key]} /> : <em>no tenant</em>),
     },
-    count("Backlog", (it) => it.waiting, "backlog"),
-    count("In flight", (it) => it.in_flight),
+    count("Backlog", "waiting", "backlog"),
+    count("In flight", "in_flight"),
     {
       label: "Wait",
       sort: "wait",
@@ -96,8 +97,17 @@ function columnsOf(vhost: string): Column<Tenant>[] {
         </>
       ),
     },
-    count("Completed", (it) => it.completed),
-    count("Failures", (it) => it.failed, "failures"),
-    count("Dead letters", (it) => it.dead_letters),
+    count("Completed", "completed"),
+    count("Failures", "failed", "failures"),
+    count("Dead letters", "dead_letters"),
   ];
+}
+
+function TenantCount({ tenant, field }: { tenant: Tenant; field: CountField }) {
+  const value = tenant[field];
+  const countsDeliveries = field === "completed" || field === "failed";
+  const isPartial = countsDeliveries ? tenant.partial_counts : tenant.partial_backlog;
+  if (!isPartial) return <Count value={value} />;
+  if (value > 0) return <span title="At least this many">{format.count(value)}+</span>;
+  return <span title="Unknown">–</span>;
 }

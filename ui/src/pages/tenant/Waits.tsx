@@ -21,6 +21,7 @@ export function Waits({ vhost, queue, tenant }: { vhost: string; queue?: string;
   const options = { query: { queue, fairness_key: tenant || null }, everyMs: 4000 };
   const list = useApi("/api/tanda/vhosts/{vhost}/tenants", { vhost }, options);
   const wait = list.data?.tenants[0]?.wait;
+  const isPartial = list.data?.tenants[0]?.partial_counts;
   const rows = PERIODS.map(([label, field]) => ({ label, ...wait?.[field] }));
   type Row = (typeof rows)[number];
   return (
@@ -38,7 +39,7 @@ export function Waits({ vhost, queue, tenant }: { vhost: string; queue?: string;
                   label: "Jobs",
                   numeric: true,
                   minor: true,
-                  cell: (it) => <Count value={it.count} />,
+                  cell: (it) => (isPartial && !it.count ? "–" : <Count value={it.count} />),
                 },
                 ...PERCENTILES.map(([label, field]) => ({
                   label,

@@ -4,7 +4,7 @@ use clap::{Args, builder::NonEmptyStringValueParser};
 use hyper::Method;
 use serde_json::json;
 use tanda_api::times::TenantList;
-use tanda_text::durations;
+use tanda_text::{durations, grouped};
 
 use crate::{
     connect::{Target, decode, segment},
@@ -16,8 +16,9 @@ use crate::{
 
 #[derive(Args, Debug)]
 #[command(after_help = "\
-OLDEST is how long the tenant's oldest ready job has been due. HOUR and DAY are the 95th percentiles
-of its waits, rounded up to a bucket.")]
+OLDEST is how long the tenant's oldest ready or throttled job has been due. HOUR and DAY are the
+95th percentiles of its waits, rounded up to a bucket. An unknown count is -, and a partial count
+ends with +.")]
 pub(crate) struct ListArgs {
     /// List only the tenants of this queue
     #[arg(value_parser = NonEmptyStringValueParser::new())]
@@ -72,11 +73,11 @@ fn listing(list: &TenantList) -> Listing {
     for it in &list.tenants {
         let name = if it.key.is_empty() { "(none)" } else { &it.key };
         let counts = [
-            it.waiting,
-            it.in_flight,
-            it.completed,
-            it.failed,
-            it.dead_letters,
+            count(it.waiting, it.partial_backlog),
+            count(it.in_flight, it.partial_backlog),
+            count(it.completed, it.partial_counts),
+            count(it.failed, it.partial_counts),
+            count(it.dead_letters, it.partial_backlog),
         ];
         let time =
             |ms: Option<u64>, text| ms.map_or_else(|| None.into(), |ms| Cell::number(ms, text));
@@ -84,12 +85,16 @@ fn listing(list: &TenantList) -> Listing {
         let oldest = time(oldest_ms, durations::rough(it.oldest_wait_ms));
         let waits =
             [it.wait.last_hour, it.wait.last_day].map(|it| time(it.p95_ms, bound(it.p95_ms)));
-        let numbers = counts
-            .map(Cell::from)
-            .into_iter()
-            .chain([oldest])
-            .chain(waits);
+        let numbers = counts.into_iter().chain([oldest]).chain(waits);
         listing.add(json!(it), cells([name.to_owned()], numbers));
     }
     listing
+}
+
+fn count(value: u64, is_partial: bool) -> Cell {
+    match (value, is_partial) {
+        (_, false) => value.into(),
+        (0, true) => None.into(),
+        (_, true) => Cell::number(value, format!("{}+", grouped(value))),
+    }
 }

@@ -3,6 +3,7 @@
 use tanda_model::ids::QueueIndex;
 use tanda_model::keys::hash::{Properties, key_hash};
 use tanda_model::manage::messages::{KeyOutcome, MessageError, Selector};
+use tanda_model::manage::tenant::KeyMatch;
 use tanda_model::{Form, KeyKind, KeyPart, Millis};
 
 use crate::leader::store::QueueStore;
@@ -30,6 +31,26 @@ impl KeyLookup<'_> {
             Some((queue.dedup.image_of(key)?, index))
         });
         found.ok_or(MessageError::NotFound)
+    }
+
+    /// Whether the queue remembers a tenant's idempotency key.
+    pub(crate) fn match_of(&self, tenant: &str, idempotency_key: &str) -> KeyMatch {
+        let alone = Selector::IdempotencyKey(idempotency_key.to_owned());
+        let both = Selector::Keys {
+            fairness_key: tenant.to_owned(),
+            idempotency_key: idempotency_key.to_owned(),
+        };
+        for (selector, found) in [
+            (alone, KeyMatch::ByIdempotencyKey),
+            (both, KeyMatch::ByBothKeys),
+        ] {
+            match self.find(&selector) {
+                Err(MessageError::KeysNotIndexed) => {}
+                Ok((key, _)) if key.belongs_to(tenant) != Some(false) => return found,
+                Ok(_) | Err(_) => return KeyMatch::Absent,
+            }
+        }
+        KeyMatch::NotIndexed
     }
 
     /// `None` unless the key is remembered and its message has left.

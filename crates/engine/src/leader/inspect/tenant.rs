@@ -2,7 +2,6 @@
 //! lanes, and never walks a backlog.
 
 use tanda_model::ids::QueueIndex;
-use tanda_model::manage::messages::{MessageError, Selector};
 use tanda_model::manage::monitor::Slice;
 use tanda_model::manage::tenant::{Backlog, KeyMatch, TenantSample, TenantSchedules};
 use tanda_model::manage::work::SampleTenant;
@@ -155,23 +154,6 @@ impl<'a> TenantSearch<'a> {
                 false => KeyMatch::NotIndexed,
             };
         }
-        let tenant = &self.request.key;
-        let alone = Selector::IdempotencyKey(idempotency_key.clone());
-        let both = Selector::Keys {
-            fairness_key: tenant.clone(),
-            idempotency_key: idempotency_key.clone(),
-        };
-        let lookup = KeyLookup::new(self.core, index, cx.now);
-        for (selector, found) in [
-            (alone, KeyMatch::ByIdempotencyKey),
-            (both, KeyMatch::ByBothKeys),
-        ] {
-            match lookup.find(&selector) {
-                Err(MessageError::KeysNotIndexed) => {}
-                Ok((key, _)) if key.belongs_to(tenant) != Some(false) => return found,
-                Ok(_) | Err(_) => return KeyMatch::Absent,
-            }
-        }
-        KeyMatch::NotIndexed
+        KeyLookup::new(self.core, index, cx.now).match_of(&self.request.key, idempotency_key)
     }
 }

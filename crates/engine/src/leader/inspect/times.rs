@@ -1,22 +1,20 @@
 //! Reports the times, running jobs and tenants of one queue. It never walks a backlog.
 
-use std::collections::BTreeMap;
-
 use tanda_model::manage::times::{
     LateAcks, QUEUE_ROWS_MAX, QueueRows, QueueTimes, RunningRow, TenantOrder, TenantRow,
 };
 use tanda_model::{LeaseMode, Millis};
 
-use super::jobs::{ready_since, shortened};
+use super::jobs::shortened;
+use super::tenant_rows::TenantCount;
 use crate::leader::consumers::Consumers;
 use crate::leader::queue::Queue;
 use crate::leader::queue::activity::job_types::JobTypes;
 use crate::leader::queue::activity::jobs::Jobs;
 use crate::leader::queue::tenants::ack_pattern::Acks;
 
-/// The leases, and the lanes, that one report visits.
+/// The leases that one report visits.
 const LEASES_MAX: usize = 32_768;
-const LANES_MAX: u32 = 8192;
 /// Costs in the units of a slice's budget.
 const LEASES_PER_UNIT: usize = 4;
 const ROW_COST: usize = 4;
@@ -33,16 +31,20 @@ pub(super) struct TimeReports<'a> {
 impl TimeReports<'_> {
     pub(super) fn times(&mut self, types_max: usize) -> QueueTimes {
         let (queue, now) = (self.queue, self.now);
-        let types = JobTypes::of(queue).map(|it| it.read(now, types_max));
-        let (types, omitted_types) = types.unwrap_or_default();
-        *self.spent += (types.len() + 1) * 2 * ROW_COST + omitted_types;
-        QueueTimes {
+        let types = JobTypes::of(queue).map(|it| it.read(now));
+        let types = types.unwrap_or_default();
+        *self.spent += (types.len() + 1) * 2 * ROW_COST;
+        let mut times = QueueTimes {
             id: queue.identity().id,
             type_header: queue.settings().type_header.clone(),
             types,
-            omitted_types,
             ..Jobs::of(queue).map_or_else(QueueTimes::default, |it| it.times(now))
+        };
+        times.limit_types(types_max);
+        if types_max == 0 {
+            times.types.clear();
         }
+        times
     }
 
     /// The oldest leases.
@@ -78,48 +80,19 @@ impl TimeReports<'_> {
         order: TenantOrder,
         key: Option<&str>,
     ) -> Option<QueueRows<TenantRow>> {
-        let queue = self.queue;
-        let (mut lanes, mut is_partial) = (Vec::new(), false);
-        if let Some(key) = key {
-            queue.keys.visit_lanes(key, |it, _| lanes.push(it));
-        } else {
-            let visited = (0..LANES_MAX).map_while(|it| Some((it, queue.keys.get(it)?)));
-            lanes.extend(visited.filter(|(_, it)| it.held > 0).map(|it| it.0));
-            is_partial = lanes.len() < queue.keys.len();
-        }
-        let mut all = BTreeMap::<&str, TenantRow>::new();
-        for lane in lanes {
-            let row = all.entry(&queue.keys.at(lane).name).or_default();
-            self.add_lane(row, lane);
-        }
-        if let Some(jobs) = Jobs::of(queue).filter(|_| !queue.is_dead_letter()) {
-            for (name, row) in jobs.tenants(self.now, key) {
-                all.entry(name).or_default().add(&row);
-            }
-        }
-        *self.spent += all.len() * ROW_COST;
-        let rows = all.into_iter().map(|(key, row)| TenantRow {
-            key: shortened(key),
-            ..row
-        });
-        let mut rows: Vec<_> = rows.collect();
-        let count = rows.len();
+        let mut count = TenantCount::new(self.queue, self.now);
+        let mut rows = count.rows(key);
+        *self.spent += count.spent + rows.len() * ROW_COST;
+        let tenants = rows.len() + count.skipped_lanes;
         order.sort(&mut rows);
         rows.truncate(QUEUE_ROWS_MAX);
-        self.rows(rows, count, is_partial)
+        self.rows(rows, tenants, count.is_partial)
     }
 
-    fn add_lane(&self, row: &mut TenantRow, lane: u32) {
-        let queue = self.queue;
-        let pending = u64::from(queue.lanes.at(lane).pending());
-        row.in_flight += u64::from(queue.keys.at(lane).held).saturating_sub(pending);
-        if queue.is_dead_letter() {
-            row.dead_letters += pending;
-        } else {
-            row.waiting += pending;
-            let waited_ms = ready_since(queue, lane).map_or(0, |it| it.until(self.now));
-            row.oldest_wait_ms = row.oldest_wait_ms.max(waited_ms);
-        }
+    /// The time since `reset_at`, if this leader counts the queue's jobs.
+    pub(super) fn reset(&mut self, reset_at: Millis) -> Option<QueueRows<u64>> {
+        let counts = self.queue.placement().is_here() && !self.queue.is_dead_letter();
+        counts.then(|| self.rows(vec![reset_at.until(self.now)], 1, false))?
     }
 
     /// `None` if the queue has nothing to report.

@@ -23,6 +23,7 @@ use crate::leader::queue::Queue;
 use crate::leader::queue::activity::Activity;
 use crate::leader::queue::activity::costs::CostWatch;
 use crate::leader::queue::activity::timing::TimingWatch;
+use crate::record::queue::DEAD_LETTER_SUFFIX;
 
 /// The cost of a lane in a demand, in the units of [`SLICE_BUDGET`].
 const LANE_COST: usize = 4;
@@ -111,8 +112,21 @@ impl<'a> WorkQueries<'a> {
                 }))
             }
             Request::SampleTenants(it) => Reply::SampleTenants(self.reports(it.from, |mut of| {
-                is_in(&it.scope, of.queue).then(|| of.tenants(it.order, it.key.as_deref()))?
+                let is_wanted = is_in(&it.scope, of.queue) || is_source_in(&it.scope, of.queue);
+                is_wanted.then(|| of.tenants(it.order, it.key.as_deref()))?
             })),
+            Request::SampleResets(it) => {
+                let reset_at = self.core.metrics().reset_at;
+                Reply::SampleResets(self.reports(it.from, |mut of| {
+                    is_in(&it.scope, of.queue).then(|| of.reset(reset_at))?
+                }))
+            }
+            Request::SampleNamedJobs(it) => {
+                let core = self.core;
+                Reply::SampleNamedJobs(self.reports(it.from, |of| {
+                    super::named_jobs::find(core, of.queue, of.now, it, of.spent)
+                }))
+            }
             Request::SampleLateAcks(it) => {
                 let consumers = &self.core.consumers;
                 Reply::SampleLateAcks(self.reports(it.from, |of| of.late_acks(consumers)))
@@ -249,6 +263,12 @@ impl<'a> WorkQueries<'a> {
 
 fn is_in(scope: &QueueScope, queue: &Queue) -> bool {
     scope.includes(queue.identity().vhost, &queue.identity().name)
+}
+
+/// Whether this is the automatic dead-letter queue of a selected queue.
+fn is_source_in(scope: &QueueScope, queue: &Queue) -> bool {
+    let source = queue.identity().name.strip_suffix(DEAD_LETTER_SUFFIX);
+    queue.is_dead_letter() && source.is_some_and(|it| scope.includes(queue.identity().vhost, it))
 }
 
 /// A key with nothing to try counts only while its cooldown runs.

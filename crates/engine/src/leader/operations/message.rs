@@ -15,6 +15,7 @@ use super::taker::{NotTaken, Taker};
 use crate::leader::context::Cx;
 use crate::leader::core::LeaderCore;
 use crate::leader::inspect::key_lookup::KeyLookup;
+use crate::leader::queue::activity::returned::ReturnedJobs;
 use crate::leader::queue::browse::found::Found;
 use crate::leader::store::QueueStore;
 use crate::leader::store::dedup_keys::{DedupKeys, KeyFate};
@@ -186,6 +187,9 @@ impl MessageActions<'_> {
             return Err(NotTaken::InUse);
         };
         let before = self.copy(cx, found, 0);
+        if self.core.queue(self.index).has_consumer_delay(slot) {
+            ReturnedJobs::add(self.core.store.queue_mut(self.index), slot);
+        }
         let mut released = Timed::default();
         released.push(self.core.queue(self.index).logged_position(slot), cx.now);
         self.core

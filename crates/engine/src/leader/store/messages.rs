@@ -18,6 +18,7 @@ use super::recorder::Recorder;
 use crate::leader::context::Cx;
 use crate::leader::paging::prefetch::Prefetcher;
 use crate::leader::queue::activity::job_types::JobTypes;
+use crate::leader::queue::activity::returned::ReturnedJobs;
 use crate::leader::queue::activity::timing::TimingWatch;
 use crate::leader::queue::leases::retry::RetryRules;
 use crate::leader::x_death::death::Reason;
@@ -241,7 +242,11 @@ impl Messages<'_> {
     /// Ends a lease without a failure; the message is ready again at its old position.
     pub(crate) fn requeue(&mut self, index: QueueIndex, slot: Slot, change: LeaseChange) {
         self.store.change_lease(index, slot, change);
-        self.store.queue_mut(index).requeue(slot, None);
+        let queue = self.store.queue_mut(index);
+        queue.requeue(slot, None);
+        if matches!(change, LeaseChange::Returned) {
+            ReturnedJobs::add(queue, slot);
+        }
     }
 
     /// Like [`Self::retry`], but returns `None` and changes nothing if the message has used up

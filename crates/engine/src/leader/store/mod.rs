@@ -294,6 +294,7 @@ impl QueueStore {
         key: Option<&str>,
         control: Control,
     ) {
+        let resumes = self.queue(index).control(key).pause.is_some() && control.pause.is_none();
         let record = ControlRecord {
             queue: self.queue(index).identity().id,
             key: key.map(Box::from),
@@ -304,6 +305,9 @@ impl QueueStore {
         let queue = store.queue_mut(index);
         // No delivery may show a resume that a crash can undo.
         queue.wait_for(end);
+        if resumes {
+            Activity::on_resume(queue, cx.now, key);
+        }
         TenantGate(queue).follow_changes(key, hasher);
     }
 

@@ -30,7 +30,8 @@ fn tenants(b: &mut Broker, order: TenantOrder) -> QueueRows<TenantRow> {
         order,
         key: None,
     };
-    b.call(request).part.remove(0)
+    let mut queues = b.call(request).part.into_iter();
+    queues.find(|it| &*it.name == "jobs").unwrap()
 }
 
 fn percentiles(it: &Histogram) -> [u64; 3] {

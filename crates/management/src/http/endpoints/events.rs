@@ -115,6 +115,12 @@ fn visible(mut event: Event, principal: &Principal) -> Option<Event> {
     }
     if !principal.can_inspect(vhost, queue) {
         (event.actor, event.fairness_key, event.changes) = (None, None, Vec::new());
+        if matches!(
+            event.kind,
+            EventKind::SchedulePause | EventKind::ScheduleResume
+        ) {
+            "changed a schedule".clone_into(&mut event.summary);
+        }
     }
     for change in &mut event.changes {
         if NAMING_SETTINGS.iter().any(|it| change.name.contains(it)) {

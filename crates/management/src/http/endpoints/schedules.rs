@@ -6,6 +6,7 @@ use axum::{
     http::StatusCode,
 };
 use serde::Deserialize;
+use tanda_api::event::{Event, EventKind};
 use tanda_api::schedule::{self as api, Schedule, SchedulePage, ScheduleRun};
 use tanda_model::{
     AdminCall, Feature, Millis, PublishError, VhostId,
@@ -182,11 +183,13 @@ async fn delete(state: Api, auth: AuthContext, path: Params, query: RawQuery) ->
 
 async fn pause(state: Api, auth: AuthContext, path: Params, query: RawQuery) -> EmptyAnswer {
     let target = Target::open(&state, auth, "PauseSchedule", path.0, may_change).await?;
+    let target = target.changing(EventKind::SchedulePause, "paused");
     target.act(ScheduleAction::Pause, query).await
 }
 
 async fn resume(state: Api, auth: AuthContext, path: Params, query: RawQuery) -> EmptyAnswer {
     let target = Target::open(&state, auth, "ResumeSchedule", path.0, may_change).await?;
+    let target = target.changing(EventKind::ScheduleResume, "resumed");
     target.act(ScheduleAction::Resume, query).await
 }
 
@@ -235,6 +238,12 @@ impl<'a> Target<'a> {
             queue: path.queue,
             name: path.schedule,
         })
+    }
+
+    fn changing(self, kind: EventKind, verb: &str) -> Self {
+        let event = Event::new(kind, format!("{verb} the schedule {:?}", self.name));
+        let scope = self.scope.changing(&self.queue, event);
+        Self { scope, ..self }
     }
 
     fn action(&self, action: ScheduleAction) -> OnSchedule {

@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 
 use axum::extract::{Path, RawQuery};
 use tanda_api::times::{ListedTenant, TenantList};
+use tanda_model::Feature;
 use tanda_model::manage::{
     times::{QueueRows, TenantOrder, TenantRow},
-    work::SampleTenants,
+    work::{SampleResets, SampleTenants},
 };
 
 use crate::blocking;
@@ -69,44 +70,86 @@ async fn list(
         queues,
         mut warnings,
     } = lists.collect(request).await?;
-    let partial = queues.iter().filter(|it| it.is_partial || it.omitted > 0);
-    let partial = partial.map(|it| &*it.name);
+    let truncated = queues.iter().filter(|it| it.omitted > 0);
+    let uncounted = queues.iter().filter(|it| it.is_partial && it.omitted == 0);
     warnings.extend(queue_lists::warning(
-        partial,
+        truncated.map(|it| &*it.name),
         "has more tenants than it reports",
     ));
-    let rows = blocking::run(move || merge(queues, order)).await?;
-    let age_ms = rows.iter().map(|it| it.age_ms).max().filter(|it| *it > 0);
+    warnings.extend(queue_lists::warning(
+        uncounted.map(|it| &*it.name),
+        "has not counted the deliveries of every tenant",
+    ));
+    let age_ms = if state.client.supports(Feature::TenantSearches) {
+        let request = |from| SampleResets {
+            from,
+            scope: lists.scope.clone(),
+        };
+        let resets = lists.collect(request).await?.queues;
+        resets.into_iter().flat_map(|it| it.rows).min()
+    } else {
+        let rows = queues.iter().flat_map(|it| &it.rows);
+        rows.map(|it| it.age_ms).filter(|it| *it > 0).min()
+    };
+    let mut tenants = blocking::run(move || merge(queues, order)).await?;
+    let omitted = tenants.len().saturating_sub(limit) as u64;
+    tenants.truncate(limit);
     Ok(Json(TenantList {
         vhost,
-        omitted: rows.len().saturating_sub(limit) as u64,
+        omitted,
         since_ms: age_ms.map(|it| state.clock.wall_now().0.saturating_sub(it)),
-        tenants: rows.into_iter().take(limit).map(describe).collect(),
+        tenants,
         warnings,
     }))
 }
 
-fn merge(queues: Vec<QueueRows<TenantRow>>, order: TenantOrder) -> Vec<TenantRow> {
+/// Numbers of queues whose answers are partial.
+#[derive(Clone, Copy, Default)]
+struct PartialQueues {
+    /// They have omitted some rows.
+    backlog: usize,
+    /// They have omitted some rows, or have not counted some deliveries.
+    counts: usize,
+}
+
+/// A tenant's sum is complete if each partial queue has a complete row of it.
+fn merge(queues: Vec<QueueRows<TenantRow>>, order: TenantOrder) -> Vec<ListedTenant> {
     let mut all = BTreeMap::<String, TenantRow>::new();
-    for row in queues.into_iter().flat_map(|it| it.rows) {
-        all.entry(row.key.clone())
-            .and_modify(|it| it.add(&row))
-            .or_insert(row);
+    let mut complete = BTreeMap::<String, PartialQueues>::new();
+    let mut partial = PartialQueues::default();
+    for queue in queues {
+        let lacks_rows = queue.omitted > 0;
+        let has_dead_letters = queue.rows.iter().any(|it| it.dead_letters > 0);
+        let lacks_counts = (lacks_rows || queue.is_partial) && !has_dead_letters;
+        partial.backlog += usize::from(lacks_rows);
+        partial.counts += usize::from(lacks_counts);
+        for row in queue.rows {
+            if lacks_rows || lacks_counts {
+                let own = complete.entry(row.key.clone()).or_default();
+                own.backlog += usize::from(lacks_rows);
+                own.counts += usize::from(lacks_counts && row.age_ms > 0);
+            }
+            all.entry(row.key.clone())
+                .and_modify(|it| it.add(&row))
+                .or_insert(row);
+        }
     }
     let mut rows: Vec<_> = all.into_values().collect();
     order.sort(&mut rows);
-    rows
-}
-
-fn describe(row: TenantRow) -> ListedTenant {
-    ListedTenant {
-        wait: times::percentiles(&row.wait_last_hour, &row.wait_last_day),
-        key: row.key,
-        waiting: row.waiting,
-        in_flight: row.in_flight,
-        dead_letters: row.dead_letters,
-        oldest_wait_ms: row.oldest_wait_ms,
-        completed: row.completed,
-        failed: row.failed,
-    }
+    let tenants = rows.into_iter().map(|row| {
+        let own = complete.get(&row.key).copied().unwrap_or_default();
+        ListedTenant {
+            wait: times::percentiles(&row.wait_last_hour, &row.wait_last_day),
+            key: row.key,
+            waiting: row.waiting,
+            in_flight: row.in_flight,
+            dead_letters: row.dead_letters,
+            oldest_wait_ms: row.oldest_wait_ms,
+            completed: row.completed,
+            failed: row.failed,
+            partial_backlog: own.backlog < partial.backlog,
+            partial_counts: own.counts < partial.counts,
+        }
+    });
+    tenants.collect()
 }

@@ -5,13 +5,14 @@ use axum::{
     extract::{Path, RawQuery},
     http::StatusCode,
 };
+use tanda_api::event::{Event, EventChange, EventKind};
 use tanda_api::throttle::{SetThrottleLimits, ThrottleLimitsChanged, ThrottleOverrideList};
 use tanda_model::{
-    Feature, ThrottleSummary,
+    Feature, ThrottleLimit, ThrottleSummary,
     manage::policy::{SetThrottleOverride, ThrottleOverride},
 };
 use tanda_session::{Permits, login::Permission};
-use tanda_text::counted;
+use tanda_text::{counted, durations};
 
 use crate::definitions::overrides::{self, limit_json};
 use crate::http::auth::{
@@ -106,6 +107,7 @@ async fn set(
     };
     let previous =
         (state.client.ask(request).await?).map_err(|it| refused(it, || no_vhost(name)))?;
+    let auth = auth.changing(event_of(name, &entry, &previous));
     auth.audit_success(
         ACTION,
         &audit_name(name, &format!("{throttle} {:?}", entry.bucket)),
@@ -134,6 +136,33 @@ async fn set(
         consumer_limits: others.keys().map(limit_json).collect(),
         dropped_limits: dropped,
     }))
+}
+
+fn event_of(vhost: &str, entry: &ThrottleOverride, previous: &[ThrottleLimit]) -> Event {
+    let text = |limits: &[ThrottleLimit]| {
+        let rates = limits.iter();
+        let rates =
+            rates.map(|it| format!("{}/{}", it.max_deliveries, durations::exact(it.window_ms)));
+        Some(rates.collect::<Vec<_>>().join(", ")).filter(|it| !it.is_empty())
+    };
+    let verb = if entry.limits.is_empty() {
+        "restored"
+    } else {
+        "overrode"
+    };
+    let mut summary = format!("{verb} the limits of the throttle {:?}", entry.throttle);
+    if !entry.bucket.is_empty() {
+        summary = format!("{summary} for {:?}", entry.bucket.join(", "));
+    }
+    Event {
+        vhost: Some(vhost.to_owned()),
+        changes: vec![EventChange {
+            name: "limits".to_owned(),
+            before: text(previous),
+            after: text(&entry.limits),
+        }],
+        ..Event::new(EventKind::Override, summary)
+    }
 }
 
 fn may_name(auth: &AuthContext, vhost: &str, throttle: &str) -> bool {

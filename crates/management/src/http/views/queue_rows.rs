@@ -80,7 +80,7 @@ pub(crate) async fn with_depth<T: Send + 'static>(
 }
 
 /// Waits until the caller may scan.
-pub(super) async fn scan_permit(
+pub(crate) async fn scan_permit(
     state: &ApiState,
     principal: &Principal,
 ) -> Result<OwnedSemaphorePermit, Problem> {

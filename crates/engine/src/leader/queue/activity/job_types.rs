@@ -233,17 +233,21 @@ impl JobTypes {
         Some(&self.types.get(usize::from(*number))?.name)
     }
 
-    /// The `limit` most delivered types, and the number of the others.
-    pub(crate) fn read(&self, now: Millis, limit: usize) -> (Vec<TypeTimes>, usize) {
+    /// The most delivered first.
+    pub(crate) fn read(&self, now: Millis) -> Vec<TypeTimes> {
         let mut all: Vec<_> = self.types.iter().collect();
         all.sort_by_key(|it| (core::cmp::Reverse(it.counts.delivered), &it.name));
-        let first = all.iter().take(limit).map(|it| TypeTimes {
+        let all = all.iter().map(|it| TypeTimes {
             name: it.name.to_string(),
             counts: it.counts,
             wait: it.wait.read(now),
             run: it.run.read(now),
         });
-        (first.collect(), all.len().saturating_sub(limit))
+        all.collect()
+    }
+
+    pub(crate) fn names(&self) -> impl Iterator<Item = &str> {
+        self.types.iter().map(|it| &*it.name)
     }
 
     pub(crate) fn shrink(queue: &mut Queue) {

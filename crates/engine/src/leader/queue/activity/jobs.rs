@@ -195,6 +195,9 @@ impl Jobs {
         if let Some(jobs) = queue.activity.as_mut().and_then(|it| it.jobs.as_mut()) {
             jobs.times.pack();
         }
+        if let Some(activity) = &mut queue.activity {
+            activity.returned = None;
+        }
         JobTypes::shrink(queue);
     }
 
@@ -208,7 +211,7 @@ impl Jobs {
     }
 
     /// The counts and waits of the counted keys, or of one. The empty key has the queue's waits if
-    /// no job had a key.
+    /// no job had a key. A key whose counts are partial has no age.
     pub(crate) fn tenants(&self, now: Millis, key: Option<&str>) -> Vec<(&str, TenantRow)> {
         let times = self.times(now);
         let row = |tally: &Tally, waits: Periods| TenantRow {
@@ -216,7 +219,7 @@ impl Jobs {
             failed: tally.counts().failed,
             wait_last_hour: waits.last_hour,
             wait_last_day: waits.last_day,
-            age_ms: times.age_ms.unwrap_or(0),
+            age_ms: times.age_ms.unwrap_or(0).max(1),
             ..TenantRow::default()
         };
         let is_wanted = |name: &str| key.is_none_or(|it| it == name);
@@ -224,6 +227,11 @@ impl Jobs {
         let keyed = keyed.filter(|it| is_wanted(it.0));
         let keyed = keyed.map(|(name, tally, waits)| (name, row(tally, waits.read(now))));
         let mut rows: Vec<_> = keyed.collect();
+        for (name, row) in &mut rows {
+            if self.keys.as_ref().is_some_and(|it| it.is_partial(name)) {
+                row.age_ms = 0;
+            }
+        }
         if is_wanted("") && self.unkeyed().counts() != JobCounts::ZERO {
             let mut waits = Periods::default();
             if self.keys.is_none() {
@@ -235,6 +243,11 @@ impl Jobs {
             rows.push(("", row(self.unkeyed(), waits)));
         }
         rows
+    }
+
+    /// Whether some key's jobs or waits were not counted.
+    pub(crate) fn has_uncounted_keys(&self) -> bool {
+        self.keys.as_ref().is_some_and(|it| it.has_gaps())
     }
 
     pub(crate) fn counts(&self) -> JobCounts {

@@ -6,6 +6,7 @@ pub(crate) mod job_types;
 pub(crate) mod jobs;
 pub(crate) mod key_matches;
 mod recent;
+pub(crate) mod returned;
 mod served_keys;
 pub(crate) mod tally;
 mod times;
@@ -17,6 +18,7 @@ use tanda_model::{DeadLetterReason, Meter, Millis, PublishError, Reading};
 
 use self::jobs::Jobs;
 use self::key_matches::KeyMatches;
+use self::returned::ReturnedJobs;
 use self::timing::TimingWatch;
 use self::trend::{Level, Trend};
 use super::Queue;
@@ -91,6 +93,7 @@ pub(crate) struct Activity {
     history_since: Millis,
     /// When a pause or limit last stopped the whole queue; [`Millis::NEVER`] while one does.
     held_until: Millis,
+    returned: Option<Box<ReturnedJobs>>,
     jobs: Option<Box<Jobs>>,
     key_matches: Option<Box<KeyMatches>>,
     timing: Option<Box<TimingWatch>>,
@@ -114,6 +117,7 @@ impl Activity {
             history_since: now,
             trend: Trend::new(now, Level::of(queue)),
             held_until: Millis(0),
+            returned: None,
             jobs: None,
             key_matches: None,
             timing: None,
@@ -148,6 +152,22 @@ impl Activity {
                 true => Millis::NEVER,
                 false => activity.held_until.min(now),
             };
+        }
+    }
+
+    /// Notes that a pause has held back the waiting jobs of a queue, or of one key. The scheduler
+    /// notices a pause only while the queue has a consumer.
+    pub(crate) fn on_resume(queue: &mut Queue, now: Millis, key: Option<&str>) {
+        if let Some(key) = key {
+            queue.state.keys.visit_lanes(key, |lane, _| {
+                if queue.lanes.has_ready_in(lane) {
+                    queue.lanes.set_held_back(lane);
+                }
+            });
+        } else if queue.messages() > 0 {
+            let active_at = queue.active_at;
+            Self::of(queue, now).held_until = now;
+            queue.active_at = active_at;
         }
     }
 
@@ -197,6 +217,7 @@ impl Activity {
         let key_matches = self.key_matches.as_ref().map_or(0, |it| it.memory_bytes());
         let jobs = self.jobs.as_ref().map_or(0, |it| it.memory_bytes());
         let timing = self.timing.as_ref().map_or(0, |it| it.memory_bytes());
-        size_of::<Self>() + meters + key_matches + jobs + timing
+        let returned = self.returned.as_ref().map_or(0, |it| it.memory_bytes());
+        size_of::<Self>() + meters + key_matches + jobs + timing + returned
     }
 }

@@ -16,8 +16,8 @@ const KEYS_MAX: usize = 200;
 /// Longer keys are not counted individually.
 const KEY_BYTES_MAX: usize = 255;
 
-/// The deliveries, jobs and waits of one key.
-type Counted = (Meter, Tally, RecentTimes);
+/// The deliveries, jobs and waits of one key, and whether they may lack some of its jobs.
+type Counted = (Meter, Tally, RecentTimes, bool);
 
 #[derive(Debug)]
 pub(super) struct ServedKeys {
@@ -28,6 +28,8 @@ pub(super) struct ServedKeys {
     keyed: Meter,
     /// Until then, a full table takes no new key.
     evicts_at: Millis,
+    /// A key has found no place, or has lost it.
+    has_missed_key: bool,
 }
 
 impl ServedKeys {
@@ -38,6 +40,7 @@ impl ServedKeys {
             wait_bytes: 0,
             keyed: Meter::default(),
             evicts_at: Millis(0),
+            has_missed_key: false,
         }
     }
 
@@ -51,10 +54,12 @@ impl ServedKeys {
         bytes_max: usize,
     ) -> Option<&mut Tally> {
         self.keyed.add(now, 1);
-        let ((meter, tally, waits), bytes) = self.find_or_add(now, key, KEYS_MAX)?;
+        let ((meter, tally, waits, is_partial), bytes) = self.find_or_add(now, key, KEYS_MAX)?;
         meter.add(now, 1);
-        if let Some(ms) = wait_ms.filter(|_| *bytes < bytes_max || !waits.is_empty()) {
-            waits.add(now, ms, bytes);
+        match wait_ms {
+            Some(ms) if *bytes < bytes_max || !waits.is_empty() => waits.add(now, ms, bytes),
+            Some(_) => *is_partial = true,
+            None => {}
         }
         Some(tally)
     }
@@ -80,11 +85,15 @@ impl ServedKeys {
             self.evict(now);
         }
         if self.keys.len() >= most || key.len() > KEY_BYTES_MAX {
-            return Some((self.keys.get_mut(key)?, &mut self.wait_bytes));
+            let counted = self.keys.get_mut(key);
+            self.has_missed_key |= counted.is_none();
+            return Some((counted?, &mut self.wait_bytes));
         }
         let counted = self.keys.entry_ref(key).or_insert_with(|| {
             self.key_bytes += key.len();
-            Box::default()
+            let mut new = Box::<Counted>::default();
+            new.3 = self.has_missed_key;
+            new
         });
         Some((counted, &mut self.wait_bytes))
     }
@@ -95,6 +104,7 @@ impl ServedKeys {
     fn evict(&mut self, now: Millis) {
         const QUARTER: usize = KEYS_MAX / 4;
         self.evicts_at = now.after_ms(WINDOW_MS);
+        self.has_missed_key = true;
         let mut keys: Vec<_> = self.keys.drain().collect();
         keys.sort_by_cached_key(|(key, it)| (it.1.failures_in_row(), key.clone()));
         let failing = core::iter::from_fn(|| keys.pop_if(|(_, it)| it.1.failures_in_row() > 0));
@@ -136,6 +146,16 @@ impl ServedKeys {
     /// In no particular order.
     pub(super) fn waits(&self) -> impl Iterator<Item = (&str, &Tally, &RecentTimes)> {
         self.keys.iter().map(|(key, it)| (&**key, &it.1, &it.2))
+    }
+
+    /// Whether a key that has a place may lack some jobs or waits.
+    pub(super) fn is_partial(&self, key: &str) -> bool {
+        self.keys.get(key).is_some_and(|it| it.3)
+    }
+
+    /// Whether any key lacks some jobs or waits.
+    pub(super) fn has_gaps(&self) -> bool {
+        self.has_missed_key || self.keys.values().any(|it| it.3)
     }
 
     pub(super) fn len(&self) -> usize {

@@ -5,6 +5,7 @@ use tanda_model::Millis;
 use tanda_model::manage::times::QueueTimes;
 
 use super::recent::RecentTimes;
+use super::returned::ReturnedJobs;
 use crate::leader::queue::Queue;
 use crate::leader::queue::tenants::TenantLimits;
 use crate::state::queue::entries::Slot;
@@ -41,6 +42,8 @@ impl FirstWait {
         let is_first = entry.deliveries == 0 && entry.failures == 0 && entry.redrives == 0;
         let lane = entry.lane;
         let was_held_back = queue.lanes.pass_held_back(lane);
+        let is_first =
+            is_first && !ReturnedJobs::remove(queue, slot) && !queue.has_consumer_delay(slot);
         let due = is_first.then(|| super::jobs::due_since(queue, slot))?;
         let is_quiet = !(was_held_back
             || (queue.activity.as_ref()).is_some_and(|it| it.held_until > due)

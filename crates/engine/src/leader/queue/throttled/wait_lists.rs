@@ -232,6 +232,16 @@ impl WaitLists {
             })
     }
 
+    /// Like [`Self::heads`], for the lists in which a lane waits for a throttle.
+    pub(crate) fn heads_of(&self, throttle: u32, lane: u32) -> impl Iterator<Item = Slot> {
+        let key = |bucket| ListKey::of(BucketRef { throttle, bucket }, lane);
+        let lists = self.by_key.range(key(0)..=key(NIL));
+        lists.filter_map(|(_, list)| match self.first(*list)? {
+            (_, Head::Message(slot)) => Some(slot),
+            (_, Head::InPage(_)) => None,
+        })
+    }
+
     /// Adds a message that is new or was paged. The caller counts a new one.
     pub(super) fn insert(&mut self, at: ListPosition, slot: Slot, is_pageable: bool) {
         if is_pageable {

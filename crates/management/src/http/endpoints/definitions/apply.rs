@@ -126,12 +126,16 @@ async fn apply(
     Ok(Json(report).into_response())
 }
 
-/// The event of a changed queue, and of any change of a policy.
+/// The event of a changed or deleted queue, and of any change of a policy.
 fn event_of(it: &ObjectChange) -> Option<Event> {
     let event = match it.object.strip_prefix("queue ") {
         Some(name) if it.action == ChangeAction::Update => Event {
             queue: Some(serde_json::from_str(name).ok()?),
             ..Event::new(EventKind::Settings, "applied other settings")
+        },
+        Some(name) if it.action == ChangeAction::Delete => Event {
+            queue: Some(serde_json::from_str(name).ok()?),
+            ..Event::new(EventKind::Deletion, "deleted the queue")
         },
         _ if it
             .object

@@ -260,7 +260,7 @@ impl TopQueues {
         out.one("rabbitmq_consumers", "Consumers", all.consumers);
         let help = "Queues without series of their own";
         out.one("tanda_metrics_omitted_queues", help, self.omitted.queues);
-        // One series for all omitted queues keeps sums exact.
+        // One series for all omitted queues keeps the sums of these gauges exact.
         let unnamed = || vec![("vhost", String::new()), ("queue", String::new())];
         for (name, help, value) in DEPTHS {
             let family = out.family(name, help);

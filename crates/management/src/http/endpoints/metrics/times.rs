@@ -1,6 +1,6 @@
 //! Metrics of the waits and run times of queues, and of their job types.
 
-use tanda_model::manage::times::{QueueTimes, TypeCounts};
+use tanda_model::manage::times::{OTHER_TYPE, QueueTimes, TypeCounts};
 
 use super::queues::Metric;
 use crate::http::prometheus::families::{Families, Labels};
@@ -28,8 +28,7 @@ const COUNTERS: [Metric<TypeCounts>; 4] = [
     ),
 ];
 
-/// These series restart with each leader. At most `types_max` types of all queues get series, and
-/// the queues take turns.
+/// These series restart with each leader.
 pub(super) fn add(out: &mut Families, queues: &[(Labels, &QueueTimes)], types_max: usize) {
     let with = |labels: &Labels, name, value: &str| {
         let mut labels = labels.clone();
@@ -57,30 +56,19 @@ pub(super) fn add(out: &mut Families, queues: &[(Labels, &QueueTimes)], types_ma
     for (labels, it) in queues {
         family.add_histogram(labels.clone(), &it.run.total);
     }
-    let mut types = Vec::new();
-    for (labels, queue) in queues {
-        types.extend(
-            queue
-                .types
-                .iter()
-                .enumerate()
-                .map(|(rank, it)| (rank, labels, it)),
-        );
-    }
-    types.sort_by_key(|it| it.0);
-    let omitted: usize = queues.iter().map(|it| it.1.omitted_types).sum();
-    let omitted = omitted + types.len().saturating_sub(types_max);
+    let limited = share_types(queues, types_max);
+    let omitted: usize = limited.iter().map(|it| it.omitted_types).sum();
     let help = "Counted job types of listed queues without series of their own";
     out.one("tanda_metrics_omitted_job_types", help, omitted as u64);
-    if types.is_empty() {
+    let types = || {
+        limited.iter().zip(queues).flat_map(|(queue, (labels, _))| {
+            let types = queue.types.iter();
+            types.map(move |it| (with(labels, "type", &it.name), it))
+        })
+    };
+    if types().next().is_none() {
         return;
     }
-    let types = types.iter().take(types_max);
-    let types = || {
-        types
-            .clone()
-            .map(|(_, labels, it)| (with(labels, "type", &it.name), it))
-    };
     for (name, help, value) in COUNTERS {
         let family = out.family(name, help);
         types().for_each(|(labels, it)| family.add(labels, value(&it.counts) as f64));
@@ -89,4 +77,25 @@ pub(super) fn add(out: &mut Families, queues: &[(Labels, &QueueTimes)], types_ma
     types().for_each(|(labels, it)| family.add_histogram(labels, &it.wait.total));
     let family = out.family("tanda_job_type_run_seconds", "Run times of a type");
     types().for_each(|(labels, it)| family.add_histogram(labels, &it.run.total));
+}
+
+/// At most `types_max` types of all queues keep their names, and the queues take turns. The other
+/// types of each queue become one.
+fn share_types(queues: &[(Labels, &QueueTimes)], types_max: usize) -> Vec<QueueTimes> {
+    let mut turns = Vec::new();
+    for (index, (_, queue)) in queues.iter().enumerate() {
+        let named = queue.types.iter().filter(|it| it.name != OTHER_TYPE);
+        turns.extend(named.enumerate().map(|(rank, _)| (rank, index)));
+    }
+    turns.sort_unstable();
+    let mut places = vec![0; queues.len()];
+    for (_, index) in turns.into_iter().take(types_max) {
+        places.get_mut(index).into_iter().for_each(|it| *it += 1);
+    }
+    let limited = queues.iter().zip(places).map(|((_, queue), places)| {
+        let mut queue = QueueTimes::clone(queue);
+        queue.limit_types(places);
+        queue
+    });
+    limited.collect()
 }

@@ -337,7 +337,9 @@ async fn remove(
     };
     let outcome = state.client.ask(request).await?;
     outcome.map_err(|error| refused(error, || queue.not_found()))?;
-    auth.audit_success("DeleteQueue", &queue.audit_name);
+    let event = Event::new(EventKind::Deletion, "deleted the queue").of_queue(&vhost, &name);
+    auth.changing(event)
+        .audit_success("DeleteQueue", &queue.audit_name);
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 

@@ -1,6 +1,8 @@
 //! `.../queues/{name}/messages/{id}`: shows, cancels and releases one message.
 
 mod lookup;
+mod named;
+mod named_in_queue;
 pub(super) mod of_tenant;
 mod options;
 mod outcome;
@@ -59,9 +61,14 @@ async fn show(
 ) -> Details {
     let queue = ReadableQueue::open(&state, &auth, path, "ShowMessage").await?;
     let options = Options::read(id, &uri, &body, options::SHOW)?;
-    MessageRequest::new(&state, auth, queue, options)?
-        .show()
-        .await
+    let request = MessageRequest::new(&state, auth.clone(), queue.clone(), options.clone())?;
+    match request.show().await {
+        Err(problem) if matches!(problem.code, "message_not_found" | "keys_not_indexed") => {
+            let named = Box::pin(named_in_queue::show(&state, auth, queue, options)).await;
+            named.unwrap_or(Err(problem))
+        }
+        found => found,
+    }
 }
 
 async fn cancel(

@@ -1,5 +1,7 @@
 //! `GET /api/tanda/tenants/{key}/messages/{idempotency_key}`: finds one job in all queues.
 
+use std::collections::BTreeSet;
+
 use axum::{
     body::Bytes,
     extract::Path,
@@ -8,11 +10,15 @@ use axum::{
 use tanda_api::{message::MessageDetails, tenant::TenantMessages};
 use tanda_model::{
     Permission,
-    manage::tenant::{KeyMatch, TenantSample},
+    manage::{
+        tenant::{KeyMatch, TenantSample},
+        work::QueueScope,
+    },
 };
 
 use super::{
     MessageRequest,
+    named::NamedSearch,
     options::{Identifier, Options},
 };
 use crate::http::auth::AuthContext;
@@ -58,9 +64,18 @@ async fn find(
         },
     };
     for sample in search.select_queues() {
-        search.look_up(sample, options.clone()).await?;
+        let mut options = options.clone();
+        let has_both_keys = sample.job == KeyMatch::ByBothKeys;
+        if has_both_keys {
+            options.identifier = Identifier::Keys {
+                fairness_key: path.key.clone(),
+                idempotency_key: path.idempotency_key.clone().unwrap_or_default(),
+            };
+        }
+        search.look_up(&sample.name, options, has_both_keys).await?;
     }
     search.recheck_ended_jobs().await?;
+    Box::pin(search.look_up_named_jobs(&options)).await?;
     let mut answer = search.answer;
     if answer.messages.is_empty() {
         let keyless = scan
@@ -108,19 +123,49 @@ impl<'a> JobSearch<'a> {
         hits
     }
 
+    async fn look_up_named_jobs(&mut self, options: &Options) -> Result<(), Problem> {
+        let search = NamedSearch {
+            state: self.state,
+            auth: self.auth,
+            scope: QueueScope {
+                vhost: Some(self.scan.vhost),
+                name: None,
+            },
+            tenant: &self.path.key,
+            idempotency_key: self.path.idempotency_key.as_deref().unwrap_or_default(),
+        };
+        let mut waiting_in = Vec::new();
+        let mut sources = BTreeSet::new();
+        for sample in self
+            .scan
+            .samples
+            .iter()
+            .filter(|it| self.may_read(&it.name))
+        {
+            waiting_in.extend(sample.backlog.as_ref().map(|_| &*sample.name));
+            sources.extend((!sample.is_dead_letter_queue).then_some(&sample.name));
+        }
+        let mut jobs = search.run(&waiting_in).await?;
+        jobs.retain(|it| sources.contains(&it.queue));
+        for job in jobs.iter().take(LOOKUPS_MAX) {
+            let mut options = options.clone();
+            options.identifier = search.identifier(job);
+            self.look_up(&job.queue, options, true).await?;
+        }
+        let omitted = jobs.iter().skip(LOOKUPS_MAX).map(|it| it.queue.to_string());
+        self.answer.omitted_queues.extend(omitted);
+        self.answer.omitted_queues.dedup();
+        Ok(())
+    }
+
+    /// `names_tenant` says that no other tenant's job can have the identifier.
     async fn look_up(
         &mut self,
-        sample: &TenantSample,
-        mut options: Options,
+        name: &str,
+        options: Options,
+        names_tenant: bool,
     ) -> Result<(), Problem> {
-        let name = sample.name.to_string();
-        let has_both_keys = sample.job == KeyMatch::ByBothKeys;
-        if has_both_keys {
-            options.identifier = Identifier::Keys {
-                fairness_key: self.path.key.clone(),
-                idempotency_key: self.path.idempotency_key.clone().unwrap_or_default(),
-            };
-        }
+        let name = name.to_owned();
         let queue = ReadableQueue {
             vhost: self.scan.vhost,
             vhost_name: self.scan.vhost_name.clone(),
@@ -139,7 +184,7 @@ impl<'a> JobSearch<'a> {
         match (&found.message, &found.outcome) {
             (Some(it), _) if it.fairness_key != self.path.key => {}
             // A key records its tenant together with the reason.
-            (None, Some(it)) if it.reason.is_none() && !has_both_keys => {
+            (None, Some(it)) if it.reason.is_none() && !names_tenant => {
                 self.answer.unattributed_queues.push(name);
             }
             // A job that has neither stayed nor ended is in the automatic dead-letter queue.

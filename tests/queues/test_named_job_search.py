@@ -1,0 +1,44 @@
+"""Finding a named job by the idempotency key that the application has passed."""
+
+from collections.abc import Callable
+
+import pytest
+
+from broker import Broker
+from clients import Clients
+
+
+@pytest.mark.parametrize("dedup_key", ["idempotency-key", "fairness-key,idempotency-key"])
+def test_a_job_is_found_in_every_state(start_broker: Callable[..., Broker], dedup_key: str) -> None:
+    broker = start_broker()
+    settings = ["--type-header=tanda-job", "--max-attempts=1", f"--dedup-key={dedup_key}"]
+    broker.tanda("queue", "create", "jobs", *settings)
+
+    def send(name: str, tenant: str, key: str) -> str:
+        stored = f"--idempotency-key={len(name)}:{name}:{len(tenant)}:{tenant}:{key}"
+        options = [f"--tenant={tenant}", f"--header=tanda-job={name}", stored]
+        address = f"--addr=127.0.0.1:{broker.ports['fila']}"
+        return broker.tanda("send", "jobs", address, *options, "{}").split()[0]
+
+    def find(tenant: str, key: str) -> list[str]:
+        found = broker.api("GET", f"tenants/{tenant}/messages/{key}")["messages"]
+        return [it["id"] for it in found]
+
+    first = send("invoice", "acme", "7")
+    second = send("mail", "acme", "7")
+    broker.restart()
+    assert find("acme", "7") == [first, second]
+    assert find("globex", "7") == find("acme", "8") == []
+    path = "queues/jobs/messages/7?by=idempotency_key&fairness_key=acme"
+    assert broker.http("GET", path)[0] == 409
+
+    with Clients(broker) as clients:
+        clients.amqp.basic_ack(clients.get("jobs")[0].delivery_tag)
+        clients.fail("jobs")
+        clients.wait_for_depth("jobs.dlq", 1)
+        clients.wait_for_depth("jobs", 0)
+    assert find("acme", "7") == [first, second]
+
+    third = send("report", "acme", "8")
+    assert third in broker.tanda("tenant", "show", "acme", "--idempotency-key=8")
+    assert third in broker.tanda("message", "show", "jobs", "--tenant=acme", "--idempotency-key=8")
