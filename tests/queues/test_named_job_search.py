@@ -1,11 +1,15 @@
 """Finding a named job by the idempotency key that the application has passed."""
 
 from collections.abc import Callable
+from contextlib import ExitStack
+from pathlib import Path
 
 import pytest
 
 from broker import Broker
-from clients import Clients
+from checks import until
+from clients import Clients, FullBroker
+from cluster import Cluster
 
 
 @pytest.mark.parametrize("dedup_key", ["idempotency-key", "fairness-key,idempotency-key"])
@@ -25,7 +29,7 @@ def test_a_job_is_found_in_every_state(start_broker: Callable[..., Broker], dedu
         return [it["id"] for it in found]
 
     first = send("invoice", "acme", "7")
-    second = send("mail", "acme", "7")
+    second = send("reminder", "acme", "7")
     broker.restart()
     assert find("acme", "7") == [first, second]
     assert find("globex", "7") == find("acme", "8") == []
@@ -42,3 +46,17 @@ def test_a_job_is_found_in_every_state(start_broker: Callable[..., Broker], dedu
     third = send("report", "acme", "8")
     assert third in broker.tanda("tenant", "show", "acme", "--idempotency-key=8")
     assert third in broker.tanda("message", "show", "jobs", "--tenant=acme", "--idempotency-key=8")
+
+
+def test_every_node_of_a_cluster_finds_the_job(tmp_path: Path) -> None:
+    with ExitStack() as stack:
+        cluster = Cluster(tmp_path, node=FullBroker)
+        stack.callback(cluster.remove)
+        cluster.form()
+        first = cluster.nodes[0]
+        until(lambda: first.http("POST", "queues/jobs/settings", {})[0] in (201, 409), "it exists")
+        options = ["--tenant=acme", "--header=tanda-job=mail", "--idempotency-key=4:mail:4:acme:7"]
+        first.tanda("send", "jobs", f"--addr=127.0.0.1:{first.ports['fila']}", *options, "{}")
+        for node in cluster.nodes:
+            assert len(node.api("GET", "tenants/acme/messages/7")["messages"]) == 1
+            assert node.api("GET", "tenants")["since_ms"]

@@ -127,7 +127,7 @@ def test_the_remaining_types_share_a_series(start_broker: Start, limit: str) -> 
         url = f"http://127.0.0.1:{broker.ports['http']}/metrics"
         text = requests.get(url, timeout=TIMEOUT_S).text
         return dict(
-            re.findall(r'^tanda_job_type_delivered_total.*type="(.*)"} (.*)', text, re.MULTILINE)
+            re.findall(r'^tanda_job_type_delivered_total.*type="(.*)"} (\d+)', text, re.MULTILINE)
         )
 
     until(lambda: delivered() == {"y": "2", "z": "2", "other": "2"}, "all types are exported")

@@ -204,6 +204,14 @@ test("a queue has one verdict, which links to its remedy and leaves the tabs in 
   assert.deepEqual(await tabs.boundingBox(), before);
 });
 
+test("the event of a problem has no code", async () => {
+  await ui.go("events");
+  await row("open: a problem started (a worker holds jobs without finishing them)")
+    .first()
+    .waitFor();
+  assert.doesNotMatch(await page.locator("main").innerText(), /consumer_not_acking/);
+});
+
 test("a restricted user sees nothing of other queues", async () => {
   await send("billing", "acme", "mail", "hold");
   await addUser("reader", "management", "", "^open$");
