@@ -17,9 +17,11 @@ const CLAUSES: Record<string, string> = {
   due_header_invalid: "jobs have an invalid due time",
   endless_postponement: "a job is postponed again and again",
   failing_tenant: "a tenant's jobs keep failing",
+  failing_type: "a type of job keeps failing",
   final_job_waiting: "a batch's final job cannot be stored",
   growing: "the backlog is growing",
   late_acknowledgements: "a worker acknowledges jobs late",
+  missing_handler: "workers have no handler for a type of job",
   no_consumer: "jobs wait, and no worker is connected",
   not_delivering: "the queue does not deliver its jobs",
   parked: "a script has failed on stored jobs",
@@ -36,6 +38,7 @@ const CLAUSES: Record<string, string> = {
   unavailable: "the queue is unavailable",
   unmatched_key: "no job has a value for one of the queue's keys",
   wait_exceeded: "jobs wait longer than expected",
+  worker_lost: "a job repeatedly loses its worker",
 };
 
 /** Replaces the code in the summary of a finding's start or end. Other summaries stay. */
