@@ -81,7 +81,7 @@ pub struct QueueRows<T> {
     pub rows: Vec<T>,
     /// The rows that the request's limit has left out.
     pub omitted: u64,
-    /// The queue has more than one request examines or than its leader counts, or a move has paused it.
+    /// The queue has more than a request examines or its leader counts, or a move has paused it.
     pub is_partial: bool,
 }
 
