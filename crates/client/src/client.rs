@@ -10,6 +10,7 @@ use tanda_wire::fila::control::NamePing;
 use crate::admin::Admin;
 use crate::consumer::Consumer;
 use crate::core::{ConnectionConfig, KeepaliveConfig};
+use crate::default_name::default_name;
 use crate::driver::connector::Servers;
 use crate::driver::dial::{Dial, TcpDial, TlsDial};
 use crate::driver::nodes::{Nodes, Resolver, SYSTEM_RESOLVER};
@@ -103,7 +104,7 @@ impl Default for ClientBuilder {
             config: TaskConfig::default(),
             overload: OverloadRetry::default(),
             failover_wait_ms: FAILOVER_WAIT_MS,
-            name: String::new(),
+            name: default_name(),
             header_names: HeaderNames::default(),
             tracer: Tracer::default(),
         }
@@ -136,8 +137,8 @@ impl ClientBuilder {
         self
     }
 
-    /// Names the client in connection lists, consumer tags and the histories of messages. With a
-    /// name of more than 255 bytes, connecting fails.
+    /// Names the client in connection lists, consumer tags and the histories of messages; by
+    /// default `HOST:PID`. An empty name is none, and with more than 255 bytes, connecting fails.
     pub fn name(mut self, name: impl Into<String>) -> Self {
         self.name = name.into();
         self

@@ -119,6 +119,7 @@ pub mod management;
 
 mod client;
 mod consumer;
+mod default_name;
 mod delivery;
 mod driver;
 mod error;

@@ -1,6 +1,7 @@
 """Fila: permanent failures, time limits, JSON, priorities, names and time fairness."""
 
 import json
+import socket
 
 import pytest
 
@@ -136,6 +137,14 @@ def test_connection_name_survives_a_reconnect(connect, broker, fila_proxy, name)
     until(lambda: not broker.has_connection(name), "the connection has closed")
     fila_proxy.is_up = True
     until(lambda: broker.has_connection(name), "the broker lists the name again")
+
+
+def test_a_worker_is_named_after_its_host_and_process(connect, fila, broker, name):
+    fila.send(fila.create(name), b"x").ok()
+    connect.worker(fila, name, concurrency=1).next()
+    [job] = broker.api(f"tanda/running?queue={name}")["jobs"]
+    host, _, process = job["client_name"].rpartition(":")
+    assert (host, process.isdigit()) == (socket.gethostname(), True)
 
 
 def test_time_fairness_leaves_half_of_the_slots_to_short_jobs(connect, fila, manage, broker, name):

@@ -16,6 +16,7 @@ import (
 	"crypto/tls"
 	"fmt"
 	"log/slog"
+	"os"
 	"strings"
 	"time"
 
@@ -30,6 +31,7 @@ type Options struct {
 	// Token logs in with tokens instead, and renews them without a reconnect.
 	Token tanda.TokenFunc
 	// Name identifies the client in lists of connections and in histories. It has at most 255 bytes.
+	// The default is HOST:PID.
 	Name string
 	// TLS turns TLS on, for all nodes.
 	TLS *tls.Config
@@ -97,7 +99,15 @@ func DialURL(ctx context.Context, url, vhost string, opts *Options) (*Client, er
 	return newClient(ctx, strings.Join(u.Hosts, ","), &upgrade{u, vhost}, own)
 }
 
+// defaultName shortens the host, so that the process ID fits within maxName.
+func defaultName() string {
+	host, _ := os.Hostname() // The process ID is useful even without a host.
+	id := fmt.Sprintf(":%d", os.Getpid())
+	return strings.ToValidUTF8(host[:min(len(host), maxName-len(id))], "") + id
+}
+
 func newClient(ctx context.Context, addrs string, upgrade *upgrade, opts Options) (*Client, error) {
+	opts.Name = cmp.Or(opts.Name, defaultName())
 	if len(opts.Name) > maxName {
 		return nil, fmt.Errorf("%w: Name has %d bytes, above the limit of %d", tanda.ErrInvalid, len(opts.Name), maxName)
 	}

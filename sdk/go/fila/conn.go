@@ -87,9 +87,6 @@ func dial(
 		c.mux = newMux(int(min(cmp.Or(reply.MaxFrame, defaultMaxFrame), link.MaxMessage)))
 		c.hasToken = token != ""
 		c.resume = reply.Capabilities&capabilityResume != 0
-		if opts.Name == "" {
-			return nil
-		}
 		// The name must precede the first subscription. Other brokers ignore the body of a ping.
 		c.post(filawire.Frame{Op: filawire.Ping, Body: name})
 		_, err := s.Write(c.flush(nil))

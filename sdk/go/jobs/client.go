@@ -28,7 +28,7 @@ type Options struct {
 	// FilaAddrs is a list as for [fila.Dial], for a broker without HTTP upgrades. These connections
 	// use TLS if TLS is set or the URL has https. They accept no user, and ignore VHost.
 	FilaAddrs string
-	// Name identifies the client in lists of connections and in histories.
+	// Name identifies the client in lists of connections and in histories. The default is HOST:PID.
 	Name string
 	// Middleware wraps sends and runs. The first is the outermost.
 	Middleware []Middleware

@@ -311,7 +311,7 @@ def test_handshake_and_ping():
         session.on_data(bytes.fromhex(NAMED["server ping"]["frame"]))
         return session
 
-    session = with_session(test)
+    session = with_session(test, name="")
     assert session.max_frame == 16 << 20
     capabilities = "80000001"  # The vector lacks TANDA_RESUME.
     sent = NAMED["handshake without a key"]["frame"][:-8] + capabilities

@@ -29,7 +29,7 @@ pub struct JobsBuilder {
     vhost: Option<String>,
     tls: Option<Tls>,
     fila_address: Option<String>,
-    name: String,
+    name: Option<String>,
     log: Log,
     middleware: Chain,
     unique_queues: Vec<&'static str>,
@@ -83,7 +83,7 @@ impl JobsBuilder {
 
     /// Names the connection. See [`ClientBuilder::name`].
     pub fn name(mut self, name: impl Into<String>) -> Self {
-        self.name = name.into();
+        self.name = Some(name.into());
         self
     }
 
@@ -155,7 +155,10 @@ impl JobsBuilder {
     }
 
     fn fila(&self, url: &Url) -> ClientBuilder {
-        let mut builder = ClientBuilder::default().name(&self.name);
+        let mut builder = ClientBuilder::default();
+        if let Some(name) = &self.name {
+            builder = builder.name(name);
+        }
         builder.config.connection.api_key.clone_from(&self.api_key);
         // The client must renew the same token that the upgrade has sent.
         builder.config.tokens.clone_from(&self.tokens);

@@ -231,7 +231,7 @@ fn id(number: usize) -> [u8; 16] {
 /// A client with these settings, and its peer after the handshake.
 async fn connect_with(builder: ClientBuilder) -> (Client, Peer, Network) {
     let (network, dial) = Network::new();
-    let connecting = builder.log(|_| ()).connect_through(dial);
+    let connecting = builder.name("").log(|_| ()).connect_through(dial);
     let (client, peer) = tokio::join!(connecting, network.accepted());
     (client.unwrap(), peer, network)
 }

@@ -38,7 +38,10 @@ class Options(TypedDict, total=False):
     """Keyword arguments of every client."""
 
     name: str | None
-    """Identifies the client in connection lists and message histories. At most 255 bytes."""
+    """Identifies the client in connection lists and message histories. At most 255 bytes.
+
+    Over Fila, the default is `HOST:PID`, and an empty name is none.
+    """
 
     token: TokenCallback | None
     """Returns an access token (a JWT), for the login and after half of each token's lifetime.

@@ -1,3 +1,5 @@
+import { hostname } from "node:os";
+import process from "node:process";
 import { toBytes } from "../core/bytes.js";
 import { integer } from "../core/errors.js";
 import type { ClientOptions, CloseOptions, TlsOptions } from "../core/options.js";
@@ -27,7 +29,10 @@ export interface FilaOptions extends ClientOptions, HeaderNames {
    * Default: 5,000.
    */
   keepaliveMs?: number;
-  /** The client's name in lists of connections and in histories, of at most 255 bytes. */
+  /**
+   * The client's name in lists of connections and in histories, of at most 255 bytes. An empty
+   * name is none. Default: `HOST:PID`.
+   */
   name?: string;
   /** Creates spans: pass `openTelemetry()` from `tanda-client/opentelemetry`. */
   tracer?: Tracer;
@@ -67,7 +72,7 @@ export async function open(
   if (seeds.length === 0) throw new TypeError("the list of addresses is empty; pass host:port");
   const tls = options.tls === true ? {} : options.tls || undefined;
   const keepaliveMs = integer("keepaliveMs", options.keepaliveMs ?? 5000, 0);
-  const { apiKey, name = "" } = options;
+  const { apiKey, name = defaultName() } = options;
   if (apiKey !== undefined && options.token) {
     throw new TypeError("the credentials are ambiguous; pass apiKey or token");
   }
@@ -142,4 +147,9 @@ export class FilaClient {
     await link.whileConnected(leftMs, Promise.all([settled, this.#enqueues.drain()]));
     link.close();
   }
+}
+
+/** Even 80 characters of three bytes leave room for the process ID. */
+function defaultName(): string {
+  return `${hostname().slice(0, 80)}:${process.pid}`;
 }

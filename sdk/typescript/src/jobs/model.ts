@@ -44,7 +44,7 @@ export interface JobsOptions extends Pick<ClientOptions, "token" | "log" | "onSt
    * TLS for them if `tls` is set or the URL has `https`.
    */
   addresses?: readonly string[];
-  /** The client's name in lists of connections and in histories. */
+  /** The client's name in lists of connections and in histories. Default: `HOST:PID`. */
   name?: string;
   /**
    * How long a call waits for a connection, or for a cluster's leader. For a send, this includes the

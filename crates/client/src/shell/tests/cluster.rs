@@ -68,7 +68,7 @@ impl Cluster {
                 port.map_or(tcp.address, |it| it.to_string()),
             )
         };
-        builder.connect_to_nodes(resolver, dial).await
+        builder.name("").connect_to_nodes(resolver, dial).await
     }
 }
 

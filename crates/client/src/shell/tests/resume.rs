@@ -58,7 +58,7 @@ impl Sent {
 async fn resuming(builder: ClientBuilder, max_frame_size: u32) -> (Client, Peer, Network) {
     let (network, dial) = Network::new();
     let mut peer = network.peer();
-    let connecting = builder.connect_through(dial);
+    let connecting = builder.name("").connect_through(dial);
     let (client, ()) = join!(connecting, peer.accept_resuming(max_frame_size));
     (client.unwrap(), peer, network)
 }

@@ -21,6 +21,7 @@ use crate::{Client, ClientBuilder, ConnectError, Tls, TlsError, TlsProblem};
 fn client_builder() -> ClientBuilder {
     let limit = Duration::from_mins(2);
     Client::builder()
+        .name("")
         .connect_timeout(limit)
         .failover_wait(limit)
 }

@@ -1,6 +1,8 @@
 """The protocol state of one Fila connection."""
 
 import asyncio
+import os
+import socket
 from typing import Protocol
 
 from .._errors import ProtocolError, ServerError, TandaError, connection_closed
@@ -19,6 +21,8 @@ _DRAIN_TIMEOUT = 5
 _DEFAULT_MAX_FRAME = 16 << 20
 _MAX_REQUEST_ID = 2**31 - 1
 _MAX_PARTIAL_BODIES = 1024
+# Leaves room for the process ID in the 255 bytes of a name.
+_MAX_HOST_SIZE = 240
 # The dialer limits the handshake. The time of the others grows with the size of the queue.
 _UNTIMED = Op.HANDSHAKE, Op.MOVE_QUEUE_LEADER, Op.REDRIVE
 
@@ -82,7 +86,8 @@ class FilaSession(Session[Reply]):
         if self.max_frame <= wire.HEADER.size:
             raise ProtocolError(f"the broker's frame limit of {max_frame} bytes fits no body")
         self._framer.limit = self._settings.max_receive_size
-        if name := self._settings.name:
+        name = _default_name() if self._settings.name is None else self._settings.name
+        if name:
             self.send(Op.PING, self.next_id(), wire.string("tanda:name") + wire.string(name))
 
     async def check_ready(self) -> None:
@@ -199,3 +204,9 @@ class FilaSession(Session[Reply]):
         del self._partial[request_id]
         self._partial_size -= len(body)
         return bytes(body)
+
+
+def _default_name() -> str:
+    """Each connection calls this, because a forked process has another ID."""
+    host = os.fsencode(socket.gethostname())[:_MAX_HOST_SIZE].decode(errors="ignore")
+    return f"{host}:{os.getpid()}"
