@@ -68,6 +68,7 @@ def test_a_type_shows_in_every_view(clients: Clients, name: str) -> None:
         ("queue show", "wait of quiet tenants"),
         ("queue dead-letters", "--header kind=TYPE"),
         ("message running", job["id"]),
+        ("message running", job["connection"].partition(" -> ")[0]),
         ("tenant list", "globex"),
     ]:
         output = broker.tanda(*command.split(), name)

@@ -38,6 +38,11 @@ pub struct QueueHistorySample {
     pub ack_rate: Option<f64>,
     /// Null if the ledger is unknown.
     pub outcomes: Option<Outcomes>,
+    /// The attempts that have failed; null if unknown. Only differences of its `total` have a
+    /// meaning.
+    pub failures: Option<OutcomeCount>,
+    /// The mean wait of the jobs that were first delivered around this time; null without any.
+    pub mean_wait_ms: Option<u64>,
 }
 
 /// Where messages went. Each reason of the ledger belongs to one outcome.
@@ -59,7 +64,7 @@ pub struct Outcomes {
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct OutcomeCount {
-    /// Over the queue's life.
+    /// For an outcome, over the queue's life.
     pub total: u64,
     pub rate: Option<f64>,
 }

@@ -111,6 +111,10 @@ pub struct Queue {
     pub messages_unacknowledged_details: SampledRate,
     /// Waiting for their due time, retries included.
     pub messages_delayed: u64,
+    /// The part of `messages_delayed` that waits for a retry; absent if unknown. In a cluster, it
+    /// is from the last sample of the queue's history.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub messages_retrying: Option<u64>,
     /// Waiting for capacity in a throttle's bucket.
     pub messages_throttled: u64,
     /// Waiting for an earlier message of their ordering group.

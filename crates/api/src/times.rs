@@ -81,6 +81,8 @@ pub struct RunningJob {
     pub attempt: u32,
     /// Since the delivery, or since a later restart or failover.
     pub running_ms: u64,
+    /// Whether it has run much longer than the jobs of its queue and tenant do; null if unknown.
+    pub overdue: Option<bool>,
     pub consumer_tag: Option<String>,
     /// The `name` of the consumer's connection, if the caller may see it.
     pub connection: Option<String>,

@@ -51,19 +51,23 @@ pub(super) async fn run(args: RunningArgs, mut target: Target) -> Result<(), Fai
 }
 
 fn table(jobs: &[RunningJob]) -> Table {
-    let texts = ["VHOST", "QUEUE", "ID", "TYPE", "TENANT", "WORKER"];
+    let texts = [
+        "VHOST", "QUEUE", "ID", "TYPE", "TENANT", "WORKER", "ADDRESS",
+    ];
     let mut table = Table::new(&texts, &["ATTEMPT", "RUNNING"]);
     for it in jobs {
-        let worker = (it.client_name.as_ref()).or(it.connection.as_ref());
+        // A connection's name starts with the client's address.
+        let address = (it.connection.as_deref()).and_then(|it| it.split(" -> ").next());
         let texts = [
-            Some(&it.vhost),
-            Some(&it.queue),
-            Some(&it.id),
-            it.job_type.as_ref(),
-            Some(&it.fairness_key),
-            worker.or(it.consumer_tag.as_ref()),
+            Some(it.vhost.as_str()),
+            Some(it.queue.as_str()),
+            Some(it.id.as_str()),
+            it.job_type.as_deref(),
+            Some(it.fairness_key.as_str()),
+            it.client_name.as_deref().or(it.consumer_tag.as_deref()),
+            address,
         ];
-        let texts = texts.map(|it| it.filter(|it| !it.is_empty()).map_or("-", String::as_str));
+        let texts = texts.map(|it| it.filter(|it| !it.is_empty()).unwrap_or("-"));
         let numbers = [it.attempt.to_string(), durations::rough(it.running_ms)];
         table.row(texts.map(str::to_owned).into_iter().chain(numbers));
     }

@@ -8,7 +8,7 @@ use tanda_model::manage::work::SampleRunning;
 
 use crate::collections::CollectTree;
 use crate::http::auth::AuthContext;
-use crate::http::monitor::attention::offload;
+use crate::http::monitor::attention::{offload, overdue::OverdueJobs};
 use crate::http::protocol::{Answer, Json, Parameter, Problem, Query};
 use crate::http::route_table::Routes;
 use crate::http::state::Api;
@@ -73,9 +73,12 @@ async fn list(state: Api, auth: AuthContext, query: RawQuery) -> Answer<RunningJ
     let conns = conns.collect_tree();
     let (clients, _) = Clients::find(&state, conns).await?;
     let omitted = total - first.len() as u64;
-    let jobs = first.into_iter().map(|(vhost, queue, it)| {
+    let mut overdue = OverdueJobs::default();
+    let mut jobs = Vec::new();
+    for (vhost, queue, it) in first {
         let conn = it.consumer.as_ref().and_then(|it| it.conn);
-        RunningJob {
+        jobs.push(RunningJob {
+            overdue: overdue.includes(&state, (vhost, queue.clone()), &it).await,
             vhost: lists.vhosts.get(&vhost).cloned().unwrap_or_default(),
             queue: queue.to_string(),
             id: it.id.to_string(),
@@ -86,10 +89,10 @@ async fn list(state: Api, auth: AuthContext, query: RawQuery) -> Answer<RunningJ
             consumer_tag: it.consumer.and_then(|it| Some(it.tag?.to_string())),
             connection: conn.and_then(|it| clients.name(it, &auth.principal)),
             client_name: conn.and_then(|it| clients.client_name(it, &auth.principal)),
-        }
-    });
+        });
+    }
     Ok(Json(RunningJobs {
-        jobs: jobs.collect(),
+        jobs,
         omitted,
         warnings,
     }))

@@ -59,6 +59,7 @@ impl QueueRow<'_> {
             messages_unacknowledged: depths.unacked,
             messages_unacknowledged_details: unacked,
             messages_delayed: depths.delayed,
+            messages_retrying: self.retrying,
             messages_throttled: depths.throttled,
             messages_behind: depths.behind,
             messages_parked: depths.parked,

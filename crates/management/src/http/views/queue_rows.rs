@@ -36,6 +36,8 @@ pub(crate) struct QueueRow<'a> {
     pub(crate) ledger: Option<&'a Ledger>,
     /// Only with [`Depth::Metrics`], and if they are known.
     pub(crate) work: Option<&'a WorkStats>,
+    /// The delayed messages that wait for a retry, if they are known.
+    pub(crate) retrying: Option<u64>,
     pub(crate) viewer: &'a Principal,
     pub(crate) attention: &'a Snapshot,
     /// Only in a list that folds dead-letter queues.
@@ -123,6 +125,7 @@ async fn start(
         )
     };
     let principal = principal.clone();
+    let monitor = Arc::clone(&state.monitor);
     let (view, attention) = (scan.view, state.monitor.attention.snapshot());
     blocking::spawn(Box::new(move || {
         let names: BTreeMap<_, _> = vhosts.iter().map(|it| (it.id, &*it.name)).collect_tree();
@@ -141,6 +144,7 @@ async fn start(
                 controls: controls.get(&key).copied().unwrap_or_default(),
                 ledger: ledgers.map(|all| all.get(&key).map_or(&EMPTY_LEDGER, |it| &it.ledger)),
                 work: stats.get(&key).filter(|_| !is_unavailable),
+                retrying: monitor.queue_history.retrying(sample),
                 viewer: &principal,
                 attention: &attention,
                 dead_letter_queue: None,

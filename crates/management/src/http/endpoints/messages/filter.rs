@@ -102,7 +102,11 @@ pub(super) fn require_origins(state: &ApiState) -> Result<(), Problem> {
 
 /// Parses the query parameter `dead_letters`.
 pub(super) fn dead_letters(value: &str) -> Result<bool, Problem> {
-    let invalid = |_| bad(format!("dead_letters is {value:?}; use true or false"));
+    flag("dead_letters", value)
+}
+
+pub(super) fn flag(name: &str, value: &str) -> Result<bool, Problem> {
+    let invalid = |_| bad(format!("{name} is {value:?}; use true or false"));
     value.parse().map_err(invalid)
 }
 

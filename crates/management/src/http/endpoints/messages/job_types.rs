@@ -34,14 +34,25 @@ impl TypeHeaders {
 
     /// Reads the settings that these messages need.
     pub(super) async fn load(&mut self, state: &ApiState, all: &[Peeked]) -> Result<(), Problem> {
-        if all.is_empty() || !state.client.supports(Feature::JobTimes) {
+        if all.is_empty() {
             return Ok(());
         }
+        let origins = all.iter().filter_map(|it| it.dead_letter.as_ref());
         let mut queues = vec![self.queue.clone()];
-        queues.extend(
-            all.iter()
-                .filter_map(|it| Some(it.dead_letter.as_ref()?.queue.clone())),
-        );
+        queues.extend(origins.map(|it| it.queue.clone()));
+        self.load_queues(state, queues).await
+    }
+
+    /// Reads and returns the queue's own `type-header`.
+    pub(super) async fn load_own(&mut self, state: &ApiState) -> Result<Option<&str>, Problem> {
+        self.load_queues(state, vec![self.queue.clone()]).await?;
+        Ok(self.own())
+    }
+
+    async fn load_queues(&mut self, state: &ApiState, queues: Vec<String>) -> Result<(), Problem> {
+        if !state.client.supports(Feature::JobTimes) {
+            return Ok(());
+        }
         for queue in queues {
             if self.own().is_some() || self.by_queue.len() == QUEUES_MAX {
                 break;

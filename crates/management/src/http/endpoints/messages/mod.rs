@@ -9,6 +9,7 @@ mod peek;
 mod redrive;
 mod removal;
 mod restore;
+mod selection;
 mod single;
 mod targets;
 mod tasks;

@@ -12,7 +12,9 @@ use tanda_model::{
     manage::browse::{MessageState, Peek, Peeked},
 };
 
-use super::{QueuePath, ReadableQueue, browse, filter, job_types::TypeHeaders};
+use super::{
+    QueuePath, ReadableQueue, browse, filter, job_types::TypeHeaders, selection::Selection,
+};
 use crate::http::auth::AuthContext;
 use crate::http::protocol::{Answer, Json, Parameter, Problem, bad, long_key};
 use crate::http::queries::content::{self, properties_and_headers};
@@ -25,6 +27,11 @@ pub(super) const PARAMETERS: &[Parameter] = &[
     ),
     ("limit", "The most jobs to return: 1 to 1000, by default 20"),
     ("state", "Only jobs in this state"),
+    (
+        "retrying",
+        "`true` selects the delayed jobs that wait for a retry, and `false` all other jobs",
+    ),
+    ("job_type", "Only jobs with this value of the `type-header`"),
     ("fairness_key", "Only jobs of this tenant"),
     HEADER,
     ("contains", "Only jobs with this text in the payload"),
@@ -60,6 +67,7 @@ struct Options {
     payload_bytes: usize,
     encoding: Encoding,
     filter: Filter,
+    selection: Selection,
 }
 
 pub(super) async fn peek(
@@ -72,7 +80,7 @@ pub(super) async fn peek(
     let queue = ReadableQueue::open(&state, &auth, path, "peek").await?;
     let Query(query) = query.map_err(|error| bad(error.body_text()))?;
     let options = Options::read(query, &body)?;
-    let request = Peek {
+    let mut request = Peek {
         vhost: queue.vhost,
         name: queue.name.clone(),
         from: options.from,
@@ -80,10 +88,17 @@ pub(super) async fn peek(
         filter: filter::read(&state, options.filter)?,
         payload_bytes_max: options.payload_bytes,
     };
-    let page = browse(&state, request).await?;
-    let page = page.map_err(|error| queue.problem(error))?;
+    let selection = options.selection;
     let mut types = TypeHeaders::new(queue.vhost, &queue.name);
+    selection.narrow(&state, &mut request, &mut types).await?;
+    let page = browse(&state, request).await?;
+    let mut page = page.map_err(|error| queue.problem(error))?;
     types.load(&state, &page.messages).await?;
+    page.messages.retain(|it| selection.includes(it, &types));
+    if let Some(omitted) = page.messages.get(options.limit) {
+        page.next = Some(omitted.position);
+        page.messages.truncate(options.limit);
+    }
     let messages = page.messages.into_iter();
     Ok(Json(Page {
         messages: messages
@@ -101,6 +116,7 @@ impl Options {
             payload_bytes: PAYLOAD_BYTES_DEFAULT,
             encoding: Encoding::String,
             filter: Filter::default(),
+            selection: Selection::default(),
         };
         for (name, value) in query {
             match name.as_str() {
@@ -112,6 +128,8 @@ impl Options {
                 "fairness_key" => {
                     options.filter.fairness_key = Some(long_key::resolve(&value, body)?)
                 }
+                "retrying" => options.selection.retrying = Some(filter::flag(&name, &value)?),
+                "job_type" => options.selection.job_type = Some(value),
                 "header" => options.filter.header.push(value),
                 "contains" => options.filter.contains = Some(value),
                 "reason" => options.filter.reason = Some(value),

@@ -134,6 +134,7 @@ impl<'a> QueueRef<'a> {
             dead_letter_queue: None,
             ledger: None,
             work: None,
+            retrying: self.state.monitor.queue_history.retrying(&sample),
             is_unavailable,
         };
         if is_unavailable {

@@ -180,5 +180,10 @@ fn describe(timeline: &Timeline, point: &Point, window_ms: u64) -> QueueHistoryS
             removed: outcome(|it| it.removed),
             refused: outcome(|it| it.refused),
         }),
+        failures: point.jobs().map(|it| OutcomeCount {
+            total: it.failed,
+            rate: rate(&|it| Some(it.jobs()?.failed)),
+        }),
+        mean_wait_ms: base.and_then(|it| timeline.mean_wait_ms(it.at_ms, point.at_ms)),
     }
 }

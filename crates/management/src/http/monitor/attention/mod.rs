@@ -16,6 +16,7 @@ mod job_batches;
 mod job_findings;
 mod job_trend;
 mod outcome_trend;
+pub(crate) mod overdue;
 mod purpose;
 pub(crate) mod rate_refusals;
 mod rules;

@@ -1,6 +1,7 @@
 //! A day of each queue's lengths, counters and outcomes. Documented in
 //! `docs/operations/monitoring.md`.
 
+pub(crate) mod jobs;
 pub(crate) mod outcomes;
 pub(crate) mod point;
 mod series;
@@ -11,7 +12,7 @@ pub(crate) mod timeline;
 use std::collections::{BTreeMap, btree_map::Entry};
 
 use parking_lot::Mutex;
-use tanda_model::Millis;
+use tanda_model::{Millis, manage::monitor::QueueSample};
 
 use self::{point::Point, series::Series, timeline::Timeline};
 use super::sampler::{QueueKey, Round, SampledSlice};
@@ -64,6 +65,24 @@ impl QueueHistory {
             points: series.points(),
             is_current,
         }
+    }
+
+    /// The delayed messages of `sample` that wait for a retry. In a cluster, only the sampler's
+    /// requests return that count, so it comes from the newest point.
+    pub(crate) fn retrying(&self, sample: &QueueSample) -> Option<u64> {
+        let retrying = match (sample.depths.delayed, &sample.outcomes) {
+            (0, _) => 0,
+            (_, Some(outcomes)) => outcomes.retrying,
+            (_, None) => {
+                let table = self.table.lock();
+                table
+                    .series
+                    .get(&QueueKey::of(sample))?
+                    .newest()
+                    .retrying()?
+            }
+        };
+        Some(retrying.min(sample.depths.delayed))
     }
 
     pub(super) fn on_slice(&self, round: &Round, slice: &SampledSlice) {

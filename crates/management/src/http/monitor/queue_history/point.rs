@@ -9,7 +9,7 @@ use tanda_model::{
     },
 };
 
-use super::outcomes::OutcomeTotals;
+use super::{jobs::JobTotals, outcomes::OutcomeTotals};
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Point {
@@ -25,6 +25,11 @@ pub(crate) struct Point {
     pub(super) retrying: u64,
     #[serde(default)]
     pub(super) outcomes: OutcomeTotals,
+    /// 1 if the point is from a node whose release does not keep `jobs`.
+    #[serde(default = "one")]
+    pub(super) lacks_jobs: u64,
+    #[serde(default)]
+    pub(super) jobs: JobTotals,
     /// The number of gaps so far. The time between two points is known if they agree on it, so
     /// dropping points never hides a gap.
     pub(super) gaps: u64,
@@ -64,6 +69,7 @@ impl Point {
             // The two counts can come from separate requests.
             retrying: outcomes.retrying.min(delayed),
             outcomes: OutcomeTotals::of(&outcomes.ledger),
+            jobs: JobTotals::of(&outcomes.jobs),
             ..self
         }
     }
@@ -75,6 +81,10 @@ impl Point {
 
     pub(crate) fn outcomes(&self) -> Option<OutcomeTotals> {
         (self.has_outcomes == 1).then_some(self.outcomes)
+    }
+
+    pub(crate) fn jobs(&self) -> Option<JobTotals> {
+        (self.has_outcomes == 1 && self.lacks_jobs == 0).then_some(self.jobs)
     }
 
     /// Makes this the point after `last`. A restart of the counters is a gap too, because the last
@@ -100,10 +110,10 @@ impl Point {
 
     /// Appends a mask of the fields that differ from `base`, and their differences, as varints.
     pub(super) fn encode(mut self, mut base: Self, out: &mut Vec<u8>) {
-        let mut mask = 0_u32;
+        let mut mask = 0_u64;
         for (bit, (field, base)) in self.fields().zip(base.fields()).enumerate() {
             *field = field.wrapping_sub(*base);
-            mask |= u32::from(*field != 0) << bit;
+            mask |= u64::from(*field != 0) << bit;
         }
         // Writing an integer to a vector cannot fail.
         drop(postcard::to_io(&mask, &mut *out));
@@ -114,7 +124,7 @@ impl Point {
 
     /// Takes one point from the start of `bytes`; `None` at their end.
     pub(super) fn decode(mut base: Self, bytes: &mut &[u8]) -> Option<Self> {
-        let mask: u32;
+        let mask: u64;
         (mask, *bytes) = postcard::take_from_bytes(bytes).ok()?;
         for (_, field) in base
             .fields()
@@ -136,5 +146,11 @@ impl Point {
             .chain(self.outcomes.fields())
             .chain([&mut self.gaps, &mut self.group, &mut self.leader])
             .chain([&mut self.has_outcomes])
+            .chain(self.jobs.fields())
+            .chain([&mut self.lacks_jobs])
     }
+}
+
+const fn one() -> u64 {
+    1
 }

@@ -57,6 +57,10 @@ impl Series {
         points
     }
 
+    pub(super) fn newest(&self) -> Point {
+        self.split_newest().0
+    }
+
     pub(super) fn has_changed(&self) -> bool {
         !self.split_newest().1.is_empty()
     }
@@ -67,7 +71,7 @@ impl Series {
         if self.seen_at >= round.previous_started_at {
             return false;
         }
-        let group = self.split_newest().0.group;
+        let group = self.newest().group;
         round
             .complete_groups
             .iter()

@@ -151,13 +151,55 @@ fn outcomes_rise_evenly_and_are_not_counted_twice_after_a_change_of_leader() {
 }
 
 #[test]
+fn failures_and_waits_continue_after_a_change_of_leader() {
+    let mut rounds = Rounds::new(1 << 20);
+    for (leader, failed, waits_ms) in [
+        (1, 0, &[][..]),
+        (1, 10, &[900]),
+        (1, 10, &[900]),
+        (2, 5, &[100]),
+        (2, 15, &[100, 200, 400]),
+    ] {
+        rounds.leader = NodeId(leader);
+        let mut sample = queue(1, 0, 0);
+        let jobs = &mut sample.outcomes.get_or_insert_default().jobs;
+        jobs.failed = failed;
+        waits_ms.iter().for_each(|it| jobs.wait.add(*it));
+        rounds.next(vec![sample]);
+    }
+    let present = Point::of(&queue(1, 0, 0), Some(NodeId(2)), Millis(27_000));
+    let timeline = rounds.timeline(1).ending_with(present);
+    let failed = |seconds: u64| Some(timeline.at(seconds * 1000)?.jobs()?.failed);
+    assert_eq!([7, 15, 20, 26].map(failed), [4, 10, 15, 25].map(Some));
+    let wait = |seconds: u64| timeline.mean_wait_ms(seconds * 1000, seconds * 1000 + 2000);
+    assert_eq!([6, 11, 21].map(wait), [Some(900), None, Some(300)]);
+}
+
+#[test]
+fn a_sample_without_outcomes_has_the_retries_of_the_newest_point() {
+    let (mut rounds, mut sample) = (Rounds::new(1 << 20), queue(1, 9, 0));
+    sample.depths.delayed = 9;
+    assert_eq!(rounds.history.retrying(&sample), None);
+    let mut sampled = sample.clone();
+    sampled.outcomes.get_or_insert_default().retrying = 5;
+    rounds.next(vec![sampled]);
+    assert_eq!(rounds.history.retrying(&sample), Some(5));
+    sample.depths.delayed = 2;
+    assert_eq!(rounds.history.retrying(&sample), Some(2));
+}
+
+#[test]
 fn a_point_from_a_node_without_outcomes_has_none() {
-    let json = serde_json::json!({
+    let mut json = serde_json::json!({
         "at_ms": 1, "lengths": [3, 0, 0, 3, 0, 0, 0], "counters": [0, 0, 0, 0, 0, 0, 0, 0, 0, 0],
         "gaps": 0, "group": 1, "leader": 1,
     });
-    let point: Point = serde_json::from_value(json).unwrap();
+    let point: Point = serde_json::from_value(json.clone()).unwrap();
     assert_eq!((point.retrying(), point.outcomes()), (None, None));
+
+    json["has_outcomes"] = 1.into();
+    let point: Point = serde_json::from_value(json).unwrap();
+    assert_eq!((point.retrying(), point.jobs()), (Some(0), None));
 }
 
 #[test]
@@ -244,6 +286,7 @@ fn only_the_samples_of_a_page_count_against_the_limit_of_a_list() {
     let row = QueueRow {
         ledger: None,
         work: None,
+        retrying: None,
         vhost: "/",
         cluster: None,
         sample: &sample,

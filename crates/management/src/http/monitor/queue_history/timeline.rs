@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use tanda_model::{Millis, manage::monitor::Counter};
 use tanda_runtime::shard::Monotonic;
 
-use super::point::Point;
+use super::{jobs::JobTotals, point::Point};
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Timeline {
@@ -23,13 +23,18 @@ impl Timeline {
         }
         self.points.push(present);
         let mut totals: [Monotonic; Counter::COUNT] = Default::default();
+        let mut job_totals: [Monotonic; JobTotals::COUNT] = Default::default();
         let mut last = Point::default();
         for point in &mut self.points {
             if point.has_restarted_since(&last) {
-                totals.iter_mut().for_each(|it| it.follow(0));
+                let all = totals.iter_mut().chain(&mut job_totals);
+                all.for_each(|it| it.follow(0));
             }
             last = *point;
-            for (value, sum) in point.counters.iter_mut().zip(&mut totals) {
+            let has_jobs = point.jobs().is_some();
+            let jobs = point.jobs.fields().into_iter().zip(&mut job_totals);
+            let counters = point.counters.iter_mut().zip(&mut totals);
+            for (value, sum) in counters.chain(jobs.filter(|_| has_jobs)) {
                 sum.follow(*value);
                 *value = sum.total;
             }
@@ -51,12 +56,24 @@ impl Timeline {
         let mut point = before.at(at_ms);
         let mut outcomes = after.outcomes().unwrap_or(before.outcomes);
         let outcomes = outcomes.fields().map(|it| *it);
+        let failed = after.jobs().unwrap_or(before.jobs).failed;
         let counters = point.counters.iter_mut().zip(after.counters);
+        let counters = counters.chain([(&mut point.jobs.failed, failed)]);
         for (value, end) in counters.chain(point.outcomes.fields().into_iter().zip(outcomes)) {
             let rise = end.saturating_sub(*value).saturating_mul(elapsed_ms);
             *value = value.saturating_add(rise.checked_div(span_ms)?);
         }
         Some(point)
+    }
+
+    /// The mean wait between the stored points that enclose a period. A count and a sum that both
+    /// rose evenly would be rounded differently, and give a mean that no job had.
+    pub(crate) fn mean_wait_ms(&self, start_ms: u64, end_ms: u64) -> Option<u64> {
+        let first = self.points.partition_point(|it| it.at_ms <= start_ms);
+        let first = self.points.get(first.checked_sub(1)?)?;
+        let last = self.points.partition_point(|it| it.at_ms < end_ms);
+        let last = self.points.get(last)?;
+        last.jobs()?.mean_wait_ms_since(first.jobs()?)
     }
 
     /// The first known values from `start_ms` on.
