@@ -121,7 +121,7 @@ test("the overview lists every incident, worst first", async () => {
 
 test("the queue list accounts for all messages, and its URL keeps the filters", async () => {
   await ui.link("Queues").click();
-  await page.getByRole("row", { name: /ledger stuck.* 3 0 0 1 delayed 2 waiting for/ }).waitFor();
+  await page.getByRole("row", { name: /ledger stuck.* 3 0 0 1 retrying 2 waiting for/ }).waitFor();
   await ui.link("5 dead letters").waitFor();
   await click(ui.button("State"));
   await incidents.run(first, "queue", "create", "spare");

@@ -77,7 +77,7 @@ async function follow(...controls) {
 
 test("the types show which kind of job fails, below the wait of quiet tenants", async () => {
   await follow(queueLink("billing"));
-  const quiet = ui.region("Times").locator(".stat").first();
+  const quiet = ui.region("Times").locator(".stat").nth(1);
   await quiet.filter({ hasText: "quiet tenants" }).getByText(PERCENTILE).first().waitFor();
   await ui.region("Times").getByText("has counted since").waitFor();
   await row(`${TYPE} 3 0 2 2 ≤`).waitFor();

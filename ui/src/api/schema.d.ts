@@ -5685,10 +5685,12 @@ export interface paths {
                     error?: string;
                     fairness_key?: string;
                     header?: string;
+                    job_type?: string;
                     limit?: string;
                     origin?: string;
                     payload_bytes?: string;
                     reason?: string;
+                    retrying?: string;
                     state?: string;
                     tenant?: string;
                 };
@@ -8756,6 +8758,7 @@ export interface components {
             messages_ram: number;
             messages_ready: number;
             messages_ready_details: components["schemas"]["SampledRate"];
+            messages_retrying?: number | null;
             messages_throttled: number;
             messages_throttled_details?: components["schemas"]["Samples"] | null;
             messages_unacknowledged: number;
@@ -8788,7 +8791,9 @@ export interface components {
             behind: number;
             delayed: number;
             deliver_rate: number | null;
+            failures: components["schemas"]["OutcomeCount"] | null;
             in_flight: number;
+            mean_wait_ms: number | null;
             messages: number;
             outcomes: components["schemas"]["Outcomes"] | null;
             parked: number;
@@ -8916,6 +8921,7 @@ export interface components {
             fairness_key: string;
             id: string;
             job_type: string | null;
+            overdue: boolean | null;
             queue: string;
             running_ms: number;
             vhost: string;

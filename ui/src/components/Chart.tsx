@@ -13,6 +13,8 @@ export interface Series<T> {
   value(sample: T): number | null | undefined;
   /** The legend also leaves the series out while all its values are 0. */
   rare?: boolean;
+  /** Many samples have no value, so each value gets a dot. */
+  sparse?: boolean;
   /** A second line for the legend, about all samples. */
   summary?(samples: T[]): string;
 }
@@ -29,11 +31,20 @@ export interface Timeline<T> {
   marks: Mark[];
 }
 
+/** The vertical axis. */
+export interface Axis {
+  /** The axis reaches at least this value. */
+  top: number;
+  tick(value: number): string;
+}
+
 interface Props<T> extends Timeline<T> {
   label: string;
   /** Must be a constant, because the chart is rebuilt when it changes. */
   series: Series<T>[];
   stacked?: boolean;
+  /** Must be a constant too. */
+  axis?: Axis;
   /** The legend starts with the sum of the series. */
   total?: boolean;
   unit(value: number): string;
@@ -43,11 +54,12 @@ const HEIGHT = 190;
 const SPAN_SECONDS_MIN = 10;
 /** Samples that are further apart are not joined, because the time between them is unknown. */
 const GAP_STEPS = 1.5;
-const INSET = { top: 10, right: 24, bottom: 28, left: 40 };
+const INSET = { top: 10, right: 24, bottom: 28, left: 48 };
+const COUNTS: Axis = { top: 4, tick: format.compact };
 const clock = new Intl.DateTimeFormat(undefined, { timeStyle: "medium", hourCycle: "h23" });
 
 export function Chart<T extends { at_ms: number }>(props: Props<T>) {
-  const { series, samples, stepMs, stacked = false } = props;
+  const { series, samples, stepMs, stacked = false, axis = COUNTS } = props;
   const points = useMemo(() => withGaps(samples, stepMs * GAP_STEPS), [samples, stepMs]);
   const element = useRef<HTMLDivElement>(null);
   const [plot, setPlot] = useState<uPlot>();
@@ -56,7 +68,7 @@ export function Chart<T extends { at_ms: number }>(props: Props<T>) {
   useEffect(() => {
     const parent = element.current;
     if (!parent) return;
-    const options = optionsOf(parent, series, stacked);
+    const options = optionsOf(parent, { series, stacked, axis });
     options.hooks = { setCursor: [(self) => setPointed(self.cursor.idx ?? null)] };
     const created = new uPlot(options, [[], ...series.map(() => [])], parent);
     setPlot(created);
@@ -73,7 +85,7 @@ export function Chart<T extends { at_ms: number }>(props: Props<T>) {
       resize.disconnect();
       created.destroy();
     };
-  }, [series, stacked]);
+  }, [series, stacked, axis]);
 
   useEffect(() => {
     const lines = series.map((it, index) => {
@@ -174,7 +186,10 @@ function withGaps<T extends { at_ms: number }>(samples: T[], gapMs: number) {
   });
 }
 
-function optionsOf<T>(parent: HTMLElement, series: Series<T>[], stacked: boolean): uPlot.Options {
+function optionsOf<T>(
+  parent: HTMLElement,
+  { series, stacked, axis: vertical }: { series: Series<T>[]; stacked: boolean; axis: Axis },
+): uPlot.Options {
   // A canvas cannot read CSS variables, so the element resolves them for each drawing.
   const color =
     (name: string, alpha = 1) =>
@@ -193,7 +208,11 @@ function optionsOf<T>(parent: HTMLElement, series: Series<T>[], stacked: boolean
     fill: stacked ? color(it.color, 0.22) : undefined,
     width: stacked ? 1.25 : 1.75,
     // A single sample has no line yet.
-    points: { show: (self: uPlot) => self.data[0].length === 1, fill: color(it.color) },
+    points: {
+      show: (self: uPlot) => it.sparse || self.data[0].length === 1,
+      fill: color(it.color),
+      size: 4,
+    },
   }));
   return {
     width: parent.clientWidth,
@@ -205,7 +224,7 @@ function optionsOf<T>(parent: HTMLElement, series: Series<T>[], stacked: boolean
     bands: stacked ? lines.slice(1).map((_, index) => ({ series: [index + 1, index + 2] })) : [],
     scales: {
       x: { range: ({ data: [times] }) => rangeOf(times[0], times[times.length - 1]) },
-      y: { range: (_, __, max) => [0, Math.max((max ?? 0) * 1.1, 4)] },
+      y: { range: (_, __, max) => [0, Math.max((max ?? 0) * 1.1, vertical.top)] },
     },
     axes: [
       {
@@ -220,7 +239,7 @@ function optionsOf<T>(parent: HTMLElement, series: Series<T>[], stacked: boolean
         size: INSET.left,
         space: 36,
         grid: { stroke: color("line"), width: 1 },
-        values: (_, ticks) => ticks.map(format.compact),
+        values: (_, ticks) => ticks.map(vertical.tick),
       },
     ],
   };

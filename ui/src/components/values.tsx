@@ -13,10 +13,11 @@ export function Badge({ tone, children }: { tone?: Tone; children: ComponentChil
 export function Stat(props: {
   label: string;
   value: ComponentChildren;
+  tone?: Tone;
   children?: ComponentChildren;
 }) {
   return (
-    <div class="stat">
+    <div class={`stat ${props.tone ?? ""}`}>
       <div class="stat-label">{props.label}</div>
       <div class="stat-value">{props.value}</div>
       {props.children && <div class="muted small">{props.children}</div>}

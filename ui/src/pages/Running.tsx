@@ -8,9 +8,14 @@ import { Empty, Loaded, Warnings } from "../components/status";
 import { type Column, Table } from "../components/Table";
 import * as format from "../format";
 import { scope } from "../state/preferences";
+import { Overdue } from "./message/content";
 import { useVhostColumn } from "./scope";
 
 type Job = Schemas["RunningJob"];
+
+const SUBTITLE =
+  "Each time counts from the delivery, or from a later restart or failover. " +
+  "An overdue job has run much longer than usual, and may be hung.";
 
 const queueOf = (job: Job) => ({ vhost: job.vhost, name: job.queue });
 
@@ -27,13 +32,13 @@ export function Running({ vhost = scope.value, queue }: { vhost?: string; queue?
     },
     { label: "Worker", minor: true, cell: (it) => <Worker job={it} /> },
     { label: "Attempt", numeric: true, minor: true, cell: (it) => it.attempt },
-    { label: "Running for", numeric: true, cell: (it) => format.duration(it.running_ms) },
+    { label: "Running for", numeric: true, cell: (it) => <RunningTime job={it} /> },
   ];
   return (
     <Page
       title="Running jobs"
       parent={queue ? [queue, "queues", vhost, queue] : undefined}
-      subtitle="Each time counts from the delivery, or from a later restart or failover."
+      subtitle={SUBTITLE}
     >
       <Loaded from={list}>
         {({ jobs, omitted, warnings }) => (
@@ -60,13 +65,26 @@ function Name({ job }: { job: Job }) {
     <>
       <MessageLink queue={queueOf(job)} id={job.id}>
         {job.job_type || job.id}
-      </MessageLink>
+      </MessageLink>{" "}
+      {job.overdue && <Overdue />}
       {job.job_type && <p class="muted small minor">{job.id}</p>}
     </>
   );
 }
 
+function RunningTime({ job }: { job: Job }) {
+  const text = format.duration(job.running_ms);
+  return job.overdue ? <strong class="overdue">{text}</strong> : text;
+}
+
 function Worker({ job: { connection, client_name, consumer_tag } }: { job: Job }) {
-  if (connection) return <ConnectionLink name={connection} client={client_name} />;
-  return <span class="name">{consumer_tag ?? "–"}</span>;
+  if (!connection) return <span class="name">{consumer_tag || "–"}</span>;
+  // A connection's name starts with the client's address.
+  const [address] = connection.split(" -> ");
+  return (
+    <>
+      <ConnectionLink name={connection} client={client_name || address} />
+      {client_name && <p class="muted small">{address}</p>}
+    </>
+  );
 }

@@ -30,7 +30,17 @@ export const STATES: Series<Depths>[] = [
   { label: "Ready", color: "blue", value: (it) => it.ready },
   { label: "In flight", color: "green", value: (it) => it.in_flight },
   { label: "Retrying", color: "rose", value: (it) => it.retrying },
-  { label: "Delayed", color: "violet", value: (it) => it.delayed - (it.retrying ?? 0) },
+  {
+    label: "Delayed",
+    color: "violet",
+    value: (it) => (it.retrying == null ? null : it.delayed - it.retrying),
+  },
+  {
+    label: "Retrying or delayed",
+    color: "violet",
+    rare: true,
+    value: (it) => (it.retrying == null ? it.delayed : null),
+  },
   { label: "Throttled", color: "amber", rare: true, value: (it) => it.throttled },
   { label: "Waiting for order", color: "cyan", rare: true, value: (it) => it.behind },
   { label: "Parked", color: "brown", rare: true, value: (it) => it.parked },

@@ -19,8 +19,8 @@ export function User({ name }: { name: string }) {
   const user = useApi("/api/users/{name}", { name }, { everyMs: 10_000 });
   const actions = user.data && (
     <>
-      <Delete name={name} />
       <EditUser user={user.data} />
+      <Delete name={name} />
     </>
   );
   return (

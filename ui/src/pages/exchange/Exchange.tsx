@@ -23,9 +23,9 @@ export function Exchange(id: Id) {
   const mayBind = Boolean(access?.read) && name !== "amq.default";
   const actions = data && (
     <>
-      {access?.configure && !name.startsWith("amq.") && <Delete {...id} />}
       {mayBind && <Bind vhost={vhost} source={name} />}
       {access?.write && !data.internal && <Publish vhost={vhost} exchange={name} />}
+      {access?.configure && !name.startsWith("amq.") && <Delete {...id} />}
     </>
   );
   return (

@@ -36,10 +36,20 @@ export function lastErrorOf(message: Message, history?: Schemas["MessageHistory"
   return message.dead_letter?.error || history?.events.findLast((it) => it.error)?.error;
 }
 
-export function State(props: MessageProps) {
-  const { state, attempts } = props.message;
+/** The broker counts and selects retrying jobs by the same rule. */
+export function isRetrying({ state, attempts, redelivered }: Message): boolean {
+  return state === "delayed" && (attempts > 0 || redelivered);
+}
+
+export function Overdue() {
+  return <Badge tone="critical">overdue</Badge>;
+}
+
+export function State(props: MessageProps & { running?: Schemas["RunningJob"] }) {
+  const { state } = props.message;
   if (state === "ready" && originOf(props)) return <Badge tone="critical">dead letter</Badge>;
-  if (state === "delayed" && attempts > 0) return <Badge tone="warning">awaiting retry</Badge>;
+  if (isRetrying(props.message)) return <Badge tone="warning">retrying</Badge>;
+  if (state === "leased" && props.running?.overdue) return <Overdue />;
   return <Badge tone={TONES[state]}>{stateWord(state)}</Badge>;
 }
 
@@ -71,7 +81,10 @@ export function Details({ message, queue, error }: MessageProps & { error?: stri
         ["Last error", error],
         ["Came from", dead?.queue && <QueueLink vhost={vhost} name={dead.queue} />],
         ["Enqueued", format.time(message.enqueued_at_ms)],
-        ["Delayed until", due && `${format.time(due)} (${format.relative(due)})`],
+        [
+          isRetrying(message) ? "Next attempt" : "Delayed until",
+          due && `${format.time(due)} (${format.relative(due)})`,
+        ],
         ["Exchange", exchange && <Link to={["exchanges", vhost, exchange]} />],
         ["Routing key", message.routing_key],
         ["Tenant", tenant && <TenantLink queue={queue} name={tenant} />],

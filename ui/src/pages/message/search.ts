@@ -12,13 +12,21 @@ export function searchUrl(queue: QueueId, filters: Filters): string {
     payload: contains,
     fairness_key,
     header,
-    state,
+    job_type,
     reason,
     error,
     no_error,
     type,
   } = filters;
-  const query = { contains, fairness_key, header, state, reason, error };
+  const query = {
+    contains,
+    fairness_key,
+    header,
+    job_type,
+    reason,
+    error,
+    ...stateQuery(filters.state),
+  };
   const path = "/api/tanda/vhosts/{vhost}/queues/{name}/messages";
   // `urlOf` can express neither a repeated parameter nor an empty one.
   return (
@@ -27,6 +35,12 @@ export function searchUrl(queue: QueueId, filters: Filters): string {
     (type ? `&header=${encodeURIComponent(type)}` : "") +
     (no_error ? "&error=" : "")
   );
+}
+
+/** To the API, a retrying job is a delayed one. */
+function stateQuery(state?: string) {
+  if (state !== "retrying" && state !== "delayed") return { state };
+  return { state: "delayed", retrying: String(state === "retrying") };
 }
 
 /** The message that has `text` as its ID or idempotency key, even if it has left. */

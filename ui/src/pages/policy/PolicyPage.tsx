@@ -22,8 +22,8 @@ export function PolicyPage(props: { vhost: string; name: string; isOperator: boo
   const policy = status.data?.policy;
   const actions = policy && specs && mayChange(kind, policy) && (
     <>
-      <DeletePolicy kind={kind} policy={policy} />
       <EditPolicy kind={kind} policy={policy} specs={specs} />
+      <DeletePolicy kind={kind} policy={policy} />
     </>
   );
   const subtitle = `${kind.noun} in the virtual host ${vhost}`;

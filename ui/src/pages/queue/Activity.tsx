@@ -1,9 +1,10 @@
-// A queue's times, findings, charts, types, tenants and consumers. All counts beside a chart come
-// from its own samples.
+// A queue's failures, times, findings, charts, types, tenants and consumers. All counts beside a
+// chart come from its own samples.
 
+import type { Schemas } from "../../api/client";
 import type { QueueInfo } from "../../api/objects";
 import { useApi } from "../../api/polling";
-import { Chart } from "../../components/Chart";
+import { Chart, type Timeline } from "../../components/Chart";
 import { Card } from "../../components/layout";
 import * as format from "../../format";
 import { href } from "../../state/route";
@@ -13,11 +14,15 @@ import { RATES, STATES } from "../states";
 import { Tenants } from "../tenant/Tenants";
 import type { QueueAccess } from "./access";
 import { Consumers } from "./Consumers";
+import { FailureChart, FailureStat } from "./Failures";
 import { Findings } from "./Findings";
 import { useHistory } from "./history";
 import { Ledger, OutcomeChart } from "./Outcomes";
 import { isUnexplained, QueueAttention, SAME_FINDING } from "./QueueAttention";
 import { JobTypes, TimeStats } from "./Times";
+import { WaitChart } from "./Waits";
+
+type History = Timeline<Schemas["QueueHistorySample"]>;
 
 const AGES = [HOUR, DAY];
 
@@ -28,24 +33,23 @@ export function Activity({ queue, access }: { queue: QueueInfo; access?: QueueAc
   const period = age === DAY ? "last_day" : "last_hour";
   const { ledger, ...history } = useHistory(queue, age);
   const timeline = { ...history, marks: useMarks({ vhost, queue: name, age }) };
-  const hasTimes =
-    hasVersion5() && (mayInspect || access?.read) && !access?.automatic_dead_letter_queue;
+  const isDeadLetterQueue = Boolean(access?.automatic_dead_letter_queue);
+  const hasTimes = hasVersion5() && (mayInspect || access?.read) && !isDeadLetterQueue;
   const path = "/api/tanda/vhosts/{vhost}/queues/{name}/times";
   const times = useApi(path, hasTimes ? queue : null, { everyMs: 4000 }).data;
-  const oldestMs = queue.oldest_message_age_ms;
-  const oldest = oldestMs == null ? "" : ` · oldest waiting: ${format.duration(oldestMs)}`;
-  const rates = (
-    <Card title="Job rates">
-      <Chart label="Rates over time" series={RATES} {...timeline} unit={format.rate} />
-    </Card>
-  );
   return (
     <>
       <PeriodBar ages={AGES} since={history.samples[0]?.at_ms}>
         {hasTimes && <a href={href("running", vhost, name)}>Running jobs</a>}
         {hasVersion5() && <a href={href("events", vhost, name)}>Events</a>}
       </PeriodBar>
-      {hasTimes && <TimeStats times={times} period={period} />}
+      {hasTimes && (
+        <TimeStats
+          times={times}
+          period={period}
+          first={<FailureStat samples={history.samples} />}
+        />
+      )}
       {access && attention && (
         <QueueAttention queue={queue} when={(it) => !mayInspect || isUnexplained(it)} />
       )}
@@ -56,6 +60,36 @@ export function Activity({ queue, access }: { queue: QueueInfo; access?: QueueAc
           hasVerdict={Boolean(attention && isUnexplained(attention))}
           repeated={SAME_FINDING[attention?.code ?? ""]}
         />
+      )}
+      <Charts queue={queue} timeline={timeline} isDeadLetterQueue={isDeadLetterQueue} />
+      {times && (
+        <JobTypes queue={queue} times={times} period={period} mayRead={Boolean(access?.read)} />
+      )}
+      {mayInspect && <Tenants queue={queue} />}
+      <Consumers queue={queue} mayInspect={mayInspect} />
+      {hasVersion3() && (
+        <div class="columns">
+          <RateChart {...timeline} />
+          {ledger && <Ledger of={ledger} />}
+        </div>
+      )}
+    </>
+  );
+}
+
+function Charts(props: { queue: QueueInfo; timeline: History; isDeadLetterQueue: boolean }) {
+  const { queue, timeline } = props;
+  const hasJobs = hasVersion3() && !props.isDeadLetterQueue;
+  const oldestMs = queue.oldest_message_age_ms;
+  const oldest =
+    hasJobs || oldestMs == null ? "" : ` · oldest waiting: ${format.duration(oldestMs)}`;
+  return (
+    <>
+      {hasJobs && (
+        <div class="columns">
+          <FailureChart {...timeline} />
+          <WaitChart {...timeline} oldestMs={oldestMs} />
+        </div>
       )}
       <div class="columns">
         <Card title="Where jobs are" aside={format.bytes(queue.message_bytes) + oldest}>
@@ -68,19 +102,16 @@ export function Activity({ queue, access }: { queue: QueueInfo; access?: QueueAc
             total
           />
         </Card>
-        {hasVersion3() ? <OutcomeChart {...timeline} /> : rates}
+        {hasVersion3() ? <OutcomeChart {...timeline} /> : <RateChart {...timeline} />}
       </div>
-      {times && (
-        <JobTypes queue={queue} times={times} period={period} mayRead={Boolean(access?.read)} />
-      )}
-      {mayInspect && <Tenants queue={queue} />}
-      <Consumers queue={queue} mayInspect={mayInspect} />
-      {hasVersion3() && (
-        <div class="columns">
-          {rates}
-          {ledger && <Ledger of={ledger} />}
-        </div>
-      )}
     </>
+  );
+}
+
+function RateChart(timeline: History) {
+  return (
+    <Card title="Job rates">
+      <Chart label="Rates over time" series={RATES} {...timeline} unit={format.rate} />
+    </Card>
   );
 }

@@ -6,10 +6,12 @@ import { useApi } from "../../api/polling";
 import { Card, Page } from "../../components/layout";
 import { QueueLink } from "../../components/links";
 import { Loaded, Notice } from "../../components/status";
+import * as format from "../../format";
 import { account, isFinalized } from "../../state/session";
 import { Details, lastErrorOf, originOf, PAYLOAD_BYTES, Payload, State } from "../message/content";
 import { Departed } from "../message/Departed";
 import { MessageActions } from "../message/MessageActions";
+import { useRunning } from "../message/running";
 import { Timeline } from "../message/Timeline";
 import { Findings } from "./Findings";
 import type { QueueId } from "./Queue";
@@ -53,6 +55,10 @@ function useMessage({ queue, id }: Props) {
   return { data: known, error, current: data?.message ?? undefined };
 }
 
+function describeRun({ running_ms, client_name }: Schemas["RunningJob"]): string {
+  return `running for ${format.duration(running_ms)}${client_name ? ` on ${client_name}` : ""}`;
+}
+
 function ReadableMessage({ queue, id }: Props) {
   const { current, ...details } = useMessage({ queue, id });
   const holder = { vhost: queue.vhost, name: details.data?.queue ?? queue.name };
@@ -62,14 +68,17 @@ function ReadableMessage({ queue, id }: Props) {
   const origin = held && originOf(held);
   const unknown = details.error?.status === 404 && details.error;
   const mayInspect = access?.configure || account().can_monitor;
+  const running = useRunning(holder, current?.state === "leased", 3000)(id);
+  const type = details.data?.message?.job_type;
   return (
     <Page
-      title={id}
+      title={type || id}
       parent={[queue.name, "queues", queue.vhost, queue.name, "messages"]}
       subtitle={
         held && (
           <span class="badges">
-            <State {...held} /> in <QueueLink {...holder} />
+            <State {...held} running={running} /> in <QueueLink {...holder} />
+            {running && <span>· {describeRun(running)}</span>}
           </span>
         )
       }

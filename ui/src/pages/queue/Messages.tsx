@@ -10,7 +10,7 @@ import { useSubmit } from "../../components/form";
 import { Icon } from "../../components/Icon";
 import { Card } from "../../components/layout";
 import { MessageLink } from "../../components/links";
-import { Empty, Failure, Loaded } from "../../components/status";
+import { Empty, Failure, Loaded, Notice } from "../../components/status";
 import { Badge, Time } from "../../components/values";
 import * as format from "../../format";
 import { type Filters, hrefWith, navigate, setFilters, useFilters } from "../../state/route";
@@ -18,14 +18,25 @@ import { hasVersion5, isFinalized } from "../../state/session";
 import { Details, lastErrorOf, type MessageProps, Payload, State } from "../message/content";
 import { TrackingHint } from "../message/Departed";
 import { FoundMessage } from "../message/FoundMessage";
+import { useRunning } from "../message/running";
 import { findMessage, searchUrl } from "../message/search";
 import { stateWord } from "../states";
 import type { QueueId } from "./Queue";
 
 type MessagePage = Reply<"/api/tanda/vhosts/{vhost}/queues/{name}/messages">;
 
-const STATES = ["", "ready", "leased", "delayed", "throttled", "behind", "parked", "stopped"];
-const FIELDS = ["message", "payload", "header", "fairness_key", "state"];
+const STATES = [
+  "",
+  "ready",
+  "leased",
+  "retrying",
+  "delayed",
+  "throttled",
+  "behind",
+  "parked",
+  "stopped",
+];
+const FIELDS = ["message", "job_type", "payload", "header", "fairness_key", "state"];
 const BATCH = 20;
 
 export function Messages({
@@ -51,7 +62,7 @@ export function Messages({
       {outcome ? (
         <div class="card-body">{outcome}</div>
       ) : (
-        <Results key={url} queue={queue} url={url} id={filters.message} />
+        <Results key={url} queue={queue} url={url} filters={filters} />
       )}
     </Card>
   );
@@ -87,6 +98,7 @@ function SearchForm(props: {
     <form ref={form} class="stack card-body" onSubmit={onSubmit}>
       <div class="fields filters">
         <Input name="message" label="ID" />
+        {hasVersion5() && <Input name="job_type" label="Type" />}
         <Input name="payload" label="Payload contains" />
         <Input name="header" label="Header" placeholder="name:value" />
         <Input name="fairness_key" label="Tenant" />
@@ -116,19 +128,19 @@ function SearchForm(props: {
   );
 }
 
-function Results({ queue, url, id }: { queue: QueueId; url: string; id?: string }) {
+function Results({ queue, url, filters }: { queue: QueueId; url: string; filters: Filters }) {
   const [wanted, setWanted] = useState(BATCH);
   const messagesOf = (pages: MessagePage[] = []) => pages.flatMap((it) => it.messages);
   const scan = useScan<MessagePage>(url, (pages) => messagesOf(pages).length < wanted);
   const messages = messagesOf(scan.data);
-  const isTimed = hasVersion5() && messages.some((it) => it.state === "leased");
-  const query = { vhost: queue.vhost, queue: queue.name, limit: 1000 };
-  const running = useApi("/api/tanda/running", isTimed ? {} : null, { query, everyMs: 0 }).data;
-  const runningMs = (id: string) => running?.jobs.find((it) => it.id === id)?.running_ms;
+  const hasRunning = messages.some((it) => it.state === "leased");
+  const running = useRunning(queue, hasRunning, 0);
+  const isPartial = !scan.isComplete && !scan.isRunning && Object.values(filters).some(Boolean);
   if (scan.isComplete && messages.length === 0)
     return (
       <Empty icon="queue" title="No jobs found">
-        {id && (
+        {filters.job_type && "A type must match exactly, and needs the setting type-header. "}
+        {filters.message && (
           <>
             The job has left {queue.name}, or never existed. <TrackingHint queue={queue} />
           </>
@@ -139,8 +151,15 @@ function Results({ queue, url, id }: { queue: QueueId; url: string; id?: string 
     <Loaded from={scan}>
       {() => (
         <>
+          {isPartial && (
+            <div class="card-body">
+              <Notice tone="info" title="The search is partial.">
+                <p>It stopped before the end of the queue, so more jobs may match.</p>
+              </Notice>
+            </div>
+          )}
           {messages.map((it) => (
-            <Row key={it.cursor} message={it} queue={queue} runningMs={runningMs(it.id)} />
+            <Row key={it.cursor} message={it} queue={queue} running={running(it.id)} />
           ))}
           <Failure message={scan.error?.message} />
           <div class="pager">
@@ -164,7 +183,7 @@ function Results({ queue, url, id }: { queue: QueueId; url: string; id?: string 
 }
 
 /** A row opens in place, because a busy queue loses the message before its page can load. */
-function Row({ runningMs, ...props }: MessageProps & { runningMs?: number }) {
+function Row({ running, ...props }: MessageProps & { running?: Schemas["RunningJob"] }) {
   const { message, queue } = props;
   const [isOpen, setOpen] = useState(false);
   // Only the history has the error of a message that awaits a retry.
@@ -183,19 +202,19 @@ function Row({ runningMs, ...props }: MessageProps & { runningMs?: number }) {
         <summary>
           <Icon name="next" />
           <span>
-            <State {...props} />
+            <State {...props} running={running} />
           </span>
           <span>{message.fairness_key || message.routing_key}</span>
           <span class="preview">
             {message.job_type && <Badge>{message.job_type}</Badge>} {message.payload.slice(0, 200)}
           </span>
           <span class="muted minor">
-            {runningMs === undefined ? (
+            {!running ? (
               <>
                 enqueued <Time at={message.enqueued_at_ms} />
               </>
             ) : (
-              `running for ${format.duration(runningMs)}`
+              `running for ${format.duration(running.running_ms)}`
             )}
           </span>
           {failure && <span class="last-error">{failure}</span>}

@@ -5,6 +5,7 @@ import { Chart, type Series, type Timeline } from "../../components/Chart";
 import { Card } from "../../components/layout";
 import { Facts } from "../../components/values";
 import * as format from "../../format";
+import { riseOf } from "./history";
 
 type Sample = Schemas["QueueHistorySample"];
 
@@ -12,10 +13,7 @@ const outcome = (label: string, color: string, key: keyof Schemas["Outcomes"]): 
   label,
   color,
   value: (it) => it.outcomes?.[key].rate,
-  summary: (samples) => {
-    const totals = samples.flatMap((it) => it.outcomes?.[key].total ?? []);
-    return `${format.count(Math.max((totals.at(-1) ?? 0) - (totals[0] ?? 0), 0))} total`;
-  },
+  summary: (samples) => `${format.count(riseOf(samples, (it) => it.outcomes?.[key]))} total`,
 });
 
 const OUTCOMES = [

@@ -108,12 +108,12 @@ function Actions({ queue, access }: { queue: QueueInfo; access: QueueAccess }) {
   const isOrdinary = !access.automatic_dead_letter_queue;
   return (
     <>
-      {access.configure && isOrdinary && !exclusive && <Delete queue={queue} />}
-      {access.read && !exclusive && <Purge queue={queue} />}
+      {access.publish_to_queue && isOrdinary && <Publish vhost={vhost} queue={name} />}
       {access.configure && isFinalized() && (
         <PauseOrResume queue={queue} isPaused={queue.state === "paused"} />
       )}
-      {access.publish_to_queue && isOrdinary && <Publish vhost={vhost} queue={name} />}
+      {access.read && !exclusive && <Purge queue={queue} />}
+      {access.configure && isOrdinary && !exclusive && <Delete queue={queue} />}
     </>
   );
 }

@@ -115,8 +115,11 @@ function Related({ queue }: { queue: QueueInfo }) {
 
 /** The messages that are neither ready nor in flight, so that a row adds up. */
 function OtherMessages({ queue }: { queue: QueueInfo }) {
-  const states = {
-    delayed: queue.messages_delayed,
+  const { messages_delayed: delayed, messages_retrying: retrying } = queue;
+  const states: Record<string, number> = {
+    ...(retrying == null
+      ? { "retrying or delayed": delayed }
+      : { retrying, delayed: delayed - retrying }),
     throttled: queue.messages_throttled,
     "waiting for order": queue.messages_behind,
     parked: queue.messages_parked,

@@ -1,5 +1,6 @@
 // How long the jobs of a queue wait and run, in all and by type.
 
+import type { ComponentChildren } from "preact";
 import type { Schemas } from "../../api/client";
 import { Card } from "../../components/layout";
 import { queueHref } from "../../components/links";
@@ -18,10 +19,12 @@ const SERIES = [
 ] as const;
 
 /** It has its full height before `times` arrives, so that nothing below it moves. */
-export function TimeStats({ times, period }: { times?: Times; period: Period }) {
+export function TimeStats(props: { times?: Times; period: Period; first: ComponentChildren }) {
+  const { times, period } = props;
   return (
     <section class="card" aria-label="Times">
       <div class="stats times">
+        {props.first}
         {SERIES.map(([label, field]) => {
           const { p50_ms, p95_ms, count = 0 } = times?.[field][period] ?? {};
           const median = count > 0 ? `median ${format.percentile(p50_ms)} · ` : "";

@@ -17,3 +17,9 @@ export function useHistory(queue: QueueId, age: number) {
   const samples = useMemo(() => joined(all?.samples, recent?.samples), [all, recent]);
   return { samples, ledger: (recent ?? all)?.ledger, stepMs: step * 1000 };
 }
+
+/** By how much a total has risen over the samples that have it. */
+export function riseOf<T>(samples: T[], count: (it: T) => { total: number } | null | undefined) {
+  const totals = samples.flatMap((it) => count(it)?.total ?? []);
+  return Math.max((totals.at(-1) ?? 0) - (totals[0] ?? 0), 0);
+}
