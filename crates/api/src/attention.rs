@@ -130,4 +130,10 @@ pub struct AttentionSubject {
     /// A batch of `fairness_key` that is idle, or whose final job waits.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub batch: Option<String>,
+    /// The type of the jobs that fail, lose their worker or have no handler.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub job_type: Option<String>,
+    /// The start of the latest error. It needs the permission to consume.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub error: Option<String>,
 }

@@ -235,11 +235,11 @@ pub struct TenantJobs {
     /// The key's messages in any state, now.
     pub messages: u64,
     pub completed: u64,
-    /// Nacks, rejections, expired leases and consumer timeouts.
+    /// Nacks, rejections, expired leases, consumer timeouts and lost workers.
     pub failed: u64,
     /// The failures since the last job that did not fail.
     pub failed_in_a_row: u64,
-    /// Postponements, and nacks in which the consumer chose the time of the retry.
+    /// Postponements, which use no attempt.
     pub deferred: u64,
     /// From a message's publish, or its later due time, to its first delivery.
     pub waiting_time: Durations,

@@ -200,6 +200,7 @@ fn cursor(request: &mut AdminRequest) -> Option<&mut u32> {
     | Work(work::Request::SampleTenants(work::SampleTenants { from, .. }))
     | Work(work::Request::SampleLateAcks(work::SampleLateAcks { from }))
     | Work(work::Request::SampleStarvation(work::SampleStarvation { from }))
+    | Work(work::Request::SampleFailures(work::SampleFailures { from }))
     | Work(work::Request::SampleWork(work::SampleWork { from, .. }))
     | Consumers(consumers::Request::ListConsumers(consumers::ListConsumers {
         from: consumers::Cursor { queue: from, .. },
@@ -246,6 +247,7 @@ pub(super) fn continue_list(reply: &mut AdminReply, group: GroupId, next: Option
     | Work(work::Reply::SampleTenants(monitor::Slice { next, .. }))
     | Work(work::Reply::SampleLateAcks(monitor::Slice { next, .. }))
     | Work(work::Reply::SampleStarvation(monitor::Slice { next, .. }))
+    | Work(work::Reply::SampleFailures(monitor::Slice { next, .. }))
     | Work(work::Reply::SampleWork(monitor::Slice { next, .. }))
     | Monitor(monitor::Reply::SampleQueues(monitor::Slice { next, .. })) = &mut **reply
     {

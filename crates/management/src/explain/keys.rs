@@ -2,17 +2,16 @@
 //! jobs fail or do not start.
 
 use tanda_api::explain::{Finding, ObjectKind, Severity};
+use tanda_model::manage::failures::STREAK_MIN;
 use tanda_model::manage::outcomes::{KeyUse, UnmatchedKey};
 use tanda_text::counted;
 
 use super::{
     Draft, Facts,
+    failures::latest_error,
     text::{Commands, quoted},
 };
 use crate::settings::deduplication::DedupNeed;
-
-/// Fewer failures in a row are ordinary retries.
-pub(crate) const STREAK_MIN: u64 = 3;
 
 /// The sentences about the keys of one queue. Each method returns a cause and its remedy.
 pub(crate) struct KeyText<'a> {
@@ -52,8 +51,9 @@ impl KeyText<'_> {
         key: Option<&str>,
         failures: u64,
         id: Option<&str>,
+        error: Option<&str>,
     ) -> (String, String) {
-        let jobs = counted(failures, "job");
+        let attempts = counted(failures, "attempt");
         let errors = match id {
             Some(_) => format!(
                 "{} shows the last error.",
@@ -65,7 +65,11 @@ impl KeyText<'_> {
             ),
         };
         (
-            format!("The last {jobs} of {} have failed.", tenant(key)),
+            format!(
+                "The last {attempts} of {} have failed.{}",
+                tenant(key),
+                latest_error(error)
+            ),
             format!("{errors} Fix the consumer, or what that tenant's jobs depend on."),
         )
     }
@@ -121,9 +125,15 @@ pub(super) fn findings(facts: &Facts<'_>) -> Vec<Finding> {
     let streaks = streaks.filter_map(|it| Some((&it.key, it.streak?)));
     let longest = streaks.max_by_key(|(_, it)| it.failures);
     let failing = longest
-        .filter(|it| it.1.failures >= STREAK_MIN)
+        .filter(|it| it.1.failures >= STREAK_MIN && jobs.others_succeed(it.1))
         .map(|(key, it)| {
-            let sentences = text.failing(Some(key), it.failures, Some(&it.message.to_string()));
+            let id = it.message.to_string();
+            let sentences = text.failing(
+                Some(key),
+                it.failures,
+                Some(&id),
+                facts.error_of(it.message),
+            );
             let ends = "The finding ends when a job of the tenant succeeds.";
             finding("failing_tenant", Severity::Warning, sentences, ends)
         });

@@ -9,6 +9,7 @@ mod controls;
 pub(crate) mod cooldowns;
 mod dead_letters;
 mod delays;
+pub(crate) mod failures;
 mod history;
 pub(crate) mod job_batches;
 pub(crate) mod keys;
@@ -31,8 +32,9 @@ use tanda_model::{
     cost::CostTurn,
     manage::policy::ThrottleOverride,
     manage::{
-        controls::ControlReport, job_batches::JobBatchSummary, messages::MessageReport,
-        outcomes::JobReport, schedules::ScheduleReport, settings::SettingsReport, work::WorkReport,
+        controls::ControlReport, failures::FailureReport, job_batches::JobBatchSummary,
+        messages::MessageReport, outcomes::JobReport, schedules::ScheduleReport,
+        settings::SettingsReport, work::WorkReport,
     },
     settings::{Setting, SettingValue, Source},
     throttle::faults::Starvation,
@@ -70,6 +72,9 @@ pub(crate) struct Facts<'a> {
     pub(crate) overridden: &'a [ThrottleOverride],
     pub(crate) turns: &'a [CostTurn],
     pub(crate) starvation: Option<&'a Starvation>,
+    pub(crate) failures: &'a FailureReport,
+    /// The option `attention.threshold`.
+    pub(crate) threshold_ms: u64,
     /// A schedule that has a miss.
     pub(crate) missed: Option<&'a ScheduleReport>,
     pub(crate) job_batches: Option<&'a JobBatchSummary>,
@@ -94,11 +99,13 @@ pub(crate) fn findings(facts: &Facts<'_>, id: Option<MessageId>) -> Vec<Finding>
         return message::findings(facts, id, status);
     }
     let controls = [controls::findings(facts), cooldowns::findings(facts)].concat();
-    let is_held = !controls.is_empty();
+    let failures = failures::findings(facts);
+    let needs_action = !controls.is_empty() || !failures.is_empty();
     let parts = [
         memory::findings(facts),
         controls,
         consumers::findings(facts),
+        failures,
         starvation::findings(facts),
         waiting::findings(facts),
         arrivals::findings(facts),
@@ -111,7 +118,7 @@ pub(crate) fn findings(facts: &Facts<'_>, id: Option<MessageId>) -> Vec<Finding>
         pending::findings(facts),
     ];
     let mut findings = parts.concat();
-    findings.retain(|it| !is_held || it.severity != Severity::Ok);
+    findings.retain(|it| !needs_action || it.severity != Severity::Ok);
     collections::sort_by_key(&mut findings, |it| match it.severity {
         Severity::Critical => 0,
         Severity::Warning => 1,
@@ -165,6 +172,11 @@ impl<'a> Facts<'a> {
 
     fn details(&self) -> &ExplanationDetails {
         &self.queue.details
+    }
+
+    /// The recent error of a job, if the caller may read it.
+    fn error_of(&self, id: MessageId) -> Option<&str> {
+        (self.failures.error_of(id)).filter(|_| self.visibility.can_read(&self.queue.name))
     }
 
     /// The effective value of a setting.

@@ -167,6 +167,8 @@ features! {
     QueueImport since 6,
     /// Requests can read a [`crate::throttle::faults::Starvation`].
     Starvation since 6,
+    /// Requests can read a [`crate::manage::failures::FailureReport`].
+    FailureFindings since 6,
 }
 
 impl Feature {

@@ -57,6 +57,7 @@ pub mod browse;
 pub mod catalog;
 pub mod consumers;
 pub mod controls;
+pub mod failures;
 pub mod import;
 pub mod job_batches;
 pub mod messages;

@@ -62,9 +62,9 @@ pub struct Expectations {
 pub struct JobCounts {
     /// Acknowledgements, and deliveries that need none.
     pub completed: u64,
-    /// Nacks, rejections, expired leases and consumer timeouts.
+    /// Nacks, rejections, expired leases, consumer timeouts and lost workers.
     pub failed: u64,
-    /// Postponements, and nacks in which the consumer has chosen the time of the retry.
+    /// Postponements, which use no attempt.
     pub deferred: u64,
     /// The times from a message's publish, or its later due time, to its first delivery.
     pub wait: Durations,
@@ -181,6 +181,14 @@ impl JobReport {
     pub fn key(&self, key: &str) -> Option<&KeyJobs> {
         let index = self.keys.binary_search_by(|it| it.key.as_str().cmp(key));
         self.keys.get(index.ok()?)
+    }
+
+    /// Whether other keys succeed during a key's failures. In a general outage, the whole queue
+    /// has failed as often in a row, although an idle key may still look healthy.
+    #[must_use]
+    pub fn others_succeed(&self, streak: Streak) -> bool {
+        let is_healthy = |it: &KeyJobs| it.jobs.completed > 0 && it.streak.is_none();
+        self.outcomes.failures_in_row < streak.failures && self.keys.iter().any(is_healthy)
     }
 }
 

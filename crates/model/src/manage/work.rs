@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use super::failures::FailureReport;
 use super::job_batches::JobBatchSummary;
 use super::monitor::Slice;
 use super::outcomes::JobReport;
@@ -159,6 +160,18 @@ family! { Work:
         /// 0, or the `next` of the previous slice.
         from: u32,
     } -> Slice<Vec<(VhostId, Arc<str>, Starvation)>>;
+    /// Reports one queue's failures. This and the next need [`crate::Feature::FailureFindings`].
+    ShowFailures {
+        /// The virtual host.
+        vhost: VhostId,
+        /// The queue's name.
+        name: String,
+    } -> Result<Box<FailureReport>, QueueNotFound>;
+    /// Like [`super::monitor::SampleQueues`], for the queues with more than ordinary retries.
+    SampleFailures {
+        /// 0, or the `next` of the previous slice.
+        from: u32,
+    } -> Slice<Vec<(VhostId, Arc<str>, FailureReport)>>;
 }
 
 /// Selects the queues that match every field.
@@ -316,6 +329,8 @@ impl Reply {
                 slice.part.iter().map(|it| it.rows.len()).sum::<usize>() * KEY_BYTES
             }
             Self::SampleLateAcks(slice) => slice.part.len() * KEY_BYTES,
+            Self::ShowFailures(it) => it.as_ref().map_or(0, |it| it.weight_bytes()),
+            Self::SampleFailures(slice) => slice.part.iter().map(|it| it.2.weight_bytes()).sum(),
             Self::ShowStarvation(_) => KEY_BYTES,
             Self::SampleStarvation(slice) => slice.part.len() * KEY_BYTES,
             Self::SampleTenant(slice) => slice.part.len() * KEY_BYTES,

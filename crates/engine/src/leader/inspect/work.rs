@@ -22,6 +22,7 @@ use crate::leader::core::LeaderCore;
 use crate::leader::queue::Queue;
 use crate::leader::queue::activity::Activity;
 use crate::leader::queue::activity::costs::CostWatch;
+use crate::leader::queue::activity::failures::FailureWatch;
 use crate::leader::queue::activity::timing::TimingWatch;
 
 /// The cost of a lane in a demand, in the units of [`SLICE_BUDGET`].
@@ -73,6 +74,17 @@ impl<'a> WorkQueries<'a> {
                 Reply::SampleStarvation(self.faults(it.from, |queue, now| {
                     let index = self.core.index_of(queue.identity().id)?;
                     let found = StarvationCheck::new(throttles, queue, now).longest(index)?;
+                    Some((queue.identity().vhost, queue.identity().name.clone(), found))
+                }))
+            }
+            Request::ShowFailures(it) => {
+                let index = self.core.find_in(it.vhost, &it.name).ok_or(QueueNotFound);
+                let report = |it| FailureWatch::report(self.core.queue(it), self.now);
+                Reply::ShowFailures(index.map(|it| Box::new(report(it).unwrap_or_default())))
+            }
+            Request::SampleFailures(it) => {
+                Reply::SampleFailures(self.faults(it.from, |queue, now| {
+                    let found = FailureWatch::report(queue, now).filter(|it| !it.is_ordinary())?;
                     Some((queue.identity().vhost, queue.identity().name.clone(), found))
                 }))
             }

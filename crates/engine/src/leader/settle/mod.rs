@@ -20,6 +20,7 @@ use crate::leader::core::LeaderCore;
 use crate::leader::deferred::{DeferredReplies, PendingItem, ReplyBuilder};
 use crate::leader::delivery::trim::Trimmer;
 use crate::leader::queue::Queue;
+use crate::leader::queue::activity::failures::FailureWatch;
 use crate::leader::queue::activity::jobs::Jobs;
 use crate::leader::queue::activity::tally::JobEnd;
 use crate::leader::queue::leases::retry::RetryRules;
@@ -128,7 +129,9 @@ impl Settlements<'_> {
                     let outcome = Outcome::of(item.settlement, data);
                     outcomes.count_for_cooldown(cx.now, index, lease, outcome);
                     let queue = self.core.queue_mut(index);
-                    Jobs::on_end(queue, cx.now, lease, end.unwrap_or(JobEnd::Failed));
+                    Jobs::on_end(queue, cx.now, lease, JobEnd::Failed);
+                    let error = item.settlement.error(data);
+                    FailureWatch::on_answer(queue, cx.now, lease.slot, JobEnd::Failed, error);
                     if let Some(tenants) = &mut queue.tenants {
                         tenants.on_finish(lease.slot);
                     }
@@ -235,7 +238,10 @@ impl Settlements<'_> {
                 tenants.on_abandon(slot);
             }
             if !lease.is_reclaim() {
-                Jobs::on_end(queue, cx.now, lease, JobEnd::Failed);
+                Jobs::on_unanswered(queue, cx.now, lease, error);
+                if holders.has_closed(lease) {
+                    FailureWatch::on_worker_lost(queue, cx.now, slot);
+                }
             }
             let is_spent = RetryRules(queue).is_over_delivery_limit(slot, RequeueCause::Failed);
             if lease.is_reclaim() && !is_spent {

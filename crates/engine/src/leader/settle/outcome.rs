@@ -16,6 +16,7 @@ use crate::leader::context::Cx;
 use crate::leader::core::LeaderCore;
 use crate::leader::queue::Queue;
 use crate::leader::queue::activity::Activity;
+use crate::leader::queue::activity::failures::FailureWatch;
 use crate::leader::queue::activity::job_types::JobTypes;
 use crate::leader::queue::activity::jobs::Jobs;
 use crate::leader::queue::activity::tally::JobEnd;
@@ -96,6 +97,7 @@ impl LeaseOutcomes<'_> {
             Jobs::on_end(queue, now, lease, end);
         }
         if !is_routine_ack(queue, slot, item.settlement) {
+            Self::watch_failures(queue, now, lease, item.settlement, data);
             self.record(index, lease, item.settlement, data);
             queue = self.core.store.queue_mut(index);
         }
@@ -177,6 +179,26 @@ impl LeaseOutcomes<'_> {
             self.core.flow().on_settled(lease.consumer, slot);
         }
         Ok(Millis(0))
+    }
+
+    #[cold]
+    fn watch_failures(
+        queue: &mut Queue,
+        now: Millis,
+        lease: Lease,
+        settlement: Settlement,
+        data: &[u8],
+    ) {
+        if lease.holder == Holder::NO_ACK || matches!(settlement, Settlement::Ack) {
+            return;
+        }
+        if let Some(end) = JobEnd::of(settlement) {
+            FailureWatch::on_answer(queue, now, lease.slot, end, settlement.error(data));
+        } else if matches!(settlement, Settlement::Requeue)
+            && RetryRules(queue).uses_attempt(RequeueCause::of(settlement))
+        {
+            Jobs::on_unanswered(queue, now, lease, b"the worker requeued the job");
+        }
     }
 
     /// Call before the lease ends.

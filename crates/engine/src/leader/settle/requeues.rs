@@ -63,14 +63,9 @@ impl Requeues {
         delay_ms: Option<u64>,
     ) {
         let queue = store.queue(index);
-        let (position, retry) = (
-            queue.logged_position(slot),
-            RetryRules(queue).delayed_retry(),
-        );
+        let position = queue.logged_position(slot);
         let due = delay_ms.map(|ms| now.after_ms(ms));
-        // A failure lengthens the later delays, even if it has none itself.
-        let counts_failures = retry.is_some() || queue.settings().counts_only_failures;
-        let is_failure = counts_failures && cause == RequeueCause::Failed;
+        let is_failure = RetryRules(queue).uses_attempt(cause);
         let change = match due {
             None if !is_failure => {
                 self.ready.extend(position);

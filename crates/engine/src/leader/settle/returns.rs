@@ -21,8 +21,8 @@ use crate::leader::context::Cx;
 use crate::leader::core::LeaderCore;
 use crate::leader::delivery::pop::Pops;
 use crate::leader::delivery::trim::Trimmer;
+use crate::leader::queue::activity::failures::FailureWatch;
 use crate::leader::queue::activity::jobs::Jobs;
-use crate::leader::queue::activity::tally::JobEnd;
 use crate::leader::queue::leases::Holder;
 use crate::leader::queue::leases::retry::RetryRules;
 use crate::leader::queue::tenants::cooldown;
@@ -38,6 +38,8 @@ use crate::throttle::unsent::UnsentTokens;
 
 /// Up to this many slices are requeued immediately.
 const SLICES_AT_ONCE: usize = 4;
+/// A lost worker has probably not started the jobs behind this many.
+const WATCHED_JOBS_MAX: usize = 32;
 
 /// Takes back what a consumer holds.
 #[derive(derive_more::Constructor)]
@@ -188,9 +190,37 @@ impl Requeuer<'_> {
             let error = b"the consumer timed out";
             let outcome = Some(cooldown::Outcome::Failed { error });
             LeaseOutcomes::new(self.core).count_for_cooldown(cx.now, index, lease, outcome);
-            Jobs::on_end(self.core.queue_mut(index), cx.now, lease, JobEnd::Failed);
+            Jobs::on_unanswered(self.core.queue_mut(index), cx.now, lease, error);
+        }
+        if it.cause == RequeueCause::Failed {
+            self.count_lost_worker(cx, index, &slots, oldest);
         }
         self.requeue_all(cx, index, &slots, it.cause);
+    }
+
+    /// The oldest job has failed. The others may never have run, so they have failed only if the
+    /// requeue uses an attempt.
+    fn count_lost_worker(
+        &mut self,
+        cx: &Cx<'_>,
+        index: QueueIndex,
+        slots: &[Slot],
+        oldest: Option<Slot>,
+    ) {
+        let queue = self.core.queue_mut(index);
+        let uses_attempt = RetryRules(queue).uses_attempt(RequeueCause::Failed);
+        for (number, &slot) in slots.iter().enumerate() {
+            let lease = queue.leases.find(queue.entries.at(slot).id);
+            let Some(lease) = lease.filter(|it| it.holder != Holder::NO_ACK) else {
+                continue;
+            };
+            if uses_attempt || Some(slot) == oldest {
+                Jobs::on_unanswered(queue, cx.now, lease, b"the worker disconnected");
+            }
+            if number < WATCHED_JOBS_MAX {
+                FailureWatch::on_worker_lost(queue, cx.now, slot);
+            }
+        }
     }
 
     /// Runs one slice of the pending requeues.

@@ -17,6 +17,7 @@ use super::ledgers::Ledgers;
 use super::recorder::Recorder;
 use crate::leader::context::Cx;
 use crate::leader::paging::prefetch::Prefetcher;
+use crate::leader::queue::activity::failures::FailureWatch;
 use crate::leader::queue::activity::job_types::JobTypes;
 use crate::leader::queue::activity::timing::TimingWatch;
 use crate::leader::queue::leases::retry::RetryRules;
@@ -103,7 +104,9 @@ impl Messages<'_> {
         slots: &[Slot],
         reason: DepartureReason,
     ) {
-        TimingWatch::on_departure(self.store.queue_mut(index), slots);
+        let queue = self.store.queue_mut(index);
+        TimingWatch::on_departure(queue, slots);
+        FailureWatch::on_departure(queue, slots);
         if self.store.queue(index).job_batches.is_some() {
             let change = JobBatchChange::Departing(slots, cx.now, reason);
             self.store.apply(index, MessageChange::JobBatch(change));

@@ -35,8 +35,8 @@ fn jobs_are_counted_for_the_queue_and_for_each_key() {
     b.ack("jobs", ["a1", "u"]);
     b.advance(20);
     b.ack("jobs", ["a2"]);
-    let deferred = [("b1", postpone(9000, false)), ("b2", fail(Some(9000)))];
-    b.settle("jobs", &deferred);
+    let delayed = [("b1", postpone(9000, false)), ("b2", fail(Some(9000)))];
+    b.settle("jobs", &delayed);
     b.settle("jobs", &[("b3", NACK), ("b4", NACK)]);
 
     let report = report(&mut b);
@@ -51,9 +51,9 @@ fn jobs_are_counted_for_the_queue_and_for_each_key() {
     assert_eq!(report.key("a").unwrap().jobs, expected);
     assert_eq!(report.key("").unwrap().jobs.completed, 1);
     let failing = report.key("b").unwrap();
-    assert_eq!((failing.streak.unwrap().failures, failing.messages), (2, 4));
+    assert_eq!((failing.streak.unwrap().failures, failing.messages), (3, 4));
     let all = report.outcomes.jobs;
-    assert_eq!((all.completed, all.failed, all.deferred), (3, 2, 2));
+    assert_eq!((all.completed, all.failed, all.deferred), (3, 3, 1));
     assert_eq!(report.outcomes.retrying, 3);
 }
 

@@ -5,11 +5,12 @@ use tanda_model::{
     Feature, QueueExplanation, QueueNotFound, ThrottleUnit, VhostId,
     cost::CostTurn,
     manage::{
+        failures::FailureReport,
         job_batches::{JobBatchSummary, SummarizeJobBatches},
         outcomes::JobReport,
         schedules::{ListSchedules, ScheduleReport},
         shares::ShareReport,
-        work::{Demand, ShowJobs, ShowShares, ShowStarvation, ShowWork, WorkReport},
+        work::{Demand, ShowFailures, ShowJobs, ShowShares, ShowStarvation, ShowWork, WorkReport},
     },
     throttle::faults::Starvation,
 };
@@ -114,6 +115,20 @@ pub(crate) async fn starvation(
         name: queue.name.clone(),
     };
     Ok(deps.client.ask(request).await?.unwrap_or_default())
+}
+
+/// Empty until the cluster is finalized, and if the queue has been deleted.
+pub(crate) async fn failures(
+    deps: &ApiDeps,
+    vhost: VhostId,
+    name: &str,
+) -> Result<Box<FailureReport>, Problem> {
+    if !deps.client.supports(Feature::FailureFindings) {
+        return Ok(Box::default());
+    }
+    let name = name.to_owned();
+    let reply = deps.client.ask(ShowFailures { vhost, name }).await?;
+    Ok(reply.unwrap_or_default())
 }
 
 /// The first schedule that has a miss. Call this only if a report has counted one.

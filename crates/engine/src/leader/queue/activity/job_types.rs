@@ -225,6 +225,11 @@ impl JobTypes {
             })
     }
 
+    pub(super) fn counts(&self, name: &str) -> Option<TypeCounts> {
+        let number = self.numbers.get(name.as_bytes())?;
+        Some(self.types.get(usize::from(*number))?.counts)
+    }
+
     /// The type of a leased job.
     pub(crate) fn name_at(&self, slot: Slot) -> Option<&str> {
         let Delivery::Typed(number) = self.deliveries.get(slot)? else {

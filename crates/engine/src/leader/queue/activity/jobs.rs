@@ -4,13 +4,14 @@ use std::collections::BTreeMap;
 
 use ahash::RandomState;
 use tanda_model::cost::CostReport;
-use tanda_model::manage::outcomes::{JobCounts, KeyJobs};
+use tanda_model::manage::outcomes::{JobCounts, KeyJobs, Streak};
 use tanda_model::manage::shares::WorkerTime;
 use tanda_model::manage::times::{Periods, QueueTimes, TenantRow};
 use tanda_model::{Millis, Settlement};
 
 use super::Activity;
 use super::costs::CostWatch;
+use super::failures::FailureWatch;
 use super::job_types::JobTypes;
 use super::served_keys::ServedKeys;
 use super::tally::{JobEnd, Tally};
@@ -36,17 +37,12 @@ pub(crate) struct Jobs {
 }
 
 impl JobEnd {
-    /// `None` if the settlement says nothing about the job. Call this before the queue's retry
-    /// rules interpret the settlement, because they add a time for the retry.
+    /// `None` if the settlement says nothing about the job.
     #[inline]
     pub(crate) const fn of(settlement: Settlement) -> Option<Self> {
         match settlement {
             Settlement::Ack => Some(Self::Completed),
-            Settlement::Postpone { .. }
-            | Settlement::Fail {
-                retry_after_ms: Some(1..),
-                ..
-            } => Some(Self::Deferred),
+            Settlement::Postpone { .. } => Some(Self::Deferred),
             Settlement::Fail { .. }
             | Settlement::Nack { .. }
             | Settlement::RejectAndRequeue
@@ -173,6 +169,13 @@ impl Jobs {
         }
     }
 
+    /// Counts an attempt that has ended without an answer from its worker.
+    #[cold]
+    pub(crate) fn on_unanswered(queue: &mut Queue, now: Millis, lease: Lease, error: &[u8]) {
+        Self::on_end(queue, now, lease, JobEnd::Failed);
+        FailureWatch::on_failure(queue, now, lease.slot, error);
+    }
+
     #[inline(always)]
     fn with_key(queue: &mut Queue, now: Millis, slot: Slot) -> Option<(&mut Self, &str)> {
         if queue.activity.is_none() {
@@ -243,6 +246,10 @@ impl Jobs {
 
     pub(crate) fn failures_in_row(&self) -> u64 {
         self.all.failures_in_row()
+    }
+
+    pub(super) fn streak(&self, now: Millis) -> Option<Streak> {
+        self.all.streak(now)
     }
 
     /// The last delivery of a key, if the key is counted.

@@ -2,6 +2,7 @@
 
 mod busy_time;
 pub(crate) mod costs;
+pub(crate) mod failures;
 pub(crate) mod job_types;
 pub(crate) mod jobs;
 pub(crate) mod key_matches;
@@ -15,6 +16,7 @@ pub(crate) mod trend;
 use tanda_model::manage::monitor::{Counter, Readings, Served};
 use tanda_model::{DeadLetterReason, Meter, Millis, PublishError, Reading};
 
+use self::failures::FailureWatch;
 use self::jobs::Jobs;
 use self::key_matches::KeyMatches;
 use self::timing::TimingWatch;
@@ -94,6 +96,7 @@ pub(crate) struct Activity {
     jobs: Option<Box<Jobs>>,
     key_matches: Option<Box<KeyMatches>>,
     timing: Option<Box<TimingWatch>>,
+    failures: Option<Box<FailureWatch>>,
 }
 
 impl Activity {
@@ -117,6 +120,7 @@ impl Activity {
             jobs: None,
             key_matches: None,
             timing: None,
+            failures: None,
         })
     }
 
@@ -197,6 +201,7 @@ impl Activity {
         let key_matches = self.key_matches.as_ref().map_or(0, |it| it.memory_bytes());
         let jobs = self.jobs.as_ref().map_or(0, |it| it.memory_bytes());
         let timing = self.timing.as_ref().map_or(0, |it| it.memory_bytes());
-        size_of::<Self>() + meters + key_matches + jobs + timing
+        let failures = self.failures.as_ref().map_or(0, |it| it.memory_bytes());
+        size_of::<Self>() + meters + key_matches + jobs + timing + failures
     }
 }

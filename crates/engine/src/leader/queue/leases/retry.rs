@@ -127,6 +127,13 @@ impl RetryRules<'_> {
         Some(self.0.settings().delayed_retry).filter(DelayedRetry::is_enabled)
     }
 
+    /// Whether a requeue counts as a failure. That lengthens the later delays, even if it has none
+    /// itself.
+    pub(crate) fn uses_attempt(&self, cause: RequeueCause) -> bool {
+        cause == RequeueCause::Failed
+            && (self.delayed_retry().is_some() || self.0.settings().counts_only_failures)
+    }
+
     /// Whether every nack is a failure, because a limit or a script must see it.
     fn counts_attempts(&self) -> bool {
         self.0.settings().max_attempts.is_some() || self.0.decides_failures()

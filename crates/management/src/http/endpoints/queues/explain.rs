@@ -59,6 +59,7 @@ impl Viewer<'_> {
         let job_batches = work::job_batches(self.state, self.vhost_id, &queue.name).await?;
         let turns = work::cost_turns(self.state, self.vhost_id, queue).await?;
         let starvation = work::starvation(self.state, self.vhost_id, queue).await?;
+        let failures = work::failures(self.state, self.vhost_id, &queue.name).await?;
         let overridden = self.overridden(queue).await;
         let now = self.state.clock.wall_now();
         let facts = Facts {
@@ -69,6 +70,8 @@ impl Viewer<'_> {
             jobs: &jobs.unwrap_or_default(),
             turns: &turns,
             starvation: starvation.as_ref(),
+            failures: &failures,
+            threshold_ms: self.state.monitor.attention.threshold_ms,
             overridden: &overridden,
             missed: missed.as_ref(),
             job_batches: job_batches.as_deref(),

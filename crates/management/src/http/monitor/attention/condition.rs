@@ -9,7 +9,7 @@ use tanda_model::{
     throttle::faults::Starvation,
 };
 
-use crate::explain::losses::Loss;
+use crate::explain::{failures::FaultKind, losses::Loss};
 
 #[derive(Clone, Debug)]
 pub(crate) struct Condition {
@@ -54,6 +54,7 @@ pub(crate) enum Cause {
     StarvedTenant,
     Retrying,
     FailingTenant,
+    Fault(FaultKind),
     Backoff {
         messages: u64,
     },
@@ -148,6 +149,7 @@ impl Cause {
             Self::NotDelivering => (State::Stuck, "not_delivering"),
             Self::StarvedTenant => (State::Stuck, "starved_tenant"),
             Self::FailingTenant => (State::Failing, "failing_tenant"),
+            Self::Fault(kind) => (State::Failing, kind.code()),
             Self::Backoff { .. } => (State::Failing, "backoff"),
             Self::Losing {
                 loss: Loss::Refused,

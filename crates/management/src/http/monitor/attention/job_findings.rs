@@ -3,15 +3,16 @@
 use tanda_api::attention::AttentionSubject;
 use tanda_model::{
     Millis,
+    manage::failures::STREAK_MIN,
     manage::outcomes::{JobReport, KeyJobs, RunningJob, Streak, Wait},
 };
 
 use super::{
     condition::{Cause, Condition},
     job_trend::{BACKOFF_MESSAGES_MIN, Delays, JobTrend, expects_failures},
-    outcome_trend::{RARE_THRESHOLDS, is_recent},
+    outcome_trend::RARE_THRESHOLDS,
 };
-use crate::explain::keys::STREAK_MIN;
+use crate::explain::failures::{continues, span_ms};
 
 pub(super) struct JobFindings<'a> {
     pub(super) report: &'a JobReport,
@@ -25,14 +26,11 @@ impl JobFindings<'_> {
     /// The key with the most failures in a row. If no other key succeeds, the whole queue fails.
     pub(super) fn failing(&self) -> Option<Condition> {
         let keys = self.report.keys.iter();
-        let streaks = keys.clone().filter_map(|it| Some((it, it.streak?)));
+        let streaks = keys.filter_map(|it| Some((it, it.streak?)));
         let failing = streaks.filter(|(key, streak)| self.is_failing(key, *streak));
         let (key, streak) = failing.max_by_key(|(_, it)| it.failures)?;
         let since = self.ago(streak.first_ago_ms);
-        if !keys
-            .into_iter()
-            .any(|it| it.jobs.completed > 0 && it.streak.is_none())
-        {
+        if !self.report.others_succeed(streak) {
             // A short burst that leaves a backlog of retries belongs to the rule for backoffs.
             let is_burst = span_ms(streak) < self.threshold_ms
                 && self.report.outcomes.retrying >= BACKOFF_MESSAGES_MIN;
@@ -51,10 +49,7 @@ impl JobFindings<'_> {
     }
 
     fn is_failing(&self, key: &KeyJobs, streak: Streak) -> bool {
-        let span_ms = span_ms(streak);
-        let gap_ms = span_ms / streak.failures.saturating_sub(1).max(1);
-        let continues = span_ms >= self.threshold_ms
-            && is_recent(streak.last_ago_ms, gap_ms, self.threshold_ms)
+        let continues = continues(streak, self.threshold_ms)
             && !expects_failures(self.trend.expectations, streak.failures);
         // The retries may be another key's, so an old streak proves nothing.
         let is_in_backoff = key.messages > 0
@@ -98,10 +93,6 @@ impl JobFindings<'_> {
     const fn ago(&self, ms: u64) -> Millis {
         Millis(self.now.0.saturating_sub(ms))
     }
-}
-
-const fn span_ms(streak: Streak) -> u64 {
-    streak.first_ago_ms.saturating_sub(streak.last_ago_ms)
 }
 
 fn about(condition: Condition, wait: &Wait) -> Condition {

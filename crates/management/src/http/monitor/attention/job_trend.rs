@@ -170,7 +170,7 @@ impl JobTrend {
 }
 
 /// Whether `expect-drops` covers this series of failures.
-pub(super) const fn expects_failures(expectations: Expectations, in_row: u64) -> bool {
+pub(crate) const fn expects_failures(expectations: Expectations, in_row: u64) -> bool {
     expectations.expects_drops && in_row < EXPECTED_FAILURES_IN_ROW
 }
 

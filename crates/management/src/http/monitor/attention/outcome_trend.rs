@@ -19,7 +19,7 @@ use crate::explain::losses::Loss;
 /// A loss stays listed for this many thresholds, so that a periodic check sees a burst.
 pub(super) const RECENT_THRESHOLDS: u64 = 3;
 /// The same for a queue with so little traffic that its losses are far apart.
-pub(super) const RARE_THRESHOLDS: u64 = 60;
+pub(crate) const RARE_THRESHOLDS: u64 = 60;
 const MESSAGES_MIN: u64 = 3;
 const LOST_PERCENT_MIN: u64 = 5;
 /// Dead letters can be redriven, and some applications retry through them.
@@ -298,7 +298,7 @@ impl Episode {
 }
 
 /// Whether a series of events may still be going on, if its events were `gap_ms` apart.
-pub(super) fn is_recent(ago_ms: u64, gap_ms: u64, threshold_ms: u64) -> bool {
+pub(crate) fn is_recent(ago_ms: u64, gap_ms: u64, threshold_ms: u64) -> bool {
     let (min_ms, max_ms) = (
         RECENT_THRESHOLDS * threshold_ms,
         RARE_THRESHOLDS * threshold_ms,

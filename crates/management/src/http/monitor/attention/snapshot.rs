@@ -51,8 +51,8 @@ pub(crate) struct Entry {
 }
 
 impl Entry {
-    /// The worst condition leads. Among equals, a cooldown or a missed schedule explains the trend,
-    /// and the trend explains a loss. `None` if the queue has no condition.
+    /// The worst condition leads. Among equals, a cooldown, a missed schedule or a fault explains
+    /// the trend, and the trend explains a loss. `None` if the queue has no condition.
     pub(super) fn new(
         queue: QueueName,
         depths: Depths,

@@ -83,6 +83,7 @@ impl Updater {
         }
 
         let mut problems = WorkProblems::of_all(&self.0.deps, &self.0.attention.snapshot()).await?;
+        WorkProblems::add_failures(&mut problems, &self.0).await?;
         WorkProblems::add_independent(&mut problems, &self.0).await?;
         let scan = QueueScan::begin(&self.0.deps.client).await;
         let unavailable = scan.unavailable_queues(None).await.ok()?;
@@ -220,7 +221,7 @@ pub(super) fn fill(
             threshold_ms,
             round_at: snapshot.sampled_at.unwrap_or_default(),
         };
-        let found = rules.condition();
+        let found = rules.condition().map(|it| own.with_error(it));
         let mut lost = losses.remove(&queue).unwrap_or_default();
         lost.extend(
             own.independent

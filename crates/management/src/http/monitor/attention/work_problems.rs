@@ -4,12 +4,12 @@
 use std::{cmp::Reverse, collections::BTreeMap, sync::Arc, time::Duration};
 
 use tanda_api::attention::AttentionSubject;
-use tanda_model::Feature;
 use tanda_model::manage::times::LateAcks;
 use tanda_model::manage::work::{
-    SampleJobBatches, SampleLateAcks, SampleStarvation, SampleThrottleFaults, SampleTimingFaults,
-    Selection, WorkStats,
+    SampleFailures, SampleJobBatches, SampleLateAcks, SampleStarvation, SampleThrottleFaults,
+    SampleTimingFaults, Selection, WorkStats,
 };
+use tanda_model::{Feature, Millis};
 use tokio::time::{Instant, timeout_at};
 
 use super::{
@@ -19,7 +19,10 @@ use super::{
     snapshot::QueueName,
     throttle_faults, timing_faults,
 };
-use crate::explain::cooldowns;
+use crate::explain::{
+    cooldowns,
+    failures::{Fault, FaultKind},
+};
 use crate::http::deps::ApiDeps;
 use crate::http::monitor::Monitor;
 use crate::http::queries::{scan::QueueScan, work};
@@ -37,6 +40,8 @@ pub(super) struct WorkProblems {
     /// The messages of the cooling keys; the maximum if they are unknown, and 0 if other keys'
     /// messages could be delivered.
     pub(super) cooling_messages: u64,
+    /// The latest error, if the whole queue has failed several times in a row.
+    pub(super) error: Option<String>,
 }
 
 impl WorkProblems {
@@ -95,6 +100,48 @@ impl WorkProblems {
         Some(all)
     }
 
+    /// Adds failing types, lost workers and missing handlers. `None` if the broker does not answer.
+    pub(super) async fn add_failures(
+        all: &mut BTreeMap<QueueName, Self>,
+        monitor: &Monitor,
+    ) -> Option<()> {
+        let mut scan = QueueScan::begin(&monitor.deps.client).await;
+        let found = scan.list(Feature::FailureFindings, |from| SampleFailures { from });
+        let found = found.await.ok()?;
+        let (previous, now) = (monitor.attention.snapshot(), monitor.deps.clock.now());
+        for (vhost, name, report) in found {
+            let queue = QueueName { vhost, name };
+            let faults = Fault::all(&report, monitor.attention.threshold_ms);
+            let own = all.entry(queue.clone()).or_default();
+            let error = report.streak.and_then(|it| report.error_of(it.message));
+            own.error = error.map(str::to_owned);
+            own.conditions.extend(faults.into_iter().map(|it| {
+                let cause = Cause::Fault(it.kind);
+                let first_at = Millis(now.0.saturating_sub(it.streak.first_ago_ms));
+                let since = previous.since(&queue, cause).unwrap_or(first_at);
+                cause.since(since).about(it.subject, it.streak.failures)
+            }));
+        }
+        Some(())
+    }
+
+    /// Adds the latest error to a condition about the failures of the whole queue.
+    pub(super) fn with_error(&self, condition: Condition) -> Condition {
+        if !matches!(condition.cause, Cause::Retrying | Cause::Backoff { .. }) {
+            return condition;
+        }
+        let names = AttentionSubject {
+            error: self.error.clone(),
+            ..AttentionSubject::default()
+        };
+        condition.about(names, 0)
+    }
+
+    fn lacks_handler(&self) -> bool {
+        let mut causes = self.conditions.iter().map(|it| it.cause);
+        causes.any(|it| matches!(it, Cause::Fault(FaultKind::MissingHandler { .. })))
+    }
+
     /// Adds the faults of times, costs, throttles, acknowledgements and batches. `None` if the
     /// broker does not answer.
     pub(super) async fn add_independent(
@@ -109,7 +156,11 @@ impl WorkProblems {
             let name = Arc::clone(name);
             let queue = QueueName { vhost, name };
             it.since = previous.since(&queue, it.cause).unwrap_or(it.since);
-            all.entry(queue).or_default().independent.push(it);
+            let own = all.entry(queue).or_default();
+            // The advice for endless postponements would lose the jobs that lack a handler.
+            if !(matches!(it.cause, Cause::Postponed { .. }) && own.lacks_handler()) {
+                own.independent.push(it);
+            }
         };
         let found = scan.list(Feature::ThrottleFaults, |from| SampleThrottleFaults {
             from,

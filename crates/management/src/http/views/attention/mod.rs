@@ -302,8 +302,9 @@ impl Selection {
         subject
             .source_queue
             .take_if(|it| !principal.has_any_permission(vhost, it));
+        let may_read = principal.has_permission(Permission::Consume, vhost, queue);
+        subject.error.take_if(|_| !may_read);
         if let Some(cooldown) = &mut subject.cooldown {
-            let may_read = principal.has_permission(Permission::Consume, vhost, queue);
             cooldown.error.take_if(|_| !may_read);
         }
         subject

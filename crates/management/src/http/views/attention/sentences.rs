@@ -6,6 +6,7 @@ use tanda_text::{counted, grouped};
 use super::costs::CostText;
 use crate::explain::{
     cooldowns::CooldownText,
+    failures::{FaultKind, FaultText, latest_error},
     job_batches::JobBatchText,
     keys::KeyText,
     losses::LossText,
@@ -65,9 +66,8 @@ impl Sentences<'_> {
                 (text.cause(count), text.advice())
             }
             Cause::UnmatchedKey => self.unmatched_key(&keys),
-            Cause::FailingTenant => {
-                keys.failing(self.key(), self.held(), self.subject.message_id.as_deref())
-            }
+            Cause::FailingTenant => self.failing_tenant(&keys),
+            Cause::Fault(kind) => self.fault(kind),
             Cause::StarvedTenant => keys.outranked(self.key(), self.held()),
             Cause::InvalidDueTimes { messages } => self.invalid_due_times(messages),
             Cause::Postponed { count } => self.postponed(count),
@@ -96,10 +96,31 @@ impl Sentences<'_> {
                 "The queue cannot send {} to its dead-letter target.",
                 counted(unsent(depths), "job")
             )),
-            Cause::Retrying => self.with_explain(
-                "At least half of the deliveries end without an acknowledgement.".to_owned(),
-            ),
+            Cause::Retrying => self.retrying(),
         }
+    }
+
+    fn retrying(&self) -> (String, String) {
+        let error = latest_error(self.subject.error.as_deref());
+        self.with_explain(format!(
+            "At least half of the deliveries end without an acknowledgement.{error}"
+        ))
+    }
+
+    fn failing_tenant(&self, text: &KeyText<'_>) -> (String, String) {
+        let id = self.subject.message_id.as_deref();
+        text.failing(self.key(), self.held(), id, None)
+    }
+
+    fn fault(&self, kind: FaultKind) -> (String, String) {
+        let text = FaultText {
+            kind,
+            count: self.held(),
+            subject: self.subject,
+            queue: &self.entry.queue.name,
+            commands: self.commands,
+        };
+        (text.cause(), text.advice())
     }
 
     fn unmatched_key(&self, text: &KeyText<'_>) -> (String, String) {
@@ -152,8 +173,9 @@ impl Sentences<'_> {
         let peek = self.command("queue peek", None, "");
         (
             format!(
-                "Most recent jobs have failed, and {} wait for a retry.",
-                counted(messages, "job")
+                "Most recent jobs have failed, and {} wait for a retry.{}",
+                counted(messages, "job"),
+                latest_error(self.subject.error.as_deref()),
             ),
             format!(
                 "Fix the consumer. {peek} lists the jobs; `tanda message show` shows the \
