@@ -116,6 +116,27 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The queue is stuck, slow or loses work. Run `tanda status` for the remedy.
+      - alert: TandaJobTypeFailing
+        expr: >-
+          max without (instance, pod, state, code)
+          (last_over_time(tanda_queue_attention{code="failing_type"}[3m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: A type of job keeps failing. Fix the error that `tanda status` prints.
+      - alert: TandaJobLosesWorkers
+        expr: >-
+          max without (instance, pod, state, code)
+          (last_over_time(tanda_queue_attention{code="worker_lost"}[3m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: A job keeps losing its worker. Fix the handler of the job in `tanda status`.
+      - alert: TandaHandlerMissing
+        expr: >-
+          max without (instance, pod, state, code)
+          (last_over_time(tanda_queue_attention{code="missing_handler"}[3m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: Workers lack a handler. Deploy it for the type that `tanda status` names.
       - alert: TandaAttentionIncomplete
         expr: max without (instance, pod) (last_over_time(tanda_attention_warnings[3m])) > 0
         for: 15m

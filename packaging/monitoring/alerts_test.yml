@@ -178,6 +178,33 @@ tests:
       - {eval_time: 50m, alertname: TandaQueueNeedsAttention}
   - interval: 1m
     input_series:
+      - series: 'tanda_queue_attention{queue="failing_type",state="failing",code="failing_type"}'
+        values: 1x5
+      - series: 'tanda_queue_attention{queue="worker_lost",state="failing",code="worker_lost"}'
+        values: 1x5
+      - series: 'tanda_queue_attention{queue="missing_handler",state="failing",code="missing_handler"}'
+        values: 1x5
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: TandaJobTypeFailing
+        exp_alerts:
+          - exp_labels: {severity: warning, queue: failing_type}
+            exp_annotations:
+              summary: A type of job keeps failing. Fix the error that `tanda status` prints.
+      - eval_time: 1m
+        alertname: TandaJobLosesWorkers
+        exp_alerts:
+          - exp_labels: {severity: warning, queue: worker_lost}
+            exp_annotations:
+              summary: A job keeps losing its worker. Fix the handler of the job in `tanda status`.
+      - eval_time: 1m
+        alertname: TandaHandlerMissing
+        exp_alerts:
+          - exp_labels: {severity: warning, queue: missing_handler}
+            exp_annotations:
+              summary: Workers lack a handler. Deploy it for the type that `tanda status` names.
+  - interval: 1m
+    input_series:
       - series: tanda_attention_warnings
         values: 0x20 1x40
     alert_rule_test:

@@ -7535,7 +7535,9 @@ export interface components {
             consumer?: string | null;
             cooldown?: components["schemas"]["Cooldown"] | null;
             dead_letter_queue?: string | null;
+            error?: string | null;
             fairness_key?: string | null;
+            job_type?: string | null;
             message_id?: string | null;
             pause?: components["schemas"]["Pause"] | null;
             schedule?: string | null;

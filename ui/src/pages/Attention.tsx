@@ -165,6 +165,9 @@ const OTHER_PROBLEMS: Record<string, string> = {
   cost_header_unset: "The queue also lacks a cost header.",
   cost_conflict: "A throttle also conflicts with another declaration.",
   throttle_starvation: "Jobs are also starved at a throttle.",
+  failing_type: "A type of job also keeps failing.",
+  missing_handler: "The workers also lack a handler.",
+  worker_lost: "A job also keeps losing its worker.",
   batch_idle: "A batch has also been left open.",
   schedule_missed: "A schedule has also missed an occurrence.",
 };

@@ -36,9 +36,11 @@ export const isUnexplained = (item: { code: string }) => OVER_TIME.includes(item
 
 /** For an attention code, the code of the explanation's finding about the same problem. */
 export const SAME_FINDING: Record<string, string> = {
+  backoff: "retrying",
   dropping: "dropped",
   due_header_invalid: "due_header_invalid",
   failing_tenant: "failing_tenant",
+  retrying: "retrying",
   starved_tenant: "outranked",
   unmatched_key: "unmatched_key",
 };

@@ -228,6 +228,19 @@ fn a_tenant_whose_jobs_all_fail_is_listed_until_one_succeeds() {
 }
 
 #[test]
+fn an_idle_tenant_does_not_make_an_outage_the_fault_of_another() {
+    let seen = watch(11, |q, second| match second {
+        5 => q.complete("idle", 50, 10),
+        _ => {
+            q.fail("acme", 2);
+            q.fail("beta", 1);
+            q.set_retrying("acme", 1);
+        }
+    });
+    assert_eq!(seen, "70 retrying");
+}
+
+#[test]
 fn a_backlog_in_backoff_is_listed_until_more_jobs_succeed_than_have_failed() {
     let seen = watch(11, |q, second| match second {
         5 => q.complete("a", 100_000, 10),
