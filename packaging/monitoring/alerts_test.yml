@@ -182,7 +182,7 @@ tests:
         values: 1x5
       - series: 'tanda_queue_attention{queue="worker_lost",state="failing",code="worker_lost"}'
         values: 1x5
-      - series: 'tanda_queue_attention{queue="missing_handler",state="failing",code="missing_handler"}'
+      - series: 'tanda_queue_attention{queue="missing",state="failing",code="missing_handler"}'
         values: 1x5
     alert_rule_test:
       - eval_time: 1m
@@ -200,7 +200,7 @@ tests:
       - eval_time: 1m
         alertname: TandaHandlerMissing
         exp_alerts:
-          - exp_labels: {severity: warning, queue: missing_handler}
+          - exp_labels: {severity: warning, queue: missing}
             exp_annotations:
               summary: Workers lack a handler. Deploy it for the type that `tanda status` names.
   - interval: 1m

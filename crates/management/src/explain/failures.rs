@@ -3,15 +3,15 @@
 
 use tanda_api::attention::AttentionSubject;
 use tanda_api::explain::{Finding, ObjectKind, Severity};
-use tanda_model::manage::failures::{FailureReport, STREAK_MIN};
+use tanda_model::manage::failures::FailureReport;
 use tanda_model::manage::outcomes::Streak;
 use tanda_text::counted;
 
 use super::{
     Draft, Facts,
+    series::{RARE_THRESHOLDS, expects_failures, lasts, span_ms},
     text::{Commands, key_flag, quoted},
 };
-use crate::http::monitor::attention::{RARE_THRESHOLDS, expects_failures, is_recent};
 
 /// A job can wait an hour for its next attempt, and that attempt can take as long.
 const LOST_THRESHOLDS: u64 = 2 * RARE_THRESHOLDS;
@@ -179,24 +179,6 @@ impl FaultText<'_> {
 pub(crate) fn latest_error(error: Option<&str>) -> String {
     let sentence = error.map(|it| format!(" The latest error is {}.", quoted(it)));
     sentence.unwrap_or_default()
-}
-
-/// The time from the first failure to the last.
-pub(crate) const fn span_ms(streak: Streak) -> u64 {
-    streak.first_ago_ms.saturating_sub(streak.last_ago_ms)
-}
-
-/// Whether failures have spanned the threshold, and the next one is not overdue.
-pub(crate) fn continues(streak: Streak, threshold_ms: u64) -> bool {
-    let gap_ms = span_ms(streak) / streak.failures.saturating_sub(1).max(1);
-    span_ms(streak) >= threshold_ms && is_recent(streak.last_ago_ms, gap_ms, threshold_ms)
-}
-
-fn lasts(streak: Streak, may_retry: bool, threshold_ms: u64) -> bool {
-    let is_in_backoff = may_retry
-        && streak.first_ago_ms >= threshold_ms
-        && streak.last_ago_ms <= RARE_THRESHOLDS * threshold_ms;
-    streak.failures >= STREAK_MIN && (continues(streak, threshold_ms) || is_in_backoff)
 }
 
 pub(super) fn findings(facts: &Facts<'_>) -> Vec<Finding> {

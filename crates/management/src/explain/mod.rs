@@ -20,6 +20,7 @@ mod pending;
 mod quotas;
 pub(crate) mod rules;
 pub(crate) mod schedules;
+pub(crate) mod series;
 pub(crate) mod starvation;
 pub(crate) mod tenant;
 pub(crate) mod text;

@@ -54,6 +54,8 @@ struct TypeFailures {
     error: String,
     /// The dead letters of the type before its last failure.
     dead_lettered: u64,
+    /// The completed jobs of all types when the series began.
+    queue_completed: u64,
 }
 
 #[derive(Debug)]
@@ -92,9 +94,12 @@ impl FailureWatch {
         }
         this.errors.push_back((tenant, id, text(error)));
         if let Some((name, counts)) = job_type.zip(counts) {
-            let before = this.types.get(&name).map(|it| it.series);
+            let before = this.types.get(&name);
+            let before = before.filter(|it| it.series.completed == counts.completed);
             let failures = TypeFailures {
-                series: Series::next(before, now, id, counts.completed),
+                series: Series::next(before.map(|it| it.series), now, id, counts.completed),
+                queue_completed: before
+                    .map_or_else(|| queue_completed(queue), |it| it.queue_completed),
                 error: text(error),
                 dead_lettered: counts.dead_lettered,
             };
@@ -159,7 +164,8 @@ impl FailureWatch {
         let streak = Jobs::of(queue).and_then(|it| it.streak(now));
         // Among equals, a worker with several jobs has most likely started the oldest.
         let lost = this.lost.values().min_by_key(|it| Reverse(it.series.count));
-        let lost = lost.filter(|it| it.series.count >= STREAK_MIN);
+        // A purge removes whole pages without naming their jobs.
+        let lost = lost.filter(|it| it.series.count >= STREAK_MIN && queue.messages() > 0);
         let handlers = this.handlers.iter().filter(|(name, it)| {
             it.last_at.until(now) <= HANDLER_GAP_MS_MAX && it.completed == completed(queue, name)
         });
@@ -186,7 +192,8 @@ impl FailureWatch {
             let counts = JobTypes::of(queue)?.counts(name)?;
             let is_failing = counts.completed == it.series.completed
                 && it.series.count >= STREAK_MIN
-                && it.series.count > queue_failures;
+                && it.series.count > queue_failures
+                && queue_completed(queue) > it.queue_completed;
             is_failing.then(|| FailingType {
                 name: name.clone(),
                 streak: it.series.streak(now),
@@ -256,6 +263,10 @@ fn type_at(queue: &Queue, slot: Slot) -> Option<String> {
 fn completed(queue: &Queue, job_type: &str) -> u64 {
     let counts = JobTypes::of(queue).and_then(|it| it.counts(job_type));
     counts.map_or(0, |it| it.completed)
+}
+
+fn queue_completed(queue: &Queue) -> u64 {
+    Jobs::of(queue).map_or(0, |it| it.counts().completed)
 }
 
 /// The type in the reason of a postponement. This also works without a `type-header`.

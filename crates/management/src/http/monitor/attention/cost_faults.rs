@@ -6,10 +6,8 @@ use tanda_model::{
     cost::{CostFault, CostFaults},
 };
 
-use super::{
-    condition::{Cause, Condition, CostCause},
-    outcome_trend::RARE_THRESHOLDS,
-};
+use super::condition::{Cause, Condition, CostCause};
+use crate::explain::series::RARE_THRESHOLDS;
 
 pub(super) fn conditions(faults: &CostFaults, now: Millis, threshold_ms: u64) -> Vec<Condition> {
     let condition = |cause, last: Option<CostFault>, throttle: Option<&String>| {

@@ -9,10 +9,9 @@ use tanda_model::{
 
 use super::{
     condition::{Cause, Condition},
-    job_trend::{BACKOFF_MESSAGES_MIN, Delays, JobTrend, expects_failures},
-    outcome_trend::RARE_THRESHOLDS,
+    job_trend::{BACKOFF_MESSAGES_MIN, Delays, JobTrend},
 };
-use crate::explain::failures::{continues, span_ms};
+use crate::explain::series::{RARE_THRESHOLDS, continues, expects_failures, span_ms};
 
 pub(super) struct JobFindings<'a> {
     pub(super) report: &'a JobReport,

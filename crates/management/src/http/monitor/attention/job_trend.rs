@@ -8,7 +8,7 @@ use tanda_model::{
     },
 };
 
-use crate::explain::losses::Loss;
+use crate::explain::{losses::Loss, series::expects_failures};
 
 /// After this many jobs, the queue's usual time is known.
 const KNOWN_JOBS: u64 = 5;
@@ -16,8 +16,6 @@ const KNOWN_JOBS: u64 = 5;
 const USUAL_FACTOR: u64 = 3;
 /// Fewer messages in backoff are ordinary retries.
 pub(super) const BACKOFF_MESSAGES_MIN: u64 = 3;
-/// A consumer that fails this often in a row is broken, even if it rejects some jobs on purpose.
-const EXPECTED_FAILURES_IN_ROW: u64 = 100;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct JobTrend {
@@ -167,11 +165,6 @@ impl JobTrend {
     pub(super) const fn tolerated_ms(usual_ms: u64) -> u64 {
         usual_ms.saturating_mul(USUAL_FACTOR)
     }
-}
-
-/// Whether `expect-drops` covers this series of failures.
-pub(crate) const fn expects_failures(expectations: Expectations, in_row: u64) -> bool {
-    expectations.expects_drops && in_row < EXPECTED_FAILURES_IN_ROW
 }
 
 fn rejected(sample: &QueueSample) -> u64 {

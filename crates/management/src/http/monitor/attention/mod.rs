@@ -38,19 +38,11 @@ use parking_lot::Mutex;
 use tanda_model::{GroupId, Millis, manage::monitor::QueueSample};
 use tokio::sync::watch;
 
-pub(crate) use self::{
-    job_trend::expects_failures,
-    outcome_trend::{RARE_THRESHOLDS, is_recent},
-    snapshot::Snapshot,
-    updater::Updater,
-};
-use self::{
-    outcome_trend::{OutcomeTrend, RECENT_THRESHOLDS},
-    rate_refusals::RateRefusals,
-    trend::Trend,
-};
+use self::{outcome_trend::OutcomeTrend, rate_refusals::RateRefusals, trend::Trend};
+pub(crate) use self::{snapshot::Snapshot, updater::Updater};
 use super::sampler::{QueueKey, Round, SampledSlice};
 use crate::blocking;
+use crate::explain::series::{RARE_THRESHOLDS, RECENT_THRESHOLDS};
 
 #[derive(Debug, Default)]
 struct Trends {

@@ -13,13 +13,9 @@ use tanda_model::{
 };
 
 use super::condition::{Cause, Condition, Subject};
-use super::job_trend::expects_failures;
 use crate::explain::losses::Loss;
+use crate::explain::series::{RARE_THRESHOLDS, RECENT_THRESHOLDS, expects_failures, is_recent};
 
-/// A loss stays listed for this many thresholds, so that a periodic check sees a burst.
-pub(super) const RECENT_THRESHOLDS: u64 = 3;
-/// The same for a queue with so little traffic that its losses are far apart.
-pub(crate) const RARE_THRESHOLDS: u64 = 60;
 const MESSAGES_MIN: u64 = 3;
 const LOST_PERCENT_MIN: u64 = 5;
 /// Dead letters can be redriven, and some applications retry through them.
@@ -295,13 +291,4 @@ impl Episode {
             && self.first_at.until(lasted_until) >= threshold_ms
             && is_recent(self.last_at.until(now), self.gap_ms, threshold_ms)
     }
-}
-
-/// Whether a series of events may still be going on, if its events were `gap_ms` apart.
-pub(crate) fn is_recent(ago_ms: u64, gap_ms: u64, threshold_ms: u64) -> bool {
-    let (min_ms, max_ms) = (
-        RECENT_THRESHOLDS * threshold_ms,
-        RARE_THRESHOLDS * threshold_ms,
-    );
-    ago_ms <= gap_ms.saturating_mul(2).clamp(min_ms, max_ms)
 }

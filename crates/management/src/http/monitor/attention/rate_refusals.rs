@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use tanda_model::{Millis, Subject};
 
-use super::outcome_trend::RECENT_THRESHOLDS;
+use crate::explain::series::RECENT_THRESHOLDS;
 
 #[derive(Debug, Default)]
 pub(crate) struct RateRefusals(BTreeMap<Subject, Series>);

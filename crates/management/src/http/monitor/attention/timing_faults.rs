@@ -6,8 +6,8 @@ use tanda_model::{Millis, manage::work::TimingFaults};
 use super::{
     condition::{Cause, Condition},
     cost_faults,
-    outcome_trend::{RARE_THRESHOLDS, RECENT_THRESHOLDS},
 };
+use crate::explain::series::{RARE_THRESHOLDS, RECENT_THRESHOLDS};
 
 /// A job may poll for this long.
 const POSTPONED_THRESHOLDS: u64 = 5;
