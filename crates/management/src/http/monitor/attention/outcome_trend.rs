@@ -14,7 +14,7 @@ use tanda_model::{
 
 use super::condition::{Cause, Condition, Subject};
 use crate::explain::losses::Loss;
-use crate::explain::series::{RARE_THRESHOLDS, RECENT_THRESHOLDS, expects_failures, is_recent};
+use crate::explain::series::{RARE_THRESHOLDS, expects_failures, is_recent};
 
 const MESSAGES_MIN: u64 = 3;
 const LOST_PERCENT_MIN: u64 = 5;
