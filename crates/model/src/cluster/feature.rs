@@ -169,6 +169,8 @@ features! {
     Starvation since 6,
     /// Requests can find a [`crate::manage::tenant::NamedJob`], and read when counts were reset.
     TenantSearches since 6,
+    /// Requests can read a [`crate::manage::failures::FailureReport`].
+    FailureFindings since 6,
 }
 
 impl Feature {

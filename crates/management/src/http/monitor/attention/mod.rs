@@ -39,14 +39,11 @@ use parking_lot::Mutex;
 use tanda_model::{GroupId, Millis, manage::monitor::QueueSample};
 use tokio::sync::watch;
 
-use self::{
-    outcome_trend::{OutcomeTrend, RARE_THRESHOLDS, RECENT_THRESHOLDS},
-    rate_refusals::RateRefusals,
-    trend::Trend,
-};
+use self::{outcome_trend::OutcomeTrend, rate_refusals::RateRefusals, trend::Trend};
 pub(crate) use self::{snapshot::Snapshot, updater::Updater};
 use super::sampler::{QueueKey, Round, SampledSlice};
 use crate::blocking;
+use crate::explain::series::{RARE_THRESHOLDS, RECENT_THRESHOLDS};
 
 #[derive(Debug, Default)]
 struct Trends {
