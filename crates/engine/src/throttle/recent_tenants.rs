@@ -123,7 +123,8 @@ impl RecentTenants {
                 .buckets
                 .change_tickets(bucket, |it| it.release(at));
             throttles.follow(bucket, new.at);
-            displaced_in = displaced_in.or((new.source == Source::Queue(queue)).then_some(queue));
+            displaced_in =
+                displaced_in.or_else(|| (new.source == Source::Queue(queue)).then_some(queue));
         }
         throttles.recent_tenants.insert(bucket, new, displaced_in);
     }

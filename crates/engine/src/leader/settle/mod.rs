@@ -238,10 +238,7 @@ impl Settlements<'_> {
                 tenants.on_abandon(slot);
             }
             if !lease.is_reclaim() {
-                Jobs::on_unanswered(queue, cx.now, lease, error);
-                if holders.has_closed(lease) {
-                    FailureWatch::on_worker_lost(queue, cx.now, slot);
-                }
+                Jobs::on_expired(queue, cx.now, lease, error, holders.has_closed(lease));
             }
             let is_spent = RetryRules(queue).is_over_delivery_limit(slot, RequeueCause::Failed);
             if lease.is_reclaim() && !is_spent {

@@ -78,7 +78,9 @@ async fn list(state: Api, auth: AuthContext, query: RawQuery) -> Answer<RunningJ
     for (vhost, queue, it) in first {
         let conn = it.consumer.as_ref().and_then(|it| it.conn);
         jobs.push(RunningJob {
-            overdue: overdue.includes(&state, (vhost, queue.clone()), &it).await,
+            overdue: overdue
+                .includes(&state, &state.monitor, (vhost, queue.clone()), &it)
+                .await,
             vhost: lists.vhosts.get(&vhost).cloned().unwrap_or_default(),
             queue: queue.to_string(),
             id: it.id.to_string(),

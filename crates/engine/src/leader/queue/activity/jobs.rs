@@ -169,6 +169,19 @@ impl Jobs {
         }
     }
 
+    pub(crate) fn on_expired(
+        queue: &mut Queue,
+        now: Millis,
+        lease: Lease,
+        error: &[u8],
+        has_lost_worker: bool,
+    ) {
+        Self::on_unanswered(queue, now, lease, error);
+        if has_lost_worker {
+            FailureWatch::on_worker_lost(queue, now, lease.slot);
+        }
+    }
+
     /// Counts an attempt that has ended without an answer from its worker.
     #[cold]
     pub(crate) fn on_unanswered(queue: &mut Queue, now: Millis, lease: Lease, error: &[u8]) {

@@ -8,8 +8,9 @@ use tanda_model::{
 };
 
 use super::job_trend::JobTrend;
+use crate::http::deps::ApiDeps;
+use crate::http::monitor::Monitor;
 use crate::http::queries::work;
-use crate::http::state::ApiState;
 
 /// The queues whose usual times one list asks for.
 const QUEUES_MAX: usize = 32;
@@ -26,16 +27,17 @@ impl OverdueJobs {
     /// `None` if the usual time of the queue is unavailable.
     pub(crate) async fn includes(
         &mut self,
-        state: &ApiState,
+        deps: &ApiDeps,
+        monitor: &Monitor,
         queue: (VhostId, Arc<str>),
         job: &RunningRow,
     ) -> Option<bool> {
-        let threshold_ms = state.monitor.attention.threshold_ms;
+        let threshold_ms = monitor.attention.threshold_ms;
         if job.age_ms < threshold_ms {
             return Some(false);
         }
         if !self.reports.contains_key(&queue) && self.reports.len() < QUEUES_MAX {
-            let report = work::jobs(state, queue.0, &queue.1).await.ok().flatten();
+            let report = work::jobs(deps, queue.0, &queue.1).await.ok().flatten();
             self.reports.insert(queue.clone(), report);
         }
         let report = self.reports.get(&queue)?.as_ref()?;
