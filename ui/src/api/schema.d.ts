@@ -5685,10 +5685,12 @@ export interface paths {
                     error?: string;
                     fairness_key?: string;
                     header?: string;
+                    job_type?: string;
                     limit?: string;
                     origin?: string;
                     payload_bytes?: string;
                     reason?: string;
+                    retrying?: string;
                     state?: string;
                     tenant?: string;
                 };
@@ -7535,7 +7537,9 @@ export interface components {
             consumer?: string | null;
             cooldown?: components["schemas"]["Cooldown"] | null;
             dead_letter_queue?: string | null;
+            error?: string | null;
             fairness_key?: string | null;
+            job_type?: string | null;
             message_id?: string | null;
             pause?: components["schemas"]["Pause"] | null;
             schedule?: string | null;
@@ -7895,7 +7899,7 @@ export interface components {
             before: string | null;
             name: string;
         };
-        EventKind: ("settings" | "policy" | "definitions" | "pause" | "resume" | "limit" | "purge" | "redrive" | "removal" | "alarm_start" | "alarm_end" | "leader" | "finding_start" | "finding_end") | string;
+        EventKind: ("settings" | "policy" | "definitions" | "pause" | "resume" | "limit" | "purge" | "redrive" | "removal" | "alarm_start" | "alarm_end" | "leader" | "finding_start" | "finding_end" | "deletion" | "override" | "schedule_pause" | "schedule_resume") | string;
         Events: {
             events: components["schemas"]["Event"][];
             missing_nodes?: components["schemas"]["MissingNode"][];
@@ -8191,6 +8195,8 @@ export interface components {
             in_flight: number;
             key: string;
             oldest_wait_ms: number;
+            partial_backlog: boolean;
+            partial_counts: boolean;
             wait: components["schemas"]["RecentPercentiles"];
             waiting: number;
         };
@@ -8756,6 +8762,7 @@ export interface components {
             messages_ram: number;
             messages_ready: number;
             messages_ready_details: components["schemas"]["SampledRate"];
+            messages_retrying?: number | null;
             messages_throttled: number;
             messages_throttled_details?: components["schemas"]["Samples"] | null;
             messages_unacknowledged: number;
@@ -8788,7 +8795,9 @@ export interface components {
             behind: number;
             delayed: number;
             deliver_rate: number | null;
+            failures: components["schemas"]["OutcomeCount"] | null;
             in_flight: number;
+            mean_wait_ms: number | null;
             messages: number;
             outcomes: components["schemas"]["Outcomes"] | null;
             parked: number;
@@ -8916,6 +8925,7 @@ export interface components {
             fairness_key: string;
             id: string;
             job_type: string | null;
+            overdue: boolean | null;
             queue: string;
             running_ms: number;
             vhost: string;

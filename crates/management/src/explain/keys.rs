@@ -124,7 +124,13 @@ pub(super) fn findings(facts: &Facts<'_>) -> Vec<Finding> {
     let streaks = keys.filter(|it| facts.state().cooldown(&it.key).is_none());
     let streaks = streaks.filter_map(|it| Some((&it.key, it.streak?)));
     let longest = streaks.max_by_key(|(_, it)| it.failures);
+    // A type that fails for everyone can fail several times in a row for one tenant.
+    let is_of_type = |id| {
+        let error = facts.failures.error_of(id);
+        (facts.failures.failing_types.iter()).any(|it| Some(&*it.error) == error)
+    };
     let failing = longest
+        .filter(|it| !is_of_type(it.1.message))
         .filter(|it| it.1.failures >= STREAK_MIN && jobs.others_succeed(it.1))
         .map(|(key, it)| {
             let id = it.message.to_string();

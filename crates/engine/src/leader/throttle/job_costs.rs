@@ -32,7 +32,20 @@ impl JobCosts<'_> {
                 let tenant = self.tenant(slot);
                 let recent = &mut self.gate.throttles.recent_tenants;
                 recent.on_above_limit(bucket, tenant, self.index, self.now);
-                if let Some(until) = recent.busy_until(bucket, tenant, above.limit, self.now) {
+                let until = recent.busy_until(bucket, tenant, above.limit, self.now);
+                // A bucket remembers only two tenants, and a third may wait with a ticket.
+                let has_other = self
+                    .gate
+                    .throttles
+                    .buckets
+                    .at(bucket)
+                    .tickets()
+                    .iter()
+                    .any(|it| {
+                        let is_above = it.job.holder.as_ref().is_none_or(|it| it.is_above_limit);
+                        it.reserves() && it.job.tenant != tenant && !is_above
+                    });
+                if let Some(until) = until.or_else(|| has_other.then_some(Millis::NEVER)) {
                     above.set_aside(&mut self.gate, self.now, until);
                     return true;
                 }

@@ -70,18 +70,22 @@ impl WaitListEntry {
         }
         let availability = Availability::new(gate.throttles, hold.bucket, now);
         let counts_cost = availability.counts_cost();
-        if let Some((list, signature)) = woken_from.zip(signature)
+        // A job with its own ticket has not missed its turn, so its list must not get another.
+        let tickets = gate.throttles.buckets.at(hold.bucket).tickets.as_ref();
+        let id = Some(queue.entries.at(slot).id);
+        let has_ticket = tickets.is_some_and(|it| it.find(index, id).is_some());
+        if let Some((list, signature)) = woken_from.zip(signature).filter(|_| !has_ticket)
             && (refusal == Refusal::Full || !availability.fits(1))
         {
             queue.throttled.suspend_for(list, hold, signature);
         }
-        if woken_by == Some(hold) || refusal == Refusal::Full && counts_cost {
-            let id = Some(queue.entries.at(slot).id);
-            let tickets = gate.throttles.buckets.at(hold.bucket).tickets.as_ref();
-            // A job with its own ticket does not need another turn of its list.
-            if counts_cost || tickets.is_none_or(|it| it.find(index, id).is_none()) {
-                ListTurn::new(queue, hold, lane).keep(!counts_cost);
+        let has_returned = woken_by == Some(hold);
+        match counts_cost {
+            true if has_returned || refusal == Refusal::Full => {
+                ListTurn::new(queue, hold, lane).keep(false)
             }
+            false if has_returned && !has_ticket => ListTurn::new(queue, hold, lane).keep(true),
+            true | false => {}
         }
         if let Some(woken_by) = woken_by {
             gate.wake_again(now, index, woken_by);

@@ -7,7 +7,7 @@ use tanda_model::{Millis, SubId};
 
 use super::VHOST;
 use super::cost_turns::add_queue;
-use super::costs::{KEYS, costing, throttled};
+use super::costs::{KEYS, after, costing, throttled};
 use crate::harness::Msg;
 use crate::scenarios::broker::{Broker, job};
 
@@ -129,6 +129,21 @@ fn tenants_of_a_slow_queue_take_turns_at_a_bucket() {
     run.pass(13 * 1_630, 1_630);
     let counts = ["own", "second"].map(|it| run.count(it));
     assert!(counts.iter().all(|it| *it >= 2), "{counts:?}");
+}
+
+#[test]
+fn tenants_whose_jobs_need_two_buckets_take_turns() {
+    let mut b = throttled("calls1:2/100:to+calls2:1/90:to");
+    b.worker("w", "jobs", None);
+    for tenant in ["a", "b"] {
+        let of_tenant = |n| costing(&format!("{tenant}{n}"), 1).key(tenant);
+        b.send(&Vec::from_iter((0..40).map(of_tenant)));
+    }
+    let order = after(&mut b, 2_000);
+    assert!(
+        ["a", "b"].iter().all(|it| order.matches(it).count() >= 7),
+        "{order}"
+    );
 }
 
 #[test]
