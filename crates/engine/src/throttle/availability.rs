@@ -149,13 +149,7 @@ impl<'a> Availability<'a> {
         })?;
         let job = &ticket.job;
         let is_above_limit = job.holder.as_ref().is_some_and(|it| it.is_above_limit);
-        // Other tenants of this group may wait behind a job that fits.
-        let window_ms = self.capacity().map_or(0, |it| it.limits().longest_ms());
-        let other = self
-            .throttles
-            .recent_tenants
-            .last_other(self.bucket, job.tenant);
-        let has_others = other.is_some_and(|at| self.now < at.after_ms(turn_ms(window_ms)));
+        let has_others = self.may_hide_others(job.tenant);
         Some(NextJob {
             cost: amount,
             keeps_turn: !ticket.is_stalled,
@@ -170,6 +164,22 @@ impl<'a> Availability<'a> {
                 },
             }),
         })
+    }
+
+    /// Whether the tickets show that another tenant waits with a job that is within the limits.
+    pub(crate) fn has_other_tenant(self, queue: QueueIndex, tenant: u32) -> bool {
+        let reserving = self.tickets().iter().filter(|it| it.reserves());
+        reserving.map(|it| &it.job).any(|job| {
+            job.holder.as_ref().is_some_and(|it| !it.is_above_limit)
+                && (job.tenant != tenant || job.queue != queue && self.may_hide_others(tenant))
+        })
+    }
+
+    /// Whether other tenants may wait behind a tenant's job, which blocks its queue.
+    fn may_hide_others(self, tenant: u32) -> bool {
+        let window_ms = self.capacity().map_or(0, |it| it.limits().longest_ms());
+        let other = (self.throttles.recent_tenants).last_other(self.bucket, tenant);
+        other.is_some_and(|at| self.now < at.after_ms(turn_ms(window_ms)))
     }
 
     /// Whether a job keeps its turn at this bucket while it waits for another.

@@ -33,18 +33,8 @@ impl JobCosts<'_> {
                 let recent = &mut self.gate.throttles.recent_tenants;
                 recent.on_above_limit(bucket, tenant, self.index, self.now);
                 let until = recent.busy_until(bucket, tenant, above.limit, self.now);
-                // A bucket remembers only two tenants, and a third may wait with a ticket.
-                let has_other = self
-                    .gate
-                    .throttles
-                    .buckets
-                    .at(bucket)
-                    .tickets()
-                    .iter()
-                    .any(|it| {
-                        let is_above = it.job.holder.as_ref().is_none_or(|it| it.is_above_limit);
-                        it.reserves() && it.job.tenant != tenant && !is_above
-                    });
+                let has_other = Availability::new(self.gate.throttles, bucket, self.now)
+                    .has_other_tenant(self.index, tenant);
                 if let Some(until) = until.or_else(|| has_other.then_some(Millis::NEVER)) {
                     above.set_aside(&mut self.gate, self.now, until);
                     return true;
