@@ -174,7 +174,7 @@ impl<'a> TicketReview<'a> {
             limit,
         };
         let can_leave = is_listed || queue.lanes.is_first(&queue.entries, slot);
-        (can_leave && queue.placement().is_here()).then(|| {
+        can_leave.then(|| {
             let gate = &mut ThrottleGate::new(self.store, self.throttles);
             above.set_aside(gate, self.now, Millis::NEVER);
         })

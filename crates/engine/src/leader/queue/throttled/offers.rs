@@ -59,10 +59,12 @@ pub(crate) fn is_unattended(queue: &Queue) -> bool {
     queue.consumers.live().is_empty() || queue.control(None).pause.is_some()
 }
 
-/// A job's message, if it waits for its delivery and its fairness key may start one.
+/// A job's message, if it waits for its delivery and its fairness key may start one. A queue that
+/// moves has dropped its wait lists.
 pub(crate) fn pending_entry(queue: &Queue, (slot, id): (Slot, MessageId)) -> Option<&Entry> {
     queue.entries.live(slot).filter(|it| {
         it.id == id
+            && queue.placement().is_here()
             && matches!(it.location, Location::Ready | Location::Throttled)
             && TenantLimits(queue).free_slots_of(queue.key_of(slot)) > 0
     })

@@ -81,7 +81,7 @@ impl<'a> Waker<'a> {
             self.unblock(hold, priority);
         }
         let entry = self.state.entries.at(slot);
-        if entry.location == Location::Throttled {
+        if entry.location == Location::Throttled && self.throttled.lists.get(entry.next).is_some() {
             self.wake_message(entry.next, slot);
         }
         self.throttled.offers.push(job);
