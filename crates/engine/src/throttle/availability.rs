@@ -334,6 +334,8 @@ impl<'a> Availability<'a> {
         let turn = throttles
             .lines
             .yields_until(now, self.bucket, GroupId::META);
+        // A woken ticket has had its turn among the groups.
+        let turn = turn.filter(|_| amount > self.reserved().into());
         it.next_available(amount, now)
             .max(turn.map_or(NextAvailable::Now, NextAvailable::At))
     }
