@@ -4,6 +4,7 @@ import asyncio
 import threading
 from collections import defaultdict
 from collections.abc import Callable, Iterator
+from datetime import timedelta
 from typing import Any
 
 import pytest
@@ -27,8 +28,13 @@ class App:
         self.finish: dict[str, threading.Event] = defaultdict(threading.Event)
         self._portal = portal
         self.jobs: Any = (tanda.AsyncJobs if portal else tanda.Jobs)(addresses=peer.address)
-        handler = self._handle if portal else self._handle_blocking
-        self._definitions = {it: self.jobs.define(it)(handler) for it in "ab"}
+        self._definitions: dict[str, Any] = {}
+        for name in "ab":
+            self.define(name)
+
+    def define(self, name: str, **options: Any) -> None:
+        handler = self._handle if self._portal else self._handle_blocking
+        self._definitions[name] = self.jobs.define(name, **options)(handler)
 
     def call(self, method: Callable[..., Any], **options: Any) -> Any:
         async def on_loop() -> Any:
@@ -139,3 +145,29 @@ def test_only_a_worker_with_other_handlers_warns(
     [warning] = caplog.messages
     assert "'jobs'" in warning
     assert "another queue" in warning
+
+
+@pytest.mark.parametrize("of_worker", [None, 0.01, TIMEOUT])
+def test_a_definitions_timeout_overrides_the_workers(app: App, of_worker: float | None) -> None:
+    app.define("c", timeout=timedelta(milliseconds=50))
+    app.start("c", timeout=of_worker)
+    app.peer.deliver_named(0, "c")
+    until(app.settlements)
+    assert app.settlements() == [b"TimeoutError: the handler exceeded its time limit of 0.05 s"]
+
+
+def test_a_definitions_timeout_applies_to_no_other_job(app: App) -> None:
+    app.define("c", timeout=0.05)
+    app.start("ac")
+    for name in "ac":
+        app.peer.deliver_named(0, name)
+    until(app.settlements)
+    app.finish["a"].set()
+    until(lambda: len(app.settlements()) == 2)
+    assert app.settlements()[1] == b"ack"
+
+
+@pytest.mark.parametrize("timeout", [0, -1, "5", float("nan")])
+def test_a_definition_refuses_a_wrong_timeout(app: App, timeout: object) -> None:
+    with pytest.raises(tanda.InvalidArgumentError, match="timeout is "):
+        app.define("c", timeout=timeout)

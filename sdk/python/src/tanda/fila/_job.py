@@ -62,6 +62,7 @@ class Job:
         self.delivery = delivery
         self.source = source
         self._name = plan.name
+        self._timeout = plan.timeout or context.timeout
         delivery._retries = plan.retries
         delivery._lease.is_of_worker = delivery._lease.is_persistent = True
         self._context = context
@@ -75,7 +76,7 @@ class Job:
         self._started_at: float | None = None
         now = self._loop.time()
         self._renew_at = now + self._renewal_delay()
-        self.due = min(self._renew_at, now + (context.timeout or inf))
+        self.due = min(self._renew_at, now + (self._timeout or inf))
         """The loop's time at which the owner must call `supervise`."""
         self.handler = self._loop.create_task(self._handle(), name="tanda-handler")
         self.handler.add_done_callback(self._on_handled)
@@ -172,7 +173,7 @@ class Job:
 
     def _start_time_limit(self) -> None:
         """Start the timer once the job is both started and supervised, in either order."""
-        timeout = self._context.timeout
+        timeout = self._timeout
         if self._completion and self._started_at is not None and timeout is not None:
             timer = self._loop.call_at(self._started_at + timeout, self._on_timeout)
             self._decided.add_done_callback(lambda _: timer.cancel())
@@ -253,7 +254,7 @@ class Job:
         # A cancelled handler may return normally, although its work is unfinished.
         cause = delivery.cancel_cause
         if cause == "timeout":
-            error = TimeoutError(f"the handler exceeded its time limit of {context.timeout} s")
+            error = TimeoutError(f"the handler exceeded its time limit of {self._timeout} s")
         if cause == "shutdown":
             if self.has_started:
                 context.log.warning("the shutdown cancelled the handler of %s", self)

@@ -18,6 +18,8 @@ class Plan:
     name: str | None = None
     """The job's name, for the log."""
     retries: Retries = field(default_factory=Retries)
+    timeout: float | None = None
+    """The job's own time limit in seconds, which overrides the worker's."""
     worker: "AsyncWorker | None" = None
     """Another worker of the client, whose handler, concurrency, time limit and stop then apply."""
 

@@ -25,7 +25,9 @@ class Dispatcher:
     def __init__(self, queue: str, specs: Iterable[Spec], middleware: Sequence[Middleware]) -> None:
         self.queue = queue
         self._specs = {name: spec for spec in specs for name in spec.names}
-        self.plans = {name: Plan(it.name, it.retries) for name, it in self._specs.items()}
+        self.plans = {
+            name: Plan(it.name, it.retries, it.timeout) for name, it in self._specs.items()
+        }
         self._middleware = middleware
         self._ceiling = inf
         self._log = Log()

@@ -39,6 +39,8 @@ class DefineOptions(TypedDict, total=False):
     """The most runs of one job. The queue's `max-attempts` is the default and the ceiling."""
     backoff: tuple[Duration, Duration] | None
     """The first and the longest delay between attempts; by default, those of the queue."""
+    timeout: Duration | None
+    """How long the handler may run before its attempt fails; by default, the worker's `timeout`."""
     former_names: Sequence[str]
     """Earlier names, whose stored jobs the handler still runs."""
     unique: Callable[..., Key] | None
@@ -77,6 +79,7 @@ class Spec:
         queue: str = "jobs",
         attempts: int | None = None,
         backoff: tuple[Duration, Duration] | None = None,
+        timeout: Duration | None = None,
         former_names: Sequence[str] = (),
         unique: Callable[..., Key] | None = None,
     ) -> None:
@@ -94,6 +97,7 @@ class Spec:
         self.handler = handler
         seconds = backoff and (to_timeout("backoff", backoff[0]), to_timeout("backoff", backoff[1]))
         self.retries = Retries(attempts or math.inf, seconds)
+        self.timeout = None if timeout is None else to_timeout("timeout", timeout)
         self.signature = Signature(name, handler)
         self.unique = unique and self.signature.select(unique)
 

@@ -34,7 +34,7 @@ class WorkerOptions(TypedDict, total=False):
     only: Sequence[BaseDefinition[Any]] | None
     """The definitions to run. Other jobs go to another worker of this client, or are postponed."""
     timeout: Duration | None
-    """How long a handler may run before it is cancelled and its attempt fails."""
+    """How long a handler may run before its attempt fails, unless its definition has a timeout."""
     grace: Duration
     """How long running handlers may continue after a stop. Default 30."""
     throttles: Sequence[fila.Throttle]
