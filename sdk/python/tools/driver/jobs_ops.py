@@ -3,13 +3,13 @@
 import asyncio
 import ssl
 from base64 import b64encode
-from concurrent.futures import Future, wait
+from concurrent import futures
 from contextlib import contextmanager
 from contextvars import ContextVar
 from typing import Any
 
 import tanda
-from tanda.jobs import Cron, Middleware
+from tanda.jobs import Cron, Every, Middleware
 
 from . import typed_job
 from .context import Context, emit, in_seconds
@@ -54,7 +54,7 @@ class _Handle:
     def define(self, jobs: Any, name: str, worker: str | None = None) -> Any:
         def run_blocking(job: Any, args: dict[str, Any]) -> None:
             run = _Run(self._context, worker, job, args)
-            while wait([run], timeout=0.01).not_done:
+            while futures.wait([run], timeout=0.01).not_done:
                 if job.delivery.cancelled.is_set():
                     return
             if child := run.result().get("child"):
@@ -84,7 +84,7 @@ class _Handle:
         return self.jobs.close()
 
 
-class _Run(Future[dict[str, Any]]):
+class _Run(futures.Future[dict[str, Any]]):
     def __init__(self, context: Context, worker: str | None, job: Any, args: object) -> None:
         super().__init__()
         self.set_running_or_notify_cancel()
@@ -133,6 +133,7 @@ async def define(
         jobs.typed.add(name)
     if backoff := options.get("backoff"):
         options["backoff"] = backoff["initial_ms"] / 1000, backoff["max_ms"] / 1000
+    options = in_seconds(options)
     jobs.declared[name] = options | {"unique": (lambda text: text) if unique else None}
     jobs.definitions[name] = jobs.define(jobs.jobs, name)
 
@@ -158,12 +159,37 @@ async def send_batch(
     await context.call(jobs.jobs.send_batch, batch, messages, then=then)
 
 
+def _when(options: dict[str, Any]) -> Cron | Every:
+    """Take the times out of a command's options."""
+    spread = options.pop("spread_ms", 0) / 1000 or None
+    if "every_ms" in options:
+        return Every(options.pop("every_ms") / 1000, spread=spread)
+    return Cron(options.pop("cron"), spread=spread)
+
+
 async def schedule(
-    context: Context, jobs: _Handle, schedule: str, cron: str, args: Any, **options: Any
+    context: Context, jobs: _Handle, schedule: str, args: Any, **options: Any
 ) -> None:
-    spread_ms = options.pop("spread_ms", None)
-    when = Cron(cron, spread=spread_ms / 1000) if spread_ms else cron
+    when = _when(options)
     await context.call(jobs.select(**options).schedule, schedule, when, **args)
+
+
+async def set_schedules(
+    context: Context, jobs: _Handle, application: str, schedules: list[dict[str, Any]]
+) -> object:
+    def entry(schedule: str, args: Any, **options: Any) -> object:
+        when = _when(options)
+        return jobs.select(**options).schedule_entry(schedule, when, **args)
+
+    entries = [entry(**it) for it in schedules]
+    return {"deleted": await context.call(jobs.jobs.set_schedules, application, entries)}
+
+
+async def wait(context: Context, jobs: _Handle, handle: str, timeout_ms: int) -> object:
+    try:
+        return {"state": await context.call(jobs.jobs.wait, handle, timeout_ms / 1000)}
+    except TimeoutError:
+        return {"timed_out": True}
 
 
 async def status(context: Context, jobs: _Handle, handle: str) -> object:

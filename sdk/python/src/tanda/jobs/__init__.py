@@ -13,10 +13,11 @@
 
 from ._asyncio import AsyncDefinition, AsyncJobs
 from ._blocking import Definition, Jobs
-from ._control import Cron, Every, JobState, StoredJob
+from ._control import JobState, StoredJob
 from ._job import AsyncJob, Job
 from ._middleware import Middleware, Send
 from ._registry import Sent
+from ._schedules import Cron, Every, ScheduleEntry
 from ._spec import DefineOptions, SendOptions
 from ._worker import AsyncWorker, Worker, WorkerOptions
 
@@ -33,6 +34,7 @@ __all__ = [
     "JobState",
     "Jobs",
     "Middleware",
+    "ScheduleEntry",
     "Send",
     "SendOptions",
     "Sent",

@@ -12,12 +12,14 @@ from ..fila import Message
 from ..fila._run import _Group
 from ..management import AsyncManagement, JobBatch
 from ._batch import Batch, with_batch_tenant
-from ._control import JobState, StoredJob, When
+from ._control import JobState, StoredJob
 from ._endpoint import client_arguments
 from ._job import AsyncJob
 from ._middleware import Middleware, nested_async
 from ._outgoing import Outgoing
+from ._polling import Polling
 from ._registry import Registry, Sent
+from ._schedules import ScheduleEntry, ScheduleList, When
 from ._sender import AsyncSender
 from ._spec import BaseDefinition, DefineOptions, P, Spec, check_names, require_name
 from ._worker import AsyncWorker, WorkerOptions
@@ -80,9 +82,20 @@ class AsyncJobs(Registry):
         """See `Jobs.status`."""
         return await self._sender.in_thread(self._control.status, handle)
 
+    async def wait(self, handle: str, timeout: Duration) -> JobState:
+        """See `Jobs.wait`."""
+        return await Polling(timeout).run_async(lambda: self.status(handle))
+
     async def cancel(self, handle: str, *, force: bool = False, forget_key: bool = False) -> bool:
         """See `Jobs.cancel`."""
         return await self._sender.in_thread(self._control.cancel, handle, force, forget_key)
+
+    async def set_schedules(
+        self, application: str, schedules: Iterable[ScheduleEntry]
+    ) -> list[str]:
+        """See `Jobs.set_schedules`."""
+        declared = ScheduleList(application, schedules)
+        return await self._sender.in_thread(self._control.set_schedules, declared)
 
     async def run(self, **options: Unpack[WorkerOptions]) -> None:
         """See `Jobs.run`. Cancelling the call stops the worker without waiting for it."""
@@ -132,8 +145,8 @@ class AsyncDefinition(BaseDefinition[P]):
 
     async def schedule(self, name: Key, when: When, /, *args: P.args, **kwargs: P.kwargs) -> None:
         """See `Definition.schedule`."""
-        jobs, message = self._jobs, self.message(*args, **kwargs)
-        await jobs._sender.in_thread(jobs._control.schedule, name, when, self._spec, message)
+        jobs, entry = self._jobs, self.schedule_entry(name, when, *args, **kwargs)
+        await jobs._sender.in_thread(jobs._control.schedule, entry, self._spec)
 
     async def waiting(self, limit: int = 100) -> list[StoredJob]:
         """See `Definition.waiting`."""

@@ -11,12 +11,14 @@ from ..fila import Message
 from ..fila._run import _Group
 from ..management import JobBatch, Management
 from ._batch import Batch, with_batch_tenant
-from ._control import JobState, StoredJob, When
+from ._control import JobState, StoredJob
 from ._endpoint import client_arguments
 from ._job import Job
 from ._middleware import Middleware, nested
 from ._outgoing import Outgoing
+from ._polling import Polling
 from ._registry import Registry, Sent
+from ._schedules import ScheduleEntry, ScheduleList, When
 from ._sender import Sender
 from ._spec import BaseDefinition, DefineOptions, P, Spec, check_names, require_name
 from ._worker import Worker, WorkerOptions
@@ -108,12 +110,30 @@ class Jobs(Registry):
         """Return the state of a tracked job. It is `unknown` after the queue's `dedup-window`."""
         return self._control.status(handle)
 
+    def wait(self, handle: str, timeout: Duration) -> JobState:
+        """Return the final state of a tracked job, which may be `unknown`; see `status`.
+
+        The call polls, also through an outage. After `timeout`, it raises the built-in
+        `TimeoutError`, and the job continues.
+        """
+        return Polling(timeout).run(lambda: self.status(handle))
+
     def cancel(self, handle: str, *, force: bool = False, forget_key: bool = False) -> bool:
         """Remove a tracked job, or return False if it is gone. A running job needs `force`.
 
         `forget_key` frees the job's idempotency key, so that the job can be sent again.
         """
         return self._control.cancel(handle, force, forget_key)
+
+    def set_schedules(self, application: str, schedules: Iterable[ScheduleEntry]) -> list[str]:
+        """Set all schedules of an application. Call this in a deployment, and not in a worker.
+
+        The call deletes the schedules that an earlier call with this `application` has set and
+        the list lacks, and returns their names. It adopts a schedule of no application that has
+        the same name, job and tenant. Any other schedule with a listed name fails the call before
+        it changes anything. Repeating the call neither skips nor repeats an occurrence.
+        """
+        return self._control.set_schedules(ScheduleList(application, schedules))
 
     def run(self, **options: Unpack[WorkerOptions]) -> None:
         """Run jobs until SIGTERM or SIGINT; see `tanda.jobs.WorkerOptions`.
@@ -179,7 +199,7 @@ class Definition(BaseDefinition[P]):
         `when` is a cron pattern in UTC, or an interval. `Cron` and `Every` have further options.
         The call fails if the schedule belongs to another tenant.
         """
-        self._jobs._control.schedule(name, when, self._spec, self.message(*args, **kwargs))
+        self._jobs._control.schedule(self.schedule_entry(name, when, *args, **kwargs), self._spec)
 
     def waiting(self, limit: int = 100) -> list[StoredJob]:
         """Return jobs that wait for a run. The option `tenant` selects those of one tenant."""

@@ -1,25 +1,26 @@
 """Schedules, finds, cancels and lists jobs over the HTTP API. Its calls block."""
 
+import builtins
 from base64 import b64decode
 from collections.abc import Iterator
 from dataclasses import dataclass, field
-from datetime import timedelta, tzinfo
 from itertools import islice
 from time import monotonic
-from typing import Any, Literal, TypeAlias
+from typing import Any, Literal
 from urllib.parse import urlencode
 from uuid import UUID
 
-from .._arguments import Duration, Key, require_count, to_key
-from .._errors import InvalidArgumentError, ManagementError, TandaError
+from .._arguments import Key, require_count, to_key
+from .._errors import ManagementError, TandaError
 from .._log import Log
 from ..fila import Message
 from ..management import Management
 from ..management._schedules import decode_schedule
-from ._format import NAME_HEADER, Handle
+from ._format import APPLICATION_HEADER, NAME_HEADER, Handle
 from ._outgoing import tenant_of
 from ._queues import Queues, QueueSettings, is_missing_queue, require_settings
 from ._replacement import check_replacement
+from ._schedules import Cron, Every, Existing, ScheduleEntry, ScheduleList
 from ._spec import Spec
 
 JobState = Literal["waiting", "running", "completed", "failed", "cancelled", "unknown"]
@@ -42,33 +43,8 @@ _OUTCOMES: dict[str, JobState] = {
     "replaced": "cancelled",
 }
 _PAGE_SIZE = 100
+_SCHEDULE_PAGE_SIZE = 1000
 _PAYLOAD_BYTES = 1 << 20
-
-
-@dataclass(frozen=True, kw_only=True)
-class _Times:
-    spread: Duration | None = None
-    """Delays every occurrence by the same time below this, from a hash of the schedule's name."""
-    catch_up: Duration | None = None
-    """How late an occurrence may be enqueued; 24 hours by default."""
-
-
-@dataclass(frozen=True)
-class Cron(_Times):
-    """A cron pattern in a time zone, which is an IANA name or a `ZoneInfo`."""
-
-    pattern: str
-    time_zone: str | tzinfo | None = None
-
-
-@dataclass(frozen=True)
-class Every(_Times):
-    """The multiples of an interval since the Unix epoch."""
-
-    interval: Duration
-
-
-When: TypeAlias = str | Cron | timedelta | Every
 
 
 @dataclass(frozen=True)
@@ -88,33 +64,23 @@ class Control:
         self._queues = queues
         self._log = Log()
 
-    def schedule(self, name: Key, when: When, spec: Spec, message: Message) -> None:
-        if message.delay is not None or message.idempotency_key is not None:
-            raise InvalidArgumentError("a schedule takes no delay, idempotency_key or track")
-        if not isinstance(when, _Times):
-            when = Cron(when) if isinstance(when, str) else Every(when)
-        self._check_schedule(to_key("name", name), spec, tenant_of(message))
+    def schedule(self, entry: ScheduleEntry, spec: Spec) -> None:
+        self._check_schedule(entry.name, spec, tenant_of(entry.message))
+        self._put(entry, self._queues.adapt(entry.message))
 
-        def put(message: Message) -> None:
-            self._management.set_schedule(
-                message.queue,
-                name,
-                cron=when.pattern if isinstance(when, Cron) else None,
-                time_zone=when.time_zone if isinstance(when, Cron) else None,
-                every=when.interval if isinstance(when, Every) else None,
-                spread=when.spread,
-                catch_up=when.catch_up,
-                payload=message.payload,
-                fairness_key=message.fairness_key,
-                headers=message.headers,
-            )
-
-        try:
-            put(self._queues.adapt(message))
-        except ManagementError as error:
-            if not is_missing_queue(error):
-                raise
-            put(self._queues.recreate(message))
+    def set_schedules(self, declared: ScheduleList) -> builtins.list[str]:
+        entries = declared.entries.values()
+        obsolete = declared.obsolete(self._existing({it.message.queue for it in entries}))
+        # A queue may refuse an option, which must precede any change.
+        for entry, message in [(it, self._queues.adapt(it.message)) for it in entries]:
+            self._put(entry, message)
+        for it in obsolete:
+            try:
+                self._management.delete_schedule(it.queue, it.name)
+            except ManagementError as error:
+                if error.code not in ("schedule_not_found", "queue_not_found"):
+                    raise
+        return [it.name for it in obsolete]
 
     def status(self, handle: str) -> JobState:
         queue, _, key = parsed = Handle.parse(handle)
@@ -160,6 +126,49 @@ class Control:
             if not is_missing_queue(error):
                 raise
             return []
+
+    def _put(self, entry: ScheduleEntry, adapted: Message) -> None:
+        when = entry.when
+        if not isinstance(when, Cron | Every):
+            when = Cron(when) if isinstance(when, str) else Every(when)
+
+        def put(message: Message) -> None:
+            self._management.set_schedule(
+                message.queue,
+                entry.name,
+                cron=when.pattern if isinstance(when, Cron) else None,
+                time_zone=when.time_zone if isinstance(when, Cron) else None,
+                every=when.interval if isinstance(when, Every) else None,
+                spread=when.spread,
+                catch_up=when.catch_up,
+                payload=message.payload,
+                fairness_key=message.fairness_key,
+                headers=message.headers,
+            )
+
+        try:
+            put(adapted)
+        except ManagementError as error:
+            if not is_missing_queue(error):
+                raise
+            put(self._queues.recreate(entry.message))
+
+    def _existing(self, needed: set[str]) -> Iterator[Existing]:
+        """An earlier list may have named any queue, so this reads all that the login may read."""
+        management = self._management
+        for queue in sorted(needed.union(management._queue_names())):
+            path = f"{management._path(queue)}/schedules"
+            try:
+                found = management._http.fetch_pages(
+                    path, {"limit": _SCHEDULE_PAGE_SIZE}, "schedules", decode_schedule
+                )
+            except ManagementError as error:
+                if is_missing_queue(error) or (error.status == 403 and queue not in needed):
+                    continue
+                raise
+            for it in found:
+                application, job = map(it.message.headers.get, (APPLICATION_HEADER, NAME_HEADER))
+                yield Existing(queue, it.name, application, job, it.message.fairness_key)
 
     def _check_schedule(self, name: str, spec: Spec, tenant: str) -> None:
         path = self._management._schedule_path(spec.queue, name)

@@ -9,6 +9,7 @@ NAME_HEADER = "tanda-job"
 BATCH_HEADER = "tanda-batch"
 COST_HEADER = "tanda-cost"
 UNIQUE_HEADER = "tanda-unique"
+APPLICATION_HEADER = "tanda-application"
 
 
 def scoped(name: str, tenant: str, key: str) -> str:

@@ -2,6 +2,7 @@
 
 from .._errors import InvalidArgumentError
 from .._log import Log
+from ._schedules import describe_job, describe_tenant
 from ._spec import Spec
 
 
@@ -12,14 +13,10 @@ def check_replacement(
     subject = f"the schedule {schedule!r} of the queue {spec.queue!r}"
     if old_tenant != tenant:
         raise InvalidArgumentError(
-            f"{subject} belongs to {_describe(old_tenant)}, but this job has {_describe(tenant)}; "
-            "a queue's schedules share their names, so include the tenant in the name"
+            f"{subject} belongs to {describe_tenant(old_tenant)}, but this job has "
+            f"{describe_tenant(tenant)}; a queue's schedules share their names, so include the "
+            "tenant in the name"
         )
     if old_name not in spec.names:
-        old = f"the job {old_name!r}" if old_name else "a message without a job name"
         text = "replacing %s, which sends %s, with one that sends the job %s"
-        log.warning(text, subject, old, repr(spec.name))
-
-
-def _describe(tenant: str) -> str:
-    return f"the tenant {tenant!r}" if tenant else "no tenant"
+        log.warning(text, subject, describe_job(old_name), repr(spec.name))

@@ -14,6 +14,7 @@ from ..fila._message import check_headers
 from ..fila._retries import Retries
 from ._format import BATCH_HEADER, COST_HEADER, NAME_HEADER, UNIQUE_HEADER, scoped
 from ._job import current_tenant
+from ._schedules import ScheduleEntry, When
 from ._signature import Signature
 
 P = ParamSpec("P")
@@ -146,6 +147,13 @@ class BaseDefinition(Generic[P]):
         """Return the job as a message, for an outbox or a batch. The call does no I/O."""
         arguments = self._spec.signature.bind(args, kwargs)
         return self._spec.message(arguments, self._options, check=self._check_arguments)
+
+    def schedule_entry(
+        self, name: Key, when: When, /, *args: P.args, **kwargs: P.kwargs
+    ) -> ScheduleEntry:
+        """Return the arguments of `schedule` as an item for `set_schedules`, without any I/O."""
+        message = self.message(*args, **kwargs)
+        return ScheduleEntry(to_key("name", name), when, message, self._spec.names[1:])
 
     def __repr__(self) -> str:
         return f"<{type(self).__name__} {self.name!r} in {self.queue!r}>"

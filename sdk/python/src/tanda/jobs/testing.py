@@ -7,6 +7,7 @@ with FakeJobs(jobs) as fake:
 """
 
 import asyncio
+import builtins
 import contextvars
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -14,7 +15,7 @@ from dataclasses import dataclass, field
 from typing import Any, NoReturn, Self
 from uuid import UUID, uuid4
 
-from .._arguments import Duration, Key, to_key
+from .._arguments import Duration, Key
 from .._errors import TandaError
 from .._log import Log
 from ..fila import Message, Receipt
@@ -24,10 +25,11 @@ from ..management import JobBatch
 from ._asyncio import AsyncJobs
 from ._batch import Batch
 from ._blocking import Jobs
-from ._control import JobState, StoredJob, When
+from ._control import JobState, StoredJob
 from ._dispatcher import Dispatcher
-from ._format import NAME_HEADER, Handle
+from ._format import APPLICATION_HEADER, NAME_HEADER, Handle
 from ._replacement import check_replacement
+from ._schedules import Existing, ScheduleEntry, ScheduleList
 from ._spec import Spec
 
 __all__ = ["AsyncFakeJobs", "FakeJobs", "RecordedJob"]
@@ -80,13 +82,21 @@ class _Broker:
         count = len(batch.messages)
         return JobBatch(batch.name, batch.tenant, "closed", count, count, 0, 0, 0, 0, None, True)
 
-    def schedule(self, name: Key, when: When, spec: Spec, message: Message) -> None:
-        name, job = to_key("name", name), self._record(message)
+    def schedule(self, entry: ScheduleEntry, spec: Spec) -> None:
+        name, job = entry.name, self._record(entry.message)
         if (old := self.schedules.get(name)) and old.message.queue == spec.queue:
             check_replacement(
                 name, spec, job.tenant, old_name=old.name, old_tenant=old.tenant, log=self._log
             )
         self.schedules[name] = job
+
+    def set_schedules(self, declared: ScheduleList) -> builtins.list[str]:
+        obsolete = declared.obsolete(_existing(*it) for it in self.schedules.items())
+        jobs = {name: self._record(it.message) for name, it in declared.entries.items()}
+        for it in obsolete:
+            del self.schedules[it.name]
+        self.schedules.update(jobs)
+        return [it.name for it in obsolete]
 
     def status(self, handle: str) -> JobState:
         queue, _, key = Handle.parse(handle)
@@ -217,6 +227,11 @@ def _running(job: RecordedJob, delivery: FakeDelivery | AsyncFakeDelivery) -> It
         job.state = "failed"
         raise
     job.state = _SETTLED.get(it.action, "waiting") if (it := delivery.settlement) else "completed"
+
+
+def _existing(name: str, job: RecordedJob) -> Existing:
+    application = (job.message.headers or {}).get(APPLICATION_HEADER)
+    return Existing(job.message.queue, name, application, job.name, job.tenant)
 
 
 def _refuse_worker(_: object) -> NoReturn:

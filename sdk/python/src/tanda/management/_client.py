@@ -418,6 +418,14 @@ class Management:
         )
         self._http.request("PUT", f"/api/queues/{vhost}/{segment(queue)}/{action}", body)
 
+    def _queue_names(self) -> list[str]:
+        # Only the second route knows the login's default virtual host.
+        if self._vhost:
+            path = f"/api/queues/{self._vhost}?columns=name"
+            return self._http.fetch("GET", path, lambda body: [it["name"] for it in body])
+        path = "/api/tanda/queues"
+        return self._http.fetch("GET", path, lambda body: [it["name"] for it in body["queues"]])
+
     def _path(self, queue: str) -> str:
         vhost = f"/vhosts/{self._vhost}" if self._vhost else ""
         return f"/api/tanda{vhost}/queues/{segment(queue)}"
