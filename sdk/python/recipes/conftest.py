@@ -9,6 +9,8 @@ from demo.process import Process
 
 import tanda
 
+pytest_plugins = ["django_project"]
+
 RECIPES = Path(__file__).parents[3] / "docs/guides/recipes"
 
 

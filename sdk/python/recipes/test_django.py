@@ -1,107 +1,24 @@
-"""`tanda.django` and its recipe, with Django, PostgreSQL and a broker. This process enqueues."""
+"""The recipe for Django, with PostgreSQL and a broker. This process enqueues."""
 
 import asyncio
-import os
-import shlex
-import shutil
 import subprocess
 import sys
-from contextlib import ExitStack
 from datetime import timedelta
-from importlib import import_module
-from pathlib import Path
-from types import SimpleNamespace
 
-import django
 import pytest
-from demo.postgres import temporary_postgres
-from demo.process import TIMEOUT_S, Process, wait_until
+from demo.process import TIMEOUT_S, wait_until
 from django.conf import settings
 from django.core.exceptions import ImproperlyConfigured
 from django.core.management import CommandError, call_command
 from django.db import connection, transaction
 from django.test import override_settings
 from django.utils import timezone
+from django_project import notes
 
 from tanda.django._tasks import signals, task_backends
 from tanda.fila import Message, PermanentError
 from tanda.jobs import Middleware
 from tanda.jobs.testing import FakeJobs
-
-PAGE = "django.md"
-TEST_SETTINGS = """
-TASKS["default"]["QUEUES"] = ["default", "other"]
-TASKS["default"]["OPTIONS"] |= {"attempts": 3, "backoff": (0.01, 0.01)}
-"""
-
-
-@pytest.fixture(scope="module")
-def postgres(tmp_path_factory):
-    with temporary_postgres(tmp_path_factory.mktemp("postgres") / "postgres.log") as postgres:
-        yield postgres
-
-
-@pytest.fixture(scope="module")
-def project(tmp_path_factory, block, postgres, broker_url):
-    folder = tmp_path_factory.mktemp("django") / "project"
-    shutil.copytree(Path(__file__).parent / "project", folder)
-    for name, text in {
-        "settings.py": block(PAGE, "TASKS =") + TEST_SETTINGS,
-        "shop/tasks.py": block(PAGE, "def tenant_of") + "from . import samples\n",
-        "shop/orders.py": block(PAGE, "def place_order"),
-        "shop/tests.py": block(PAGE, "class OrderTests"),
-    }.items():
-        with (folder / name).open("a") as file:
-            file.write(text)
-    if django.VERSION < (6,):
-        for path in folder.rglob("*.py"):
-            path.write_text(path.read_text().replace("django.tasks", "django_tasks"))
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setenv("DJANGO_SETTINGS_MODULE", "settings")
-        patch.setenv("PGHOST", postgres.socket_directory)
-        patch.syspath_prepend(folder)
-        django.setup()
-        call_command("migrate", run_syncdb=True, verbosity=0)
-        yield folder
-        task_backends["default"].jobs.close()
-        connection.close()
-
-
-@pytest.fixture
-def shop(project):
-    """The names of the project's modules, with empty tables."""
-    modules = [import_module(f"shop.{it}") for it in ("models", "orders", "samples")]
-    shop = SimpleNamespace(**{name: it for module in modules for name, it in vars(module).items()})
-    shop.Order.objects.all().delete()
-    shop.Note.objects.all().delete()
-    return shop
-
-
-@pytest.fixture
-def start_worker(project, block, tmp_path):
-    def start(*arguments, **environment):
-        command = [sys.executable, *shlex.split(block(PAGE, "manage.py"))[1:], *arguments]
-        worker = Process(command, tmp_path / "log", cwd=project, env=os.environ | environment)
-        cleanup.callback(stop, worker)
-
-    def stop(worker):
-        status = worker.stop()
-        print(worker.log.read_text())
-        assert status == 0
-
-    with ExitStack() as cleanup:
-        yield start
-
-
-@pytest.fixture
-def fake(project):
-    with FakeJobs(task_backends["default"].jobs) as fake:
-        yield fake
-
-
-def notes(shop, count):
-    wait_until(lambda: shop.Note.objects.count() >= count, f"{count} tasks have run")
-    return list(shop.Note.objects.order_by("id").values_list("value", flat=True))
 
 
 def test_a_worker_runs_tasks_by_priority_time_and_queue(shop, start_worker):
