@@ -43,6 +43,7 @@ test-upgrade: test-released $(PREVIOUS) ## upgrade three nodes under load from t
 test-released: clients ## the previous release's Rust examples, SDK drivers and scenarios with today's libraries
 	$(call in_each,python typescript conformance,setup)
 	$(if $(BROKER),TANDA="$(abspath $(BROKER))") $(WHOLE_BUILD) tests/released-programs.sh $(PREVIOUS_COMMIT) $(OPTIONS)
+	RELEASED_COMMIT=$(PREVIOUS_COMMIT) $(MAKE) -C sdk/python recipes RECIPES=recipes/released_django.py $(if $(BROKER),TANDA="$(abspath $(BROKER))")
 
 target/releases/%/tanda:
 	CARGO="$(CARGO)" tests/build-release.sh $* $@

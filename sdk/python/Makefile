@@ -39,11 +39,12 @@ test: setup
 test-newest: setup-newest
 	$(OUT)/$(NEWEST)/bin/pytest
 
-# Runs the manual's recipes for Django and Sentry. It needs PostgreSQL, and the broker that TANDA names.
+# Runs the manual's recipes for Python. It needs PostgreSQL, and the broker that TANDA names.
 # Without cached bytecode, each of their processes would compile Django.
 TANDA ?= ../../target/debug/tanda
+RECIPES := recipes
 recipes: setup
-	PYTHONDONTWRITEBYTECODE= TANDA=$(abspath $(TANDA)) $(BIN)/pytest -c recipes/pytest.ini recipes $(ARGS)
+	PYTHONDONTWRITEBYTECODE= TANDA=$(abspath $(TANDA)) $(BIN)/pytest -c recipes/pytest.ini $(RECIPES) $(ARGS)
 
 # The scenarios start hundreds of drivers, which must not each compile the SDK.
 CACHED := PYTHONDONTWRITEBYTECODE= PYTHONPYCACHEPREFIX="$(OUT)/pycache"

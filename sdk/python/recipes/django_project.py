@@ -13,8 +13,10 @@ import django
 import pytest
 from demo.postgres import temporary_postgres
 from demo.process import Process, wait_until
+from django.conf import settings
 from django.core.management import call_command
 from django.db import connection
+from django.test import override_settings
 
 from tanda.django._tasks import task_backends
 from tanda.jobs.testing import FakeJobs
@@ -23,6 +25,8 @@ PAGE = "django.md"
 TEST_SETTINGS = """
 TASKS["default"]["QUEUES"] = ["default", "other"]
 TASKS["default"]["OPTIONS"] |= {"attempts": 3, "backoff": (0.01, 0.01)}
+TASKS["once"] = {"BACKEND": "tanda.django.TandaBackend", "OPTIONS": {"attempts": 1}}
+TASKS["immediate"] = {"BACKEND": "django.tasks.backends.immediate.ImmediateBackend"}
 """
 
 
@@ -93,6 +97,12 @@ def start_worker(project, block, tmp_path):
 def fake(project):
     with FakeJobs(task_backends["default"].jobs) as fake:
         yield fake
+
+
+def options(**options: object) -> override_settings:
+    """Replaces the options of the default backend."""
+    default = {**settings.TASKS["default"], "OPTIONS": options}
+    return override_settings(TASKS={**settings.TASKS, "default": default})
 
 
 def notes(shop, count):

@@ -56,9 +56,9 @@ def test_a_fila_handler_names_a_missing_type() -> None:
 
 
 def test_a_django_task_names_a_missing_type() -> None:
-    from tanda.django._parameters import Parameters
+    from tanda.django._parameters import Call, Parameters
 
     def charge(price: Decimal) -> None: ...
 
     task = SimpleNamespace(func=charge, module_path="shop.charge", takes_context=False)
-    assert Parameters(task).to_fields([1], {}) == {"price": 1}
+    assert Parameters(task).to_fields(Call([1], {}))[0] == {"price": 1}

@@ -14,5 +14,6 @@ DATABASES = {
         "NAME": "postgres",
         "USER": "postgres",
         "CONN_MAX_AGE": int(os.environ.get("CONN_MAX_AGE", "0")),
-    }
+    },
+    "reports": {"ENGINE": "django.db.backends.sqlite3", "NAME": ":memory:"},
 }

@@ -1,62 +1,38 @@
-"""Runs a task as a job, with Django's signals and its care of database connections."""
+"""Runs a task as a job, with Django's signals."""
 
 from __future__ import annotations  # Django 6 has no generic Task.
 
 import traceback
-from collections.abc import Iterator
-from contextlib import contextmanager
 from dataclasses import replace
+from datetime import datetime
 from os import getpid
 from socket import gethostname
 from typing import Any
 
-from django.db import connections
 from django.utils import timezone
 
-from ..jobs import Job, Middleware
+from ..fila import PermanentError
+from ..jobs import Job
+from ._header import HEADER, TaskHeader
 from ._parameters import Parameters
-from ._tasks import Task, TaskContext, TaskError, TaskResult, TaskResultStatus, signals
-
-
-class CloseOldConnections(Middleware):
-    """Treats the database connections around a job as Django does around a request."""
-
-    @contextmanager
-    def run(self, job: Job[Any]) -> Iterator[None]:
-        self._close()
-        try:
-            yield
-        finally:
-            self._close()
-
-    def _close(self) -> None:
-        for connection in connections.all(initialized_only=True):
-            if not connection.in_atomic_block:  # Closing would break a test's transaction.
-                connection.close_if_unusable_or_obsolete()
+from ._tasks import (
+    InvalidTask,
+    Task,
+    TaskContext,
+    TaskError,
+    TaskResult,
+    TaskResultStatus,
+    signals,
+)
 
 
 def run_task(sender: type, task: Task[..., Any], parameters: Parameters, job: Job) -> None:
-    call, now = parameters.to_call(job.args), timezone.now()
-    result: TaskResult[Any] = TaskResult(
-        task=task,
-        id=str(job.id),
-        status=TaskResultStatus("RUNNING"),
-        enqueued_at=job.delivery.enqueued_at,
-        started_at=now,
-        last_attempted_at=now,
-        finished_at=None,
-        args=list(call.args),
-        kwargs=call.kwargs,
-        backend=task.backend,
-        errors=[],
-        # Django counts the attempts by this list. The earlier workers are unknown.
-        worker_ids=[""] * (job.attempt - 1) + [f"{gethostname()}:{getpid()}"],
-    )
+    result = _started(task, parameters, job)
     signals.task_started.send(sender, task_result=result)
     context = [TaskContext(task_result=result)] if task.takes_context else []
     try:
-        value = task.call(*context, *call.args, **call.kwargs)
-    except Exception as error:
+        value = task.call(*context, *result.args, **result.kwargs)
+    except BaseException as error:  # A management command ends with `sys.exit`.
         failure = TaskError(
             exception_class_path=f"{type(error).__module__}.{type(error).__qualname__}",
             traceback="".join(traceback.format_exception(error)),
@@ -70,3 +46,37 @@ def run_task(sender: type, task: Task[..., Any], parameters: Parameters, job: Jo
     result = replace(result, status=TaskResultStatus("SUCCESSFUL"), finished_at=timezone.now())
     object.__setattr__(result, "_return_value", value)
     signals.task_finished.send(sender, task_result=result)
+
+
+def _started(task: Task[..., Any], parameters: Parameters, job: Job) -> TaskResult[Any]:
+    try:
+        header = TaskHeader.parse(job.delivery.headers)
+        call = parameters.to_call(job.args, header)
+        task = _as_enqueued(task, header) if header else task
+    except (TypeError, ValueError, KeyError, InvalidTask) as error:
+        text = f"the job's payload and its header {HEADER} describe no call of {task.module_path}"
+        raise PermanentError(f"{text}: {error!r}") from None
+    now = timezone.now()
+    return TaskResult(
+        task=task,
+        id=header.id if header and header.id else str(job.id),
+        status=TaskResultStatus("RUNNING"),
+        enqueued_at=job.delivery.enqueued_at,
+        started_at=now,
+        last_attempted_at=now,
+        finished_at=None,
+        args=list(call.args),
+        kwargs=dict(call.kwargs),
+        backend=task.backend,
+        errors=[],
+        # Django counts the attempts by this list. The earlier workers are unknown.
+        worker_ids=[""] * (job.attempt - 1) + [f"{gethostname()}:{getpid()}"],
+    )
+
+
+def _as_enqueued(task: Task[..., Any], header: TaskHeader) -> Task[..., Any]:
+    return replace(
+        task,
+        priority=task.priority if header.priority is None else header.priority,
+        run_after=datetime.fromisoformat(header.run_after) if header.run_after else None,
+    )

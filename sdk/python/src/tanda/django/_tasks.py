@@ -9,6 +9,7 @@ if TYPE_CHECKING or django.VERSION < (6,):
         from django_tasks import signals, task_backends
         from django_tasks.backends.base import BaseTaskBackend
         from django_tasks.base import Task, TaskContext, TaskError, TaskResult, TaskResultStatus
+        from django_tasks.exceptions import InvalidTaskError as InvalidTask
     except ImportError as error:
         raise ImportError(
             f"Django {django.__version__} has no tasks; install Django 6, or django-tasks 0.12"
@@ -17,9 +18,11 @@ else:
     from django.tasks import signals, task_backends
     from django.tasks.backends.base import BaseTaskBackend
     from django.tasks.base import Task, TaskContext, TaskError, TaskResult, TaskResultStatus
+    from django.tasks.exceptions import InvalidTask
 
 __all__ = [
     "BaseTaskBackend",
+    "InvalidTask",
     "Task",
     "TaskContext",
     "TaskError",

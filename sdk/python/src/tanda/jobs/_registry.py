@@ -88,5 +88,8 @@ class Registry:
         if queues is not None and not (queues and specs.keys() >= set(queues)):
             raise invalid("queues", queues, f"pass a list with some of {sorted(specs)}")
         chosen = dict.fromkeys(queues or specs)
-        dispatchers = [Dispatcher(it, specs[it], self._middleware) for it in chosen]
+        dispatchers = [self._dispatcher(it, specs[it]) for it in chosen]
         return dispatchers, self._queues, self._roster, work
+
+    def _dispatcher(self, queue: str, specs: list[Spec]) -> Dispatcher:
+        return Dispatcher(queue, specs, self._middleware)

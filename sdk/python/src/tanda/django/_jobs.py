@@ -1,0 +1,43 @@
+"""The client of one backend, whose workers leave the jobs of other backends alone."""
+
+import random
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from typing import Any, TypeAlias
+
+from ..fila import Delivery
+from ..jobs import Jobs, Middleware
+from ..jobs._dispatcher import _UNKNOWN_DELAY, Dispatcher
+from ..jobs._spec import Spec
+
+OtherOwner: TypeAlias = Callable[[str, Mapping[str, str]], str | None]
+"""Given a job's queue and headers, returns the alias of another backend that must run it."""
+
+
+class BackendJobs(Jobs):
+    def __init__(self, other_owner: OtherOwner, **options: Any) -> None:
+        super().__init__(**options)
+        self._other_owner = other_owner
+
+    def _dispatcher(self, queue: str, specs: list[Spec]) -> Dispatcher:
+        return _Dispatcher(queue, specs, self._middleware, self._other_owner)
+
+
+class _Dispatcher(Dispatcher):
+    """A handler cannot make this check, because this backend's `attempts` apply before it runs."""
+
+    def __init__(
+        self,
+        queue: str,
+        specs: Iterable[Spec],
+        middleware: Sequence[Middleware],
+        other_owner: OtherOwner,
+    ) -> None:
+        super().__init__(queue, specs, middleware)
+        self._other_owner = other_owner
+
+    def handle(self, delivery: Delivery) -> object:
+        if (alias := self._other_owner(self.queue, delivery.headers)) is None:
+            return super().handle(delivery)
+        reason = f"the task belongs to the backend {alias!r}; give each backend its own QUEUES"
+        self._log.warning("postponing %s: %s", delivery, reason)
+        return delivery.postpone(random.uniform(*_UNKNOWN_DELAY), reason)
