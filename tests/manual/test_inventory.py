@@ -14,6 +14,7 @@ BEAT = "tests/queues/test_celery_beat_recipe.py"
 BATCHES = "tests/queues/test_batches.py"
 DOCUMENTS = "tests/queues/test_documents_recipe.py"
 DJANGO = "sdk/python/recipes/test_django.py"
+DJANGO_SCHEDULES = "sdk/python/recipes/test_django_schedules.py"
 NESTJS = "sdk/typescript/test/nestjs.test.js"
 SENTRY = "sdk/python/recipes/test_sentry.py"
 CONTAINERS = "tests/manual/test_containers.py"
@@ -33,7 +34,9 @@ RUN_ELSEWHERE = [
     ("guides/recipes/django.md", "TASKS =", DJANGO),
     ("guides/recipes/django.md", "def tenant_of", DJANGO),
     ("guides/recipes/django.md", "def place_order", DJANGO),
-    ("guides/recipes/django.md", "manage.py", DJANGO),
+    ("guides/recipes/django.md", "tanda_worker", DJANGO),
+    ("guides/recipes/django.md", "Cron(", DJANGO_SCHEDULES),
+    ("guides/recipes/django.md", "tanda_schedules", DJANGO_SCHEDULES),
     ("guides/recipes/django.md", "class OrderTests", DJANGO),
     ("guides/recipes/documents.md", "tanda queue create", DOCUMENTS),
     ("guides/recipes/documents.md", "def progress", DOCUMENTS),

@@ -41,7 +41,7 @@ def project_folder(tmp_path_factory, block):
     folder = tmp_path_factory.mktemp("django") / "project"
     shutil.copytree(Path(__file__).parent / "project", folder)
     for name, text in {
-        "settings.py": block(PAGE, "TASKS =") + TEST_SETTINGS,
+        "settings.py": block(PAGE, "TASKS =") + block(PAGE, "Cron(") + TEST_SETTINGS,
         "shop/tasks.py": block(PAGE, "def tenant_of") + "from . import samples\n",
         "shop/orders.py": block(PAGE, "def place_order"),
         "shop/tests.py": block(PAGE, "class OrderTests"),
@@ -80,7 +80,7 @@ def shop(project):
 @pytest.fixture
 def start_worker(project, block, tmp_path):
     def start(*arguments, **environment):
-        command = [sys.executable, *shlex.split(block(PAGE, "manage.py"))[1:], *arguments]
+        command = [sys.executable, *shlex.split(block(PAGE, "tanda_worker"))[1:], *arguments]
         worker = Process(command, tmp_path / "log", cwd=project, env=os.environ | environment)
         cleanup.callback(stop, worker)
 

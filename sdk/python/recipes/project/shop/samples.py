@@ -6,6 +6,7 @@ from functools import wraps
 from django.core.cache import caches
 from django.db import connection
 from django.tasks import task
+from django.utils import timezone
 
 from .models import Note
 
@@ -13,6 +14,9 @@ from .models import Note
 @task
 def note(value):
     Note.objects.create(value=value)
+
+
+deferred_note = note.using(run_after=timezone.now())
 
 
 @task

@@ -20,7 +20,7 @@ from ._definitions import CLIENT_OPTIONS, RUN_OPTIONS, Definitions, declare
 from ._parameters import Call
 from ._tasks import BaseTaskBackend, Task, TaskResult, TaskResultStatus, signals, task_backends
 
-_OPTIONS = *CLIENT_OPTIONS, *RUN_OPTIONS, "on_commit", "tenant"
+_OPTIONS = *CLIENT_OPTIONS, *RUN_OPTIONS, "on_commit", "tenant", "application", "schedules"
 
 
 class TandaBackend(BaseTaskBackend):
@@ -36,6 +36,10 @@ class TandaBackend(BaseTaskBackend):
             raise ImproperlyConfigured(
                 f"TASKS[{alias!r}] has the unknown option {min(unknown)!r}; "
                 f"use {', '.join(_OPTIONS)}"
+            )
+        if "schedules" in self.options and "application" not in self.options:
+            raise ImproperlyConfigured(
+                f"TASKS[{alias!r}] has the option schedules; also name their application"
             )
         self._on_commit = _on_commit.setdefault(
             alias, OnCommit(alias, self.options.get("on_commit"))
@@ -91,14 +95,17 @@ class TandaBackend(BaseTaskBackend):
 
     def _define_all(self, queues: Sequence[str]) -> None:
         """Prepare a worker, which may be asked to work on `queues`."""
-        others = [it for it in task_backends.all() if isinstance(it, TandaBackend)]
-        self._definitions.define_all(queues, others)
+        self._definitions.define_all(queues, tanda_backends().values())
 
     @property
     def _definitions(self) -> Definitions:
         if self.alias not in _definitions:
             _definitions.setdefault(self.alias, Definitions(self))
         return _definitions[self.alias]
+
+
+def tanda_backends() -> dict[str, TandaBackend]:
+    return {it.alias: it for it in task_backends.all() if isinstance(it, TandaBackend)}
 
 
 def _delay(task: Task[..., Any]) -> timedelta | None:

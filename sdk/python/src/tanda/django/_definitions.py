@@ -75,8 +75,7 @@ class Definitions:
         self._rivals = {
             it.alias: it.queues
             for it in tanda_backends
-            if _selected(it, _BROKER_OPTIONS) == _selected(own, _BROKER_OPTIONS)
-            and _selected(it, RUN_OPTIONS) != _selected(own, RUN_OPTIONS)
+            if share_broker(it, own) and _selected(it, RUN_OPTIONS) != _selected(own, RUN_OPTIONS)
         }
         tasks = _imported_tasks()
         for declared in (*_declared.values(), _declared[own.alias]):
@@ -121,9 +120,18 @@ def declare(alias: str, task: Task[..., Any]) -> None:
     _declared[alias].setdefault(task.module_path, task)
 
 
+def share_broker(first: BaseTaskBackend, second: BaseTaskBackend) -> bool:
+    return _selected(first, _BROKER_OPTIONS) == _selected(second, _BROKER_OPTIONS)
+
+
+def task_classes() -> tuple[type[Task[..., Any]], ...]:
+    """With Django 6, a backend of the package `django-tasks` has that package's class."""
+    return tuple({it.task_class for it in task_backends.all()})
+
+
 def _imported_tasks() -> dict[str, Task[..., Any]]:
     """Finds the tasks of other kinds of backends, which never call `declare`."""
-    classes = tuple({it.task_class for it in task_backends.all()})
+    classes = task_classes()
     # `isinstance` would evaluate lazy objects, and `vars` would import lazy modules.
     return {
         it.module_path: it

@@ -10,6 +10,7 @@ if TYPE_CHECKING or django.VERSION < (6,):
         from django_tasks.backends.base import BaseTaskBackend
         from django_tasks.base import Task, TaskContext, TaskError, TaskResult, TaskResultStatus
         from django_tasks.exceptions import InvalidTaskError as InvalidTask
+        from django_tasks.utils import normalize_json
     except ImportError as error:
         raise ImportError(
             f"Django {django.__version__} has no tasks; install Django 6, or django-tasks 0.12"
@@ -19,6 +20,7 @@ else:
     from django.tasks.backends.base import BaseTaskBackend
     from django.tasks.base import Task, TaskContext, TaskError, TaskResult, TaskResultStatus
     from django.tasks.exceptions import InvalidTask
+    from django.utils.json import normalize_json
 
 __all__ = [
     "BaseTaskBackend",
@@ -28,6 +30,7 @@ __all__ = [
     "TaskError",
     "TaskResult",
     "TaskResultStatus",
+    "normalize_json",
     "signals",
     "task_backends",
 ]
