@@ -23,6 +23,7 @@ from ._consumer import AsyncConsumer
 from ._delivery import AsyncDelivery, Envelope
 from ._handler import check_handler, run_blocking
 from ._message import Message
+from ._observer import Observer
 from ._plan import Planner
 from ._producer import Receipt
 from ._records import Throttle
@@ -255,6 +256,7 @@ class Consumer:
         timeout: Duration | None = None,
         renew_interval: Duration = 5,
         _planner: Planner | None = None,
+        _observer: Observer | None = None,
     ) -> Worker:
         """Start a worker that runs `handler` on `concurrency` threads.
 
@@ -297,6 +299,7 @@ class Consumer:
                     timeout=timeout,
                     renew_interval=renew_interval,
                     _planner=_planner,
+                    _observer=_observer,
                 )
             except BaseException:
                 threads.stop()

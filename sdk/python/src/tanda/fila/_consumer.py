@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
+from functools import partial
 from typing import TYPE_CHECKING
 
 from .._arguments import Duration, require_count, to_seconds, to_timeout
@@ -9,6 +10,8 @@ from .._supervisor import cancel_all
 from ._delivery import AsyncDelivery, Leases
 from ._handler import check_handler
 from ._job import JobContext
+from ._observer import Observer
+from ._owner import Owner
 from ._pacer import Pacer
 from ._plan import Planner
 from ._records import Throttle
@@ -39,10 +42,7 @@ class AsyncConsumer:
         A lease runs while its delivery waits in the buffer, so slow consumers need a small
         `prefetch`, or `work`.
         """
-        subscription = AsyncSubscription(self._router, self._leases, queue, prefetch, throttles)
-        await subscription._open(self._subscriptions.discard)
-        self._subscriptions.add(subscription)
-        return subscription
+        return await self._subscribe(queue, prefetch, throttles, Owner(self._leases.table))
 
     async def work(
         self,
@@ -55,6 +55,7 @@ class AsyncConsumer:
         timeout: Duration | None = None,
         renew_interval: Duration = 5,
         _planner: Planner | None = None,
+        _observer: Observer | None = None,
     ) -> AsyncWorker:
         """Start a worker that runs `handler` for at most `concurrency` messages at a time.
 
@@ -79,12 +80,27 @@ class AsyncConsumer:
             timeout = to_timeout("timeout", timeout)
         check_handler(handler)
         slots = asyncio.Semaphore(concurrency)
-        context = JobContext(handler, slots, self._pacer, timeout, renew_interval, self._tracing)
-        subscription = await self.subscribe(queue, prefetch=concurrency, throttles=throttles)
+        context = JobContext(
+            handler, slots, self._pacer, timeout, renew_interval, self._tracing, _observer
+        )
+        owner = Owner(self._leases.table)
+        if _observer:
+            owner.on_consume = partial(_observer.on_subscribe, queue)
+        subscription = await self._subscribe(queue, concurrency, throttles, owner)
         worker = AsyncWorker(subscription, context, concurrency, grace, _planner)
         self._workers.add(worker)
         worker._task.add_done_callback(lambda _: self._workers.discard(worker))
         return worker
+
+    async def _subscribe(
+        self, queue: str, prefetch: int, throttles: Sequence[Throttle], owner: Owner
+    ) -> AsyncSubscription:
+        subscription = AsyncSubscription(
+            self._router, self._leases, queue, prefetch, throttles, owner
+        )
+        await subscription._open(self._subscriptions.discard)
+        self._subscriptions.add(subscription)
+        return subscription
 
     async def _drain(self) -> None:
         for worker in self._workers:

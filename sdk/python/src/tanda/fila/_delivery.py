@@ -211,8 +211,7 @@ class AsyncDelivery(Envelope):
         self._release(self)
 
     async def _nack(self, error: str, retry_after_ms: int | None) -> None:
-        reason = wire.string(error[:MAX_ERROR_LENGTH].encode(errors="replace").decode())
-        await self._settle(self._leases.nacks, reason + wire.optional(wire.u64, retry_after_ms))
+        await self._settle(self._leases.nacks, encode_nack(error, retry_after_ms))
 
     async def _extend(self, millis: int) -> datetime:
         start = monotonic()
@@ -252,6 +251,11 @@ class AsyncDelivery(Envelope):
             if is_nack:
                 lease.nacked = error.outcome_unknown
             raise
+
+
+def encode_nack(error: str, retry_after_ms: int | None) -> bytes:
+    reason = wire.string(error[:MAX_ERROR_LENGTH].encode(errors="replace").decode())
+    return reason + wire.optional(wire.u64, retry_after_ms)
 
 
 def _check_text(name: str, text: object) -> None:

@@ -14,6 +14,7 @@ from .._log import Log
 from ._delivery import AsyncDelivery, CancelCause
 from ._frames import clear_frames
 from ._handler import run_async
+from ._observer import Observer, Run
 from ._pacer import Pacer
 from ._plan import Plan
 from ._subscription import AsyncSubscription
@@ -22,7 +23,7 @@ if TYPE_CHECKING:
     from ._tracing import Tracing
 
 HUNG_AFTER = 5
-"""The seconds after its time limit at which a handler on a thread counts as hung."""
+"""The seconds after its time limit at which a handler counts as hung."""
 
 _SHORTEST_RENEWAL_INTERVAL = 0.01
 
@@ -38,6 +39,7 @@ class JobContext:
     timeout: float | None
     renew_interval: float
     tracing: "Tracing | None"
+    observer: Observer | None
     stopping: asyncio.Event = field(default_factory=asyncio.Event)
     log: Log = field(default_factory=Log)
 
@@ -101,7 +103,7 @@ class Job:
         """
         if self._completion is None:
             self._completion = self._loop.create_task(self._run(), name="tanda-job")
-            self._completion.add_done_callback(lambda _: self._owner._on_finished(self))
+            self._completion.add_done_callback(self._on_finished)
             self._start_time_limit()
         return self._completion
 
@@ -130,13 +132,25 @@ class Job:
             is_held = delivery._lease.is_held_by_both_clocks or await self._confirm_lease()
             if context.stopping.is_set() or not is_held:
                 return False
+            if context.observer and not context.observer.on_start(id(self), self._as_run()):
+                return False
             self._started_at = self._loop.time()
             self._start_time_limit()
-            with context.tracing.process(delivery) if context.tracing else nullcontext():
-                running = run_async(context.handler, delivery)
-                await (pacer.run(running) if pacer else running)
+            try:
+                with context.tracing.process(delivery) if context.tracing else nullcontext():
+                    running = run_async(context.handler, delivery)
+                    await (pacer.run(running) if pacer else running)
+            finally:
+                if context.observer:
+                    context.observer.on_handled(id(self))
             self._try_ack()
             return True
+
+    def _as_run(self) -> Run:
+        it = self.delivery
+        return Run(
+            self._name, it.queue, it.id, it.attempt, it._lease.name, self._timeout, it._retries
+        )
 
     async def _confirm_lease(self) -> bool:
         """Ask the broker, because a clock may be wrong, and a restart prolongs a lease."""
@@ -165,7 +179,12 @@ class Job:
         if not ack.cancelled() and (error := ack.exception()):
             self._on_lost(error)
         if self._completion is ack:
-            self._owner._on_finished(self)
+            self._on_finished(ack)
+
+    def _on_finished(self, _: object) -> None:
+        self._owner._on_finished(self)
+        if self._context.observer and self.has_started:
+            self._context.observer.on_finished(id(self))
 
     def _on_lost(self, error: BaseException) -> None:
         self._context.log.warning("the broker may deliver %s again: %s", self, error)
@@ -182,7 +201,8 @@ class Job:
         if not self.handler.done():
             self.cancel("timeout")
             resolve(self._decided, None)
-            if self._context.pacer is None:  # Python cannot interrupt the handler's thread.
+            # Python cannot interrupt the handler's thread, but an observer ends the process.
+            if self._context.pacer is None and self._context.observer is None:
                 timer = self._loop.call_later(HUNG_AFTER, self._on_hung)
                 self.handler.add_done_callback(lambda _: timer.cancel())
 
@@ -254,7 +274,7 @@ class Job:
         # A cancelled handler may return normally, although its work is unfinished.
         cause = delivery.cancel_cause
         if cause == "timeout":
-            error = TimeoutError(f"the handler exceeded its time limit of {self._timeout} s")
+            error = time_limit_error(self._timeout)
         if cause == "shutdown":
             if self.has_started:
                 context.log.warning("the shutdown cancelled the handler of %s", self)
@@ -270,3 +290,7 @@ class Job:
             await delivery._fail(error)
         else:
             await (delivery.ack() if self.handler.result() else delivery.requeue())
+
+
+def time_limit_error(timeout: float | None) -> TimeoutError:
+    return TimeoutError(f"the handler exceeded its time limit of {timeout} s")

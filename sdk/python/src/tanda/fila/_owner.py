@@ -2,6 +2,8 @@
 
 import os
 import struct
+from collections.abc import Callable
+from typing import NamedTuple
 
 from . import _wire as wire
 from ._lease import LeaseTable
@@ -14,13 +16,18 @@ _MAX_LISTED = 65536
 _HEAD = struct.Struct(">8sI")
 
 
+class OwnerId(NamedTuple):
+    worker: bytes
+    epoch: int
+
+
 class Owner:
     """The broker requeues each lease of an owner's earlier epochs that a `Consume` omits."""
 
-    def __init__(self, table: LeaseTable) -> None:
+    def __init__(self, table: LeaseTable, former: OwnerId | None = None) -> None:
         self._table = table
-        self._worker = _new_worker()
-        self._epoch = 0
+        self._worker, self._epoch = former or (_new_worker(), 0)
+        self.on_consume: Callable[[OwnerId], None] | None = None
 
     def name(self, attempt: int, redrives: int) -> bytes:
         """Return the name of a delivery that has arrived on the latest `Consume`."""
@@ -44,6 +51,8 @@ class Owner:
         if len(entries) > _MAX_LISTED or _HEAD.size + len(listed) > room_bytes:
             self._replace()
             listed = wire.u32(0)
+        if self.on_consume:
+            self.on_consume(OwnerId(self._worker, self._epoch))
         return _HEAD.pack(self._worker, self._epoch) + listed
 
     def _replace(self) -> None:

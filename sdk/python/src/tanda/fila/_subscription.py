@@ -33,13 +33,14 @@ class AsyncSubscription(Inbox[AsyncDelivery]):
         queue: str,
         prefetch: int,
         throttles: Sequence[Throttle],
+        owner: Owner,
     ) -> None:
         super().__init__()
         require_count("prefetch", prefetch)
         self.queue = queue
         self._router = router
         self._leases = leases
-        self._owner = Owner(leases.table)
+        self._owner = owner
         self._resubscribed_at = -inf
         self._prefetch = prefetch
         self._throttles = wire.array(wire.u16, encode_throttle, throttles)
