@@ -16,6 +16,7 @@ DOCUMENTS = "tests/queues/test_documents_recipe.py"
 DJANGO = "sdk/python/recipes/test_django.py"
 DJANGO_SCHEDULES = "sdk/python/recipes/test_django_schedules.py"
 NESTJS = "sdk/typescript/test/nestjs.test.js"
+WORKER_COMMAND = "sdk/python/recipes/test_worker_command.py"
 SENTRY = "sdk/python/recipes/test_sentry.py"
 CONTAINERS = "tests/manual/test_containers.py"
 BACKUP = "crates/cli/tests/cli/backup.rs"
@@ -48,6 +49,8 @@ RUN_ELSEWHERE = [
     ("guides/recipes/nestjs.md", "@nestjs/testing", NESTJS),
     ("guides/recipes/sentry.md", "class ReportToSentry", SENTRY),
     ("guides/recipes/sentry.md", "def charge", SENTRY),
+    ("guides/python-workers.md", "import tanda", WORKER_COMMAND),
+    ("guides/python-workers.md", "python -m tanda", WORKER_COMMAND),
     ("guides/migrating.md", "set_parameter shovel", "tests/migration/test_rabbitmq.py"),
 ]
 # The same by reason, with the nearest check.

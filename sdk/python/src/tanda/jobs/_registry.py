@@ -1,6 +1,7 @@
 """The definitions and the middleware of a `Jobs` or an `AsyncJobs`."""
 
 from collections.abc import Iterable
+from contextvars import ContextVar
 from typing import Any
 from uuid import UUID
 
@@ -16,6 +17,9 @@ from ._queues import Queues
 from ._roster import Roster
 from ._spec import Spec, check_names
 from ._worker import WorkerOptions
+
+is_command_importing = ContextVar("tanda.is_command_importing", default=False)
+"""A module that calls `run` would keep the worker command from applying its options."""
 
 
 class Sent:
@@ -75,8 +79,13 @@ class Registry:
         self, options: WorkerOptions
     ) -> tuple[list[Dispatcher], Queues, Roster, dict[str, Any]]:
         """Return the arguments of a worker."""
-        check_names(options, WorkerOptions)
+        if is_command_importing.get():
+            raise InvalidArgumentError(
+                "the module starts a worker while the worker command imports it; move that call "
+                'below `if __name__ == "__main__":`'
+            )
         work: dict[str, Any] = {"concurrency": 8, **options}
+        check_names({it: None for it in work if it != "_observer"}, WorkerOptions)
         queues, only = work.pop("queues", None), work.pop("only", None)
         require_count("concurrency", work["concurrency"])
         specs: dict[str, list[Spec]] = {}

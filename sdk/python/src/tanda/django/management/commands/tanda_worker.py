@@ -1,10 +1,15 @@
 from argparse import ArgumentParser
+from functools import partial
 from typing import Any
 
+import django
+from django.core import checks
 from django.core.management.base import BaseCommand, CommandError
 from django.utils.module_loading import autodiscover_modules
 
-from tanda import TandaError
+from tanda import Jobs, TandaError
+from tanda._command.options import Options, add_arguments
+from tanda._command.run import run
 from tanda.django._backend import TandaBackend
 from tanda.django._tasks import task_backends
 
@@ -13,29 +18,36 @@ class Command(BaseCommand):
     help = "Runs the tasks in each installed app's module `tasks`, until SIGTERM or SIGINT."
 
     def add_arguments(self, parser: ArgumentParser) -> None:
-        add = parser.add_argument
-        add("--backend", default="default", help="the alias in TASKS")
-        add("--queue", action="append", help="a queue to work on; by default, all; can be repeated")
-        add("--concurrency", type=int, default=8, help="the threads for each queue; default 8")
-        add("--timeout", type=float, help="the seconds after which a task's attempt fails")
-        add("--grace", type=float, default=30, help="the seconds to finish tasks after a signal")
+        parser.add_argument("--backend", default="default", help="the alias in TASKS")
+        add_arguments(parser)
 
-    def handle(self, **options: Any) -> None:
-        alias = options["backend"]
-        backend = task_backends[alias] if alias in task_backends.settings else None
-        if not isinstance(backend, TandaBackend):
-            raise CommandError(
-                f"TASKS[{alias!r}] is not a tanda.django.TandaBackend; name one with --backend"
-            )
-        autodiscover_modules("tasks")
+    def handle(self, **arguments: Any) -> None:
+        alias = arguments["backend"]
+        backend = _discover(alias)
         try:
-            backend._define_all(options["queue"] or ())
-            with backend.jobs as jobs:
-                jobs.run(
-                    queues=options["queue"],
-                    concurrency=options["concurrency"],
-                    timeout=options["timeout"],
-                    grace=options["grace"],
-                )
+            options = Options.of(arguments)
+            load = partial(_load, alias, options, run_checks=not arguments["skip_checks"])
+            backend._define_all(options.queue or ())
+            run(backend.jobs, load, options)
         except TandaError as error:
             raise CommandError(error) from error
+
+
+def _load(alias: str, options: Options, *, run_checks: bool) -> Jobs:
+    """Repeat in a worker process what `manage.py` has done."""
+    django.setup()
+    if run_checks:  # They import the views, which may declare tasks or connect signals.
+        checks.run_checks()
+    backend = _discover(alias)
+    backend._define_all(options.queue or ())
+    return backend.jobs
+
+
+def _discover(alias: str) -> TandaBackend:
+    backend = task_backends[alias] if alias in task_backends.settings else None
+    if not isinstance(backend, TandaBackend):
+        raise CommandError(
+            f"TASKS[{alias!r}] is not a tanda.django.TandaBackend; name one with --backend"
+        )
+    autodiscover_modules("tasks")
+    return backend

@@ -1,0 +1,72 @@
+"""The jobs of `test_worker_command.py`. Files in the current directory connect it to the test."""
+
+import asyncio
+import ctypes
+import json
+import os
+import resource
+import subprocess
+import time
+from pathlib import Path
+
+import tanda
+
+QUEUE = os.environ["QUEUE"]
+
+jobs = tanda.Jobs()
+async_jobs = tanda.AsyncJobs()
+leaked: list[bytes] = []
+
+
+def record(job: tanda.Job | tanda.AsyncJob, event: str, pid: int | None = None) -> None:
+    line = {"event": event, "id": str(job.id), "attempt": job.attempt, "pid": pid or os.getpid()}
+    with open("events", "a") as file:
+        file.write(json.dumps(line) + "\n")
+
+
+def act(job: tanda.Job | tanda.AsyncJob, action: str) -> None:
+    record(job, action)
+    if action == "sleep":
+        time.sleep(3600)
+    elif action == "hold the GIL":
+        ctypes.PyDLL(None).sleep(3600)
+    elif action == "crash":
+        resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
+        ctypes.string_at(0)
+    elif action == "exit":
+        os._exit(0)
+    elif action == "leak":
+        leaked.append(b"x" * (200 << 20))
+    elif action == "start a program":
+        record(job, "program", subprocess.Popen(["/bin/sleep", "3600"]).pid)
+
+
+def handle(job: tanda.Job, action: str, gate: str = ".") -> None:
+    record(job, "start")
+    while not Path(gate).exists():
+        if job.delivery.cancelled.wait(0.02):
+            return
+    act(job, action)
+
+
+async def handle_async(job: tanda.AsyncJob, action: str, gate: str = ".") -> None:
+    record(job, "start")
+    while not Path(gate).exists():
+        await asyncio.sleep(0.02)
+    while action == "sleep":  # It ignores its cancellation, and does not block the event loop.
+        try:
+            await asyncio.sleep(3600)
+        except asyncio.CancelledError:
+            continue
+    act(job, action)
+
+
+for registry, handler in (jobs, handle), (async_jobs, handle_async):
+    registry.define("plain", queue=QUEUE, backoff=(0.01, 0.01))(handler)
+    registry.define("once", queue=QUEUE, attempts=1)(handler)
+    registry.define("limited", queue=QUEUE, attempts=1, timeout=0.5)(handler)
+
+if Path("fail the import").exists():
+    raise RuntimeError("the import has failed")
+if Path("run at the import").exists():
+    jobs.run()
