@@ -95,8 +95,7 @@ impl Activator<'_> {
             agenda.measure_later(queue);
         }
         if self.core.config().is_replicated {
-            KeptThrottles::new(&mut self.core.store, &mut self.core.throttles, index)
-                .inherit(cx.now);
+            KeptThrottles::new(self.core.gate(), index).inherit(cx.now);
             Graces::new(self.core, self.grace).await_clients(serves_at, index);
         }
         ScriptRuns::new(&mut self.core.changing(index), self.scripts).set_scripts(index);

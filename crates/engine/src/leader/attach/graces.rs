@@ -59,8 +59,7 @@ impl Graces<'_> {
     /// Returns the queue if it must now be deleted.
     #[must_use]
     fn end_grace(&mut self, cx: &mut Cx<'_>, index: QueueIndex) -> Option<QueueIndex> {
-        KeptThrottles::new(&mut self.core.store, &mut self.core.throttles, index)
-            .end(cx.now, cx.now);
+        KeptThrottles::new(self.core.gate(), index).end(cx.now, cx.now);
         let queue = self.core.store.queue_mut(index);
         if queue.consumers.end_grace(cx.now) {
             queue.used_at = cx.now;

@@ -23,6 +23,7 @@ use crate::leader::core::LeaderCore;
 use crate::leader::enqueue::Inbound;
 use crate::leader::queue::leases::{Holder, Lease};
 use crate::leader::settle::returns::Requeuer;
+use crate::leader::throttle::admit::ThrottleGate;
 use crate::leader::throttle::kept::KeptThrottles;
 use crate::leader::watch::Watches;
 
@@ -147,8 +148,7 @@ impl Connections<'_> {
             // Such a consumer may be sent to another node next, and needs time to subscribe there.
             if !it.spec.needs_leader {
                 let declared = self.core.subscriptions().throttles_of(index, &it.spec);
-                KeptThrottles::new(&mut self.core.store, &mut self.core.throttles, index)
-                    .on_attached(cx.now, &declared);
+                KeptThrottles::new(self.core.gate(), index).on_attached(cx.now, &declared);
             }
         } else {
             self.core.queue_mut(index).consumers.add_cancelled(consumer);
@@ -256,8 +256,8 @@ impl Connections<'_> {
             self.grace.await_sole(cx.now, sole, queue);
         }
         for spec in &it.options.throttles {
-            KeptThrottles::new(&mut self.core.store, &mut self.core.throttles, index)
-                .keep(cx.now, spec, 1);
+            let gate = ThrottleGate::new(&mut self.core.store, &mut self.core.throttles);
+            KeptThrottles::new(gate, index).keep(cx.now, spec, 1);
             self.grace
                 .await_throttles(cx.now, self.core.store.queue_mut(index));
         }

@@ -264,7 +264,8 @@ impl Subscriptions<'_> {
 
     /// Removes all consumers of a queue whose schedule ends, and leaves their leases as they are.
     fn remove_consumers(&mut self, now: Millis, index: QueueIndex) -> Vec<Consumer> {
-        KeptThrottles::new(self.store, self.throttles, index).end(now, Millis::NEVER);
+        KeptThrottles::new(ThrottleGate::new(self.store, self.throttles), index)
+            .end(now, Millis::NEVER);
         let all = self.store.queue_mut(index).consumers.take_all();
         let remove = |consumer| {
             let it = self.consumers.remove(consumer)?;

@@ -31,7 +31,7 @@ pub(super) fn admit(
         match TenantGate(queue).admit(cx.now, limit) {
             Verdict::Deliver => {}
             Verdict::Held(lane) => {
-                core.gate().unwake_lane(cx.now, index, lane, scratch);
+                core.gate().unwake_lane(cx.now, index, lane);
                 return Err(Picked::Again);
             }
             Verdict::Nothing => return Err(Picked::Nothing),

@@ -113,7 +113,7 @@ impl ThrottleWaker<'_> {
             }
         }
         let core = &mut *self.core.changing(index);
-        Sorter::new(&mut core.store, &mut core.throttles, index).run(cx, reads);
+        Sorter::new(core.gate(), index).run(cx, reads);
         let is_fetching = core.store.storage().fetches.is_waiting(reads.waiter);
         let throttled = &mut core.store.queue_mut(index).throttled;
         throttled.set_fetching(is_fetching);

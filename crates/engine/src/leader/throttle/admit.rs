@@ -52,6 +52,10 @@ pub(crate) struct ThrottleGate<'a> {
 }
 
 impl ThrottleGate<'_> {
+    pub(super) const fn reborrow(&mut self) -> ThrottleGate<'_> {
+        ThrottleGate::new(self.store, self.throttles)
+    }
+
     pub(super) fn finder(&self, index: QueueIndex) -> BucketFinder<'_> {
         BucketFinder {
             queue: self.store.queue(index),
@@ -108,11 +112,10 @@ impl ThrottleGate<'_> {
         index: QueueIndex,
         lane: u32,
         trial: Option<Trial>,
-        scratch: &mut Scratch,
     ) -> bool {
         if let Some(hold) = self.releasing_bucket(index, lane) {
             // The release unblocks the lane. The bucket has capacity, and would do so at once.
-            self.block(now, index, lane, hold, scratch);
+            self.block(now, index, lane, hold);
             return true;
         }
         let has_capacity =
@@ -127,18 +130,17 @@ impl ThrottleGate<'_> {
         index: QueueIndex,
         lane: u32,
         admission: Option<Admission>,
-        scratch: &mut Scratch,
     ) -> Admission {
         match admission {
             Some(Admission::Go) => self.store.queue_mut(index).throttled.skipped = 0,
-            Some(Admission::Again) => self.count_skipped(now, index, lane, scratch),
+            Some(Admission::Again) => self.count_skipped(now, index, lane),
             Some(Admission::InPage(_) | Admission::Nothing) | None => {}
         }
         admission.unwrap_or(Admission::Again)
     }
 
     /// After a slice of throttled messages in a row, leaves the lane to the background sorter.
-    fn count_skipped(&mut self, now: Millis, index: QueueIndex, lane: u32, scratch: &mut Scratch) {
+    fn count_skipped(&mut self, now: Millis, index: QueueIndex, lane: u32) {
         let QueueParts { queue, config, .. } = self.store.queue_parts(index);
         queue.throttled.skipped = queue.throttled.skipped.saturating_add(1);
         let has_more = queue.lanes.head_of(&queue.entries, lane) != Taken::Nothing;
@@ -146,7 +148,7 @@ impl ThrottleGate<'_> {
         if queue.throttled.skipped >= skipped_max && has_more {
             queue.lanes.block(lane);
             queue.throttled.sorting.push_back(lane);
-            self.unwake_lane(now, index, lane, scratch);
+            self.unwake_lane(now, index, lane);
         }
         if self.store.queue(index).ready() == 0 {
             self.store.queue_mut(index).throttled.skipped = 0;
@@ -198,33 +200,16 @@ impl ThrottleGate<'_> {
         }
     }
 
-    pub(super) fn block(
-        &mut self,
-        now: Millis,
-        index: QueueIndex,
-        lane: u32,
-        hold: BucketRef,
-        scratch: &mut Scratch,
-    ) {
+    pub(super) fn block(&mut self, now: Millis, index: QueueIndex, lane: u32, hold: BucketRef) {
         Waker::new(self.store.queue_mut(index)).block_lane(hold, lane);
-        self.unwake_lane(now, index, lane, scratch);
+        self.unwake_lane(now, index, lane);
     }
 
     /// Woken messages in a blocked lane would prevent others from being woken.
-    pub(crate) fn unwake_lane(
-        &mut self,
-        now: Millis,
-        index: QueueIndex,
-        lane: u32,
-        scratch: &mut Scratch,
-    ) {
-        let queue = self.store.queue_mut(index);
-        let mut woken = core::mem::take(&mut scratch.holds);
-        queue.throttled.unreserve_lane(lane, &mut woken);
-        for hold in woken.drain(..) {
+    pub(crate) fn unwake_lane(&mut self, now: Millis, index: QueueIndex, lane: u32) {
+        while let Some(hold) = self.store.queue_mut(index).throttled.unreserve_next(lane) {
             self.wake_again(now, index, hold);
         }
-        scratch.holds = woken;
     }
 
     /// Whether a message must wait for the memory of one of its buckets.
@@ -237,18 +222,12 @@ impl ThrottleGate<'_> {
     }
 
     /// Blocks a lane until memory may be available.
-    pub(super) fn hold_lane(
-        &mut self,
-        now: Millis,
-        index: QueueIndex,
-        lane: u32,
-        scratch: &mut Scratch,
-    ) {
+    pub(super) fn hold_lane(&mut self, now: Millis, index: QueueIndex, lane: u32) {
         let queue = self.store.queue_mut(index);
         queue.lanes.block(lane);
         let again = now.after_ms(RETRY_MS);
         queue.throttled.held.push_back((again, lane));
-        self.unwake_lane(now, index, lane, scratch);
+        self.unwake_lane(now, index, lane);
     }
 
     /// Reads what the keys need of a lane's next message, or says what happens instead.

@@ -71,11 +71,7 @@ impl JobGate<'_> {
             (_, Taken::InPage(_)) => None,
             (_, Taken::Nothing) => return Admission::Nothing,
         };
-        if offered.is_none()
-            && self
-                .gate
-                .yield_to_wait_list(now, index, lane, *trial, scratch)
-        {
+        if offered.is_none() && self.gate.yield_to_wait_list(now, index, lane, *trial) {
             return Admission::Again;
         }
         scratch.clear();
@@ -86,9 +82,7 @@ impl JobGate<'_> {
         if !self.gate.store.queue(index).throttled.is_any() {
             return admission.unwrap_or(Admission::Again);
         }
-        let admission = self
-            .gate
-            .count_admission(now, index, lane, admission, scratch);
+        let admission = self.gate.count_admission(now, index, lane, admission);
         if admission == Admission::Again {
             Waker::new(self.gate.store.queue_mut(index)).open_for_offer();
         }
@@ -122,7 +116,7 @@ impl JobGate<'_> {
         }
         if self.gate.lacks_memory(now, scratch) {
             self.drop_offer(slot);
-            self.gate.hold_lane(now, index, lane, scratch);
+            self.gate.hold_lane(now, index, lane);
             return None;
         }
         if let Some(tokens) = &mut self.gate.throttles.tokens {
@@ -174,16 +168,10 @@ impl JobGate<'_> {
                 self.gate.throttles.follow(hold.bucket, now);
             }
             // The queue's counts then show its jobs as throttled, also while no worker is free.
+            let throttled = &self.gate.store.queue(index).throttled;
             if wanted.scope == Scope::Queue
                 && !wanted.counts_cost
-                && self
-                    .gate
-                    .store
-                    .queue(index)
-                    .throttled
-                    .offers
-                    .jobs
-                    .is_empty()
+                && throttled.offers.jobs.is_empty()
                 && !Availability::new(self.gate.throttles, hold.bucket, now).fits(1)
             {
                 self.gate.store.queue_mut(index).throttled.close(hold);
@@ -246,7 +234,7 @@ impl JobGate<'_> {
     }
 
     /// Gives the job a ticket, and lets it, its lane or its queue wait.
-    fn wait(&mut self, slot: Option<Slot>, lane: u32, scratch: &mut Scratch) -> Option<Admission> {
+    fn wait(&mut self, slot: Option<Slot>, lane: u32, scratch: &Scratch) -> Option<Admission> {
         let Self { index, now, .. } = *self;
         self.drop_offer(slot);
         let job = self.job(slot, lane, scratch);
@@ -282,7 +270,7 @@ impl JobGate<'_> {
                 None
             }
             (Scope::Queue | Scope::Lane | Scope::Message, _) => {
-                self.gate.block(now, index, lane, hold, scratch);
+                self.gate.block(now, index, lane, hold);
                 None
             }
         };
@@ -291,8 +279,7 @@ impl JobGate<'_> {
     }
 
     fn costs<'s>(&'s mut self, scratch: &'s Scratch) -> JobCosts<'s> {
-        let gate = ThrottleGate::new(self.gate.store, self.gate.throttles);
-        JobCosts::new(gate, scratch, self.index, self.now)
+        JobCosts::new(self.gate.reborrow(), scratch, self.index, self.now)
     }
 
     fn tickets<'s>(&'s mut self, job: &'s Job, woken_by: Option<u32>) -> JobTickets<'s> {

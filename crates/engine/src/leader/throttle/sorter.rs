@@ -10,8 +10,6 @@ use crate::leader::context::Cx;
 use crate::leader::paging::reads::PageReads;
 use crate::leader::queue::lanes::oldest::Subset;
 use crate::leader::queue::lanes::picks::Taken;
-use crate::leader::store::QueueStore;
-use crate::throttle::registry::Throttles;
 
 /// The messages of one lane's turn, and the turns of one pass.
 const TURN_MESSAGES: usize = 64;
@@ -19,8 +17,7 @@ const PASS_TURNS: usize = 16;
 
 #[derive(derive_more::Constructor)]
 pub(crate) struct Sorter<'a> {
-    store: &'a mut QueueStore,
-    throttles: &'a mut Throttles,
+    gate: ThrottleGate<'a>,
     index: QueueIndex,
 }
 
@@ -38,11 +35,11 @@ impl Sorter<'_> {
             ..Scratch::default()
         };
         for _ in 0..PASS_TURNS {
-            let Some(&lane) = self.store.queue(self.index).throttled.sorting.front() else {
+            let Some(&lane) = self.gate.store.queue(self.index).throttled.sorting.front() else {
                 return;
             };
             let turn = self.sort_lane(cx, lane, reads, scratch);
-            let sorting = &mut self.store.queue_mut(self.index).throttled.sorting;
+            let sorting = &mut self.gate.store.queue_mut(self.index).throttled.sorting;
             match turn {
                 Turn::Done => _ = sorting.pop_front(),
                 Turn::More => sorting.rotate_left(1),
@@ -60,15 +57,14 @@ impl Sorter<'_> {
     ) -> Turn {
         let index = self.index;
         for moved in 0..TURN_MESSAGES {
-            let queue = self.store.queue(index);
+            let queue = self.gate.store.queue(index);
             let Some(it) = queue.lanes.lane(lane).filter(|it| it.is_throttled()) else {
                 return Turn::Done;
             };
             let is_fetched = match queue.lanes.head_of(&queue.entries, lane) {
                 Taken::Message(slot) => {
                     scratch.clear();
-                    let gate = ThrottleGate::new(self.store, self.throttles);
-                    let mut gate = JobGate::new(gate, index, cx.now);
+                    let mut gate = JobGate::new(self.gate.reborrow(), index, cx.now);
                     let admission = gate.check(cx, Some(slot), lane, reads.waiter, scratch);
                     match admission {
                         None => return Turn::Done,
@@ -77,7 +73,8 @@ impl Sorter<'_> {
                     }
                 }
                 Taken::InPage(_) if !it.is_stalled() => {
-                    self.store
+                    self.gate
+                        .store
                         .pager(index)
                         .load_next(cx, lane, Subset::All, reads)
                 }
@@ -95,7 +92,7 @@ impl Sorter<'_> {
     }
 
     fn release(&mut self, lane: u32) -> Turn {
-        self.store.queue_mut(self.index).lanes.unblock(lane);
+        self.gate.store.queue_mut(self.index).lanes.unblock(lane);
         Turn::Done
     }
 }

@@ -48,7 +48,7 @@ impl WaitListEntry {
         gate: &mut ThrottleGate<'_>,
         hold: BucketRef,
         refusal: Refusal,
-        scratch: &mut Scratch,
+        scratch: &Scratch,
     ) -> Option<Admission> {
         let Self { index, slot, now } = self;
         let queue = gate.store.queue(index);
@@ -57,7 +57,7 @@ impl WaitListEntry {
         // Only messages that come from pages add to the memory.
         let limits = ThrottleLimits::new(gate.store, gate.throttles);
         if woken_from.is_none() && queue.paged() > 0 && limits.wait_lists_are_full(queue) {
-            gate.hold_lane(now, index, lane, scratch);
+            gate.hold_lane(now, index, lane);
             return None;
         }
         let QueueParts { queue, config, .. } = gate.store.queue_parts(index);

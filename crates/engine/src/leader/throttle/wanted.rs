@@ -48,7 +48,6 @@ pub(crate) struct Scratch {
     pub(crate) charged: Vec<BucketAmount>,
     /// Permits granted in this turn.
     pub(crate) permits: u32,
-    pub(crate) holds: Vec<BucketRef>,
 }
 
 /// One bucket that a message needs.

@@ -36,11 +36,9 @@ impl ListTurn<'_> {
         let next = queue.throttled.lists.get(list).map(|it| it.next);
         if let Some(next) = next.filter(|it| *it != NIL) {
             (queue.throttled).change_wait(list, |wait| {
-                wait.current = if wait.current == list {
-                    next
-                } else {
-                    wait.current
-                };
+                if wait.current == list {
+                    wait.current = next;
+                }
             });
         }
     }

@@ -38,7 +38,9 @@ pub(crate) struct BucketRef {
 #[derive(Debug, Default)]
 pub(crate) struct Throttled {
     /// Throttles that apply to the queue or still have waiting messages.
-    pub(in crate::leader::queue) active: Vec<Active>,
+    active: Vec<Active>,
+    /// By bucket and priority.
+    waits: BTreeMap<(BucketRef, u8), Wait>,
     pub(crate) lists: WaitLists,
     pub(crate) offers: Offers,
     /// The lists of the woken messages that reserve capacity, by lane and slot.
@@ -77,20 +79,11 @@ pub(crate) struct AboveLimitWait {
 
 /// A throttle on this queue.
 #[derive(Debug)]
-pub(crate) struct Active {
-    pub(crate) throttle: u32,
-    pub(crate) scope: Scope,
+struct Active {
+    throttle: u32,
+    scope: Scope,
     /// Subscribers of this queue that declare the throttle; 0 = it no longer applies.
-    pub(crate) subscribers: u32,
-    /// By bucket and priority.
-    waits: BTreeMap<(u32, u8), Wait>,
-}
-
-impl Active {
-    fn holds(&self) -> impl Iterator<Item = (BucketRef, u8)> + use<'_> {
-        let (throttle, waits) = (self.throttle, self.waits.keys());
-        waits.map(move |&(bucket, priority)| (BucketRef { throttle, bucket }, priority))
-    }
+    subscribers: u32,
 }
 
 impl ShrinkIfSparse for Throttled {
@@ -139,13 +132,12 @@ impl Throttled {
 
     /// The buckets and priorities that have a wait; those of one bucket are consecutive.
     pub(crate) fn waits(&self) -> impl Iterator<Item = (BucketRef, u8)> {
-        self.active.iter().flat_map(Active::holds)
+        self.waits.keys().copied()
     }
 
     /// The lanes that wait for a bucket, and some that no longer do.
     pub(crate) fn blocked_lanes(&self) -> impl Iterator<Item = u32> {
-        let waits = self.active.iter().flat_map(|it| it.waits.values());
-        waits.flat_map(|it| it.lanes.iter().copied())
+        self.waits.values().flat_map(|it| it.lanes.iter().copied())
     }
 
     /// Number of messages waiting for a bucket at a priority.
@@ -180,9 +172,14 @@ impl Throttled {
     }
 
     fn waits_of(&self, hold: BucketRef) -> impl DoubleEndedIterator<Item = (u8, &Wait)> {
-        let active = self.active.iter().find(|it| it.throttle == hold.throttle);
-        let waits = active.map(|it| it.waits.range((hold.bucket, 0)..=(hold.bucket, u8::MAX)));
-        waits.into_iter().flatten().map(|(key, wait)| (key.1, wait))
+        let waits = self.waits.range((hold, 0)..=(hold, u8::MAX));
+        waits.map(|(key, wait)| (key.1, wait))
+    }
+
+    fn first_wait_of(&self, throttle: u32) -> Option<(BucketRef, u8)> {
+        let bucket = 0;
+        let (first, _) = (self.waits.range((BucketRef { throttle, bucket }, 0)..)).next()?;
+        (first.0.throttle == throttle).then_some(*first)
     }
 
     /// Whether a throttle applies or still has waiting messages.
@@ -213,7 +210,6 @@ impl Throttled {
             throttle,
             scope,
             subscribers: 1,
-            waits: BTreeMap::new(),
         });
     }
 
@@ -226,26 +222,13 @@ impl Throttled {
     }
 
     fn wait(&self, hold: BucketRef, priority: u8) -> Option<&Wait> {
-        let mut active = self.active.iter();
-        let active = active.find(|it| it.throttle == hold.throttle)?;
-        active.waits.get(&(hold.bucket, priority))
+        self.waits.get(&(hold, priority))
     }
 
+    /// Finds or adds a wait. `None` if its throttle is gone.
     fn wait_mut(&mut self, hold: BucketRef, priority: u8) -> Option<&mut Wait> {
-        let mut active = self.active.iter_mut();
-        let active = active.find(|it| it.throttle == hold.throttle)?;
-        Some(active.waits.entry((hold.bucket, priority)).or_default())
-    }
-
-    fn drop_empty(&mut self, hold: BucketRef, priority: u8) {
-        let mut active = self.active.iter_mut();
-        let Some(active) = active.find(|it| it.throttle == hold.throttle) else {
-            return;
-        };
-        let key = (hold.bucket, priority);
-        if active.waits.get(&key).is_some_and(Wait::is_empty) {
-            active.waits.remove(&key);
-        }
+        let is_active = self.active.iter().any(|it| it.throttle == hold.throttle);
+        is_active.then(|| self.waits.entry((hold, priority)).or_default())
     }
 
     /// Whether the messages that wait for the bucket at a priority need all of `room`.
@@ -272,17 +255,8 @@ impl Throttled {
 
     /// A bucket of a withdrawn throttle that still has a list for the lane.
     pub(crate) fn withdrawn_bucket(&self, lane: u32) -> Option<BucketRef> {
-        self.withdrawn().find_map(|throttle| {
-            let (key, _) = self
-                .lists
-                .from(ListKey {
-                    throttle,
-                    lane,
-                    bucket: 0,
-                })
-                .next()?;
-            (key.throttle == throttle && key.lane == lane).then(|| key.hold())
-        })
+        self.withdrawn()
+            .find_map(|throttle| Some(self.lists.lists_of(throttle, lane).next()?.0.hold()))
     }
 
     pub(crate) fn withdrawn(&self) -> impl Iterator<Item = u32> {
@@ -344,16 +318,15 @@ impl Throttled {
         Some(hold)
     }
 
-    /// Ends the reservations of a lane that is being blocked, and adds their buckets to `out`.
-    pub(crate) fn unreserve_lane(&mut self, lane: u32, out: &mut Vec<BucketRef>) {
-        while let Some((&key, &list)) = self.reserved.range((lane, 0)..=(lane, NIL)).next() {
-            self.reserved.remove(&key);
-            self.unreserved.insert(key, list);
-            self.change_wait(list, |wait| wait.reserved -= 1);
-            let wait_list = self.lists.at_mut(list);
-            wait_list.unreserved += 1;
-            out.push(wait_list.key.hold());
-        }
+    /// Ends a reservation of a lane that is being blocked, and returns its bucket.
+    pub(crate) fn unreserve_next(&mut self, lane: u32) -> Option<BucketRef> {
+        let (&key, &list) = self.reserved.range((lane, 0)..=(lane, NIL)).next()?;
+        self.reserved.remove(&key);
+        self.unreserved.insert(key, list);
+        self.change_wait(list, |wait| wait.reserved -= 1);
+        let wait_list = self.lists.at_mut(list);
+        wait_list.unreserved += 1;
+        Some(wait_list.key.hold())
     }
 
     /// Blocks the whole queue on a bucket.
@@ -365,10 +338,8 @@ impl Throttled {
 
     /// Drops some waits of a deleted queue. Returns true when done.
     pub(crate) fn forget_some(&mut self, budget: usize) -> bool {
-        for active in &mut self.active {
-            (0..budget.min(active.waits.len())).for_each(|_| _ = active.waits.pop_last());
-        }
-        self.active.retain(|it| !it.waits.is_empty());
+        (0..budget.min(self.waits.len())).for_each(|_| _ = self.waits.pop_last());
+        self.active.retain(|_| !self.waits.is_empty());
         self.active.is_empty()
     }
 
@@ -377,9 +348,8 @@ impl Throttled {
     }
 
     pub(crate) fn memory_bytes(&self) -> usize {
-        let waits = self.active.iter().map(|it| it.waits.len()).sum::<usize>();
         self.lists.memory_bytes()
-            + waits * (size_of::<((u32, u8), Wait)>() + 8)
+            + self.waits.len() * (size_of::<((BucketRef, u8), Wait)>() + 8)
             + self.woken() * (size_of::<((u32, Slot), u32)>() + 8)
             + self.offers.jobs.len() * size_of::<(Slot, MessageId)>()
             + self.held.len() * size_of::<(Millis, u32)>()
@@ -392,7 +362,7 @@ impl Throttled {
         if let Some(wait) = self.wait_mut(hold, priority) {
             change(wait);
             if wait.is_empty() {
-                self.drop_empty(hold, priority);
+                self.waits.remove(&(hold, priority));
             }
         }
     }

@@ -139,6 +139,17 @@ impl WaitLists {
         self.by_key.range(key..).map(|(key, list)| (*key, *list))
     }
 
+    /// The lists in which a lane waits for the buckets of a throttle.
+    pub(super) fn lists_of(
+        &self,
+        throttle: u32,
+        lane: u32,
+    ) -> impl Iterator<Item = (ListKey, u32)> {
+        let key = |bucket| ListKey::of(BucketRef { throttle, bucket }, lane);
+        let lists = self.by_key.range(key(0)..=key(NIL));
+        lists.map(|(key, list)| (*key, *list))
+    }
+
     /// The bucket and the lane of each list, and since when it waits for a delivery.
     pub(crate) fn waits(&self) -> impl Iterator<Item = (BucketRef, u32, Millis)> {
         (self.lists.values()).filter_map(|it| Some((it.key.hold(), it.key.lane, it.since?)))
@@ -150,23 +161,16 @@ impl WaitLists {
         throttle: u32,
         lane: u32,
     ) -> impl Iterator<Item = (u32, impl Iterator<Item = Slot>)> {
-        let key = |bucket| ListKey {
-            throttle,
-            lane,
-            bucket,
-        };
-        self.by_key.range(key(0)..=key(NIL)).map(|(key, list)| {
-            let pageable = self.pageable.range(ListPosition::all_of(*list));
-            let all = pageable.chain(self.pinned.range(ListPosition::all_of(*list)));
+        self.lists_of(throttle, lane).map(|(key, list)| {
+            let pageable = self.pageable.range(ListPosition::all_of(list));
+            let all = pageable.chain(self.pinned.range(ListPosition::all_of(list)));
             (key.bucket, all.map(|it| *it.1))
         })
     }
 
     /// The number of a lane's messages that wait for each bucket of a throttle.
     pub(crate) fn lengths(&self, throttle: u32, lane: u32) -> impl Iterator<Item = u32> {
-        let key = |bucket| ListKey::of(BucketRef { throttle, bucket }, lane);
-        let lists = self.by_key.range(key(0)..=key(NIL));
-        lists.map(|(_, list)| self.at(*list).len)
+        self.lists_of(throttle, lane).map(|it| self.at(it.1).len)
     }
 
     /// Finds or creates a list.
@@ -224,22 +228,19 @@ impl WaitLists {
 
     /// The first messages of at most `most` wait lists. One in a page is about to be loaded.
     pub(crate) fn heads(&self, most: usize) -> impl Iterator<Item = Slot> {
-        self.from(ListKey::default())
-            .take(most)
-            .filter_map(|(_, list)| match self.first(list)? {
-                (_, Head::Message(slot)) => Some(slot),
-                (_, Head::InPage(_)) => None,
-            })
+        (self.by_key.values().take(most)).filter_map(|list| self.head(*list))
     }
 
     /// Like [`Self::heads`], for the lists in which a lane waits for a throttle.
     pub(crate) fn heads_of(&self, throttle: u32, lane: u32) -> impl Iterator<Item = Slot> {
-        let key = |bucket| ListKey::of(BucketRef { throttle, bucket }, lane);
-        let lists = self.by_key.range(key(0)..=key(NIL));
-        lists.filter_map(|(_, list)| match self.first(*list)? {
+        (self.lists_of(throttle, lane)).filter_map(|it| self.head(it.1))
+    }
+
+    fn head(&self, list: u32) -> Option<Slot> {
+        match self.first(list)? {
             (_, Head::Message(slot)) => Some(slot),
             (_, Head::InPage(_)) => None,
-        })
+        }
     }
 
     /// Adds a message that is new or was paged. The caller counts a new one.

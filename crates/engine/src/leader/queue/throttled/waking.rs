@@ -2,6 +2,7 @@
 
 use tanda_model::{MessageId, Millis};
 
+use super::wait::Wait;
 use super::wait_lists::{Head, ListKey};
 use super::wait_pages::place_of;
 use super::{BucketRef, Throttled};
@@ -99,8 +100,9 @@ impl<'a> Waker<'a> {
             self.lanes.unblock(entry.lane);
         }
         let unkeyed = (self.throttled.active.iter()).filter(|it| it.scope == Scope::Queue);
-        for hold in Vec::from_iter(unkeyed.filter_map(|it| it.holds().next())) {
-            self.unblock(hold.0, 0);
+        let waits = unkeyed.filter_map(|it| self.throttled.first_wait_of(it.throttle));
+        for (hold, _) in Vec::from_iter(waits) {
+            self.unblock(hold, 0);
         }
     }
 
@@ -159,7 +161,9 @@ impl<'a> Waker<'a> {
             self.throttled.wake_again(list);
         }
         self.throttled.closed -= u32::from(opens);
-        self.throttled.drop_empty(hold, priority);
+        if (self.throttled.wait(hold, priority)).is_some_and(Wait::is_empty) {
+            self.throttled.waits.remove(&(hold, priority));
+        }
     }
 
     fn use_turn(&mut self, list: u32) {
@@ -278,24 +282,13 @@ impl<'a> Waker<'a> {
 
     /// Removes the waits of a withdrawn throttle that has no lists, and then the throttle.
     fn drain_waits(&mut self, throttle: u32, left: &mut usize) {
-        let at = self
-            .throttled
-            .active
-            .iter()
-            .take_while(|it| it.throttle != throttle)
-            .count();
-        while *left > 0
-            && let Some(active) = self.throttled.active.get(at)
-        {
+        while *left > 0 {
             *left -= 1;
-            let Some((hold, priority)) = active.holds().next() else {
-                self.throttled.active.remove(at);
-                return;
+            let Some((hold, priority)) = self.throttled.first_wait_of(throttle) else {
+                return self.throttled.active.retain(|it| it.throttle != throttle);
             };
             self.unblock(hold, priority);
-            if let Some(it) = self.throttled.active.get_mut(at) {
-                it.waits.remove(&(hold.bucket, priority));
-            }
+            self.throttled.waits.remove(&(hold, priority));
         }
     }
 
@@ -320,7 +313,7 @@ pub(crate) fn assert_invariants(queue: &Queue) {
         throttled.lists.in_memory(),
         "{name}: parked messages"
     );
-    let waits = || throttled.active.iter().flat_map(|it| it.waits.values());
+    let waits = || throttled.waits.values();
     let sum = waits().map(|it| it.in_wait_lists).sum::<u64>();
     assert_eq!(
         sum, throttled.in_wait_lists,
