@@ -62,4 +62,4 @@ def add_arguments(parser: ArgumentParser) -> None:
     add("--grace", float, "SECONDS", "how long running jobs may continue after a signal", 30)
     add("--processes", int, "N", "run the jobs in N supervised processes, with hard time limits")
     add("--max-jobs", int, "N", "replace a process after N jobs")
-    add("--max-memory", int, "MIB", "replace a process that uses more memory after a job")
+    add("--max-memory", int, "MIB", "replace a process that uses more MiB of memory after a job")
