@@ -1,4 +1,5 @@
-# Installs and builds the programs of `make bench-jobs`. It needs no root, and starts no service.
+# Installs and builds the programs of `make bench-jobs` and `make bench-processes`.
+# It needs no root, and starts no service.
 
 ROOT := $(abspath ../../..)
 OUT := $(ROOT)/target/jobs
@@ -10,9 +11,11 @@ SERVERS := redis-server=8.8.0 postgresql=18.6
 export CGO_ENABLED := 0
 export GOFLAGS += -buildvcs=false
 
-.PHONY: programs node-tools fix lint lint-types
+.PHONY: programs python-programs node-tools fix lint lint-types
 
-programs: $(addprefix $(OUT)/,conda/installed venv/installed node_modules/installed)
+python-programs: $(OUT)/conda/installed $(OUT)/venv/installed
+
+programs: python-programs $(OUT)/node_modules/installed
 	$(MAKE) -C $(TYPESCRIPT) build
 	$(NODE_BIN)/esbuild typescript/client.ts --log-level=warning --outfile=$(OUT)/client.mjs
 	go -C go build -o $(OUT)/go-client .
