@@ -15,6 +15,8 @@ BATCHES = "tests/queues/test_batches.py"
 DOCUMENTS = "tests/queues/test_documents_recipe.py"
 DJANGO = "sdk/python/recipes/test_django.py"
 DJANGO_SCHEDULES = "sdk/python/recipes/test_django_schedules.py"
+WEB = "sdk/python/recipes/test_web_frameworks.py"
+BULK = "sdk/python/recipes/test_bulk.py"
 NESTJS = "sdk/typescript/test/nestjs.test.js"
 WORKER_COMMAND = "sdk/python/recipes/test_worker_command.py"
 SENTRY = "sdk/python/recipes/test_sentry.py"
@@ -22,6 +24,8 @@ CONTAINERS = "tests/manual/test_containers.py"
 BACKUP = "crates/cli/tests/cli/backup.rs"
 # The page, an excerpt of the block, and the test that reads it from the page.
 RUN_ELSEWHERE = [
+    ("guides/recipes/bulk-python.md", "ThreadPoolExecutor", BULK),
+    ("guides/recipes/bulk-python.md", "asyncio.gather", BULK),
     ("guides/recipes/celery-batches.md", "from celery import", BATCHES),
     ("guides/recipes/celery-batches.md", "celery -A", BATCHES),
     ("guides/recipes/celery.md", "from celery import", CELERY),
@@ -42,6 +46,15 @@ RUN_ELSEWHERE = [
     ("guides/recipes/documents.md", "tanda queue create", DOCUMENTS),
     ("guides/recipes/documents.md", "def progress", DOCUMENTS),
     ("guides/recipes/documents.md", "def assemble", DOCUMENTS),
+    ("guides/recipes/fastapi.md", "AsyncJobs(", WEB),
+    ("guides/recipes/fastapi.md", "def lifespan", WEB),
+    ("guides/recipes/fastapi.md", "tanda worker", WEB),
+    ("guides/recipes/fastapi.md", "def test_", WEB),
+    ("guides/recipes/flask.md", "class AppJobs", WEB),
+    ("guides/recipes/flask.md", "def create_app", WEB),
+    ("guides/recipes/flask.md", "jobs = create_app()", WEB),
+    ("guides/recipes/flask.md", "tanda worker", WEB),
+    ("guides/recipes/flask.md", "def test_", WEB),
     ("guides/recipes/nestjs.md", "import { defineJob }", NESTJS),
     ("guides/recipes/nestjs.md", "@Controller", NESTJS),
     ("guides/recipes/nestjs.md", "@Injectable", NESTJS),
