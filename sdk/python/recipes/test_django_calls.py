@@ -181,3 +181,14 @@ def test_backends_with_the_same_attempts_share_their_workers(shop: SimpleNamespa
         worker._define_all(())
         with worker.jobs.start():
             assert notes(shop, 1) == [[result.id, "default", "default", 5, None]]
+
+
+def test_a_backend_without_a_list_of_queues_works_on_those_of_other_backends(
+    shop: SimpleNamespace,
+) -> None:
+    unlimited = {"BACKEND": "tanda.django.TandaBackend", "QUEUES": []}
+    with override_settings(TASKS={**settings.TASKS, "unlimited": unlimited}):
+        task_backends["unlimited"]._define_all(())
+        with task_backends["unlimited"].jobs.start():
+            shop.of_another_backend.using(backend="unlimited").enqueue()
+            assert notes(shop, 1) == ["ran"]

@@ -33,7 +33,7 @@ class OnCommit:
             _logger.warning(
                 "the task %s was enqueued inside a transaction, so it can run before the commit "
                 "or after a rollback; set the option on_commit of TASKS[%r] to True, or to False "
-                "if you want that",
+                "to send at once without this warning",
                 name,
                 self._alias,
             )
