@@ -28,7 +28,8 @@ SETTINGS = """
 from settings import *
 import tanda
 assert tanda.__file__.startswith({source!r}), tanda.__file__
-del TASKS["default"]["OPTIONS"]["on_commit"]
+for option in ("on_commit", "application", "schedules"):
+    del TASKS["default"]["OPTIONS"][option]
 """
 
 
