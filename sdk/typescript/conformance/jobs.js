@@ -1,6 +1,6 @@
 // The driver's commands for named jobs.
 
-import { defineJob, Jobs, PermanentError } from "tanda-client";
+import { defineJob, Jobs, PermanentError, WaitTimeoutError } from "tanda-client";
 import { camel, mapEntries, toBase64 } from "./driver.js";
 import { input } from "./fila.js";
 
@@ -64,6 +64,17 @@ const commands = (driver) => ({
     }),
   schedule: ({ jobs }, job, { schedule, args, ...options }) =>
     jobs.schedule(job, schedule, args, options),
+  set_schedules: async ({ jobs, definitions }, _, { application, schedules }) => {
+    const entries = schedules.map(({ name, schedule, args, ...options }) =>
+      definitions.get(name).scheduleEntry(schedule, args, camelKeys(options)),
+    );
+    return { deleted: await jobs.setSchedules(application, entries) };
+  },
+  wait: ({ jobs }, _, { handle, timeoutMs }) =>
+    jobs.wait(handle, { timeoutMs }).catch((error) => {
+      if (error instanceof WaitTimeoutError) return { timed_out: true };
+      throw error;
+    }),
   status: async ({ jobs }, _, { handle }) => ({ state: (await jobs.status(handle)).state }),
   cancel: async ({ jobs }, _, { handle, force, forgetKey }) => ({
     cancelled: await jobs.cancel(handle, { force, forgetKey }),

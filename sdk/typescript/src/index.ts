@@ -20,6 +20,7 @@ export type { StopOptions, Worker } from "./fila/worker.js";
 export { defineJob, type JobDefinition } from "./jobs/definition.js";
 export { Jobs } from "./jobs/jobs.js";
 export type * from "./jobs/model.js";
+export { WaitTimeoutError } from "./jobs/polling.js";
 export type { StandardSchema } from "./jobs/schema.js";
 export type { JobWorker } from "./jobs/worker.js";
 export { Management } from "./management/client.js";

@@ -24,6 +24,11 @@ await jobs.send(resize, { at: new Date() });
 notify.message({ album: "a" });
 // @ts-expect-error They apply to a schedule.
 await jobs.schedule(notify, "daily", { album: "a" }, { cron: "@daily" });
+await jobs.setSchedules("shop", [
+  notify.scheduleEntry("daily", args, { cron: "@daily" }),
+  // @ts-expect-error They apply to each entry of a list.
+  resize.scheduleEntry("hourly", args, { cron: "@hourly" }),
+]);
 
 await jobs.sendBatch(resize, "b", [{ at: "2030" }], { final: { job: notify, args } });
 // @ts-expect-error An item is wrong.

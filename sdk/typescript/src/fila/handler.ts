@@ -16,6 +16,8 @@ export type Handler = (delivery: Delivery, signal: AbortSignal) => unknown;
 export interface Processor {
   /** Reading `source.signal` creates the signal, which is slow in Node. */
   handle(delivery: Delivery, source: { readonly signal: AbortSignal }): unknown;
+  /** Returns the delivery's own time limit, which overrides the worker's. */
+  timeoutMs?(delivery: Delivery): number | undefined;
   /** Settles a delivery for which `handle` has thrown or exceeded its time limit. */
   settleFailure(delivery: Delivery, error: unknown): Promise<void>;
 }

@@ -96,10 +96,11 @@ export class Job {
   }
 
   async #handleInTime(): Promise<Settle> {
-    const { processor, timeoutMs, tracer, report } = this.#context;
+    const { processor, tracer, report } = this.#context;
     const cancellation = this.#cancellation;
     const delivery = this.#delivery;
-    const timer = timeoutMs && setTimeout(() => this.#timeOut(), timeoutMs);
+    const timeoutMs = processor.timeoutMs?.(delivery) ?? this.#context.timeoutMs;
+    const timer = timeoutMs && setTimeout(() => this.#timeOut(timeoutMs), timeoutMs);
     let started = false;
     const next = () => {
       started = true;
@@ -156,8 +157,8 @@ export class Job {
     }
   }
 
-  #timeOut(): void {
-    const problem = `the handler exceeded its time limit of ${this.#context.timeoutMs} ms`;
+  #timeOut(timeoutMs: number): void {
+    const problem = `the handler exceeded its time limit of ${timeoutMs} ms`;
     this.cancel("timeout", new TandaError(problem));
     this.#handlerAwaited.resolve();
   }

@@ -21,11 +21,17 @@ export interface ScheduledJob {
   headers: Record<string, unknown>;
 }
 
+export interface ExistingSchedule {
+  queue: string;
+  name: string;
+  message: ScheduledJob;
+}
+
 /** Where `Jobs` keeps its jobs: in a broker, or in memory for tests. */
 export interface Backend {
   readonly management: Management;
   readonly lookup: {
-    status(job: Reference): Promise<JobStatus>;
+    status(job: Reference, signal?: AbortSignal): Promise<JobStatus>;
     cancel(job: Reference, options: CancelJobOptions): Promise<boolean>;
     list(queue: string, name: string, state: "waiting" | "failed"): AsyncIterable<StoredJob>;
   };
@@ -35,6 +41,12 @@ export interface Backend {
   /** Returns the job of a schedule, or `undefined` if there is no such schedule. */
   scheduledJob(queue: string, name: string): Promise<ScheduledJob | undefined>;
   schedule(name: string, message: JobMessage, times: ScheduleSpec): Promise<void>;
+  /** Returns the schedules of all queues that the login may read, which must include `needed`. */
+  existingSchedules(needed: readonly string[]): Promise<ExistingSchedule[]>;
+  /** Rejects if the message's queue would ignore one of its options. */
+  checkOptions(message: JobMessage): Promise<void>;
+  /** Accepts that the schedule is already gone. */
+  deleteSchedule(queue: string, name: string): Promise<void>;
   /** Resolves once the worker has subscribed. `signal` ends the wait for that. */
   work(dispatcher: Dispatcher, options: JobWorkerOptions, signal: AbortSignal): Promise<Runnable>;
   close(timeoutMs: number): Promise<void>;

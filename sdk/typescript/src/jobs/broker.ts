@@ -8,12 +8,12 @@ import { toKey } from "../fila/message.js";
 import type { Sent } from "../fila/model.js";
 import type { Route, Worker } from "../fila/worker.js";
 import { Management } from "../management/client.js";
-import { isRefusal, isUnavailable } from "../management/errors.js";
+import { isRefusal, isUnavailable, ManagementError } from "../management/errors.js";
 import { type ScheduleResponse, toSchedule } from "../management/fields.js";
 import { segment } from "../management/http.js";
 import { closeIfComplete, countStored, toJobs } from "../management/job-batches.js";
 import type { ScheduleSpec } from "../management/model.js";
-import type { Backend, ScheduledJob } from "./backend.js";
+import type { Backend, ExistingSchedule, ScheduledJob } from "./backend.js";
 import type { Batch } from "./batch.js";
 import type { Dispatcher } from "./dispatcher.js";
 import { Endpoint } from "./endpoint.js";
@@ -127,6 +127,29 @@ export class Broker implements Backend {
       const { payload, headers, fairnessKey } = await this.#queues.adapt(job);
       const message = { payload, headers, fairnessKey };
       await this.management.setSchedule(job.queue, name, { ...times, message });
+    });
+  }
+
+  async existingSchedules(needed: readonly string[]): Promise<ExistingSchedule[]> {
+    const found: ExistingSchedule[] = [];
+    for (const queue of new Set([...needed, ...(await this.#endpoint.queueNames())])) {
+      const schedules = await this.management.schedules(queue).catch((error) => {
+        const isForbidden = error instanceof ManagementError && error.status === 403;
+        if (isForbidden ? !needed.includes(queue) : isRefusal(error, "queue_not_found")) return [];
+        throw error;
+      });
+      for (const { name, message } of schedules) found.push({ queue, name, message });
+    }
+    return found;
+  }
+
+  async checkOptions(job: JobMessage): Promise<void> {
+    await this.#queues.creating(job.queue, () => this.#queues.adapt(job));
+  }
+
+  async deleteSchedule(queue: string, name: string): Promise<void> {
+    await this.management.deleteSchedule(queue, name).catch((error) => {
+      if (!isRefusal(error, "schedule_not_found", "queue_not_found")) throw error;
     });
   }
 

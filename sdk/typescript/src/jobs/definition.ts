@@ -9,7 +9,15 @@ import { JOB_HEADER, prepare, toKey } from "../fila/message.js";
 import type { Key } from "../fila/model.js";
 import { encodingProblem } from "./encoding.js";
 import { scoped } from "./keys.js";
-import type { Job, JobHandler, JobMessage, JobOptions, MessageOptions } from "./model.js";
+import type {
+  Job,
+  JobHandler,
+  JobMessage,
+  JobOptions,
+  MessageOptions,
+  ScheduleEntry,
+  ScheduleOptions,
+} from "./model.js";
 import { describeIssues, isPending, type StandardSchema, type Validation } from "./schema.js";
 import { UniqueKey } from "./unique.js";
 
@@ -21,6 +29,7 @@ const OPTIONS: Known<JobOptions<never>> = {
   schema: true,
   attempts: true,
   backoff: true,
+  timeoutMs: true,
   formerNames: true,
   unique: true,
 };
@@ -42,8 +51,9 @@ export function defineJob<Input extends object = Record<string, unknown>, Args =
     throw new TypeError(`the job's name is ${JSON.stringify(name)}; pass a text`);
   }
   new UnknownOptions(new Log()).check("defineJob", options, OPTIONS);
-  const { attempts, backoff, schema, unique } = options;
+  const { attempts, backoff, timeoutMs, schema, unique } = options;
   if (attempts !== undefined) integer("attempts", attempts, 1);
+  if (timeoutMs !== undefined) integer("timeoutMs", timeoutMs, 1);
   if (backoff) {
     const initialMs = integer("backoff.initialMs", backoff.initialMs, 0);
     integer("backoff.maxMs", backoff.maxMs, initialMs, Number.MAX_SAFE_INTEGER);
@@ -101,6 +111,14 @@ export class JobDefinition<Input, Args = Input> {
     const validation = this.#uniqueKey && this.#validate(payload);
     const unique = this.#uniqueKey?.derive(args as object, validation, defaultLog);
     return this.#build(payload, unique, options);
+  }
+
+  /** Returns the arguments of `Jobs.schedule` as an item for `Jobs.setSchedules`. */
+  scheduleEntry(name: string, args: Input, options: ScheduleOptions): ScheduleEntry {
+    const given: Record<string, unknown> = { ...options };
+    const refused = ["delayMs", "idempotencyKey", "track"].find((it) => given[it] != null);
+    if (refused) throw new TypeError(`the schedule "${name}" cannot have ${refused}; remove it`);
+    return { definition: this, name: keyText("the schedule's name", name), args, options };
   }
 
   /**

@@ -91,6 +91,10 @@ export class Dispatcher implements Processor {
     return currentTenant.run(job.tenant, () => this.#run(handler, job, 0));
   }
 
+  timeoutMs(delivery: Delivery): number | undefined {
+    return this.#handlers.get(delivery.headers[JOB_HEADER])?.definition.options.timeoutMs;
+  }
+
   settleFailure(delivery: Delivery, error: unknown): Promise<void> {
     const options = this.#handlers.get(delivery.headers[JOB_HEADER])?.definition.options;
     const { attempts = Infinity, backoff: delays } = options ?? {};

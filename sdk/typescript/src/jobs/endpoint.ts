@@ -39,6 +39,16 @@ export class Endpoint {
     return queuePath(queue, this.#vhost);
   }
 
+  /** Only the first route knows the login's default virtual host. */
+  async queueNames(): Promise<string[]> {
+    type Queues = { name: string }[];
+    const queues =
+      this.#vhost === undefined
+        ? (await this.request<{ queues: Queues }>("GET", "/api/tanda/queues")).queues
+        : await this.request<Queues>("GET", `/api/queues/${this.#vhost}?columns=name`);
+    return queues.map((it) => it.name);
+  }
+
   request<T>(...request: Parameters<Http["request"]>): Promise<T> {
     return this.#hosts.request(...request);
   }

@@ -16,7 +16,9 @@ import { type JobDefinition, tenantOf, UNIQUE_HEADER, uniqueQueues } from "./def
 import { Dispatcher } from "./dispatcher.js";
 import { parseHandle } from "./keys.js";
 import type * as model from "./model.js";
-import { Schedules } from "./schedules.js";
+import { pollUntilFinal } from "./polling.js";
+import { ScheduleList } from "./schedule-list.js";
+import { type Change, Schedules } from "./schedules.js";
 import { Sender } from "./sender.js";
 import { JobWorker } from "./worker.js";
 
@@ -147,18 +149,47 @@ export class Jobs {
     job: JobDefinition<Input, unknown>,
     name: string,
     args: NoInfer<Input>,
-    { tenant, priority, ttlMs, cost, headers, ...times }: model.ScheduleOptions,
+    options: model.ScheduleOptions,
   ): Promise<void> {
+    return this.#sending(async () =>
+      this.#schedules.set(await this.#toChange({ definition: job, name, args, options })),
+    );
+  }
+
+  /**
+   * Sets all schedules of an application. Call this in a deployment, and not in a worker.
+   *
+   * The call deletes the schedules that an earlier call with this `application` has set and the
+   * list lacks, and returns their names. It adopts a schedule of no application that has the same
+   * name, job and tenant. Any other schedule with a listed name fails the call before it changes
+   * anything. Repeating the call neither skips nor repeats an occurrence.
+   */
+  setSchedules(application: string, schedules: Iterable<model.ScheduleEntry>): Promise<string[]> {
     return this.#sending(async () => {
-      const options = { tenant, priority, ttlMs, cost, headers };
-      const message = await job.validMessage(args, options, this.#log);
-      await this.#schedules.set({ name, message, times, jobNames: job.names });
+      const entries = [...schedules];
+      if (!entries.every((it) => it?.definition)) {
+        throw new TypeError("a schedule has no definition; pass the result of job.scheduleEntry");
+      }
+      const changes = await Promise.all(entries.map((it) => this.#toChange(it)));
+      return new ScheduleList(application, changes).apply(this.#backend);
     });
   }
 
   /** Finds a job that was sent with `track`, until the queue's `dedup-window` after its end. */
   async status(handle: string): Promise<model.JobStatus> {
     return this.#backend.lookup.status(parseHandle(handle));
+  }
+
+  /**
+   * Returns the final status of a tracked job, whose state may be `unknown`. The call polls, also
+   * through an outage. After `timeoutMs`, it throws a `WaitTimeoutError`, and the job continues.
+   */
+  async wait(handle: string, options: model.WaitOptions): Promise<model.JobStatus> {
+    if (typeof options !== "object") {
+      throw new TypeError(`the options have the type ${typeof options}; pass { timeoutMs }`);
+    }
+    const job = parseHandle(handle);
+    return pollUntilFinal((signal) => this.#backend.lookup.status(job, signal), options);
   }
 
   /** Removes a tracked job, and returns `false` if it is gone. A running job needs `force`. */
@@ -227,6 +258,13 @@ export class Jobs {
   /** @internal */
   protected dispatchers(handlers: readonly model.JobHandler[]): Dispatcher[] {
     return Dispatcher.byQueue(handlers, this.#middleware, this.#log);
+  }
+
+  async #toChange({ definition, name, args, options }: model.ScheduleEntry): Promise<Change> {
+    const { tenant, priority, ttlMs, cost, headers, ...times } = options;
+    const ofJob = { tenant, priority, ttlMs, cost, headers };
+    const message = await definition.validMessage(args as never, ofJob, this.#log);
+    return { name, message, times, jobNames: definition.names };
   }
 
   async #sending<T>(work: () => Promise<T>): Promise<T> {

@@ -57,9 +57,9 @@ export class Lookup {
     this.#queues = queues;
   }
 
-  async status(job: Reference): Promise<JobStatus> {
+  async status(job: Reference, signal?: AbortSignal): Promise<JobStatus> {
     const info = await this.#find(job, (by) =>
-      this.#management.show(job.queue, job.idempotencyKey, { ...by, outcome: true }),
+      this.#management.show(job.queue, job.idempotencyKey, { ...by, outcome: true, signal }),
     );
     if (!info) return { state: "unknown" };
     const error = info.history.events.findLast((it) => it.error)?.error;

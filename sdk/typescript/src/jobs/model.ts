@@ -18,6 +18,8 @@ export interface JobOptions<Input, Args = Input> {
   attempts?: number;
   /** The retry delay doubles, and jitter shortens it by up to half. Default: the queue's delay. */
   backoff?: { initialMs: number; maxMs: number };
+  /** The time limit of each run. Default: the worker's `timeoutMs`. */
+  timeoutMs?: number;
   /** Workers also run the jobs that were sent under these names. */
   formerNames?: readonly string[];
   /**
@@ -73,7 +75,7 @@ export interface MessageOptions {
 
 /** The options of `Jobs.send`. */
 export interface SendOptions extends MessageOptions, Abortable {
-  /** Returns a `handle` for `status` and `cancel`. */
+  /** Returns a `handle` for `status`, `wait` and `cancel`. */
   track?: boolean;
 }
 
@@ -108,6 +110,14 @@ export interface BatchOptions<Input, Final> extends Omit<MessageOptions, "idempo
 export interface ScheduleOptions
   extends Omit<ScheduleSpec, "message">,
     Omit<MessageOptions, "delayMs" | "idempotencyKey"> {}
+
+/** An item of the list for `Jobs.setSchedules`. `JobDefinition.scheduleEntry` creates it. */
+export interface ScheduleEntry {
+  readonly definition: JobDefinition<never, unknown>;
+  readonly name: string;
+  readonly args: unknown;
+  readonly options: ScheduleOptions;
+}
 
 /** The options of `Jobs.start`. They apply to each queue. */
 export type JobWorkerOptions = Omit<WorkOptions, "signal">;
@@ -154,6 +164,12 @@ export interface JobStatus {
   id?: string;
   /** The error of the latest failed attempt, while the queue's history has it. */
   error?: string;
+}
+
+/** The options of `Jobs.wait`. */
+export interface WaitOptions extends Abortable {
+  /** After this time, the call throws a `WaitTimeoutError`. */
+  timeoutMs: number;
 }
 
 /** The options of `Jobs.cancel`. */

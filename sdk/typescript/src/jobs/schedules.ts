@@ -8,7 +8,7 @@ import type { Backend, ScheduledJob } from "./backend.js";
 import type { JobMessage } from "./model.js";
 import { describeTenant } from "./scope.js";
 
-interface Change {
+export interface Change {
   name: string;
   message: JobMessage;
   times: ScheduleSpec;
@@ -43,8 +43,8 @@ export class Schedules {
       const problem = `the login may not read ${subject}, which could belong to another tenant`;
       this.#log.write("a schedule is not checked", `${problem}; add the grant to consume`);
     });
-    if (existing && tenantOf(existing) !== tenantOf(message)) {
-      const [owner, caller] = [existing, message].map((it) => describeTenant(tenantOf(it)));
+    if (existing && tenantOfSchedule(existing) !== tenantOfSchedule(message)) {
+      const [owner, caller] = [existing, message].map((it) => describeTenant(tenantOfSchedule(it)));
       throw new TandaError(
         `${subject} belongs to ${owner}, but this call is for ${caller}; ` +
           "a queue's schedules share their names, so include the tenant in the name",
@@ -60,6 +60,6 @@ export class Schedules {
 }
 
 /** The HTTP API also takes a schedule's tenant from this header. */
-function tenantOf({ fairnessKey, headers }: ScheduledJob): string {
+export function tenantOfSchedule({ fairnessKey, headers }: ScheduledJob): string {
   return fairnessKey || `${headers["x-fairness-key"] ?? ""}`;
 }

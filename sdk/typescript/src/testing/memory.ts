@@ -4,7 +4,7 @@ import { TandaError } from "../core/errors.js";
 import { JOB_HEADER } from "../fila/message.js";
 import type { Sent } from "../fila/model.js";
 import type { Runnable } from "../fila/run.js";
-import type { Backend, ScheduledJob } from "../jobs/backend.js";
+import type { Backend, ExistingSchedule, ScheduledJob } from "../jobs/backend.js";
 import type { Batch } from "../jobs/batch.js";
 import type { Dispatcher } from "../jobs/dispatcher.js";
 import type { JobMessage, JobStatus } from "../jobs/model.js";
@@ -75,6 +75,20 @@ export class Memory implements Backend {
 
   async schedule(name: string, job: JobMessage, times: ScheduleSpec): Promise<void> {
     this.schedules.set(name, { ...times, job });
+  }
+
+  async existingSchedules(): Promise<ExistingSchedule[]> {
+    return Array.from(this.schedules, ([name, { job }]) => ({
+      queue: job.queue,
+      name,
+      message: job,
+    }));
+  }
+
+  async checkOptions(): Promise<void> {}
+
+  async deleteSchedule(queue: string, name: string): Promise<void> {
+    if (this.schedules.get(name)?.job.queue === queue) this.schedules.delete(name);
   }
 
   async work(dispatcher: Dispatcher): Promise<Runnable> {

@@ -43,7 +43,6 @@ _OUTCOMES: dict[str, JobState] = {
     "replaced": "cancelled",
 }
 _PAGE_SIZE = 100
-_SCHEDULE_PAGE_SIZE = 1000
 _PAYLOAD_BYTES = 1 << 20
 
 
@@ -155,13 +154,9 @@ class Control:
 
     def _existing(self, needed: set[str]) -> Iterator[Existing]:
         """An earlier list may have named any queue, so this reads all that the login may read."""
-        management = self._management
-        for queue in sorted(needed.union(management._queue_names())):
-            path = f"{management._path(queue)}/schedules"
+        for queue in sorted(needed.union(self._management._queue_names())):
             try:
-                found = management._http.fetch_pages(
-                    path, {"limit": _SCHEDULE_PAGE_SIZE}, "schedules", decode_schedule
-                )
+                found = self._management.schedules(queue)
             except ManagementError as error:
                 if is_missing_queue(error) or (error.status == 403 and queue not in needed):
                     continue
