@@ -127,14 +127,27 @@ func precedesBatch(err error) bool {
 	return ok && refusal.Retryable()
 }
 
-func (b *broker) schedule(ctx context.Context, s schedule) error {
-	job := s.job
-	return b.queues.ensure(ctx, job.Queue, func() (err error) {
-		if s.job, err = b.adapt(ctx, job); err != nil {
-			return err
-		}
-		return s.set(ctx, b.api, b.log)
-	})
+func (b *broker) schedules() scheduleStore { return brokerSchedules{b} }
+
+func (b *broker) status(ctx context.Context, job trackedJob) (State, error) {
+	selector, err := b.selector(ctx, job)
+	var found manage.MessageDetails
+	if err == nil {
+		opts := manage.ShowOptions{Outcome: true, PayloadBytes: new(int)}
+		found, err = b.api.ShowWith(ctx, job.queue, selector, opts)
+	}
+	if err != nil {
+		return Unknown, unlessGone(err)
+	}
+	return stateOf(found, job.queue), nil
+}
+
+func (b *broker) selector(ctx context.Context, job trackedJob) (manage.Selector, error) {
+	settings, err := b.queues.settings(ctx, job.queue)
+	if settings.LookupNeedsFairnessKey {
+		return manage.ByKeys(job.tenant, job.key), err
+	}
+	return manage.ByIdempotencyKey(job.key), err
 }
 
 // adapt gives m the headers that its queue reads, and refuses an option that it would ignore.

@@ -9,9 +9,11 @@ import (
 	"log/slog"
 	"maps"
 	"sync/atomic"
+	"time"
 
 	"tanda.invalid/tanda"
 	"tanda.invalid/tanda/fila"
+	"tanda.invalid/tanda/internal/link"
 	"tanda.invalid/tanda/manage"
 )
 
@@ -49,7 +51,8 @@ type Client struct {
 type backend interface {
 	send(ctx context.Context, m fila.Message) (fila.Receipt, error)
 	sendBatch(ctx context.Context, b batch) error
-	schedule(ctx context.Context, s schedule) error
+	status(ctx context.Context, job trackedJob) (State, error)
+	schedules() scheduleStore
 }
 
 // Receipt confirms that the broker has stored a job.
@@ -89,16 +92,35 @@ func (c *Client) SendMessage(ctx context.Context, m fila.Message) (Receipt, erro
 // Status needs the grant to consume from the job's queue and from its dead-letter queue. The queue
 // remembers a job for its dedup-window.
 func (c *Client) Status(ctx context.Context, id TrackingID) (State, error) {
-	queue, selector, err := c.locate(ctx, id)
-	var found manage.MessageDetails
-	if err == nil {
-		opts := manage.ShowOptions{Outcome: true, PayloadBytes: new(int)}
-		found, err = c.broker.api.ShowWith(ctx, queue, selector, opts)
-	}
+	job, err := id.parse()
 	if err != nil {
-		return Unknown, unlessGone(err)
+		return Unknown, err
 	}
-	return stateOf(found, queue), nil
+	return c.backend.status(ctx, job)
+}
+
+// Wait returns the final state of a tracked job, which may be [Unknown]. It polls [Client.Status],
+// also through an outage. Limit it with [context.WithTimeout]. If ctx ends, Wait returns the last
+// known state with an error that wraps the context's cause, and the job continues.
+func (c *Client) Wait(ctx context.Context, id TrackingID) (State, error) {
+	known, latest := Unknown, "the broker has not answered"
+	for polls := 0; ; polls++ {
+		switch state, err := c.Status(ctx, id); {
+		case err == nil && state != Waiting && state != Running:
+			return state, nil
+		case err == nil:
+			known, latest = state, "it is still "+string(state)
+		case ctx.Err() != nil:
+		case tanda.Retryable(err):
+			latest = "the last request failed: " + err.Error()
+		default:
+			return known, err
+		}
+		delay := link.Backoff(20*time.Millisecond, time.Second, polls)
+		if err := link.Sleep(ctx, delay); err != nil {
+			return known, fmt.Errorf("the job has not ended: %w; %s", err, latest)
+		}
+	}
 }
 
 // Cancel removes a job, and reports false if the job is gone. It fails with [manage.MessageLeased]
@@ -117,11 +139,33 @@ func (c *Client) ForceCancel(ctx context.Context, id TrackingID) (bool, error) {
 func (c *Client) CancelWith(
 	ctx context.Context, id TrackingID, opts manage.CancelOptions,
 ) (bool, error) {
-	queue, selector, err := c.locate(ctx, id)
+	job, err := id.parse()
+	if err != nil {
+		return false, err
+	} else if c.broker == nil {
+		return false, errNoBroker
+	}
+	selector, err := c.broker.selector(ctx, job)
 	if err == nil {
-		_, err = c.broker.api.CancelWith(ctx, queue, selector, opts)
+		_, err = c.broker.api.CancelWith(ctx, job.queue, selector, opts)
 	}
 	return err == nil, unlessGone(err)
+}
+
+// SetSchedules sets all schedules of an application. Call it in a deployment, and not in a worker.
+//
+// It deletes the schedules that an earlier call with this application has set and that entries
+// lacks, and returns their names. It adopts a schedule of no application that has the same name,
+// job and tenant. Any other schedule with a listed name fails the call before it changes anything.
+// Repeating the call neither skips nor repeats an occurrence.
+func (c *Client) SetSchedules(
+	ctx context.Context, application string, entries ...ScheduleEntry,
+) (deleted []string, _ error) {
+	list, err := newScheduleList(ctx, application, entries)
+	if err != nil {
+		return nil, err
+	}
+	return list.apply(ctx, c.backend.schedules())
 }
 
 // Manage returns a management client with the same URL and login. It is nil for a fake.
@@ -157,20 +201,6 @@ func (c *Client) send(ctx context.Context, m fila.Message) (Receipt, error) {
 		m = *last
 	}
 	return Receipt{Receipt: receipt, TrackingID: trackingID(m)}, nil
-}
-
-func (c *Client) locate(ctx context.Context, id TrackingID) (string, manage.Selector, error) {
-	job, err := id.parse()
-	if err != nil {
-		return "", manage.Selector{}, err
-	} else if c.broker == nil {
-		return "", manage.Selector{}, errNoBroker
-	}
-	settings, err := c.broker.queues.settings(ctx, job.queue)
-	if settings.LookupNeedsFairnessKey {
-		return job.queue, manage.ByKeys(job.tenant, job.key), err
-	}
-	return job.queue, manage.ByIdempotencyKey(job.key), err
 }
 
 func unlessGone(err error) error {

@@ -134,14 +134,25 @@ func (d *Definition[Args]) Schedule(
 	ctx context.Context, client *Client, name string, spec manage.ScheduleSpec, args Args,
 	options ...SendOption,
 ) error {
-	m, err := d.Message(ctx, args, options...)
+	s, err := d.ScheduleEntry(name, spec, args, options...).build(ctx)
 	if err != nil {
 		return err
 	}
-	if m.Delay != 0 || m.IdempotencyKey != "" {
-		return invalid("the schedule %q cannot use Delay, IdempotencyKey or Track; remove it", name)
-	}
-	return client.backend.schedule(ctx, schedule{name, spec, m, d.names()})
+	return client.backend.schedules().setOne(ctx, s)
+}
+
+// ScheduleEntry returns the arguments of [Definition.Schedule] for [Client.SetSchedules], which
+// reports their errors.
+func (d *Definition[Args]) ScheduleEntry(
+	name string, spec manage.ScheduleSpec, args Args, options ...SendOption,
+) ScheduleEntry {
+	return ScheduleEntry{func(ctx context.Context) (schedule, error) {
+		m, err := d.Message(ctx, args, options...)
+		if err == nil && (m.Delay != 0 || m.IdempotencyKey != "") {
+			err = invalid("the schedule %q cannot use Delay, IdempotencyKey or Track; remove it", name)
+		}
+		return schedule{name, spec, m, d.names()}, err
+	}}
 }
 
 // Handle registers the job's handler. Its result has the same meaning as that of a [fila.Handler].

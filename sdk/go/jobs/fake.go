@@ -1,6 +1,7 @@
 package jobs
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"fmt"
@@ -15,18 +16,22 @@ import (
 const maxDrainedChildren = 10_000
 
 // Fake tests an application without a broker. It simulates neither time, fairness, retries nor
-// deduplication, and it ignores schedules.
+// deduplication, and its schedules send nothing. A tracked job has failed if its handler has
+// returned any error.
 type Fake struct {
 	// Client records the jobs that it sends.
 	Client *Client
 
 	mu                    sync.Mutex
 	sent, pending, finals []fila.Message
+	states                map[TrackingID]State
+	scheduled             fakeSchedules
 }
 
 // NewFake creates a fake whose client has this middleware.
 func NewFake(middleware ...Middleware) *Fake {
-	f := new(Fake)
+	f := &Fake{states: map[TrackingID]State{}}
+	f.scheduled.jobs = map[string]fila.Message{}
 	f.Client = &Client{backend: f, middleware: middleware}
 	return f
 }
@@ -36,6 +41,13 @@ func (f *Fake) Messages() []fila.Message {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return slices.Clone(f.sent)
+}
+
+// Schedules returns the job of each schedule, by the schedule's name.
+func (f *Fake) Schedules() map[string]fila.Message {
+	f.scheduled.mu.Lock()
+	defer f.scheduled.mu.Unlock()
+	return maps.Clone(f.scheduled.jobs)
 }
 
 // Drain runs each recorded job once, including those that handlers send. The final jobs of batches
@@ -57,15 +69,32 @@ func (f *Fake) Drain(ctx context.Context, worker *Worker) error {
 			return nil
 		}
 		name = m.Headers[NameHeader]
-		route, ok := worker.queues[m.Queue][name]
-		if !ok {
-			return noHandler(name)
-		}
-		if err := route.run(ctx, delivery(m), 0); err != nil {
-			return fmt.Errorf("running the job %q: %w", name, err)
+		if err := f.run(ctx, worker, m); err != nil {
+			return err
 		}
 	}
 	return context.Cause(ctx)
+}
+
+func (f *Fake) run(ctx context.Context, worker *Worker, m fila.Message) error {
+	f.setState(m, Running)
+	ended := Failed // Also after a panic.
+	defer func() { f.setState(m, ended) }()
+	name := m.Headers[NameHeader]
+	route, ok := worker.queues[m.Queue][name]
+	if !ok {
+		return noHandler(name)
+	} else if err := route.run(ctx, delivery(m), 0); err != nil {
+		return fmt.Errorf("running the job %q: %w", name, err)
+	}
+	ended = Completed
+	return nil
+}
+
+func (f *Fake) setState(m fila.Message, state State) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.states[trackingID(m)] = state
 }
 
 func (f *Fake) waiting() int {
@@ -90,6 +119,9 @@ func (f *Fake) record(to *[]fila.Message, jobs ...fila.Message) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.sent, *to = append(f.sent, jobs...), append(*to, jobs...)
+	for _, m := range jobs {
+		f.states[trackingID(m)] = Waiting
+	}
 }
 
 func (f *Fake) send(_ context.Context, m fila.Message) (receipt fila.Receipt, _ error) {
@@ -105,7 +137,14 @@ func (f *Fake) sendBatch(_ context.Context, b batch) error {
 	return nil
 }
 
-func (*Fake) schedule(context.Context, schedule) error { return nil }
+func (f *Fake) status(_ context.Context, job trackedJob) (State, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	id := trackingID(fila.Message{Queue: job.queue, IdempotencyKey: job.key})
+	return cmp.Or(f.states[id], Unknown), nil
+}
+
+func (f *Fake) schedules() scheduleStore { return &f.scheduled }
 
 func delivery(m fila.Message) *fila.Delivery {
 	d := fila.NewRecorder(m.Payload).Delivery

@@ -16,4 +16,5 @@ var (
 	) (*fila.Worker, error))
 	connectedAddr = hook.ConnectedAddr.(func(*fila.Client) string)
 	followAddr    = hook.FollowAddr.(func(*manage.Client, func() string))
+	queueNames    = hook.QueueNames.(func(context.Context, *manage.Client) ([]string, error))
 )

@@ -25,6 +25,9 @@ func Backoff(initial, limit time.Duration) Option {
 	return func(p *policy) { p.backoffInitial, p.backoffLimit = initial, limit }
 }
 
+// Timeout limits each run of the job, and overrides the Timeout of [WorkerOptions]. 0 keeps that one.
+func Timeout(limit time.Duration) Option { return func(p *policy) { p.timeout = limit } }
+
 // FormerNames lets workers and lists find the jobs that were sent before a renaming.
 func FormerNames(names ...string) Option {
 	return func(p *policy) { p.formerNames = append(p.formerNames, names...) }
@@ -36,6 +39,7 @@ type policy struct {
 	formerNames                  []string
 	attempts                     int // 0 leaves the limit to the queue.
 	backoffInitial, backoffLimit time.Duration
+	timeout                      time.Duration // 0 leaves the limit to the worker.
 }
 
 func (p *policy) names() []string { return append([]string{p.name}, p.formerNames...) }
@@ -46,6 +50,8 @@ func (p *policy) check() error {
 		return errors.New("the name of a job or queue is empty")
 	case p.attempts < 0:
 		return fmt.Errorf("the attempts are %d, but must not be negative", p.attempts)
+	case p.timeout < 0:
+		return fmt.Errorf("the timeout is %v, but must not be negative", p.timeout)
 	case p.backoffInitial < 0, p.backoffLimit < p.backoffInitial:
 		return fmt.Errorf("the backoff is from %v to %v; it must start between 0 and its limit",
 			p.backoffInitial, p.backoffLimit)

@@ -1,6 +1,7 @@
 package jobs
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -54,6 +55,7 @@ func (r *router) route(name string) link.Route[*fila.Delivery] {
 	chosen := link.Route[*fila.Delivery]{Pool: r.pool, Handler: r.handle, Timeout: r.timeout, Job: name}
 	if route, ok := r.routes[name]; ok {
 		chosen.Job, chosen.OnTimeout = route.name, route.onTimeout
+		chosen.Timeout = cmp.Or(route.timeout, r.timeout)
 	}
 	return chosen
 }

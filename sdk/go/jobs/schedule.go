@@ -12,7 +12,7 @@ import (
 	"tanda.invalid/tanda/manage"
 )
 
-// schedule is a call of [Definition.Schedule].
+// schedule is a call of [Definition.Schedule], or an entry of [Client.SetSchedules].
 type schedule struct {
 	name     string
 	spec     manage.ScheduleSpec

@@ -5,8 +5,8 @@ import (
 	"tanda.invalid/tanda/manage"
 )
 
-// TrackingID is the handle of a job for [Client.Status] and [Client.Cancel]. An application can
-// store it as text, and every SDK reads it.
+// TrackingID is the handle of a job for [Client.Status], [Client.Wait] and [Client.Cancel]. An
+// application can store it as text, and every SDK reads it.
 type TrackingID string
 
 func trackingID(m fila.Message) TrackingID {

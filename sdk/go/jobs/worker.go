@@ -16,7 +16,8 @@ import (
 type WorkerOptions struct {
 	// Concurrency limits the running jobs of each queue. The default is 10.
 	Concurrency int
-	// Timeout limits each run, as [fila.WorkOptions] describes. The default is no limit.
+	// Timeout limits each run, as [fila.WorkOptions] describes, unless the job's definition has a
+	// [Timeout]. The default is no limit.
 	Timeout time.Duration
 	// ShutdownTimeout is how long running jobs may take after a stop. The default is 30 s.
 	ShutdownTimeout time.Duration

@@ -12,4 +12,6 @@ var (
 	// FollowAddr is a func(*manage.Client, func() string). Whenever the function returns another
 	// address, the client's requests start with that host.
 	FollowAddr any
+	// QueueNames is the function queueNames of package manage.
+	QueueNames any
 )

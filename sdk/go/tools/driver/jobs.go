@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"sync"
 	"time"
@@ -59,7 +60,7 @@ func (h *jobsHandle) Close(ctx context.Context) error {
 var jobsCommands = map[string]command{
 	"jobs.open": func(_ context.Context, a object) (object, error) {
 		opts := &jobs.Options{
-			APIKey: fila.Secret(a.string("api_key")), TLS: a.tls(),
+			APIKey: fila.Secret(a.string("api_key")), TLS: a.tls(), VHost: a.string("vhost"),
 			FilaAddrs: strings.Join(a.strings("addresses"), ","),
 		}
 		if a.bool("middleware") {
@@ -75,7 +76,7 @@ var jobsCommands = map[string]command{
 		backoff := a.object("backoff")
 		options := []jobs.Option{
 			jobs.Queue(a.string("queue")), jobs.Attempts(a.int("attempts")),
-			jobs.FormerNames(a.strings("former_names")...),
+			jobs.FormerNames(a.strings("former_names")...), jobs.Timeout(a.ms("timeout_ms")),
 			jobs.Backoff(backoff.ms("initial_ms"), backoff.ms("max_ms")),
 		}
 		if a.bool("typed") {
@@ -113,9 +114,27 @@ var jobsCommands = map[string]command{
 		return nil, d.SendBatch(ctx, h.client, a.string("batch"), items, final, sendOptions(a)...)
 	},
 	"jobs.schedule": func(ctx context.Context, a object) (object, error) {
-		h, spec := jobsOf(a), manage.ScheduleSpec{Cron: a.string("cron"), Spread: a.ms("spread_ms")}
+		h := jobsOf(a)
 		d, args := h.definition(a.string("name")), argsOf(a.object("args"))
-		return nil, d.Schedule(ctx, h.client, a.string("schedule"), spec, args, sendOptions(a)...)
+		return nil, d.Schedule(ctx, h.client, a.string("schedule"), timesOf(a), args, sendOptions(a)...)
+	},
+	"jobs.set_schedules": func(ctx context.Context, a object) (object, error) {
+		h := jobsOf(a)
+		entries := each(a.objects("schedules"), func(s object) jobs.ScheduleEntry {
+			d, args := h.definition(s.string("name")), argsOf(s.object("args"))
+			return d.ScheduleEntry(s.string("schedule"), timesOf(s), args, sendOptions(s)...)
+		})
+		deleted, err := h.client.SetSchedules(ctx, a.string("application"), entries...)
+		return object{"deleted": deleted}, err
+	},
+	"jobs.wait": func(ctx context.Context, a object) (object, error) {
+		ctx, cancel := context.WithTimeout(ctx, a.ms("timeout_ms"))
+		defer cancel()
+		state, err := jobsOf(a).client.Wait(ctx, jobs.TrackingID(a.string("handle")))
+		if errors.Is(err, context.DeadlineExceeded) {
+			return object{"timed_out": true}, nil
+		}
+		return object{"state": state}, err
 	},
 	"jobs.status": func(ctx context.Context, a object) (object, error) {
 		state, err := jobsOf(a).client.Status(ctx, jobs.TrackingID(a.string("handle")))
@@ -140,6 +159,10 @@ var jobsCommands = map[string]command{
 	"jobs.close": func(ctx context.Context, a object) (object, error) {
 		return nil, jobsOf(a).Close(ctx)
 	},
+}
+
+func timesOf(a object) manage.ScheduleSpec {
+	return manage.ScheduleSpec{Cron: a.string("cron"), Every: a.ms("every_ms"), Spread: a.ms("spread_ms")}
 }
 
 func sendOptions(a object) (options []jobs.SendOption) {
