@@ -7,8 +7,10 @@ use std::time::Duration;
 use data_encoding::BASE64;
 use serde_json::{Value, json};
 use tanda_client::Receipt;
-use tanda_client::jobs::{Batch, Definition, JobWorker, Jobs, JobsBuilder, NewJob};
-use tanda_client::management::{CancelOptions, ScheduleSpec};
+use tanda_client::jobs::{
+    Batch, Definition, JobError, JobWorker, Jobs, JobsBuilder, NewJob, ScheduleEntry,
+};
+use tanda_client::management::CancelOptions;
 use tokio::time::timeout;
 
 use crate::arguments::{Arguments, With};
@@ -16,6 +18,7 @@ use crate::failure::{Failure, Reply, done};
 use crate::handles::Handles;
 use crate::jobs_args::{AnyDefinition, JobArgs};
 use crate::jobs_worker::{Letter, SetTenant, Workers};
+use crate::schedule::times;
 
 #[derive(Default)]
 pub(crate) struct Clients {
@@ -51,7 +54,8 @@ impl Clients {
             "send" | "message" | "send_batch" | "schedule" => {
                 return client()?.send_in_time(op, command).await;
             }
-            "status" | "cancel" | "list" => return client()?.inspect(op, command).await,
+            "set_schedules" => return client()?.set_schedules(command).await,
+            "status" | "wait" | "cancel" | "list" => return client()?.inspect(op, command).await,
             _ => return Err(Failure::unsupported(op)),
         }
         Ok(done(()))
@@ -108,6 +112,7 @@ impl Client {
         let builder = Jobs::builder()
             .with(command.optional_text("url"), JobsBuilder::url)
             .with(command.optional_text("api_key"), JobsBuilder::api_key)
+            .with(command.optional_text("vhost"), JobsBuilder::vhost)
             .with(addresses, JobsBuilder::fila_address)
             .with(command.tls()?, JobsBuilder::tls)
             .when(command.flag("middleware"), |it| {
@@ -160,12 +165,8 @@ impl Client {
                 Ok(json!(message))
             }
             "schedule" => {
-                let times = ScheduleSpec::cron(command.text("cron"))
-                    .with(command.duration("spread_ms"), ScheduleSpec::spread);
-                Ok(jobs
-                    .schedule(command.text("schedule"), times, job)
-                    .await
-                    .map(done)?)
+                let set = jobs.schedule(command.text("schedule"), times(command), job);
+                Ok(set.await.map(done)?)
             }
             _ if command.flag("track") => {
                 let tracked = jobs.send_tracked(job).await?;
@@ -173,6 +174,20 @@ impl Client {
             }
             _ => Ok(sent(jobs.send(job).await?, None)),
         }
+    }
+
+    async fn set_schedules(&self, command: Arguments<'_>) -> Reply {
+        let mut entries = Vec::new();
+        for it in command.list("schedules") {
+            entries.push(ScheduleEntry::new(
+                it.text("schedule"),
+                times(it),
+                self.job(it)?,
+            ));
+        }
+        let jobs = self.jobs();
+        let deleted = jobs.set_schedules(command.text("application"), entries);
+        Ok(json!({ "deleted": deleted.await? }))
     }
 
     fn batch(&self, command: Arguments<'_>) -> Result<Batch, Failure> {
@@ -195,9 +210,15 @@ impl Client {
             };
         }
         let handle = command.text("handle").parse()?;
-        if op == "status" {
-            let state = jobs.status(&handle).await?;
-            return Ok(json!({ "state": format!("{state:?}").to_lowercase() }));
+        if op != "cancel" {
+            let state = match command.duration("timeout_ms") {
+                Some(limit) => jobs.wait(&handle, limit).await,
+                None => jobs.status(&handle).await,
+            };
+            return match state {
+                Err(JobError::WaitTimeout(_)) => Ok(json!({ "timed_out": true })),
+                state => Ok(json!({ "state": format!("{:?}", state?).to_lowercase() })),
+            };
         }
         let is_cancelled = if command.flag("forget_key") {
             let options = CancelOptions::default().forget_key();
@@ -236,6 +257,7 @@ impl State {
             .former_names(former_names.leak())
             .with(command.optional_text("queue").map(leak), Definition::queue)
             .with(command.number("attempts"), Definition::attempts)
+            .with(command.duration("timeout_ms"), Definition::timeout)
             .with(backoff, |it, (initial, max)| it.backoff(initial, max))
             .when(command.flag("unique"), |it| it.unique(A::text));
         if !self.has_worker {

@@ -22,19 +22,22 @@ pub(crate) async fn execute(manager: &Management, op: &str, command: Arguments<'
     }
 }
 
-fn spec(command: Arguments<'_>) -> Result<ScheduleSpec, Failure> {
+pub(crate) fn times(command: Arguments<'_>) -> ScheduleSpec {
     let times = match command.duration("every_ms") {
         Some(interval) => ScheduleSpec::every(interval),
         None => ScheduleSpec::cron(command.text("cron")),
     };
+    times.with(command.duration("spread_ms"), ScheduleSpec::spread)
+}
+
+fn spec(command: Arguments<'_>) -> Result<ScheduleSpec, Failure> {
     let message = command.get("message");
     let headers = message.get("headers").0.as_object().into_iter().flatten();
     Ok(headers
-        .fold(times, |spec, (name, value)| {
+        .fold(times(command), |spec, (name, value)| {
             spec.header(name, value.clone())
         })
         .with(command.optional_text("time_zone"), ScheduleSpec::time_zone)
-        .with(command.duration("spread_ms"), ScheduleSpec::spread)
         .with(command.duration("catch_up_ms"), ScheduleSpec::catch_up)
         .with(command.optional_text("id_header"), ScheduleSpec::id_header)
         .when(command.flag("paused"), ScheduleSpec::paused)

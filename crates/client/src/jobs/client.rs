@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use serde::de::DeserializeOwned;
 
@@ -9,11 +10,13 @@ use super::broker::Broker;
 use super::fake::Recorder;
 use super::list::{self, List};
 use super::middleware::{Chain, NextSend};
+use super::polling::until_final;
 use super::schedule::JobSchedule;
+use super::schedule_list::ScheduleList;
 use super::tracking::random_key;
 use super::{
     Batch, Definition, JobError, JobHandle, JobMessage, JobState, JobWorker, JobsBuilder,
-    ListedJob, NewJob, Tracked,
+    ListedJob, NewJob, ScheduleEntry, Tracked,
 };
 use crate::Receipt;
 use crate::log::Log;
@@ -131,7 +134,32 @@ impl Jobs {
         let schedule = JobSchedule::new(name, times, job)?;
         match &self.0.backend {
             Backend::Broker(broker) => Box::pin(schedule.set(broker, &self.0.log)).await,
-            Backend::Fake(_) => Ok(()),
+            Backend::Fake(recorder) => {
+                let mut schedules = recorder.schedules();
+                schedules.insert(name.to_owned(), schedule.message);
+                Ok(())
+            }
+        }
+    }
+
+    /// Sets all schedules of an application. Call this in a deployment, and not in a worker.
+    ///
+    /// The call deletes the schedules that an earlier call with this `application` has set and the
+    /// list lacks, and returns their names. It adopts a schedule of no application that has the
+    /// same name, job and tenant. Repeating it neither skips nor repeats an occurrence.
+    ///
+    /// # Errors
+    /// Fails before any change if another schedule has a listed name. If the broker refuses a
+    /// schedule, the call may have set others, but has deleted none.
+    pub async fn set_schedules(
+        &self,
+        application: &str,
+        schedules: impl IntoIterator<Item = ScheduleEntry>,
+    ) -> Result<Vec<String>, JobError> {
+        let list = ScheduleList::new(application, schedules.into_iter().collect())?;
+        match &self.0.backend {
+            Backend::Broker(broker) => Box::pin(list.apply(broker)).await,
+            Backend::Fake(recorder) => list.record(&mut recorder.schedules()),
         }
     }
 
@@ -140,7 +168,20 @@ impl Jobs {
     /// # Errors
     /// Fails without the grant to consume from the queue and its dead-letter queue.
     pub async fn status(&self, handle: &JobHandle) -> Result<JobState, JobError> {
-        handle.state(self.broker()?).await
+        match &self.0.backend {
+            Backend::Broker(broker) => handle.state(broker).await,
+            Backend::Fake(recorder) => Ok(recorder.state(handle)),
+        }
+    }
+
+    /// Returns the final state of a tracked job, which may be [`JobState::Unknown`]. The call
+    /// polls, also through an outage.
+    ///
+    /// # Errors
+    /// [`JobError::WaitTimeout`] after `timeout`, and the lasting errors of
+    /// [`status`](Self::status).
+    pub async fn wait(&self, handle: &JobHandle, timeout: Duration) -> Result<JobState, JobError> {
+        Box::pin(until_final(timeout, || self.status(handle))).await
     }
 
     /// Removes a tracked job, and returns `false` if it has already ended.

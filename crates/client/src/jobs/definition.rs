@@ -46,6 +46,7 @@ pub(super) struct Spec {
     pub(super) attempts: Option<u32>,
     /// The initial delay and the maximum.
     pub(super) backoff: Option<(Duration, Duration)>,
+    pub(super) timeout: Option<Duration>,
 }
 
 impl<A> Definition<A> {
@@ -57,6 +58,7 @@ impl<A> Definition<A> {
             former_names: &[],
             attempts: None,
             backoff: None,
+            timeout: None,
         };
         Self {
             spec,
@@ -82,6 +84,13 @@ impl<A> Definition<A> {
     /// shortens it by up to half.
     pub const fn backoff(mut self, initial: Duration, max: Duration) -> Self {
         self.spec.backoff = Some((initial, max));
+        self
+    }
+
+    /// Limits each run, and overrides [`JobWorker::timeout`](super::JobWorker::timeout). A worker
+    /// refuses a limit of 0.
+    pub const fn timeout(mut self, limit: Duration) -> Self {
+        self.spec.timeout = Some(limit);
         self
     }
 

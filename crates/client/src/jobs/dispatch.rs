@@ -103,6 +103,10 @@ impl Dispatcher {
         }
     }
 
+    pub(super) fn timeout(&self, delivery: &Delivery) -> Option<Duration> {
+        self.handler(delivery)?.spec.timeout
+    }
+
     fn handler(&self, delivery: &Delivery) -> Option<&Handler> {
         Some(self.handlers.get(delivery.header(NAME_HEADER)?)?)
     }

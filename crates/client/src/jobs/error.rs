@@ -34,6 +34,9 @@ pub enum JobError {
     /// A worker has stopped.
     #[error(transparent)]
     Worker(#[from] WorkerError),
+    /// The time of [`Jobs::wait`](super::Jobs::wait) has passed. The job continues.
+    #[error("{0}")]
+    WaitTimeout(String),
     /// A middleware has refused a send.
     #[error(transparent)]
     Middleware(Arc<dyn Error + Send + Sync>),
@@ -48,6 +51,7 @@ impl JobError {
             Self::Connect(error) => error.retryable(),
             Self::Request(error) | Self::Worker(WorkerError::Subscribe(error)) => error.retryable(),
             Self::Management(error) => error.retryable(),
+            Self::WaitTimeout(_) => true,
             Self::Invalid(_)
             | Self::QueueMissing(_)
             | Self::Closed

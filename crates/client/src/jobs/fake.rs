@@ -1,5 +1,6 @@
 //! Records and runs jobs without a broker.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use serde::de::DeserializeOwned;
@@ -7,7 +8,7 @@ use serde::de::DeserializeOwned;
 use super::client::Backend;
 use super::dispatch::Dispatcher;
 use super::middleware::Chain;
-use super::{Definition, JobMessage, JobWorker, Jobs};
+use super::{Definition, JobHandle, JobMessage, JobState, JobWorker, Jobs};
 use crate::log::Log;
 use crate::{HandlerError, MessageId, Receipt, TestJob};
 
@@ -17,7 +18,8 @@ const FURTHER_RUNS_MAX: usize = 10_000;
 /// Replaces the broker in tests, from [`JobsBuilder::fake`](super::JobsBuilder::fake).
 ///
 /// The fake records each send after its middleware and encoding. It simulates no time, fairness,
-/// retries or duplicates. Its schedules send nothing, and its tracking and lists fail.
+/// retries or duplicates. Its schedules send nothing, and cancellations and lists fail. A tracked
+/// job has failed if its handler has returned any error.
 ///
 /// ```
 /// # use tanda_client::jobs::{Definition, Jobs};
@@ -41,13 +43,18 @@ pub struct Fake {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Recorder(Mutex<Recorded>);
+pub(super) struct Recorder {
+    recorded: Mutex<Recorded>,
+    schedules: Mutex<BTreeMap<String, JobMessage>>,
+}
 
 #[derive(Debug, Default)]
 struct Recorded {
     messages: Vec<JobMessage>,
     /// The number of messages that have run.
     drained: usize,
+    /// The state of each message.
+    states: Vec<JobState>,
 }
 
 impl Fake {
@@ -67,6 +74,12 @@ impl Fake {
     #[must_use]
     pub fn messages(&self) -> Vec<JobMessage> {
         self.recorder.lock().messages.clone()
+    }
+
+    /// Returns the job of each schedule, by the schedule's name.
+    #[must_use]
+    pub fn schedules(&self) -> BTreeMap<String, JobMessage> {
+        self.recorder.schedules().clone()
     }
 
     /// Returns the arguments of a definition's sent jobs, including those that have run.
@@ -96,14 +109,16 @@ impl Fake {
         let dispatchers = worker.dispatchers()?;
         let mut runs = 0;
         let runs_max = self.recorder.waiting() + FURTHER_RUNS_MAX;
-        while let Some(message) = self.recorder.next() {
-            let (name, queue) = (message.name(), message.queue.as_str());
-            let dispatcher = dispatchers.get(queue);
-            let Some(dispatcher) = dispatcher.filter(|it| it.handlers.contains_key(name)) else {
-                let problem = format!("the job {name:?} in the queue {queue:?} has no handler");
-                return Err(format!("{problem}; add one to the worker").into());
+        while let Some((index, message)) = self.recorder.next() {
+            let name = message.name();
+            self.recorder.set_state(index, JobState::Running);
+            let result = Box::pin(run(dispatchers.get(&*message.queue), &message)).await;
+            let state = match result {
+                Ok(()) => JobState::Completed,
+                Err(_) => JobState::Failed,
             };
-            Box::pin(run(dispatcher, &message)).await?;
+            self.recorder.set_state(index, state);
+            result?;
             runs += 1;
             if runs == runs_max && self.recorder.waiting() > 0 {
                 return Err(format!(
@@ -117,7 +132,12 @@ impl Fake {
     }
 }
 
-async fn run(dispatcher: &Dispatcher, message: &JobMessage) -> Result<(), HandlerError> {
+async fn run(dispatcher: Option<&Dispatcher>, message: &JobMessage) -> Result<(), HandlerError> {
+    let (name, queue) = (message.name(), &message.queue);
+    let Some(dispatcher) = dispatcher.filter(|it| it.handlers.contains_key(name)) else {
+        let problem = format!("the job {name:?} in the queue {queue:?} has no handler");
+        return Err(format!("{problem}; add one to the worker").into());
+    };
     let result = &Mutex::new(None);
     let handler = |delivery| async move {
         let ended = dispatcher.run(delivery).await;
@@ -127,16 +147,37 @@ async fn run(dispatcher: &Dispatcher, message: &JobMessage) -> Result<(), Handle
     let job = TestJob::new(message.to_message(message.headers.clone()));
     job.run(handler).await;
     let result = result.lock().unwrap_or_else(PoisonError::into_inner).take();
-    result.unwrap_or_else(|| Err(format!("the job {:?} panicked", message.name()).into()))
+    result.unwrap_or_else(|| Err(format!("the job {name:?} panicked").into()))
 }
 
 impl Recorder {
     pub(super) fn record(&self, message: JobMessage) -> Receipt {
         let mut recorded = self.lock();
         recorded.messages.push(message);
+        recorded.states.push(JobState::Waiting);
         Receipt {
             id: MessageId::from_bytes((recorded.messages.len() as u128).to_be_bytes()),
             duplicate: false,
+        }
+    }
+
+    /// The fake drops no duplicates, so this is the state of the latest job with the handle.
+    pub(super) fn state(&self, handle: &JobHandle) -> JobState {
+        let recorded = self.lock();
+        let mut jobs = recorded.messages.iter().zip(&recorded.states);
+        let found = jobs.rfind(|(message, _)| JobHandle::of(message) == *handle);
+        found.map_or(JobState::Unknown, |(_, state)| *state)
+    }
+
+    pub(super) fn schedules(&self) -> MutexGuard<'_, BTreeMap<String, JobMessage>> {
+        self.schedules
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn set_state(&self, index: usize, state: JobState) {
+        if let Some(it) = self.lock().states.get_mut(index) {
+            *it = state;
         }
     }
 
@@ -145,14 +186,15 @@ impl Recorder {
         recorded.messages.len() - recorded.drained
     }
 
-    fn next(&self) -> Option<JobMessage> {
+    fn next(&self) -> Option<(usize, JobMessage)> {
         let mut recorded = self.lock();
-        let message = recorded.messages.get(recorded.drained)?.clone();
+        let index = recorded.drained;
+        let message = recorded.messages.get(index)?.clone();
         recorded.drained += 1;
-        Some(message)
+        Some((index, message))
     }
 
     fn lock(&self) -> MutexGuard<'_, Recorded> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.recorded.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

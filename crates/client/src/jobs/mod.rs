@@ -43,9 +43,11 @@ mod middleware;
 mod new_job;
 mod null_check;
 mod peers;
+mod polling;
 mod queue_worker;
 mod queues;
 mod schedule;
+mod schedule_list;
 mod settings;
 #[cfg(feature = "opentelemetry")]
 mod tracing;
@@ -68,6 +70,7 @@ pub use list::ListedJob;
 pub use message::JobMessage;
 pub use middleware::{Middleware, NextRun, NextSend};
 pub use new_job::NewJob;
+pub use schedule_list::ScheduleEntry;
 #[cfg(feature = "opentelemetry")]
 pub use tracing::Tracing;
 pub use tracking::{JobHandle, JobState, Tracked};

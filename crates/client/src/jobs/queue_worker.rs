@@ -98,12 +98,14 @@ impl<'a> QueueWorker<'a> {
             ..self.dispatcher.clone()
         });
         let rules = Arc::clone(&dispatcher);
+        let limits = Arc::clone(&dispatcher);
         let handler = move |delivery| {
             let dispatcher = Arc::clone(&dispatcher);
             async move { dispatcher.run(delivery).await }
         };
         let hooks = Hooks {
             retry: Some(Box::new(move |delivery| rules.retry(delivery))),
+            timeout: Some(Box::new(move |delivery| limits.timeout(delivery))),
             router: Some(&self.peer),
         };
         let shutdown = self.shutdown.clone();

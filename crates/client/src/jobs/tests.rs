@@ -1,6 +1,7 @@
 //! What needs no broker. The conformance suite has the rest.
 
 mod arguments;
+mod control;
 mod outages;
 mod tenants;
 

@@ -73,7 +73,7 @@ impl JobWorker {
         self
     }
 
-    /// Limits each handler's time, as [`Worker::timeout`] does.
+    /// Limits each handler's time, as [`Worker::timeout`] does, unless its definition has a timeout.
     pub const fn timeout(mut self, limit: Duration) -> Self {
         self.timeout = Some(limit);
         self
@@ -139,6 +139,12 @@ impl JobWorker {
         let mut dispatchers = BTreeMap::new();
         for handler in &self.handlers {
             let queue = handler.spec.queue;
+            if handler.spec.timeout == Some(Duration::ZERO) {
+                return Err(JobError::Invalid(format!(
+                    "the job {:?} has a timeout of 0; set a longer one, or none",
+                    handler.spec.name
+                )));
+            }
             let dispatcher = dispatchers.entry(queue).or_insert_with(|| Dispatcher {
                 jobs: self.jobs.clone(),
                 handlers: BTreeMap::new(),

@@ -2,12 +2,13 @@
 
 use std::task::{Context, Poll};
 
-use super::processor::RetryRule;
+use super::processor::{RetryRule, TimeoutRule};
 use crate::delivery::Delivery;
 
 #[derive(Default)]
 pub(crate) struct Hooks<'a> {
     pub(crate) retry: Option<RetryRule>,
+    pub(crate) timeout: Option<TimeoutRule>,
     pub(crate) router: Option<&'a dyn Router>,
 }
 

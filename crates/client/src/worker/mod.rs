@@ -244,6 +244,7 @@ impl Worker {
         let mut processor =
             Processor::new(handler, self.concurrency, self.timeout, self.renew_interval);
         processor.retry = hooks.retry;
+        processor.own_timeout = hooks.timeout;
         // The other handlers need a thread during the wait, and a larger prefetch must be refilled
         // before it is empty.
         if Handle::current().metrics().num_workers() > 1 && prefetch == u32::from(self.concurrency)

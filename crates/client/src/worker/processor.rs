@@ -29,6 +29,7 @@ pub(super) struct Processor<H> {
     renew_interval: Duration,
     pub(super) linger: Option<Linger>,
     pub(super) retry: Option<RetryRule>,
+    pub(super) own_timeout: Option<TimeoutRule>,
     /// One permit per running handler. Closed at shutdown, so that no further handler starts.
     pub(super) slots: Semaphore,
     /// Lets one handler start at a time.
@@ -38,6 +39,8 @@ pub(super) struct Processor<H> {
 }
 
 pub(crate) type RetryRule = Box<dyn Fn(&Delivery) -> Retry + Send + Sync>;
+/// Returns a delivery's own time limit, which overrides the worker's.
+pub(crate) type TimeoutRule = Box<dyn Fn(&Delivery) -> Option<Duration> + Send + Sync>;
 
 /// What follows a handler's failure. The default leaves that to the queue.
 #[derive(Default)]
@@ -71,6 +74,7 @@ where
             renew_interval,
             linger: None,
             retry: None,
+            own_timeout: None,
             slots: Semaphore::new(concurrency.into()),
             turn: Mutex::new(()),
             is_cancelled: watch::Sender::new(false),
@@ -179,7 +183,8 @@ where
             catch_unwind(AssertUnwindSafe(poll))
                 .unwrap_or_else(|_panic| Poll::Ready(Outcome::Failed(PANICKED.to_owned())))
         });
-        let outcome = match self.timeout {
+        let own_timeout = self.own_timeout.as_ref().and_then(|rule| rule(delivery));
+        let outcome = match own_timeout.or(self.timeout) {
             None => finished.await,
             Some(limit) => timeout(limit, finished).await.unwrap_or_else(|_elapsed| {
                 delivery.cancel(CancelCause::Timeout);
