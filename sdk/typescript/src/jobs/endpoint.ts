@@ -39,14 +39,15 @@ export class Endpoint {
     return queuePath(queue, this.#vhost);
   }
 
-  /** Only the first route knows the login's default virtual host. */
+  /** Omits the names that no URL can contain. */
   async queueNames(): Promise<string[]> {
     type Queues = { name: string }[];
+    // Only the first route knows the login's default virtual host.
     const queues =
       this.#vhost === undefined
         ? (await this.request<{ queues: Queues }>("GET", "/api/tanda/queues")).queues
         : await this.request<Queues>("GET", `/api/queues/${this.#vhost}?columns=name`);
-    return queues.map((it) => it.name);
+    return queues.map((it) => it.name).filter((it) => it !== "." && it !== "..");
   }
 
   request<T>(...request: Parameters<Http["request"]>): Promise<T> {

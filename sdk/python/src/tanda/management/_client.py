@@ -6,7 +6,7 @@ import time
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from datetime import tzinfo
 from types import EllipsisType
-from typing import Literal
+from typing import Any, Literal
 from urllib.parse import urlencode
 
 from .._arguments import Duration, Key, invalid, to_key, to_millis
@@ -419,12 +419,15 @@ class Management:
         self._http.request("PUT", f"/api/queues/{vhost}/{segment(queue)}/{action}", body)
 
     def _queue_names(self) -> list[str]:
+        """Omits the names that no URL can contain."""
+
+        def decode(body: Any) -> list[str]:
+            queues = body if self._vhost else body["queues"]
+            return [it["name"] for it in queues if it["name"] not in (".", "..")]
+
         # Only the second route knows the login's default virtual host.
-        if self._vhost:
-            path = f"/api/queues/{self._vhost}?columns=name"
-            return self._http.fetch("GET", path, lambda body: [it["name"] for it in body])
-        path = "/api/tanda/queues"
-        return self._http.fetch("GET", path, lambda body: [it["name"] for it in body["queues"]])
+        path = f"/api/queues/{self._vhost}?columns=name" if self._vhost else "/api/tanda/queues"
+        return self._http.fetch("GET", path, decode)
 
     def _path(self, queue: str) -> str:
         vhost = f"/vhosts/{self._vhost}" if self._vhost else ""
