@@ -1,5 +1,7 @@
 """Named jobs in a worker: attempts, arguments, tenants, deployments and middleware."""
 
+import pytest
+
 from suite.checks import LONG_MS, has, now_ms, until
 from suite.jobs import url_of
 
@@ -49,6 +51,23 @@ def test_a_timeout_follows_the_definitions_attempts_and_backoff(jobs, broker, na
     jobs.start("hangs", concurrency=2, timeout_ms=20)
     broker.wait_for(f"{name}.dlq", depth=1)
     has(messages(broker, f"{name}.dlq")[0]["dead_letter"], reason="rejected")
+
+
+@pytest.mark.parametrize(
+    ("hangs_ms", "patient_ms", "worker_ms"), [(20, None, None), (20, None, LONG_MS), (None, LONG_MS, 20)]
+)
+def test_a_definitions_timeout_overrides_the_workers(jobs, broker, name, hangs_ms, patient_ms, worker_ms):
+    jobs.define("hangs", name, attempts=1, timeout_ms=hangs_ms)
+    jobs.define("patient", name, attempts=1, timeout_ms=patient_ms)
+    jobs.send("patient")
+    worker = jobs.start("hangs", "patient", concurrency=2, timeout_ms=worker_ms)
+    run = worker.next()
+    jobs.send("hangs")
+    broker.wait_for(f"{name}.dlq", depth=1)
+    has(messages(broker, f"{name}.dlq")[0]["headers"], **{"tanda-job": "hangs"})
+    worker.finish(run)
+    broker.wait_for(name, depth=0, in_flight=0)
+    broker.wait_for(f"{name}.dlq", depth=1)
 
 
 def test_the_queues_attempts_stay_the_ceiling(jobs, broker, name):
