@@ -5,8 +5,11 @@ import { writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
-import { Logger } from "@nestjs/common";
+import { Logger, Module } from "@nestjs/common";
 import { NestFactory } from "@nestjs/core";
+import { Test } from "@nestjs/testing";
+import { Jobs } from "tanda-client";
+import { TestJobs } from "tanda-client/testing";
 import { FOLDER, files } from "./nestjs-page.js";
 
 // An import would scan the compiler's whole source for its exports.
@@ -24,8 +27,24 @@ for (const { name, code } of files) {
 
 const load = (name) => import(new URL(name, FOLDER));
 const { AppModule } = await load("app.module.js");
-const { AlbumsController } = await load("albums.controller.js");
+const { AlbumsController } = await load("albums.module.js");
 await load("albums.spec.js");
+
+test("a further feature module gets the same client, which outlasts its hooks", async (t) => {
+  const jobs = new TestJobs();
+  const events = [];
+  t.mock.method(jobs, "close", async () => events.push("closed"));
+  const useFactory = (injected) => ({
+    onModuleDestroy: () => events.push(injected === jobs ? "destroyed" : "another client"),
+  });
+  class Feature {}
+  Module({ providers: [{ provide: "feature", inject: [Jobs], useFactory }] })(Feature);
+  const builder = Test.createTestingModule({ imports: [AppModule, Feature] });
+  const app = await builder.overrideProvider(Jobs).useValue(jobs).compile();
+  await app.init();
+  await app.close();
+  assert.deepEqual(events, ["destroyed", "closed"]);
+});
 
 const url = process.env.TANDA_RECIPE_URL;
 
