@@ -1,8 +1,9 @@
 import signal
+from concurrent.futures import ThreadPoolExecutor
 
 import tanda
 
-from wait import signal_when, until
+from wait import signal_when
 
 jobs = tanda.Jobs()
 
@@ -24,8 +25,16 @@ jobs.cancel(handle)
 
 scans = [scan.options(track=True).send(library="photos").handle for _ in range(3)]
 scanner = jobs.start(only=[scan])
-until(lambda: jobs.status(scans[2]) == "completed")
+latest = scans[2]
+state = jobs.wait(latest, timeout=30)
+print("latest scan:", state)
 scanner.stop()
+scanner.wait()
+
+libraries = [str(it) for it in range(300)]
+with ThreadPoolExecutor(64) as threads:
+    list(threads.map(scan.send, libraries))
+print("waiting scans:", len(scan.waiting(1000)))
 
 
 def is_resized() -> bool:

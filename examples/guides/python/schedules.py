@@ -25,5 +25,13 @@ with jobs:
     weekdays = Cron("0 9 * * mon-fri", "Europe/Berlin")
     report.options(tenant="acme").schedule("acme-daily", weekdays, kind="daily")
 
+    jobs.set_schedules("shop", [report.schedule_entry("old", "@daily", kind="old")])
+    schedules = [
+        report.schedule_entry("sales", "@daily", kind="sales"),
+        report.schedule_entry("stock", "@hourly", kind="stock"),
+    ]
+    deleted = jobs.set_schedules("shop", schedules)
+    print("deleted:", *deleted)
+
     for it in jobs.management.schedules("reports"):
         print(f"{it.name} runs at {it.cron} in {it.time_zone}")

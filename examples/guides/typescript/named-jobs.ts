@@ -1,5 +1,5 @@
 import { defineJob, Jobs } from "tanda-client";
-import { signalWhen, until } from "./wait.js";
+import { signalWhen } from "./wait.js";
 
 const jobs = new Jobs();
 
@@ -25,8 +25,17 @@ while (scans.length < 3) {
 }
 const states = () => Promise.all(scans.map(async (it) => (await jobs.status(it)).state));
 const scanner = jobs.start([scan.handle(() => {})]);
-await until(async () => (await states())[2] === "completed");
+const latest = scans[2] as string;
+const { state } = await jobs.wait(latest, { timeoutMs: 30_000 });
+console.log("latest scan:", state);
 await scanner.stop();
+
+const libraries = Array.from({ length: 300 }, (_, index) => `${index}`);
+for (let start = 0; start < libraries.length; start += 256) {
+  const part = libraries.slice(start, start + 256);
+  await Promise.all(part.map((library) => jobs.send(scan, { library })));
+}
+console.log("waiting scans:", (await jobs.list(scan, "waiting")).length);
 
 // A job without a key has no handle, so a dry run counts it.
 const count = () => jobs.management.remove("media", { fairnessKey: "acme" }, { dryRun: true });

@@ -20,6 +20,13 @@ await jobs.management.deleteSchedule("reports", "acme-live");
 const options = { cron: "0 9 * * mon-fri", timeZone: "Europe/Berlin", tenant: "acme" };
 await jobs.schedule(report, "acme-daily", { kind: "daily" }, options);
 
+await jobs.setSchedules("shop", [report.scheduleEntry("old", { kind: "old" }, { cron: "@daily" })]);
+const deleted = await jobs.setSchedules("shop", [
+  report.scheduleEntry("sales", { kind: "sales" }, { cron: "@daily" }),
+  report.scheduleEntry("stock", { kind: "stock" }, { cron: "@hourly" }),
+]);
+console.log("deleted:", ...deleted);
+
 for (const it of await jobs.management.schedules("reports")) {
   console.log(`${it.name} runs at ${it.cron} in ${it.timeZone}`);
 }

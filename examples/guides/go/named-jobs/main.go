@@ -5,6 +5,9 @@ import (
 	"context"
 	"fmt"
 	"syscall"
+	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"tanda.invalid/guides/internal/example"
 	"tanda.invalid/tanda/jobs"
@@ -68,8 +71,19 @@ func run(ctx context.Context) error {
 	scanner := jobs.NewWorker(client, nil)
 	Scan.Handle(scanner, func(context.Context, *jobs.Job[ScanArgs]) error { return nil })
 	stop := example.Start(ctx, scanner)
-	example.Until(func() bool { return status(scans[2]) == jobs.Completed })
+	latest := scans[2].TrackingID
+	limited, cancel := context.WithTimeout(ctx, 30*time.Second)
+	defer cancel()
+	state, err = client.Wait(limited, latest)
 	stop()
+	fmt.Println("latest scan:", example.Must(state, err))
+
+	var libraries []string
+	for i := range 300 {
+		libraries = append(libraries, fmt.Sprint(i))
+	}
+	example.Check(scanAll(ctx, client, libraries))
+	fmt.Println("waiting scans:", len(example.Must(Scan.Waiting(ctx, client, 1000))))
 
 	// A job without a key has no handle, so a dry run counts it.
 	example.SignalWhen(func() bool {
@@ -85,4 +99,16 @@ func run(ctx context.Context) error {
 	fmt.Println("tracked job:", status(sent))
 	fmt.Println("scans:", status(scans[0]), status(scans[1]), status(scans[2]))
 	return err
+}
+
+func scanAll(ctx context.Context, client *jobs.Client, libraries []string) error {
+	var sends errgroup.Group // From golang.org/x/sync.
+	sends.SetLimit(256)
+	for _, library := range libraries {
+		sends.Go(func() error {
+			_, err := Scan.Send(ctx, client, ScanArgs{Library: library})
+			return err
+		})
+	}
+	return sends.Wait()
 }

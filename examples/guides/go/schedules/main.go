@@ -4,6 +4,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"strings"
 	"time"
 
 	"tanda.invalid/guides/internal/example"
@@ -41,6 +42,14 @@ func run(ctx context.Context, client *jobs.Client) error {
 	if err != nil {
 		return err
 	}
+
+	old := Report.ScheduleEntry("old", manage.ScheduleSpec{Cron: "@daily"}, ReportArgs{Kind: "old"})
+	example.Must(client.SetSchedules(ctx, "shop", old))
+	deleted, err := client.SetSchedules(ctx, "shop",
+		Report.ScheduleEntry("sales", manage.ScheduleSpec{Cron: "@daily"}, ReportArgs{Kind: "sales"}),
+		Report.ScheduleEntry("stock", manage.ScheduleSpec{Cron: "@hourly"}, ReportArgs{Kind: "stock"}),
+	)
+	fmt.Println("deleted:", strings.Join(example.Must(deleted, err), " "))
 
 	for _, it := range example.Must(client.Manage().Schedules(ctx, "reports", manage.ScheduleFilter{})) {
 		fmt.Printf("%s runs at %s in %s\n", it.Name, it.Cron, it.TimeZone)
