@@ -73,7 +73,8 @@ impl JobWorker {
         self
     }
 
-    /// Limits each handler's time, as [`Worker::timeout`] does, unless its definition has a timeout.
+    /// Limits each handler's time, as [`Worker::timeout`] does. [`Definition::timeout`] overrides
+    /// this limit.
     pub const fn timeout(mut self, limit: Duration) -> Self {
         self.timeout = Some(limit);
         self
