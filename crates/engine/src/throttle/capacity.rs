@@ -100,6 +100,11 @@ impl<'a> Capacity<'a> {
         limits.exceeded_by(cost)
     }
 
+    /// Whether a job of this cost must wait aside while other tenants use the bucket.
+    pub(crate) fn excludes(self, cost: u32) -> bool {
+        self.throttle.has_tenants_with_costs() && self.exceeded_by(cost).is_some()
+    }
+
     fn allows(self, amount: u64, now: Millis) -> bool {
         let mut limits = self.limits().iter();
         limits.all(|it| self.counted(*it, now) <= it.max_deliveries.saturating_sub(amount))

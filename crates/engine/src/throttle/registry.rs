@@ -207,6 +207,7 @@ impl Throttles {
             if let Some(bucket) = self.buckets.find(key) {
                 self.change_history(bucket, |it, rules| it.follow(rules, now));
                 self.follow(bucket, now);
+                self.reviews.begin();
             }
         }
     }

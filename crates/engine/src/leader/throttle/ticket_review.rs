@@ -15,6 +15,7 @@ use crate::leader::queue::throttled::waking::{Waker, Waking};
 use crate::leader::store::QueueStore;
 use crate::state::queue::entries::Location;
 use crate::throttle::availability::Availability;
+use crate::throttle::capacity::Capacity;
 use crate::throttle::entry::Scope;
 use crate::throttle::registry::Throttles;
 use crate::throttle::tickets::{Holder, State, Ticket, Tickets};
@@ -124,8 +125,14 @@ impl<'a> TicketReview<'a> {
         let throttle = queue.throttled.applying().find(|it| it.0 == hold.throttle);
         let may_start = || TenantLimits(queue).free_slots_of(&queue.keys.at(job.lane).name) > 0;
         let lane = (lanes.lane(job.lane)).filter(|it| it.pending() > 0 && may_start());
+        // After a limit has been lowered, the other tenants behind the job must reach the bucket.
+        let is_above_limit = || {
+            Capacity::of_bucket(self.throttles, hold.bucket).is_some_and(|it| it.excludes(job.cost))
+        };
         let is_gone = |it: &Holder| {
-            cost_header(queue) != it.header.as_ref() || pending_entry(queue, it.key()).is_none()
+            cost_header(queue) != it.header.as_ref()
+                || pending_entry(queue, it.key()).is_none()
+                || !it.is_above_limit && is_above_limit()
         };
         let (has_job, is_ready) = match (throttle.map(|it| it.1), &job.holder) {
             (None, _) => (false, false),

@@ -334,7 +334,7 @@ impl Scratch {
     pub(super) fn is_above_limit(&self, throttles: &Throttles) -> bool {
         let keys = self.wanted.iter().map(|it| it.key(&self.bytes));
         keys.filter_map(|it| Capacity::of_missing(throttles, it))
-            .any(|it| it.throttle.has_tenants_with_costs() && it.exceeded_by(self.cost()).is_some())
+            .any(|it| it.excludes(self.cost()))
     }
 
     /// What `fairness: cost` charges: no more than the message's buckets do.

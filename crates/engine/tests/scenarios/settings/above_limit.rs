@@ -1,6 +1,8 @@
 //! A job that costs more than a limit, beside the jobs of other tenants.
 
+use tanda_model::manage::policy::{SetThrottleOverride, ThrottleOverride};
 use tanda_model::manage::work::SampleThrottleFaults;
+use tanda_model::{ThrottleLimit, ThrottleUnit, VhostId};
 
 use super::costs::{after, costing, throttled};
 use crate::scenarios::broker::Broker;
@@ -42,7 +44,7 @@ fn it_waits_aside_while_another_tenant_uses_the_bucket_and_then_goes_alone() {
 }
 
 #[test]
-fn its_claim_holds_back_its_own_tenant_until_another_arrives() {
+fn its_ticket_holds_back_its_own_tenant_until_another_arrives() {
     for key in SHARED {
         let mut b = throttled(&format!("api:10/1000{key}"));
         b.worker("w", "jobs", None);
@@ -69,6 +71,39 @@ fn it_blocks_its_ordering_group_and_goes_once_the_limit_is_raised() {
     let batch = b.batches().pop().unwrap();
     assert_eq!(batch.items[0].id, b.id("large"));
     assert_eq!(batch.items[0].attempts, 1);
+}
+
+#[test]
+fn a_waiting_job_lets_other_tenants_pass_once_the_limit_is_below_its_cost() {
+    for (key, by_override) in SHARED.into_iter().flat_map(|it| [(it, true), (it, false)]) {
+        let mut b = throttled(&format!("api:20/1000{key}"));
+        b.worker("w", "jobs", None);
+        b.send(&[costing("first", 8), costing("large", 15)]);
+        assert_eq!(after(&mut b, 100), "first", "{key}");
+        b.send(&[costing("cheap", 5).key("other")]);
+        assert_eq!(after(&mut b, 100), "", "{key}");
+        if by_override {
+            let entry = ThrottleOverride {
+                throttle: "api".to_owned(),
+                bucket: Vec::from_iter((!key.is_empty()).then(|| "x".to_owned())),
+                limits: vec![ThrottleLimit {
+                    max_deliveries: 10,
+                    window_ms: 1_000,
+                }],
+                counts: Some(ThrottleUnit::Cost),
+            };
+            let vhost = VhostId::DEFAULT;
+            b.call(SetThrottleOverride { vhost, entry }).unwrap();
+        } else {
+            b.change("jobs", &format!("throttles=api:10/1000{key}"))
+                .unwrap();
+        }
+        assert_eq!(
+            after(&mut b, 900),
+            "cheap",
+            "{key}, override: {by_override}"
+        );
+    }
 }
 
 #[test]
