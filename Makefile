@@ -92,17 +92,16 @@ conformance: test-build clients sdks ## every scenario of the SDKs on every tran
 
 SEEDS ?= $(shell now=$$(date +%s); echo $${now}000..$${now}100)
 
-sim: ## run the simulator in each of its modes on 100 fresh seeds, or on given ones: make sim SEEDS=0..10000
-	$(CARGO) run --release -p tanda-sim -- --seeds $(SEEDS)
-	$(CARGO) run --release -p tanda-sim -- --cluster --seeds $(SEEDS)
-	$(CARGO) run --release -p tanda-sim -- --liveness --seeds $(SEEDS)
-	$(CARGO) run --release -p tanda-sim -- --differential --seeds $(SEEDS)
-	$(CARGO) run --release -p tanda-sim -- --pairs --seeds $(SEEDS)
-	$(CARGO) run --release -p tanda-sim -- --shares --seeds $(SEEDS)
-	$(CARGO) run --release -p tanda-sim -- --costs --seeds $(SEEDS)
-	$(CARGO) run --release -p tanda-sim -- --ageing --seeds $(SEEDS)
-	$(CARGO) run --release -p tanda-sim -- --restores --seeds $(SEEDS)
-	$(CARGO) run --release -p tanda-sim -- --batches --seeds $(SEEDS)
+SIM := $(TARGET_DIR)/sim/tanda-sim
+
+sim: ## every mode of the simulator on 100 fresh seeds, on SEEDS=0..10000, or on all cores for DURATION=2h
+	$(CARGO) build --profile sim -p tanda-sim
+ifeq ($(origin DURATION),command line)
+	python3 tools/sim/campaign/campaign.py $(SIM) --duration "$(DURATION)" $(OPTIONS)
+else
+	for mode in '' --cluster --liveness --differential --pairs --shares --costs --ageing --restores --batches; do \
+		echo $(SIM) $$mode; $(SIM) $$mode --seeds $(SEEDS) || exit; done
+endif
 
 TARGET ?= session_input
 SECONDS ?= 600
@@ -182,7 +181,7 @@ rust-reference:
 ##@ Lint
 
 BENCH_JOBS := $(MAKE) --no-print-directory -C tools/bench/jobs
-TYPED_PYTHON := tools/bench/jobs tools/bench/workers tools/bench/attention tests/soak tests/failover
+TYPED_PYTHON := tools/bench/jobs tools/bench/workers tools/bench/attention tools/sim/campaign tests/soak tests/failover
 PYTHON := $(addprefix tests/,amaquet management manual migration queues tokens) $(TYPED_PYTHON)
 SCRIPTS := .ci/run tests/run.sh sdk/go/tools/install-check.sh tests/install-tools.sh packaging/dist.sh packaging/local-cluster.sh \
 	packaging/helm/check.sh packaging/licenses.sh tools/bench/peers/install.sh $(addprefix packaging/debian/,postinst prerm postrm) \

@@ -188,6 +188,7 @@ test_failover() {
 
 test_applications() {
     has python || return 0
+    step campaign env PYTHONDONTWRITEBYTECODE=1 "$bin/pytest" tools/sim/campaign
     step conformance "${make[@]}" -C sdk/conformance test ARGS="$drivers"
     ! has haproxy || step failover test_failover
     ! has postgres || step example "${make[@]}" test-example
@@ -208,7 +209,7 @@ expected_steps() {
         program_step "$folder" "$program"
     done
     has python || return 0
-    echo "${python_suites[@]}" conformance
+    echo "${python_suites[@]}" campaign conformance
     ! has python3.14 || echo sdk-python-newest
     ! has haproxy || echo failover
     ! has postgres || echo example recipes
