@@ -18,8 +18,8 @@ x-node: &node
   stop_grace_period: 30s
   cap_drop: [ALL]
 
-# The first node has the default ports, and each further node adds 10. TANDA_ADVERTISED_ADDR sends
-# redirected Fila clients to those ports.
+# The first node has the default ports, and each further node adds 10. The advertised addresses
+# send clients to those ports of a queue's leader.
 services:
   node-1:
     <<: *node
@@ -28,6 +28,7 @@ services:
       TANDA_CLUSTER_ADVERTISE: node-1
       TANDA_CLUSTER_INIT: "true"
       TANDA_ADVERTISED_ADDR: 127.0.0.1:5555
+      TANDA_ADVERTISED_HTTP_ADDR: 127.0.0.1:15672
     ports:
       - "127.0.0.1:5555:5555"
       - "127.0.0.1:5672:5672"
@@ -42,6 +43,7 @@ services:
       <<: *environment
       TANDA_CLUSTER_ADVERTISE: node-2
       TANDA_ADVERTISED_ADDR: 127.0.0.1:5565
+      TANDA_ADVERTISED_HTTP_ADDR: 127.0.0.1:15682
     ports:
       - "127.0.0.1:5565:5555"
       - "127.0.0.1:5682:5672"
@@ -56,6 +58,7 @@ services:
       <<: *environment
       TANDA_CLUSTER_ADVERTISE: node-3
       TANDA_ADVERTISED_ADDR: 127.0.0.1:5575
+      TANDA_ADVERTISED_HTTP_ADDR: 127.0.0.1:15692
     ports:
       - "127.0.0.1:5575:5555"
       - "127.0.0.1:5692:5672"

@@ -355,6 +355,8 @@ fn cluster_addresses_must_be_dialable() {
         ("cluster.zone", "rack\n1", "at most 63 letters"),
         ("cluster.zone", &"z".repeat(64), "at most 63 letters"),
         ("cluster.join", "node-2", "the port is missing"),
+        ("advertised_http_addr", "node-1", "the port is missing"),
+        ("advertised_http_addr", "http://n:1", "without a scheme"),
         (
             "cluster.join",
             "amqp://me:hush@node-2:1",

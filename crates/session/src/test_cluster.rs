@@ -8,7 +8,9 @@ use tanda_model::{ClusterView, Membership, NodeId, NodeInfo, NodeRole, NodeView,
 pub(crate) fn view(leader: Option<u64>, own_state: OwnState) -> Arc<ClusterView> {
     let node = |id: u64| {
         let mut listeners = vec![("fila".to_owned(), format!("n{id}:5555"))];
+        listeners.push(("http".to_owned(), format!("n{id}:15672")));
         listeners.extend((id != 3).then(|| ("fila tls".to_owned(), format!("n{id}:5556"))));
+        listeners.extend((id != 3).then(|| ("http tls".to_owned(), format!("n{id}:15671"))));
         NodeView {
             id: NodeId(id),
             info: NodeInfo {

@@ -385,6 +385,10 @@ impl Dispatcher {
             if it.dependents.iter().any(is_ended) {
                 self.subscriptions.remove(token);
             }
+            if !spec.needs_leader && matches!(it.request, Request::Sub(_, SubRequest::Resume(..))) {
+                let placed = QueueEvent::Placed(vec![(spec.queue.as_str().into(), group)]);
+                self.flow.emit(cx, group, Event::Queue(token, placed));
+            }
         } else if confirms_deletion(&event)
             && !group.is_meta()
             && let Event::Admin { reply, .. } = event

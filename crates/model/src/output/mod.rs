@@ -106,7 +106,8 @@ pub enum QueueEvent {
     /// Precedes a `Published` or `Committed` of the meta group: the queues in other groups that
     /// must get each item. Sessions never see this.
     Routed(Vec<(u32, QueueId)>),
-    /// Precedes a `Published`: the groups of the queues that the batch names.
+    /// Precedes a `Published`, or the `Subscribed` of a `Resume` that any node may serve: the
+    /// groups of the queues that the request names.
     Placed(Vec<(Arc<str>, crate::GroupId)>),
     /// The queue of the consumer with this number is in another group. Sessions never see this.
     Left(u64),

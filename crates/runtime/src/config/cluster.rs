@@ -75,15 +75,22 @@ pub(super) fn contradictions(config: &Config) -> Vec<String> {
         ));
     }
     for peer in &config.cluster_join {
-        let problem = match parse(peer) {
-            Ok((_, Some(_))) => continue,
-            Ok((_, None)) => "the port is missing; use HOST:PORT".to_owned(),
-            Err(problem) => problem,
-        };
-        let shown = redact_url(peer);
-        problems.push(format!("cluster.join has {shown:?}: {problem}"));
+        problems.extend(address_problem("cluster.join has", peer));
+    }
+    let http = &config.advertised_http_addr;
+    if !http.is_empty() {
+        problems.extend(address_problem("advertised_http_addr =", http));
     }
     problems
+}
+
+fn address_problem(subject: &str, address: &str) -> Option<String> {
+    let problem = match parse(address) {
+        Ok((_, Some(_))) => return None,
+        Ok((_, None)) => "the port is missing; use HOST:PORT".to_owned(),
+        Err(problem) => problem,
+    };
+    Some(format!("{subject} {:?}: {problem}", redact_url(address)))
 }
 
 /// An empty or default value is no conflict, so that one template can serve both kinds of broker.

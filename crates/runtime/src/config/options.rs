@@ -179,6 +179,9 @@ options! {
     /// Address reported to clients that ask which node has a queue. Empty: the address of the Fila
     /// listener.
     advertised_addr: String = "advertised_addr", "";
+    /// This node's `HOST:PORT` in the URL of a cluster's clients, which lets them connect to a
+    /// queue's leader. Empty: the address of the HTTP listener.
+    advertised_http_addr: String = "advertised_http_addr", "";
     /// Host names, besides IP addresses and `localhost`, under which the HTTP API also serves
     /// `/fire` and requests without a login.
     http_hosts: Vec<String> = "http_hosts", "";

@@ -217,6 +217,8 @@ fn node_info(
     let for_clients = |&(name, addr): &(&str, SocketAddr)| {
         let address = if name.starts_with("fila") && !config.advertised_addr.is_empty() {
             config.advertised_addr.clone()
+        } else if name.starts_with("http") && !config.advertised_http_addr.is_empty() {
+            config.advertised_http_addr.clone()
         } else if addr.ip().is_unspecified() {
             format!("{}:{}", own.host, addr.port())
         } else {
@@ -278,6 +280,7 @@ mod tests {
             ("amqp", "10.0.0.1:2"),
             ("cluster", "0.0.0.0:3"),
             ("amaquet-native", "127.0.0.1:5"),
+            ("http", "0.0.0.0:6"),
         ];
         let addresses = addresses.map(|(name, addr)| (name, addr.parse().unwrap()));
         let info = node_info(&config, Some(addresses[2].1), &addresses);
@@ -285,10 +288,13 @@ mod tests {
         let found = ["fila", "amqp", "cluster"].map(|name| info.listener(name));
         assert_eq!(found, [Some("node-1:1"), Some("10.0.0.1:2"), None]);
         assert_eq!(info.listener("amaquet-native"), None);
+        assert_eq!(info.listener("http"), Some("node-1:6"));
+        config.advertised_http_addr = "public:7".to_owned();
         config.amaquet_native = Some(addresses[3].1);
         config.advertised_addr = "public:4".to_owned();
         let info = node_info(&config, Some(addresses[2].1), &addresses);
         assert_eq!(info.listener("fila"), Some("public:4"));
+        assert_eq!(info.listener("http"), Some("public:7"));
         assert_eq!(info.listener("amaquet-native"), Some("127.0.0.1:5"));
     }
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use tanda_model::{CLUSTER_VERSION, ClusterView, NodeId, NodeView, Outcome, OwnState};
 use tanda_wire::fila::ErrorCode;
+use tanda_wire::fila::enqueue::RouteHint;
 use tanda_wire::fila::error::{META_LEADER_ADDR, META_OUTCOME, OUTCOME_UNKNOWN};
 
 use super::outbound::Outbound;
@@ -18,6 +19,8 @@ pub(super) struct Cluster {
     /// The listener's name. A client is sent only to listeners of the same name, so that it keeps
     /// using TLS or plaintext.
     pub(super) listener: &'static str,
+    /// The name of the listeners in route hints.
+    pub(super) hinted_listener: &'static str,
     /// Whether consumers are sent to the leader. A client of the HTTP port may reach no other node.
     pub(super) redirects: bool,
 }
@@ -41,6 +44,22 @@ impl Cluster {
     pub(super) fn leader(&self, group: GroupId) -> (u64, &str) {
         let id = self.view.leader_of(group).unwrap_or_default();
         (id.0, self.address_of(id))
+    }
+
+    /// Names the leader of a forwarded queue, unless that is of no use to the client now.
+    pub(super) fn hint<'a>(&'a self, placed: &'a (Arc<str>, GroupId)) -> Option<RouteHint<'a>> {
+        let (queue, group) = placed;
+        let leader = self.view.leader_of(*group);
+        let leader = leader.filter(|it| Some(*it) != self.view.own_id)?;
+        Some(RouteHint {
+            queue,
+            leader_node_id: leader.0,
+            leader_addr: self
+                .view
+                .node(leader)?
+                .info
+                .listener(self.hinted_listener)?,
+        })
     }
 
     fn address_of(&self, id: NodeId) -> &str {

@@ -6,13 +6,14 @@ use tanda_model::{
 };
 use tanda_wire::fila::consume::ConsumeOk;
 use tanda_wire::fila::delivery::{DeliveryItem, DeliveryMeta};
-use tanda_wire::fila::enqueue::{EnqueueResultWriter, RouteHint};
+use tanda_wire::fila::enqueue::EnqueueResultWriter;
+use tanda_wire::fila::field::Field;
 use tanda_wire::fila::frame::HEADER_BYTES;
 use tanda_wire::fila::resume::{META_RESUBSCRIBE, RESUBSCRIBE_NOW};
 use tanda_wire::fila::settle::{CodesWriter, ExtendResultWriter};
 use tanda_wire::fila::{ErrorCode, Opcode};
 
-use super::cluster::{Cluster, ClusterRefusal};
+use super::cluster::ClusterRefusal;
 use super::cluster_replies;
 use super::errors;
 use super::link::Link;
@@ -104,11 +105,11 @@ fn enqueue_result(
         // Only an `Error` has a text, and it refuses the whole batch.
         return link.retry_later(request_id, reasons.of_limit(limit), None);
     }
-    let hints = link
-        .protocol
-        .cluster
-        .as_ref()
-        .map(|it| route_hints(it, forwarded));
+    let cluster = link.protocol.cluster.as_ref();
+    let hints: Vec<_> = forwarded
+        .iter()
+        .filter_map(|it| cluster?.hint(it))
+        .collect();
     link.outbound
         .frame(Opcode::EnqueueResult, request_id, |out| {
             out.reserve(4 + results.len() * 18 + 2);
@@ -127,23 +128,8 @@ fn enqueue_result(
                 };
                 writer.push(code, &id.to_bytes(), duplicate)?;
             }
-            writer.finish_with_hints(hints.as_deref().unwrap_or_default())
+            writer.finish_with_hints(&hints)
         });
-}
-
-/// Names the leader for each forwarded queue, unless that is of no use to the client now.
-fn route_hints<'a>(cluster: &'a Cluster, queues: &'a [(Arc<str>, GroupId)]) -> Vec<RouteHint<'a>> {
-    let hint = |(queue, group): &'a (Arc<str>, GroupId)| {
-        let (leader_node_id, leader_addr) = cluster.leader(*group);
-        let is_useful =
-            !leader_addr.is_empty() && cluster.view.leader_of(*group) != cluster.view.own_id;
-        is_useful.then_some(RouteHint {
-            queue,
-            leader_node_id,
-            leader_addr,
-        })
-    };
-    queues.iter().filter_map(hint).collect()
 }
 
 /// The quota or queue setting that refused a message.
@@ -221,12 +207,17 @@ fn subscribed(link: &mut Link, token: u32, consumer: u64) {
     }
     if let Some(request_id) = link.pending.on_subscribed(token) {
         let consumer_id = format!("c{consumer}");
-        link.outbound.body(
-            request_id,
-            &ConsumeOk {
-                consumer_id: &consumer_id,
-            },
-        );
+        let entry = link.pending.entry(token);
+        let placed = entry.and_then(|it| it.forwarded.first());
+        let cluster = link.protocol.cluster.as_ref();
+        let hint = placed
+            .filter(|_| link.protocol.has_http_hints)
+            .and_then(|it| cluster?.hint(it));
+        link.outbound.frame(Opcode::ConsumeOk, request_id, |out| {
+            let consumer_id = &consumer_id;
+            ConsumeOk { consumer_id }.encode(out)?;
+            hint.map_or(Ok(()), |it| it.leader_addr.write(out))
+        });
         link.check_leadership();
     }
 }

@@ -80,6 +80,11 @@ impl AwaitHandshake {
         let offered = handshake.client_capabilities;
         link.protocol.has_credit = offered.contains(Capabilities::CREDIT_FLOW_CONTROL);
         link.protocol.can_resume = offered.contains(Capabilities::RESUME);
+        link.protocol.has_http_hints =
+            link.protocol.is_upgraded && offered.contains(Capabilities::HTTP_HINTS);
+        if let Some(cluster) = link.protocol.cluster.take() {
+            link.protocol.set_view(cluster.view);
+        }
         link.authenticate(handshake.api_key).then_some(())
     }
 
@@ -92,18 +97,19 @@ impl AwaitHandshake {
         }
         link.frame_max = link.outbound.encoder.max_frame_size;
         let node_id = link.protocol.cluster.as_ref().and_then(|it| it.view.own_id);
-        // The published protocol reserves the bit, so only a client that knows it sees it.
-        let extensions = match link.protocol.can_resume {
-            true => Capabilities::RESUME,
-            false => Capabilities::NONE,
-        };
+        // The published protocol reserves the extensions' bits, so only a client that knows one
+        // sees it.
+        let capabilities = [
+            (Capabilities::CREDIT_FLOW_CONTROL, true),
+            (Capabilities::RESUME, link.protocol.can_resume),
+            (Capabilities::HTTP_HINTS, link.protocol.has_http_hints),
+        ];
+        let bits = capabilities.iter().filter(|it| it.1).map(|it| it.0.bits());
         let answer = HandshakeOk {
             negotiated_version: PROTOCOL_VERSION,
             node_id: node_id.map_or(0, |id| id.0),
             max_frame_size: link.frame_max,
-            server_capabilities: Capabilities::from_bits(
-                Capabilities::CREDIT_FLOW_CONTROL.bits() | extensions.bits(),
-            ),
+            server_capabilities: Capabilities::from_bits(bits.sum()),
         };
         link.outbound.body(0, &answer);
         link.register();

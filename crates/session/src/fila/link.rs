@@ -1,7 +1,9 @@
 //! The Fila part of the state that all phases of a connection use.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
-use tanda_model::{AdminRequest, Feature, GroupId, Held, Request, VhostInfo};
+use tanda_model::{AdminRequest, ClusterView, Feature, GroupId, Held, Request, VhostInfo};
 use tanda_wire::cursor::{DecodeError, Reader};
 use tanda_wire::fila::error::META_RETRY_AFTER_MS;
 use tanda_wire::fila::frame::FrameHeader;
@@ -57,9 +59,26 @@ pub struct Fila {
     pub(super) has_credit: bool,
     /// Both sides support `RESUME`.
     pub(super) can_resume: bool,
+    /// The connection is upgraded, and both sides support `HTTP_HINTS`.
+    pub(super) has_http_hints: bool,
 }
 
 impl Fila {
+    /// Recomputes what the connection knows about its cluster.
+    pub(super) fn set_view(&mut self, view: Arc<ClusterView>) {
+        let hinted_listener = match (self.has_http_hints, self.listener.ends_with(" tls")) {
+            (true, true) => "http tls",
+            (true, false) => "http",
+            (false, _) => self.listener,
+        };
+        self.cluster = Some(Cluster {
+            view,
+            listener: self.listener,
+            hinted_listener,
+            redirects: !self.is_upgraded,
+        });
+    }
+
     /// Whether virtual hosts have their own runtime configuration and throttle names.
     pub(super) fn has_vhost_scopes(&self) -> bool {
         let cluster = self.cluster.as_ref();

@@ -92,6 +92,7 @@ impl FilaSession {
             reasons: PendingReasons::default(),
             has_credit: false,
             can_resume: false,
+            has_http_hints: false,
         };
         let mut link = Link::new(fila, Encoder { max_frame_size }, conn, config, limits, now);
         link.requests.retry = Retry::Unordered;

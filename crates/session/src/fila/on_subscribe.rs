@@ -1,6 +1,8 @@
 //! `Consume`, `Credit` and `CancelConsume`.
 
-use tanda_model::{LeaseMode, Permission, Request, SubRequest, SubscribeSpec, ThrottleSpec};
+use tanda_model::{
+    GroupId, LeaseMode, Permission, Request, SubRequest, SubscribeSpec, ThrottleSpec,
+};
 use tanda_wire::fila::ErrorCode;
 use tanda_wire::fila::consume::{CancelConsume, Consume, Credit};
 
@@ -53,6 +55,12 @@ pub(super) fn on_consume(link: &mut Link, call: &RawRequest, tag: &str) {
     };
     if link.protocol.caller.has_credentials() {
         link.pending.set_queue(token, &spec.queue);
+    }
+    // Without data groups, no `Placed` precedes the reply.
+    let cluster = link.protocol.cluster.as_ref();
+    if resumption.is_some() && cluster.is_some_and(|it| it.view.groups.is_empty()) {
+        let placed = vec![(consume.queue.into(), GroupId::META)];
+        link.pending.set_forwarded(token, placed);
     }
     let sub = link.sub_id(token);
     let request = match resumption {

@@ -8,7 +8,7 @@ use tanda_wire::fila::frame::LENGTH_BYTES;
 
 use super::SessionConfig;
 use super::closing::Closing;
-use super::cluster::{Cluster, ClusterRefusal};
+use super::cluster::ClusterRefusal;
 use super::handshake::AwaitHandshake;
 use super::keepalive::Keepalive;
 use super::link::{Fila, Link};
@@ -87,12 +87,7 @@ impl Protocol for Fila {
     }
 
     fn on_cluster(link: &mut Link, view: &Arc<ClusterView>) {
-        let (view, listener) = (Arc::clone(view), link.protocol.listener);
-        link.protocol.cluster = Some(Cluster {
-            view,
-            listener,
-            redirects: !link.protocol.is_upgraded,
-        });
+        link.protocol.set_view(Arc::clone(view));
         link.check_leadership();
     }
 

@@ -24,6 +24,9 @@ macro_rules! capabilities {
 capabilities! {
     /// The peer honours `Credit`. Without it credit is ignored and the server pushes freely.
     CREDIT_FLOW_CONTROL = bit 0;
+    /// A Tanda extension for upgraded HTTP connections: route hints name the leader's HTTP
+    /// listener, and its address follows the `ConsumeOk` of a forwarded subscription as a string.
+    HTTP_HINTS = bit 30;
     /// A Tanda extension: requests [name their deliveries](super::resume), and a request that is
     /// unanswered at the server's `Disconnect` has had no effect.
     RESUME = bit 31;

@@ -7,6 +7,7 @@ mod cluster;
 mod frames;
 mod handshake;
 mod hostile;
+mod http_hints;
 mod key_admin;
 mod lifecycle;
 mod member;
