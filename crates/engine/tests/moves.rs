@@ -13,10 +13,11 @@ use tanda_model::manage::quotas::{ChangeQuota, ListQuotas};
 use tanda_model::manage::schedules::OnSchedule;
 use tanda_model::manage::schedules::ScheduleAction::{Delete, Pause};
 use tanda_model::{
-    AdminCall, AdminReply, AdminRequest, CALLS, ClusterChangeError, EngineConfig, Event, Feature,
-    GroupHint, GroupId, GroupReply, GroupRequest, KeyKind, Ledger, MessageId, MissingOrderingKey,
-    NodeId, Ordering, Output, QueueRequest, QueueSpec, Reclassify, Request, Resource, Settlement,
-    SubId, SubRequest, Subject, VhostId,
+    AdminCall, AdminReply, AdminRequest, CALLS, CLUSTER_VERSION, ClusterChangeError, EngineConfig,
+    Event, Feature, GroupHint, GroupId, GroupReply, GroupRequest, KeyKind, LeaseMode, Ledger,
+    MessageId, MissingOrderingKey, MissingThrottleKey, NodeId, Ordering, Output, QueueRequest,
+    QueueSpec, Reclassify, Request, Resource, Settlement, SubId, SubRequest, Subject,
+    ThrottleLimit, ThrottleSpec, ThrottleUnit, VhostId,
 };
 
 use crate::harness::late_reads::ReadMode;
@@ -765,5 +766,32 @@ fn a_group_stops_if_the_pages_of_a_moved_queue_contradict_its_keys() {
         };
         engine.handle(h.now, &mut h.journal, request, &mut Vec::new());
         assert_eq!(h.journal.failure.is_some(), is_damaged, "seed {seed}");
+    }
+}
+
+/// A paused queue has dropped its wait lists, while the buckets still have the tickets of its jobs.
+#[test]
+fn a_queue_moves_while_its_jobs_have_tickets() {
+    let throttle = |name: &str, window_ms, max_deliveries| ThrottleSpec {
+        name: name.to_owned(),
+        key: vec![build::key_part(KeyKind::Header, name)],
+        limits: vec![ThrottleLimit {
+            max_deliveries,
+            window_ms,
+        }],
+        missing: MissingThrottleKey::SharedBucket,
+        counts: ThrottleUnit::Deliveries,
+    };
+    for rounds in 5..40 {
+        let mut w = World::new(2, CLUSTER_VERSION);
+        let throttles = vec![throttle("group", 100, 1), throttle("absent", 70, 3)];
+        let spec = build::subscribe_spec("q", None, LeaseMode::Timed, throttles);
+        w.groups[w.source].subscribe_with(CONN, spec);
+        w.sub = None;
+        (0..rounds).for_each(|_| w.advance(40));
+        w.begin_move();
+        w.settle();
+        assert_eq!(w.answers, [Ok(())], "after {rounds} rounds");
+        assert_eq!(w.messages()[w.source], 0);
     }
 }
