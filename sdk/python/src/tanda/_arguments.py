@@ -56,7 +56,7 @@ def to_millis(name: str, value: object) -> int:
 def to_key(name: str, value: object) -> str:
     if isinstance(value, str):
         return value
-    if isinstance(value, UUID):
+    if type(value) is int or isinstance(value, UUID):  # The check for `Integral` is slow.
         return str(value)
     if isinstance(value, Integral) and not isinstance(value, bool):
         return str(int(value))

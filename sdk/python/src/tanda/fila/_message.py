@@ -12,6 +12,8 @@ from .._errors import InvalidArgumentError
 from .._options import PRIORITY_HEADER, TTL_HEADER
 from . import _wire as wire
 
+_ABSENT, _PRESENT = b"\0", b"\1"
+
 
 def _to_json(value: object) -> str:
     if isinstance(value, UUID):
@@ -89,15 +91,15 @@ def encode_message(
     except TypeError:
         kind = type(message.payload).__name__
         raise TypeError(f"the payload's type is {kind}; use bytes, str or Message.json") from None
-    delay = None if message.delay is None else _delay(message.delay)
+    weight, delay = message.weight, message.delay
     return b"".join(
         (
             wire.string(message.queue),
             wire.string_map(headers) if headers else b"\0\0",
             payload,
             _key("fairness_key", message.fairness_key),
-            wire.optional(wire.u32, message.weight),
-            wire.optional_millis("delay", delay),
+            _ABSENT if weight is None else _PRESENT + wire.u32(weight),
+            _ABSENT if delay is None else _PRESENT + wire.millis("delay", _delay(delay)),
             _key("idempotency_key", message.idempotency_key),
         )
     )
@@ -120,7 +122,7 @@ def _delay(value: Duration | datetime) -> float:
 
 
 def _key(name: str, value: Key | None) -> bytes:
-    return wire.optional(wire.string, None if value is None else to_key(name, value))
+    return _ABSENT if value is None else _PRESENT + wire.string(to_key(name, value))
 
 
 def _check_types(message: Message) -> None:

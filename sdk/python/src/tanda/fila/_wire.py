@@ -3,7 +3,7 @@
 import enum
 import functools
 import struct
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from datetime import UTC, datetime, timedelta
 from typing import Any, Literal, TypeVar, cast, get_args, get_origin, get_type_hints
 
@@ -14,7 +14,7 @@ T = TypeVar("T")
 
 HEADER = struct.Struct(">BBI")
 CONTINUATION = 1
-_PREFIX_AND_HEADER = struct.Struct(">IBBI")
+_FRAME_HEAD = struct.Struct(">IBBI")
 _EPOCH = datetime.fromtimestamp(0, UTC)
 _LAST_MS = 253_402_300_799_000  # The end of the year 9999, where `datetime` ends.
 
@@ -120,13 +120,15 @@ def invalid_reply(reason: object) -> ServerError:
     return server_error(ErrorCode.INVALID_FRAME, str(reason))._copy(outcome_unknown=True)
 
 
-def frames(op: int, request_id: int, body: bytes, max_frame: int) -> Iterator[bytes]:
+def frames(op: int, request_id: int, body: bytes, max_frame: int) -> list[bytes]:
     """Split a body into continuation frames."""
-    room = max_frame - HEADER.size
-    for start in range(0, len(body) or 1, room):
-        chunk = body[start : start + room]
-        more = start + room < len(body)
-        yield _PREFIX_AND_HEADER.pack(HEADER.size + len(chunk), op, more, request_id) + chunk
+    start, room, result = 0, max_frame - HEADER.size, []
+    while True:
+        chunk = body[start : (start := start + room)]
+        more = start < len(body)
+        result.append(_FRAME_HEAD.pack(HEADER.size + len(chunk), op, more, request_id) + chunk)
+        if not more:
+            return result
 
 
 def _unsigned(size: int, value: int) -> bytes:
@@ -178,7 +180,10 @@ def array(
 
 
 def string_map(entries: Mapping[str, str]) -> bytes:
-    return array(u16, lambda entry: string(entry[0]) + string(entry[1]), entries.items())
+    parts = [u16(len(entries))]
+    for name, value in entries.items():
+        parts += string(name), string(value)
+    return b"".join(parts)
 
 
 def choice(literal: object, value: str | None, first: int = 0) -> bytes:
@@ -242,8 +247,13 @@ class Reader:
         return timestamp(unix_ms) if (unix_ms := self.u64()) else None
 
     def string(self) -> str:
+        data, start = self._data, self._offset + 2
+        end = start + int.from_bytes(data[start - 2 : start])
+        if end > len(data):
+            self.take(self.u16())  # This raises the error.
+        self._offset = end
         try:
-            return self.take(int.from_bytes(self.take(2))).decode()
+            return data[start:end].decode()
         except UnicodeDecodeError:
             raise ProtocolError(f"the string before offset {self._offset} is not UTF-8") from None
 
