@@ -28,12 +28,12 @@ def test_an_item_does_not_wait_for_an_interrupted_submit(portal, monkeypatch, in
         resolve(future, item)
         return True
 
-    def call_after_signal(callback):
+    def call_after_signal(*arguments):
         monkeypatch.undo()
         assert pipeline.submit("inner").result(30) == "inner"
         if interrupts:
             raise KeyboardInterrupt
-        return portal.call(callback)
+        return portal.call(*arguments)
 
     pipeline = Pipeline(portal, echo, None if waits else try_echo)
     monkeypatch.setattr(portal, "call", call_after_signal)

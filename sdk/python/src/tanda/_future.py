@@ -4,6 +4,7 @@ import asyncio
 import logging
 import threading
 from collections.abc import Callable
+from math import inf
 from typing import Any, Generic, TypeAlias, TypeVar
 
 from ._arguments import Duration, to_delay
@@ -41,14 +42,13 @@ class Future(Generic[T]):
     def exception(self, timeout: Duration | None = None) -> TandaError | None:
         """Wait like `result`, and return the message's error, or None if it succeeded."""
         if not self._done:
-            seconds = -1 if timeout is None else to_delay("timeout", timeout)
-            if not self._pending.acquire(timeout=seconds):
+            seconds = inf if timeout is None else to_delay("timeout", timeout)
+            if not self._wait(seconds):
                 raise TimeoutError(f"the message is still unconfirmed after {seconds} s")
-            self._pending.release()
         return self._error
 
     def add_done_callback(self, callback: Callable[["Future[T]"], object]) -> None:
-        """Call `callback` with this future: now if it is done, or else on the client's thread."""
+        """Call `callback` with this future: now if it is done, or else on the client's loop."""
         self._callbacks.append(callback)
         if self._done:
             self._run_callbacks()
@@ -60,6 +60,12 @@ class Future(Generic[T]):
     def set_exception(self, error: TandaError) -> None:
         self._error = error
         self._finish()
+
+    def _wait(self, seconds: float) -> bool:
+        limit = -1 if seconds > threading.TIMEOUT_MAX else max(seconds, 0)
+        if not self._done and self._pending.acquire(timeout=limit):
+            self._pending.release()
+        return self._done
 
     def _finish(self) -> None:
         self._done = True

@@ -15,11 +15,15 @@ from ._fork import watch_forks
 _Tracer = Callable[[str, tuple[object, object]], object]
 
 
+def is_patched() -> bool:
+    monkey = sys.modules.get("gevent.monkey")
+    return monkey is not None and bool(monkey.is_module_patched("threading"))
+
+
 @contextmanager
 def confined_to_greenlet(loop: asyncio.AbstractEventLoop) -> Iterator[None]:
     """Hide the loop that the block runs from other greenlets. Without gevent, do nothing."""
-    monkey = sys.modules.get("gevent.monkey")
-    if monkey is None or not monkey.is_module_patched("threading"):
+    if not is_patched():
         yield
         return
     greenlet = sys.modules["greenlet"]

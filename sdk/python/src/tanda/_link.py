@@ -10,6 +10,7 @@ from typing import Protocol, cast
 from ._dial import Attempt, Target
 from ._errors import ConnectionLostError, TandaError, connection_closed
 from ._fork import inherited_error, watch_forks
+from ._loop import defer
 from ._options import Settings
 from ._socket import connect
 
@@ -76,7 +77,7 @@ class Link(asyncio.BufferedProtocol):
     def write(self, data: bytes | bytearray) -> None:
         if not self._flush_scheduled:
             self._flush_scheduled = True
-            self._loop.call_soon(self._flush)
+            defer(self._flush)
         self._output.append(data)
 
     def write_through(self) -> None:
@@ -178,7 +179,8 @@ class Link(asyncio.BufferedProtocol):
     def _flush(self) -> None:
         self._flush_scheduled = False
         self._write_output()
-        self._set_corked(False)
+        if self._corked:
+            self._set_corked(False)
 
     def _set_corked(self, corked: bool) -> None:
         if corked != self._corked and hasattr(socket, "TCP_CORK"):

@@ -1,28 +1,167 @@
-"""The event loop of a blocking client."""
+"""The event loop of a blocking client. A caller that waits for it can run it."""
 
 import asyncio
+import select
 import selectors
+import threading
+from collections import deque
+from collections.abc import Callable
+from math import inf
+from time import monotonic
+
+from ._gevent import is_patched
+
+Callback = Callable[[], object]
 
 _SKIPS_MAX = 16
+_NAP = 0.001
+_LONGEST_SLEEP = 3600
 
 
-def new_loop() -> asyncio.AbstractEventLoop:
-    """Return a loop that runs a short chain of callbacks without polling its sockets in between.
+class SharedLoop(asyncio.SelectorEventLoop):
+    """One thread at a time runs this loop: a waiting caller, or else the background thread.
 
-    asyncio polls before each callback of a chain. Each poll is a system call, and passes the GIL to
-    another thread.
+    A caller thereby writes its request and reads the reply without waking another thread.
+    Between callers, the background thread watches the loop's selector through a second epoll
+    instance, which each caller switches off for its turn.
     """
-    selector = selectors.DefaultSelector()  # gevent may replace this class after the import.
-    poll = selector.select
-    skips = 0
 
-    def select(timeout: float | None = None) -> list[tuple[selectors.SelectorKey, int]]:
-        nonlocal skips
-        if timeout == 0 and skips < _SKIPS_MAX:
-            skips += 1
+    # These attributes and `_run_once` are private to asyncio.
+    _ready: deque[asyncio.Handle]
+    _scheduled: list[asyncio.TimerHandle]
+    _stopping: bool
+    _write_to_self: Callback
+
+    def __init__(self) -> None:
+        selector = selectors.DefaultSelector()  # gevent may replace this class after the import.
+        self._poll = selector.select
+        selector.select = self._select  # type: ignore[method-assign]
+        super().__init__(selector)
+        self._deferred: deque[Callback] = deque()
+        self._skips = 0
+        self._is_napping = False
+        self._turn = threading.Lock()
+        self._turn.acquire()  # The background thread has the turn unless it stands by.
+        self._turn_ends_at = inf
+        self._claim: Callback | None = None
+        """Holds once a caller that found the turn taken is served, and so may call again."""
+        self._standby: select.epoll | None = None
+        self._standby_ends_at = -inf
+        if type(selector) is getattr(selectors, "EpollSelector", None) and not is_patched():
+            self._selector_fd: int = selector.fileno()
+            self._standby = select.epoll()
+            self._standby.register(self._selector_fd, select.EPOLLIN)
+
+    def run_here(self, callback: Callback, until: Callback, deadline: float) -> bool:
+        """Run `callback` and then the loop on this thread, or return False without waiting.
+
+        The turn ends once `until` holds, the monotonic `deadline` has passed, or the loop stops.
+        """
+        # A signal handler could raise an error, or call the client, in the middle of a callback.
+        is_main = threading.get_ident() == threading.main_thread().ident
+        if is_main or (standby := self._standby) is None or asyncio._get_running_loop():
+            return False
+        if not self._turn.acquire(False):
+            self._claim = until
+            return False
+        try:
+            standby.modify(self._selector_fd, 0)
+            asyncio._set_running_loop(self)
+            self._turn_ends_at = deadline
+            self._deferred.append(callback)
+            self._run_deferred()
+            while not (until() or self._stopping or monotonic() >= deadline):
+                self._iterate()
+            # Waking the background thread costs more than the rest of a short chain.
+            while self._ready and self._skips < _SKIPS_MAX:
+                self._iterate()
+        finally:
+            self._end_turn(standby)
+        return True
+
+    def nap(self) -> None:
+        """Limit the next poll to `_NAP`, because a reply is due. Only a callback may call this."""
+        self._is_napping = True
+
+    def call_after_nap(self, callback: Callback) -> None:
+        """Like `call_soon_threadsafe`, but let a nap continue, so that more work can gather."""
+        self._ready.append(asyncio.Handle(callback, (), self))
+        if not self._is_napping:
+            self._write_to_self()
+
+    def close(self) -> None:
+        super().close()
+        if self._standby:
+            self._standby.close()
+
+    def _run_once(self) -> None:
+        """Only the background thread calls this."""
+        if self._claim and not self._ready and self._claim():
+            self._stand_by()
+        self._iterate()
+
+    def _check_thread(self) -> None:
+        """In its debug mode, asyncio would refuse every thread but the background thread."""
+
+    def _stand_by(self) -> None:
+        """Leave the loop to the callers, until it has work that none of them does."""
+        assert self._standby
+        self._standby_ends_at = due = self._due()
+        self._turn.release()
+        try:
+            self._standby.poll(min(max(due - monotonic(), 0), _LONGEST_SLEEP), 1)
+        finally:
+            self._turn.acquire()
+            self._claim = None
+
+    def _end_turn(self, standby: "select.epoll") -> None:
+        try:
+            self._turn_ends_at = inf
+            asyncio._set_running_loop(None)
+            if self._due() < self._standby_ends_at:
+                self._write_to_self()
+            standby.modify(self._selector_fd, select.EPOLLIN)
+        finally:
+            self._turn.release()
+
+    def _due(self) -> float:
+        """Return the time of the next callback, for a thread that ends its turn."""
+        self._is_napping = False
+        if self._ready or self._deferred or self._stopping:
+            return -inf
+        return self._scheduled[0].when() if self._scheduled else inf
+
+    def _iterate(self) -> None:
+        super()._run_once()  # type: ignore[misc]
+        if self._deferred:
+            self._run_deferred()
+
+    def _run_deferred(self) -> None:
+        while self._deferred:
+            try:
+                self._deferred.popleft()()
+            except Exception as error:  # noqa: BLE001 - asyncio treats its callbacks the same way.
+                self.call_exception_handler({"message": "a callback failed", "exception": error})
+
+    def _select(self, timeout: float | None = None) -> list[tuple[selectors.SelectorKey, int]]:
+        if self._deferred:
+            timeout = 0
+        # asyncio polls before each callback of a chain. Each poll is a system call, and passes the
+        # GIL to another thread.
+        if timeout == 0 and self._skips < _SKIPS_MAX:
+            self._skips += 1
             return []
-        skips = 0
-        return poll(timeout)
+        self._skips = 0
+        limit = _NAP if self._is_napping else min(self._turn_ends_at - monotonic(), _LONGEST_SLEEP)
+        events = self._poll(limit if timeout is None or timeout > limit else timeout)
+        self._is_napping = False
+        return events
 
-    selector.select = select  # type: ignore[method-assign]
-    return asyncio.SelectorEventLoop(selector)
+
+def defer(callback: Callback) -> None:
+    """Call `callback` after the running loop's ready callbacks, whose work it can then combine."""
+    loop = asyncio.get_running_loop()
+    if isinstance(loop, SharedLoop):
+        loop._deferred.append(callback)  # This saves a handle and an iteration.
+    else:
+        loop.call_soon(callback)

@@ -1,4 +1,4 @@
-"""Runs an asyncio client on a background thread, for the blocking clients."""
+"""Lets the threads of a blocking client call an asyncio client."""
 
 import asyncio
 import concurrent.futures
@@ -8,6 +8,7 @@ import threading
 from collections import deque
 from collections.abc import Awaitable, Callable, Coroutine
 from contextlib import suppress
+from math import inf
 from time import monotonic
 from typing import Any, Concatenate, Generic, ParamSpec, Protocol, TypeVar
 
@@ -17,7 +18,7 @@ from ._fork import inherited_error
 from ._future import Future, reject
 from ._gevent import confined_to_greenlet
 from ._inbox import Inbox
-from ._loop import new_loop
+from ._loop import Callback, SharedLoop
 from ._options import State
 
 P = ParamSpec("P")
@@ -31,14 +32,14 @@ _CLEANUP_TIMEOUT = 2
 
 
 class Portal:
-    """An event loop on its own thread."""
+    """An event loop with its background thread."""
 
     def __init__(self) -> None:
         self.closed = False
         self._pid = os.getpid()
         self._lock = threading.RLock()  # Reentrant, because a signal handler may call the client.
         self._stop = asyncio.Event()
-        self._loop = new_loop()
+        self._loop = SharedLoop()
         self._thread = threading.Thread(target=self._serve, name="tanda", daemon=True)
         self._thread.start()
 
@@ -58,16 +59,6 @@ class Portal:
         finally:
             future.cancel()
 
-    def wait_for(self, submit: Callable[[], Future[T]]) -> T:
-        """Wait for an item's result. KeyboardInterrupt withdraws the item, if it is unsent."""
-        self._refuse_callback()
-        future = submit()
-        try:
-            return future.result()
-        finally:
-            if not future.done():
-                self.post(reject, future, TandaError("the caller was interrupted"))
-
     def spawn(self, coroutine: Coroutine[Any, Any, T]) -> concurrent.futures.Future[T]:
         if self.inherited:
             coroutine.close()
@@ -78,14 +69,21 @@ class Portal:
                 raise ClosedError("the client is closed")
             return asyncio.run_coroutine_threadsafe(coroutine, self._loop)
 
-    def call(self, callback: Callable[[], None]) -> None:
-        """Like `spawn`, for a function."""
+    def call(
+        self, callback: Callable[[], None], until: Callback | None = None, deadline: float = inf
+    ) -> None:
+        """Like `spawn`, for a function.
+
+        A caller that then waits `until` a callback has met a condition may run the loop meanwhile.
+        """
         if self.inherited:
             raise inherited_error()
+        if until and not self.closed and self._loop.run_here(callback, until, deadline):
+            return
         with self._lock:
             if self.closed:
                 raise ClosedError("the client is closed")
-            self._loop.call_soon_threadsafe(callback)
+            self._loop.call_after_nap(callback)
 
     def post(self, callback: Callable[..., object], *args: object) -> None:
         """Call `callback` on the loop without waiting, unless the portal is closed or inherited."""
@@ -107,7 +105,7 @@ class Portal:
             self._thread.join()
 
     def _refuse_callback(self, coroutine: Coroutine[Any, Any, object] | None = None) -> None:
-        if threading.current_thread() is self._thread:
+        if asyncio._get_running_loop() is self._loop:
             if coroutine:
                 coroutine.close()
             raise RuntimeError("a callback must not call the blocking client; use another thread")
@@ -204,6 +202,21 @@ class Pipeline(Generic[A, T]):
             self._schedule()
         return future
 
+    def send(self, item: A, future: Future[T], deadline: float = inf) -> None:
+        """Submit an item, and wait until its `future` is done or the monotonic `deadline`.
+
+        KeyboardInterrupt withdraws the item, if it is unsent.
+        """
+        try:
+            self._portal._refuse_callback()
+            self._queue.append((item, future))
+            if self._scheduled_at != self._flushes or self._portal.closed:
+                self._schedule(future.done, deadline)
+            future._wait(deadline - monotonic())
+        except BaseException:
+            self._portal.post(reject, future, TandaError("the caller was interrupted"))
+            raise
+
     def after(self, call: Callable[[], Awaitable[R]]) -> R:
         """Run `call` once the earlier items are submitted, and wait for its result."""
 
@@ -225,10 +238,10 @@ class Pipeline(Generic[A, T]):
         await client.close(max(deadline - monotonic(), 0))
         await flushing
 
-    def _schedule(self) -> None:
+    def _schedule(self, until: Callback | None = None, deadline: float = inf) -> None:
         flushes = self._flushes
         try:
-            self._portal.call(self._on_scheduled)
+            self._portal.call(self._on_scheduled, until, deadline)
         except ClosedError as error:
             # Other threads may have queued items for this flush.
             self._fail_queued(error)
@@ -244,6 +257,7 @@ class Pipeline(Generic[A, T]):
                     self._queue.appendleft(entry)
                     break
             else:
+                self._portal._loop.nap()
                 return
         self._task = asyncio.create_task(self._flush())
 

@@ -3,16 +3,24 @@
 import asyncio
 from abc import ABC, abstractmethod
 from collections.abc import Iterator
-from typing import Generic, TypeVar
+from typing import Generic, Protocol, TypeVar
 
 from ._errors import ConnectionLostError, ProtocolError, ServerError, TandaError
-from ._future import reject
 from ._link import Link
 from ._options import Settings
 
 T = TypeVar("T")
+T_contra = TypeVar("T_contra", contravariant=True)
 
 HANDSHAKE_FRAME_SIZE = 65536
+
+
+class Request(Protocol[T_contra]):
+    """Receives a reply: a future, or an object that acts without waiting for the loop."""
+
+    def done(self) -> bool: ...
+    def set_result(self, reply: T_contra, /) -> None: ...
+    def set_exception(self, error: TandaError, /) -> None: ...
 
 
 class Framer:
@@ -53,7 +61,7 @@ class Session(ABC, Generic[T]):
         self._settings = settings
         self._loop = asyncio.get_running_loop()
         self._framer = Framer()
-        self._requests: dict[int, asyncio.Future[T]] = {}
+        self._requests: dict[int, Request[T]] = {}
         self._deadlines: dict[int, float] = {}
         """In ascending order, so that one timer serves all requests."""
         self._timer: asyncio.TimerHandle | None = None
@@ -73,8 +81,9 @@ class Session(ABC, Generic[T]):
             self._timer.cancel()
         if self.renewal:
             self.renewal.cancel()
-        for future in self._requests.values():
-            reject(future, error._copy(outcome_unknown=self._leaves_outcomes_unknown()))
+        for request_id in list(self._requests):
+            if request := self._take(request_id):
+                request.set_exception(error._copy(outcome_unknown=self._leaves_outcomes_unknown()))
 
     def discard(self) -> None:
         self.link.abort(ConnectionLostError("the client uses another connection"))
@@ -98,14 +107,15 @@ class Session(ABC, Generic[T]):
             return future
         if timed:
             self._start_deadline(request_id)
-
-        def forget(_: object) -> None:
-            self._deadlines.pop(request_id, None)
-            del self._requests[request_id]
-
         self._requests[request_id] = future
-        future.add_done_callback(forget)
+        future.add_done_callback(lambda _: self._take(request_id))
         return future
+
+    def _take(self, request_id: int) -> Request[T] | None:
+        """Forget a request, and return it if it still waits."""
+        self._deadlines.pop(request_id, None)
+        request = self._requests.pop(request_id, None)
+        return None if request is None or request.done() else request
 
     def _start_deadline(self, request_id: int) -> None:
         self._deadlines[request_id] = deadline = self._loop.time() + self._settings.request_timeout

@@ -3,7 +3,6 @@
 import asyncio
 import itertools
 import struct
-from collections import defaultdict
 from collections.abc import Callable
 from dataclasses import dataclass
 from math import inf
@@ -12,6 +11,7 @@ from typing import Generic, TypeVar
 
 from .._errors import ClosedError, ConnectionLostError, ProtocolError, ServerError, TandaError
 from .._future import AnyFuture, reject, resolve
+from .._loop import defer
 from .._supervisor import cancel_all
 from .._window import Window
 from . import _wire as wire
@@ -50,15 +50,39 @@ class _Call(Generic[T]):
     retry: Retry | None = None
 
 
-@dataclass(slots=True)
 class _Batch(Generic[T]):
-    session: FilaSession
-    calls: list[_Call[T]]
-    queues: set[str]
+    """The items of one request."""
+
+    __slots__ = ("batcher", "calls", "session", "size")
+
+    def __init__(self, batcher: "Batcher[T]", session: FilaSession) -> None:
+        self.batcher = batcher
+        self.session = session
+        self.calls: list[_Call[T]] = []
+        self.size = 0
+
+    def add(self, call: _Call[T]) -> bool:
+        """Return False if the call needs another request."""
+        size = self.size + len(call.data) + (NAME.size if call.lease else 0)
+        if self.calls and (size > _BATCH_BYTES or len(self.calls) == _BATCH_ITEMS):
+            return False
+        self.calls.append(call)
+        self.size = size
+        return True
+
+    def done(self) -> bool:
+        return False
+
+    def set_result(self, reply: Reply) -> None:
+        self.batcher._on_reply(self, reply)
+
+    def set_exception(self, error: TandaError) -> None:
+        # The client's state must show a lost connection before a caller learns of it.
+        asyncio.get_running_loop().call_soon(self.batcher._on_reply, self, error)
 
 
 class Batcher(Generic[T]):
-    """Sends the items of one loop iteration together, so that no item waits for a timer.
+    """Sends the items of one loop iteration together.
 
     An item's result is an error code and the `struct` format `fields`, whose values go to `build`.
     """
@@ -70,7 +94,8 @@ class Batcher(Generic[T]):
         self._build = build
         self._numbers = itertools.count()
         self._waiting: list[_Call[T]] = []
-        self._in_flight: dict[asyncio.Future[Reply], _Batch[T]] = {}
+        self._in_flight: set[_Batch[T]] = set()
+        self._all_answered: asyncio.Future[None] | None = None
         self._resume_at: float | None = None
         self._scheduled = False
         self._task: asyncio.Task[None] | None = None
@@ -108,7 +133,7 @@ class Batcher(Generic[T]):
 
     def withdraw(self, future: AnyFuture[T], reason: str) -> None:
         """Fail an item that has no result yet. Unless it has left, it is never sent."""
-        unknown = any(it.future is future for sent in self._in_flight.values() for it in sent.calls)
+        unknown = any(it.future is future for sent in self._in_flight for it in sent.calls)
         supervisor = self._router.supervisor
         if not supervisor.live:
             reason += f"; still reconnecting: {supervisor.last_failure}"
@@ -128,8 +153,7 @@ class Batcher(Generic[T]):
     async def close(self) -> None:
         """Fail the remaining items. The router must be closed."""
         await cancel_all([self._task])
-        if self._in_flight:
-            await asyncio.wait(self._in_flight)
+        await self._await_replies()
         self._fail_waiting(ClosedError("the client is closed"))
 
     def _add(
@@ -146,7 +170,7 @@ class Batcher(Generic[T]):
     def _wake(self) -> None:
         if not self._scheduled:
             self._scheduled = True
-            asyncio.get_running_loop().call_soon(self._on_wake)
+            defer(self._on_wake)
 
     def _on_wake(self) -> None:
         self._scheduled = False
@@ -174,8 +198,13 @@ class Batcher(Generic[T]):
             self._task = None
 
     async def _await_order(self) -> None:
-        if self._in_flight and self._op == Op.ENQUEUE:
-            await asyncio.wait(self._in_flight)
+        if self._op == Op.ENQUEUE:
+            await self._await_replies()
+
+    async def _await_replies(self) -> None:
+        if self._in_flight:
+            self._all_answered = self._all_answered or asyncio.Future()
+            await asyncio.wait([self._all_answered])
 
     async def _dispatch(self) -> None:
         check_at = min(self._deadline(self._waiting[0]), monotonic() + _DEADLINE_CHECK_INTERVAL)
@@ -189,68 +218,67 @@ class Batcher(Generic[T]):
 
     def _dispatch_to(self, default: FilaSession) -> bool:
         """Send the queued items, unless they must wait for the batches in flight."""
-        queues = {call.queue for call in self._waiting}
-        targets = {queue: self._router.shortcut(queue) or default for queue in queues}
-        # A message on a new route must not overtake the messages on the old one.
-        if self._op == Op.ENQUEUE and any(
-            targets[queue] is not sent.session
-            for sent in self._in_flight.values()
-            for queue in sent.queues & queues
-        ):
+        targets: dict[str, FilaSession] = {}
+        for call in self._waiting:
+            if call.queue not in targets:
+                targets[call.queue] = self._router.shortcut(call.queue) or default
+        if self._in_flight and self._op == Op.ENQUEUE and self._would_overtake(targets):
             return False
-        groups: dict[FilaSession, list[_Call[T]]] = defaultdict(list)
+        batches: dict[FilaSession, _Batch[T]] = {}
         calls, self._waiting = self._waiting, []
         for call in calls:
+            session = targets[call.queue]
             if call.future.done():  # The caller was cancelled.
                 self.window.release(len(call.data))
-            elif call.lease and not call.lease.allows_request(targets[call.queue].resumable):
+            elif call.lease and not call.lease.allows_request(session.resumable):
                 # After a nack that has worked, the client may have received the message again.
                 if not (self._op == Op.NACK and call.lease.ended and self._settle_repeat(call)):
                     self._fail(call, lease_lost())
-            else:
-                groups[targets[call.queue]].append(call)
-        for session, calls in groups.items():
-            self._split(session, calls)
+            elif not ((batch := batches.get(session)) and batch.add(call)):
+                if batch:
+                    self._send(batch)
+                batches[session] = _Batch(self, session)
+                batches[session].add(call)
+        for batch in batches.values():
+            self._send(batch)
         return True
 
-    def _split(self, session: FilaSession, calls: list[_Call[T]]) -> None:
-        start = size = 0
-        trailer = 0 if self._op == Op.ENQUEUE else NAME.size
-        for end, call in enumerate(calls, 1):
-            size += len(call.data) + trailer
-            if (
-                end == len(calls)
-                or end - start == _BATCH_ITEMS
-                or size + len(calls[end].data) + trailer > _BATCH_BYTES
-            ):
-                self._send(session, calls[start:end])
-                start, size = end, 0
+    def _would_overtake(self, targets: dict[str, FilaSession]) -> bool:
+        """A message on a new route must not overtake the messages on the old one."""
+        sessions = set(targets.values())
+        return any(
+            targets.get(call.queue, sent.session) is not sent.session
+            for sent in self._in_flight
+            if sessions != {sent.session}
+            for call in sent.calls
+        )
 
-    def _send(self, session: FilaSession, batch: list[_Call[T]]) -> None:
-        body = wire.u32(len(batch)) + b"".join([call.data for call in batch])
-        if session.resumable:
-            body += b"".join([call.lease.name for call in batch if call.lease])
-        for call in batch:
+    def _send(self, batch: _Batch[T]) -> None:
+        items, names = [len(batch.calls).to_bytes(4)], []
+        for call in batch.calls:
+            items.append(call.data)
+            if call.lease and batch.session.resumable:
+                names.append(call.lease.name)
             if call.on_sent:
                 call.on_sent()
-        reply = session.start(self._op, body)
-        reply.add_done_callback(self._on_reply)
-        self._in_flight[reply] = _Batch(session, batch, {call.queue for call in batch})
+        self._in_flight.add(batch)
+        batch.session.start(self._op, b"".join(items + names), batch)
 
-    def _on_reply(self, reply: asyncio.Future[Reply]) -> None:
-        sent = self._in_flight.pop(reply)
-        session, batch = sent.session, sent.calls
-        try:
-            results = self._decode(read_reply(self._op, reply.result()), len(batch))
-        except TandaError as error:
-            self._router.on_failure(session, error, None)
-            for call in batch:
-                # The broker disconnects once the frames of a request exceed its limit.
-                is_large = len(call.data) > session.max_frame
-                self._retry(call, self._with_size(error, call) if is_large else error)
+    def _on_reply(self, sent: _Batch[T], reply: Reply | TandaError) -> None:
+        self._in_flight.remove(sent)
+        if self._all_answered and not self._in_flight:
+            self._all_answered.set_result(None)
+            self._all_answered = None
+        if isinstance(reply, TandaError):
+            self._on_failure(sent, reply)
             return
-        for call, (code, value) in zip(batch, results, strict=True):
-            is_gone = code == wire.ErrorCode.MESSAGE_NOT_FOUND
+        try:
+            results = self._decode(read_reply(self._op, reply), len(sent.calls))
+        except TandaError as error:
+            self._on_failure(sent, error)
+            return
+        for call, (code, value) in zip(sent.calls, results, strict=True):
+            is_gone = code and code == wire.ErrorCode.MESSAGE_NOT_FOUND
             if call.lease and (is_gone or (not code and self._op != Op.EXTEND_LEASE)):
                 call.lease.ended = call.lease.is_answered = True
             if not code:
@@ -259,6 +287,13 @@ class Batcher(Generic[T]):
             elif not (is_gone and self._op != Op.EXTEND_LEASE and self._settle_repeat(call)):
                 refusal = wire.server_error(code, f"{self._op.name} on {call.queue!r}")
                 self._fail(call, self._with_size(refusal, call))
+
+    def _on_failure(self, sent: _Batch[T], error: TandaError) -> None:
+        self._router.on_failure(sent.session, error, None)
+        for call in sent.calls:
+            # The broker disconnects once the frames of a request exceed its limit.
+            is_large = len(call.data) > sent.session.max_frame
+            self._retry(call, self._with_size(error, call) if is_large else error)
 
     def _settle_repeat(self, call: _Call[T]) -> bool:
         """Complete a worker's settlement if an earlier attempt of it may have ended the lease."""

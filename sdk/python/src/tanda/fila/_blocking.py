@@ -7,6 +7,7 @@ import inspect
 import threading
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
+from time import monotonic
 from typing import TYPE_CHECKING, Self, Unpack
 
 from .._arguments import Duration, require_count, to_seconds
@@ -40,9 +41,9 @@ _Backend = Backend[AsyncClient, Item, Receipt]
 class Client:
     """A connected, thread-safe Fila client. Leaving its `with` block closes it.
 
-    A background thread does the I/O, so keepalives and lease renewals continue while the
-    application is busy. In a forked child, the first call opens another connection. The arguments
-    are those of `AsyncClient`.
+    A background thread does the I/O unless a waiting caller does, so keepalives and lease renewals
+    continue while the application is busy. In a forked child, the first call opens another
+    connection. The arguments are those of `AsyncClient`.
     """
 
     def __init__(
@@ -101,7 +102,17 @@ class Producer:
 
     def send(self, message: Message) -> Receipt:
         """Send a message, and return once it is on disk."""
-        return self._backends.current().portal.wait_for(lambda: self.submit(message))
+        backend = self._backends.current()
+        producer = backend.client.producer
+        future: Future[Receipt] = Future()
+        if tracing := producer._tracing:
+            with tracing.send(message) as span:
+                item = producer._encode(span.message)
+                span.end_with(future)
+        else:
+            item = producer._encode(message)
+        backend.pipeline.send(item, future)
+        return future.result()
 
     def submit(self, message: Message) -> Future[Receipt]:
         """Start sending a message, and return a future of its receipt.
@@ -122,8 +133,19 @@ class Producer:
         return backend.pipeline.after(lambda: backend.client.producer.send_batch(batch))
 
     def _send_within(self, message: Message, seconds: float, reason: str) -> Receipt:
+        """Like `send`, but without a span, and fail with `reason` after `seconds`."""
+
+        async def withdraw() -> None:
+            producer._batcher.withdraw(future, reason)
+
         backend = self._backends.current()
-        return backend.portal.run(backend.client.producer._send_within(message, seconds, reason))
+        producer = backend.client.producer
+        future: Future[Receipt] = Future()
+        if seconds > 0:
+            backend.pipeline.send(producer._encode(message), future, monotonic() + seconds)
+        if not future.done():
+            backend.portal.run(withdraw())
+        return future.result()
 
 
 class Delivery(Envelope, Facade[AsyncDelivery]):

@@ -6,10 +6,9 @@ import socket
 from typing import Protocol
 
 from .._errors import ProtocolError, ServerError, TandaError, connection_closed
-from .._future import reject, resolve
 from .._link import Link
 from .._options import Settings
-from .._session import HANDSHAKE_FRAME_SIZE, Session
+from .._session import HANDSHAKE_FRAME_SIZE, Request, Session
 from . import _wire as wire
 from ._upgrade import UpgradeExchange
 from ._wire import ErrorCode, Op, Reader
@@ -107,14 +106,17 @@ class FilaSession(Session[Reply]):
                 return self._last_id
 
     async def request(self, op: Op, body: bytes = b"", request_id: int | None = None) -> Reader:
-        return read_reply(op, await self.start(op, body, request_id))
-
-    def start(self, op: Op, body: bytes, request_id: int | None = None) -> asyncio.Future[Reply]:
         if request_id is None:
             request_id = self.next_id()
         reply = self._expect(request_id, timed=op not in _UNTIMED)
         self.send(op, request_id, body)
-        return reply
+        return read_reply(op, await reply)
+
+    def start(self, op: Op, body: bytes, request: Request[Reply]) -> None:
+        """Like `request`, without a future. The session must have no `error`."""
+        self._requests[request_id := self.next_id()] = request
+        self._start_deadline(request_id)
+        self.send(op, request_id, body)
 
     def send(self, op: Op, request_id: int, body: bytes = b"") -> None:
         if self.stopping:
@@ -156,7 +158,9 @@ class FilaSession(Session[Reply]):
             self.sinks.popitem()[1]._on_interrupted(error)
 
     def _on_frame(self, frame: bytes) -> None:
-        op, flags, request_id = Reader(frame).unpack(wire.HEADER)
+        if len(frame) < wire.HEADER.size:
+            raise ProtocolError(f"a frame of {len(frame)} bytes has no complete header")
+        op, flags, request_id = wire.HEADER.unpack_from(frame)
         body = self._reassemble(op, flags, request_id, frame[wire.HEADER.size :])
         if body is None:
             return
@@ -171,16 +175,15 @@ class FilaSession(Session[Reply]):
             reader = Reader(body)
             error = wire.server_error(reader.u8(), reader.string(), reader.string_map())
             self._on_error(request_id, error)
-        elif request_id in self._requests:
-            resolve(self._requests[request_id], (op, body))
+        elif request := self._take(request_id):
+            request.set_result((op, body))
 
     def _on_error(self, request_id: int, error: ServerError) -> None:
-        request = self._requests.get(request_id)
         if self.renewal and error.code == ErrorCode.UNAUTHORIZED and request_id != self._renewal_id:
             # The token has expired. Subscriptions continue on a connection with a new one.
             self._on_fatal(error)
-        elif request and not request.done():
-            reject(request, error)
+        elif request := self._take(request_id):
+            request.set_exception(error)
         elif sink := self.sinks.pop(request_id, None):
             sink._on_interrupted(error)
         elif request_id == 0:

@@ -9,6 +9,7 @@ from time import monotonic
 from .._arguments import require_count
 from .._errors import ProtocolError, ServerError, TandaError
 from .._inbox import Inbox
+from .._loop import defer
 from .._supervisor import cancel_all
 from . import _wire as wire
 from ._delivery import AsyncDelivery, Leases
@@ -186,7 +187,7 @@ class AsyncSubscription(Inbox[AsyncDelivery]):
             self._changed.set()
         elif not self._grant_scheduled:
             self._grant_scheduled = True
-            asyncio.get_running_loop().call_soon(self._grant)
+            defer(self._grant)
 
     def _grant(self) -> None:
         self._grant_scheduled = False

@@ -8,7 +8,6 @@ from typing import Protocol
 
 from .. import __version__
 from .._errors import ProtocolError, StaleDeliveryError, TandaError
-from .._future import reject, resolve
 from .._link import Link
 from .._log import Log
 from .._options import Settings
@@ -162,9 +161,8 @@ class FireSession(Session[tuple[Header, bytes]]):
             self._requeue(header)
 
     def _on_reply(self, request_id: int, header: Header, payload: bytes) -> None:
-        request = self._requests.get(request_id)
-        if request and not request.done():
-            resolve(request, (header, payload))
+        if request := self._take(request_id):
+            request.set_result((header, payload))
         elif "tag" in header:  # The caller of `get` was cancelled.
             self._requeue(header)
 
@@ -175,8 +173,8 @@ class FireSession(Session[tuple[Header, bytes]]):
 
     def _on_error(self, header: Header) -> None:
         error = wire.server_error(header)
-        if request := self._requests.get(header.get("rid", 0) if self.max_frame else _HELLO):
-            reject(request, error)
+        if request := self._take(header.get("rid", 0) if self.max_frame else _HELLO):
+            request.set_exception(error)
         elif not header.get("fatal") and not header.get("rid"):
             self.log.warning("the broker refused an unconfirmed publish or a settlement: %s", error)
         if header.get("fatal"):
