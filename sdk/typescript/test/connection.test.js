@@ -7,7 +7,7 @@ import * as wire from "../dist/esm/fila/protocol.js";
 import { FireConnection } from "../dist/esm/firemq/connection.js";
 import { Delivery } from "../dist/esm/firemq/delivery.js";
 import { Op, readFrame } from "../dist/esm/firemq/protocol.js";
-import { fakeSocket, mutations, TIMEOUTS, turn, unhex, vectors } from "./support.js";
+import { fakeSocket, mutations, pauseClock, TIMEOUTS, turn, unhex, vectors } from "./support.js";
 
 const { signal } = new AbortController();
 const FRAMES = { fila: vectors("fila").frames, firemq: vectors("firemq").frames };
@@ -76,22 +76,22 @@ test("without pings, only an unanswered write ends a silent connection", async (
 });
 
 test("a request has a deadline, unless it is a move or the broker has paused the client", async (t) => {
-  t.mock.timers.enable({ apis: ["setInterval"] });
+  const advance = pauseClock(t);
   const { connection: fila } = await openFila();
   const { connection: fire } = await openFire();
-  const passMinutes = (minutes, flow) => {
+  const passMinutes = async (minutes, flow) => {
     for (let step = 0; step < 4 * minutes; step++) {
       fire.receiveBytes(frame("firemq", flow));
-      t.mock.timers.tick(15_000);
+      await advance(15_000);
     }
   };
   const replies = [fila.request(wire.moveQueueLeader, new Uint8Array(0)), fire.request(Op.get, {})];
-  passMinutes(3, "flow on");
+  await passMinutes(3, "flow on");
   assert.equal(fila.error ?? fire.error, undefined);
   replies.push(fila.request(wire.listQueues, new Uint8Array(0)));
-  passMinutes(1.25, "flow off");
   const expected = { message: /no reply in 60000 ms/, outcomeUnknown: true };
-  await Promise.all(replies.map((reply) => assert.rejects(reply, expected)));
+  const failures = replies.map((reply) => assert.rejects(reply, expected));
+  await Promise.all([...failures, passMinutes(1.25, "flow off")]);
 });
 
 test("a peer that does not read gets no pongs", async () => {

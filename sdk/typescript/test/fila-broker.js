@@ -38,6 +38,8 @@ export class Broker {
   /** How far the broker's clock is ahead. The default hides the time that a test takes. */
   clockOffsetMs = 3_600_000;
   maxFrame = 2 ** 24;
+  /** The headers of each delivery. */
+  headers = {};
   #ready;
   #leases = new Map();
   #leaseMs;
@@ -177,7 +179,8 @@ export class Broker {
     const leaseExpiresAt = leasedAt + this.#leaseMs;
     this.#leases.set(id, { text, endsAt: leaseExpiresAt });
     this.#consumer.credit--;
-    const message = { id, queue: "q", payload: text, attempt: 1, leasedAt, leaseExpiresAt };
+    const content = { id, queue: "q", headers: this.headers, payload: text };
+    const message = { ...content, attempt: 1, leasedAt, leaseExpiresAt };
     this.#send(wire.Op.delivery, this.#consumer.id, wire.delivery, [message]);
   }
 

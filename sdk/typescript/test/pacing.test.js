@@ -86,3 +86,21 @@ test("handlers that finish in one callback share an ack request", async (t) => {
   await until(() => broker.settled.length === NAMES.length);
   assert.match(broker.writes.join(), /^handshake,consume,ack(\+credit)+$/);
 });
+
+test("the broker has the acks of all earlier jobs when a handler starts", async (t) => {
+  // Without the passage of time, all handlers start in one turn of the event loop.
+  fakeWork(t);
+  const broker = new Broker(NAMES);
+  const client = await broker.connect(t);
+  const acked = [];
+  const handler = async () => acked.push(broker.settled.length);
+  broker.withheld = [];
+  const started = client.consumer.work("q", handler, { concurrency: NAMES.length });
+  await until(() => broker.withheld.length > NAMES.length);
+  // The deliveries arrive in one read.
+  for (const send of broker.withheld.splice(0)) send();
+  broker.withheld = undefined;
+  await started;
+  await until(() => acked.length === NAMES.length);
+  assert.deepEqual(acked, [...NAMES.keys()]);
+});

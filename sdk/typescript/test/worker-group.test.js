@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { defineJob } from "tanda-client";
 import { deferred } from "../dist/esm/core/async.js";
+import { Intervals } from "../dist/esm/core/intervals.js";
 import { Log } from "../dist/esm/core/log.js";
 import { Inbox } from "../dist/esm/core/subscription.js";
 import { Delivery } from "../dist/esm/fila/delivery.js";
@@ -43,8 +44,9 @@ function setUp(t) {
     const started = group.join(processor, stopping.signal, async (route) => {
       await subscribed;
       const context = { processor, timeoutMs, slots: new Slots(1, new Pacer()), report() {} };
-      const leasing = { renewals: new Renewals(), renewIntervalMs: 5000 };
-      return new Worker(inbox.subscription, { ...context, ...leasing }, route);
+      const intervals = new Intervals();
+      const leasing = { intervals, renewals: new Renewals(intervals), renewIntervalMs: 5000 };
+      return new Worker(inbox, { ...context, ...leasing }, route);
     });
     const member = {
       receive(job, id) {

@@ -1,6 +1,8 @@
 import assert from "node:assert/strict";
+import { AsyncLocalStorage } from "node:async_hooks";
 import { once } from "node:events";
 import { test } from "node:test";
+import { Intervals } from "../dist/esm/core/intervals.js";
 import { Inbox } from "../dist/esm/core/subscription.js";
 import { Delivery } from "../dist/esm/fila/delivery.js";
 import { FilaError } from "../dist/esm/fila/errors.js";
@@ -38,16 +40,21 @@ function start(handler, ids, leaseMs = 60_000, extend = () => new Promise(() => 
     };
     inbox.push(new Delivery(message, leases, () => credits.push(log.join())));
   }
+  const intervals = new Intervals();
   const settings = {
     processor: processorOf(handler),
     slots: new Slots(1, new Pacer()),
-    renewals: new Renewals(),
+    intervals,
+    renewals: new Renewals(intervals),
     report() {},
     renewIntervalMs: 5000,
     closed: new AbortController().signal,
     ...options,
   };
-  return { log, credits, inbox, worker: new Worker(inbox.subscription, settings) };
+  const worker = new Worker(inbox, settings);
+  const close = () => intervals.close();
+  worker.done.then(close, close);
+  return { log, credits, inbox, worker };
 }
 
 test("returning acks, throwing nacks, and the handler's own settlement stands", async () => {
@@ -196,4 +203,27 @@ test("credit follows the settlement", async () => {
   await until(() => credits.length > 0);
   await worker.stop();
   assert.deepEqual(credits, ["ack a"]);
+});
+
+test("a handler whose timer is due within its limit outlasts a blocked event loop", async () => {
+  const block = (ms) => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
+  // The jobs share the timer that the first one starts, which precedes the second one's own.
+  const handler = ({ id }) => (id === "a" ? block(20) : Promise.all([sleep(40), block(60)]));
+  const { log, worker } = start(handler, "ab", 60_000, undefined, { timeoutMs: 50 });
+  await until(() => log.length === 2);
+  await worker.stop();
+  assert.deepEqual(log, ["ack a", "ack b"]);
+});
+
+test("each handler starts in the async context of the worker's start", async () => {
+  const storage = new AsyncLocalStorage();
+  const seen = [];
+  const handler = ({ id }) => {
+    seen.push(storage.getStore());
+    storage.enterWith(id);
+  };
+  const { log, worker } = storage.run("start", () => start(handler, "abc"));
+  await until(() => log.length === 3);
+  await worker.stop();
+  assert.deepEqual(seen, ["start", "start", "start"]);
 });

@@ -1,3 +1,5 @@
+import { List } from "./list.js";
+
 /** A timer with a longer delay fires at once. */
 export const TIMER_MS_MAX = 2 ** 31 - 1;
 
@@ -20,22 +22,37 @@ export function deferred<T = void>(): Deferred<T> {
 
 export function noop(): void {}
 
+/** `Promise.try`, which Node 20 lacks. Unlike an async function, it adds no promise of its own. */
+export function promiseOf<T>(call: () => T | PromiseLike<T>): Promise<T> {
+  try {
+    return Promise.resolve(call());
+  } catch (error) {
+    return Promise.reject(error);
+  }
+}
+
+const RESOLVED = Promise.resolve();
+
+/** Like `queueMicrotask`, which is slower in Node because it creates an `AsyncResource`. */
+export function soon(callback: () => void): void {
+  void RESOLVED.then(callback);
+}
+
 // Each signal gets one listener, because Node prints a leak warning at the eleventh.
-const abortCallbacks = new WeakMap<AbortSignal, Set<() => void>>();
+const abortCallbacks = new WeakMap<AbortSignal, List<() => void>>();
 
 /** Calls `callback` once `signal` is aborted. Returns a function that unregisters it. */
 export function onAbort(signal: AbortSignal | undefined, callback: () => void): () => void {
   if (signal?.aborted) callback();
   if (!signal || signal.aborted) return noop;
-  const callbacks = abortCallbacks.get(signal) ?? new Set();
+  const callbacks = abortCallbacks.get(signal) ?? new List();
   if (!abortCallbacks.has(signal)) {
     abortCallbacks.set(signal, callbacks);
     signal.addEventListener("abort", () => {
       for (const each of callbacks) each();
     });
   }
-  callbacks.add(callback);
-  return () => callbacks.delete(callback);
+  return callbacks.add(callback);
 }
 
 /** Stops waiting for `promise` when `signal` is aborted. */

@@ -1,7 +1,8 @@
-import { abortable, deferred } from "./async.js";
+import { abortable, deferred, soon } from "./async.js";
 import { Reader, Writer } from "./bytes.js";
 import type { Target } from "./dialer.js";
 import { ClosedError, ConnectionError, messageOf, ProtocolError, TandaError } from "./errors.js";
+import { Intervals } from "./intervals.js";
 
 /** The largest frame or reassembled reply that the client accepts. */
 export const INBOUND_BYTES_MAX = 256 * 1024 * 1024;
@@ -49,6 +50,7 @@ export abstract class Connection implements Target {
   readonly #timeouts: Timeouts;
   readonly #closed = deferred<TandaError>();
   readonly #destroyed = deferred();
+  readonly #deadlines = new Intervals();
   readonly #out = new Writer();
   #transport: Transport | undefined;
   #isDestroyed = false;
@@ -125,6 +127,7 @@ export abstract class Connection implements Target {
     this.#stopWriting(error);
     this.#partial.take();
     clearTimeout(this.#drainTimer);
+    this.#deadlines.close();
     this.#transport?.close();
     this.#destroyed.resolve();
     this.onClose(error);
@@ -166,8 +169,7 @@ export abstract class Connection implements Target {
 
   /** The buffer for the next frames. All frames of one callback share a write. */
   protected output(): Writer {
-    // Node's `queueMicrotask` is slower, because it creates an `AsyncResource`.
-    if (this.#out.length === 0) void Promise.resolve().then(() => this.#flush());
+    if (this.#out.length === 0) soon(() => this.#flush());
     return this.#out;
   }
 
@@ -195,18 +197,19 @@ export abstract class Connection implements Target {
     };
   }
 
-  /** Ends the connection if `reply` is overdue, as the two sides may then disagree on its state. */
-  protected setDeadline(reply: Promise<unknown>): void {
+  /**
+   * Ends the connection if a reply is overdue, as the two sides may then disagree on its state.
+   * Returns a function that clears the deadline.
+   */
+  protected startDeadline(): () => void {
     const timeoutMs = this.#timeouts.requestTimeoutMs;
     let ticks = 0;
-    const timer = setInterval(() => {
+    return this.#deadlines.start(timeoutMs / TICKS_PER_TIMEOUT, () => {
       // A pause can end just before the next tick, which therefore does not count.
       ticks = this.paused ? -1 : ticks + 1;
       if (ticks < TICKS_PER_TIMEOUT) return;
       this.destroy(new ConnectionError(`${this.address} gave no reply in ${timeoutMs} ms`));
-    }, timeoutMs / TICKS_PER_TIMEOUT);
-    const clear = () => clearInterval(timer);
-    reply.then(clear, clear);
+    });
   }
 
   /** The error of a request that was sent but not answered when the connection ended. */

@@ -36,7 +36,7 @@ export class Inbox<D> {
   /** The deliveries that the broker may still send. */
   #credit = 0;
   #unsettled = 0;
-  #readers = 0;
+  #isAwaited = false;
 
   constructor(prefetch = 100, hooks: Hooks<D>) {
     this.#prefetch = integer("prefetch", prefetch, 1);
@@ -74,7 +74,7 @@ export class Inbox<D> {
     this.#unsettled++;
     if (this.ended || (isStrict && this.#unsettled > this.#prefetch)) this.#hooks.requeue(delivery);
     else this.#buffer.push(delivery);
-    this.#changed.notify();
+    this.#wake();
   }
 
   /** Records that a delivery was settled. */
@@ -88,7 +88,7 @@ export class Inbox<D> {
     if (this.ended) return;
     this.ended = true;
     this.#error = error;
-    this.#changed.notify();
+    this.#wake();
   }
 
   cancel(): Promise<void> {
@@ -99,18 +99,49 @@ export class Inbox<D> {
     return this.#cancelled;
   }
 
-  async #next(): Promise<IteratorResult<D, undefined>> {
-    for (this.#dropStale(); this.#buffer.length === 0; this.#dropStale()) {
-      if (this.#error) throw this.#error;
-      if (this.ended) return { done: true, value: undefined };
-      this.#readers++;
-      this.#replenish();
-      await this.#changed.wait();
-      this.#readers--;
+  /** Like `for await`, with promises only for each wait instead of each delivery. */
+  async forEach(take: (delivery: D) => void): Promise<void> {
+    for (;;) {
+      while (this.#hasNext()) take(this.#take());
+      if (this.#isDone()) return;
+      await this.#wait();
     }
-    const value = this.#buffer.shift() as D;
+  }
+
+  async #next(): Promise<IteratorResult<D, undefined>> {
+    while (!this.#hasNext()) {
+      if (this.#isDone()) return { done: true, value: undefined };
+      await this.#wait();
+    }
+    return { done: false, value: this.#take() };
+  }
+
+  #hasNext(): boolean {
+    this.#dropStale();
+    return this.#buffer.length > 0;
+  }
+
+  #take(): D {
+    const delivery = this.#buffer.shift() as D;
     if (this.#hooks.autoAck) this.release();
-    return { done: false, value };
+    return delivery;
+  }
+
+  /** Throws the error that has ended the stream, if there is one. */
+  #isDone(): boolean {
+    if (this.#error) throw this.#error;
+    return this.ended;
+  }
+
+  #wait(): Promise<void> {
+    this.#isAwaited = true;
+    this.#replenish();
+    return this.#changed.wait();
+  }
+
+  #wake(): void {
+    this.#isAwaited = false;
+    this.#changed.notify();
   }
 
   #dropStale(): void {
@@ -122,7 +153,7 @@ export class Inbox<D> {
   #replenish(): void {
     const due = this.#prefetch - this.#unsettled - this.#credit;
     // A waiting application may settle nothing more until it receives another delivery.
-    const starved = this.#readers > 0 && this.#credit === 0 && this.#buffer.length === 0;
+    const starved = this.#isAwaited && this.#credit === 0 && this.#buffer.length === 0;
     if (!this.#grant || this.ended || due < (starved ? 1 : this.#prefetch / 2)) return;
     this.#credit += due;
     this.#grant(due);

@@ -1,42 +1,14 @@
-import { abortable, Condition } from "../core/async.js";
-import { ClosedError, type TandaError, withUnknownOutcome } from "../core/errors.js";
+import { abortable, Condition, soon } from "../core/async.js";
+import { ClosedError } from "../core/errors.js";
+import { Batch, type Entry } from "./batch.js";
 import type { Cluster } from "./cluster.js";
-import type { Encoder } from "./codec.js";
 import type { FilaConnection } from "./connection.js";
-import { hasCode, invalidFrame, leaseLost, refusedItem } from "./errors.js";
 import type { Lease } from "./lease.js";
-import { type BatchCall, DELIVERY_NAME_BYTES, deliveryName, encode } from "./protocol.js";
+import { type BatchCall, DELIVERY_NAME_BYTES, encode } from "./protocol.js";
 
 // Within the lowest `limits.max_body` that a broker can have.
 const BATCH_BYTES_MAX = 63 * 1024;
 const IN_FLIGHT_BYTES_MAX = 32 * 1024 * 1024;
-
-interface Entry<Result> {
-  queue: string;
-  bytes: Uint8Array;
-  repeatable: boolean;
-  signal: AbortSignal | undefined;
-  /** The item is sent only while this lease may be held. */
-  lease: Lease | undefined;
-  /** Runs after each write of the item to a connection. */
-  onSent: (() => void) | undefined;
-  resolve(result: Result): void;
-  reject(error: unknown): void;
-}
-
-const ITEMS: Encoder<Pick<Entry<unknown>, "bytes" | "lease">[]> = {
-  write(output, entries = []) {
-    output.uint(4, entries.length);
-    for (const { bytes } of entries) output.bytes(bytes);
-  },
-};
-
-const NAMED_ITEMS: typeof ITEMS = {
-  write(output, entries = [], field) {
-    ITEMS.write(output, entries, field);
-    for (const { lease } of entries) deliveryName.write(output, lease?.name, field);
-  },
-};
 
 /** Joins the items that the application submits in one turn of the event loop into requests. */
 export class Batcher<Item extends { queue: string }, Result> {
@@ -70,7 +42,9 @@ export class Batcher<Item extends { queue: string }, Result> {
       const repeatable = this.#isRepeatable(item);
       const { queue } = item;
       this.#waiting.push({ queue, bytes, repeatable, signal, lease, onSent, resolve, reject });
-      if (!this.#pumping) void this.#pump();
+      // The delay lets concurrent calls join the batch.
+      if (!this.#pumping) soon(this.#pump);
+      this.#pumping = true;
     });
     return abortable(result, signal);
   }
@@ -86,19 +60,23 @@ export class Batcher<Item extends { queue: string }, Result> {
     while (this.#pumping || this.#itemsInFlight > 0) await this.#progress.wait();
   }
 
-  async #pump(): Promise<void> {
-    this.#pumping = true;
-    while (this.#waiting.length > 0) {
-      try {
-        // This also yields, so that concurrent calls can join the batch.
-        await this.#cluster.link.ready();
-      } catch (error) {
+  readonly #pump = (): void => {
+    const { link } = this.#cluster;
+    if (!link.current) {
+      link.ready().then(this.#pump, (error) => {
         for (const entry of this.#waiting.splice(0)) entry.reject(error);
-        break;
-      }
-      if (this.#mustWait()) await this.#progress.wait();
-      else for (const [via, entries] of this.#takeBatches()) void this.#send(via, entries);
+        this.#stopPumping();
+      });
+    } else if (this.#mustWait()) {
+      void this.#progress.wait().then(this.#pump);
+    } else {
+      for (const [via, entries] of this.#takeBatches()) this.#send(via, entries);
+      if (this.#waiting.length > 0) soon(this.#pump);
+      else this.#stopPumping();
     }
+  };
+
+  #stopPumping(): void {
     this.#pumping = false;
     this.#progress.notify();
   }
@@ -133,58 +111,33 @@ export class Batcher<Item extends { queue: string }, Result> {
     return batches;
   }
 
-  async #send(via: FilaConnection | undefined, batch: Entry<Result>[]): Promise<void> {
-    const bytes = batch.reduce((sum, entry) => sum + entry.bytes.length, 0);
-    this.#itemsInFlight += batch.length;
+  #send(via: FilaConnection | undefined, entries: Entry<Result>[]): void {
+    const items = entries.length;
+    const bytes = entries.reduce((sum, entry) => sum + entry.bytes.length, 0);
+    this.#itemsInFlight += items;
     this.#bytesInFlight += bytes;
-    let entries = batch;
-    let repeated = false;
-    const fail = (entry: Entry<Result>, error: unknown) =>
-      entry.reject(repeated ? withUnknownOutcome(error) : error);
-    const repeat = (error: TandaError) => {
-      for (const entry of entries) if (!entry.repeatable) entry.reject(error);
-      entries = entries.filter((entry) => entry.repeatable);
-      repeated = true;
-      return entries.length > 0;
+    const batch = new Batch(this.#call, entries);
+    const request = this.#cluster.run((node) => batch.send(node), {
+      via,
+      repeat: (error) => batch.keepRepeatable(error),
+    });
+    const end = () => {
+      this.#requests.delete(request);
+      this.#itemsInFlight -= items;
+      this.#bytesInFlight -= bytes;
+      this.#progress.notify();
     };
-    const attempt = (node: FilaConnection) => {
-      entries = entries.filter((entry) => {
-        const isStale = entry.lease?.mayBeHeld(node.resumes) === false;
-        if (isStale) fail(entry, leaseLost());
-        return !isStale;
-      });
-      return entries.length > 0 ? this.#request(node, entries) : Promise.resolve([]);
-    };
-    const request = this.#cluster.run(attempt, { via, repeat });
     this.#requests.add(request);
-    try {
-      const results = await request;
-      results.forEach((result, index) => {
-        const entry = entries[index] as Entry<Result>;
-        const error = result.errno === 0 ? undefined : refusedItem(result.errno, entry.queue);
-        if (hasCode(error, "MessageNotFound")) entry.lease?.onGone();
-        if (error) fail(entry, error);
-        else entry.resolve(result);
-      });
-    } catch (error) {
-      for (const entry of entries) fail(entry, error);
-    }
-    this.#requests.delete(request);
-    this.#itemsInFlight -= batch.length;
-    this.#bytesInFlight -= bytes;
-    this.#progress.notify();
-  }
-
-  async #request(connection: FilaConnection, entries: Entry<Result>[]) {
-    const areNamed = connection.resumes && entries[0]?.lease !== undefined;
-    const reply = connection.request(this.#call, encode(areNamed ? NAMED_ITEMS : ITEMS, entries));
-    for (const entry of entries) entry.onSent?.();
-    const { results, hints = [] } = await reply;
-    if (results.length !== entries.length) {
-      const problem = `the broker sent ${results.length} results for ${entries.length} items`;
-      throw withUnknownOutcome(invalidFrame(problem));
-    }
-    for (const hint of hints) this.#cluster.followHint(hint.queue, hint.leaderAddr);
-    return results;
+    request.then(
+      ({ results, hints = [] }) => {
+        for (const hint of hints) this.#cluster.followHint(hint.queue, hint.leaderAddr);
+        batch.answer(results);
+        end();
+      },
+      (error) => {
+        batch.fail(error);
+        end();
+      },
+    );
   }
 }

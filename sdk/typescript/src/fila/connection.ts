@@ -1,4 +1,4 @@
-import { type Deferred, deferred } from "../core/async.js";
+import { type Deferred, deferred, noop } from "../core/async.js";
 import { concat, EMPTY, Reader } from "../core/bytes.js";
 import { Connection, type Dial, INBOUND_BYTES_MAX } from "../core/connection.js";
 import {
@@ -24,6 +24,7 @@ const UNTIMED: number[] = [Op.handshake, wire.moveQueueLeader.op, wire.redrive.o
 interface Pending extends Omit<Deferred<unknown>, "promise"> {
   replyOp: number;
   reply: Codec<unknown>;
+  clearDeadline(): void;
 }
 
 interface Listener {
@@ -114,9 +115,10 @@ export class FilaConnection extends Connection {
   ): Promise<R> {
     if (this.error) return Promise.reject(this.unsent(this.error));
     const { promise, resolve, reject } = deferred<unknown>();
-    this.#pending.set(id, { resolve, reject, replyOp: call.replyOp, reply: call.reply });
-    this.#send(call.op, id, body);
-    if (!UNTIMED.includes(call.op)) this.setDeadline(promise);
+    const { op, replyOp, reply } = call;
+    const clearDeadline = UNTIMED.includes(op) ? noop : this.startDeadline();
+    this.#pending.set(id, { resolve, reject, replyOp, reply, clearDeadline });
+    this.#send(op, id, body);
     return promise as Promise<R>;
   }
 
@@ -185,10 +187,9 @@ export class FilaConnection extends Connection {
   protected override onClose(error: TandaError): void {
     // With `TANDA_RESUME`, the broker answers each request that it accepts before `Disconnect`.
     const hadNoEffect = this.endAnnounced && this.resumes;
-    for (const pending of this.#pending.values()) {
-      pending.reject(hadNoEffect ? this.unsent(error) : this.unanswered(error));
+    for (const id of this.#pending.keys()) {
+      this.#takePending(id)?.reject(hadNoEffect ? this.unsent(error) : this.unanswered(error));
     }
-    this.#pending.clear();
     this.#endStreams(error);
   }
 
@@ -203,9 +204,8 @@ export class FilaConnection extends Connection {
   }
 
   #onReply(op: number, id: number, body: Reader): void {
-    const pending = this.#pending.get(id);
+    const pending = this.#takePending(id);
     if (!pending) return;
-    this.#pending.delete(id);
     try {
       if (op !== pending.replyOp) throw new Error(`its opcode is ${op}, not ${pending.replyOp}`);
       pending.resolve(pending.reply.read(body));
@@ -223,10 +223,16 @@ export class FilaConnection extends Connection {
       this.destroy(new ConnectionError(`${this.address} ended the login: ${error.message}`));
       return;
     }
-    this.#pending.get(id)?.reject(error);
-    this.#pending.delete(id);
+    this.#takePending(id)?.reject(error);
     this.#listeners.get(id)?.end(error);
     if (id === 0) this.destroy(error);
+  }
+
+  #takePending(id: number): Pending | undefined {
+    const pending = this.#pending.get(id);
+    this.#pending.delete(id);
+    pending?.clearDeadline();
+    return pending;
   }
 
   #send(op: number, id: number, body?: Uint8Array): void {

@@ -1,6 +1,7 @@
-import { noop } from "../core/async.js";
+import { noop, onAbort } from "../core/async.js";
 import { ClosedError, integer } from "../core/errors.js";
-import type { Subscription } from "../core/subscription.js";
+import { Intervals } from "../core/intervals.js";
+import type { Inbox, Subscription } from "../core/subscription.js";
 import type { Known } from "../core/unknown-options.js";
 import type { Cluster } from "./cluster.js";
 import type { Delivery } from "./delivery.js";
@@ -65,7 +66,8 @@ export class Consumer {
   readonly #subscribers = new Set<Subscriber>();
   readonly #workers = new Set<Worker>();
   readonly #pacer = new Pacer();
-  readonly #renewals = new Renewals();
+  readonly #intervals = new Intervals();
+  readonly #renewals = new Renewals(this.#intervals);
   #closing = false;
 
   /** @internal */
@@ -73,17 +75,13 @@ export class Consumer {
     this.#cluster = cluster;
     this.#leases = new Leases(cluster);
     this.#tracer = tracer;
+    onAbort(cluster.link.signal, () => this.#intervals.close());
   }
 
   /** Subscribes to a queue. The application must settle each delivery. */
   async subscribe(queue: string, options: SubscribeOptions = {}): Promise<Subscription<Delivery>> {
-    if (this.#closing) throw new ClosedError();
     this.#cluster.link.unknownOptions.check("subscribe", options, SUBSCRIBE_OPTIONS);
-    options.signal?.throwIfAborted();
-    const subscriber = new Subscriber(this.#cluster, this.#leases, queue, options);
-    this.#subscribers.add(subscriber);
-    await subscriber.start(options.signal, () => this.#subscribers.delete(subscriber));
-    return subscriber.inbox.subscription;
+    return (await this.#openInbox(queue, options)).subscription;
   }
 
   /** Starts to run `handler` for each message of a queue, and renews the leases meanwhile. */
@@ -104,7 +102,7 @@ export class Consumer {
     if (timeoutMs !== undefined) integer("timeoutMs", timeoutMs, 1);
     const { log, unknownOptions, signal: closed } = this.#cluster.link;
     unknownOptions.check("work", options, WORK_OPTIONS);
-    const subscription = await this.subscribe(queue, { throttles, signal, prefetch: concurrency });
+    const inbox = await this.#openInbox(queue, { throttles, signal, prefetch: concurrency });
     const report = (event: string, error: unknown, delivery?: Delivery) => {
       // The application's callback must not run, or throw, in the middle of a state change.
       if (onError) return queueMicrotask(() => onError(error, delivery));
@@ -115,6 +113,7 @@ export class Consumer {
     const context = {
       processor,
       slots: new Slots(concurrency, this.#pacer),
+      intervals: this.#intervals,
       renewals: this.#renewals,
       timeoutMs,
       renewIntervalMs,
@@ -122,7 +121,7 @@ export class Consumer {
       report,
       closed,
     };
-    const worker = new Worker(subscription, context, route);
+    const worker = new Worker(inbox, context, route);
     this.#workers.add(worker);
     void worker.done.catch(noop).then(() => this.#workers.delete(worker));
     return worker;
@@ -147,5 +146,14 @@ export class Consumer {
   /** @internal Refuses new settlements, and waits for the others. */
   drain(): Promise<void> {
     return this.#leases.drain();
+  }
+
+  async #openInbox(queue: string, options: SubscribeOptions): Promise<Inbox<Delivery>> {
+    if (this.#closing) throw new ClosedError();
+    options.signal?.throwIfAborted();
+    const subscriber = new Subscriber(this.#cluster, this.#leases, queue, options);
+    this.#subscribers.add(subscriber);
+    await subscriber.start(options.signal, () => this.#subscribers.delete(subscriber));
+    return subscriber.inbox;
   }
 }

@@ -242,27 +242,32 @@ export class Delivery {
     });
   }
 
-  async #settle(send: (onSent: () => void) => Promise<unknown>): Promise<void> {
+  #settle(send: (onSent: () => void) => Promise<unknown>): Promise<void> {
     const { lease } = this;
     this.#settled = true;
     this.#settleAgain = undefined;
     if (!this.mayBeHeld) {
       this.release();
-      throw leaseLost();
+      return Promise.reject(leaseLost());
     }
     lease.settling = true;
-    try {
-      // Credit follows the settlement, so that the next pick knows this job's time.
-      await send(() => this.release());
-      lease.ended = true;
-      lease.onGone();
-    } catch (error) {
-      lease.ended ||= hasCode(error, "MessageNotFound");
-      if (isTransient(error) && this.mayBeHeld) this.#settleAgain = () => this.#settle(send);
-      throw error;
-    } finally {
+    const end = () => {
       lease.settling = false;
       this.release();
-    }
+    };
+    // Credit follows the settlement, so that the next pick knows this job's time.
+    return send(() => this.release()).then(
+      () => {
+        lease.ended = true;
+        lease.onGone();
+        end();
+      },
+      (error) => {
+        lease.ended ||= hasCode(error, "MessageNotFound");
+        if (isTransient(error) && this.mayBeHeld) this.#settleAgain = () => this.#settle(send);
+        end();
+        throw error;
+      },
+    );
   }
 }

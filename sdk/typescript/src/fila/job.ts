@@ -1,5 +1,6 @@
-import { deferred, noop, onAbort, sleep } from "../core/async.js";
+import { noop, onAbort, promiseOf, sleep } from "../core/async.js";
 import { TandaError } from "../core/errors.js";
+import type { Intervals } from "../core/intervals.js";
 import { Cancellation } from "./cancellation.js";
 import type { Delivery } from "./delivery.js";
 import { hasCode, isTransient } from "./errors.js";
@@ -13,6 +14,7 @@ import type { Tracer } from "./tracer.js";
 export interface JobContext {
   processor: Processor;
   slots: Slots;
+  intervals: Intervals;
   renewals: Renewals;
   timeoutMs?: number;
   renewIntervalMs: number;
@@ -24,37 +26,44 @@ export interface JobContext {
 
 type Settle = () => Promise<void>;
 
-/** One delivery in a worker: it keeps the lease, runs the handler, and settles the message. */
+/**
+ * One delivery in a worker: it keeps the lease, runs the handler, and settles the message. Its
+ * steps are callbacks, because `await` creates promises, which are slow with `AsyncLocalStorage`.
+ */
 export class Job {
   readonly #delivery: Delivery;
   readonly #context: JobContext;
+  readonly #onEnd: () => void;
   readonly #cancellation = new Cancellation();
-  /** Resolves when the handler has returned, or the settlement must not wait for it any longer. */
-  readonly #handlerAwaited = deferred();
+  #stopRenewing = noop;
+  #ignoreClose = noop;
+  #clearTimeLimit = noop;
+  #handlerStarted = false;
+  /** False once the handler has returned, or a requeue must not wait for it any longer. */
+  #handlerAwaited = true;
+  /** Whether a shutdown has cancelled the handler, and its message is still to be requeued. */
+  #requeueDue = false;
   /** Whether a settlement is impossible, or could apply to the next consumer's delivery. */
   #abandoned = false;
   #settling = false;
 
-  constructor(delivery: Delivery, context: JobContext) {
+  /** `onEnd` is called once the message is settled or given up. */
+  constructor(delivery: Delivery, context: JobContext, onEnd: () => void) {
     this.#delivery = delivery;
     this.#context = context;
+    this.#onEnd = onEnd;
   }
 
-  async run(): Promise<void> {
-    const { renewals, renewIntervalMs, closed } = this.#context;
-    const delivery = this.#delivery;
+  start(): void {
+    const { renewals, renewIntervalMs, closed, slots } = this.#context;
     const onLost = (error: unknown) => this.#abandon("lease_lost", error);
-    const stopRenewing = renewals.start(delivery, renewIntervalMs, onLost);
-    const unregister = onAbort(closed, () => this.#abandon("shutdown", closed.reason));
-    const settle = await this.#process();
-    this.#settling = true;
-    unregister();
-    stopRenewing();
-    renewals.sendOverdue();
-    if (this.#abandoned) delivery.release();
-    // The handler's own settlement may have failed in an outage.
-    const pending = delivery.settled ? delivery.settleAgain : settle;
-    if (pending) await this.#settle(pending);
+    this.#stopRenewing = renewals.start(this.#delivery, renewIntervalMs, onLost);
+    this.#ignoreClose = onAbort(closed, () => this.#abandon("shutdown", closed.reason));
+    slots.acquire(this.#cancellation, (hasSlot) => {
+      if (!hasSlot) this.#skip();
+      else if (!this.#delivery.mayHaveExpired) this.#useSlot(true);
+      else void this.#confirmLease().then((mayStart) => this.#useSlot(mayStart));
+    });
   }
 
   /** Aborts the handler's signal. The first cause decides how the message is settled. */
@@ -62,18 +71,6 @@ export class Job {
     if (this.#settling) return;
     this.#delivery.cancelCause ??= cause;
     this.#cancellation.abort(reason);
-  }
-
-  async #process(): Promise<Settle> {
-    const { slots, report } = this.#context;
-    const cancellation = this.#cancellation;
-    const hasSlot = await slots.acquire(cancellation);
-    const mayStart = hasSlot && (!this.#delivery.mayHaveExpired || (await this.#confirmLease()));
-    if (mayStart && !cancellation.aborted) return await this.#handleInTime();
-    if (hasSlot) slots.release();
-    if (this.#abandoned)
-      report("the handler was cancelled", cancellation.signal.reason, this.#delivery);
-    return () => this.#delivery.requeue();
   }
 
   /** Asks the broker whether the lease still exists. Returns whether the handler may start. */
@@ -95,77 +92,146 @@ export class Job {
     return false;
   }
 
-  async #handleInTime(): Promise<Settle> {
-    const { processor, tracer, report } = this.#context;
-    const cancellation = this.#cancellation;
+  #useSlot(mayStart: boolean): void {
+    if (mayStart && !this.#cancellation.aborted) {
+      this.#process();
+    } else {
+      this.#context.slots.release();
+      this.#skip();
+    }
+  }
+
+  #skip(): void {
+    if (this.#abandoned) {
+      const { reason } = this.#cancellation.signal;
+      this.#context.report("the handler was cancelled", reason, this.#delivery);
+    }
+    this.#finish(() => this.#delivery.requeue());
+  }
+
+  #process(): void {
+    const { processor, intervals, tracer } = this.#context;
     const delivery = this.#delivery;
     const timeoutMs = processor.timeoutMs?.(delivery) ?? this.#context.timeoutMs;
-    const timer = timeoutMs && setTimeout(() => this.#timeOut(timeoutMs), timeoutMs);
-    let started = false;
-    const next = () => {
-      started = true;
-      return cancellation.race(this.#handle());
-    };
-    try {
-      await (tracer ? tracer.process(delivery, next) : next());
-      return () => delivery.ack();
-    } catch (error) {
-      const event = cancellation.aborted ? "the handler was cancelled" : "the handler failed";
-      report(event, error, delivery);
-      if (delivery.cancelCause !== "shutdown")
-        return () => processor.settleFailure(delivery, error);
-      // An earlier requeue would let the job run twice at once.
-      if (started) await this.#handlerAwaited.promise;
-      return () => delivery.requeue();
-    } finally {
-      clearTimeout(timer);
-      // A faulty tracer must not use up the slots.
-      if (!started) this.#context.slots.release();
+    if (timeoutMs) {
+      this.#clearTimeLimit = intervals.start(timeoutMs, () => this.#timeOut(timeoutMs));
     }
+    const next = () => this.#handle();
+    promiseOf(tracer ? () => tracer.process(delivery, next) : next).then(
+      () => {
+        this.#releaseUnusedSlot();
+        this.#finish(() => delivery.ack());
+      },
+      (error) => {
+        this.#releaseUnusedSlot();
+        this.#fail(error);
+      },
+    );
   }
 
-  /** Holds the slot and its credit for as long as the handler runs, even if it ignores its signal. */
-  async #handle(): Promise<void> {
-    const { processor, slots } = this.#context;
+  /** Settles with the handler's outcome, or rejects as soon as the job is cancelled. */
+  #handle(): Promise<void> {
+    const { processor } = this.#context;
+    this.#handlerStarted = true;
     this.#delivery.setHandling(true);
-    try {
-      checkResult(await processor.handle(this.#delivery, this.#cancellation));
-    } finally {
-      this.#delivery.setHandling(false);
-      slots.release();
-      this.#handlerAwaited.resolve();
+    return new Promise((resolve, reject) => {
+      this.#cancellation.onAbort(reject);
+      promiseOf(() => processor.handle(this.#delivery, this.#cancellation)).then(
+        (result) => {
+          this.#onHandlerEnd();
+          try {
+            resolve(checkResult(result));
+          } catch (error) {
+            reject(error);
+          }
+        },
+        (error) => {
+          this.#onHandlerEnd();
+          reject(error);
+        },
+      );
+    });
+  }
+
+  /** A handler holds its slot and its credit until now, even if it has ignored its signal. */
+  #onHandlerEnd(): void {
+    this.#delivery.setHandling(false);
+    this.#context.slots.release();
+    this.#stopAwaitingHandler();
+  }
+
+  /** A faulty tracer must not use up the slots. */
+  #releaseUnusedSlot(): void {
+    if (!this.#handlerStarted) this.#context.slots.release();
+  }
+
+  #fail(error: unknown): void {
+    const { processor, report } = this.#context;
+    const delivery = this.#delivery;
+    const event = this.#cancellation.aborted ? "the handler was cancelled" : "the handler failed";
+    report(event, error, delivery);
+    if (delivery.cancelCause !== "shutdown") {
+      this.#finish(() => processor.settleFailure(delivery, error));
+    } else if (this.#handlerStarted && this.#handlerAwaited) {
+      // An earlier requeue would let the job run twice at once.
+      this.#requeueDue = true;
+    } else {
+      this.#finish(() => delivery.requeue());
     }
   }
 
-  /** Outlasts the client's `waitMs`, because a lease that expires uses an attempt. */
-  async #settle(settle: Settle): Promise<void> {
-    const { closed, report } = this.#context;
+  #stopAwaitingHandler(): void {
+    this.#handlerAwaited = false;
+    if (this.#requeueDue && !this.#settling) this.#finish(() => this.#delivery.requeue());
+  }
+
+  #finish(settle: Settle): void {
     const delivery = this.#delivery;
-    // An earlier attempt, also the handler's own, may have settled the message.
-    let inDoubt = delivery.settled;
-    for (;;) {
-      try {
-        return await settle();
-      } catch (error) {
-        inDoubt ||= error instanceof TandaError && error.outcomeUnknown;
-        if (inDoubt && hasCode(error, "MessageNotFound")) return;
-        if (!delivery.settleAgain || closed.aborted) {
-          return report("cannot settle a message", error, delivery);
-        }
+    this.#settling = true;
+    this.#clearTimeLimit();
+    this.#ignoreClose();
+    this.#stopRenewing();
+    this.#context.renewals.sendOverdue();
+    if (this.#abandoned) delivery.release();
+    // The handler's own settlement may have failed in an outage.
+    const pending = delivery.settled ? delivery.settleAgain : settle;
+    if (pending) this.#settle(pending, delivery.settled);
+    else this.#onEnd();
+  }
+
+  /**
+   * Outlasts the client's `waitMs`, because a lease that expires uses an attempt. `wasInDoubt` says
+   * whether an earlier request, also the handler's own, may have settled the message.
+   */
+  #settle(settle: Settle, wasInDoubt: boolean): void {
+    const { closed, report } = this.#context;
+    promiseOf(settle).then(this.#onEnd, (error) => {
+      const inDoubt = wasInDoubt || (error instanceof TandaError && error.outcomeUnknown);
+      if (inDoubt && hasCode(error, "MessageNotFound")) {
+        this.#onEnd();
+      } else if (!this.#delivery.settleAgain || closed.aborted) {
+        report("cannot settle a message", error, this.#delivery);
+        this.#onEnd();
+      } else {
+        const repeat = () => this.#settle(settle, inDoubt);
+        sleep(RETRY_MS, closed).then(repeat, repeat);
       }
-      await sleep(RETRY_MS, closed).catch(noop);
-    }
+    });
   }
 
   #timeOut(timeoutMs: number): void {
-    const problem = `the handler exceeded its time limit of ${timeoutMs} ms`;
-    this.cancel("timeout", new TandaError(problem));
-    this.#handlerAwaited.resolve();
+    this.#clearTimeLimit();
+    // After a blocked event loop, the shared timer can precede one that ends the handler in time.
+    setTimeout(() => {
+      const problem = `the handler exceeded its time limit of ${timeoutMs} ms`;
+      this.cancel("timeout", new TandaError(problem));
+      this.#stopAwaitingHandler();
+    }, 0);
   }
 
   #abandon(cause: CancelCause, reason: unknown): void {
     this.#abandoned = true;
     this.cancel(cause, reason);
-    this.#handlerAwaited.resolve();
+    this.#stopAwaitingHandler();
   }
 }

@@ -1,4 +1,4 @@
-import { setImmediate as nextTurn } from "node:timers/promises";
+import { setImmediate } from "node:timers";
 
 const SLICE_MS = 5;
 
@@ -10,21 +10,25 @@ export class Pacer {
   #sliceEndsAt: number | undefined;
 
   /**
-   * Resolves in a callback of its own, before which Node writes what earlier handlers have sent.
-   * Once handlers have used `SLICE_MS` of a turn of the event loop, timers and reads come first.
+   * Calls `start` in a callback of its own, before which Node writes what earlier handlers have
+   * sent. Once handlers have used `SLICE_MS` of a turn of the event loop, timers and reads come
+   * first.
    */
-  async wait(): Promise<void> {
-    do await nextTurn();
-    while (performance.now() > this.#sliceEnd());
+  schedule(start: () => void): void {
+    setImmediate(this.#startInSlice, start);
   }
 
-  #sliceEnd(): number {
+  readonly #startInSlice = (start: () => void): void => {
+    const now = performance.now();
     if (this.#sliceEndsAt === undefined) {
-      this.#sliceEndsAt = performance.now() + SLICE_MS;
-      void nextTurn().then(() => {
-        this.#sliceEndsAt = undefined;
-      });
+      this.#sliceEndsAt = now + SLICE_MS;
+      setImmediate(this.#endSlice);
     }
-    return this.#sliceEndsAt;
-  }
+    if (now > this.#sliceEndsAt) this.schedule(start);
+    else start();
+  };
+
+  readonly #endSlice = (): void => {
+    this.#sliceEndsAt = undefined;
+  };
 }

@@ -51,9 +51,13 @@ export interface Call<Request, Reply> {
 }
 
 /** A request whose body is a list of items, each with its own result. */
-export interface BatchCall<Item, Result>
-  extends Call<Item[], { results: (Result & { errno: number })[]; hints?: Hint[] }> {
+export interface BatchCall<Item, Result> extends Call<Item[], BatchReply<Result>> {
   item: Codec<Item>;
+}
+
+export interface BatchReply<Result> {
+  results: (Result & { errno: number })[];
+  hints?: Hint[];
 }
 
 type Fields<T> = { [K in keyof T]: Codec<T[K]> };

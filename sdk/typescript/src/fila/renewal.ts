@@ -1,5 +1,7 @@
 import { TIMER_MS_MAX } from "../core/async.js";
 import { TandaError } from "../core/errors.js";
+import type { Intervals } from "../core/intervals.js";
+import { List } from "../core/list.js";
 import type { Delivery } from "./delivery.js";
 import { isTransient, leaseLost } from "./errors.js";
 
@@ -10,19 +12,24 @@ const SWEEP_INTERVAL_MS = 10;
 
 /** Renews the leases of all workers of a client. */
 export class Renewals {
-  readonly #active = new Set<Renewal>();
+  readonly #intervals: Intervals;
+  readonly #active = new List<Renewal>();
   #sweptAt = 0;
+
+  constructor(intervals: Intervals) {
+    this.#intervals = intervals;
+  }
 
   /**
    * Extends a lease after each `intervalMs`, or each third of its duration if that is shorter.
    * Returns a function that stops this.
    */
   start(delivery: Delivery, intervalMs: number, onLost: (error: unknown) => void): () => void {
-    const renewal = new Renewal(delivery, intervalMs, onLost);
-    this.#active.add(renewal);
+    const renewal = new Renewal(this.#intervals, delivery, intervalMs, onLost);
+    const remove = this.#active.add(renewal);
     return () => {
       renewal.stop();
-      this.#active.delete(renewal);
+      remove();
     };
   }
 
@@ -45,18 +52,23 @@ class Renewal {
   readonly #onLost: (error: unknown) => void;
   readonly #leaseMs: number;
   readonly #periodMs: number;
-  readonly #timer: ReturnType<typeof setInterval>;
+  readonly #stopInterval: () => void;
   #retryTimer: ReturnType<typeof setTimeout> | undefined;
   #checkedAt = performance.now();
   #unanswered = 0;
   #stopped = false;
 
-  constructor(delivery: Delivery, intervalMs: number, onLost: (error: unknown) => void) {
+  constructor(
+    intervals: Intervals,
+    delivery: Delivery,
+    intervalMs: number,
+    onLost: (error: unknown) => void,
+  ) {
     this.#delivery = delivery;
     this.#onLost = onLost;
     this.#leaseMs = renewalMs(delivery);
     this.#periodMs = Math.min(intervalMs, this.#leaseMs / 3);
-    this.#timer = setInterval(() => this.#onTimer(), this.#periodMs);
+    this.#stopInterval = intervals.start(this.#periodMs, () => this.#onTimer());
   }
 
   /** Does not wait for earlier renewals, because a blocked event loop reads no replies. */
@@ -67,7 +79,7 @@ class Renewal {
 
   stop(): void {
     this.#stopped = true;
-    clearInterval(this.#timer);
+    this.#stopInterval();
     clearTimeout(this.#retryTimer);
   }
 

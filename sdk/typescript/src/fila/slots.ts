@@ -1,4 +1,4 @@
-import { Condition, noop } from "../core/async.js";
+import { Condition } from "../core/async.js";
 import type { Cancellation } from "./cancellation.js";
 import type { Pacer } from "./pacer.js";
 
@@ -14,25 +14,25 @@ export class Slots {
     this.#pacer = pacer;
   }
 
-  /** Waits until a handler may start. Returns `false` after `close` or a cancellation. */
-  async acquire(cancellation: Cancellation): Promise<boolean> {
-    while (!this.#closed && !cancellation.aborted) {
-      if (this.#free === 0) {
-        await cancellation.race(this.#changed.wait()).catch(noop);
-        continue;
-      }
+  /** Calls `onTurn` once a handler may start, or with `false` after `close` or a cancellation. */
+  acquire(cancellation: Cancellation, onTurn: (hasSlot: boolean) => void): void {
+    if (this.#closed || cancellation.aborted) {
+      onTurn(false);
+    } else if (this.#free === 0) {
+      const retry = () => this.acquire(cancellation, onTurn);
+      cancellation.race(this.#changed.wait()).then(retry, retry);
+    } else {
       this.#free--;
-      await this.#pacer.wait();
-      if (!this.#closed) return true;
-      this.release();
+      this.#pacer.schedule(() => {
+        if (this.#closed) this.release();
+        onTurn(!this.#closed);
+      });
     }
-    return false;
   }
 
   /** Waits again for the turn of a job that has a slot. Returns `false` after `close`. */
-  async awaitTurn(): Promise<boolean> {
-    await this.#pacer.wait();
-    return !this.#closed;
+  awaitTurn(): Promise<boolean> {
+    return new Promise((resolve) => this.#pacer.schedule(() => resolve(!this.#closed)));
   }
 
   release(): void {

@@ -1,6 +1,7 @@
-import { deferred, noop, settledWithin } from "../core/async.js";
+import { Condition, deferred, noop, settledWithin } from "../core/async.js";
 import { TandaError } from "../core/errors.js";
-import type { Subscription } from "../core/subscription.js";
+import { List } from "../core/list.js";
+import type { Inbox } from "../core/subscription.js";
 import type { Delivery } from "./delivery.js";
 import { Job, type JobContext } from "./job.js";
 
@@ -29,19 +30,24 @@ export class Worker {
   /** @internal Settles like `done`, but without waiting for the handlers. */
   readonly subscriptionEnded: Promise<void>;
 
-  readonly #subscription: Subscription<Delivery>;
+  readonly #inbox: Inbox<Delivery>;
   readonly #context: JobContext;
-  readonly #jobs = new Map<Job, Promise<void>>();
+  readonly #jobs = new List<Job>();
+  readonly #jobEnded = new Condition();
   readonly #stopped = deferred();
 
   /** @internal */
-  constructor(subscription: Subscription<Delivery>, context: JobContext, route?: Route) {
-    this.#subscription = subscription;
+  constructor(inbox: Inbox<Delivery>, context: JobContext, route?: Route) {
+    this.#inbox = inbox;
     this.#context = context;
-    this.subscriptionEnded = this.#receive(route);
+    this.subscriptionEnded = inbox.forEach((delivery) => {
+      const target = route?.(delivery);
+      if (target) void this.#pass(delivery, target);
+      else this.#accept(delivery);
+    });
     this.done = this.subscriptionEnded.finally(() => {
       context.slots.close();
-      return Promise.race([Promise.all(this.#jobs.values()), this.#stopped.promise]);
+      return Promise.race([this.#untilIdle(), this.#stopped.promise]);
     });
     this.done.catch((error) => context.report("the worker has stopped", error));
   }
@@ -54,20 +60,12 @@ export class Worker {
    */
   async stop({ timeoutMs = 30_000 }: StopOptions = {}): Promise<void> {
     this.#context.slots.close();
-    const finished = Promise.allSettled([this.#subscription.cancel(), this.done]);
+    const finished = Promise.allSettled([this.#inbox.cancel(), this.done]);
     await settledWithin(timeoutMs, finished);
     const reason = new TandaError(`the handler did not finish within ${timeoutMs} ms of stop`);
-    for (const job of this.#jobs.keys()) job.cancel("shutdown", reason);
+    for (const job of this.#jobs) job.cancel("shutdown", reason);
     await settledWithin(CANCELLED_WAIT_MS, finished);
     this.#stopped.resolve();
-  }
-
-  async #receive(route: Route | undefined): Promise<void> {
-    for await (const delivery of this.#subscription) {
-      const target = route?.(delivery);
-      if (target) void this.#pass(delivery, target);
-      else this.#accept(delivery);
-    }
   }
 
   /** The delivery keeps this worker's credit, so passing it on adds no lease. */
@@ -82,15 +80,15 @@ export class Worker {
   }
 
   #accept(delivery: Delivery): void {
-    const job = new Job(delivery, this.#context);
-    this.#jobs.set(job, this.#run(job));
+    const job = new Job(delivery, this.#context, () => {
+      remove();
+      this.#jobEnded.notify();
+    });
+    const remove = this.#jobs.add(job);
+    job.start();
   }
 
-  async #run(job: Job): Promise<void> {
-    try {
-      await job.run();
-    } finally {
-      this.#jobs.delete(job);
-    }
+  async #untilIdle(): Promise<void> {
+    while (!this.#jobs.isEmpty) await this.#jobEnded.wait();
   }
 }

@@ -96,7 +96,8 @@ export class FireConnection extends Connection {
     this.send(op, { ...header, rid });
     const reply = deferred<Frame>();
     this.#requests.set(rid, reply);
-    this.setDeadline(reply.promise);
+    const clear = this.startDeadline();
+    reply.promise.then(clear, clear);
     return reply.promise;
   }
 
