@@ -23,13 +23,19 @@ export function impreciseIntegers(payload: Uint8Array): Path[] {
   }
 }
 
+/** Tests each range of `DIGITS_MIN` bytes from its end, which skips most bytes of a text. */
 function hasLongNumber(payload: Uint8Array): boolean {
-  let digits = 0;
-  for (let index = 0; index < payload.length && digits < DIGITS_MIN; index++) {
-    const byte = payload[index] as number;
-    digits = byte >= 0x30 && byte <= 0x39 ? digits + 1 : 0;
+  for (let start = 0; start + DIGITS_MIN <= payload.length; ) {
+    let index = start + DIGITS_MIN - 1;
+    while (index >= start && isDigit(payload[index] as number)) index--;
+    if (index < start) return true;
+    start = index + 1;
   }
-  return digits === DIGITS_MIN;
+  return false;
+}
+
+function isDigit(byte: number): boolean {
+  return byte >= 0x30 && byte <= 0x39;
 }
 
 /** JavaScript writes a large number with rounded digits, which give the same number again. */
