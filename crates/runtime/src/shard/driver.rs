@@ -25,7 +25,7 @@ use super::{
     inbox::{Wait, Want},
     memory_report::MemoryReport,
     outboxes::Outboxes,
-    pace::{FlushPace, Round},
+    pace::{self, FlushPace, Round},
     readers::Readers,
     store_report::StoreReport,
     sync::{Finished, Worker},
@@ -130,6 +130,7 @@ impl<D: Disk> Driver<D> {
         );
         self.node
             .note_disk_low(self.watches.alarms.borrow().disk_low);
+        let is_completion = pace::is_completion(&self.taken.requests);
         let handled = self.handle_slice(now, began);
         if self.taken.stop {
             self.node.flush_ledgers();
@@ -151,7 +152,7 @@ impl<D: Disk> Driver<D> {
             Round::Unfinished
         } else if !self.node.has_waiting_outputs() {
             Round::Answered
-        } else if handled == 1 && self.inbox.is_empty() {
+        } else if (handled == 1 || is_completion) && self.inbox.is_empty() {
             Round::Single
         } else {
             Round::Took(began.elapsed())

@@ -3,9 +3,10 @@
 //! A round trip to the sync thread costs two context switches. It pays off when the shard has other
 //! work to do meanwhile, or when the disk is slow.
 
-use std::time::Duration;
+use std::{collections::VecDeque, time::Duration};
 
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
+use tanda_model::{ConnRequest, QueueRequest, Request, SubRequest};
 
 /// Maximum size of an inline flush for a single request.
 const SINGLE_BYTES_MAX: usize = 64 << 10;
@@ -20,7 +21,7 @@ const SMOOTHING: u32 = 16;
 /// What the shard did since it last took requests.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Round {
-    /// It handled one request, and no other is waiting.
+    /// It handled one request or [completion](is_completion), and no other is waiting.
     Single,
     /// It handled requests for this long.
     Took(Duration),
@@ -28,6 +29,23 @@ pub(super) enum Round {
     Unfinished,
     /// No output waits for the flush, so it could only delay the next request.
     Answered,
+}
+
+/// Whether the requests settle one delivery and replace its credit, on one connection. The
+/// settlement alone could already make other connections wait for a flush.
+pub(super) fn is_completion(requests: &VecDeque<Request>) -> bool {
+    let count = |is_kind: fn(&Request) -> bool| requests.iter().filter(|it| is_kind(it)).count();
+    let conn = requests.front().and_then(Request::conn);
+    // The session adds its report of the written delivery to the next requests.
+    requests.len() <= 3
+        && requests.len() == 2 + count(|it| matches!(it, Request::Conn(_, ConnRequest::Drained(_))))
+        && count(|it| matches!(it, Request::Sub(_, SubRequest::Grant(_)))) == 1
+        && count(settles_one) == 1
+        && requests.iter().all(|it| it.conn() == conn)
+}
+
+fn settles_one(request: &Request) -> bool {
+    matches!(request, Request::Queue(_, QueueRequest::Settle(batch)) if batch.items.len() == 1)
 }
 
 /// The moving average of flush times.

@@ -1,8 +1,18 @@
 //! Tests the shard's threads on an in-memory disk with fault injection.
 
 mod delayed_flushes;
+mod inline_flushes;
 
-use std::{io, sync::Arc, thread::JoinHandle, time::Duration};
+use std::{
+    io,
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering},
+        mpsc::Receiver,
+    },
+    thread::JoinHandle,
+    time::Duration,
+};
 
 use tanda_model::{
     AdminReply, AdminRequest, BindingSpec, ConnId, ConnLimits, ConnRequest, DeliveryDurability,
@@ -11,7 +21,7 @@ use tanda_model::{
 };
 use tanda_node::{Node, NodeConfig};
 use tanda_wal::{
-    DiskCall,
+    DiskCall, FlushJob,
     mem_disk::{Fault, MemDisk},
 };
 
@@ -33,6 +43,8 @@ struct Bench {
     disk: Arc<MemDisk>,
     inbox: Arc<ShardInbox<MemDisk>>,
     mailbox: Arc<Mailbox>,
+    /// The number of flushes that the sync thread has begun.
+    offloaded: Arc<AtomicUsize>,
     runtime: tokio::runtime::Runtime,
     threads: [JoinHandle<()>; 3],
 }
@@ -52,7 +64,8 @@ impl Bench {
             requests_max: 1000,
             bytes_max: 1 << 20,
         }));
-        let (flusher, sync) = Worker::sync(Arc::clone(&inbox)).unwrap();
+        let offloaded = Arc::new(AtomicUsize::new(0));
+        let (flusher, sync) = counting_flusher(Arc::clone(&inbox), Arc::clone(&offloaded));
         let (jobs, background) = Worker::background(Arc::clone(&inbox)).unwrap();
         let (principals, _) = tokio::sync::watch::channel(Principals::default());
         let (alarms, _) = tokio::sync::watch::channel(Alarms::default());
@@ -80,6 +93,7 @@ impl Bench {
             disk,
             inbox,
             mailbox,
+            offloaded,
             runtime: tokio::runtime::Builder::new_current_thread()
                 .build()
                 .unwrap(),
@@ -142,6 +156,22 @@ impl Bench {
             thread.join().unwrap();
         }
     }
+}
+
+fn counting_flusher(
+    inbox: Arc<ShardInbox<MemDisk>>,
+    count: Arc<AtomicUsize>,
+) -> (Worker<FlushJob<MemDisk>>, JoinHandle<()>) {
+    let (flusher, thread) = Worker::sync(inbox).unwrap();
+    let relay = move |jobs: Receiver<FlushJob<MemDisk>>| {
+        for job in jobs {
+            count.fetch_add(1, Ordering::SeqCst);
+            flusher.begin(job);
+        }
+        drop(flusher);
+        thread.join().unwrap();
+    };
+    super::sync::spawn("counter", relay).unwrap()
 }
 
 const fn connect(conn: ConnId) -> Request {
