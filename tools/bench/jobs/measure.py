@@ -13,14 +13,15 @@ from pathlib import Path
 import page
 import workload
 from results import CONCURRENCIES, Results, Series, series_name
-from systems import SYSTEMS
+from systems import ON_THREE_NODES, SYSTEMS
 
 
 def main() -> None:
     options = parse_options()
-    systems = [it for it in SYSTEMS if any(part in it.name for part in options.only)]
+    known = SYSTEMS if options.plain else SYSTEMS + ON_THREE_NODES
+    systems = [it for it in known if any(part in it.name for part in options.only)]
     if not systems:
-        sys.exit(f"--only {options.only} matches none of {', '.join(it.name for it in SYSTEMS)}")
+        sys.exit(f"--only {options.only} matches none of {', '.join(it.name for it in known)}")
     # An exception stops the servers, which are in process groups of their own.
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     results = Results(options.json)

@@ -4,13 +4,14 @@ from collections.abc import Iterable
 from pathlib import Path
 
 from results import CONCURRENCIES, Results
-from systems import SYSTEMS, System
+from systems import ON_THREE_NODES, SYSTEMS, System
 
 END = "<!-- end -->"
 
 
 def write(results: Results, path: Path) -> None:
-    if missing := [it.name for it in SYSTEMS if len(results.of(it)) < len(CONCURRENCIES)]:
+    systems = SYSTEMS + ON_THREE_NODES
+    if missing := [it.name for it in systems if len(results.of(it)) < len(CONCURRENCIES)]:
         raise SystemExit(f"{path} needs more results for {', '.join(missing)}; add --resume")
     page = path.read_text()
     for name, text in tables(results).items():
@@ -29,6 +30,7 @@ def tables(results: Results) -> dict[str, str]:
         "jobs-ratios": ratios(results),
         "jobs-sending": medians(results, send_per_s="sent/s", send_cpu_us="CPU µs"),
         "jobs-latency": medians(results, start_ms="ms"),
+        "jobs-cluster": three_nodes(results),
     }
 
 
@@ -87,6 +89,22 @@ def ratios(results: Results) -> str:
         if not system.is_peer
     }
     return table(by_concurrency(["completing", "sending"]), rows)
+
+
+def three_nodes(results: Results) -> str:
+    titles = {
+        "complete_per_s": "completed/s",
+        "complete_server_cpu_us": "nodes' CPU µs",
+        "send_per_s": "sent/s",
+    }
+    rows = {
+        system: [
+            rounded(results.median(system, it, metric)) for metric in titles for it in CONCURRENCIES
+        ]
+        for system in ON_THREE_NODES
+        if results.of(system)
+    }
+    return table(by_concurrency(titles.values()), rows)
 
 
 def measured(results: Results) -> list[System]:

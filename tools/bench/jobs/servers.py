@@ -48,6 +48,8 @@ class Endpoint:
     after_sending: Callable[[], object] = lambda: None
     # Further environment variables of the producer and the worker.
     env: dict[str, str] = field(default_factory=dict)
+    # The CPU time of all nodes, which only a cluster reports.
+    cpu_seconds: Callable[[], float] = lambda: 0
 
 
 @dataclass(frozen=True)

@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from importlib import metadata
 from pathlib import Path
 
+from cluster import TandaCluster
 from servers import INSTALLED, Postgres, Redis, Server, Tanda
 
 HERE = Path(__file__).resolve().parent
@@ -25,18 +26,20 @@ class System:
     # The first argument of the language's program.
     library: str
     title: str
-    server: Server
+    server: Server | TandaCluster
 
     @property
     def name(self) -> str:
         suffix = f"-{self.server.appendfsync}" if isinstance(self.server, Redis) else ""
         if self.server == Tanda(syncs=False):
             suffix = "-fast"
+        if isinstance(self.server, TandaCluster):
+            suffix = "-cluster-leader" if self.server.names_leader else "-cluster-forwarded"
         return f"{self.language.lower()}/{self.library}{suffix}"
 
     @property
     def is_peer(self) -> bool:
-        return not isinstance(self.server, Tanda)
+        return not isinstance(self.server, Tanda | TandaCluster)
 
     def peers(self) -> list["System"]:
         language = "Go" if self.language == "Rust" else self.language
@@ -80,4 +83,11 @@ SYSTEMS = [
     *on_tanda("Python", "tanda-asyncio", "Tanda, asyncio"),
     *on_redis("Python", "Dramatiq", "HLEN dramatiq:default.msgs"),
     *on_redis("Python", "Celery", "LLEN celery", "HLEN unacked"),
+]
+
+ON_THREE_NODES = [
+    System(it.language, it.library, f"{it.title}, {route}", TandaCluster(names_leader))
+    for it in SYSTEMS
+    if it.server == Tanda(syncs=True)
+    for route, names_leader in (("forwarded", False), ("at the leader", True))
 ]

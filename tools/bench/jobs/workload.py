@@ -41,15 +41,19 @@ class Progress:
     jobs: int
     at_s: float
     cpu_s: float
+    server_cpu_s: float = 0
 
     def since(self, start: "Progress", phase: str) -> Metrics:
         jobs = self.jobs - start.jobs
         if jobs <= 0:
             raise RuntimeError(f"the warm-up took all {self.jobs} jobs; raise --seconds")
-        return {
+        metrics = {
             f"{phase}_per_s": jobs / (self.at_s - start.at_s),
             f"{phase}_cpu_us": (self.cpu_s - start.cpu_s) / jobs * 1e6,
         }
+        if server_s := self.server_cpu_s - start.server_cpu_s:
+            metrics[f"{phase}_server_cpu_us"] = server_s / jobs * 1e6
+        return metrics
 
 
 def run(system: System, concurrency: int, seconds: float) -> Metrics:
@@ -99,7 +103,7 @@ def complete(server: Endpoint, worker: Process, jobs: int) -> Metrics:
     """Times the backlog by the server's count, so a job is complete only once it is acked."""
 
     def progress(left: int) -> Progress:
-        return Progress(jobs - left, time.monotonic(), cpu_seconds(worker))
+        return Progress(jobs - left, time.monotonic(), cpu_seconds(worker), server.cpu_seconds())
 
     warm = progress(wait_for(server, worker, round(jobs * (1 - WARM_UP_SHARE))))
 
