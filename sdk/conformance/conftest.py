@@ -20,6 +20,7 @@ from suite.tokens import HEADER, TokenSource, broker_flags
 # One process runs all scenarios that need one of these, because they are slow to start.
 STARTED_ONCE = (
     "cluster",
+    "proxied_cluster",
     "mutual_tls_broker",
     "small_body_broker",
     "broker_without_upgrades",
@@ -118,14 +119,25 @@ def broker_without_upgrades(tmp_path_factory: pytest.TempPathFactory) -> Iterato
     yield from running(Broker(tmp_path_factory.mktemp("no-upgrades"), ["--no-http-upgrades"]))
 
 
-@pytest.fixture(scope="session")
-def shared_cluster(tmp_path_factory: pytest.TempPathFactory, certificates: Certificates) -> Iterator[Cluster]:
-    cluster = Cluster(tmp_path_factory.mktemp("cluster"), scenario_flags(certificates))
+def formed(cluster: Cluster) -> Iterator[Cluster]:
     try:
         cluster.form()
         yield cluster
     finally:
         cluster.remove()
+
+
+@pytest.fixture(scope="session")
+def shared_cluster(tmp_path_factory: pytest.TempPathFactory, certificates: Certificates) -> Iterator[Cluster]:
+    yield from formed(Cluster(tmp_path_factory.mktemp("cluster"), scenario_flags(certificates)))
+
+
+@pytest.fixture(scope="session")
+def proxied_cluster(
+    tmp_path_factory: pytest.TempPathFactory, certificates: Certificates
+) -> Iterator[Cluster]:
+    directory = tmp_path_factory.mktemp("proxied-cluster")
+    yield from formed(Cluster(directory, scenario_flags(certificates), is_proxied=True))
 
 
 @pytest.fixture

@@ -9,10 +9,11 @@ use tanda_wire::fila::control::NamePing;
 
 use crate::admin::Admin;
 use crate::consumer::Consumer;
-use crate::core::{ConnectionConfig, KeepaliveConfig};
+use crate::core::KeepaliveConfig;
 use crate::default_name::default_name;
 use crate::driver::connector::Servers;
 use crate::driver::dial::{Dial, TcpDial, TlsDial};
+use crate::driver::listed_hosts::ListedHosts;
 use crate::driver::nodes::{Nodes, Resolver, SYSTEM_RESOLVER};
 use crate::driver::{Handle, TaskConfig, start, start_in_background};
 use crate::error::ConnectError;
@@ -21,8 +22,10 @@ use crate::message::{HeaderNames, whole_ms};
 use crate::policy::{OverloadRetry, ReconnectPolicy};
 use crate::producer::Producer;
 use crate::shell::client_state::ClientState;
+use crate::shell::connection::Settings;
 use crate::shell::protocol::Fila;
 use crate::shell::retry::Failover;
+use crate::shell::route_hints::RouteHints;
 use crate::shell::siblings::{Role, Siblings};
 use crate::state::{ConnectionState, StateListener};
 use crate::tls::Tls;
@@ -88,7 +91,7 @@ impl Client {
 pub struct ClientBuilder {
     address: String,
     pub(crate) tls: Option<Tls>,
-    pub(crate) config: TaskConfig<ConnectionConfig>,
+    pub(crate) config: TaskConfig<Settings>,
     overload: OverloadRetry,
     failover_wait_ms: u64,
     name: String,
@@ -121,7 +124,7 @@ impl ClientBuilder {
 
     /// Sets the API key, required if the server has authentication enabled.
     pub fn api_key(mut self, api_key: impl Into<String>) -> Self {
-        self.config.connection.api_key = Some(api_key.into());
+        self.config.connection.core.api_key = Some(api_key.into());
         self
     }
 
@@ -242,7 +245,7 @@ impl ClientBuilder {
     /// Sets the idle time before the client pings the server (15 s by default) and the timeout for
     /// the pong (30 s). With a node of a cluster, the defaults are 2 s and 3 s.
     pub fn keepalive(mut self, idle: Duration, answer_timeout: Duration) -> Self {
-        self.config.connection.keepalive = KeepaliveConfig {
+        self.config.connection.core.keepalive = KeepaliveConfig {
             ping_idle_ms: whole_ms(idle),
             pong_timeout_ms: whole_ms(answer_timeout),
         };
@@ -252,7 +255,7 @@ impl ClientBuilder {
     /// Limits the bytes buffered for partially received responses and deliveries; 256 MiB by
     /// default.
     pub const fn body_bytes_max(mut self, bytes: usize) -> Self {
-        self.config.connection.reassembly.total_bytes_max = bytes;
+        self.config.connection.core.reassembly.total_bytes_max = bytes;
         self
     }
 
@@ -286,23 +289,48 @@ impl ClientBuilder {
         resolver: Resolver,
         dial: impl Fn(TcpDial) -> D + Clone + Send + 'static,
     ) -> Result<Client, ConnectError> {
-        let nodes = Nodes::new(&self.address, resolver, dial.clone());
+        let address = self.address.clone();
+        self.connect_with_siblings(move |leader| {
+            let addresses = leader.map_or_else(|| address.clone(), |it| format!("{it},{address}"));
+            Servers::Cluster(Nodes::new(&addresses, resolver, dial.clone()))
+        })
+        .await
+    }
+
+    /// Connects through `any`, and moves to a queue's leader if it is one of the `hosts`.
+    #[cfg_attr(
+        not(feature = "management"),
+        expect(dead_code, reason = "only named jobs have a URL")
+    )]
+    pub(crate) async fn connect_to_hosts<D: Dial + Clone>(
+        mut self,
+        any: D,
+        hosts: Vec<(String, D)>,
+    ) -> Result<Client, ConnectError> {
+        self.config.connection.listed_hosts = hosts.iter().map(|it| it.0.clone()).collect();
+        // A sibling starts at any host too, and then follows the hint that it gets there.
+        self.connect_with_siblings(move |_| {
+            Servers::Listed(ListedHosts::new(any.clone(), hosts.clone()))
+        })
+        .await
+    }
+
+    /// `servers` takes the address of a sibling's leader.
+    async fn connect_with_siblings<D: Dial>(
+        self,
+        servers: impl Fn(Option<&str>) -> Servers<D> + Send + 'static,
+    ) -> Result<Client, ConnectError> {
+        let own = servers(None);
         let settings = self.clone();
         let siblings = Siblings::new(Box::new(move |leader, first| {
-            let nodes = Nodes::new(
-                &format!("{leader},{}", settings.address),
-                resolver,
-                dial.clone(),
-            );
             let protocol = settings.protocol(true, Role::Sibling);
             let config = TaskConfig {
                 listener: StateListener::default(),
                 ..settings.config.clone()
             };
-            start_in_background(Servers::Cluster(nodes), config, protocol, first)
+            start_in_background(servers(Some(leader)), config, protocol, first)
         }));
-        self.connect_to(Servers::Cluster(nodes), Some(siblings))
-            .await
+        self.connect_to(own, Some(siblings)).await
     }
 
     fn protocol(&self, follows_redirects: bool, role: Role) -> Fila {
@@ -316,6 +344,7 @@ impl ClientBuilder {
             self.overload,
             failover,
             role,
+            RouteHints::new(self.config.connection.listed_hosts.clone()),
             self.name.clone(),
             self.config.log.clone(),
         )
@@ -329,7 +358,7 @@ impl ClientBuilder {
                 "the connection name has {bytes} bytes: use at most {max}"
             ));
         }
-        if self.config.tokens.is_some() && self.config.connection.api_key.is_some() {
+        if self.config.tokens.is_some() && self.config.connection.core.api_key.is_some() {
             return Err("the credentials are ambiguous: set an API key or a token".to_owned());
         }
         let HeaderNames { priority, ttl } = &self.header_names;

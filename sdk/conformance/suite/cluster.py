@@ -4,10 +4,12 @@ import random
 import signal
 import socket
 from collections.abc import Iterator, Sequence
+from functools import partial
 from pathlib import Path
 
 from .broker import Broker
 from .checks import TIMEOUT_S, until
+from .proxy import Proxy
 
 
 def unused_ports() -> Iterator[int]:
@@ -22,7 +24,9 @@ def unused_ports() -> Iterator[int]:
 
 
 class Cluster:
-    def __init__(self, directory: Path, flags: Sequence[str]) -> None:
+    """With `is_proxied`, each node advertises a proxy in front of its HTTP listener."""
+
+    def __init__(self, directory: Path, flags: Sequence[str], is_proxied: bool = False) -> None:
         secret = directory / "secret"
         secret.touch(0o600)
         secret.write_text("the-cluster-secret-of-the-conformance-suite")
@@ -30,12 +34,16 @@ class Cluster:
         peers = [f"127.0.0.1:{next(ports)}" for _ in range(3)]
         self.nodes: list[Broker] = []
         self.ids: dict[Broker, str] = {}
+        self.proxies: list[Proxy] = []
         for index, peer in enumerate(peers):
             home = directory / str(index)
             home.mkdir()
             role = "--cluster-init" if index == 0 else f"--cluster-join={peers[0]}"
             own = [f"--cluster-listen={peer}", f"--cluster-secret-file={secret}", role]
             fixed = {name: next(ports) for name in ("fila", "fila-tls", "http")}
+            if is_proxied:
+                self.proxies.append(Proxy(partial(fixed.__getitem__, "http")))
+                own.append(f"--advertised-http-addr=127.0.0.1:{self.proxies[-1].port}")
             self.nodes.append(Broker(home, [*flags, *own], fixed))
 
     def form(self) -> None:
@@ -76,6 +84,8 @@ class Cluster:
     def remove(self) -> None:
         for node in self.nodes:
             node.remove()
+        for proxy in self.proxies:
+            proxy.close()
 
 
 def is_healthy(node: Broker) -> bool:

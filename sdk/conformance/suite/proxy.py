@@ -24,6 +24,7 @@ class Proxy:
         self.upgrade_refusal: int | None = None
         self.accepted = 0
         self.request_bytes = 0
+        self.reply_bytes = 0
         self._upstream = upstream
         self._clients: set[socket.socket] = set()
         self._listener = socket.create_server(("127.0.0.1", 0))
@@ -85,6 +86,7 @@ class Proxy:
                 if source is client:
                     self.request_bytes += len(data)
                 else:
+                    self.reply_bytes += len(data)
                     self.passes_replies.wait()
                 if not drops:
                     # The replies of a server that has closed can still be read.

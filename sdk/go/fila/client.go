@@ -84,7 +84,7 @@ func Dial(ctx context.Context, addrs string, opts *Options) (*Client, error) {
 // DialURL is Dial through the broker's HTTP port, whose connections it upgrades to Fila. url has
 // the form http(s)://[user:password@]host:port[,host:port][/prefix], and a password without a user
 // is an API key. The credentials in opts replace those in url. An empty vhost selects the login's
-// default virtual host.
+// default virtual host. The client connects to a queue's leader only if url names it.
 func DialURL(ctx context.Context, url, vhost string, opts *Options) (*Client, error) {
 	u, err := link.ParseURL(url)
 	if err != nil {

@@ -17,6 +17,7 @@ import (
 const (
 	protocolVersion  = 1
 	capabilityCredit = 1
+	capabilityHints  = 1 << 30 // Tanda's extension, with which an upgraded connection learns of HTTP listeners.
 	capabilityResume = 1 << 31 // Tanda's extension, with which requests name their deliveries.
 	defaultMaxFrame  = 16 << 20
 	maxName          = 255
@@ -62,7 +63,11 @@ func dial(
 	ctx context.Context, a *link.Attempt, token string, opts *Options, u *upgrade,
 ) (*conn, error) {
 	secret := cmp.Or(token, string(opts.APIKey))
-	hello, err := filawire.Append(nil, handshake{protocolVersion, secret, capabilityCredit | capabilityResume})
+	capabilities := uint32(capabilityCredit | capabilityResume)
+	if u != nil {
+		capabilities |= capabilityHints
+	}
+	hello, err := filawire.Append(nil, handshake{protocolVersion, secret, capabilities})
 	if err != nil {
 		return nil, link.Invalid(err)
 	}

@@ -47,7 +47,8 @@ type pool struct {
 }
 
 type node struct {
-	conn    *conn // The latest choice among the IP addresses of a name.
+	conn    *conn         // The latest choice among the IP addresses of a name.
+	dialed  chan struct{} // Closed when the latest attempt to connect in the background has ended.
 	dialing bool
 	failed  time.Time // When an attempt to connect last failed.
 }
@@ -95,7 +96,8 @@ func (p *pool) start(ctx context.Context, addrs string, l listener) error {
 // node returns the state of addr, or nil if addr is malformed or the pool is full.
 func (p *pool) node(addr string) *node {
 	if _, _, err := net.SplitHostPort(addr); err == nil && p.nodes[addr] == nil && len(p.addrs) < maxNodes {
-		p.nodes[addr] = &node{}
+		p.nodes[addr] = &node{dialed: make(chan struct{})}
+		close(p.nodes[addr].dialed)
 		p.addrs = append(p.addrs, addr)
 	}
 	return p.nodes[addr]
@@ -282,35 +284,47 @@ func (p *pool) route(ctx context.Context, queue string) (*conn, error) {
 	return nil, context.Cause(p.alive)
 }
 
-// redirect records the queue's leader, and connects to it in the background.
-func (p *pool) redirect(queue, addr string) {
+// redirect records the queue's leader, and connects to it in the background. It returns a channel
+// that is closed once that has succeeded or failed, or nil if it ignores addr.
+func (p *pool) redirect(queue, addr string) <-chan struct{} {
 	if p.upgrade != nil {
-		return // addr is no HTTP listener, and the node forwards requests to the leader.
+		addr = p.upgrade.host(addr) // The node forwards requests to a leader that the URL lacks.
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	n := p.node(addr)
 	if n == nil {
-		return
+		return nil
 	}
 	if len(p.leaders) >= maxRoutes {
 		clear(p.leaders)
 	}
 	p.leaders[queue] = addr
 	if n.conn != nil || n.dialing || time.Since(n.failed) < time.Second {
-		return
+		return n.dialed
 	}
+	n.dialed = make(chan struct{})
 	n.dialing = p.tasks.Go(func() {
 		p.mu.Lock()
 		_, err := p.connect(p.closing, connector{addrs: []string{addr}})
 		if n.dialing = false; err != nil {
 			n.failed = time.Now()
 		}
+		close(n.dialed)
 		p.mu.Unlock()
 		if err != nil && p.closing.Err() == nil {
 			p.Log.Warn("cannot reach a queue's leader", "queue", queue, "error", err)
 		}
 	})
+	return n.dialed
+}
+
+// leadsElsewhere reports whether the pool has a connection other than m to the queue's leader.
+func (p *pool) leadsElsewhere(queue string, m *mux) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	n := p.nodes[p.leaders[queue]]
+	return n != nil && n.conn != nil && n.conn.mux != m
 }
 
 // avoid directs later requests to another node. It keeps c open for the requests in flight.

@@ -11,6 +11,7 @@ type stream struct {
 	ended   chan error // Has room for the one error.
 	mux     *mux
 	id      uint32
+	leader  string // The HTTP listener of the queue's leader, if the node forwards the subscription.
 }
 
 func (s *stream) grant(credit int) {

@@ -41,6 +41,9 @@ type Subscription struct {
 
 var errNackPending = errors.New("a repeated nack could apply to a delivery of the new subscription")
 
+// errMoved ends a stream like an interruption by the broker.
+var errMoved = &Error{Code: NodeNotReady, Metadata: map[string]string{"resubscribe": "now"}}
+
 // Subscribe returns once the queue's leader has accepted the subscription. ctx limits only this
 // call, and opts may be nil.
 func (c Consumer) Subscribe(ctx context.Context, queue string, opts *SubscribeOptions) (*Subscription, error) {
@@ -117,13 +120,7 @@ func (s *Subscription) run(opened chan<- error) {
 	opened <- err
 	var lastEnd time.Time
 	for err == nil {
-		select {
-		case err = <-st.ended:
-		case <-s.ctx.Done():
-			s.inbox.End(context.Cause(s.ctx))
-			s.stop(st)
-			err = context.Cause(s.ctx)
-		}
+		err = s.awaitEnd(st)
 		delay := firstRetryDelay
 		if isInterruption(err) && time.Since(lastEnd) > firstRetryDelay {
 			delay = 0
@@ -145,6 +142,32 @@ func (s *Subscription) run(opened chan<- error) {
 	s.requeue()
 }
 
+// awaitEnd returns why a stream has ended. It ends a forwarded one once it has reached the leader.
+func (s *Subscription) awaitEnd(st *stream) error {
+	var dialed, cancelled <-chan struct{}
+	if st.leader != "" {
+		dialed = s.client.pool.redirect(s.queue, st.leader)
+	}
+	for {
+		select {
+		case err := <-st.ended:
+			return err
+		case <-s.ctx.Done():
+			s.inbox.End(context.Cause(s.ctx))
+			s.stop(st)
+			return context.Cause(s.ctx)
+		case <-dialed:
+			if dialed = nil; s.client.pool.leadsElsewhere(s.queue, st.mux) {
+				st.cancel()
+				cancelled = st.mux.ping(nil).done // No delivery follows the pong.
+			}
+		case <-cancelled:
+			cancelled = nil
+			st.end(errMoved)
+		}
+	}
+}
+
 func mayResubscribe(err error) bool {
 	return isFailover(err) || errors.Is(err, ChannelFull) || errors.Is(err, errNackPending)
 }
@@ -163,12 +186,16 @@ func (s *Subscription) open() (*stream, error) {
 	if <-r.done; r.err != nil {
 		return nil, explainMissingQueue(r.err, s.queue)
 	}
+	if s.client.pool.upgrade != nil {
+		var consumerID string
+		filawire.Decode(r.reply, &consumerID, &st.leader) // The hint is optional.
+	}
 	s.inbox.Start(st.grant)
 	return st, nil
 }
 
-// encodeConsume begins an epoch. Only the reader of a connection ends a stream that is then
-// replaced, so no delivery of an earlier epoch can follow.
+// encodeConsume begins an epoch. A stream is replaced only after its connection's reader has
+// finished with it, so no delivery of an earlier epoch can follow.
 func (s *Subscription) encodeConsume(m *mux) ([]byte, error) {
 	if !m.resume && s.nacks.Load() > 0 {
 		return nil, errNackPending

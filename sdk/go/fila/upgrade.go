@@ -7,6 +7,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"strings"
 
 	"tanda.invalid/tanda/internal/link"
 )
@@ -21,6 +22,16 @@ const (
 type upgrade struct {
 	url   link.URL
 	vhost string
+}
+
+// host returns the URL's spelling of addr, or "" if the URL lacks it.
+func (u *upgrade) host(addr string) string {
+	for _, host := range u.url.Hosts {
+		if strings.EqualFold(host, addr) {
+			return host
+		}
+	}
+	return ""
 }
 
 // run logs in with secret, which is a token or an API key, or else with the login of the URL.

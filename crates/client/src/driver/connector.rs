@@ -11,6 +11,7 @@ use tokio::time::timeout;
 use super::clock::Clock;
 use super::config::TaskConfig;
 use super::dial::Dial;
+use super::listed_hosts::ListedHosts;
 use super::nodes::{Nodes, Redirect};
 use super::protocol::{ConnectionCore, OpenError};
 use super::round::Round;
@@ -29,6 +30,8 @@ const REDIRECT_PATIENCE_MS: u64 = 1_000;
 pub(crate) enum Servers<D> {
     /// The one server of a transport.
     One(D),
+    /// The nodes that a URL names.
+    Listed(ListedHosts<D>),
     /// Any node of a cluster.
     Cluster(Nodes<D>),
 }
@@ -60,6 +63,7 @@ impl<D: Dial, E: ConnectionCore> Connector<D, E> {
     pub(super) async fn open(&mut self) -> OpenResult<D, E> {
         let nodes = match &mut self.servers {
             Servers::One(dial) => return open(dial, &self.config, self.clock).await,
+            Servers::Listed(hosts) => return open(hosts.any(), &self.config, self.clock).await,
             Servers::Cluster(nodes) => nodes,
         };
         let config = &*self.config;
@@ -74,13 +78,19 @@ impl<D: Dial, E: ConnectionCore> Connector<D, E> {
     pub(super) fn follow(&mut self, redirect: Redirect) {
         let now_ms = self.clock.now_ms();
         let is_overdue = now_ms >= self.opening_since_ms + REDIRECT_PATIENCE_MS;
-        if let Servers::Cluster(nodes) = &mut self.servers
-            && (self.opening.is_none() || (is_overdue && !nodes.is_prepared(&redirect)))
-            && self.opened.is_none()
-            && let Some(address) = nodes.prepare(redirect, now_ms)
-        {
+        let dial = match &mut self.servers {
+            _ if self.opened.is_some() => None,
+            Servers::Listed(hosts) => hosts.prepare(redirect),
+            Servers::Cluster(nodes)
+                if self.opening.is_none() || (is_overdue && !nodes.is_prepared(&redirect)) =>
+            {
+                let address = nodes.prepare(redirect, now_ms);
+                address.map(|it| nodes.transport(&it, None, self.config.tcp_keepalive))
+            }
+            Servers::One(_) | Servers::Cluster(_) => None,
+        };
+        if let Some(mut dial) = dial {
             self.opening_since_ms = now_ms;
-            let mut dial = nodes.transport(&address, None, self.config.tcp_keepalive);
             let (config, clock) = (Arc::clone(&self.config), self.clock);
             self.opening = Some(Box::pin(
                 async move { open(&mut dial, &config, clock).await },
@@ -90,15 +100,18 @@ impl<D: Dial, E: ConnectionCore> Connector<D, E> {
 
     /// Completes when a redirect's connection has opened, or with the reason why it has not.
     pub(super) fn poll_redirect(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), String>> {
-        let (Some(opening), Servers::Cluster(nodes)) = (&mut self.opening, &mut self.servers)
-        else {
+        let Some(opening) = &mut self.opening else {
             return Poll::Pending;
         };
         let result = std::task::ready!(opening.as_mut().poll(cx));
         self.opening = None;
         let result = result.map(|opened| self.opened = Some(opened));
         Poll::Ready(result.map_err(|error| {
-            let address = nodes.on_unreachable(self.clock.now_ms());
+            let address = match &mut self.servers {
+                Servers::One(_) => None,
+                Servers::Listed(hosts) => hosts.on_unreachable(),
+                Servers::Cluster(nodes) => nodes.on_unreachable(self.clock.now_ms()),
+            };
             format!("{}: {error}", address.unwrap_or_default())
         }))
     }

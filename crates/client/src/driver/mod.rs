@@ -15,6 +15,7 @@ pub(crate) mod dial;
 mod drain;
 pub(crate) mod feed;
 pub(crate) mod handle;
+pub(crate) mod listed_hosts;
 pub(crate) mod nodes;
 #[cfg(test)]
 pub(crate) mod pipe;

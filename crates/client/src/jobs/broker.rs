@@ -88,7 +88,7 @@ impl Broker {
         let dial = self.upgrades.then(|| UpgradeDial(self.hosts.clone()));
         let connect = async move {
             match dial {
-                Some(dial) => Box::pin(builder.connect_through(dial)).await,
+                Some(dial) => Box::pin(dial.connect(builder)).await,
                 None => Box::pin(builder.connect()).await,
             }
         };

@@ -159,7 +159,12 @@ impl JobsBuilder {
         if let Some(name) = &self.name {
             builder = builder.name(name);
         }
-        builder.config.connection.api_key.clone_from(&self.api_key);
+        builder
+            .config
+            .connection
+            .core
+            .api_key
+            .clone_from(&self.api_key);
         // The client must renew the same token that the upgrade has sent.
         builder.config.tokens.clone_from(&self.tokens);
         builder.config.log = self.log.clone();

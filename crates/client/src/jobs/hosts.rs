@@ -27,6 +27,10 @@ impl Hosts {
         Self(Arc::new(Mutex::new(all)))
     }
 
+    pub(super) fn all(&self) -> Vec<Management> {
+        self.order().clone()
+    }
+
     /// Reads a route of a queue.
     pub(super) async fn get<T: DeserializeOwned>(
         &self,
@@ -50,7 +54,7 @@ impl Hosts {
         &self,
         request: impl Fn(Management) -> F,
     ) -> Result<T, JobError> {
-        let mut untried = self.order().clone();
+        let mut untried = self.all();
         loop {
             let host = untried.remove(0);
             let result = Box::pin(request(host.clone())).await;
@@ -77,7 +81,7 @@ impl Hosts {
             let response = request(host.clone());
             async move { (host, response.await) }
         };
-        let mut untried = self.order().clone().into_iter();
+        let mut untried = self.all().into_iter();
         let mut silent = Vec::new();
         let mut running = FuturesUnordered::new();
         let mut repeats = 0;

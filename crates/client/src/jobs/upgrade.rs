@@ -13,7 +13,7 @@ use tokio::time::timeout;
 
 use super::hosts::Hosts;
 use crate::management::{Management, ManagementError};
-use crate::{Dial, shared_error};
+use crate::{Client, ClientBuilder, ConnectError, Dial, shared_error};
 
 /// The time that each host has for its upgrade.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(5);
@@ -23,7 +23,20 @@ const UNAVAILABLE: io::ErrorKind = io::ErrorKind::ResourceBusy;
 type Stream = TokioIo<Upgraded>;
 
 /// The HTTP request carries the login and the virtual host.
+#[derive(Clone)]
 pub(super) struct UpgradeDial(pub(super) Hosts);
+
+impl UpgradeDial {
+    /// Connects to any host, and later to a queue's leader if that is another of them.
+    pub(super) async fn connect(self, builder: ClientBuilder) -> Result<Client, ConnectError> {
+        let hosts = self.0.all();
+        if hosts.len() == 1 {
+            return Box::pin(builder.connect_through(self)).await;
+        }
+        let only = |it: Management| (it.http.address.clone(), Self(Hosts::new(vec![it])));
+        Box::pin(builder.connect_to_hosts(self, hosts.into_iter().map(only).collect())).await
+    }
+}
 
 impl Dial for UpgradeDial {
     type Stream = Stream;

@@ -9,22 +9,31 @@ use crate::driver::{ConnectionCore, PendingRequest};
 use crate::error::ConnectError;
 use crate::token::TokenLogin;
 
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Settings {
+    pub(crate) core: ConnectionConfig,
+    /// The hosts of the URL, if the client can move between their HTTP listeners.
+    pub(crate) listed_hosts: Vec<String>,
+}
+
 impl ConnectionCore for Connection<InFlight> {
-    type Config = ConnectionConfig;
+    type Config = Settings;
     type OpenError = ConnectError;
     type Fault = ProtocolError;
 
-    fn begin(config: &ConnectionConfig, now_ms: u64) -> Result<Self, ConnectError> {
-        let bits = Capabilities::CREDIT_FLOW_CONTROL.bits() | Capabilities::RESUME.bits();
-        Self::offering(Capabilities::from_bits(bits), config, now_ms)
+    fn begin(config: &Settings, now_ms: u64) -> Result<Self, ConnectError> {
+        let mut bits = Capabilities::CREDIT_FLOW_CONTROL.bits() | Capabilities::RESUME.bits();
+        if !config.listed_hosts.is_empty() {
+            bits |= Capabilities::HTTP_HINTS.bits();
+        }
+        Self::offering(Capabilities::from_bits(bits), &config.core, now_ms)
             .map_err(ConnectError::Unencodable)
     }
 
-    fn with_token(config: &ConnectionConfig, token: &str) -> ConnectionConfig {
-        ConnectionConfig {
-            api_key: Some(token.to_owned()),
-            ..config.clone()
-        }
+    fn with_token(config: &Settings, token: &str) -> Settings {
+        let mut config = config.clone();
+        config.core.api_key = Some(token.to_owned());
+        config
     }
 
     fn token_login(&mut self) -> &mut TokenLogin {

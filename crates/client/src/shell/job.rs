@@ -166,6 +166,8 @@ pub(crate) enum InFlight {
     Resubscribe(SubscriptionId, Retry),
     /// A `Ping`, whose answer follows the subscription's last delivery.
     Drain(SubscriptionId),
+    /// Like `Drain`, but the subscription continues at this leader.
+    Move(SubscriptionId, Arc<str>),
 }
 
 impl InFlight {
@@ -180,7 +182,7 @@ impl InFlight {
                 }
             }
             Self::Call(job) => out.extend_from_slice(&job.body),
-            Self::Subscribe(_) | Self::Resubscribe(..) | Self::Drain(_) => {}
+            Self::Subscribe(_) | Self::Resubscribe(..) | Self::Drain(_) | Self::Move(..) => {}
         }
         Ok(())
     }
@@ -192,7 +194,7 @@ impl InFlight {
             Self::Call(job) => vec![Job::Call(job)],
             Self::Subscribe(job) => vec![Job::Subscribe(job)],
             Self::Resubscribe(id, retry) => vec![Job::Resubscribe(id, retry)],
-            Self::Drain(_) => Vec::new(),
+            Self::Drain(_) | Self::Move(..) => Vec::new(),
         }
     }
 }

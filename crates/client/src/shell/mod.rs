@@ -5,7 +5,7 @@
 
 mod batches;
 pub(crate) mod client_state;
-mod connection;
+pub(crate) mod connection;
 pub(crate) mod control;
 mod gather;
 pub(crate) mod job;
@@ -14,7 +14,7 @@ pub(crate) mod protocol;
 mod results;
 pub(crate) mod resume;
 pub(crate) mod retry;
-mod route_hints;
+pub(crate) mod route_hints;
 pub(crate) mod siblings;
 pub(crate) mod subscriber;
 mod subscribers;

@@ -22,7 +22,7 @@ use super::subscription_errors::{resubscribe_error, subscription_error};
 use crate::core::{Event, Failure};
 use crate::driver::feed::CreditProtocol;
 use crate::driver::nodes::Redirect;
-use crate::driver::{Backlog, ConnectionCore, Handle, Loss, Protocol, SubscriptionId, TaskCommand};
+use crate::driver::{Backlog, ConnectionCore, Handle, Loss, Protocol, SubscriptionId};
 use crate::error::{Rejection, RequestError, SubscriptionError};
 use crate::lease::Lease;
 use crate::log::Log;
@@ -243,6 +243,7 @@ impl Fila {
         overload: OverloadRetry,
         failover: Failover,
         role: Role,
+        hints: RouteHints,
         name: String,
         log: Log,
     ) -> Self {
@@ -251,7 +252,7 @@ impl Fila {
             overload,
             failover,
             redirect: None,
-            hints: RouteHints::default(),
+            hints,
             credit_due: BTreeSet::new(),
             linger: None,
             role,
@@ -310,11 +311,45 @@ impl Fila {
             InFlight::Settle(jobs) => answer_settle(jobs, &body),
             // The caller may have dropped its future.
             InFlight::Call(job) => drop(job.reply.send(Ok(body))),
-            InFlight::Subscribe(job) => self.subscribers.on_opened(connection, request_id, *job),
+            InFlight::Subscribe(job) => {
+                let id = job.new.feed.id;
+                self.subscribers.on_opened(connection, request_id, *job);
+                self.follow_hint(connection, id, &body);
+            }
+            InFlight::Move(id, leader) => {
+                // The node has ended the subscription, so this only frees its request ID.
+                if let Some((request_id, _)) = self.subscribers.opened.get_open(id) {
+                    connection.cancel(request_id);
+                }
+                self.finish_move(id, &leader);
+            }
             InFlight::Drain(id) => self.subscribers.remove(Some(connection), id),
             InFlight::Resubscribe(id, _) => {
                 self.subscribers.on_reopened(connection, request_id, id);
+                self.follow_hint(connection, id, &body);
             }
+        }
+    }
+
+    /// Moves a forwarded subscription to its leader: with the connection, or else to a sibling.
+    fn follow_hint(&mut self, connection: &mut Connection, id: SubscriptionId, consume_ok: &[u8]) {
+        let open = self.subscribers.opened.get_open(id).map(|it| it.0);
+        let Some((request_id, leader)) = open.zip(self.hints.of_subscription(consume_ok)) else {
+            return;
+        };
+        if !self.role.needs_sibling(&self.subscribers, id) {
+            self.redirect = Some(Redirect::To(leader));
+        } else if connection.is_open() {
+            connection.stop_deliveries(request_id);
+            self.request(connection, Opcode::Ping, InFlight::Move(id, leader));
+        }
+    }
+
+    fn finish_move(&mut self, id: SubscriptionId, leader: &str) {
+        if (self.subscribers.opened.get(id)).is_some_and(|it| !it.is_draining) {
+            let job = Job::Resubscribe(id, Retry::new(self.overload));
+            self.role
+                .move_to_sibling(&mut self.subscribers, id, leader, job);
         }
     }
 
@@ -325,6 +360,9 @@ impl Fila {
         in_flight: InFlight,
         failure: &Failure,
     ) {
+        if let InFlight::Move(id, leader) = &in_flight {
+            return self.finish_move(*id, leader);
+        }
         for mut job in in_flight.into_jobs() {
             let error = match failure {
                 Failure::Rejected(rejection) => {
@@ -332,7 +370,8 @@ impl Fila {
                     if let Some(Redirect::To(leader)) = &redirect
                         && let Some(id) = self.conflict_of(&job)
                     {
-                        self.move_to_sibling(id, leader, job);
+                        self.role
+                            .move_to_sibling(&mut self.subscribers, id, leader, job);
                         continue;
                     }
                     self.redirect = redirect.or_else(|| self.redirect.take());
@@ -352,26 +391,13 @@ impl Fila {
     }
 
     /// The subscription of a job, if following its redirect would move other subscriptions too.
-    fn conflict_of(&mut self, job: &Job) -> Option<SubscriptionId> {
+    fn conflict_of(&self, job: &Job) -> Option<SubscriptionId> {
         let id = match job {
             Job::Subscribe(job) => job.new.feed.id,
             Job::Resubscribe(id, _) => *id,
             Job::Enqueue(_) | Job::Settle(_) | Job::Call(_) => return None,
         };
-        self.role.siblings()?;
-        (self.failover.wait_ms > 0 && self.subscribers.ids().any(|it| it != id)).then_some(id)
-    }
-
-    fn move_to_sibling(&mut self, id: SubscriptionId, leader: &str, job: Job) {
-        let first = match self.subscribers.opened.remove(id) {
-            Some(subscriber) => TaskCommand::Control(Control::Adopt(Box::new(subscriber))),
-            None if self.subscribers.opening.remove(&id) => TaskCommand::Job(job),
-            // The subscription was cancelled.
-            None => return,
-        };
-        if let Some(siblings) = self.role.siblings() {
-            siblings.start(id, leader, first);
-        }
+        (self.failover.wait_ms > 0 && self.role.needs_sibling(&self.subscribers, id)).then_some(id)
     }
 
     /// Ends a subscription, unless another node or a later attempt can continue it.

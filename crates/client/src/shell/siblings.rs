@@ -8,7 +8,9 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use super::control::Control;
+use super::job::Job;
 use super::protocol::Fila;
+use super::subscribers::Subscribers;
 use crate::driver::handle::TaskSender;
 use crate::driver::{SubscriptionId, TaskCommand};
 
@@ -29,7 +31,7 @@ impl Siblings {
         }
     }
 
-    pub(super) fn start(&mut self, id: SubscriptionId, leader: &str, first: TaskCommand<Fila>) {
+    fn start(&mut self, id: SubscriptionId, leader: &str, first: TaskCommand<Fila>) {
         self.tasks.retain(|_, task| !task.is_closed());
         self.tasks.insert(id, (self.spawn)(leader, first));
     }
@@ -50,10 +52,34 @@ pub(crate) enum Role {
 }
 
 impl Role {
-    pub(super) const fn siblings(&mut self) -> Option<&mut Siblings> {
+    const fn siblings(&mut self) -> Option<&mut Siblings> {
         match self {
             Self::Main(siblings) => siblings.as_mut(),
             Self::Sibling => None,
+        }
+    }
+
+    /// Whether a subscription must move to a sibling, because others use the same connection.
+    pub(super) fn needs_sibling(&self, subscribers: &Subscribers, id: SubscriptionId) -> bool {
+        matches!(self, Self::Main(Some(_))) && subscribers.ids().any(|it| it != id)
+    }
+
+    /// `job` opens the subscription, unless it was open before.
+    pub(super) fn move_to_sibling(
+        &mut self,
+        subscribers: &mut Subscribers,
+        id: SubscriptionId,
+        leader: &str,
+        job: Job,
+    ) {
+        let first = match subscribers.opened.remove(id) {
+            Some(subscriber) => TaskCommand::Control(Control::Adopt(Box::new(subscriber))),
+            None if subscribers.opening.remove(&id) => TaskCommand::Job(job),
+            // The subscription was cancelled.
+            None => return,
+        };
+        if let Some(siblings) = self.siblings() {
+            siblings.start(id, leader, first);
         }
     }
 

@@ -35,7 +35,11 @@ impl Subscribers {
         let subscriber = match in_flight {
             InFlight::Subscribe(job) => &mut job.new,
             InFlight::Resubscribe(id, _) => self.opened.get_mut(*id)?,
-            InFlight::Enqueue(_) | InFlight::Settle(_) | InFlight::Call(_) | InFlight::Drain(_) => {
+            InFlight::Enqueue(_)
+            | InFlight::Settle(_)
+            | InFlight::Call(_)
+            | InFlight::Drain(_)
+            | InFlight::Move(..) => {
                 return None;
             }
         };
