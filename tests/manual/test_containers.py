@@ -2,6 +2,8 @@
 
 import re
 import shutil
+import subprocess
+from pathlib import Path
 
 import pytest
 
@@ -39,3 +41,15 @@ def test_the_chart_uses_the_objects_that_kubectl_names(machine: Machine) -> None
     patch, _ = rotate.split(f"| kubectl patch secret {secret} ")
     assert machine.run(patch) == f"data: {{{file}: b2xkCm5ldwo=}}\n"
     assert set(re.findall(r"statefulset/(\S+)", rotate)) == set(re.findall("\n  name: (.*)", chart))
+
+
+def test_a_checkout_on_windows_has_the_bytes_that_the_image_needs(tmp_path: Path) -> None:
+    names = ["Dockerfile", "Cargo.lock", "packaging/licenses.sh", "crates/cli/src/main.rs"]
+    (tmp_path / "source").mkdir()
+    subprocess.run(
+        ["cp", "--parents", ".gitattributes", *names, tmp_path / "source"], cwd=ROOT, check=True
+    )
+    checkout = f"git -c core.autocrlf=true checkout-index --all --prefix={tmp_path}/windows/"
+    script = f"git init --quiet && git add . && {checkout}"
+    subprocess.run(script, shell=True, cwd=tmp_path / "source", check=True)
+    assert [it for it in names if b"\r" in (tmp_path / "windows" / it).read_bytes()] == []
