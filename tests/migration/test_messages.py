@@ -14,7 +14,7 @@ import pytest
 
 from bulk import BODY, BulkClient
 from migration import QUORUM, Migration, numbered
-from servers import TIMEOUT_S, Tanda, until
+from servers import RABBITMQ, TIMEOUT_S, Tanda, until
 
 HEADERS = {"z": [1, {"a": None}], "bytes": b"\xff", "price": Decimal("1.5"), "x-fairness-key": 7}
 PROPERTIES = pika.BasicProperties(
@@ -229,3 +229,28 @@ def test_an_expiring_queue_stays_while_it_waits_for_its_turn(migration: Migratio
                 new.queue_declare("later", durable=True, arguments={"x-expires": 7000})
             until(lambda: "later" not in queues(), "a younger queue has expired")
             assert queues() == ["jobs"]
+
+
+@pytest.mark.skipif(bool(RABBITMQ), reason="RabbitMQ delays messages outside its queues")
+@pytest.mark.parametrize("shards", [1, 2])
+def test_delayed_messages_are_counted_and_keep_a_migration_from_finishing(
+    migration: Migration, tmp_path: Path, shards: int
+) -> None:
+    with Tanda(tmp_path, f"--shards={shards}") as source:
+        source.add_vhost(migration.vhost)
+        migration = replace(migration, source=source)
+        for queue in ("a", "b"):
+            migration.fill(queue, [b"now"])
+            with source.channel(migration.vhost) as channel:
+                channel.confirm_delivery()
+                for body in numbered(2):
+                    later = pika.BasicProperties(headers={"x-delay": 86_400_000})
+                    channel.basic_publish("", queue, body, later)
+                assert channel.queue_declare(queue, passive=True).method.message_count == 1
+        assert "2 ready messages and 4 delayed messages" in migration.run("--dry-run").stdout
+        assert "moved 2 messages; the source has 4 left" in migration.finish(code=1)
+        pipes = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE}
+        with migration.running(**pipes) as command:
+            assert any("press Ctrl-C" in line for line in command.stderr)
+            command.send_signal(signal.SIGINT)
+            assert "the source has 4 left" in command.communicate(timeout=TIMEOUT_S)[0]

@@ -68,6 +68,28 @@ pub enum GatewayMessage {
     Pause,
     /// The engine has stopped. No unanswered blocking request has taken effect.
     Closed,
+    /// The reply to a declaration, with the count of delayed messages that its encoding lacks.
+    /// Needs [`tanda_model::Feature::DelayedCounts`].
+    Declared(ConnId, Event, u64),
+}
+
+impl GatewayMessage {
+    pub(crate) fn of_event(conn: ConnId, mut event: Event) -> Self {
+        match delayed_count(&mut event).copied() {
+            None | Some(0) => Self::Event(conn, event),
+            Some(delayed) => Self::Declared(conn, event, delayed),
+        }
+    }
+}
+
+/// The count of delayed messages, if the event answers a declaration.
+pub(crate) fn delayed_count(event: &mut Event) -> Option<&mut u64> {
+    if let Event::Admin { reply, .. } = event
+        && let AdminReply::QueueDeclared(Ok(queue)) = &mut **reply
+    {
+        return Some(&mut queue.delayed);
+    }
+    None
 }
 
 impl StreamMessage for ForwarderMessage {
@@ -83,7 +105,7 @@ impl StreamMessage for GatewayMessage {
     fn weight_bytes(&self) -> usize {
         size_of::<Self>()
             + match self {
-                Self::Event(_, event) => heap_bytes(event),
+                Self::Event(_, event) | Self::Declared(_, event, _) => heap_bytes(event),
                 Self::Pause | Self::Closed => 0,
             }
     }

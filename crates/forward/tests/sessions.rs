@@ -1,8 +1,8 @@
 //! The outcome of requests when a session ends, and flow control.
 
 use tanda_model::{
-    ConnRequest, Held, PublishBatch, QueueRequest, Request, SettleBatch, SettleItem, SettleQueue,
-    Settlement, Span, SubRequest, Take,
+    AdminReply, ConnRequest, Event, Held, PublishBatch, QueueRequest, Request, SettleBatch,
+    SettleItem, SettleQueue, Settlement, Span, SubRequest, Take,
 };
 
 use crate::cluster::{Client, Cluster};
@@ -23,6 +23,26 @@ pub(crate) const fn leased(wait_ms: u64) -> Take {
         max: 1,
         lease_ms: Some(60_000),
         wait_ms,
+    }
+}
+
+#[test]
+fn every_node_learns_the_delayed_messages_of_a_declared_queue() {
+    let (mut it, c) = with_queue();
+    it.fill("q", &["now"]);
+    let mut later = message("", "q", "later");
+    later.items[0].delay_ms = 86_400_000;
+    assert_eq!(it.ask(c, c.publish(2, later)), ["published"]);
+    for node in [0, 1] {
+        let client = it.connect(node);
+        let events = it.call(client, client.declare(3, queue("q")));
+        let [Event::Admin { reply, .. }] = events.as_slice() else {
+            panic!("{events:?}")
+        };
+        let AdminReply::QueueDeclared(Ok(declared)) = &**reply else {
+            panic!("{reply:?}")
+        };
+        assert_eq!((declared.messages, declared.delayed), (2, 1), "{node}");
     }
 }
 

@@ -12,6 +12,8 @@ pub struct EngineConfig {
     pub defaults: Defaults,
     /// Further values of new queues, by type.
     pub presets: Presets,
+    /// The type of a new queue, if neither its declaration nor its virtual host has one.
+    pub default_queue_type: crate::QueueKind,
     /// Whether a sample's sizes are those of the bodies, without properties and headers.
     pub samples_body_bytes: bool,
     /// Whether topic permissions have no effect on exchanges of other types.
@@ -84,6 +86,7 @@ impl Default for EngineConfig {
         Self {
             defaults: Defaults::default(),
             presets: Presets::default(),
+            default_queue_type: crate::QueueKind::Classic,
             samples_body_bytes: false,
             restricts_only_topic_exchanges: false,
             continues_published_deaths: false,

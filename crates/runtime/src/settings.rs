@@ -52,6 +52,7 @@ pub fn node(config: &Config, log_id: u128) -> NodeConfig {
     node.engine = EngineConfig {
         defaults: defaults(config),
         presets: behaviour.presets,
+        default_queue_type: config.queue_default_type,
         samples_body_bytes: behaviour.samples_body_bytes,
         restricts_only_topic_exchanges: behaviour.restricts_only_topic_exchanges,
         continues_published_deaths: behaviour.continues_published_deaths,

@@ -52,8 +52,8 @@ pub enum AuditOutcome {
     Forbidden,
     /// The peer's credential is invalid, expired or revoked. Rate-limit this too.
     Denied(CredentialError),
-    /// Like `Denied`, for a token, with the reason.
-    TokenDenied(&'static str),
+    /// Like `Denied`, with a reason that is not about an API key.
+    DeniedBecause(&'static str),
 }
 
 impl AuditEvent {
@@ -88,7 +88,7 @@ impl AuditEvent {
     pub const fn is_denial(&self) -> bool {
         match self.outcome {
             AuditOutcome::Done | AuditOutcome::Requested | AuditOutcome::Refused(_) => false,
-            AuditOutcome::Forbidden | AuditOutcome::Denied(_) | AuditOutcome::TokenDenied(_) => {
+            AuditOutcome::Forbidden | AuditOutcome::Denied(_) | AuditOutcome::DeniedBecause(_) => {
                 true
             }
         }

@@ -133,6 +133,11 @@ impl LoginError {
     }
 }
 
+/// Why guest's login from another machine is refused, with the remedy.
+pub const GUEST_IS_LOCAL: &str = "guest may connect only from loopback; use another user, or \
+    start the broker with RABBITMQ_DEFAULT_USER=guest and RABBITMQ_DEFAULT_PASS=guest, with which \
+    anyone who reaches the port is an administrator";
+
 /// The error text of a cluster node that does not check credentials at present.
 pub const STALE_NODE: &str =
     "this node cannot confirm that its users and keys are current: try another node";

@@ -77,7 +77,18 @@ pub(crate) fn declared(name: &str, messages: u64, consumers: u32) -> AdminReply 
     AdminReply::QueueDeclared(Ok(DeclaredQueue {
         name,
         messages,
+        delayed: 0,
         consumers,
+    }))
+}
+
+/// The queue "q" with five messages, of which three are delayed.
+pub(crate) fn declared_with_delays() -> AdminReply {
+    AdminReply::QueueDeclared(Ok(DeclaredQueue {
+        name: "q".to_owned(),
+        messages: 5,
+        delayed: 3,
+        consumers: 0,
     }))
 }
 
@@ -89,6 +100,7 @@ pub(crate) fn plain_reply(request: &AdminRequest) -> AdminReply {
     let name = |name: &str| DeclaredQueue {
         name: if name.is_empty() { "amq.gen-1" } else { name }.to_owned(),
         messages: 3,
+        delayed: 0,
         consumers: 0,
     };
     match request {

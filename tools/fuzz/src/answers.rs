@@ -38,6 +38,7 @@ fn declared(script: &mut Script<'_>, name: &str) -> AdminReply {
     let queue = DeclaredQueue {
         name: name.to_owned(),
         messages: u64::from(script.byte()),
+        delayed: 1,
         consumers: 0,
     };
     AdminReply::QueueDeclared(outcome(script, queue))

@@ -3,6 +3,7 @@
 use tanda_model::Ordering;
 
 use crate::scenarios::broker::{Broker, job, jobs, queue};
+use crate::scenarios::declared::{broker, durable, passive};
 
 #[test]
 fn a_delayed_message_is_never_early() {
@@ -108,4 +109,21 @@ fn a_busy_queue_does_not_delay_the_timers_of_another() {
     assert_eq!(b.got(), ["other: late"]);
     b.run();
     assert_eq!(b.counts("jobs").ready, 5_000);
+}
+
+#[test]
+fn a_declaration_counts_the_delayed_messages_once_all_nodes_can_read_that() {
+    let mut b = broker();
+    let c = b.client();
+    b.declared(c, durable("jobs"));
+    b.send(&[job("a"), job("b").delay(1_000), job("c").delay(2_000)]);
+    let counts = |b: &mut Broker, declare| {
+        let found = b.declare(c, declare).unwrap();
+        (found.messages, found.delayed)
+    };
+    assert_eq!(counts(&mut b, durable("jobs")), (3, 2));
+    b.advance(1_000);
+    assert_eq!(counts(&mut b, passive("jobs")), (3, 1));
+    b.h.engine.conditions().set_cluster_version(5);
+    assert_eq!(counts(&mut b, passive("jobs")), (3, 0));
 }

@@ -166,6 +166,17 @@ fn the_default_user_is_seeded_once() {
 }
 
 #[test]
+fn seeding_an_empty_name_leaves_the_broker_without_a_default_user() {
+    let mut b = broker();
+    let nobody = Box::new(new("", "$x", &[]));
+    b.admin(AdminRequest::User(UserRequest::Seed(nobody)));
+    b.restart(0);
+    assert!(!seed(&mut b));
+    let users = table(&mut b);
+    assert!(users.is_seeded() && users.is_empty());
+}
+
+#[test]
 fn permissions_are_set_and_cleared_and_go_with_their_virtual_host() {
     let mut b = broker();
     put(&mut b, new("anna", "$1", &[])).unwrap();

@@ -171,6 +171,12 @@ impl Forwarder {
         while let Some(message) = session.stream.next_message() {
             match message {
                 GatewayMessage::Event(conn, event) => self.connections.on_event(now, conn, event),
+                GatewayMessage::Declared(conn, mut event, delayed) => {
+                    if let Some(count) = crate::packet::delayed_count(&mut event) {
+                        *count = delayed;
+                    }
+                    self.connections.on_event(now, conn, event);
+                }
                 GatewayMessage::Pause if session.phase == Phase::Open => {
                     session.phase = Phase::Paused {
                         is_quiet: false,

@@ -142,7 +142,7 @@ impl Gateway {
     pub fn on_event(&mut self, conn: ConnId, event: Event) {
         for session in &mut self.sessions {
             if let Some(conn) = session.forwarder_conn(conn) {
-                return session.push(GatewayMessage::Event(conn, event));
+                return session.push(GatewayMessage::of_event(conn, event));
             }
         }
         self.cleanup.extend(undo_request(conn, &event));

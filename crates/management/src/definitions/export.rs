@@ -200,7 +200,8 @@ impl<'a> Exporter<'a> {
             own,
             defaults: &tanda_runtime::settings::defaults(self.config),
             presets: &self.config.compatibility.behaviour().presets,
-            needs_type: metadata.default_queue_type.is_some(),
+            needs_type: metadata.default_queue_type.is_some()
+                || self.config.queue_default_type != tanda_model::QueueKind::Classic,
         }
         .entry();
         // Such a cluster must be able to import its own export.

@@ -10,7 +10,7 @@ pub enum UserRequest {
     /// Create or update a user.
     Put(Box<NewUser>),
     /// Create the initial user, with full permissions on the default virtual host, unless that was
-    /// done before.
+    /// done before. An empty name records that there is no initial user.
     Seed(Box<NewUser>),
     /// Replace a password's hash with a new hash of the same password.
     Rehash {

@@ -171,6 +171,10 @@ features! {
     TenantSearches since 6,
     /// Requests can read a [`crate::manage::failures::FailureReport`].
     FailureFindings since 6,
+    /// The reply to a declaration counts the delayed messages.
+    DelayedCounts since 6,
+    /// Every leader knows [`crate::EngineConfig::default_queue_type`].
+    DefaultQueueType since 6,
 }
 
 impl Feature {

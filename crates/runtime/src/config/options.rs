@@ -9,6 +9,8 @@ use std::{
     time::Duration,
 };
 
+use tanda_model::QueueKind;
+
 use super::{
     Compatibility, ConfiguredUser, DefaultUser, Networks,
     load::{ConfigError, Layers},
@@ -58,7 +60,7 @@ macro_rules! options {
             $( $(#[doc = $doc])+ pub $field: $ty, )+
             /// `[[users]]`, which can only be set in the file.
             pub users: Vec<ConfiguredUser>,
-            /// The `RABBITMQ_DEFAULT_*` variables, if any is set.
+            /// The first user, if RabbitMQ's variables or files change it.
             pub default_user: Option<DefaultUser>,
             /// Keys of the options that a flag, the environment or the file set.
             pub set_keys: Vec<String>,
@@ -301,6 +303,9 @@ options! {
     /// Bytes per second at which a snapshot is sent to another node.
     cluster_snapshot_rate: ByteSize = "cluster.snapshot_rate", "64MiB", "64KiB" ..= "16GiB";
 
+    /// Type of a new durable queue that AMQP or FireMQ declares without one, unless its virtual
+    /// host has a default. Give all nodes of a cluster the same value.
+    queue_default_type: QueueKind = "queue.default_type", "classic";
     /// Default lease duration.
     queue_visibility_timeout: Duration = "queue.visibility_timeout", "30s", "1ms" ..= "365d";
     /// Default time that a deduplication key is remembered after its job has left the queue and

@@ -11,6 +11,8 @@ use std::{
     time::Duration,
 };
 
+use tanda_model::QueueKind;
+
 /// An option's type. It determines how the option is displayed and how a bare number in the file is
 /// treated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -360,6 +362,7 @@ choices!(LogLevel {
     "debug" => Debug,
     "trace" => Trace
 });
+choices!(QueueKind { "classic" => Classic, "quorum" => Quorum });
 choices!(LogFormat { "text" => Text, "json" => Json });
 choices!(BackoffShape { "none" => None, "fixed" => Fixed, "exponential" => Exponential });
 

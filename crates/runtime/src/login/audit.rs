@@ -136,7 +136,7 @@ fn write(peer: Option<ClientAddr>, event: &AuditEvent, changes: Option<String>) 
         AuditOutcome::Refused(reason) => ("refused", *reason),
         AuditOutcome::Forbidden => ("forbidden", ""),
         AuditOutcome::Denied(error) => ("denied", error.reason()),
-        AuditOutcome::TokenDenied(reason) => ("denied", *reason),
+        AuditOutcome::DeniedBecause(reason) => ("denied", *reason),
     };
     tracing::info!(
         target: AUDIT_TARGET,

@@ -130,9 +130,11 @@ impl Open {
         declared: &DeclaredQueue,
     ) {
         if !no_wait {
+            // RabbitMQ's delay plugin holds messages outside the queue, and autoscalers rely on it.
+            let messages = declared.messages.saturating_sub(declared.delayed);
             let declare_ok = queue::DeclareOk {
                 queue: ShortStr::clip(&declared.name),
-                message_count: u32::try_from(declared.messages).unwrap_or(u32::MAX),
+                message_count: u32::try_from(messages).unwrap_or(u32::MAX),
                 consumer_count: declared.consumers,
             };
             link.outbound.method(number, declare_ok);

@@ -30,6 +30,9 @@ impl<P: AmqpFamily> Link<P> {
     pub(crate) fn on_login_error(&mut self, account: &str, error: LoginError) {
         let reason = match error {
             LoginError::Refused => "wrong user or password",
+            LoginError::LoopbackOnly if account.starts_with("guest (") => {
+                crate::login::GUEST_IS_LOCAL
+            }
             LoginError::LoopbackOnly => "this user may connect only from loopback",
             LoginError::Stale => crate::login::STALE_NODE,
             LoginError::Overloaded => "too many logins are being checked",

@@ -156,7 +156,7 @@ impl<P: Protocol> Link<P> {
     /// Ends the access of an expired token. Returns whether the connection must close now.
     #[cold]
     pub(super) fn end_token(&mut self) -> bool {
-        let outcome = AuditOutcome::TokenDenied(TokenError::Expired.reason());
+        let outcome = AuditOutcome::DeniedBecause(TokenError::Expired.reason());
         let user = P::status(self, None).user;
         self.audit(AuditEvent::new(None, "connection", "", outcome).by_user(Some(&user)));
         self.token_expiry = None;
@@ -164,7 +164,7 @@ impl<P: Protocol> Link<P> {
     }
 
     pub(crate) fn audit_token(&mut self, action: &str, error: TokenError) {
-        let outcome = AuditOutcome::TokenDenied(error.reason());
+        let outcome = AuditOutcome::DeniedBecause(error.reason());
         self.audit(AuditEvent::new(None, action, "", outcome));
     }
 

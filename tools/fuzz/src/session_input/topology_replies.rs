@@ -50,6 +50,7 @@ pub(super) const ALL: [Generator; 14] = [
         let queue = DeclaredQueue {
             name: text(script),
             messages: script.u64(),
+            delayed: 1,
             consumers: script.u32(),
         };
         AdminReply::QueueDeclared(either(script, queue))

@@ -15,6 +15,7 @@ use crate::connect::{HttpClient, KeepAlive, refusal, segment};
 const TIMEOUT: Duration = Duration::from_mins(2);
 const COLUMNS: &str = "vhost,name,type,durable,auto_delete,exclusive,arguments,\
     effective_policy_definition,messages,message_bytes,consumers,\
+    messages_delayed,messages_unacknowledged,\
     message_stats.ack,message_stats.deliver_no_ack,message_stats.get_no_ack";
 
 pub(super) struct Api {
@@ -51,6 +52,8 @@ pub(super) struct Queue {
     #[serde(default)]
     effective_policy_definition: Value,
     pub(super) messages: Option<u64>,
+    messages_delayed: Option<u64>,
+    messages_unacknowledged: Option<u64>,
     pub(super) message_bytes: Option<u64>,
     pub(super) consumers: Option<u64>,
     #[serde(default)]
@@ -191,6 +194,14 @@ impl Queue {
             "stream" => Some("Tanda has no streams"),
             _ => Some("Tanda lacks this type of queue"),
         }
+    }
+
+    /// The delayed messages that a declaration, which has counted `ready`, has left out. Tanda
+    /// includes them up to 0.1.5, and until its cluster is finalized.
+    pub(super) fn uncounted_delayed(&self, ready: u64) -> u64 {
+        let counted = ready.saturating_add(self.messages_unacknowledged.unwrap_or(0));
+        let uncounted = self.messages.unwrap_or(0).saturating_sub(counted);
+        uncounted.min(self.messages_delayed.unwrap_or(0))
     }
 
     /// Whether a restart or a consumer's end deletes `other`, but not this queue.

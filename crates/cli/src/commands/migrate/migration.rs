@@ -155,7 +155,8 @@ impl Migration {
         context.renewals.update(&at_source, &on_tanda);
         self.progress.retain(|id, it| {
             if !at_source.contains_key(id) {
-                it.deleted.update(|count| count + it.remaining());
+                it.deleted.update(|count| count + it.at_source());
+                it.delayed.set(0);
                 it.delay.is_left_at_source.set(false);
                 it.set_remaining(0);
             }
@@ -182,6 +183,7 @@ impl Migration {
             // A transfer's own count is newer than the listed one.
             if !is_due || progress.moved.get() == 0 && !progress.delay.is_left_at_source.get() {
                 progress.set_remaining(queue.messages.unwrap_or(0));
+                progress.delayed.set(0);
             }
             self.queued.extend(is_due.then(|| Transfer {
                 context: Rc::clone(context),

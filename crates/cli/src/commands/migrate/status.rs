@@ -78,10 +78,10 @@ fn remaining(
     let selected = || {
         progress
             .iter()
-            .filter(|(_, it)| is_selected(it) && it.remaining() > 0)
+            .filter(|(_, it)| is_selected(it) && it.at_source() > 0)
     };
-    let (longest, _) = selected().max_by_key(|(_, it)| it.remaining())?;
-    let count = selected().map(|(_, it)| it.remaining()).sum();
+    let (longest, _) = selected().max_by_key(|(_, it)| it.at_source())?;
+    let count = selected().map(|(_, it)| it.at_source()).sum();
     let others = match selected().count() as u64 - 1 {
         0 => String::new(),
         others => format!(" and {}", counted(others, "other queue")),

@@ -197,7 +197,7 @@ impl Row {
                 counted(moved, "message")
             )
         });
-        let last_count = (!at_source.contains_key(id)).then(|| progress.remaining());
+        let last_count = (!at_source.contains_key(id)).then(|| progress.at_source());
         Self {
             id: id.clone(),
             moved,
@@ -225,7 +225,7 @@ impl Row {
                     agrees = total == Some(ready) && !may_be_recovering(queue);
                     self.at_source = match context.is_finishing {
                         true => total.max(Some(ready).filter(|it| *it > 0)),
-                        false => Some(ready),
+                        false => Some(ready + queue.uncounted_delayed(ready)),
                     };
                     self.has_consumers_at_source = consumers > 0;
                 }

@@ -51,6 +51,8 @@ pub(super) struct QueueProgress {
     pub(super) moved: Cell<u64>,
     /// The value of `moved` at which the source will be empty.
     pub(super) total: Cell<u64>,
+    /// The delayed messages at the source that `total` leaves out.
+    pub(super) delayed: Cell<u64>,
     /// The messages that remained when the source deleted the queue.
     pub(super) deleted: Cell<u64>,
     /// A transfer is running or queued.
@@ -77,6 +79,10 @@ impl QueueProgress {
 
     pub(super) const fn remaining(&self) -> u64 {
         self.total.get().saturating_sub(self.moved.get())
+    }
+
+    pub(super) const fn at_source(&self) -> u64 {
+        self.remaining() + self.delayed.get()
     }
 
     pub(super) const fn has_messages_to_drain(&self) -> bool {
@@ -121,6 +127,10 @@ impl Transfer {
                 .run(|| context.source.counts(&self.queue.id));
             let Counts { ready, consumers } = counts.await?;
             progress.set_remaining(ready);
+            // Later, the listed counts are out of date.
+            if goal.is_none() {
+                progress.delayed.set(self.queue.uncounted_delayed(ready));
+            }
             progress
                 .is_waiting
                 .set(consumers > 0 && !context.is_finishing);

@@ -6,8 +6,8 @@ use tanda_model::policy::arguments::{QueueText, queue_text, refused};
 use tanda_model::policy::equivalence::check_same;
 use tanda_model::settings::{QueueType, Setting};
 use tanda_model::{
-    AdminReply, ConnId, CreateQueueError, DeclareQueue, DeclaredQueue, Millis, QueueId, QueueKind,
-    ReplyTo, TopologyCode, TopologyError, VhostId,
+    AdminReply, ConnId, CreateQueueError, DeclareQueue, DeclaredQueue, Feature, Millis, QueueId,
+    QueueKind, ReplyTo, TopologyCode, TopologyError, VhostId,
 };
 use tanda_wire::amqp::{ShortStr, Table, TableWriter, Value};
 
@@ -126,9 +126,15 @@ impl Declarer<'_> {
             Ok(index) => {
                 self.core.metrics_mut().on_declared();
                 let queue = self.core.queue(index);
+                let counts_delayed = self.core.config().supports(Feature::DelayedCounts);
                 let declared = DeclaredQueue {
                     name: queue.identity().name.to_string(),
                     messages: queue.depth(),
+                    delayed: if counts_delayed {
+                        queue.delayed_len()
+                    } else {
+                        0
+                    },
                     consumers: (u32::try_from(queue.consumers.live().len()).unwrap_or(u32::MAX))
                         .saturating_add(queue.consumers.awaited_subscriptions()),
                 };
@@ -210,15 +216,16 @@ impl Declarer<'_> {
         Ok(index)
     }
 
-    /// The declaration with the virtual host's default `x-queue-type`, if that changes it. As in
-    /// RabbitMQ, a queue that cannot be a quorum queue stays classic.
+    /// The declaration with the default `x-queue-type`, if that changes it. As in RabbitMQ,
+    /// a queue that cannot be a quorum queue stays classic.
     fn with_default_type(&self, declare: &DeclareQueue) -> Option<DeclareQueue> {
         const KEY: &str = "x-queue-type";
         if !declare.durable || declare.exclusive || declare.auto_delete {
             return None;
         }
-        let default = self.core.state().parameters.metadata(declare.vhost);
-        if default.default_queue_type != Some(QueueKind::Quorum) {
+        let of_vhost = self.core.state().parameters.metadata(declare.vhost);
+        let default = (of_vhost.default_queue_type).or_else(|| self.configured_type(declare));
+        if default != Some(QueueKind::Quorum) {
             return None;
         }
         let table = Table::new(&declare.args).ok()?;
@@ -234,6 +241,16 @@ impl Declarer<'_> {
             args: args.into(),
             ..declare.clone()
         })
+    }
+
+    /// The broker's default, unless the queue exists with another type: its clients must still be
+    /// able to declare it after the configuration has changed.
+    fn configured_type(&self, declare: &DeclareQueue) -> Option<QueueKind> {
+        let config = self.core.config();
+        let existing = self.core.find_in(declare.vhost, &declare.name);
+        let is_quorum = |it| self.core.queue(it).definition().queue_type == QueueType::Quorum;
+        let applies = config.supports(Feature::DefaultQueueType) && existing.is_none_or(is_quorum);
+        applies.then_some(config.default_queue_type)
     }
 
     /// Checks that a declaration is equivalent to the existing queue.

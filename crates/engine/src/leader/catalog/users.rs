@@ -104,14 +104,15 @@ impl UserAdmin<'_> {
     }
 
     /// Creates the initial user with full permissions on the default virtual host, only once even
-    /// if it is later deleted. The reply is false if that was done before or the name is taken.
+    /// if it is later deleted. The reply is false if that was done before, or the name is taken or
+    /// empty.
     fn seed(&self, new: NewUser) -> Result<Decision<bool>, PutUserError> {
         let mut decision = Decision::unchanged(false);
         if self.0.users().table().is_seeded() {
             return Ok(decision);
         }
         let mut next_id = self.0.users().next_id();
-        if self.0.users().table().find(&new.name).is_none() {
+        if !new.name.is_empty() && self.0.users().table().find(&new.name).is_none() {
             let all = || ".*".into();
             let permissions = UserRecord::Permissions {
                 user: new.name.as_str().into(),

@@ -3,12 +3,13 @@ use tanda_model::manage::policy::{
     SetVhostMetadata,
 };
 use tanda_model::{
-    DeclareQueue, ParameterKey, PolicyKind, QueueKind, TopologyCode, VhostId, VhostMetadata,
-    admin::admin_call,
+    DeclareQueue, EngineConfig, ParameterKey, PolicyKind, QueueKind, TopologyCode, VhostId,
+    VhostMetadata, admin::admin_call,
 };
 use tanda_wire::amqp::Value;
 
 use super::{VHOST, int, policy, throttled};
+use crate::harness::Harness;
 use crate::scenarios::broker::{Broker, CLIENT, queue};
 use crate::scenarios::declared::{broker, durable, exclusive, transient_queue, with_args};
 
@@ -164,6 +165,34 @@ fn invalid_policies_are_refused_with_the_key_and_the_value() {
     );
     assert_eq!(mirrored.keys_without_effect(), ["ha-mode"]);
     assert_eq!(b.put_policy(PolicyKind::Regular, mirrored), Ok(true));
+}
+
+#[test]
+fn the_configured_queue_type_applies_only_to_new_queues() {
+    let mut b = Broker::over(Harness::with_config(EngineConfig {
+        default_queue_type: QueueKind::Quorum,
+        ..EngineConfig::default()
+    }));
+    let kind = |b: &mut Broker, name: &str| {
+        b.declared(CLIENT, durable(name));
+        b.effective(name).amqp.unwrap().kind
+    };
+    b.h.engine.conditions().set_cluster_version(5);
+    assert_eq!(kind(&mut b, "old"), QueueKind::Classic);
+    b.h.engine.conditions().set_cluster_version(6);
+    assert_eq!(kind(&mut b, "old"), QueueKind::Classic);
+    assert_eq!(kind(&mut b, "new"), QueueKind::Quorum);
+    assert_eq!(kind(&mut b, "new"), QueueKind::Quorum);
+    let quorum = [("x-queue-type", Value::text("quorum"))];
+    b.declared(CLIENT, with_args("new", &quorum));
+
+    let metadata = VhostMetadata {
+        default_queue_type: Some(QueueKind::Classic),
+        ..VhostMetadata::default()
+    };
+    let vhost = VHOST;
+    b.call(SetVhostMetadata { vhost, metadata }).unwrap();
+    assert_eq!(kind(&mut b, "later"), QueueKind::Classic);
 }
 
 #[test]

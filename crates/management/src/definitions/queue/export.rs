@@ -18,7 +18,7 @@ pub(in crate::definitions) struct QueueExport<'a> {
     pub(in crate::definitions) own: &'a QueueDefinition,
     pub(in crate::definitions) defaults: &'a Defaults,
     pub(in crate::definitions) presets: &'a Presets,
-    /// The virtual host has a default type, which an entry without a type would get.
+    /// The virtual host or the broker has a default type, which an entry without a type would get.
     pub(in crate::definitions) needs_type: bool,
 }
 

@@ -29,7 +29,7 @@ use tanda_session::{
     access_token::{TokenError, is_jwt},
     audit::{AuditEvent, AuditOutcome},
     fila::Authentication,
-    login::{Login, LoginError, Password, Proof},
+    login::{GUEST_IS_LOCAL, Login, LoginError, Password, Proof},
 };
 
 pub(crate) use self::context::AuthContext;
@@ -103,8 +103,9 @@ pub(crate) async fn authenticate(
         {
             next.run(request).await
         }
-        Err(AuthError::Rejected(error) | AuthError::LoopbackOnly(error)) => {
-            audit_denial(&state, peer, &request, error);
+        Err(cause @ (AuthError::Rejected(error) | AuthError::LoopbackOnly(error))) => {
+            let outcome = cause.outcome(error, presented.as_ref());
+            audit_denial(&state, peer, &request, error, outcome);
             let unknown_host =
                 unknown_host.filter(|_| presented.is_some() || !expects_login(&state, &request));
             refuse(error, presented.as_ref(), unknown_host, &request)
@@ -152,6 +153,14 @@ pub(crate) enum AuthError {
 }
 
 impl AuthError {
+    /// What the audit log says of credentials that failed with `error`.
+    fn outcome(&self, error: CredentialError, presented: Option<&Presented>) -> AuditOutcome {
+        match (self, presented.and_then(|it| it.user.as_deref())) {
+            (Self::LoopbackOnly(_), Some(GUEST)) => AuditOutcome::DeniedBecause(GUEST_IS_LOCAL),
+            _ => AuditOutcome::Denied(error),
+        }
+    }
+
     const fn unless_correct(self) -> Result<(), Self> {
         match self {
             Self::LoopbackOnly(_) => Ok(()),
@@ -255,7 +264,7 @@ fn refuse_token(
     error: TokenError,
 ) -> Response {
     let (action, reason) = (format!("HTTP {}", request.method()), error.reason());
-    let outcome = AuditOutcome::TokenDenied(reason);
+    let outcome = AuditOutcome::DeniedBecause(reason);
     state.audit.note(
         peer,
         &AuditEvent::new(None, action, request.uri().path(), outcome),
@@ -287,11 +296,11 @@ fn audit_denial(
     peer: Option<ClientAddr>,
     request: &Request,
     error: CredentialError,
+    outcome: AuditOutcome,
 ) {
     let keys = state.authenticator.newest().keys;
     let by = error.key().and_then(|key| keys.find(key));
     let action = format!("HTTP {}", request.method());
-    let outcome = AuditOutcome::Denied(error);
     let event = AuditEvent::new(by, action, request.uri().path(), outcome);
     state.audit.note(peer, &event);
 }

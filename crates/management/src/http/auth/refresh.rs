@@ -146,7 +146,7 @@ impl Attempt {
     }
 
     fn audit(&self, reason: &'static str, detail: &str) {
-        let outcome = AuditOutcome::TokenDenied(reason);
+        let outcome = AuditOutcome::DeniedBecause(reason);
         let event = AuditEvent::new(None, "RefreshSession", detail, outcome);
         let event = event.by_user(Some(self.access.name()));
         self.state.audit.note(self.peer, &event);

@@ -72,6 +72,7 @@ async fn describe(
     });
     let vhosts = all.iter().map(|(it, _)| it.clone()).collect();
     let nodes = node_states(state);
+    let default_kind = state.config.queue_default_type;
     queue_rows::with_queues(state, &auth.principal, vhosts, move |rows| {
         let mut sums = BTreeMap::<VhostId, (Depths, u64)>::new();
         for row in rows {
@@ -82,7 +83,15 @@ async fn describe(
         let all = all.into_iter();
         all.map(|(it, metadata)| {
             let (depths, unavailable) = sums.remove(&it.id).unwrap_or_default();
-            vhost_json(it.name, &metadata, &depths, unavailable, nodes.clone())
+            let kind = metadata.default_queue_type.unwrap_or(default_kind);
+            vhost_json(
+                it.name,
+                &metadata,
+                kind,
+                &depths,
+                unavailable,
+                nodes.clone(),
+            )
         })
         .collect()
     })
@@ -105,11 +114,11 @@ fn node_states(state: &ApiState) -> BTreeMap<String, VhostState> {
 fn vhost_json(
     name: String,
     metadata: &VhostMetadata,
+    kind: QueueKind,
     depths: &Depths,
     unavailable: u64,
     cluster_state: BTreeMap<String, VhostState>,
 ) -> Vhost {
-    let kind = metadata.default_queue_type.unwrap_or(QueueKind::Classic);
     Vhost {
         name,
         description: metadata.description.clone(),

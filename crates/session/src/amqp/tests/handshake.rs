@@ -90,6 +90,8 @@ fn a_rejected_login_is_reported_only_to_clients_that_support_it() {
     peer.session.on_login(START, Err(LoginError::LoopbackOnly));
     assert_eq!(peer.bytes(), b"");
     assert!(peer.session.is_closing());
+    let remedy = crate::audit::AuditOutcome::Refused(crate::login::GUEST_IS_LOCAL);
+    assert_eq!(peer.session.take_audit()[0].outcome, remedy);
 }
 
 #[test]

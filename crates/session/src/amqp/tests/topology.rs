@@ -104,6 +104,27 @@ fn exchanges_are_bound_to_exchanges() {
 }
 
 #[test]
+fn the_count_of_a_declaration_leaves_out_delayed_messages() {
+    for passive in [false, true] {
+        let declare = queue::Declare {
+            queue: short("q"),
+            passive,
+            ..queue::Declare::default()
+        };
+        let declare_ok = queue::DeclareOk {
+            queue: short("q"),
+            message_count: 2,
+            consumer_count: 0,
+        };
+        asks(
+            declare,
+            crate::test_replies::declared_with_delays(),
+            declare_ok,
+        );
+    }
+}
+
+#[test]
 fn queues_are_declared() {
     let declare = queue::Declare {
         queue: short("q"),

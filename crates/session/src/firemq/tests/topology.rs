@@ -220,6 +220,18 @@ fn declare_queue_is_answered_with_name_messages_and_consumers() {
 }
 
 #[test]
+fn the_count_of_a_declaration_includes_delayed_messages() {
+    let mut peer = Peer::open();
+    peer.say(&DeclareQueue {
+        rid: 7,
+        ..DeclareQueue::default()
+    });
+    let (token, _) = peer.asked();
+    peer.admin(token, crate::test_replies::declared_with_delays());
+    assert_eq!(peer.lines(), ["ok rid=7 name=q messages=5"]);
+}
+
+#[test]
 fn an_empty_name_is_one_that_the_server_picks() {
     let mut peer = Peer::open();
     let declare = DeclareQueue {

@@ -175,10 +175,21 @@ impl Survey<'_> {
             let total = counted(queues.len() as u64, "queue");
             let Some(obstacle) = obstacle else {
                 let ready: Option<u64> = queues.iter().map(|it| Some(it.counts?.ready)).sum();
-                self.report.works.push(Finding::from(match ready {
-                    Some(ready) => format!("{total} with {}", counted(ready, "ready message")),
-                    None => format!("{total}, of which the source does not count all"),
-                }));
+                let delayed = |it: &&Queue| Some(it.uncounted_delayed(it.counts?.ready));
+                let delayed: u64 = queues.iter().filter_map(delayed).sum();
+                let ready = ready.map(|it| counted(it, "ready message"));
+                self.report
+                    .works
+                    .push(Finding::from(match (ready, delayed) {
+                        (Some(ready), 0) => format!("{total} with {ready}"),
+                        (Some(ready), _) => {
+                            format!(
+                                "{total} with {ready} and {}",
+                                counted(delayed, "delayed message")
+                            )
+                        }
+                        (None, _) => format!("{total}, of which the source does not count all"),
+                    }));
                 continue;
             };
             let (text, names) = (format!("{total}, because {obstacle}"), queues.iter());

@@ -45,7 +45,7 @@ struct Failure(&'static str, String);
 impl Failure {
     fn respond(self, state: &ApiState, flow: &CodeFlow, peer: Peer) -> Response {
         let Self(code, detail) = self;
-        let event = AuditEvent::new(None, "Login", &detail, AuditOutcome::TokenDenied(code));
+        let event = AuditEvent::new(None, "Login", &detail, AuditOutcome::DeniedBecause(code));
         state.audit.note(peer.0, &event);
         Redirect::to(&format!("{}/?login_error={code}", flow.public_url)).into_response()
     }
