@@ -5,12 +5,14 @@ RUN cargo install --locked --path crates/cli --root /out && strip /out/bin/tanda
 RUN packaging/licenses.sh >/out/THIRD-PARTY-LICENSES
 
 FROM debian:bookworm-slim
+# As in RabbitMQ's image, the mode 1777 lets the container run under any user.
 RUN useradd --uid 10001 --user-group --no-create-home --home-dir /var/lib/tanda tanda \
-    && install -d -o tanda -g tanda -m 711 /var/lib/tanda
-# A new volume at RabbitMQ's paths gets this owner. They are no volumes of the image, so that the
+    && install -d -o tanda -g tanda -m 1777 /var/lib/tanda
+# A new volume at RabbitMQ's paths gets this mode. They are no volumes of the image, so that the
 # broker can tell whether the user has mounted one.
-RUN install -d -o tanda -g tanda -m 755 /var/lib/rabbitmq /var/lib/rabbitmq/mnesia
-RUN ln -s tanda /usr/local/bin/rabbitmq-diagnostics && ln -s tanda /usr/local/bin/rabbitmqctl
+RUN install -d -o tanda -g tanda -m 1777 /var/lib/rabbitmq /var/lib/rabbitmq/mnesia
+RUN for name in rabbitmq-diagnostics rabbitmq-server rabbitmqctl; do \
+    ln -s tanda /usr/local/bin/$name; done
 COPY --from=build /out/bin/tanda /usr/local/bin/tanda
 COPY --from=build /out/THIRD-PARTY-LICENSES /usr/share/doc/tanda/
 # The CAs that verify an identity provider.

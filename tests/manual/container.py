@@ -10,6 +10,7 @@ import shlex
 import shutil
 import subprocess
 import sys
+from dataclasses import dataclass, field
 from pathlib import Path
 
 from broker import BINARY, ROOT
@@ -60,12 +61,21 @@ def build(root: Path) -> Path:
     return root
 
 
-class Container:
-    """`mounts` maps paths in the container to the machine's. A missing source is a new volume."""
+@dataclass
+class Service:
+    """What a Compose file sets. `mounts` maps paths in the container to the machine's, of which a
+    missing one is a new volume."""
 
-    def __init__(
-        self, image: Path, home: Path, mounts: dict[str, Path], env: dict[str, str]
-    ) -> None:
+    mounts: dict[str, Path] = field(default_factory=dict)
+    env: dict[str, str] = field(default_factory=dict)
+    user: str = instructions("USER")[0]
+    entrypoint: list[str] = field(default_factory=lambda: exec_form("ENTRYPOINT"))
+    command: list[str] = field(default_factory=lambda: exec_form("CMD"))
+
+
+class Container:
+    def __init__(self, image: Path, home: Path, service: Service) -> None:
+        mounts, env, self.user = service.mounts, service.env, service.user
         self.root, self.output = home / unique(), home / unique()
         subprocess.run(["cp", "-a", image, self.root], check=True)
         self.env = {"PATH": PATH} | dict(it.split("=", 1) for it in instructions("ENV")) | env
@@ -85,12 +95,12 @@ class Container:
         )
         assert self.holder.stdout.readline()
         with self.output.open("w") as out:
-            command = self.inside([*exec_form("ENTRYPOINT"), *exec_form("CMD")])
+            command = self.inside([*service.entrypoint, *service.command])
             self.process = subprocess.Popen(command, env=self.env, stdout=out, stderr=out)
 
     def inside(self, command: list[str]) -> list[str]:
         enter = [shutil.which("nsenter"), f"--target={self.holder.pid}", "--mount", "--net"]
-        return [*enter, "chroot", f"--userspec={instructions('USER')[0]}", str(self.root), *command]
+        return [*enter, "chroot", f"--userspec={self.user}", str(self.root), *command]
 
     def exec(self, command: str) -> subprocess.CompletedProcess[str]:
         """Like a health check with `CMD-SHELL`."""

@@ -1,6 +1,7 @@
-"""The image in the place of RabbitMQ's: its health checks, volumes, guest and rabbitmq.conf."""
+"""The image in the place of RabbitMQ's: its command, health checks, volumes, users and files."""
 
 import json
+import re
 import shlex
 import shutil
 from collections.abc import Callable, Iterator
@@ -10,11 +11,13 @@ from pathlib import Path
 import pytest
 import yaml
 
-from container import Container, build, exec_form
+from checks import until
+from container import REMOTE, Container, Service, build, exec_form
 from pages import runs
 
 Start = Callable[..., Container]
 ADMIN = {"RABBITMQ_DEFAULT_USER": "app", "RABBITMQ_DEFAULT_PASS": "s3cret"}
+ETC = "/etc/rabbitmq"
 DECLARE = "channel.confirm_delivery(); jobs = channel.queue_declare('jobs', durable=True)"
 SEND = f"{DECLARE}; channel.basic_publish('', 'jobs', b'x', pika.BasicProperties(delivery_mode=2))"
 COUNT = f"{DECLARE}; print(jobs.method.message_count)"
@@ -41,8 +44,9 @@ def image(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 @pytest.fixture
 def start(image: Path, tmp_path: Path) -> Iterator[Start]:
-    def run(mounts: dict[str, Path] | None = None, **env: str) -> Container:
-        return stack.enter_context(closing(Container(image, tmp_path, mounts or {}, env)))
+    def run(given: Service | dict[str, Path] | None = None, **env: str) -> Container:
+        service = given if isinstance(given, Service) else Service(given or {}, env)
+        return stack.enter_context(closing(Container(image, tmp_path, service)))
 
     with ExitStack() as stack:
         stack.callback(shutil.rmtree, tmp_path)
@@ -64,6 +68,12 @@ def file(path: Path, text: str) -> Path:
     path.write_text(text)
     path.chmod(0o644)
     return path
+
+
+def shared(directory: Path) -> Path:
+    directory.mkdir(parents=True)
+    directory.chmod(0o777)
+    return directory
 
 
 def test_the_health_checks_pass_only_while_the_broker_runs(start: Start) -> None:
@@ -144,10 +154,121 @@ def test_data_in_the_own_volume_wins_unless_both_have_some(start: Start, tmp_pat
     assert "both /var/lib/tanda and" in refusal(start(own | other))
 
 
-def test_the_log_says_that_guest_cannot_log_in_from_elsewhere(start: Start) -> None:
-    container = running(start())
-    assert "guest is the only user, and cannot log in from other containers" in container.log()
-    assert "ACCESS_REFUSED" in container.client("guest:guest", COUNT)
+def test_a_moved_data_directory_keeps_the_jobs(start: Start, tmp_path: Path) -> None:
+    volume = {"/data": shared(tmp_path / "volume")}
+    with closing(running(start(volume, RABBITMQ_MNESIA_BASE="/data", **ADMIN))) as first:
+        assert first.client("app:s3cret", SEND) == ""
+        assert "WARN" not in first.log()
+    env_file = {f"{ETC}/rabbitmq-env.conf": file(tmp_path / "env", "MNESIA_DIR=/data/\r\n")}
+    again = running(start(volume | env_file))
+    assert again.client("app:s3cret", COUNT) == "1"
+    again.process.kill()
+    again.process.wait()
+    assert again.exec("tanda repair verify").returncode == 0
+
+
+def test_data_at_the_usual_place_wins_over_an_empty_moved_one(start: Start, tmp_path: Path) -> None:
+    def chosen(mounts: dict[str, Path], root: str = "/data", **env: str) -> str:
+        service = Service(mounts, {"RABBITMQ_MNESIA_BASE": root} | env, command=["check-config"])
+        container = start(service)
+        container.process.wait()
+        return container.log()
+
+    used, empty = shared(tmp_path / "used"), shared(tmp_path / "empty")
+    file(used / "tanda/identity", "")
+    for usual, source in [("/var/lib/tanda", used / "tanda"), ("/var/lib/rabbitmq/mnesia", used)]:
+        log = chosen({usual: source, "/data": empty})
+        assert f'data_dir = "{usual}' in log
+        assert "RABBITMQ_MNESIA_BASE has no effect, because only" in log
+    assert 'data_dir = "/data"' in chosen({"/data": used / "tanda"})
+    assert 'data_dir = "/data/tanda"' in chosen({"/data": used, "/var/lib/rabbitmq": used})
+    other = file(tmp_path / "other/identity", "").parent
+    assert "both /var/lib/tanda and /data/tanda" in chosen({"/var/lib/tanda": other, "/data": used})
+    file(empty / "rabbit@old/schema.DAT", "")
+    assert "has RabbitMQ's data" in chosen({"/data": empty})
+    assert "RABBITMQ_MNESIA_BASE: cannot write to /" in chosen({})
+    assert "lost with the container" in chosen({}, "/var/lib/rabbitmq/x")
+    assert 'data_dir = "/var/lib/tanda"' in chosen({}, "/var/lib/rabbitmq/mnesia/")
+    assert "RABBITMQ_MNESIA_BASE has no effect" in chosen({}, TANDA_DATA_DIR="/x")
+
+
+@pytest.mark.parametrize("volume", ["/var/lib/tanda", "/var/lib/rabbitmq"])
+def test_any_user_starts_with_rabbitmqs_command(start: Start, tmp_path: Path, volume: str) -> None:
+    service = Service({volume: tmp_path / "new"}, ADMIN, "999:999", command=["rabbitmq-server"])
+    assert running(start(service)).client("app:s3cret", SEND) == ""
+
+
+def test_another_command_is_named_with_the_remedy(start: Start) -> None:
+    container = running(start(Service(entrypoint=["sh", "-c", "exec rabbitmq-server"], command=[])))
+    for command, text in [
+        ("tanda sh -c 'rabbitmqctl add_user a hunter2'", "`sh` is not"),
+        ("tanda 'PASS=hunter2 ./init.sh'", "Remove the container's `command`"),
+        ("tanda rabbitmq-server -setcookie hunter2", "RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS"),
+        ("rabbitmq-server -detached", "remove -detached"),
+    ]:
+        done = container.exec(command)
+        assert (done.returncode, text in done.stderr, "hunter2" in done.stderr) == (2, True, False)
+    for command in ["tanda job --help", "tanda help", "tanda --version"]:
+        assert container.exec(command).returncode == 0
+
+
+def test_the_log_says_how_to_admit_guest_on_its_volume(start: Start, tmp_path: Path) -> None:
+    volume = {"/var/lib/tanda": tmp_path / "volume"}
+    with closing(running(start(volume))) as first:
+        assert "guest is the only user, and cannot log in from other containers" in first.log()
+        assert "ACCESS_REFUSED" in first.client("guest:guest", COUNT)
+        first.exec(f"tanda queue list --url http://guest:guest@{REMOTE}:15672")
+        remedy = "RABBITMQ_DEFAULT_USER=guest and RABBITMQ_DEFAULT_PASS=guest.* anyone who reaches"
+        for line in ["WARN guest is the only", "audit: login", "audit: HTTP"]:
+            until(lambda it=line: re.search(f"(?=.*{it}).*{remedy}", first.log()), line)
+    again = running(start(volume, RABBITMQ_DEFAULT_USER="guest", RABBITMQ_DEFAULT_PASS="guest"))
+    assert again.client("guest:guest", COUNT) == "0"
+
+
+def test_what_has_no_effect_is_named_at_any_log_level(start: Start, tmp_path: Path) -> None:
+    directories = ["rabbitmq.conf", "advanced.config", "conf.d/1.conf", "rabbitmq-env.conf"]
+    etc = tmp_path / "etc"
+    for name in directories:
+        shared(etc / name)
+    file(etc / "conf.d/2.conf", "log.console.level = error\ncluster_name = a\n")
+    file(etc / "conf.d/3.txt", "heartbeat = 1")
+    file(etc / "rabbitmq.config", "[{ra, [{wal_max_size_bytes, 1}]}].")
+    file(etc / "enabled_plugins", "").write_bytes(b"% \xe9\n[rabbitmq_management,rabbitmq_mqtt].")
+    container = running(start({ETC: etc}, RABBITMQ_NODENAME="a@b"))
+    others = ["cluster_name", "3.txt", "ra.wal_max_size_bytes", "RABBITMQ_NODENAME"]
+    assert [it for it in directories + others if f"{it} has no effect" not in container.log()] == []
+    assert "rabbitmq_mqtt is missing" in container.log()
+    assert "INFO" not in container.log()
+    for variable, cause in [
+        (f"RABBITMQ_CONFIG_FILES='{ETC}/conf.d/*.txt'", "no other pattern"),
+        (f"TANDA_LOAD_DEFINITIONS={ETC}/conf.d", "Tanda loads one file"),
+    ]:
+        assert cause in container.exec(f"{variable} tanda check-config").stderr
+    file(etc / "rabbitmq.conf/rabbitmq.conf", "")
+    assert "mount one file there" in container.exec("tanda check-config").stderr
+
+
+def test_the_env_file_names_the_other_files(start: Start, tmp_path: Path) -> None:
+    etc = tmp_path / "etc"
+    file(etc / "rabbitmq-env.conf", f"CONFIG_FILE={ETC}/own\nADVANCED_CONFIG_FILE=/missing\n")
+    file(etc / "own.conf", "listeners.tcp.1 = 127.0.0.1:5672\n")
+    container = running(start({ETC: etc}, **ADMIN))
+    assert "ConnectionError" in container.client("app:s3cret", COUNT)
+    assert "names /missing, which does not exist" in container.log()
+
+
+def test_definitions_replace_the_default_user(start: Start, tmp_path: Path) -> None:
+    arguments = {"RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS": '-rabbit load_definitions "/d.json"'}
+    empty = {"/d.json": file(tmp_path / "empty", "{}")}
+    volume = {"/var/lib/tanda": tmp_path / "volume"}
+    with closing(running(start(empty, **ADMIN, **arguments))) as new:
+        assert "ACCESS_REFUSED" in new.client("app:s3cret", COUNT)
+        assert "no user exists" in new.log()
+    with closing(running(start(empty | volume, TANDA_LOAD_DEFINITIONS="/d.json", **ADMIN))) as own:
+        assert "WARN" not in own.log()
+    stored = running(start(empty | volume, TANDA_LOG_LEVEL="error", **ADMIN, **arguments))
+    assert stored.client("app:s3cret", COUNT) == "0"
+    assert "`tanda user delete app`" in stored.log()
 
 
 def test_mounted_files_apply_below_the_variables(start: Start, tmp_path: Path) -> None:

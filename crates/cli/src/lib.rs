@@ -14,7 +14,7 @@ mod text;
 
 use std::{env, path::PathBuf, process::ExitCode};
 
-use clap::{Parser, Subcommand};
+use clap::{CommandFactory, Parser, Subcommand};
 
 use args::config_args;
 use commands::{
@@ -168,10 +168,8 @@ enum ServeCommand {
 /// Runs the command in the process's arguments. Only the `tanda` binary may call this.
 #[doc(hidden)]
 pub fn run() -> ExitCode {
-    match rabbitmq_checks::parse_by_name() {
-        Some(Ok(check)) => return rabbitmq_checks::exit_code(block_on(check.run())),
-        Some(Err(code)) => return code,
-        None => {}
+    if let Some(code) = run_as_rabbitmq() {
+        return code;
     }
     let (cli, after) = match parse_serve().map_or_else(command_line::parse, Ok) {
         Ok(parsed) => parsed,
@@ -236,6 +234,27 @@ pub fn run() -> ExitCode {
     match outcome {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => failure.report(),
+    }
+}
+
+/// Runs or refuses a command line that is meant for RabbitMQ's image.
+fn run_as_rabbitmq() -> Option<ExitCode> {
+    match rabbitmq_checks::parse_by_name() {
+        Some(Ok(check)) => return Some(rabbitmq_checks::exit_code(block_on(check.run()))),
+        Some(Err(code)) => return Some(code),
+        None => {}
+    }
+    // `has_subcommand` lacks the aliases, and the definition takes memory that `serve` would keep.
+    let is_command = |name: &str| {
+        Command::has_subcommand(name) || Cli::command().find_subcommand(name).is_some()
+    };
+    match image::command::is_rabbitmq_server() {
+        Ok(true) => {
+            tanda_server::defer_huge_pages();
+            Some(serve::run(&config_args::ConfigArgs::default()))
+        }
+        Ok(false) => image::command::refuse_other(is_command).map(|it| it.report()),
+        Err(failure) => Some(failure.report()),
     }
 }
 

@@ -21,6 +21,9 @@ use queue::LineQueue;
 /// The tracing target of audit lines.
 pub(crate) const AUDIT_TARGET: &str = "audit";
 
+/// The tracing target of the warnings about settings, which are logged at every level.
+pub const STARTUP_TARGET: &str = "tanda_server::run";
+
 /// The longest wait for standard error in [`flush`].
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -68,6 +71,7 @@ fn subscriber(level: Level, format: LogFormat, queue: &'static LineQueue) -> imp
     };
     let targets = Targets::new()
         .with_default(level)
+        .with_target(STARTUP_TARGET, level.max(Level::WARN))
         .with_target(AUDIT_TARGET, Level::INFO);
     tracing_subscriber::registry().with(lines).with(targets)
 }

@@ -6,4 +6,5 @@ mod deployment;
 mod disk;
 mod queue_settings;
 mod rabbitmq_conf;
+mod rabbitmq_environment;
 mod restore;

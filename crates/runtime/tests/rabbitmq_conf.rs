@@ -5,6 +5,8 @@ use tanda_runtime::config::{Loaded, RabbitMqFiles, Source, load_with_rabbitmq};
 use crate::configuration::sources;
 
 const TLS: &str = "ssl_options.certfile = /c\nssl_options.keyfile = /k\n";
+const AMQPS: &str = "listeners.ssl.default = 5671\n";
+const VERIFY: &str = "ssl_options.cacertfile = /ca\nssl_options.verify = verify_peer\n";
 
 /// Loads `text` as in the image. Returns the errors as one text.
 fn load(text: &str, env: &[(&str, &str)]) -> Result<Loaded, String> {
@@ -24,12 +26,37 @@ fn options(text: &str) -> String {
     Vec::from_iter(set.map(|(key, value, _)| format!("{key}={value}"))).join(" ")
 }
 
+/// The listeners that other machines can reach.
+pub(crate) fn public(loaded: &Loaded) -> String {
+    let listeners = loaded.config.listener_addresses().into_iter().flatten();
+    let public = listeners.filter(|it| it.1.is_some_and(|it| !it.ip().is_loopback()));
+    Vec::from_iter(public.map(|it| it.0)).join(", ")
+}
+
+pub(crate) fn warns(loaded: &Loaded, text: &str) -> bool {
+    loaded.warnings.iter().any(|it| it.contains(text))
+}
+
 #[test]
 fn entries_with_an_equivalent_apply() {
     for (text, expected) in [
         ("# a\r\n heartbeat=30 # b\r\n", "limits.heartbeat=30s"),
         ("heartbeat = 1\nheartbeat = 2", "limits.heartbeat=2s"),
         ("consumer_timeout = 9000", "limits.ack_timeout=9000ms"),
+        (
+            "consumer_timeout = 31622400000",
+            "limits.ack_timeout=31536000000ms",
+        ),
+        (
+            "consumer_timeout = 99999999999999999999",
+            "limits.ack_timeout=31536000000ms",
+        ),
+        ("max_connections = 5", "limits.connections_max=5"),
+        (
+            "max_channels_per_connection = 0",
+            "limits.channels_max=65535",
+        ),
+        ("default_queue_type = quorum", "queue.default_type=quorum"),
         ("channel_max = 0", "limits.channels_max=65535"),
         ("max_message_size = 512MiB", "limits.max_message=201326592"),
         ("disk_free_limit.absolute = 2GB", "disk.alarm=2GB"),
@@ -67,14 +94,167 @@ fn a_restriction_of_amqp_applies_to_every_messaging_listener() {
 }
 
 #[test]
+fn relative_limits_follow_the_overridden_memory() {
+    for (more, expected) in [
+        ("", "memory.limit=600000000"),
+        (
+            "vm_memory_high_watermark.relative = 0.5",
+            "memory.limit=500000000",
+        ),
+        (
+            "vm_memory_high_watermark.absolute = 2GB",
+            "memory.limit=2GB",
+        ),
+        (
+            "disk_free_limit.relative = 2.0",
+            "memory.limit=600000000 disk.alarm=2000000000",
+        ),
+    ] {
+        let text = format!("total_memory_available_override_value = 1GB\n{more}");
+        assert_eq!(options(&text), expected, "{more}");
+    }
+}
+
+#[test]
+fn a_certificate_opens_only_the_listeners_that_the_file_has() {
+    let closed = format!("{TLS}listeners.tcp = none\nmanagement.tcp.ip = 127.0.0.1\n");
+    let messaging = "fila tls, amqp tls, firemq tls, amaquet tls";
+    for (more, env, expected) in [
+        ("", None, ""),
+        ("", Some(("TANDA_TLS_CLIENT_CA", "/own")), ""),
+        ("listeners.ssl = none", None, ""),
+        ("listeners.ssl.1 = 127.0.0.1:5671", None, ""),
+        (AMQPS, None, messaging),
+        ("management.ssl.port = 443", None, "http tls"),
+        ("management.ssl.certfile = /c", None, "http tls"),
+        ("", Some(("TANDA_NO_HTTP_TLS", "false")), "http tls"),
+        ("", Some(("TANDA_AMQP_TLS", "[::]:1")), "amqp tls"),
+        (
+            "",
+            Some(("TANDA_TLS_CERTIFICATE", "/own")),
+            &format!("{messaging}, http tls"),
+        ),
+    ] {
+        let loaded = load(&format!("{closed}{more}"), env.as_slice()).unwrap();
+        assert_eq!(public(&loaded), expected, "{more} {env:?}");
+    }
+    let unused = load(&format!("{TLS}{VERIFY}"), &[]).unwrap();
+    assert!(warns(&unused, "ssl_options.certfile has no effect"));
+    let only_https = load(&TLS.replace("ssl_options", "management.ssl"), &[]).unwrap();
+    assert_eq!(public(&only_https), "fila, amqp, firemq, amaquet, http tls");
+}
+
+#[test]
+fn the_other_protocols_leave_out_ipv6_with_amqp() {
+    let config = load("listeners.tcp.1 = 0.0.0.0:5672", &[]).unwrap().config;
+    assert!(config.fila.is_ipv4() && config.firemq.is_ipv4() && config.amaquet.is_ipv4());
+    assert!(!config.no_http_upgrades);
+}
+
+#[test]
+fn another_protocol_gives_up_its_default_port() {
+    for (text, closed) in [
+        ("listeners.tcp.default = 5673", "firemq"),
+        ("listeners.tcp.default = 10.0.0.1:5555", "fila"),
+        ("management.tcp.port = 7272", "amaquet"),
+        (&format!("{TLS}listeners.ssl.default = 5674"), "firemq_tls"),
+    ] {
+        assert!(
+            options(text).contains(&format!("no_{closed}=true")),
+            "{text}"
+        );
+        assert!(warns(
+            &load(text, &[]).unwrap(),
+            &format!("{closed} is off")
+        ));
+    }
+    let moved = load(
+        "listeners.tcp.default = 5673",
+        &[("TANDA_FIREMQ", "[::]:1")],
+    );
+    assert!(!moved.unwrap().config.no_firemq);
+}
+
+#[test]
 fn a_ca_verifies_clients_only_with_verify_peer() {
-    let with = |more: &str| options(&format!("{TLS}ssl_options.cacertfile = /ca\n{more}"));
-    assert!(!with("").contains("client_ca"));
-    let verify = "ssl_options.verify = verify_peer\n";
-    assert!(with(verify).ends_with("tls.client_ca=/ca tls.client_auth=optional"));
-    let required = with(&format!("{verify}ssl_options.fail_if_no_peer_cert = true"));
-    assert!(required.ends_with("tls.client_auth=required"));
-    assert!(required.starts_with("auth.certificate_name=distinguished_name"));
+    let with = |more: &str| options(&format!("{TLS}{AMQPS}{more}"));
+    assert!(!with("ssl_options.cacertfile = /ca").contains("client_ca"));
+    for (more, mode) in [
+        ("", "required"),
+        ("ssl_options.fail_if_no_peer_cert = true", "required"),
+        ("ssl_options.fail_if_no_peer_cert = false", "optional"),
+    ] {
+        let options = with(&format!("{VERIFY}{more}"));
+        let expected = format!("tls.client_ca=/ca tls.client_auth={mode}");
+        assert!(options.ends_with(&expected), "{options}");
+    }
+}
+
+#[test]
+fn a_common_name_logs_in_only_with_the_mechanism_external() {
+    let name = "ssl_cert_login_from = common_name\n";
+    let external = format!("{name}auth_mechanisms.1 = PLAIN\nauth_mechanisms.2 = EXTERNAL");
+    for (more, expected) in [
+        ("", "distinguished_name"),
+        (name, "distinguished_name"),
+        (&external, "common_name"),
+    ] {
+        let options = options(&format!("{TLS}{AMQPS}{VERIFY}{more}"));
+        let expected = format!("auth.certificate_name={expected}");
+        assert!(options.contains(&expected), "{options}");
+    }
+}
+
+#[test]
+fn https_shares_the_verification_of_clients() {
+    let with = |more: &str| load(&format!("{TLS}{AMQPS}{VERIFY}{more}"), &[]);
+    let https = "management.ssl.verify = verify_peer\n";
+    for (more, locks_out) in [
+        ("", false),
+        ("management.ssl.port = 443", true),
+        (
+            "management.ssl.port = 443\nssl_options.fail_if_no_peer_cert = false",
+            false,
+        ),
+        (https, false),
+        (
+            &format!("{https}management.ssl.fail_if_no_peer_cert = false"),
+            true,
+        ),
+    ] {
+        assert_eq!(warns(&with(more).unwrap(), "browsers"), locks_out, "{more}");
+    }
+    let other_ca = with(&format!("{https}management.ssl.cacertfile = /other"));
+    assert!(other_ca.unwrap_err().contains("management.ssl.cacertfile"));
+}
+
+#[test]
+fn definitions_replace_the_default_user_unless_tandas_option_names_them() {
+    let admin = [
+        ("RABBITMQ_DEFAULT_USER", "a"),
+        ("RABBITMQ_DEFAULT_PASS", "p"),
+    ];
+    let is_skipped = |it: &Loaded| {
+        it.config
+            .default_user
+            .as_ref()
+            .is_some_and(|it| it.is_skipped)
+    };
+    for key in [
+        "load_definitions",
+        "management.load_definitions",
+        "definitions.local.path",
+    ] {
+        let text = format!("{key} = /d\n");
+        let guest = load(&text, &[]).unwrap();
+        assert!(is_skipped(&guest) && guest.warnings.is_empty());
+        let in_file = load(&format!("{text}default_user = a\ndefault_pass = p"), &[]);
+        for named in [in_file.unwrap(), load(&text, &admin).unwrap()] {
+            assert!(is_skipped(&named) && warns(&named, "RABBITMQ_DEFAULT_USER"));
+        }
+        let own = [admin.as_slice(), &[("TANDA_LOAD_DEFINITIONS", "/d")]].concat();
+        assert!(!is_skipped(&load(&text, &own).unwrap()));
+    }
 }
 
 #[test]
@@ -140,6 +320,9 @@ fn a_restriction_without_an_equivalent_stops_the_start() {
     for (text, cause) in [
         ("\ndefault_pass s3cret", "line 2"),
         ("default_pass = $(s3cret)", "not set"),
+        ("default_pass = $(<s3cret)", "$(<FILE)"),
+        ("default_pass = '''s3cret'''", "triple quotes"),
+        ("include s3cret.inc", "`include`"),
         ("% a\n[{rabbit, [{default_pass, s3cret}]}].", "default_pass"),
     ] {
         let error = load(text, &[]).unwrap_err();
@@ -156,7 +339,9 @@ fn a_warning_names_every_other_entry_without_its_value() {
         "auth_oauth2.issuer",
         "cluster_formation.classic_config.nodes.1",
         "consumer_timeout",
+        "default_queue_type",
         "log.file",
+        "total_memory_available_override_value",
         "max_message_size",
         "mqtt.default_pass",
         "vm_memory_high_watermark.relative",

@@ -64,7 +64,7 @@ pub fn run_with_notes(loaded: Loaded, notes: &[String]) -> Result<(), RunError> 
         tracing::info!("{note}");
     }
     for warning in &loaded.warnings {
-        tracing::warn!("{warning}");
+        tracing::warn!(target: logging::STARTUP_TARGET, "{warning}");
     }
     let outcome = serve_on_runtime(loaded, began);
     if let (Err(error), LogFormat::Json) = (&outcome, format) {

@@ -1,18 +1,18 @@
 //! One command-line flag for each of the broker's options.
 
 use std::{
-    env,
-    ffi::{OsStr, OsString},
-    io,
+    env, io,
     path::{Path, PathBuf},
 };
 
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches, value_parser};
 use tanda_server::config::{
-    self, ConfigErrors, Kind, Loaded, OPTIONS, OptionSpec, RabbitMqFiles, Sources,
+    self, ConfigErrors, Kind, Loaded, OPTIONS, OptionSpec, RabbitMqEnvironment, RabbitMqFiles,
+    Sources,
 };
 
 use crate::{
+    connect::variables,
     help::first_sentence,
     image::{self, config_files, volume},
 };
@@ -64,10 +64,10 @@ impl ConfigArgs {
 
     /// Also returns lines for the log, which name RabbitMQ's files.
     pub(crate) fn load_with_notes(&self) -> Result<(Loaded, Vec<String>), ConfigArgsError> {
-        let rabbitmq = self.read_rabbitmq_files()?;
-        let mut loaded = self.merge(&rabbitmq)?;
+        let (rabbitmq, environment) = self.read_rabbitmq_files()?;
+        let mut loaded = self.merge(&rabbitmq, &environment)?;
         if image::is_in_image() {
-            volume::choose(&mut loaded).map_err(ConfigArgsError::Volume)?;
+            volume::choose(&mut loaded, &environment).map_err(ConfigArgsError::Volume)?;
         }
         let paths = rabbitmq.files.iter().map(|it| &it.0);
         let notes = paths.map(|it| format!("read RabbitMQ's configuration {it}"));
@@ -76,23 +76,27 @@ impl ConfigArgs {
 
     /// Like [`Self::load`], but does not look for the image's data directory.
     pub(crate) fn load_options(&self) -> Result<Loaded, ConfigArgsError> {
-        self.merge(&self.read_rabbitmq_files()?)
+        let (rabbitmq, environment) = self.read_rabbitmq_files()?;
+        self.merge(&rabbitmq, &environment)
     }
 
-    fn read_rabbitmq_files(&self) -> Result<RabbitMqFiles, ConfigArgsError> {
+    fn read_rabbitmq_files(&self) -> Result<(RabbitMqFiles, RabbitMqEnvironment), ConfigArgsError> {
         config_files::read(self.rabbitmq_file.as_deref())
             .map_err(|(path, source)| ConfigArgsError::File { path, source })
     }
 
-    fn merge(&self, rabbitmq: &RabbitMqFiles) -> Result<Loaded, ConfigArgsError> {
+    fn merge(
+        &self,
+        rabbitmq: &RabbitMqFiles,
+        environment: &RabbitMqEnvironment,
+    ) -> Result<Loaded, ConfigArgsError> {
         let sources = Sources {
             file: self.read_file()?,
-            env: env::vars_os()
-                .filter_map(|(name, value)| text_of(name, &value))
-                .collect(),
+            env: variables(),
             flags: self.flags.clone(),
         };
-        config::load_with_rabbitmq(&sources, rabbitmq).map_err(ConfigArgsError::ConfigErrors)
+        config::load_in_environment(&sources, rabbitmq, environment)
+            .map_err(ConfigArgsError::ConfigErrors)
     }
 
     fn read_file(&self) -> Result<Option<(String, String)>, ConfigArgsError> {
@@ -110,12 +114,6 @@ impl ConfigArgs {
             }),
         }
     }
-}
-
-/// Skips variables whose name is not UTF-8; Tanda's names always are.
-fn text_of(name: OsString, value: &OsStr) -> Option<(String, String)> {
-    let name = name.into_string().ok()?;
-    Some((name, value.to_string_lossy().into_owned()))
 }
 
 impl Args for ConfigArgs {

@@ -5,41 +5,110 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use tanda_server::config::RabbitMqFiles;
+use tanda_server::config::{RabbitMqEnvironment, RabbitMqFiles, Source};
 
 use super::is_in_image;
-use crate::connect::variable;
+use crate::connect::variables;
 
 const DIR: &str = "/etc/rabbitmq";
 
 /// A path that cannot be read.
 pub(crate) type Unreadable = (PathBuf, io::Error);
 
+/// Reads RabbitMQ's variables, and `rabbitmq-env.conf`.
+pub(crate) fn environment() -> Result<RabbitMqEnvironment, Unreadable> {
+    let mut environment = RabbitMqEnvironment::new(&variables(), is_in_image());
+    if let Some(path) = find_optional(&mut environment, "CONF_ENV_FILE", "rabbitmq-env.conf") {
+        let text = read_lossy(&path).map_err(|error| (path.clone(), error))?;
+        environment.add_env_file(&path.display().to_string(), &text);
+    }
+    Ok(environment)
+}
+
 /// Reads the files that `flag` or RabbitMQ's variables name, and in the image the usual ones.
-pub(crate) fn read(flag: Option<&Path>) -> Result<RabbitMqFiles, Unreadable> {
-    let usual = |name| Some(Path::new(DIR).join(name)).filter(|it| is_in_image() && is_there(it));
-    let named = |name| variable(name).map(PathBuf::from);
-    let main = flag.map(Path::to_owned);
-    let main = main.or_else(|| named("RABBITMQ_CONFIG_FILE").map(with_extension));
-    let paths = [
-        main.or_else(|| usual("rabbitmq.conf").or_else(|| usual("rabbitmq.config"))),
-        named("RABBITMQ_CONFIG_FILES").or_else(|| usual("conf.d")),
-        named("RABBITMQ_ADVANCED_CONFIG_FILE").or_else(|| usual("advanced.config")),
-    ];
+pub(crate) fn read(
+    flag: Option<&Path>,
+) -> Result<(RabbitMqFiles, RabbitMqEnvironment), Unreadable> {
+    let mut environment = environment()?;
+    let mut paths = match flag {
+        Some(path) => vec![path.to_owned()],
+        None => find(
+            &mut environment,
+            "CONFIG_FILE",
+            &["rabbitmq.conf", "rabbitmq.config"],
+        ),
+    };
+    paths.extend(find(&mut environment, "CONFIG_FILES", &["conf.d"]));
+    paths.extend(find(
+        &mut environment,
+        "ADVANCED_CONFIG_FILE",
+        &["advanced.config"],
+    ));
     let mut files = Vec::new();
-    for path in paths.into_iter().flatten() {
-        for file in expand(&path).map_err(|error| (path.clone(), error))? {
-            match tanda_text::read_file(&file) {
-                Ok(text) => files.push((file.display().to_string(), text)),
-                Err(error) => return Err((file, error)),
-            }
+    for path in paths {
+        let warnings = &mut environment.warnings;
+        for file in expand(&path, warnings).map_err(|error| (path.clone(), error))? {
+            let text = read_conf(&file, warnings).map_err(|error| (file.clone(), error))?;
+            files.extend(text.map(|it| (file.display().to_string(), it)));
         }
     }
-    Ok(RabbitMqFiles {
+    read_plugins(&mut environment);
+    let files = RabbitMqFiles {
         memory_bytes: files.first().and_then(|_| tanda_server::memory_bytes()),
         is_in_image: is_in_image(),
         files,
-    })
+    };
+    Ok((files, environment))
+}
+
+fn read_plugins(environment: &mut RabbitMqEnvironment) {
+    let Some(path) = find_optional(environment, "ENABLED_PLUGINS_FILE", "enabled_plugins") else {
+        return;
+    };
+    let name = path.display().to_string();
+    match read_lossy(&path) {
+        Ok(text) => environment.plugins_file = Some((name, text)),
+        Err(error) => environment.warnings.push(format!(
+            "{name} has no effect, because it cannot be read: {error}; correct or remove it"
+        )),
+    }
+}
+
+/// The paths that a variable names, or else those of the `usual` files that exist.
+fn find(environment: &mut RabbitMqEnvironment, variable: &str, usual: &[&str]) -> Vec<PathBuf> {
+    if let Some((path, source)) = environment.value(variable) {
+        let paths = with_extensions(Path::new(path));
+        let is_found = |it: &PathBuf| is_there(it) || is_pattern(it);
+        if matches!(source, Source::Env(_)) || paths.iter().all(is_found) {
+            return paths;
+        }
+        let warning = missing(source, Path::new(path));
+        environment.warnings.push(warning);
+    }
+    usual.iter().filter_map(|it| in_image(it)).collect()
+}
+
+/// Like [`find`], for a file that RabbitMQ skips if it is missing or a directory.
+fn find_optional(
+    environment: &mut RabbitMqEnvironment,
+    variable: &str,
+    usual: &str,
+) -> Option<PathBuf> {
+    let named = environment.value(variable);
+    let path = named
+        .map(|it| PathBuf::from(it.0))
+        .or_else(|| in_image(usual))?;
+    let warning = match named {
+        Some((_, source)) if !is_there(&path) => missing(source, &path),
+        _ if path.is_dir() => skipped_directory(&path),
+        _ => return Some(path),
+    };
+    environment.warnings.push(warning);
+    None
+}
+
+fn in_image(name: &str) -> Option<PathBuf> {
+    Some(Path::new(DIR).join(name)).filter(|it| is_in_image() && is_there(it))
 }
 
 /// A file that cannot be examined counts, so that reading it reports the cause.
@@ -49,25 +118,82 @@ fn is_there(path: &Path) -> bool {
         .is_err_and(|it| it.kind() == io::ErrorKind::NotFound)
 }
 
+fn is_pattern(path: &Path) -> bool {
+    path.to_string_lossy().contains(['*', '?', '[', '{']) && !is_there(path)
+}
+
 /// RabbitMQ's variable may omit the extension.
-fn with_extension(path: PathBuf) -> PathBuf {
-    let longer = ["conf", "config"].map(|it| path.with_added_extension(it));
-    let found = longer.into_iter().find(|it| !path.is_file() && it.exists());
-    found.unwrap_or(path)
+fn with_extensions(path: &Path) -> Vec<PathBuf> {
+    let mut longer = Vec::from(["conf", "config"].map(|it| path.with_added_extension(it)));
+    longer.retain(|it| !path.is_file() && it.exists());
+    if longer.is_empty() {
+        longer.push(path.to_owned());
+    }
+    longer
 }
 
 /// The file itself, or the `*.conf` files of a directory in the order of their names.
-fn expand(path: &Path) -> io::Result<Vec<PathBuf>> {
-    let is_conf = |it: &Path| it.extension().is_some_and(|it| it == "conf");
+fn expand(path: &Path, warnings: &mut Vec<String>) -> io::Result<Vec<PathBuf>> {
+    let has_extension = |it: &Path, name: &str| it.extension().is_some_and(|it| it == name);
+    let is_file_name = has_extension(path, "conf") || has_extension(path, "config");
     let dir = match path.parent() {
-        Some(parent) if path.ends_with("*.conf") => parent,
-        // Docker creates a directory for a mounted file that the host lacks.
-        _ if path.is_dir() && !is_conf(path) => path,
+        Some(parent) if path.ends_with("*.conf") && !is_pattern(parent) => parent,
+        _ if is_pattern(path) => {
+            let problem = "Tanda reads no other pattern than DIRECTORY/*.conf; name that instead";
+            return Err(io::Error::other(problem));
+        }
+        _ if path.is_dir() && !is_file_name => path,
         _ => return Ok(vec![path.to_owned()]),
     };
     let entries = fs::read_dir(dir)?.map(|it| Ok(it?.path()));
     let mut files = entries.collect::<io::Result<Vec<_>>>()?;
-    files.retain(|it| is_conf(it));
     files.sort();
+    for other in files.extract_if(.., |it| !has_extension(it, "conf")) {
+        if dir == path && other.is_file() {
+            let other = other.display();
+            warnings.push(format!(
+                "{other} has no effect, because its name does not end in .conf; rename or remove it"
+            ));
+        }
+    }
     Ok(files)
+}
+
+/// `None` for an empty directory, which Docker creates for a volume, or for a mounted file that the
+/// host lacks.
+fn read_conf(path: &Path, warnings: &mut Vec<String>) -> io::Result<Option<String>> {
+    if !path.is_dir() {
+        return tanda_text::read_file(path).map(Some);
+    }
+    for entry in fs::read_dir(path)? {
+        if entry?.file_name() != "lost+found" {
+            return Err(io::Error::other(
+                "it is a directory with files; mount one file there, or the directory at conf.d",
+            ));
+        }
+    }
+    warnings.push(skipped_directory(path));
+    Ok(None)
+}
+
+/// A shell or Erlang accepts a comment in any encoding.
+fn read_lossy(path: &Path) -> io::Result<String> {
+    let bytes = fs::read(path)?;
+    match tanda_text::decode(&bytes) {
+        Err(tanda_text::DecodeError::NotUtf8 { .. }) => Ok(String::from_utf8_lossy(&bytes).into()),
+        decoded => Ok(decoded?.into_owned()),
+    }
+}
+
+fn missing(source: &Source, path: &Path) -> String {
+    let path = path.display();
+    format!("{source} names {path}, which does not exist; create the file, or remove the variable")
+}
+
+fn skipped_directory(path: &Path) -> String {
+    let path = path.display();
+    format!(
+        "{path} has no effect, because it is a directory; mount a file that the host has, or \
+         remove the volume"
+    )
 }

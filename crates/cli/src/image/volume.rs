@@ -2,11 +2,12 @@
 
 use std::{
     fs, io,
+    os::unix::fs::MetadataExt,
     path::{Path, PathBuf},
 };
 
 use rustix::fs::{Access, access};
-use tanda_server::config::{Loaded, Source};
+use tanda_server::config::{Loaded, RabbitMqEnvironment, Source};
 
 /// The volume that the image declares.
 const OWN: &str = "/var/lib/tanda";
@@ -15,24 +16,38 @@ const MNESIA: &str = "/var/lib/rabbitmq/mnesia";
 /// The directory in a volume at either of those paths.
 const IN_VOLUME: &str = "/var/lib/rabbitmq/mnesia/tanda";
 /// Where that directory appears after the volume's mount has changed from one path to the other.
-const MOVED: [&str; 2] = [
+const REMOUNTED: [&str; 2] = [
     "/var/lib/rabbitmq/tanda",
     "/var/lib/rabbitmq/mnesia/mnesia/tanda",
 ];
 
+/// A directory to which one of RabbitMQ's variables moves the data.
+struct Moved {
+    variable: &'static str,
+    root: PathBuf,
+}
+
 /// Sets the data directory of a configuration that has none.
-pub(crate) fn choose(loaded: &mut Loaded) -> Result<(), String> {
+pub(crate) fn choose(loaded: &mut Loaded, environment: &RabbitMqEnvironment) -> Result<(), String> {
     let Loaded {
         config,
         origins,
         warnings,
     } = loaded;
     let origin = origins.iter_mut().find(|it| it.0 == "data_dir");
-    let Some((_, text, source)) = origin.filter(|_| !config.ephemeral) else {
+    let Some((_, text, source)) = origin else {
         return Ok(());
     };
+    if let Some(Moved { variable, .. }) = Moved::of(environment)
+        && (config.ephemeral || *source != Source::Default)
+    {
+        warnings.push(format!(
+            "{variable} has no effect, because data_dir or ephemeral is set; remove one of them"
+        ));
+    }
     config.data_dir = match &*source {
-        Source::Default => data_dir(warnings)?,
+        _ if config.ephemeral => return Ok(()),
+        Source::Default => data_dir(environment, warnings)?,
         // The images up to 0.1.4 overrode the file with a variable.
         Source::File(file) if !has_data(&config.data_dir)? && has_data(OWN.as_ref())? => {
             warnings.push(format!(
@@ -48,40 +63,121 @@ pub(crate) fn choose(loaded: &mut Loaded) -> Result<(), String> {
 }
 
 /// Fails wherever the broker would start empty beside data, or lose its jobs with the container.
-pub(crate) fn data_dir(warnings: &mut Vec<String>) -> Result<PathBuf, String> {
-    if !is_mounted()? {
+pub(crate) fn data_dir(
+    environment: &RabbitMqEnvironment,
+    warnings: &mut Vec<String>,
+) -> Result<PathBuf, String> {
+    let mounts = mount_points()?;
+    let is_mounted = (mounts.iter()).any(|it| it == Path::new(RABBITMQ) || it.starts_with(MNESIA));
+    let moved = Moved::of(environment);
+    let mut candidates = moved.as_ref().map_or_else(Vec::new, Moved::candidates);
+    if is_mounted {
+        candidates.extend([IN_VOLUME].into_iter().chain(REMOUNTED).map(PathBuf::from));
+    } else if moved.is_none() {
         return Ok(OWN.into());
     }
-    let has_own = has_data(Path::new(OWN))?;
-    let mut with_data = Vec::from_iter(has_own.then_some(OWN));
-    for path in [IN_VOLUME].into_iter().chain(MOVED) {
-        match has_data(Path::new(path)) {
-            Ok(true) => with_data.push(path),
-            Ok(false) => {}
-            // RabbitMQ's volume belongs to another user.
-            Err(_) if has_own => {}
-            Err(error) => return Err(format!("{error}. {}", remedy())),
-        }
-    }
-    match with_data.as_slice() {
-        [] => check_empty().map(|()| IN_VOLUME.into()),
-        [OWN] => {
+    match (with_data(candidates)?, moved) {
+        (found, Some(moved)) => moved.choose(found, &mounts, warnings),
+        (None, None) => check_empty(RABBITMQ.as_ref(), 2, IN_VOLUME.into()),
+        (Some(path), None) if path == Path::new(OWN) => {
             warnings.push(format!(
                 "the volume at {RABBITMQ} is not used, because {OWN} has data; keep a volume there"
             ));
-            Ok(OWN.into())
+            Ok(path)
         }
-        [path] => {
-            if let Ok(Some(found)) = rabbitmq_data(Path::new(RABBITMQ), 2) {
-                let found = found.display();
-                warnings.push(format!("Tanda does not read RabbitMQ's data in {found}"));
-            }
-            Ok(path.into())
+        (Some(path), None) => {
+            warnings.extend(unread_data(RABBITMQ.as_ref(), 2));
+            Ok(path)
         }
-        [first, second, ..] => Err(format!(
-            "both {first} and {second} have Tanda's data; set TANDA_DATA_DIR to the one to use"
-        )),
     }
+}
+
+impl Moved {
+    /// `None` if the data is at RabbitMQ's usual place.
+    fn of(environment: &RabbitMqEnvironment) -> Option<Self> {
+        let variables = ["RABBITMQ_MNESIA_DIR", "RABBITMQ_MNESIA_BASE"].into_iter();
+        let mut set = variables.filter_map(|variable| {
+            let (root, _) = environment.value(variable.trim_start_matches("RABBITMQ_"))?;
+            let root = std::path::absolute(root).ok()?;
+            Some(Self { variable, root })
+        });
+        set.next().filter(|it| it.root != Path::new(MNESIA))
+    }
+
+    /// The data directory, and where the data is in a volume that was mounted at a usual path.
+    fn candidates(&self) -> Vec<PathBuf> {
+        let root = &self.root;
+        vec![root.join("tanda"), root.clone(), root.join("mnesia/tanda")]
+    }
+
+    fn choose(
+        &self,
+        found: Option<PathBuf>,
+        mounts: &[PathBuf],
+        warnings: &mut Vec<String>,
+    ) -> Result<PathBuf, String> {
+        let Self { variable, root } = self;
+        let own = root.join("tanda");
+        let path = match found {
+            Some(path) if !self.candidates().contains(&path) => {
+                let (usual, own) = (path.display(), own.display());
+                warnings.push(format!(
+                    "{variable} has no effect, because only {usual} has Tanda's data; keep a \
+                     volume there, or stop the broker and move that data to {own}"
+                ));
+                return Ok(path);
+            }
+            Some(path) => {
+                warnings.extend(unread_data(root, 1));
+                path
+            }
+            None => {
+                check_empty(root, 1, own).map_err(|problem| format!("{variable}: {problem}"))?
+            }
+        };
+        if !mounts
+            .iter()
+            .any(|it| it.parent().is_some() && path.starts_with(it))
+        {
+            warnings.push(format!(
+                "{variable} moves the data to {}, which is lost with the container; mount a volume \
+                 there",
+                path.display()
+            ));
+        }
+        Ok(path)
+    }
+}
+
+/// The only directory with data, among `candidates` and the image's own.
+fn with_data(candidates: Vec<PathBuf>) -> Result<Option<PathBuf>, String> {
+    let mut found = has_data(OWN.as_ref())?.then(|| PathBuf::from(OWN));
+    let mut unreadable = None;
+    for path in candidates {
+        match (has_data(&path), &found) {
+            (Ok(true), None) => found = Some(path),
+            (Ok(true), Some(first)) if !is_same(first, &path) => {
+                let (first, second) = (first.display(), path.display());
+                return Err(format!(
+                    "both {first} and {second} have Tanda's data; set TANDA_DATA_DIR to the one to \
+                     use"
+                ));
+            }
+            (Ok(_), _) => {}
+            (Err(error), _) => unreadable = unreadable.or(Some(error)),
+        }
+    }
+    // RabbitMQ's volume belongs to another user.
+    match unreadable.filter(|_| found.is_none()) {
+        Some(error) => Err(format!("{error}. {}", remedy())),
+        None => Ok(found),
+    }
+}
+
+/// One volume may be mounted twice.
+fn is_same(first: &Path, second: &Path) -> bool {
+    let id = |path: &Path| path.metadata().ok().map(|it| (it.dev(), it.ino()));
+    id(first).is_some_and(|it| Some(it) == id(second))
 }
 
 fn has_data(dir: &Path) -> Result<bool, String> {
@@ -90,28 +186,37 @@ fn has_data(dir: &Path) -> Result<bool, String> {
     found.map_err(|error| format!("cannot read {}: {error}", dir.display()))
 }
 
-fn is_mounted() -> Result<bool, String> {
+fn mount_points() -> Result<Vec<PathBuf>, String> {
     let mounts = fs::read("/proc/self/mountinfo").map_err(|error| {
         format!("cannot list the container's volumes: {error}; set TANDA_DATA_DIR")
     })?;
     let mounts = String::from_utf8_lossy(&mounts);
-    let mut points = mounts.lines().filter_map(|line| line.split(' ').nth(4));
-    Ok(points.any(|it| it == RABBITMQ || Path::new(it).starts_with(MNESIA)))
+    let points = mounts.lines().filter_map(|line| line.split(' ').nth(4));
+    Ok(points.map(|it| it.replace("\\040", " ").into()).collect())
 }
 
-fn check_empty() -> Result<(), String> {
-    let writable = [IN_VOLUME, MNESIA].into_iter().map(Path::new);
-    let writable = writable.chain([Path::new(RABBITMQ)]).find(|it| it.exists());
-    let writable = writable.unwrap_or_else(|| Path::new(RABBITMQ));
-    let problem = match rabbitmq_data(Path::new(RABBITMQ), 2) {
+/// Returns `data_dir` if it can be created, and `root` has no data of RabbitMQ within `depth`.
+fn check_empty(root: &Path, depth: u32, data_dir: PathBuf) -> Result<PathBuf, String> {
+    let writable = data_dir.ancestors().find(|it| it.exists()).unwrap_or(root);
+    let problem = match rabbitmq_data(root, depth) {
         Ok(Some(found)) => format!("{} has RabbitMQ's data", found.display()),
-        Err(error) => format!("cannot read the volume at {RABBITMQ}: {error}"),
-        Ok(None) => match access(writable, Access::WRITE_OK | Access::EXEC_OK) {
-            Ok(()) => return Ok(()),
+        Err(error) if error.kind() != io::ErrorKind::NotFound => {
+            format!("cannot read the volume at {}: {error}", root.display())
+        }
+        Ok(None) | Err(_) => match access(writable, Access::WRITE_OK | Access::EXEC_OK) {
+            Ok(()) => return Ok(data_dir),
             Err(error) => format!("cannot write to {}: {error}", writable.display()),
         },
     };
     Err(format!("{problem}. {}", remedy()))
+}
+
+fn unread_data(root: &Path, depth: u32) -> Option<String> {
+    let found = rabbitmq_data(root, depth).ok()??;
+    Some(format!(
+        "Tanda does not read RabbitMQ's data in {}",
+        found.display()
+    ))
 }
 
 /// The directory of a RabbitMQ node, which is named `NAME@HOST`.

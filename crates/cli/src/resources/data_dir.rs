@@ -9,7 +9,7 @@ use tanda_server::{Inspection, RepairError, salvage::AbsentQueue};
 use crate::{
     connect::credentials::UnusedKeyArgs,
     failure::Failure,
-    image::{is_in_image, volume},
+    image::{config_files, is_in_image, volume},
 };
 
 const DATA_DIR_ENV: &str = "TANDA_DATA_DIR";
@@ -30,7 +30,12 @@ impl DataDirArgs {
         let path = self.data_dir.clone().or_else(|| set().map(PathBuf::from));
         match path {
             Some(path) => Ok(path),
-            None if is_in_image() => volume::data_dir(&mut Vec::new()).map_err(Failure::Refused),
+            None if is_in_image() => {
+                let environment = config_files::environment().map_err(|(path, error)| {
+                    Failure::io(format!("read {}", path.display()), error)
+                })?;
+                volume::data_dir(&environment, &mut Vec::new()).map_err(Failure::Refused)
+            }
             None => Ok(PathBuf::from(DATA_DIR_DEFAULT)),
         }
     }

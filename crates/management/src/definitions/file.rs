@@ -2,7 +2,7 @@
 
 use std::{fs, path::Path};
 
-use tanda_runtime::config::Config;
+use tanda_runtime::{config::Config, logging::STARTUP_TARGET};
 
 use super::{Broker, Definitions, dry_run::DryRun, load, read, target::unanswered};
 
@@ -31,7 +31,9 @@ pub fn check_definitions(config: &Config) -> Result<DefinitionsCheck, String> {
     let mut dry_run = DryRun::of(config)?;
     dry_run.is_incomplete = fs::read_dir(&config.data_dir).is_ok_and(|mut it| it.next().is_some());
     let first = config.default_user.clone().unwrap_or_default();
-    dry_run.add_user(&first.name);
+    if !first.is_skipped {
+        dry_run.add_user(&first.name);
+    }
     dry_run.add_vhost(&first.vhost);
     dry_run.add_vhost(&config.fila_vhost);
     for user in &config.users {
@@ -57,6 +59,7 @@ pub fn check_definitions(config: &Config) -> Result<DefinitionsCheck, String> {
 pub async fn load_file(path: &Path, config: &Config, broker: Broker<'_>) -> Result<(), String> {
     // No client is served yet, so blocking on the disk delays no client.
     let definitions = read_file(path)?.for_broker(config);
+    warn_of_first_user(&definitions, config, broker);
     let report = load(definitions, broker).await.map_err(unanswered)?;
     for skipped in report.skipped.lines() {
         tanda_runtime::log!(warn, "load_definitions: skipped: {skipped}");
@@ -74,7 +77,44 @@ pub async fn load_file(path: &Path, config: &Config, broker: Broker<'_>) -> Resu
     Ok(())
 }
 
+/// Warns if the definitions should have replaced the first user, but leave that user or nobody.
+fn warn_of_first_user(definitions: &Definitions, config: &Config, broker: Broker<'_>) {
+    let Some(first) = config.default_user.as_ref().filter(|it| it.is_skipped) else {
+        return;
+    };
+    let name = &first.name;
+    let stored = broker.authenticator.newest().users;
+    let is_defined = definitions
+        .users
+        .iter()
+        .any(|it| it.value.new.name == *name)
+        || config.users.iter().any(|it| it.name == *name);
+    if !is_defined && stored.find(name).is_some() {
+        let is_word = name
+            .chars()
+            .all(|it| it.is_alphanumeric() || "_-.@".contains(it));
+        tracing::warn!(
+            target: STARTUP_TARGET,
+            "the default user {name:?} is stored, although the definitions lack it, and RabbitMQ \
+             would not have created it; add it to them, or run `tanda user delete {}`",
+            if is_word { name.clone() } else { format!("{name:?}") }
+        );
+    } else if stored.is_empty() && definitions.users.is_empty() {
+        tracing::warn!(
+            target: STARTUP_TARGET,
+            "no user exists, because the definitions have none and replace the default user, as \
+             in RabbitMQ; add a user to them, or start on a new data directory with the file in \
+             TANDA_LOAD_DEFINITIONS"
+        );
+    }
+}
+
 fn read_file(path: &Path) -> Result<Definitions, String> {
+    if path.is_dir() {
+        let problem = "it is a directory, and Tanda loads one file; merge the directory's files. \
+                       If you have mounted a file there, check that the host has it";
+        return Err(problem.to_owned());
+    }
     let mut definitions = read(&fs::read(path).map_err(|error| error.to_string())?, None)?;
     definitions.origin.is_startup = true;
     Ok(definitions)

@@ -21,6 +21,9 @@ pub struct DefaultUser {
     /// The variables set the name or the password, so the user may log in from other machines.
     #[doc(hidden)]
     pub is_remote: bool,
+    /// RabbitMQ's settings load definitions, which take the user's place.
+    #[doc(hidden)]
+    pub is_skipped: bool,
 }
 
 impl Default for DefaultUser {
@@ -30,6 +33,7 @@ impl Default for DefaultUser {
             password: GUEST.to_owned(),
             vhost: "/".to_owned(),
             is_remote: false,
+            is_skipped: false,
         }
     }
 }
@@ -128,5 +132,6 @@ pub(super) fn read(
         password: password.unwrap_or(guest.password),
         vhost: vhost.unwrap_or(guest.vhost),
         is_remote,
+        is_skipped: false,
     })
 }

@@ -3,7 +3,8 @@
 use std::{collections::BTreeMap, fmt};
 
 use super::{
-    Config, ConfiguredUser, DefaultUser, OPTIONS, RabbitMqFiles, address, default_user, foreign,
+    Config, ConfiguredUser, DefaultUser, OPTIONS, RabbitMqEnvironment, RabbitMqFiles, address,
+    default_user, foreign,
     nearest::nearest,
     oauth,
     options::OptionSpec,
@@ -75,7 +76,7 @@ impl std::error::Error for ConfigErrors {}
 pub struct Sources {
     /// The file's path and text.
     pub file: Option<(String, String)>,
-    /// Environment variables; the options use `TANDA_*` and `RABBITMQ_DEFAULT_*`.
+    /// Environment variables; the options use `TANDA_*` and RabbitMQ's server variables.
     pub env: Vec<(String, String)>,
     /// Flags, as option key and value.
     pub flags: Vec<(String, String)>,
@@ -168,6 +169,19 @@ pub fn load_with_rabbitmq(
     sources: &Sources,
     rabbitmq: &RabbitMqFiles,
 ) -> Result<Loaded, ConfigErrors> {
+    let environment = RabbitMqEnvironment::new(&sources.env, rabbitmq.is_in_image);
+    load_in_environment(sources, rabbitmq, &environment)
+}
+
+/// Like [`load_with_rabbitmq`], for an environment to which files have been added.
+///
+/// # Errors
+/// Returns all errors at once.
+pub fn load_in_environment(
+    sources: &Sources,
+    rabbitmq: &RabbitMqFiles,
+    environment: &RabbitMqEnvironment,
+) -> Result<Loaded, ConfigErrors> {
     let mut layers = Layers::default();
     let mut mistakes = Vec::new();
     let mut warnings = Vec::new();
@@ -188,8 +202,9 @@ pub fn load_with_rabbitmq(
     }
     address::resolve_urls(&mut layers, &file, &mut mistakes, &mut warnings);
     let mut user_errors = Vec::new();
-    layers.default_user = default_user::read(&sources.env, &mut user_errors, &mut warnings);
-    if !rabbitmq.apply(&sources.env, &mut layers, &mut mistakes, &mut warnings) {
+    let env = environment.complete(&sources.env);
+    layers.default_user = default_user::read(&env, &mut user_errors, &mut warnings);
+    if !rabbitmq.apply(&env, environment, &mut layers, &mut mistakes, &mut warnings) {
         mistakes.append(&mut user_errors);
     }
     let mut config = Config::resolve(&layers, &mut mistakes);

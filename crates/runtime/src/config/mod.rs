@@ -37,9 +37,13 @@ pub use setting::{
     Authenticate, BackoffShape, ByteSize, CertificateName, ClientAuth, ConfiguredSecret, Kind,
     LogFormat, LogLevel,
 };
+pub use tanda_model::QueueKind;
 pub use users::{ConfiguredPassword, ConfiguredUser};
 #[doc(hidden)]
-pub use {load::load_with_rabbitmq, rabbitmq::RabbitMqFiles};
+pub use {
+    load::{load_in_environment, load_with_rabbitmq},
+    rabbitmq::{RabbitMqEnvironment, RabbitMqFiles},
+};
 
 // Names from earlier releases.
 pub use load::{ConfigError as Mistake, ConfigErrors as Mistakes};

@@ -165,9 +165,11 @@ impl Setup {
             addresses.any(|(name, it)| name.starts_with("amqp") && !it.ip().is_loopback());
         if is_public && authenticator.has_only_local_guest() {
             tracing::warn!(
-                "guest is the only user, and cannot log in from other containers or machines; for \
-                 a new data directory, set RABBITMQ_DEFAULT_USER and RABBITMQ_DEFAULT_PASS, or \
-                 else run `tanda user create`"
+                "guest is the only user, and cannot log in from other containers or machines. To \
+                 admit guest, also on an existing volume, set RABBITMQ_DEFAULT_USER=guest and \
+                 RABBITMQ_DEFAULT_PASS=guest; anyone who reaches the port is then an \
+                 administrator. Otherwise, set them to another login for a new data directory, \
+                 or run `tanda user create`"
             );
         }
     }

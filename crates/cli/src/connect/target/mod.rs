@@ -61,6 +61,17 @@ pub(crate) fn variable(name: &str) -> Option<String> {
     (!text.is_empty()).then(|| text.to_owned())
 }
 
+/// All variables of the process. Skips those whose name is not UTF-8; Tanda's names always are.
+pub(crate) fn variables() -> Vec<(String, String)> {
+    let all = env::vars_os().filter_map(|(name, value)| {
+        Some((
+            name.into_string().ok()?,
+            value.to_string_lossy().into_owned(),
+        ))
+    });
+    all.collect()
+}
+
 impl Target {
     /// Whether a flag or a variable has an address.
     pub(crate) fn names_broker(&self) -> bool {

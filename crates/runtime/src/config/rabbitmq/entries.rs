@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::config::{ConfigError, Source};
 
-/// One `key = value` line.
+/// One `key = value` line, or a variable or term that stands for one.
 #[derive(Clone)]
 pub(super) struct Entry {
     pub(super) key: String,
@@ -30,7 +30,7 @@ impl Entries {
             }
             let source = Source::File(path.clone());
             match parse(line, env) {
-                Ok((key, value)) => _ = self.0.insert(key.clone(), Entry { key, value, source }),
+                Ok((key, value)) => self.insert(Entry { key, value, source }),
                 Err(problem) => {
                     let problem = format!("line {number}: {problem}");
                     errors.push(ConfigError { source, problem });
@@ -39,17 +39,23 @@ impl Entries {
         }
     }
 
+    pub(super) fn insert(&mut self, entry: Entry) {
+        self.0.insert(entry.key.clone(), entry);
+    }
+
+    /// The first entry that [`Self::take_all`] would take.
+    pub(super) fn first(&self, prefix: &str) -> Option<&Entry> {
+        self.0.values().find(|it| is_below(&it.key, prefix))
+    }
+
     pub(super) fn take(&mut self, key: &str) -> Option<Entry> {
         self.0.remove(key)
     }
 
     /// Takes the entry with this key, and those whose keys continue it after a dot.
     pub(super) fn take_all(&mut self, prefix: &str) -> Vec<Entry> {
-        let is_below = |key: &String, _: &mut Entry| {
-            let rest = key.strip_prefix(prefix);
-            rest.is_some_and(|it| it.is_empty() || it.starts_with('.'))
-        };
-        self.0.extract_if(.., is_below).map(|it| it.1).collect()
+        let taken = self.0.extract_if(.., |key, _| is_below(key, prefix));
+        taken.map(|it| it.1).collect()
     }
 
     pub(super) fn take_rest(&mut self) -> impl Iterator<Item = Entry> + use<> {
@@ -58,6 +64,19 @@ impl Entries {
 }
 
 impl Entry {
+    pub(super) fn new(key: &str, value: String, source: &Source) -> Self {
+        Self {
+            key: key.to_owned(),
+            value,
+            source: source.clone(),
+        }
+    }
+
+    /// Whether the entry is a whole variable of the process, which its source names.
+    pub(super) fn is_variable(&self) -> bool {
+        matches!(&self.source, Source::Env(name) if *name == self.key)
+    }
+
     pub(super) fn is_true(&self) -> bool {
         tanda_text::parse_bool(&self.value) == Some(true)
     }
@@ -67,7 +86,18 @@ impl Entry {
     }
 }
 
+fn is_below(key: &str, prefix: &str) -> bool {
+    let rest = key.strip_prefix(prefix);
+    rest.is_some_and(|it| it.is_empty() || it.starts_with('.'))
+}
+
 fn parse(line: &str, env: &[(String, String)]) -> Result<(String, String), &'static str> {
+    if line.split_whitespace().next() == Some("include") {
+        return Err(
+            "Tanda does not follow `include`; put those lines into this file, or into a \
+                    file conf.d/NAME.conf",
+        );
+    }
     let is_key = |key: &str| {
         let is_allowed = |it: char| it.is_alphanumeric() || "_-.@\\/:".contains(it);
         !key.is_empty() && key.chars().all(is_allowed)
@@ -76,6 +106,9 @@ fn parse(line: &str, env: &[(String, String)]) -> Result<(String, String), &'sta
     let (key, value) = pair
         .filter(|it| is_key(it.0))
         .ok_or("expected `key = value` or a comment that starts with #")?;
+    if value.starts_with("'''") {
+        return Err("Tanda does not read a value in triple quotes; write it on one line");
+    }
     let quoted = value.strip_prefix('\'').and_then(|it| it.split_once('\''));
     let value = match quoted {
         Some((inner, _)) => inner,
@@ -89,6 +122,12 @@ fn expand(mut text: &str, env: &[(String, String)]) -> Result<String, &'static s
     while let Some((before, rest)) = text.split_once("$(")
         && let Some((name, after)) = rest.split_once(')')
     {
+        if name.starts_with('<') {
+            return Err(
+                "Tanda does not read a value from a file, as in $(<FILE); write the value, \
+                        or pass it as $(VARIABLE)",
+            );
+        }
         let variable = env.iter().find(|it| it.0 == name);
         let (_, value) = variable.ok_or("the variable in $(...) is not set; set it")?;
         expanded.extend([before, value.trim_end_matches(['\r', '\n'])]);

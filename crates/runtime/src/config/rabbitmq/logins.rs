@@ -15,8 +15,9 @@ const DEFAULT_USER: [(&str, &str); 3] = [
 pub(super) struct Context<'a> {
     pub(super) env: &'a [(String, String)],
     pub(super) is_in_image: bool,
-    /// RabbitMQ then creates no default user, so the files do not mean guest's default login.
-    pub(super) loads_definitions: bool,
+    /// The entry that loads definitions. RabbitMQ then creates no default user, so the files do not
+    /// mean guest's default login.
+    pub(super) definitions: Option<Entry>,
     pub(super) verifies_clients: bool,
 }
 
@@ -25,7 +26,24 @@ pub(super) fn translate(to: &mut Translation<'_>, context: &Context<'_>) -> bool
     loopback_users(to, context);
     backends(to);
     mechanisms(to, context);
-    first_user(to, context)
+    let adds_to_user = first_user(to, context);
+    if let Some(entry) = &context.definitions
+        && !to.is_own("load_definitions")
+    {
+        skip_first_user(to, entry);
+    }
+    adds_to_user
+}
+
+fn skip_first_user(to: &mut Translation<'_>, definitions: &Entry) {
+    if to.layers.default_user.is_some() {
+        to.warn(
+            definitions,
+            "keeps RABBITMQ_DEFAULT_USER and default_user from creating a user, as in RabbitMQ; \
+             the definitions must have that user",
+        );
+    }
+    to.layers.default_user.get_or_insert_default().is_skipped = true;
 }
 
 fn loopback_users(to: &mut Translation<'_>, context: &Context<'_>) {
@@ -43,7 +61,7 @@ fn loopback_users(to: &mut Translation<'_>, context: &Context<'_>) {
     }
     to.require(first, "auth.loopback_users", &names.join(","));
     match lifting {
-        Some(entry) if context.loads_definitions => to.warn(
+        Some(entry) if context.definitions.is_some() => to.warn(
             entry,
             "does not admit guest's default password, because the definitions may lack that \
              user; to admit it, set Tanda's option auth.guest",
@@ -82,7 +100,7 @@ fn first_user(to: &mut Translation<'_>, context: &Context<'_>) -> bool {
         Some((_, mut user)) => {
             let local = to.value("auth.loopback_users").unwrap_or_default();
             let is_local = tanda_text::split_list(local).any(|it| it == user.name);
-            let is_meant = context.is_in_image && !context.loads_definitions;
+            let is_meant = context.is_in_image && context.definitions.is_none();
             user.is_remote &= is_remote || !is_local && (is_meant || user.name != GUEST);
             to.layers.default_user = Some(user);
         }
@@ -119,7 +137,10 @@ fn backends(to: &mut Translation<'_>) {
         return oauth(to);
     }
     for entry in to.entries.take_all("auth_oauth2") {
-        to.warn(&entry, "has no effect, because auth_backends lacks oauth2");
+        to.warn(
+            &entry,
+            "has no effect, because auth_backends lacks oauth2; add it there",
+        );
     }
 }
 
@@ -158,10 +179,21 @@ fn mechanisms(to: &mut Translation<'_>, context: &Context<'_>) {
     }
     for entry in &mechanisms {
         if !["PLAIN", "AMQPLAIN", "EXTERNAL"].contains(&entry.value.as_str()) {
-            to.warn(entry, "has no effect: Tanda lacks this mechanism");
+            to.warn(
+                entry,
+                "has no effect: Tanda lacks this mechanism; remove it",
+            );
         }
     }
-    match to.entries.take("ssl_cert_login_from") {
+    let mut name = to.entries.take("ssl_cert_login_from");
+    // Tanda offers EXTERNAL whenever it verifies clients.
+    if let Some(entry) = name.take_if(|_| context.verifies_clients && !has("EXTERNAL")) {
+        to.warn(
+            &entry,
+            "has no effect, because auth_mechanisms lacks EXTERNAL; add it there",
+        );
+    }
+    match name {
         Some(entry) => to.require(&entry, "auth.certificate_name", &entry.value),
         None if context.verifies_clients => {
             // As in RabbitMQ. No common name can then log in as the user of that name.

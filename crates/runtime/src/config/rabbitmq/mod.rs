@@ -1,16 +1,27 @@
-//! Translates RabbitMQ's configuration files into the lowest layer of options.
+//! Translates RabbitMQ's files and variables into the lowest layer of options.
 //!
 //! An entry without an equivalent causes a warning. If it restricts access or loads definitions, it
 //! causes an error, because the broker would otherwise start more open or emptier than intended.
 //! No message has an entry's value.
 
 mod entries;
+mod env_file;
+mod environment;
+mod erlang;
 mod limits;
 mod listeners;
 mod logins;
+mod plugins;
+mod terms;
+mod tls;
 mod translation;
 
-use self::{entries::Entries, translation::Translation};
+pub use self::environment::RabbitMqEnvironment;
+use self::{
+    entries::{Entries, Entry},
+    terms::DroppedTerms,
+    translation::Translation,
+};
 use super::{
     Source,
     load::{ConfigError, Layers},
@@ -32,21 +43,6 @@ const REFUSED: [&str; 12] = [
     "ssl_options.password",
 ];
 
-/// The terms of an Erlang file that can restrict access or load definitions.
-const REFUSED_TERMS: [&str; 11] = [
-    "auth_backends",
-    "auth_mechanisms",
-    "default_pass",
-    "default_permissions",
-    "default_user",
-    "definitions",
-    "listener",
-    "listeners",
-    "load_definitions",
-    "ssl_options",
-    "tcp_listeners",
-];
-
 /// RabbitMQ's configuration files, and what their translation needs to know of the host.
 #[derive(Clone, Debug, Default)]
 pub struct RabbitMqFiles {
@@ -64,30 +60,25 @@ impl RabbitMqFiles {
     pub(super) fn apply(
         &self,
         env: &[(String, String)],
+        environment: &RabbitMqEnvironment,
         layers: &mut Layers,
         errors: &mut Vec<ConfigError>,
         warnings: &mut Vec<String>,
     ) -> bool {
-        let mut entries = Entries::default();
-        for file in &self.files {
-            match erlang_terms(&file.1) {
-                Some(terms) => check_erlang(&file.0, &terms, errors, warnings),
-                None => entries.read(file, env, errors),
-            }
-        }
         let mut translation = Translation {
-            entries,
+            entries: Entries::default(),
+            own: layers.keys(),
             layers,
             errors,
             warnings,
         };
-        let loads_definitions = definitions(&mut translation);
-        let verifies_clients = listeners::translate(&mut translation);
+        let dropped = self.read(&mut translation, env, environment);
+        plugins::translate(&mut translation, environment);
         let context = logins::Context {
             env,
             is_in_image: self.is_in_image,
-            loads_definitions,
-            verifies_clients,
+            definitions: definitions(&mut translation),
+            verifies_clients: listeners::translate(&mut translation, environment),
         };
         let adds_to_user = logins::translate(&mut translation, &context);
         limits::translate(&mut translation, self.memory_bytes);
@@ -99,14 +90,55 @@ impl RabbitMqFiles {
             }
         }
         for entry in translation.entries.take_rest() {
-            translation.warn(&entry, "has no effect, because Tanda has no equivalent");
+            translation.warn(
+                &entry,
+                "has no effect, because Tanda has no equivalent; remove it",
+            );
         }
+        dropped.report(&mut translation);
+        environment.report(&mut translation, self.is_in_image);
         adds_to_user
+    }
+
+    /// Collects the entries. As in RabbitMQ, Erlang's arguments win over its terms in a file, and
+    /// those over `key = value` lines.
+    fn read(
+        &self,
+        to: &mut Translation<'_>,
+        env: &[(String, String)],
+        environment: &RabbitMqEnvironment,
+    ) -> DroppedTerms {
+        let mut texts = Vec::new();
+        for file @ (path, text) in &self.files {
+            if erlang::is_term_file(text) {
+                texts.push((
+                    text,
+                    Source::File(path.clone()),
+                    erlang::file_settings(text),
+                ));
+            } else {
+                to.entries.read(file, env, to.errors);
+            }
+        }
+        for Entry { value, source, .. } in environment.arguments() {
+            let mut settings = erlang::argument_settings(value);
+            // Of two arguments, the first wins.
+            settings.iter_mut().for_each(|it| it.reverse());
+            texts.push((value, source.clone(), settings));
+        }
+        let mut dropped = DroppedTerms::default();
+        for (text, source, settings) in texts {
+            match settings {
+                Ok(settings) => dropped.add(to, settings, &source),
+                Err(error) => terms::report_unreadable(to, text, &source, error),
+            }
+        }
+        dropped
     }
 }
 
-/// Returns whether the files name definitions.
-fn definitions(to: &mut Translation<'_>) -> bool {
+/// Returns an entry that names definitions.
+fn definitions(to: &mut Translation<'_>) -> Option<Entry> {
     let keys = [
         "definitions.local.path",
         "load_definitions",
@@ -126,39 +158,11 @@ fn definitions(to: &mut Translation<'_>) -> bool {
     }
     for key in ["definitions.skip_if_unchanged", "definitions.hashing"] {
         for entry in to.entries.take_all(key) {
-            to.warn(&entry, "has no effect: every start loads the definitions");
+            to.warn(
+                &entry,
+                "has no effect: every start loads the definitions; remove it",
+            );
         }
     }
-    !named.is_empty()
-}
-
-/// The text without comments and spaces, if it is a list of Erlang terms like `advanced.config`.
-fn erlang_terms(text: &str) -> Option<String> {
-    let code = text.lines().filter_map(|it| it.split('%').next());
-    let terms: String = code.flat_map(str::split_whitespace).collect();
-    terms.starts_with('[').then_some(terms)
-}
-
-fn check_erlang(
-    path: &str,
-    terms: &str,
-    errors: &mut Vec<ConfigError>,
-    warnings: &mut Vec<String>,
-) {
-    let has = |term: &&str| terms.contains(&format!("{{{term},"));
-    let restricts_users = terms.contains("{loopback_users,[<<");
-    let refused = REFUSED_TERMS.into_iter().find(has);
-    if let Some(term) = refused.or_else(|| restricts_users.then_some("loopback_users")) {
-        errors.push(ConfigError {
-            source: Source::File(path.to_owned()),
-            problem: format!(
-                "Tanda reads no Erlang terms, and `{term}` can restrict access or load \
-                 definitions; move it to rabbitmq.conf or to Tanda's options"
-            ),
-        });
-    } else if terms != "[]." {
-        warnings.push(format!(
-            "{path} has no effect, because Tanda reads no Erlang terms"
-        ));
-    }
+    named.into_iter().next()
 }

@@ -1,13 +1,18 @@
 //! Turns one entry into an option, a warning or an error.
 
 use super::entries::{Entries, Entry};
-use crate::config::{
-    Config, OPTIONS,
-    load::{ConfigError, Layers},
+use crate::{
+    config::{
+        Config, OPTIONS,
+        load::{ConfigError, Layers},
+    },
+    credentials::GUEST,
 };
 
 pub(super) struct Translation<'a> {
     pub(super) entries: Entries,
+    /// The options that Tanda's own sources set.
+    pub(super) own: Vec<String>,
     pub(super) layers: &'a mut Layers,
     pub(super) errors: &'a mut Vec<ConfigError>,
     pub(super) warnings: &'a mut Vec<String>,
@@ -17,7 +22,7 @@ impl Translation<'_> {
     /// Sets an option unless it has a value, and warns if the text is invalid for it.
     pub(super) fn set(&mut self, entry: &Entry, option: &str, text: &str) {
         if let Err(problem) = self.insert(entry, option, text) {
-            self.warn(entry, &format!("has no effect: {problem}"));
+            self.warn(entry, &format!("has no effect: {problem}; correct it"));
         }
     }
 
@@ -30,16 +35,23 @@ impl Translation<'_> {
 
     pub(super) fn warn(&mut self, entry: &Entry, text: &str) {
         let Entry { source, key, .. } = entry;
-        self.warnings.push(format!("{source}: {key} {text}"));
+        self.warnings.push(match entry.is_variable() {
+            true => format!("the environment variable {key} {text}"),
+            false => format!("{source}: {key} {text}"),
+        });
     }
 
     pub(super) fn refuse(&mut self, entry: &Entry, why: &str) {
+        let name = if entry.is_variable() {
+            "the variable"
+        } else {
+            &entry.key
+        };
         self.errors.push(ConfigError {
             source: entry.source.clone(),
             problem: format!(
-                "{} affects access or definitions, and cannot be honoured: {why}; correct or \
-                 remove the line",
-                entry.key
+                "{name} affects access or definitions, and cannot be honoured: {why}; correct or \
+                 remove it"
             ),
         });
     }
@@ -47,6 +59,22 @@ impl Translation<'_> {
     /// The text of an option, from any layer.
     pub(super) fn value(&self, option: &str) -> Option<&str> {
         self.layers.values.get(option).map(|it| it.0.trim())
+    }
+
+    pub(super) fn flag(&self, option: &str) -> Option<bool> {
+        self.value(option).and_then(tanda_text::parse_bool)
+    }
+
+    pub(super) fn is_own(&self, option: &str) -> bool {
+        self.own.iter().any(|it| it == option)
+    }
+
+    /// Whether no setting so far lets guest log in from other machines.
+    pub(super) fn is_guest_local(&self) -> bool {
+        let local = self.value("auth.loopback_users").unwrap_or(GUEST);
+        let user = self.layers.default_user.as_ref();
+        tanda_text::split_list(local).any(|it| it == GUEST)
+            && !user.is_some_and(|it| it.is_remote && it.name == GUEST)
     }
 
     fn insert(&mut self, entry: &Entry, option: &str, text: &str) -> Result<(), String> {

@@ -98,7 +98,8 @@ impl Authenticator {
     pub fn has_only_local_guest(&self) -> bool {
         let Principals { users, keys, .. } = self.newest();
         let is_local = |it: &GuestRules| it.loopback_users.iter().any(|name| name == GUEST);
-        users.iter().all(|it| &*it.name == GUEST)
+        users.find(GUEST).is_some()
+            && users.len() == 1
             && keys.is_empty()
             && self.tokens.is_none()
             && self.guest_rules.get().is_some_and(is_local)

@@ -13,6 +13,9 @@ pub async fn seed(
     users: &UserTable,
     configured: Option<&DefaultUser>,
 ) -> bool {
+    if let Some(user) = configured.filter(|it| it.is_skipped) {
+        return users.is_seeded() || skip(client, user).await.is_some();
+    }
     if users.is_seeded() {
         if configured.is_some() {
             crate::log!(
@@ -34,6 +37,20 @@ pub async fn seed(
         );
     }
     is_stored
+}
+
+/// Records that the data directory has no first user. The other nodes of a cluster wait for that.
+async fn skip(client: &LocalClient, user: &DefaultUser) -> Option<()> {
+    let name = user.vhost.clone();
+    let created = client.ask(admin_call::CreateVhost { name }).await;
+    created.ok()?.ok()?;
+    let new = NewUser {
+        name: String::new(),
+        password: PasswordChange::Keep,
+        tags: None,
+    };
+    let seeded = client.ask(admin_call::SeedUser { new }).await;
+    seeded.ok()?.ok().map(drop)
 }
 
 async fn create(client: &LocalClient, user: &DefaultUser) -> Option<()> {

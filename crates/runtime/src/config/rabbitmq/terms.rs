@@ -1,0 +1,161 @@
+//! The settings of `advanced.config` and of Erlang's arguments.
+
+use super::{
+    entries::Entry,
+    erlang::{Setting, SyntaxError, Term},
+    translation::Translation,
+};
+use crate::{config::Source, credentials::GUEST};
+
+const RABBIT: &str = "rabbit";
+const MANAGEMENT: &str = "rabbitmq_management";
+
+/// Each setting that applies, with its key in `rabbitmq.conf`.
+const HONOURED: [(&str, &str, &str); 3] = [
+    (RABBIT, "consumer_timeout", "consumer_timeout"),
+    (RABBIT, "load_definitions", "load_definitions"),
+    (
+        MANAGEMENT,
+        "load_definitions",
+        "management.load_definitions",
+    ),
+];
+
+/// Whether a value, given as its words and texts, restricts access or loads definitions.
+type Restricts = fn(&[&str]) -> bool;
+
+const RESTRICTIONS: [(&str, &str, Restricts); 19] = [
+    (RABBIT, "auth_backends", |it| {
+        it != ["rabbit_auth_backend_internal"]
+    }),
+    (RABBIT, "auth_mechanisms", |it| !it.contains(&"PLAIN")),
+    (RABBIT, "credential_validator", is_set),
+    (RABBIT, "default_pass", |it| it != [GUEST]),
+    (RABBIT, "default_permissions", |it| it != [".*"; 3]),
+    (RABBIT, "default_policies", is_set),
+    (RABBIT, "default_user", |it| it != [GUEST]),
+    (RABBIT, "default_user_tags", |it| {
+        !it.contains(&"administrator")
+    }),
+    (RABBIT, "default_users", is_set),
+    (RABBIT, "definitions", is_set),
+    (RABBIT, "loopback_users", is_set),
+    (RABBIT, "proxy_protocol", is_set),
+    (RABBIT, "ssl_options", is_set),
+    (RABBIT, "tcp_listeners", limits_addresses),
+    (MANAGEMENT, "disable_basic_auth", is_set),
+    (MANAGEMENT, "listener", |it| {
+        has_address(it) || has(it, "ssl", "true")
+    }),
+    (MANAGEMENT, "restrictions", is_set),
+    (MANAGEMENT, "ssl_config", is_set),
+    (MANAGEMENT, "tcp_config", has_address),
+];
+
+const REMEDY: &str = "move it to rabbitmq.conf or to Tanda's options";
+
+/// The settings that do not apply. Whether one restricts access can depend on the other entries.
+#[derive(Default)]
+pub(super) struct DroppedTerms(Vec<(Setting, Source)>);
+
+impl DroppedTerms {
+    /// Replaces entries by the settings that apply, and keeps the others. A later setting wins.
+    pub(super) fn add(&mut self, to: &mut Translation<'_>, settings: Vec<Setting>, from: &Source) {
+        for setting in settings {
+            let is_it =
+                |it: &&(&str, &str, &str)| setting.application == it.0 && setting.key == it.1;
+            let Some((.., key)) = HONOURED.iter().find(is_it) else {
+                self.0.push((setting, from.clone()));
+                continue;
+            };
+            let value = match (*key, Term::leaves(&setting.value).join(" ")) {
+                ("consumer_timeout", it) if it == "undefined" || it == "infinity" => "0".to_owned(),
+                ("consumer_timeout", it) => it.replace('_', ""),
+                (_, it) if it == "none" => {
+                    to.entries.take(key);
+                    continue;
+                }
+                (_, it) => it,
+            };
+            to.entries.insert(Entry::new(key, value, from));
+        }
+    }
+
+    /// Call this after all entries are translated.
+    pub(super) fn report(self, to: &mut Translation<'_>) {
+        for (setting, source) in self.0 {
+            let name = format!("{}.{}", setting.application, setting.key);
+            let entry = Entry::new(name.trim_end_matches('.'), String::new(), &source);
+            if restricts(to, &setting) {
+                let why = format!("Tanda does not read this setting of Erlang, so {REMEDY}");
+                to.refuse(&entry, &why);
+            } else if setting.application.starts_with(RABBIT) {
+                to.warn(
+                    &entry,
+                    &format!("has no effect here; {REMEDY}, or remove it"),
+                );
+            } else {
+                to.warn(
+                    &entry,
+                    "has no effect, because Tanda has no Erlang; remove it",
+                );
+            }
+        }
+    }
+}
+
+/// Reports a text that cannot be parsed. It stops the start if it may restrict access.
+pub(super) fn report_unreadable(
+    to: &mut Translation<'_>,
+    text: &str,
+    source: &Source,
+    error: SyntaxError,
+) {
+    let is_file = matches!(source, Source::File(_));
+    let code = text
+        .lines()
+        .filter_map(|it| it.split(|it| is_file && it == '%').next());
+    let mut words = code.flat_map(|it| it.split(|it: char| !it.is_alphanumeric() && it != '_'));
+    let is_key = |word: &&str| RESTRICTIONS.iter().any(|it| it.1 == *word);
+    let why = format!("Erlang's terms cannot be read, because {error}");
+    match words.find(|it| is_key(it) || *it == "load_definitions") {
+        Some(key) => to.refuse(&Entry::new(key, String::new(), source), &why),
+        None => to.warnings.push(format!(
+            "{source}: {why}; none of them applies until you correct that"
+        )),
+    }
+}
+
+fn restricts(to: &Translation<'_>, setting: &Setting) -> bool {
+    let value = Term::leaves(&setting.value);
+    match (setting.application.as_str(), setting.key.as_str()) {
+        (RABBIT, "loopback_users") if value == [GUEST] => !to.is_guest_local(),
+        (RABBIT, "ssl_listeners") => to.value("amqp_tls").is_some() && limits_addresses(&value),
+        (RABBIT, "tcp_listen_options") => has_address(&value),
+        ("rabbitmq_auth_backend_oauth2", _) => to.value("oauth.resource_server_id").is_some(),
+        name => (RESTRICTIONS.iter()).any(|it| (it.0, it.1) == name && it.2(&value)),
+    }
+}
+
+fn is_set(value: &[&str]) -> bool {
+    !matches!(value, [] | ["false" | "none"])
+}
+
+/// Whether a list of listeners is empty, or has an address. The parts of an address that is written
+/// as a tuple are small numbers.
+fn limits_addresses(value: &[&str]) -> bool {
+    let is_port = |it: &str| it.parse::<u16>().is_ok_and(|it| it > 255);
+    value.is_empty() || value.iter().any(|it| !is_port(it) && !is_wildcard(it))
+}
+
+fn has_address(options: &[&str]) -> bool {
+    options.contains(&"ip") && !has(options, "ip", "0.0.0.0") && !has(options, "ip", "::")
+}
+
+fn is_wildcard(address: &str) -> bool {
+    ["auto", "0.0.0.0", "::", "0"].contains(&address)
+}
+
+fn has(options: &[&str], key: &str, value: &str) -> bool {
+    options.windows(2).any(|it| it == [key, value])
+}
