@@ -66,5 +66,5 @@ for rabbitmq in $(abspath $(1)); do echo "$$rabbitmq"; \
 	PYTHONDONTWRITEBYTECODE=1 PYTHONPATH=tests/amaquet $(CLIENTS)/bin/python $(2) || exit; done
 endef
 
-test-rabbitmq: $(CLIENTS)/installed | $(RABBITMQ) ## migrate from real RabbitMQs 3.12 and 4.2; needs micromamba
+test-rabbitmq: $(CLIENTS)/installed | $(RABBITMQ) ## migrate from real RabbitMQs 3.12 and 4.2, and compare the image with 4.2; needs micromamba and root
 	$(call with_rabbitmq,$(RABBITMQ),-m pytest tests/migration $(OPTIONS))

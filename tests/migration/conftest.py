@@ -8,7 +8,7 @@ import pytest
 from migration import Migration
 from servers import RABBITMQ, RabbitMQ, Server, Tanda
 
-collect_ignore = [] if RABBITMQ else ["test_rabbitmq.py"]
+collect_ignore = [] if RABBITMQ else ["test_configurations.py", "test_rabbitmq.py"]
 
 
 @pytest.fixture(scope="session")
