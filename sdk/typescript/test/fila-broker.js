@@ -6,14 +6,17 @@ import { Reader, Writer } from "../dist/esm/core/bytes.js";
 import { ConnectionError } from "../dist/esm/core/errors.js";
 import { FilaClient } from "../dist/esm/fila/client.js";
 import { Cluster } from "../dist/esm/fila/cluster.js";
+import { string, struct } from "../dist/esm/fila/codec.js";
 import { FilaConnection } from "../dist/esm/fila/connection.js";
 import * as wire from "../dist/esm/fila/protocol.js";
 import { hex, TIMEOUTS } from "./support.js";
 
 const CALLS = { ...wire };
+const HINTED_CONSUME = { ...wire.consume, reply: struct({ consumerId: string, leader: string }) };
 const QUEUE_NOT_FOUND = 1;
 const MESSAGE_NOT_FOUND = 2;
 const NODE_NOT_READY = 16;
+const HTTP_HINTS = 2 ** 30;
 const RESUME = 2 ** 31;
 
 export class Broker {
@@ -40,6 +43,9 @@ export class Broker {
   maxFrame = 2 ** 24;
   /** The headers of each delivery. */
   headers = {};
+  /** The address of the queue's leader, if this node forwards the queue. */
+  leader;
+  #hasHints = false;
   #ready;
   #leases = new Map();
   #leaseMs;
@@ -52,10 +58,22 @@ export class Broker {
   }
 
   /** Returns a client that is closed after the test `t`. */
-  async connect(t, given = {}) {
+  connect(t, given = {}) {
+    return Broker.connectAny(t, { peer: this }, given);
+  }
+
+  /** Like `connect`, for brokers by their addresses. `dialed` collects the addresses in use. */
+  static async connectAny(t, brokers, { isUpgraded, dialed = [], ...given }) {
     const options = { log: false, reconnect: { initialDelayMs: 1, maxDelayMs: 1 }, ...given };
-    const network = { lookup: async () => ["ip"], open: (...given) => this.#open(...given) };
-    const cluster = new Cluster(["peer"], network, options);
+    const network = {
+      onlySeeds: isUpgraded,
+      async lookup(address) {
+        dialed.push(address);
+        return ["ip"];
+      },
+      open: (attempt, signal) => brokers[attempt.address].#open(attempt, signal, isUpgraded),
+    };
+    const cluster = new Cluster(Object.keys(brokers), network, options);
     t.after(() => cluster.link.close());
     await cluster.link.start();
     return new FilaClient(cluster, options);
@@ -91,7 +109,7 @@ export class Broker {
     this.#send(wire.Op.error, this.#consumer.id, wire.error, error);
   }
 
-  async #open(attempt, signal) {
+  async #open(attempt, signal, isUpgraded) {
     this.dials++;
     if (!this.isUp) throw new ConnectionError("down");
     const dial = (_, onOpen) => {
@@ -99,7 +117,7 @@ export class Broker {
       return { buffered: 0, write: (frames) => this.#receive(Buffer.from(frames)), close() {} };
     };
     this.#connection = new FilaConnection(attempt, TIMEOUTS);
-    await this.#connection.open(dial, { keepaliveMs: 0 }, signal);
+    await this.#connection.open(dial, { keepaliveMs: 0, isUpgraded }, signal);
     return this.#connection;
   }
 
@@ -115,36 +133,41 @@ export class Broker {
   }
 
   #handle(op, id, body) {
-    if (op === wire.Op.cancelConsume) this.#consumer = undefined;
+    if (op === wire.Op.cancelConsume) {
+      this.#consumer = undefined;
+      return "cancel";
+    }
     if (op === wire.Op.credit) {
-      this.#consumer.credit += wire.credit.read(body);
+      if (this.#consumer) this.#consumer.credit += wire.credit.read(body);
       return "credit";
     }
     const name = Object.keys(this.#calls).find((it) => CALLS[it].op === op);
     if (!name) return "other";
-    const { request, reply, replyOp } = CALLS[name];
+    const isHinted = name === "consume" && this.#hasHints && this.leader;
+    const { request, reply, replyOp } = isHinted ? HINTED_CONSUME : CALLS[name];
     this.#send(replyOp, id, reply, this.#calls[name](request.read(body), id));
     if (body.remaining > 0) this.trailers.push(`${name} ${hex(body.bytes())}`);
     return name;
   }
 
   #calls = {
-    handshake: ({ capabilities }) => ({
-      version: 1,
-      maxFrame: this.maxFrame,
-      capabilities: this.resumes && capabilities >= RESUME ? RESUME : 0,
-    }),
+    handshake: ({ capabilities }) => {
+      const offered = this.resumes ? capabilities : 0;
+      this.#hasHints = (offered & HTTP_HINTS) !== 0;
+      const accepted = (offered & (RESUME | HTTP_HINTS)) >>> 0;
+      return { version: 1, maxFrame: this.maxFrame, capabilities: accepted };
+    },
     ping: () => ({}),
     consume: ({ credit }, id) => {
       this.#consumer = { id, credit };
-      return {};
+      return { leader: this.leader };
     },
     enqueue: (messages) => {
       this.enqueued.push(...messages);
       const errnoOf = ({ queue }) => (queue === "missing" ? QUEUE_NOT_FOUND : 0);
       return {
         results: messages.map((it) => ({ errno: errnoOf(it), id: randomUUID() })),
-        hints: [],
+        hints: this.leader ? [{ queue: "q", leaderAddr: this.leader }] : [],
       };
     },
     ack: (items) => this.#forLeases(items, (lease) => this.#settle(lease, `ack ${lease.text}`)),

@@ -35,6 +35,9 @@ const NAMED_ITEMS: typeof ITEMS = {
 
 /** The items of one request, through its repetitions. */
 export class Batch<Item, Result> {
+  /** The connection of the latest `send`. */
+  connection: FilaConnection | undefined;
+
   readonly #call: BatchCall<Item, Result>;
   #entries: Entry<Result>[];
   #repeated = false;
@@ -52,6 +55,7 @@ export class Batch<Item, Result> {
       return !isStale;
     });
     this.#entries = entries;
+    this.connection = connection;
     if (entries.length === 0) return Promise.resolve({ results: [] });
     const areNamed = connection.resumes && entries[0]?.lease !== undefined;
     const reply = connection.request(this.#call, encode(areNamed ? NAMED_ITEMS : ITEMS, entries));

@@ -130,7 +130,8 @@ export class Batcher<Item extends { queue: string }, Result> {
     this.#requests.add(request);
     request.then(
       ({ results, hints = [] }) => {
-        for (const hint of hints) this.#cluster.followHint(hint.queue, hint.leaderAddr);
+        const from = batch.connection as FilaConnection;
+        for (const hint of hints) this.#cluster.followHint(hint.queue, hint.leaderAddr, from);
         batch.answer(results);
         end();
       },

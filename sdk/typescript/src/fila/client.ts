@@ -87,8 +87,9 @@ export async function open(
     return { host, port: integer("the port", Number(port), 1, 65_535) };
   };
   for (const seed of seeds) parse(seed);
+  const isUpgraded = upgrade !== undefined;
   const network: Network = {
-    onlySeeds: upgrade !== undefined,
+    onlySeeds: isUpgraded,
     lookup: (address) => lookup(parse(address).host),
     async open(attempt, signal, token) {
       const { tcpKeepaliveMs } = cluster.link;
@@ -97,7 +98,7 @@ export async function open(
         ? dialUpgrade(attempt, socket, upgrade, token)
         : dialSocket(attempt, socket);
       const connection = new FilaConnection(attempt, cluster.link);
-      await connection.open(dial, { apiKey, token, name, keepaliveMs }, signal);
+      await connection.open(dial, { apiKey, token, name, keepaliveMs, isUpgraded }, signal);
       return connection;
     },
   };

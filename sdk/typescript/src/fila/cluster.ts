@@ -32,12 +32,15 @@ export class Cluster {
   readonly #pool: Pool;
   /** The seeds and the nodes that were reached. */
   readonly #addresses: Set<string>;
+  /** The only addresses that the client may use, if there is such a limit, by their lower case. */
+  readonly #allowed: Map<string, string> | undefined;
   readonly #leaders = new Map<string, FilaConnection>();
   #failover: Promise<void> | undefined;
   #ignoreHintsUntil = 0;
 
   constructor(seeds: string[], network: Network, options: ClientOptions) {
     this.#addresses = new Set(seeds);
+    if (network.onlySeeds) this.#allowed = new Map(seeds.map((it) => [it.toLowerCase(), it]));
     this.link = new Link(() => this.#pool.connectAny([...this.#addresses]), options);
     this.#pool = new Pool(network, this.link, (connection) => {
       if (this.#addresses.size < NODES_MAX) this.#addresses.add(connection.address);
@@ -56,15 +59,31 @@ export class Cluster {
     this.routeVersion++;
   }
 
-  /** Connects to a queue's leader in the background. Until then, the broker forwards. */
-  followHint(queue: string, address: string): void {
-    if (performance.now() < this.#ignoreHintsUntil) return;
-    this.#pool.connect(address).then(
-      (connection) => this.setLeader(queue, connection),
-      () => {
-        this.#ignoreHintsUntil = performance.now() + HINT_PAUSE_MS;
-      },
-    );
+  /** Like `connectToLeader`, for hints that repeat with each reply. It pauses after a failure. */
+  followHint(queue: string, named: string, from: FilaConnection): void {
+    if (performance.now() >= this.#ignoreHintsUntil) void this.connectToLeader(queue, named, from);
+  }
+
+  /**
+   * Connects to the address that the node `from` has named as a queue's leader. Until then, and if
+   * the result is `undefined`, that node forwards.
+   */
+  async connectToLeader(
+    queue: string,
+    named: string,
+    from: FilaConnection,
+  ): Promise<FilaConnection | undefined> {
+    const address = this.#addressFor(named);
+    // One address can stand for several nodes, as that of a load balancer does.
+    if (!address || (this.#allowed && address === from.address)) return undefined;
+    try {
+      const connection = await this.#pool.connect(address);
+      this.setLeader(queue, connection);
+      return connection;
+    } catch {
+      this.#ignoreHintsUntil = performance.now() + HINT_PAUSE_MS;
+      return undefined;
+    }
   }
 
   /** Runs `attempt` until it succeeds, through overload, redirects, elections and reconnects. */
@@ -108,7 +127,8 @@ export class Cluster {
   /** Chooses the node for the next attempt. Without one, the attempt uses the link. */
   async #redirect(from: FilaConnection, error: TandaError): Promise<FilaConnection | undefined> {
     if (hasCode(error, "NotLeader") && error.metadata.leader_addr) {
-      return this.#pool.connect(error.metadata.leader_addr).catch(() => undefined);
+      const address = this.#addressFor(error.metadata.leader_addr);
+      return address ? this.#pool.connect(address).catch(() => undefined) : undefined;
     }
     if (from.error) return undefined;
     if (isInterruption(error)) return from;
@@ -124,6 +144,11 @@ export class Cluster {
   async #failOver(): Promise<void> {
     await this.#pool.connectAny([...this.#addresses]).then((other) => this.link.use(other), noop);
     this.#failover = undefined;
+  }
+
+  /** Returns nothing for an address that must not receive the client's credentials. */
+  #addressFor(named: string): string | undefined {
+    return this.#allowed ? this.#allowed.get(named.toLowerCase()) : named;
   }
 
   #forget(connection: FilaConnection): void {

@@ -144,6 +144,16 @@ export function optional<T>(codec: Codec<T>): Codec<T | undefined> {
   };
 }
 
+/** A last field that the peer may omit. */
+export function trailing<T>(codec: Codec<T>): Codec<T | undefined> {
+  return {
+    read: (input) => (input.remaining > 0 ? codec.read(input) : undefined),
+    write(output, value, field) {
+      if (value !== undefined) codec.write(output, value, field);
+    },
+  };
+}
+
 /** A sequence whose count takes `size` bytes. */
 export function list<T>(size: 2 | 4, item: Codec<T>): Codec<T[]> {
   return {

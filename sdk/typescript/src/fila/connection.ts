@@ -15,11 +15,13 @@ import { type Call, encode, type Leased, Op } from "./protocol.js";
 import { Reassembly } from "./reassembly.js";
 
 const CREDIT_FLOW_CONTROL = 1;
+const HTTP_HINTS = 2 ** 30;
 const TANDA_RESUME = 2 ** 31;
 const DEFAULT_MAX_FRAME = 16 * 1024 * 1024;
 const REQUEST_ID_MAX = 0x7fff_ffff;
 /** The dialer limits the handshake. The time of the others grows with the size of the queue. */
 const UNTIMED: number[] = [Op.handshake, wire.moveQueueLeader.op, wire.redrive.op];
+const HINTED_CONSUME = { ...wire.consume, reply: wire.hintedConsumeOk };
 
 interface Pending extends Omit<Deferred<unknown>, "promise"> {
   replyOp: number;
@@ -36,6 +38,8 @@ interface Listener {
 export interface Stream {
   /** Resolves with the error that ended the stream, or with nothing after `cancel`. */
   ended: Promise<TandaError | undefined>;
+  /** The HTTP listener of the queue's leader, if the node forwards the subscription. */
+  leaderAddr?: string;
   grant(credit: number): void;
   cancel(): Promise<void>;
 }
@@ -45,6 +49,8 @@ export interface Settings {
   token: string | undefined;
   name: string;
   keepaliveMs: number;
+  /** Whether the connection is to an HTTP listener. */
+  isUpgraded: boolean;
 }
 
 /** The Fila protocol on one connection: it matches replies and deliveries to their requests. */
@@ -58,15 +64,16 @@ export class FilaConnection extends Connection {
   #maxFrame = DEFAULT_MAX_FRAME;
   #lastId = 0;
   #inCluster = false;
+  #hasHttpHints = false;
   #hasToken = false;
   #renewalId: number | undefined;
 
   async open(dial: Dial, settings: Settings, signal: AbortSignal): Promise<void> {
-    const { apiKey, token, name, keepaliveMs } = settings;
+    const { apiKey, token, name, keepaliveMs, isUpgraded } = settings;
     const hello = encode(wire.handshake.request, {
       version: 1,
       apiKey: token ?? apiKey,
-      capabilities: CREDIT_FLOW_CONTROL + TANDA_RESUME,
+      capabilities: CREDIT_FLOW_CONTROL + TANDA_RESUME + (isUpgraded ? HTTP_HINTS : 0),
     });
     const handshake = async () => {
       const reply = await this.request(wire.handshake, hello, 0);
@@ -76,6 +83,7 @@ export class FilaConnection extends Connection {
         throw new ProtocolError(`${this.address} offers ${terms}, which the client cannot use`);
       }
       this.resumes = (capabilities & TANDA_RESUME) !== 0;
+      this.#hasHttpHints = isUpgraded && (capabilities & HTTP_HINTS) !== 0;
       this.#inCluster = nodeId !== 0n;
       this.#maxFrame = maxFrame || DEFAULT_MAX_FRAME;
       this.inboundMax = Math.min(this.#maxFrame, INBOUND_BYTES_MAX);
@@ -149,7 +157,11 @@ export class FilaConnection extends Connection {
     };
     void ended.promise.then(() => this.#listeners.delete(id));
     try {
-      await this.request(wire.consume, body, id);
+      if (this.#hasHttpHints) {
+        stream.leaderAddr = (await this.request(HINTED_CONSUME, body, id)).leaderAddr;
+      } else {
+        await this.request(wire.consume, body, id);
+      }
       return stream;
     } catch (error) {
       ended.resolve(undefined);

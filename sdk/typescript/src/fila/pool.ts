@@ -9,7 +9,7 @@ const SILENT_REPEATS_MAX = 3;
 
 /** Resolves addresses, and runs the handshake. */
 export interface Network {
-  /** Whether the client must ignore the addresses that the broker names. */
+  /** Whether the client must ignore an address that the broker names, unless it is a seed. */
   onlySeeds?: boolean;
   lookup(address: string): Promise<string[]>;
   open(attempt: Attempt, signal: AbortSignal, token?: string): Promise<FilaConnection>;
@@ -38,7 +38,6 @@ export class Pool {
     const known =
       this.#live().findLast((each) => each.address === address) ?? this.#dials.get(address);
     if (known) return known;
-    if (this.#network.onlySeeds) throw new ConnectionError(`${address} is not an HTTP listener`);
     if (this.#connections.size + this.#dials.size >= NODES_MAX) {
       throw new ConnectionError(`${address} would exceed the limit of ${NODES_MAX} nodes`);
     }

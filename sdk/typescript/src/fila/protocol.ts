@@ -18,6 +18,7 @@ import {
   string,
   struct,
   text,
+  trailing,
   u8,
   u16,
   u32,
@@ -134,6 +135,8 @@ export const consume = call(
   { queue: string, credit: u32, throttles: list(2, struct(throttle) as Codec<Throttle>) },
   { consumerId: string },
 );
+/** With the capability `HTTP_HINTS`, a forwarding node appends the leader's address. */
+export const hintedConsumeOk = struct({ consumerId: string, leaderAddr: trailing(string) });
 const leased = struct({
   id: uuid,
   queue: string,

@@ -23,7 +23,7 @@ export class Subscriber {
   readonly #cancelled = new AbortController();
   readonly #holdings = new Holdings();
   #stream: Stream | undefined;
-  /** The connection of the latest stream. */
+  /** The connection of the latest stream, or the one to which that stream is moving. */
   #connection: FilaConnection | undefined;
   #interruptedAt = -Infinity;
 
@@ -64,10 +64,12 @@ export class Subscriber {
   async #follow(first: Stream): Promise<void> {
     let error: unknown = await first.ended;
     while (!this.inbox.ended) {
-      if (!isFailover(error) && !hasCode(error, "ChannelFull")) throw error;
+      // While the inbox is open, only a move ends a stream without an error.
+      const isInterrupted = error === undefined || isInterruption(error);
+      if (!isInterrupted && !isFailover(error) && !hasCode(error, "ChannelFull")) throw error;
       this.#stream = undefined;
-      const via = isInterruption(error) ? this.#connection : undefined;
-      await this.#pause(via !== undefined);
+      const via = isInterrupted ? this.#connection : undefined;
+      await this.#pause(isInterrupted);
       error = await this.#attach(via).then(
         (stream) => stream.ended,
         (failure) => {
@@ -109,10 +111,19 @@ export class Subscriber {
         this.#cluster.setLeader(queue, connection);
         inbox.attach(stream.grant);
         if (inbox.ended) await stream.cancel();
+        else if (stream.leaderAddr) void this.#move(stream, stream.leaderAddr, connection);
         return stream;
       },
       { via, repeat: () => true, signal: this.#cancelled.signal },
     );
+  }
+
+  /** Ends a forwarded stream once the client has reached the leader, so that it resumes there. */
+  async #move(stream: Stream, leaderAddr: string, from: FilaConnection): Promise<void> {
+    const leader = await this.#cluster.connectToLeader(this.#queue, leaderAddr, from);
+    if (!leader || this.#stream !== stream || this.inbox.ended) return;
+    this.#connection = leader;
+    await stream.cancel();
   }
 
   #receive(message: Leased, owner: Owner, { resumes }: FilaConnection): void {
