@@ -3,8 +3,9 @@
 use tanda_model::settings::{Changes, QueueType, Setting, SettingValue, Source};
 
 use crate::clients::settings::requests::is_invalid;
-use crate::failure::{Violation, ensure};
+use crate::failure::{Check, Violation, ensure};
 use crate::faultless::Client;
+use crate::history::GROUP_HEADER;
 use crate::history::settings::{FamilyHistory, Write, WriteState};
 use crate::invariants::protocol;
 use crate::random::Random;
@@ -42,6 +43,19 @@ pub(super) fn create(
         change(client, &mut history, SOURCE, update)?;
     }
     Ok(history)
+}
+
+/// Gives most source queues a type of job for each ordering group.
+pub(super) fn set_type_header(
+    client: &mut Client<'_>,
+    history: &mut FamilyHistory,
+    seed: u64,
+) -> Check {
+    if Random::stream(seed, "types").percent(60) {
+        let changes = Changes(vec![(Setting::TypeHeader, Some(GROUP_HEADER.into()))]);
+        change(client, history, SOURCE, Operation::Update(changes))?;
+    }
+    Ok(())
 }
 
 /// Returns `false` if the queue's creator cannot set its lifetime.

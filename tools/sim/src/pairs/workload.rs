@@ -54,6 +54,7 @@ impl<'a> Workload<'a> {
     ) -> Result<Self, Violation> {
         let mut history = config::create(&mut client, &mut random)?;
         let of_batches = Random::stream(random.clone().draw(), "batches");
+        config::set_type_header(&mut client, &mut history, random.clone().draw())?;
         let of_costs = Random::stream(random.clone().draw(), "costs");
         Ok(Self {
             costs: Costs::create(&mut client, &mut history, of_costs)?,
