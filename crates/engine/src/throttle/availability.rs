@@ -166,13 +166,15 @@ impl<'a> Availability<'a> {
         })
     }
 
-    /// Whether the tickets show that another tenant waits with a job that is within the limits.
+    /// Whether the tickets or the meta group show another tenant with a job within the limits.
     pub(crate) fn has_other_tenant(self, queue: QueueIndex, tenant: u32) -> bool {
+        let excluded = self.line().and_then(|it| it.excluded);
         let reserving = self.tickets().iter().filter(|it| it.reserves());
-        reserving.map(|it| &it.job).any(|job| {
-            job.holder.as_ref().is_some_and(|it| !it.is_above_limit)
-                && (job.tenant != tenant || job.queue != queue && self.may_hide_others(tenant))
-        })
+        excluded.is_some_and(|(it, until)| it == tenant && self.now < until)
+            || reserving.map(|it| &it.job).any(|job| {
+                job.holder.as_ref().is_some_and(|it| !it.is_above_limit)
+                    && (job.tenant != tenant || job.queue != queue && self.may_hide_others(tenant))
+            })
     }
 
     /// Whether other tenants may wait behind a tenant's job, which blocks its queue.

@@ -79,6 +79,9 @@ pub(crate) struct Tickets {
     pub(crate) is_shared: bool,
     /// The last time at which the bucket has served anyone.
     pub(crate) used_at: Millis,
+    /// The tenant whose job above the limit the meta group has last refused. Its other such jobs
+    /// wait aside without asking until this time, or they would use up all its turns.
+    pub(crate) excluded: Option<(u32, Millis)>,
 }
 
 impl Job {

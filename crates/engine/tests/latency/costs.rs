@@ -2,7 +2,9 @@
 
 use tanda_model::manage::settings::ChangeSettings;
 use tanda_model::settings::Changes;
-use tanda_model::{AdminCall, LeaseMode, QueueRequest, Request, SubRequest, VhostId};
+use tanda_model::{
+    AdminCall, CLUSTER_VERSION, LeaseMode, QueueRequest, Request, SubRequest, VhostId,
+};
 
 use super::network::Network;
 use super::throttles::{SUB, measure, network};
@@ -15,24 +17,29 @@ const QUEUES: [&str; 4] = ["", "a", "b", "c"];
 fn start(groups: &[(&str, u64)]) -> Network {
     let mut net = network(4);
     for (group, (throttles, cost)) in (1..).zip(groups) {
-        let settings = table("", &format!("cost-header=cost throttles={throttles}"));
-        let changes = Changes::parse(&settings).unwrap();
-        net.begin(
-            group,
-            ChangeSettings {
-                vhost: VhostId::DEFAULT,
-                name: QUEUES[group].to_owned(),
-                changes,
-            }
-            .into_request(),
-        );
-        let jobs = vec![Msg::to(QUEUES[group]).header("cost", &cost.to_string()); 300];
-        let request = QueueRequest::Publish(batch(&jobs));
-        net.handle(group, Request::Queue(build::reply_to(CONN, 0), request));
+        declare(&mut net, group, throttles);
+        publish(&mut net, group, "", &[*cost; 300]);
     }
     net.advance(500);
     (1..=groups.len()).for_each(|it| subscribe(&mut net, it));
     net
+}
+
+fn declare(net: &mut Network, group: usize, throttles: &str) {
+    let settings = table("", &format!("cost-header=cost throttles={throttles}"));
+    let change = ChangeSettings {
+        vhost: VhostId::DEFAULT,
+        name: QUEUES[group].to_owned(),
+        changes: Changes::parse(&settings).unwrap(),
+    };
+    net.begin(group, change.into_request());
+}
+
+fn publish(net: &mut Network, group: usize, tenant: &str, costs: &[u64]) {
+    let job = Msg::to(QUEUES[group]).key(tenant).header("to", "x");
+    let jobs = (costs.iter()).map(|it| job.clone().header("cost", &it.to_string()));
+    let request = QueueRequest::Publish(batch(&Vec::from_iter(jobs)));
+    net.handle(group, Request::Queue(build::reply_to(CONN, 0), request));
 }
 
 fn subscribe(net: &mut Network, group: usize) {
@@ -92,6 +99,37 @@ fn costly_jobs_keep_their_turns_and_the_limit_holds_across_failovers() {
         }
     }
     check(&net, &[10, 95, 300], 100, 1_000);
+}
+
+/// Only the meta group knows that the other tenant uses the bucket, so each refusal takes a turn.
+#[test]
+fn refused_jobs_above_the_limit_hold_back_neither_their_own_tenant_nor_another() {
+    for throttle in ["api:100/300", "api:100/300:to"] {
+        let mut net = network(CLUSTER_VERSION);
+        (1..=2).for_each(|group| declare(&mut net, group, throttle));
+        publish(&mut net, 1, "user", &[15; 1_000]);
+        publish(&mut net, 2, "user", &[150; 100]);
+        net.advance(500);
+        (1..=2).for_each(|group| subscribe(&mut net, group));
+        net.advance(2_000);
+        publish(&mut net, 2, "refused", &[150; 8]);
+        let mut served = |ms, tenant| {
+            let sent = measure(&mut net, ms);
+            sent.iter()
+                .filter(|it| (it.group, it.tenant) == (2, Some(tenant)))
+                .count()
+        };
+        assert!(served(10_000, 'u') >= 3, "{throttle}");
+        assert_eq!(served(3_000, 'r'), 0, "{throttle}");
+        publish(
+            &mut net,
+            2,
+            "refused",
+            &[[150; 8].as_slice(), &[1]].concat(),
+        );
+        let sent = measure(&mut net, 10_000);
+        assert!(sent.iter().any(|it| it.tenant == Some('r')), "{throttle}");
+    }
 }
 
 #[test]

@@ -36,6 +36,8 @@ pub(super) struct Delivery {
     pub(super) group: usize,
     /// Identifies the subscription.
     pub(super) token: u32,
+    /// The first letter of the fairness key.
+    pub(super) tenant: Option<char>,
     pub(super) leased_at: Millis,
     pub(super) sent_at: Millis,
 }
@@ -206,13 +208,15 @@ impl Network {
         let before = self.deliveries.len();
         for (_, step) in self.steps.values().filter(|it| it.0 == group) {
             if let Step::Committed(Event::Queue(token, QueueEvent::Delivery(batch))) = step {
-                let delivery = Delivery {
+                let sent_at = self.now().after_ms(late_ms);
+                let delivery = |item| Delivery {
                     group,
                     token: *token,
+                    tenant: batch.fairness_key(item).chars().next(),
                     leased_at: batch.leased_at,
-                    sent_at: self.now().after_ms(late_ms),
+                    sent_at,
                 };
-                self.deliveries.extend(batch.items.iter().map(|_| delivery));
+                self.deliveries.extend(batch.items.iter().map(delivery));
             }
         }
         self.restart(group);
@@ -288,13 +292,14 @@ impl Network {
                 let out = h.run();
                 return self.commit(group, out);
             }
-            let delivery = Delivery {
+            let delivery = |item| Delivery {
                 group,
                 token,
+                tenant: batch.fairness_key(item).chars().next(),
                 leased_at: batch.leased_at,
                 sent_at: h.now,
             };
-            self.deliveries.extend(batch.items.iter().map(|_| delivery));
+            self.deliveries.extend(batch.items.iter().map(delivery));
             h.engine.released(h.now, &mut batch);
             let out = h.run();
             return self.commit(group, out);

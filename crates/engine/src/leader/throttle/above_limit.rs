@@ -9,12 +9,11 @@ use tanda_model::{Millis, ThrottleLimit};
 
 use super::admit::ThrottleGate;
 use crate::leader::queue::throttled::AboveLimitWait;
-use crate::leader::queue::throttled::list_turns::ListTurn;
 use crate::leader::queue::throttled::waking::Waker;
 use crate::state::queue::entries::{Location, Slot};
 
 /// A job is checked again after at most this time, so that a raised limit takes effect.
-const RETRY_MS: u64 = 1_000;
+pub(super) const RETRY_MS: u64 = 1_000;
 /// Each delayed job of the queue adds a millisecond, which bounds the rate of those checks.
 const BACKOFF_MS_MAX: u64 = 600_000;
 
@@ -35,14 +34,9 @@ impl AboveLimit {
         let queue = gate.store.queue_mut(index);
         let backoff_ms = queue.delayed_len().min(BACKOFF_MS_MAX);
         let due = busy_until.min(now.after_ms(RETRY_MS)).after_ms(backoff_ms);
-        let entry = queue.entries.at(slot);
-        if entry.location == Location::Throttled {
-            ListTurn::pass(queue, entry.next);
+        if queue.entries.at(slot).location == Location::Throttled {
             Waker::new(queue).take_from_wait_list(slot);
         } else {
-            if let Some(list) = queue.throttled.woken_from(entry.lane, slot) {
-                ListTurn::pass(queue, list);
-            }
             queue.lanes.take_slot(&queue.state.entries, slot);
             gate.unwake(now, index, slot);
         }

@@ -4,7 +4,7 @@
 
 use tanda_model::Millis;
 
-use super::above_limit::AboveLimit;
+use super::above_limit::{AboveLimit, RETRY_MS};
 use super::admit::ThrottleGate;
 use super::wanted::cost_header;
 use crate::leader::queue::Queue;
@@ -169,7 +169,11 @@ impl<'a> TicketReview<'a> {
         let ticket = self.tickets().get(at)?;
         let limit = ticket.exceeded?;
         let job = ticket.job.clone();
-        self.change(|it| it.release(at));
+        let until = self.now.after_ms(RETRY_MS);
+        self.change(|it| {
+            it.release(at);
+            it.excluded = Some((job.tenant, until));
+        });
         let queue = self.store.queues().get(job.queue)?;
         let key @ (slot, _) = job.holder?.key();
         let is_listed = pending_entry(queue, key)?.location == Location::Throttled;

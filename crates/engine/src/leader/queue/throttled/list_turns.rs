@@ -31,18 +31,6 @@ impl ListTurn<'_> {
         }
     }
 
-    /// Call before a message of the list is set aside, which may repeat for ever.
-    pub(crate) fn pass(queue: &mut Queue, list: u32) {
-        let next = queue.throttled.lists.get(list).map(|it| it.next);
-        if let Some(next) = next.filter(|it| *it != NIL) {
-            (queue.throttled).change_wait(list, |wait| {
-                if wait.current == list {
-                    wait.current = next;
-                }
-            });
-        }
-    }
-
     pub(crate) fn since(&mut self) -> Option<&mut Option<Millis>> {
         let lists = &mut self.queue.throttled.lists;
         let list = lists.find(ListKey::of(self.hold, self.lane))?;
