@@ -170,7 +170,7 @@ pub fn amqp(config: &Config) -> AmqpConfig {
         unacked_max: config.limits_unacked_max,
         ack_timeout_ms: (ack_timeout_ms > 0).then_some(ack_timeout_ms),
         requests_in_flight_max: count(config.limits_requests_max),
-        external: config.tls_client_ca.is_some(),
+        external: config.tls_client_ca.is_some() && config.auth_certificate_logins,
         restricts_throttles: config.throttles_require_permission,
         entropy: Some(Arc::new(random::SystemEntropy)),
         // A larger transaction could raise the memory alarm, which would block its own commit.
@@ -197,7 +197,7 @@ pub fn fire(config: &Config) -> FireConfig {
         unacked_max: config.limits_unacked_max,
         ack_timeout_ms: (ack_timeout_ms > 0).then_some(ack_timeout_ms),
         requests_in_flight_max: count(config.limits_requests_max),
-        external: config.tls_client_ca.is_some(),
+        external: config.tls_client_ca.is_some() && config.auth_certificate_logins,
         restricts_throttles: config.throttles_require_permission,
         ..FireConfig::default()
     }

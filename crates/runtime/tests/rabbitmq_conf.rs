@@ -191,7 +191,7 @@ fn a_ca_verifies_clients_only_with_verify_peer() {
 }
 
 #[test]
-fn a_common_name_logs_in_only_with_the_mechanism_external() {
+fn a_certificate_logs_in_only_with_the_mechanism_external() {
     let name = "ssl_cert_login_from = common_name\n";
     let external = format!("{name}auth_mechanisms.1 = PLAIN\nauth_mechanisms.2 = EXTERNAL");
     for (more, expected) in [
@@ -202,7 +202,12 @@ fn a_common_name_logs_in_only_with_the_mechanism_external() {
         let options = options(&format!("{TLS}{AMQPS}{VERIFY}{more}"));
         let expected = format!("auth.certificate_name={expected}");
         assert!(options.contains(&expected), "{options}");
+        let is_off = options.contains("auth.certificate_logins=false");
+        assert_eq!(is_off, more != external, "{options}");
     }
+    let own = [("TANDA_AUTH_CERTIFICATE_NAME", "common_name")];
+    let loaded = load(&format!("{TLS}{AMQPS}{VERIFY}"), &own).unwrap();
+    assert!(loaded.config.auth_certificate_logins);
 }
 
 #[test]

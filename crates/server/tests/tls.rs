@@ -359,6 +359,27 @@ fn a_certificate_is_a_login_of_the_user_it_names() {
 }
 
 #[test]
+fn a_certificate_is_no_login_if_that_is_turned_off() {
+    let dir = TempDir::new();
+    let authority = Authority::new("ours");
+    let ca = dir.write("ca.pem", authority.pem());
+    let options = [
+        ("tls.client_ca", ca.as_str()),
+        ("auth.certificate_logins", "false"),
+    ];
+    let server = TestServer::start_tls(&authority.issue(), &options);
+    let client = authority.client().showing(&authority.issue_named("anna"));
+    let mut stream = client.stream(server.address("amqp tls"));
+    stream.write_all(b"AMQP\0\0\x09\x01").unwrap();
+    let mut head = [0; 7];
+    stream.read_exact(&mut head).unwrap();
+    let mut start = vec![0; u32::from_be_bytes(head[3..].try_into().unwrap()) as usize];
+    stream.read_exact(&mut start).unwrap();
+    let start = String::from_utf8_lossy(&start);
+    assert!(start.contains("AMQPLAIN") && !start.contains("EXTERNAL"));
+}
+
+#[test]
 fn a_distinguished_name_logs_in_under_either_spelling() {
     let dir = TempDir::new();
     let authority = Authority::new("ours");

@@ -204,6 +204,8 @@ options! {
     auth_guest: Authenticate = "auth.guest", "auto";
     /// Users who may connect only from this machine.
     auth_loopback_users: Vec<String> = "auth.loopback_users", "guest";
+    /// Whether a verified client certificate can log in, with the mechanism EXTERNAL.
+    auth_certificate_logins: bool = "auth.certificate_logins", "true";
     /// Which name in a client certificate is the user name for EXTERNAL logins.
     auth_certificate_name: CertificateName = "auth.certificate_name", "common_name";
     /// URL of the OpenID provider, for the discovery of its keys; tokens have it in `iss`.

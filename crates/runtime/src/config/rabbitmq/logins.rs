@@ -186,24 +186,27 @@ fn mechanisms(to: &mut Translation<'_>, context: &Context<'_>) {
         }
     }
     let mut name = to.entries.take("ssl_cert_login_from");
-    // Tanda offers EXTERNAL whenever it verifies clients.
-    if let Some(entry) = name.take_if(|_| context.verifies_clients && !has("EXTERNAL")) {
+    let is_off = context.verifies_clients && !has("EXTERNAL");
+    if let Some(entry) = name.take_if(|_| is_off) {
         to.warn(
             &entry,
             "has no effect, because auth_mechanisms lacks EXTERNAL; add it there",
         );
     }
-    match name {
-        Some(entry) => to.require(&entry, "auth.certificate_name", &entry.value),
-        None if context.verifies_clients => {
-            // As in RabbitMQ. No common name can then log in as the user of that name.
-            let source = to.layers.values.get("tls.client_ca").map(|it| it.1.clone());
-            if let Some(source) = source {
-                let key = "auth.certificate_name".to_owned();
-                let value = ("distinguished_name".to_owned(), source);
-                to.layers.values.entry(key).or_insert(value);
-            }
+    if let Some(entry) = name {
+        to.require(&entry, "auth.certificate_name", &entry.value);
+    }
+    // These are RabbitMQ's defaults. Tanda's own choice of a name asks for such logins.
+    let source = to.layers.values.get("tls.client_ca").map(|it| it.1.clone());
+    if let Some(source) = source.filter(|_| context.verifies_clients) {
+        let logins = (is_off && !to.is_own("auth.certificate_name"))
+            .then_some(("auth.certificate_logins", "false"));
+        for (key, value) in logins
+            .into_iter()
+            .chain([("auth.certificate_name", "distinguished_name")])
+        {
+            let value = (value.to_owned(), source.clone());
+            to.layers.values.entry(key.to_owned()).or_insert(value);
         }
-        None => {}
     }
 }
