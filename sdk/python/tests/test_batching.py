@@ -76,17 +76,17 @@ def test_threads_that_finish_together_share_a_request(packets: list[list[int]]) 
 
 
 def test_ended_calls_share_a_wake_up() -> None:
-    async def main() -> None:
-        posted: list[Any] = []
-        threads = HandlerThreads(1, SimpleNamespace(post=posted.append))
-        calls = [threads.submit(lambda: None) for _ in range(JOBS)]
-        threads.stop()
-        threads.join()
-        [report] = posted
-        report()
-        assert [it.error.result() for it in calls] == [None] * JOBS
-
-    asyncio.run(main())
+    posted: list[Any] = []
+    errors: list[Exception | None] = []
+    threads = HandlerThreads(1, SimpleNamespace(post=posted.append, run_here=lambda *_: False))
+    for count in range(1, JOBS + 1):
+        threads.submit(SimpleNamespace(run=lambda: None, on_ended=errors.append))
+        until(lambda count=count: len(threads._ended) == count and posted)
+    [report] = posted
+    report()
+    assert errors == [None] * JOBS
+    threads.stop()
+    threads.join()
 
 
 def test_a_callback_cannot_send() -> None:

@@ -246,3 +246,52 @@ def test_a_missing_confirm_holds_back_no_message(peer: QueuePeer, client: fila.C
         client.producer.submit(MESSAGE)
         until(lambda count=count: len(peer.of(Op.ENQUEUE)) == count)
     client.close(0)
+
+
+def test_a_handlers_thread_acknowledges_and_reads_the_next_job(
+    io: list[Any], peer: QueuePeer, client: fila.Client
+) -> None:
+    def handle(_: object) -> None:
+        own = [(it, threading.current_thread()) for it in ("write", "read")]
+        was_alone.append(set(io) == set(own))
+        tasks.update(it.get_name() for it in asyncio.all_tasks(client.consumer._portal._loop))
+        io.clear()
+
+    was_alone: list[bool] = []
+    tasks: set[str] = set()
+    client.consumer.work("jobs", handle)
+    peer._jobs += range(1, 200)
+    peer.deliver(0)
+    until(lambda: len(peer.of(Op.ACK)) == 200)
+    assert any(was_alone)
+    assert "tanda-handler" not in tasks
+
+
+@pytest.mark.parametrize("concurrency", [2, 8])
+def test_a_blocked_handler_holds_back_no_other_job(concurrency: int) -> None:
+    """The thread that has just finished a job often takes the one that blocks."""
+
+    def handle(delivery: fila.Delivery) -> None:
+        if delivery.id.int % 50 == 1:
+            until(lambda: len(peer.of(Op.ACK)) >= delivery.id.int + 1)
+
+    with queue_peer(500) as peer, fila.Client(peer.address, keepalive=3600) as client:
+        client.consumer.work("jobs", handle, concurrency=concurrency, renew_interval=3600)
+        until(lambda: len(peer.of(Op.ACK, Op.NACK)) == 500)
+    assert peer.of(Op.NACK) == []
+
+
+def test_the_background_thread_renews_the_job_that_a_handlers_thread_has_read(
+    io: list[Any], peer: QueuePeer, client: fila.Client
+) -> None:
+    def handle(_: object) -> None:
+        if io[-1] == ("read", threading.current_thread()) and not renewed.is_set():
+            before = len(peer.of(Op.EXTEND_LEASE))
+            until(lambda: len(peer.of(Op.EXTEND_LEASE)) > before + 1)
+            renewed.set()
+
+    renewed = threading.Event()
+    client.consumer.work("jobs", handle, renew_interval=0.1)
+    peer._jobs += range(1, 200)
+    peer.deliver(0)
+    assert renewed.wait(TIMEOUT)

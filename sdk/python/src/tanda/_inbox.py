@@ -3,7 +3,7 @@
 import asyncio
 from abc import ABC, abstractmethod
 from collections import deque
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import Generic, Self, TypeVar
 
 from ._arguments import Duration, to_seconds
@@ -20,6 +20,8 @@ class Inbox(ABC, Generic[D]):
         # A blocking client pops from other threads, so even a deque that had items may be empty.
         self._buffer: deque[D] = deque()
         self._arrived = asyncio.Event()
+        self._on_change: Callable[[], None] = self._arrived.set
+        """Called after each delivery and at the end. A worker replaces it, and never waits."""
         self._ended = False
         self._error: TandaError | None = None
         self._readers = 0
@@ -66,7 +68,7 @@ class Inbox(ABC, Generic[D]):
 
     def _put(self, delivery: D) -> None:
         self._buffer.append(delivery)
-        self._arrived.set()
+        self._on_change()
 
     def _pop(self) -> D | None:
         try:
@@ -100,4 +102,4 @@ class Inbox(ABC, Generic[D]):
     def _end(self, error: TandaError | None = None) -> None:
         if not self._ended:
             self._ended, self._error = True, error
-            self._arrived.set()
+            self._on_change()

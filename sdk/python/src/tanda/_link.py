@@ -10,7 +10,7 @@ from typing import Protocol, cast
 from ._dial import Attempt, Target
 from ._errors import ConnectionLostError, TandaError, connection_closed
 from ._fork import inherited_error, watch_forks
-from ._loop import defer
+from ._loop import deferrer
 from ._options import Settings
 from ._socket import connect
 
@@ -41,6 +41,7 @@ class Link(asyncio.BufferedProtocol):
         self.writable = asyncio.Event()
         self.writable.set()
         self._loop = asyncio.get_running_loop()
+        self._defer = deferrer()
         self._closed = asyncio.Event()
         self._input = memoryview(bytearray(_READ_SIZE))
         """asyncio would map and unmap a buffer of this size for each read."""
@@ -77,7 +78,7 @@ class Link(asyncio.BufferedProtocol):
     def write(self, data: bytes | bytearray) -> None:
         if not self._flush_scheduled:
             self._flush_scheduled = True
-            defer(self._flush)
+            self._defer(self._flush)
         self._output.append(data)
 
     def write_through(self) -> None:

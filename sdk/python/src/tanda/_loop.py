@@ -65,10 +65,11 @@ class SharedLoop(asyncio.SelectorEventLoop):
             self._claim = until
             return False
         try:
-            standby.modify(self._selector_fd, 0)
             asyncio._set_running_loop(self)
             self._turn_ends_at = deadline
-            self._deferred.append(callback)
+            callback()
+            # Only now, because this call passes the GIL to threads that may post the same work.
+            standby.modify(self._selector_fd, 0)
             self._run_deferred()
             while not (until() or self._stopping or monotonic() >= deadline):
                 self._iterate()
@@ -158,10 +159,7 @@ class SharedLoop(asyncio.SelectorEventLoop):
         return events
 
 
-def defer(callback: Callback) -> None:
-    """Call `callback` after the running loop's ready callbacks, whose work it can then combine."""
+def deferrer() -> Callable[[Callback], object]:
+    """Return the running loop's `call_soon`, or a cheaper equivalent without a handle."""
     loop = asyncio.get_running_loop()
-    if isinstance(loop, SharedLoop):
-        loop._deferred.append(callback)  # This saves a handle and an iteration.
-    else:
-        loop.call_soon(callback)
+    return loop._deferred.append if isinstance(loop, SharedLoop) else loop.call_soon

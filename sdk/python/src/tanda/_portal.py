@@ -76,14 +76,19 @@ class Portal:
 
         A caller that then waits `until` a callback has met a condition may run the loop meanwhile.
         """
+        if until and self.run_here(callback, until, deadline):
+            return
         if self.inherited:
             raise inherited_error()
-        if until and not self.closed and self._loop.run_here(callback, until, deadline):
-            return
         with self._lock:
             if self.closed:
                 raise ClosedError("the client is closed")
             self._loop.call_after_nap(callback)
+
+    def run_here(self, callback: Callback, until: Callback, deadline: float = inf) -> bool:
+        """See `SharedLoop.run_here`."""
+        is_open = not self.closed and not self.inherited
+        return is_open and self._loop.run_here(callback, until, deadline)
 
     def post(self, callback: Callable[..., object], *args: object) -> None:
         """Call `callback` on the loop without waiting, unless the portal is closed or inherited."""

@@ -11,7 +11,7 @@ from typing import Generic, TypeVar
 
 from .._errors import ClosedError, ConnectionLostError, ProtocolError, ServerError, TandaError
 from .._future import AnyFuture, reject, resolve
-from .._loop import defer
+from .._loop import deferrer
 from .._supervisor import cancel_all
 from .._window import Window
 from . import _wire as wire
@@ -170,7 +170,7 @@ class Batcher(Generic[T]):
     def _wake(self) -> None:
         if not self._scheduled:
             self._scheduled = True
-            defer(self._on_wake)
+            deferrer()(self._on_wake)
 
     def _on_wake(self) -> None:
         self._scheduled = False

@@ -1,6 +1,5 @@
 """The blocking client, a facade of the asyncio client."""
 
-import asyncio
 import atexit
 import functools
 import inspect
@@ -22,12 +21,13 @@ from ._batcher import Item
 from ._client import DEFAULT_ADDRESS, AsyncClient
 from ._consumer import AsyncConsumer
 from ._delivery import AsyncDelivery, Envelope
-from ._handler import check_handler, run_blocking
+from ._handler import check_handler
 from ._message import Message
 from ._observer import Observer
 from ._plan import Planner
 from ._producer import Receipt
 from ._records import Throttle
+from ._runners import ThreadRunner
 from ._subscription import AsyncSubscription
 from ._threads import HandlerThreads
 from ._worker import AsyncWorker
@@ -67,7 +67,6 @@ class Client:
                 tracer_provider=tracer_provider,
                 **options,
             )
-            client.consumer._pacer = None  # No handler runs on this client's loop.
             batcher = client.producer._batcher
             return Backend(client, batcher.submit, batcher.try_submit)
 
@@ -294,34 +293,14 @@ class Consumer:
             raise InvalidArgumentError("the handler is a coroutine function; use AsyncClient")
         portal, consumer = self._portal, self._inner
         threads = HandlerThreads(concurrency, portal)
-
-        async def handle(inner: AsyncDelivery) -> None:
-            delivery = Delivery(portal, inner)
-            call = functools.partial(run_blocking, handler, delivery)
-            tracing = consumer._tracing
-            running = threads.submit(tracing.bind(call) if tracing else call)
-            try:
-                error = await running.error
-            except asyncio.CancelledError:
-                delivery.cancel_cause = inner.cancel_cause
-                delivery.cancelled.set()
-                await running.released
-                raise
-            if error is not None:
-                raise error
+        wrap = functools.partial(Delivery, portal)
 
         async def start() -> Worker:
             try:
-                inner = await consumer.work(
-                    queue,
-                    handle,
-                    concurrency=concurrency,
-                    throttles=throttles,
-                    grace=grace,
-                    timeout=timeout,
-                    renew_interval=renew_interval,
-                    _planner=_planner,
-                    _observer=_observer,
+                runner = ThreadRunner(handler, concurrency, threads, wrap)
+                context = consumer._job_context(runner, timeout, renew_interval, _observer)
+                inner = await consumer._work(
+                    queue, context, concurrency, throttles, grace, _planner
                 )
             except BaseException:
                 threads.stop()

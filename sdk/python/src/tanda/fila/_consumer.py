@@ -9,13 +9,14 @@ from .._arguments import Duration, require_count, to_seconds, to_timeout
 from .._supervisor import cancel_all
 from ._delivery import AsyncDelivery, Leases
 from ._handler import check_handler
-from ._job import JobContext
+from ._job import JobContext, Runner
 from ._observer import Observer
 from ._owner import Owner
 from ._pacer import Pacer
 from ._plan import Planner
 from ._records import Throttle
 from ._router import Router
+from ._runners import TaskRunner
 from ._subscription import AsyncSubscription
 from ._worker import AsyncWorker
 
@@ -30,7 +31,7 @@ class AsyncConsumer:
         self._tracing = tracing
         self._router = router
         self._leases = Leases(router)
-        self._pacer: Pacer | None = Pacer(self._leases.acks.write_through)
+        self._pacer = Pacer(self._leases.acks.write_through)
         self._subscriptions: set[AsyncSubscription] = set()
         self._workers: set[AsyncWorker] = set()
 
@@ -74,20 +75,38 @@ class AsyncConsumer:
         The worker also awaits an awaitable result. A returned generator is a failure.
         """
         require_count("concurrency", concurrency)
-        grace = to_seconds("grace", grace)
+        check_handler(handler)
+        runner = TaskRunner(handler, concurrency, self._pacer)
+        context = self._job_context(runner, timeout, renew_interval, _observer)
+        return await self._work(queue, context, concurrency, throttles, grace, _planner)
+
+    def _job_context(
+        self,
+        runner: Runner,
+        timeout: Duration | None,
+        renew_interval: Duration,
+        observer: Observer | None,
+    ) -> JobContext:
         renew_interval = to_timeout("renew_interval", renew_interval)
         if timeout is not None:
             timeout = to_timeout("timeout", timeout)
-        check_handler(handler)
-        slots = asyncio.Semaphore(concurrency)
-        context = JobContext(
-            handler, slots, self._pacer, timeout, renew_interval, self._tracing, _observer
-        )
+        return JobContext(runner, timeout, renew_interval, self._tracing, observer)
+
+    async def _work(
+        self,
+        queue: str,
+        context: JobContext,
+        concurrency: int,
+        throttles: Sequence[Throttle],
+        grace: Duration,
+        planner: Planner | None,
+    ) -> AsyncWorker:
+        grace = to_seconds("grace", grace)
         owner = Owner(self._leases.table)
-        if _observer:
-            owner.on_consume = partial(_observer.on_subscribe, queue)
+        if context.observer:
+            owner.on_consume = partial(context.observer.on_subscribe, queue)
         subscription = await self._subscribe(queue, concurrency, throttles, owner)
-        worker = AsyncWorker(subscription, context, concurrency, grace, _planner)
+        worker = AsyncWorker(subscription, context, concurrency, grace, planner)
         self._workers.add(worker)
         worker._task.add_done_callback(lambda _: self._workers.discard(worker))
         return worker

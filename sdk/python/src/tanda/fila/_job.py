@@ -1,8 +1,7 @@
 """One run of a handler: its lease, its time limit and its settlement."""
 
 import asyncio
-from collections.abc import Awaitable, Callable
-from contextlib import nullcontext, suppress
+from contextlib import suppress
 from dataclasses import dataclass, field
 from math import inf
 from time import monotonic
@@ -13,14 +12,12 @@ from .._future import resolve
 from .._log import Log
 from ._delivery import AsyncDelivery, CancelCause
 from ._frames import clear_frames
-from ._handler import run_async
 from ._observer import Observer, Run
-from ._pacer import Pacer
 from ._plan import Plan
 from ._subscription import AsyncSubscription
 
 if TYPE_CHECKING:
-    from ._tracing import Tracing
+    from ._tracing import ProcessSpan, Tracing
 
 HUNG_AFTER = 5
 """The seconds after its time limit at which a handler counts as hung."""
@@ -28,18 +25,24 @@ HUNG_AFTER = 5
 _SHORTEST_RENEWAL_INTERVAL = 0.01
 
 
+class Runner(Protocol):
+    can_hang: bool
+    """Whether a handler runs on a thread, which Python cannot interrupt."""
+
+    def start(self, job: "Job") -> asyncio.Future[bool]:
+        """Run the handler once there is room. The result says whether it has run."""
+
+
 @dataclass(frozen=True)
 class JobContext:
     """What the jobs of one worker share."""
 
-    handler: Callable[[AsyncDelivery], Awaitable[object]]
-    slots: asyncio.Semaphore
-    pacer: Pacer | None
-    """None if the handlers run on other threads."""
+    runner: Runner
     timeout: float | None
     renew_interval: float
     tracing: "Tracing | None"
     observer: Observer | None
+    loop: asyncio.AbstractEventLoop = field(default_factory=asyncio.get_running_loop)
     stopping: asyncio.Event = field(default_factory=asyncio.Event)
     log: Log = field(default_factory=Log)
 
@@ -51,7 +54,7 @@ class Owner(Protocol):
 
 
 class Job:
-    """Most handlers succeed before `due`. Their jobs need no timer and no second task."""
+    """Most handlers succeed before `due`. Their jobs need no timer and no task of their own."""
 
     def __init__(
         self,
@@ -69,9 +72,10 @@ class Job:
         delivery._lease.is_of_worker = delivery._lease.is_persistent = True
         self._context = context
         self._owner = owner
-        self._loop = asyncio.get_running_loop()
+        self._loop = context.loop
         self._decided: asyncio.Future[None] = self._loop.create_future()
         """Done once the handler has ended, or has exceeded its time limit."""
+        self.span: ProcessSpan | None = None
         self._error: BaseException | None = None
         self._ack: asyncio.Future[None] | None = None
         self._completion: asyncio.Future[None] | None = None
@@ -80,7 +84,7 @@ class Job:
         self._renew_at = now + self._renewal_delay()
         self.due = min(self._renew_at, now + (self._timeout or inf))
         """The loop's time at which the owner must call `supervise`."""
-        self.handler = self._loop.create_task(self._handle(), name="tanda-handler")
+        self.handler = context.runner.start(self)
         self.handler.add_done_callback(self._on_handled)
 
     def __str__(self) -> str:
@@ -92,7 +96,7 @@ class Job:
 
     @property
     def _awaits_confirmation(self) -> bool:
-        """Whether the lease has passed before the start, so that `_confirm_lease` decides."""
+        """Whether the lease has passed before the start, so that `confirm_lease` decides."""
         lease = self.delivery._lease
         return not self.has_started and not lease.ended and not lease.held
 
@@ -110,8 +114,50 @@ class Job:
     def cancel(self, cause: CancelCause) -> None:
         # Only a shutdown interrupts the cleanup after an earlier cancellation.
         earlier = self.delivery.cancel_cause
-        if (earlier is None or cause == "shutdown") and self.handler.cancel():
+        if (earlier is None or cause == "shutdown") and not self.handler.done():
             self.delivery.cancel_cause = earlier or cause
+            self.handler.cancel()
+
+    async def confirm_lease(self) -> bool:
+        """Ask the broker, because a clock may be wrong, and a restart prolongs a lease."""
+        lease = self.delivery._lease
+        with suppress(TandaError):
+            await self.delivery.extend(lease.duration)
+            return lease.held
+        return False
+
+    def begin(self) -> bool:
+        """Return whether the handler may run now. In that case, `end` must follow."""
+        context = self._context
+        if context.stopping.is_set():
+            return False
+        if context.observer and not context.observer.on_start(id(self), self._as_run()):
+            return False
+        self._started_at = self._loop.time()
+        self._start_time_limit()
+        if context.tracing:
+            self.span = context.tracing.process(self.delivery)
+        return True
+
+    def end(self, error: BaseException | None) -> None:
+        if self.span:
+            self.span.end(self.delivery.cancel_cause, error)
+        if self._context.observer:
+            self._context.observer.on_handled(id(self))
+
+    def try_ack(self) -> None:
+        """Queue the ack before another handler runs. Otherwise, `_run` settles the message."""
+        # An eager task can get here before `create_task` has returned.
+        if not hasattr(self, "handler") or self.delivery.cancel_cause:
+            return
+        self._ack = self.delivery._try_ack()
+        if self._ack is None:
+            return
+        self._ack.add_done_callback(self._on_acked)
+        self._owner._on_handled(self)
+        if self._completion is None:
+            self._completion = self._ack
+            self.handler.remove_done_callback(self._on_handled)
 
     async def _run(self) -> None:
         try:
@@ -123,56 +169,11 @@ class Job:
             await asyncio.wait([self.handler])
         self.handler.add_done_callback(self._free_error)  # It runs after `_on_handled`.
 
-    async def _handle(self) -> bool:
-        """Return whether the handler has run."""
-        context, delivery, pacer = self._context, self.delivery, self._context.pacer
-        async with context.slots:
-            if pacer:
-                await pacer.turn()
-            is_held = delivery._lease.is_held_by_both_clocks or await self._confirm_lease()
-            if context.stopping.is_set() or not is_held:
-                return False
-            if context.observer and not context.observer.on_start(id(self), self._as_run()):
-                return False
-            self._started_at = self._loop.time()
-            self._start_time_limit()
-            try:
-                with context.tracing.process(delivery) if context.tracing else nullcontext():
-                    running = run_async(context.handler, delivery)
-                    await (pacer.run(running) if pacer else running)
-            finally:
-                if context.observer:
-                    context.observer.on_handled(id(self))
-            self._try_ack()
-            return True
-
     def _as_run(self) -> Run:
         it = self.delivery
         return Run(
             self._name, it.queue, it.id, it.attempt, it._lease.name, self._timeout, it._retries
         )
-
-    async def _confirm_lease(self) -> bool:
-        """Ask the broker, because a clock may be wrong, and a restart prolongs a lease."""
-        lease = self.delivery._lease
-        with suppress(TandaError):
-            await self.delivery.extend(lease.duration)
-            return lease.held
-        return False
-
-    def _try_ack(self) -> None:
-        """Queue the ack before another handler runs. Otherwise, `_run` settles the message."""
-        # An eager task can get here before `create_task` has returned.
-        if not hasattr(self, "handler") or self.handler.cancelling() or self.delivery.cancel_cause:
-            return
-        self._ack = self.delivery._try_ack()
-        if self._ack is None:
-            return
-        self._ack.add_done_callback(self._on_acked)
-        self._owner._on_handled(self)
-        if self._completion is None:
-            self._completion = self._ack
-            self.handler.remove_done_callback(self._on_handled)
 
     def _on_acked(self, ack: asyncio.Future[None]) -> None:
         self.delivery._end_ack()
@@ -201,8 +202,8 @@ class Job:
         if not self.handler.done():
             self.cancel("timeout")
             resolve(self._decided, None)
-            # Python cannot interrupt the handler's thread, but an observer ends the process.
-            if self._context.pacer is None and self._context.observer is None:
+            # An observer ends the process of a hung handler.
+            if self._context.runner.can_hang and self._context.observer is None:
                 timer = self._loop.call_later(HUNG_AFTER, self._on_hung)
                 self.handler.add_done_callback(lambda _: timer.cancel())
 
@@ -212,7 +213,7 @@ class Job:
         elif not self.handler.done():
             self._owner._on_hung(self)
 
-    def _on_handled(self, handler: asyncio.Task[bool]) -> None:
+    def _on_handled(self, handler: asyncio.Future[bool]) -> None:
         try:
             self._error = handler.exception()
         except asyncio.CancelledError as error:

@@ -9,7 +9,7 @@ from time import monotonic
 from .._arguments import require_count
 from .._errors import ProtocolError, ServerError, TandaError
 from .._inbox import Inbox
-from .._loop import defer
+from .._loop import deferrer
 from .._supervisor import cancel_all
 from . import _wire as wire
 from ._delivery import AsyncDelivery, Leases
@@ -57,6 +57,7 @@ class AsyncSubscription(Inbox[AsyncDelivery]):
         """The deliveries of a worker's unfinished handlers."""
         self._late: list[AsyncDelivery] = []
         self._grant_scheduled = False
+        self._defer = deferrer()
         self._changed = asyncio.Event()
         self._interruption: TandaError | None = None
         self._task: asyncio.Task[None] | None = None
@@ -187,7 +188,7 @@ class AsyncSubscription(Inbox[AsyncDelivery]):
             self._changed.set()
         elif not self._grant_scheduled:
             self._grant_scheduled = True
-            defer(self._grant)
+            self._defer(self._grant)
 
     def _grant(self) -> None:
         self._grant_scheduled = False

@@ -1,48 +1,48 @@
 """The threads of a blocking worker."""
 
-import asyncio
 import os
 import queue
 import threading
 from collections import deque
-from collections.abc import Callable
 from contextvars import copy_context
+from typing import Protocol
 
-from .._future import resolve
 from .._portal import Portal
-from ._frames import clear_frames
 
 _JOIN_INTERVAL = 0.1
 
 
-class Call:
-    """One call of a handler. Only the event loop completes its futures."""
+class Call(Protocol):
+    """One call of a handler. The event loop calls its `on_` methods."""
 
-    def __init__(self, function: Callable[[], None]) -> None:
-        self.function = function
-        self.error: asyncio.Future[Exception | None] = asyncio.Future()
-        """The error is the result, because asyncio would replace some errors."""
-        self.released: asyncio.Future[None] = asyncio.Future()
-        """Done once the handler has ended, or closes the client and so waits for the worker.
+    is_released: bool
 
-        It is cancelled if the worker abandons the handler.
-        """
+    def run(self) -> None: ...
+    def on_ended(self, error: Exception | None) -> None: ...
+    def on_released(self) -> None:
+        """The handler is closing the client, and so waits for the worker."""
 
 
 class HandlerThreads:
-    """Unlike a `ThreadPoolExecutor`, this pool accepts work after the main thread has ended.
+    """Runs at most `count` calls that are not yet reported as ended.
 
-    All threads start at once, so that a lack of threads never fails a message.
+    A thread without a call runs the client's event loop, unless another does. It thereby writes its
+    ack and reads its next job. A thread that takes a call wakes one other if work remains, so brief
+    handlers share a thread and a write, and a slow one holds back nothing.
+
+    All threads start at once, so that a lack of threads never fails a message. Unlike a
+    `ThreadPoolExecutor`, this pool accepts work after the main thread has ended.
     """
 
     def __init__(self, count: int, portal: Portal) -> None:
         self._portal = portal
         self._pid = os.getpid()
-        # gevent may replace this class after the import.
-        self._calls: queue.SimpleQueue[Call | None] = queue.SimpleQueue()
+        self._calls: deque[Call] = deque()
         self._running: dict[threading.Thread, Call] = {}
         self._ended: deque[tuple[Call, Exception | None]] = deque()
-        self._report_scheduled = False
+        # gevent may replace this class after the import.
+        self._wake_ups: queue.SimpleQueue[None] = queue.SimpleQueue()
+        self._is_waking = self._runs_loop = self._report_scheduled = self._is_stopped = False
         self._threads: list[threading.Thread] = []
         try:
             for number in range(count):
@@ -58,16 +58,20 @@ class HandlerThreads:
     def release_current_call(self) -> None:
         """Release the call that runs on the caller's thread, if there is one."""
         if call := self._running.get(threading.current_thread()):
-            self._portal.post(resolve, call.released, None)
+            self._portal.post(call.on_released)
 
-    def submit(self, function: Callable[[], None]) -> Call:
-        self._calls.put(call := Call(function))
-        return call
+    def submit(self, call: Call) -> None:
+        """Only the event loop may call this."""
+        self._calls.append(call)
+        if not self._runs_loop:
+            self._wake_one()
 
     def stop(self) -> None:
-        """End each thread after the submitted calls."""
+        """End each thread after the submitted calls, and abandon the running ones."""
+        self._is_stopped = True
+        self._portal.post(self._report)  # This wakes the thread that runs the loop.
         for _ in self._threads:
-            self._calls.put(None)
+            self._wake_ups.put(None)
 
     def join(self) -> None:
         """Wait for the threads, except those of abandoned handlers, which may never return."""
@@ -78,35 +82,63 @@ class HandlerThreads:
 
     def _is_abandoned(self, thread: threading.Thread) -> bool:
         call = self._running.get(thread)
-        return call is not None and call.released.cancelled()
+        return self._is_stopped and call is not None and not call.is_released
 
     def _serve(self) -> None:
         thread = threading.current_thread()
-        # Under gevent, these threads survive a fork.
-        while (call := self._calls.get()) and self._pid == os.getpid():
-            self._running[thread] = call
-            self._ended.append((call, None if call.error.cancelled() else _run(call.function)))
-            del call, self._running[thread]  # An idle thread must not retain a payload.
-            if not self._report_scheduled:
-                self._report_scheduled = True
-                self._portal.post(self._report)
+        while self._pid == os.getpid():  # Under gevent, these threads survive a fork.
+            try:
+                self._running[thread] = self._calls.popleft()
+            except IndexError:
+                if self._is_stopped:
+                    self._portal.post(self._report)
+                    return
+                self._wait()
+                continue
+            if self._calls or self._ended:
+                self._wake_one()
+            self._run(thread)
+
+    def _run(self, thread: threading.Thread) -> None:
+        error = _error_of(self._running[thread])
+        self._ended.append((self._running.pop(thread), error))
+
+    def _wait(self) -> None:
+        """Report the ended calls, and return once there may be work."""
+        if self._portal.run_here(self._on_turn, self._has_work):
+            self._runs_loop = False
+            return
+        if self._ended and not self._report_scheduled:
+            self._report_scheduled = True
+            self._portal.post(self._report)
+        self._wake_ups.get()
+        self._is_waking = False
+
+    def _has_work(self) -> bool:
+        return bool(self._calls or self._ended or self._is_stopped)
+
+    def _wake_one(self) -> None:
+        if not self._is_waking:
+            self._is_waking = True
+            self._wake_ups.put(None)
+
+    def _on_turn(self) -> None:
+        self._runs_loop = True
+        self._report()
 
     def _report(self) -> None:
-        """Complete all ended calls with one wake-up of the loop, so that they share a write."""
+        """Complete all ended calls together, so that they share a write."""
         self._report_scheduled = False
         while self._ended:
             call, error = self._ended.popleft()
-            if error is not None and call.error.cancelled():
-                clear_frames(error)
-            resolve(call.error, error)
-            resolve(call.released, None)
+            call.on_ended(error)
 
 
-def _run(function: Callable[[], None]) -> Exception | None:
+def _error_of(call: Call) -> Exception | None:
     try:
-        copy_context().run(function)  # The thread's next job may belong to another tenant.
+        copy_context().run(call.run)  # The thread's next job may belong to another tenant.
     except BaseException as error:  # noqa: BLE001
-        # A coroutine cannot raise StopIteration, and SystemExit would stop the client's loop.
+        # A future cannot hold StopIteration, and SystemExit would stop the client's loop.
         if isinstance(error, StopIteration) or not isinstance(error, Exception):
             failure = RuntimeError(f"the handler raised {error!r}")
             failure.__cause__ = error

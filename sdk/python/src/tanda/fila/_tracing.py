@@ -1,8 +1,7 @@
 """OpenTelemetry spans. Only a client with a tracer provider imports this module."""
 
 import asyncio
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import AbstractContextManager
 from dataclasses import replace
 from typing import Self, TypeVar
 
@@ -12,7 +11,6 @@ from opentelemetry.trace import (
     SpanKind,
     StatusCode,
     TracerProvider,
-    get_current_span,
     set_span_in_context,
     use_span,
 )
@@ -43,25 +41,12 @@ class Tracing:
             _PROPAGATOR.inject(headers, set_span_in_context(span))
         return SendSpan(span, replace(message, headers=headers))
 
-    @contextmanager
-    def process(self, delivery: Envelope) -> Iterator[None]:
+    def process(self, delivery: Envelope) -> "ProcessSpan":
         parent = _PROPAGATOR.extract(delivery.headers, Context())
         span = self._start("process", SpanKind.CONSUMER, delivery, parent)
         span.set_attribute("messaging.message.id", str(delivery.id))
         span.set_attribute("messaging.tanda.attempt", delivery.attempt)
-        failure = None
-        try:
-            with _current(span):
-                yield
-        except BaseException as error:
-            failure = type(error).__name__
-            raise
-        finally:
-            _end(span, delivery.cancel_cause or failure)
-
-    def bind(self, call: Callable[[], None]) -> Callable[[], None]:
-        """Return a function that runs `call` under the current span, on any thread."""
-        return _current(get_current_span())(call)
+        return ProcessSpan(span)
 
     def _start(
         self, operation: str, kind: SpanKind, message: Message | Envelope, parent: Context | None
@@ -107,11 +92,17 @@ class SendSpan:
             self._span.end()
 
 
-@contextmanager
-def _current(span: Span) -> Iterator[None]:
-    # An exception's text may quote the payload.
-    with use_span(span, record_exception=False, set_status_on_exception=False):
-        yield
+class ProcessSpan:
+    def __init__(self, span: Span) -> None:
+        self._span = span
+
+    def current(self) -> AbstractContextManager[Span]:
+        """Make this the current span, on any thread."""
+        # An exception's text may quote the payload.
+        return use_span(self._span, record_exception=False, set_status_on_exception=False)
+
+    def end(self, cause: str | None, error: BaseException | None) -> None:
+        _end(self._span, cause or (None if error is None else type(error).__name__))
 
 
 def _end(span: Span, failure: str | None) -> None:

@@ -2,12 +2,15 @@
 
 import asyncio
 from collections.abc import Callable
+from contextvars import copy_context
+from functools import partial
 from math import inf
 from time import monotonic
 
 from .._arguments import Duration, to_seconds
 from .._errors import TandaError
 from .._fork import inherited_error
+from .._loop import deferrer
 from .._supervisor import cancel_all
 from ._delivery import AsyncDelivery
 from ._job import HUNG_AFTER, Job, JobContext
@@ -39,11 +42,15 @@ class AsyncWorker:
         self._due_timer: asyncio.TimerHandle | None = None
         self._due = inf
         self._jobs: dict[AsyncDelivery, Job] = {}
-        self._handlers: set[asyncio.Task[bool]] = set()
+        self._handlers: set[asyncio.Future[bool]] = set()
         self._hung: set[Job] = set()
         self._stopping = context.stopping
         self._error: TandaError | None = None
         self._failure_callbacks: list[Callable[[], None]] = []
+        self._defer = deferrer()
+        self._receive_scheduled = self._is_saturated = False
+        # The tasks of handlers inherit the context variables of the worker's creator.
+        self._receive_in_context = partial(copy_context().run, self._receive)
         self._task = asyncio.create_task(self._run(), name="tanda-worker")
 
     def stop(self, grace: Duration | None = None) -> None:
@@ -75,6 +82,10 @@ class AsyncWorker:
     def _load(self) -> float:
         return len(self._handlers) / self._concurrency
 
+    @property
+    def _has_too_many_handlers(self) -> bool:
+        return len(self._handlers) >= self._concurrency + self._subscription._prefetch
+
     def _on_failure(self, callback: Callable[[], None]) -> None:
         """Call `callback` when the worker fails, without waiting for the handlers."""
         if self._error:
@@ -86,10 +97,10 @@ class AsyncWorker:
         # An abandoned settlement would cost its message an attempt.
         reconnect_wait = self._subscription._router.settings.reconnect_wait
         settle_timeout = max(reconnect_wait, _SHORTEST_SETTLE_TIMEOUT)
-        receiving = asyncio.create_task(self._receive(), name="tanda-worker-receive")
+        self._subscription._on_change = self._on_subscription_change
+        self._on_subscription_change()
         try:
             await self._stopping.wait()
-            await cancel_all([receiving])
             await self._subscription._cancel(settle_timeout, await_reconnect=True)
             self._withdraw_waiting()
             if self._handlers:
@@ -97,7 +108,7 @@ class AsyncWorker:
             if self._jobs:
                 await asyncio.wait(self._supervise_jobs(), timeout=settle_timeout)
         finally:
-            await cancel_all([receiving])
+            self._stopping.set()
             if self._grace_timer:
                 self._grace_timer.cancel()
             for timer in self._unplanned.values():
@@ -107,23 +118,31 @@ class AsyncWorker:
             if self._handlers:
                 await asyncio.wait(self._handlers)
 
-    async def _receive(self) -> None:
-        try:
-            async for delivery in self._subscription:
-                if self._subscription._withhold_credit(delivery):
-                    self._assign(delivery)
-                elif self._subscription._is_resumable:
-                    # No handler is free, so the job is requeued for another worker.
-                    self._start(delivery, self._subscription, DEFAULT_PLAN).cancel("shutdown")
-                else:  # On another Fila broker, a requeue can use an attempt.
-                    self._assign(delivery)
-                    # Each reconnect can bring one more job.
-                    while len(self._handlers) >= self._concurrency + self._subscription._prefetch:
-                        await asyncio.wait(self._handlers, return_when=asyncio.FIRST_COMPLETED)
-        except TandaError as error:
-            self._fail(error)
-        # A callback may have posted a stop with another grace period.
-        asyncio.get_running_loop().call_soon(self.stop)
+    def _on_subscription_change(self) -> None:
+        if not self._receive_scheduled:
+            self._receive_scheduled = True
+            self._defer(self._receive_in_context)
+
+    def _receive(self) -> None:
+        self._receive_scheduled = False
+        subscription = self._subscription
+        if self._stopping.is_set() or self._error:
+            return
+        while not self._is_saturated and (delivery := subscription._pop()):
+            subscription._on_taken(delivery)
+            if subscription._withhold_credit(delivery):
+                self._assign(delivery)
+            elif subscription._is_resumable:
+                # No handler is free, so the job is requeued for another worker.
+                self._start(delivery, subscription, DEFAULT_PLAN).cancel("shutdown")
+            else:  # On another Fila broker, a requeue can use an attempt.
+                self._assign(delivery)
+                self._is_saturated = self._has_too_many_handlers  # Each reconnect can bring a job.
+        if subscription._ended and not self._is_saturated:
+            if subscription._error:
+                self._fail(subscription._error)
+            # A callback may have posted a stop with another grace period.
+            asyncio.get_running_loop().call_soon(self.stop)
 
     def _fail(self, error: TandaError) -> None:
         self._error = error
@@ -157,6 +176,9 @@ class AsyncWorker:
         self._handlers.discard(job.handler)
         self._hung.discard(job)
         job.source._on_handled(job.delivery)
+        if self._is_saturated and not self._has_too_many_handlers:
+            self._is_saturated = False
+            self._on_subscription_change()
 
     def _on_hung(self, job: Job) -> None:
         """Fail once no thread is left, because only a new process can run further jobs."""
