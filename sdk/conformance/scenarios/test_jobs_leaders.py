@@ -5,8 +5,6 @@ import pytest
 from suite.checks import LONG_MS, has, until
 from suite.jobs import url_of
 
-pytestmark = pytest.mark.except_sdk("python", "python-asyncio")
-
 # Larger than all other traffic of a client during one job.
 TEXT = "x" * 50_000
 

@@ -1,7 +1,7 @@
 """Chooses the node for each request, and retries what another attempt can serve."""
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from time import monotonic
 from urllib.parse import urlsplit
@@ -156,6 +156,8 @@ class Router:
     async def leader(self, queue: str, deadline: float) -> FilaSession:
         """Return a connection to the queue's leader, or to a node that can name the leader."""
         fallback = await self.any(deadline)
+        if self.settings.upgrade:  # Every node forwards, so a silent leader must delay nothing.
+            return self.shortcut(queue) or fallback
         if address := self._leaders.get(queue):
             with suppress(TandaError):
                 return await self._connect(address)
@@ -164,8 +166,10 @@ class Router:
 
     def learn(self, queue: str | None, address: str) -> bool:
         """Remember a leader, unless its address is invalid or there are too many nodes."""
+        if self.settings.upgrade:
+            address = address.lower()
         if address not in self._hosts:
-            # A hint names a Fila listener. An upgraded connection relies on forwarding instead.
+            # A host outside the URL could bypass a load balancer, and would receive the login.
             if self.settings.upgrade or len(self._hosts) >= _MAX_NODES:
                 return False
             try:
@@ -177,6 +181,22 @@ class Router:
                 del self._leaders[next(iter(self._leaders))]
             self._leaders[queue] = address
         return True
+
+    def on_subscribed(
+        self, queue: str, session: FilaSession, hint: str, on_dialled: Callable[[], None]
+    ) -> str | None:
+        """Return the address of a better node for a subscription, and start to connect to it."""
+        address = hint.lower()
+        if address == session.link.address or address not in self._hosts:
+            self.learn(queue, session.link.address)
+            return None
+        self.learn(queue, address)
+        if not self._pool.live(address) and not self.supervisor.error:
+            self._start_dial(address).add_done_callback(lambda _: on_dialled())
+        return address
+
+    def live(self, address: str) -> FilaSession | None:
+        return self._pool.live(address)
 
     def on_failure(self, session: FilaSession, error: TandaError, queue: str | None) -> None:
         """Direct later requests away from a node that cannot serve them."""

@@ -15,6 +15,7 @@ from ._wire import ErrorCode, Op, Reader
 
 _VERSION = 1
 _CREDIT_FLOW_CONTROL = 1
+_HTTP_HINTS = 1 << 30
 _RESUME = 1 << 31
 _DRAIN_TIMEOUT = 5
 _DEFAULT_MAX_FRAME = 16 << 20
@@ -50,6 +51,8 @@ class FilaSession(Session[Reply]):
         self.max_frame = HANDSHAKE_FRAME_SIZE
         self.resumable = False
         """Whether both sides have the capability `TANDA_RESUME`."""
+        self.has_http_hints = False
+        """Whether hints name the leader's HTTP listener instead of its Fila listener."""
         self._drain_timer: asyncio.TimerHandle | None = None
         self.sinks: dict[int, Sink] = {}
         self._node_id = 0
@@ -68,7 +71,8 @@ class FilaSession(Session[Reply]):
             await self._upgraded.wait()
             api_key = None  # The connection keeps the login of the request.
         key = wire.optional(wire.string, api_key)
-        body = wire.u16(_VERSION) + key + wire.u32(_CREDIT_FLOW_CONTROL | _RESUME)
+        offered = _CREDIT_FLOW_CONTROL | _RESUME | (_HTTP_HINTS if upgrade else 0)
+        body = wire.u16(_VERSION) + key + wire.u32(offered)
         reply = await self.request(Op.HANDSHAKE, body, 0)
         version, self._node_id, max_frame, capabilities = (
             reply.u16(),
@@ -77,6 +81,7 @@ class FilaSession(Session[Reply]):
             reply.u32(),
         )
         self.resumable = bool(capabilities & _RESUME)
+        self.has_http_hints = bool(capabilities & offered & _HTTP_HINTS)
         self.max_frame = max_frame or _DEFAULT_MAX_FRAME
         if version != _VERSION:
             raise wire.server_error(

@@ -22,6 +22,7 @@ from ._wire import Op, Reader
 _EXPIRY_CHECK_INTERVAL = 1
 _CANCEL_TIMEOUT = 1
 _IMMEDIATE_RESUBSCRIPTION_INTERVAL = 0.025
+_MOVE_INTERVAL = 1
 
 
 class AsyncSubscription(Inbox[AsyncDelivery]):
@@ -43,6 +44,9 @@ class AsyncSubscription(Inbox[AsyncDelivery]):
         self._leases = leases
         self._owner = owner
         self._resubscribed_at = -inf
+        self._leader: str | None = None
+        """The address of the queue's leader, while another node forwards the subscription."""
+        self._moved_at = -inf
         self._prefetch = prefetch
         self._throttles = wire.array(wire.u16, encode_throttle, throttles)
         self._session: FilaSession | None = None
@@ -81,12 +85,15 @@ class AsyncSubscription(Inbox[AsyncDelivery]):
                     await asyncio.gather(*(it.requeue() for it in late), return_exceptions=True)
 
     async def _unsubscribe(self, session: FilaSession) -> None:
-        session.send(Op.CANCEL_CONSUME, self._id)
         try:
-            with suppress(TandaError):
-                await session.request(Op.PING)  # Collects the deliveries that were on their way.
+            await self._stop_deliveries(session)
         finally:
             session.sinks.pop(self._id, None)
+
+    async def _stop_deliveries(self, session: FilaSession) -> None:
+        session.send(Op.CANCEL_CONSUME, self._id)
+        with suppress(TandaError):
+            await session.request(Op.PING)  # Collects the deliveries that were on their way.
 
     async def _open(self, on_end: Callable[["AsyncSubscription"], None]) -> None:
         await self._subscribe()
@@ -96,16 +103,21 @@ class AsyncSubscription(Inbox[AsyncDelivery]):
     async def _run(self) -> None:
         try:
             while True:
-                await self._watch_expiry()
-                await self._resubscribe()
+                if leader := await self._watch():
+                    await self._move(leader)
+                else:
+                    await self._recover()
         except TandaError as error:
             self._end(error)
 
-    async def _watch_expiry(self) -> None:
-        """Replace the credit of expired deliveries, until an interruption."""
+    async def _watch(self) -> FilaSession | None:
+        """Replace the credit of expired deliveries, until an interruption or a better node."""
         loop = asyncio.get_running_loop()
         while self._session and not self._interruption:
             now = monotonic()
+            leader = self._router.live(self._leader) if self._leader else None
+            if leader and now >= self._moved_at + _MOVE_INTERVAL:  # The leader may refuse again.
+                return leader
             self._taken = {it for it in self._taken if it._lease.deadline > now}
             self._grant()
             self._changed.clear()
@@ -114,19 +126,32 @@ class AsyncSubscription(Inbox[AsyncDelivery]):
                 await self._changed.wait()
             finally:
                 timer.cancel()
+        return None
 
-    async def _resubscribe(self) -> None:
-        """Subscribe again, for as long as another attempt may succeed."""
+    async def _move(self, leader: FilaSession) -> None:
+        session = self._session
+        assert session
+        self._moved_at = monotonic()
+        self._interruption = TandaError("the subscription moves")  # This stops the credit.
+        await self._stop_deliveries(session)
+        session.sinks.pop(self._id, None)
+        self._session = None
+        await self._resubscribe(leader)
+
+    async def _recover(self) -> None:
         session, error, self._session = self._session, self._interruption, None
         assert session and error
         if isinstance(error, ServerError) and not error.retryable:
             raise error
         self._router.on_failure(session, error, self.queue)
+        await self._resubscribe(session if is_resubscription(error) else None)
+
+    async def _resubscribe(self, healthy: FilaSession | None) -> None:
+        """Subscribe again, for as long as another attempt may succeed."""
         self._credit = 0
         while self._untaken >= self._prefetch:  # A credit of 0 would mean no limit.
             self._changed.clear()
             await self._changed.wait()
-        healthy = session if is_resubscription(error) else None
         is_due = (
             healthy and monotonic() > self._resubscribed_at + _IMMEDIATE_RESUBSCRIPTION_INTERVAL
         )
@@ -171,7 +196,7 @@ class AsyncSubscription(Inbox[AsyncDelivery]):
         self._id, self._interruption = session.next_id(), None
         session.sinks[self._id] = self
         try:
-            await session.request(Op.CONSUME, body, self._id)
+            reply = await session.request(Op.CONSUME, body, self._id)
         except BaseException as error:
             if self._ended:  # `_cancel` requeues what the broker may already have sent.
                 self._session = session
@@ -181,7 +206,8 @@ class AsyncSubscription(Inbox[AsyncDelivery]):
                 session.send(Op.CANCEL_CONSUME, self._id)
             raise
         self._session = session
-        self._router.learn(self.queue, session.link.address)
+        hint = _hint(reply) if session.has_http_hints else ""
+        self._leader = self._router.on_subscribed(self.queue, session, hint, self._changed.set)
 
     def _on_room(self) -> None:
         if self._session is None:
@@ -241,3 +267,11 @@ class AsyncSubscription(Inbox[AsyncDelivery]):
         if delivery in self._taken:
             self._taken.remove(delivery)
             self._on_room()
+
+
+def _hint(reply: Reader) -> str:
+    """Return the address after the consumer's ID in a `ConsumeOk`, which may have none."""
+    with suppress(ProtocolError):
+        reply.string()
+        return reply.string()
+    return ""
