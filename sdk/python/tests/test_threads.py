@@ -1,5 +1,6 @@
 """The threads of a blocking worker: their contexts, and handlers that never return."""
 
+import asyncio
 import contextvars
 import subprocess
 import sys
@@ -26,6 +27,24 @@ def test_each_handler_has_a_fresh_context() -> None:
         client.consumer.work("jobs", handle)
         until(lambda: len(seen) == 2)
     assert seen == [None, None]
+
+
+def test_an_asyncio_handler_inherits_the_context_of_its_workers_creator() -> None:
+    name, seen = contextvars.ContextVar("name", default="connect"), []
+
+    async def handle(_: object) -> None:
+        seen.append(name.get())
+        name.set("handler")
+
+    async def main() -> None:
+        async with fila.AsyncClient(peer.address) as client:
+            name.set("work")
+            await client.consumer.work("jobs", handle)
+            await asyncio.to_thread(until, lambda: len(seen) == 3)
+
+    with queue_peer(jobs=3) as peer:
+        asyncio.run(main())
+    assert seen == ["work"] * 3
 
 
 # The second worker's handler reaches its time limit only after the first worker has failed.
