@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use ahash::RandomState;
 use hashbrown::HashMap;
-use tanda_model::{ConnId, ConnRequest, Event, KvInput, KvReply, QueueEvent, ReplyTo, Request};
+use tanda_model::{
+    ConnId, ConnRequest, Event, KvInput, KvReply, Millis, QueueEvent, ReplyTo, Request,
+};
 
 use super::mailbox::Mailbox;
 
@@ -40,7 +42,7 @@ impl Outboxes {
             .insert(conn, PendingEvents { mailbox, gathered });
     }
 
-    /// Removes a connection. Returns the requests that give its unread list items, locks and popped
+    /// Removes a connection. Returns the requests that give its unread list items, locks and leased
     /// messages back to the engine.
     pub(super) fn close(&mut self, conn: ConnId) -> Vec<Request> {
         let mut left = Vec::new();
@@ -87,17 +89,22 @@ fn undo_request(conn: ConnId, event: Event) -> Option<Request> {
             KvInput::Undelivered(vhost, Box::new(answer)),
         ));
     }
-    // Subscription deliveries are requeued with their subscription, or stay leased.
-    if let Event::Queue(_, QueueEvent::Got(result)) = event {
-        let batch = Box::new(result.ok()?.batch?);
-        return Some(Request::Conn(conn, ConnRequest::GotUndelivered(batch)));
-    }
-    None
+    let batch = if let Event::Queue(_, QueueEvent::Got(result)) = event {
+        result.ok()?.batch?
+    } else if let Event::Queue(_, QueueEvent::Delivery(batch)) = event {
+        // The disconnection has requeued the others. A timed lease would use an attempt.
+        let is_timed = batch.lease_expires_at != Millis::NEVER;
+        (is_timed && batch.items.iter().any(|it| it.is_leased)).then_some(batch)?
+    } else {
+        return None;
+    };
+    let undo = ConnRequest::GotUndelivered(Box::new(batch));
+    Some(Request::Conn(conn, undo))
 }
 
 #[cfg(test)]
 mod tests {
-    use tanda_model::{KvError, VhostId};
+    use tanda_model::{DeliveryBatch, DeliveryItem, KvError, VhostId};
 
     use super::*;
 
@@ -139,6 +146,34 @@ mod tests {
     }
 
     #[test]
+    fn an_unread_delivery_is_returned_if_its_lease_outlasts_the_connection() {
+        for (lease_expires_at, is_leased, is_returned) in [
+            (Millis(9), true, true),
+            (Millis::NEVER, true, false),
+            (Millis(0), false, false),
+        ] {
+            let (mut outboxes, conn) = (Outboxes::default(), ConnId(1));
+            outboxes.open(conn, Arc::default());
+            let batch = DeliveryBatch {
+                lease_expires_at,
+                items: vec![DeliveryItem {
+                    is_leased,
+                    ..DeliveryItem::default()
+                }],
+                ..DeliveryBatch::default()
+            };
+            let delivery = Event::Queue(0, QueueEvent::Delivery(batch));
+            outboxes.deliver(&mut vec![(conn, delivery)]);
+            let undos = outboxes.close(conn);
+            let is_undone = matches!(
+                undos[..],
+                [Request::Conn(_, ConnRequest::GotUndelivered(_))]
+            );
+            assert_eq!(is_undone, is_returned, "{lease_expires_at:?}");
+        }
+    }
+
+    #[test]
     fn unread_results_of_a_closed_connection_are_returned_newest_first() {
         let mut outboxes = Outboxes::default();
         let (conn, mailbox) = (ConnId(1), Arc::new(Mailbox::default()));
@@ -152,7 +187,7 @@ mod tests {
             Ok(KvReply::Locked {
                 key: "k".into(),
                 token,
-                expires_at: tanda_model::Millis(9),
+                expires_at: Millis(9),
                 waited: true,
             })
         };
