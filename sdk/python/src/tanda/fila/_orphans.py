@@ -14,8 +14,6 @@ from ._lease import Lease
 from ._observer import Run
 from ._owner import Owner, OwnerId
 
-_NO_ID = bytes(16)
-
 
 class Orphans:
     def __init__(self, client: AsyncClient) -> None:
@@ -49,9 +47,3 @@ class Orphans:
         )
         timeout = self._client._router.settings.reconnect_wait
         await subscription._cancel(timeout, await_reconnect=True)
-        # The broker requeues a delivery that follows the cancel only while the connection is open.
-        # Unlike a pong, its reply to a settlement comes after that delivery.
-        reply: asyncio.Future[None] = asyncio.Future()
-        with suppress(LeaseLostError):
-            await consumer._leases.acks.submit((queue, wire.string(queue) + _NO_ID, True), reply)
-            await reply
