@@ -21,6 +21,8 @@ pub(super) struct Wait {
     spec: StreamSpec,
     tag: u64,
     start: Millis,
+    /// Until this time, an earlier job of the stream that exceeds a limit has gone first.
+    first_since: Millis,
     bound_ms: u64,
     rivals: Vec<Rival>,
     /// The stream's oldest job at the start.
@@ -47,6 +49,7 @@ impl Wait {
             spec,
             tag,
             start: view.now,
+            first_since: view.now,
             bound_ms: bound_ms(view, &spec),
             rivals: others
                 .filter_map(|it| Rival::new(view, &spec, it))
@@ -64,6 +67,10 @@ impl Wait {
             return Ok(true);
         };
         self.rivals.iter_mut().for_each(|it| it.follow(view));
+        let is_in_line = self.is_in_line(view, stream);
+        if is_in_line {
+            self.first_since = view.now;
+        }
         let cost = stream.cost(tag);
         let is_late = self.start.until(view.now) >= self.bound_ms;
         let mut exceeded = view.buckets.exceeded(spec, cost);
@@ -76,10 +83,9 @@ impl Wait {
             return Ok(false);
         }
         // The next phase continues the wait with the credit that is left.
-        self.is_excused =
-            self.rivals.iter().any(Rival::is_using_credit) || self.is_in_line(view, stream);
+        self.is_excused = self.rivals.iter().any(Rival::is_using_credit) || is_in_line;
         let served = self.rivals.iter().filter_map(|it| it.served_at);
-        let waited_ms = served.max().unwrap_or(self.start).until(view.now);
+        let waited_ms = served.fold(self.first_since, Millis::max).until(view.now);
         ensure(
             self.is_excused || waited_ms < self.bound_ms,
             "no job starves",
