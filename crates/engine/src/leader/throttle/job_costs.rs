@@ -28,13 +28,18 @@ impl JobCosts<'_> {
     /// whether this is one; any other job ends the tickets of those.
     pub(super) fn sets_aside(&mut self, slot: Slot) -> bool {
         for wanted in &self.scratch.wanted {
-            if let Some((above, bucket)) = self.above_limit(slot, wanted).zip(wanted.bucket) {
+            if let Some((above, hold)) = self.above_limit(slot, wanted).zip(wanted.hold()) {
+                let bucket = hold.bucket;
                 let tenant = self.tenant(slot);
+                let queue = self.gate.store.queue_mut(self.index);
+                let lane = queue.entries.at(slot).lane;
+                let is_refused = ListTurn::new(queue, hold, lane).is_refused() == Some(&mut true);
                 let recent = &mut self.gate.throttles.recent_tenants;
                 recent.on_above_limit(bucket, tenant, self.index, self.now);
                 let until = recent.busy_until(bucket, tenant, above.limit, self.now);
-                let has_other = Availability::new(self.gate.throttles, bucket, self.now)
-                    .has_other_tenant(self.index, tenant);
+                let has_other = is_refused
+                    || Availability::new(self.gate.throttles, bucket, self.now)
+                        .has_other_tenant(self.index, tenant);
                 if let Some(until) = until.or_else(|| has_other.then_some(Millis::NEVER)) {
                     above.set_aside(&mut self.gate, self.now, until);
                     return true;

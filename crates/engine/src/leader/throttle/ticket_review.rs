@@ -10,6 +10,7 @@ use super::wanted::cost_header;
 use crate::leader::queue::Queue;
 use crate::leader::queue::tenants::TenantLimits;
 use crate::leader::queue::throttled::BucketRef;
+use crate::leader::queue::throttled::list_turns::ListTurn;
 use crate::leader::queue::throttled::offers::{Offers, is_unattended, pending_entry};
 use crate::leader::queue::throttled::waking::{Waker, Waking};
 use crate::leader::store::QueueStore;
@@ -186,6 +187,10 @@ impl<'a> TicketReview<'a> {
         };
         let can_leave = is_listed || queue.lanes.is_first(&queue.entries, slot);
         can_leave.then(|| {
+            let mut list = ListTurn::new(self.store.queue_mut(job.queue), self.hold, job.lane);
+            if let Some(is_refused) = list.is_refused() {
+                *is_refused = true;
+            }
             let gate = &mut ThrottleGate::new(self.store, self.throttles);
             above.set_aside(gate, self.now, Millis::NEVER);
         })

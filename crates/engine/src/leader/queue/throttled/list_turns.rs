@@ -4,7 +4,7 @@
 use tanda_model::Millis;
 
 use super::BucketRef;
-use super::wait_lists::ListKey;
+use super::wait_lists::{ListKey, WaitList};
 use crate::leader::queue::Queue;
 use crate::state::queue::entries::NIL;
 
@@ -32,9 +32,17 @@ impl ListTurn<'_> {
     }
 
     pub(crate) fn since(&mut self) -> Option<&mut Option<Millis>> {
+        Some(&mut self.list()?.since)
+    }
+
+    pub(crate) fn is_refused(&mut self) -> Option<&mut bool> {
+        Some(&mut self.list()?.is_refused)
+    }
+
+    fn list(&mut self) -> Option<&mut WaitList> {
         let lists = &mut self.queue.throttled.lists;
         let list = lists.find(ListKey::of(self.hold, self.lane))?;
-        Some(&mut lists.at_mut(list).since)
+        Some(lists.at_mut(list))
     }
 
     /// Charges a delivery, and passes the turn on to the next list that has credit.
@@ -52,6 +60,7 @@ impl ListTurn<'_> {
         let throttled = &mut queue.throttled;
         if let Some(list) = throttled.lists.find(ListKey::of(hold, lane)) {
             let it = throttled.lists.at_mut(list);
+            it.is_refused = false;
             it.deficit = (it.deficit - charge).max(-2 * i64::from(cost_max));
         }
         let wait = throttled.wait(hold, queue.state.keys.priority(lane));
