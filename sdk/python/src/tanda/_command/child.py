@@ -53,6 +53,7 @@ class Child:
     def stop(self, grace: float) -> None:
         self._is_stopped = True
         self.process.send(messages.Stop(grace))
+        self.receive()  # A process that runs jobs may take SIGTERM for a second signal.
         if not self.is_ready:  # It reads the order only after the application's import.
             self.process.terminate()
         if self._has_hung_job:
