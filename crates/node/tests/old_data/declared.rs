@@ -418,7 +418,13 @@ fn queue(world: &mut World, text: &mut String, vhost: VhostId, name: &str, args:
         ..DeclareQueue::default()
     };
     match ask(world, AdminRequest::DeclareQueue(Box::new(declare))) {
-        AdminReply::QueueDeclared(Ok(declared)) => writeln!(text, "  {declared:?}").unwrap(),
+        // The fixtures' texts have the fields that their releases had.
+        AdminReply::QueueDeclared(Ok(it)) => writeln!(
+            text,
+            "  DeclaredQueue {{ name: {:?}, messages: {}, consumers: {} }}",
+            it.name, it.messages, it.consumers
+        )
+        .unwrap(),
         other => panic!("{name}: {other:?}"),
     }
     while let Some(batch) = get(world, vhost, name, true) {
