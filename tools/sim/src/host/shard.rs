@@ -147,11 +147,6 @@ impl Host {
     }
 
     /// Moves the released events into the connections' mailboxes.
-    pub(crate) fn release(&mut self, now: Millis, trace: &mut Trace) -> usize {
-        self.take_released(|_| ());
-        self.pass_released(now, trace)
-    }
-
     pub(crate) fn pass_released(&mut self, now: Millis, trace: &mut Trace) -> usize {
         let count = self.released.len();
         let mut released = core::mem::take(&mut self.released);

@@ -1,7 +1,9 @@
 //! Rare orders of events that the model of AMQP must accept. Each scenario also has a case in which
 //! the model must stay strict.
 
-use tanda_model::{DeliveryBatch, DeliveryItem, Event, Millis, QueueEvent};
+use tanda_model::{
+    AdminReply, DeliveryBatch, DeliveryItem, Event, Millis, QueueEvent, TopologyCode, TopologyError,
+};
 
 use crate::clients::settings::requests::encode_fila;
 use crate::history::amqp::{
@@ -74,6 +76,30 @@ pub fn a_cancellation_without_a_leader_may_leave_an_auto_delete_queue() {
         let cancel = ask(&mut history, OTHER);
         history.on_consumed(QUEUE, "tag", cancel);
         assert_eq!(history.queues[QUEUE].known.presence, expected);
+    }
+}
+
+pub fn a_refusal_for_lack_of_room_may_requeue_the_messages_of_its_connection() {
+    let replies: [fn(TopologyError) -> AdminReply; 3] = [
+        |it| AdminReply::QueueDeclared(Err(it)),
+        |it| AdminReply::ExchangeDeclared(Err(it)),
+        |it| AdminReply::Bound(Err(it)),
+    ];
+    for code in [TopologyCode::Storage, TopologyCode::NotFound] {
+        for reply in replies {
+            let mut history = Amqp::default();
+            let reply = Box::new(reply(TopologyError::new(code, String::new())));
+            history.on_reply(OWNER, &Event::Admin { token: 0, reply });
+            let is_unsure = [OWNER, OTHER].map(|conn| {
+                history.is_unsure(&Holder {
+                    conn,
+                    delivery_tag: 1,
+                    since: Millis(0),
+                    is_unsure: false,
+                })
+            });
+            assert_eq!(is_unsure, [code == TopologyCode::Storage, false]);
+        }
     }
 }
 

@@ -361,7 +361,7 @@ impl World {
                 return Ok(host.run_node(now));
             }
             Step::Disk(stage) => usize::from(host.run_disk(stage, now)),
-            Step::Release => host.release(now, &mut self.trace),
+            Step::Release => self.release_of_single_node(),
             Step::Timers => host.session_timers(now),
             Step::Clock if self.history.leaders.exist => self.pass_cluster_time().map(|()| 1)?,
             Step::Clock => self.pass_time(),

@@ -124,7 +124,15 @@ impl World {
         for stage in DiskStage::ALL {
             moved += usize::from(host.run_disk(stage, now));
         }
-        Ok(moved + host.release(now, &mut self.trace))
+        Ok(moved + self.release_of_single_node())
+    }
+
+    pub(super) fn release_of_single_node(&mut self) -> usize {
+        let host = &mut self.hosts[0];
+        for (conn, event) in host.take_released(|_| ()) {
+            self.history.amqp.on_reply(conn.0, event);
+        }
+        host.pass_released(self.now, &mut self.trace)
     }
 
     /// Passes a connection's events to its session, and its output to its client.

@@ -16,6 +16,7 @@ tests! {
     amqp::a_rejection_acts_in_the_queue_of_its_own_delivery,
     amqp::the_last_consumer_may_end_after_a_declaration_that_is_confirmed_later,
     amqp::a_cancellation_without_a_leader_may_leave_an_auto_delete_queue,
+    amqp::a_refusal_for_lack_of_room_may_requeue_the_messages_of_its_connection,
     amqp::an_owners_reply_may_arrive_after_its_queue_was_seen_to_expire,
     amqp::a_get_may_overtake_the_deletion_of_its_queue,
     amqp::a_delivery_before_a_power_loss_may_use_up_the_delivery_limit,

@@ -91,9 +91,9 @@ pub(crate) struct Amqp {
     pub(crate) drained: BTreeMap<String, Vec<usize>>,
     /// Channels that published so far.
     pub(crate) streams: u64,
-    /// Connections that a cluster has failed to serve in time, or closes for lack of room. They may
-    /// have lost their deliveries and settlements without knowing, and a nack on them leaves the
-    /// outcome open.
+    /// Connections that a cluster has failed to serve in time, or that a broker closes for lack of
+    /// room. They may have lost their deliveries and settlements without knowing, and a nack on
+    /// them leaves the outcome open.
     pub(crate) disturbed: BTreeSet<u64>,
     /// When a leader last took back the deliveries of a connection that was cut off from it.
     pub(crate) expired_at: BTreeMap<u64, Millis>,

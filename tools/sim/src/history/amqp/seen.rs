@@ -63,15 +63,22 @@ impl Amqp {
         Ok(())
     }
 
-    /// Records the deliveries that a member passes to a connection. No client may ever read them.
-    pub(crate) fn on_released(&mut self, conn: u64, event: &Event) {
-        // This refusal closes the connection, and requeues its messages before the client reads it.
+    /// A refusal for lack of room closes its connection, and requeues the connection's messages
+    /// before the client reads it.
+    pub(crate) fn on_reply(&mut self, conn: u64, event: &Event) {
         if let Event::Admin { reply, .. } = event
-            && let AdminReply::QueueDeclared(Err(refusal)) = &**reply
+            && let AdminReply::QueueDeclared(Err(refusal))
+            | AdminReply::ExchangeDeclared(Err(refusal))
+            | AdminReply::Bound(Err(refusal)) = &**reply
             && refusal.code == TopologyCode::Storage
         {
             self.disturbed.insert(conn);
         }
+    }
+
+    /// Records the deliveries that a member passes to a connection. No client may ever read them.
+    pub(crate) fn on_released(&mut self, conn: u64, event: &Event) {
+        self.on_reply(conn, event);
         let batch = if let Event::Queue(_, QueueEvent::Delivery(batch)) = event {
             Some(batch)
         } else if let Event::Queue(_, QueueEvent::Got(Ok(got))) = event {
