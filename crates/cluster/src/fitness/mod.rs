@@ -74,6 +74,10 @@ pub(crate) enum Observation {
         from: NodeId,
         bytes: usize,
     },
+    /// A packet of a forwarding session from this node was lost.
+    Gap {
+        from: NodeId,
+    },
 }
 
 impl Fitness {
@@ -84,6 +88,7 @@ impl Fitness {
             Observation::Fault(fault) => self.on_fault(now, fault, out),
             Observation::Sync(sample) => self.slow_disk.on_sample(now, sample),
             Observation::SnapshotPart { from, bytes } => self.links.on_snapshot_part(from, bytes),
+            Observation::Gap { from } => self.links.on_gap(from),
         }
     }
 

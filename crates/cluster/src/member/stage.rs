@@ -298,12 +298,17 @@ fn receive<D: Disk>(
             it.on_transfer(cx, from, transfer, rest, !context.has_backup);
         }
         Body::Upstream(upstream) if may_forward => {
-            if let Some(leadership) = cx.role.leadership_mut() {
-                leadership.gateway.on_upstream(cx.now, from, upstream);
+            let leadership = cx.role.leadership_mut();
+            if leadership.is_some_and(|it| it.gateway.on_upstream(cx.now, from, upstream)) {
+                it.fitness
+                    .observe(cx.now, Observation::Gap { from }, cx.out);
             }
         }
         Body::Downstream(group, downstream) if is_member => {
-            (context.multiplexer).on_downstream(cx.now, (group, from), downstream);
+            if (context.multiplexer).on_downstream(cx.now, (group, from), downstream) {
+                it.fitness
+                    .observe(cx.now, Observation::Gap { from }, cx.out);
+            }
         }
         Body::Raft(_)
         | Body::Status(_)

@@ -24,6 +24,11 @@ const BLOCKED_TICKS: u64 = 3_000 / TICK_MS;
 const REPORT_TICKS: u64 = 5_000 / TICK_MS;
 /// Loss is measured over this many reports.
 const LOSS_REPORTS: usize = 16;
+/// A link is also lossy after this many outages, of which each has followed the last within
+/// `OUTAGES_TICKS`. The gaps within `OUTAGE_TICKS` are one outage.
+const OUTAGES_MIN: u64 = 3;
+const OUTAGES_TICKS: u64 = 16_000 / TICK_MS;
+const OUTAGE_TICKS: u64 = 1_000 / TICK_MS;
 
 #[derive(Debug, Default)]
 pub(crate) struct LinkMonitor {
@@ -42,6 +47,9 @@ struct Link {
     report: LinkReport,
     report_ticks: u64,
     loss: LossMeter,
+    /// The recent outages that have ended forwarding sessions, and the time since the last.
+    outages: u64,
+    outage_ticks: u64,
 }
 
 #[derive(Debug, Default)]
@@ -63,6 +71,15 @@ impl LinkMonitor {
         let is_direct = |it: &Link| it.probeless_ticks < PROBELESS_TICKS;
         if bytes >= JUMBO_PADDING.len() && self.links.get(&from).is_some_and(is_direct) {
             self.on_probe(from);
+        }
+    }
+
+    /// TCP cannot report what a reset connection has lost, and a short outage causes no relay.
+    pub(crate) fn on_gap(&mut self, from: NodeId) {
+        let is_new = |it: &&mut Link| it.outages == 0 || it.outage_ticks >= OUTAGE_TICKS;
+        if let Some(link) = self.links.get_mut(&from).filter(is_new) {
+            link.outages += 1;
+            link.outage_ticks = 0;
         }
     }
 
@@ -96,6 +113,8 @@ impl LinkMonitor {
             link.probeless_ticks += u64::from(is_heard && sends_probes(id));
             link.blocked_ticks = u64::from(is_heard && !link.is_up) * (link.blocked_ticks + 1);
             link.report_ticks += 1;
+            link.outage_ticks += 1;
+            link.outages *= u64::from(link.outage_ticks < OUTAGES_TICKS);
             faults.extend(link.faults(own_id, id, peers.is_reachable(now, id)));
         }
         faults
@@ -143,6 +162,7 @@ impl Link {
             (own, peer, Dns, has_report && self.report.is_name_unresolved),
             (own, peer, Blocked, self.blocked_ticks >= BLOCKED_TICKS),
             (own, peer, Loss, is_reachable && self.loss.is_lossy),
+            (peer, own, Loss, is_reachable && self.outages >= OUTAGES_MIN),
             (peer, own, LargePackets, is_reachable && lacks_probes),
         ];
         let present = all.into_iter().filter(|it| it.3);

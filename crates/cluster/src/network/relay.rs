@@ -85,10 +85,10 @@ impl Reachability {
 
     fn choose_route(&mut self, own_id: NodeId, to: NodeId, faults: &[FaultyLink]) {
         let current = self.routes.get(&to).and_then(|it| it.relay);
+        let fault = LinkFault::Blocked;
+        let is_blocked = |from| faults.contains(&FaultyLink { from, to, fault });
         let works = |relay: Option<NodeId>, faults: &[FaultyLink]| {
             let first = relay.unwrap_or(to);
-            let fault = LinkFault::Blocked;
-            let is_blocked = |from| faults.contains(&FaultyLink { from, to, fault });
             // Without a report from `to`, only the relay can tell that its link works one way.
             let reaches = |id| {
                 self.hears(to, id) || !self.is_heard(to) && self.hears(id, to) && !is_blocked(id)

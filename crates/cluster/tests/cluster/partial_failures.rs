@@ -33,6 +33,36 @@ fn every_node_serves_every_queue_while_one_link_is_down() {
 }
 
 #[test]
+fn a_link_whose_short_outages_keep_ending_sessions_is_relayed_until_they_stop() {
+    for (from, to) in [(0, 1), (1, 0)] {
+        let mut net = Net::with_groups(3);
+        net.create(0);
+        net.move_queue(QUEUE, 0);
+        net.publish(1, 0..1);
+        for outage in 0..6 {
+            assert_eq!(net.view(from).relays.is_empty(), outage < 3, "{outage}");
+            net.drops = Box::new(move |a, b, _| (a, b) == (from, to));
+            net.pass(600);
+            net.drops = Box::new(|_, _, _| false);
+            net.pass(1_400);
+        }
+        assert_eq!(net.view(from).relays, [(net.id(to), net.id(2))]);
+        net.until(|net| net.view(from).relays.is_empty());
+    }
+}
+
+#[test]
+fn no_node_keeps_a_relay_whose_link_is_known_to_be_blocked() {
+    for [silent, unheard, relay] in [[0, 1, 2], [1, 2, 0], [2, 1, 0]] {
+        let mut net = Net::formed();
+        let cuts = [(relay, silent), (silent, unheard)];
+        net.drops = Box::new(move |from, to, _| cuts.contains(&(from, to)));
+        net.pass(10_000);
+        assert_eq!(net.view(unheard).relays, []);
+    }
+}
+
+#[test]
 fn a_node_that_is_down_gets_no_relay() {
     let mut net = Net::formed();
     net.crash(2);

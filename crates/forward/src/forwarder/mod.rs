@@ -150,18 +150,21 @@ impl Forwarder {
     }
 
     /// Handles a packet from the gateway of node `from`.
-    pub fn on_downstream(&mut self, now: Millis, from: NodeId, downstream: Downstream) {
+    /// Returns whether a gap before the packet has ended the session.
+    pub fn on_downstream(&mut self, now: Millis, from: NodeId, downstream: Downstream) -> bool {
         self.advance(now);
         let is_current =
             |it: &&mut ForwarderSession| (it.leader.id, it.id) == (from, downstream.session);
         let Some(session) = self.session.as_mut().filter(is_current) else {
-            return;
+            return false;
         };
         let DownstreamBody::Data(packet) = downstream.body else {
-            return self.restart(Ending::Lost);
+            self.restart(Ending::Lost);
+            return false;
         };
         if session.stream.on_packet(now, packet).is_err() {
-            return self.restart(Ending::Lost);
+            self.restart(Ending::Lost);
+            return true;
         }
         if let Phase::Opening { .. } = session.phase {
             (session.phase, self.availability) = (Phase::Open, Availability::Available);
@@ -186,9 +189,13 @@ impl Forwarder {
                     self.is_handing_over = true;
                 }
                 GatewayMessage::Pause => {}
-                GatewayMessage::Closed => return self.restart(Ending::Handover),
+                GatewayMessage::Closed => {
+                    self.restart(Ending::Handover);
+                    break;
+                }
             }
         }
+        false
     }
 
     /// Runs the timers. Call [`Self::take_upstream`] and [`Self::drain_events`] afterwards.

@@ -56,11 +56,12 @@ impl Gateway {
     }
 
     /// Handles a packet from the forwarder of node `from`.
-    pub fn on_upstream(&mut self, now: Millis, from: NodeId, upstream: Upstream) {
+    /// Returns whether a gap before the packet has ended the session.
+    pub fn on_upstream(&mut self, now: Millis, from: NodeId, upstream: Upstream) -> bool {
         self.now = now;
         let id = upstream.session;
         if id.term != self.term {
-            return;
+            return false;
         }
         let at = (self.sessions.iter()).position(|it| (it.node, it.id) == (from, id));
         match (upstream.body, at) {
@@ -71,9 +72,11 @@ impl Gateway {
                 let session = self.sessions.get_mut(at);
                 if session.is_some_and(|it| it.stream.on_packet(now, packet).is_err()) {
                     self.end_session(at);
+                    return true;
                 }
             }
         }
+        false
     }
 
     fn on_open(&mut self, node: NodeId, id: SessionId, is_local: bool) {

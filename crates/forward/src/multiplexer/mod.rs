@@ -229,10 +229,15 @@ impl Multiplexer {
     }
 
     /// Handles a packet from a group's gateway on node `from`.
-    pub fn on_downstream(&mut self, now: Millis, (group, from): (GroupId, NodeId), it: Downstream) {
-        if let Some(forwarder) = self.forwarders.existing(group) {
-            forwarder.on_downstream(now, from, it);
-        }
+    /// Returns whether a gap before the packet has ended the session.
+    pub fn on_downstream(
+        &mut self,
+        now: Millis,
+        (group, from): (GroupId, NodeId),
+        it: Downstream,
+    ) -> bool {
+        let forwarder = self.forwarders.existing(group);
+        forwarder.is_some_and(|forwarder| forwarder.on_downstream(now, from, it))
     }
 
     /// Runs the timers. Call [`Self::drain_events`] and [`Self::take_upstream`] afterwards.
