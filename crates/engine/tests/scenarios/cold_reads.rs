@@ -1,12 +1,13 @@
 //! What a queue and its clients do while a background read is in progress.
 
 use tanda_model::{
-    ConnId, ConnRequest, Event, GetError, GetSpec, MessageId, Output, QueueEvent, QueueRequest,
-    Request, SubRequest, Take,
+    ConnId, ConnRequest, Event, GetError, GetSpec, LeaseMode, MessageId, Output, QueueEvent,
+    QueueRequest, Request, SubRequest, Take,
 };
 
 use crate::harness::late_reads::{Data, ReadMode};
 use crate::harness::{CONN, Harness, Msg, build, delivered_ids, deliveries};
+use crate::scenarios::throttles::per;
 
 pub(super) const HELD: Take = Take::Held {
     ack_timeout_ms: None,
@@ -126,6 +127,25 @@ fn a_ttl_of_zero_outlasts_the_read_if_a_consumer_is_ready() {
     ids.extend(h.publish_ids(&[Msg::to("cold").ttl(0)]));
     assert_eq!(delivered_ids(&h.advance(5)), []);
     assert_eq!(delivered_ids(&complete_reads(&mut h)), ids);
+}
+
+#[test]
+fn the_engine_is_idle_while_a_throttled_queue_waits_for_a_read() {
+    for message in [
+        Msg::to("cold"),
+        Msg::to("cold").ttl(0),
+        Msg::to("cold").ttl(1),
+    ] {
+        let (mut h, _) = cold_queue();
+        let spec = build::subscribe_spec("cold", None, LeaseMode::Timed, vec![per("t", 100, 1)]);
+        h.subscribe_with(CONN, spec);
+        h.publish(&[message]);
+        for _ in 0..3 {
+            let is_busy = |_| h.engine.run(h.now, &mut h.journal, &mut Vec::new());
+            assert!(!(0..20).all(is_busy));
+            h.now = h.now.after_ms(1);
+        }
+    }
 }
 
 #[test]

@@ -123,6 +123,11 @@ impl Scheduler<'_> {
         let newest = Millis(cx.now.0.saturating_sub(1));
         for (index, before) in core::mem::take(&mut self.core.agenda_mut().instant) {
             let before = before.min(newest);
+            // A change of the queue would schedule another pass, and so on until the read ends.
+            if self.core.read_wait(index) == ReadWait::All && self.core.queue(index).can_deliver() {
+                self.core.agenda_mut().instant.push((index, before));
+                continue;
+            }
             let core = &mut *self.core.changing(index);
             for _ in 0..INSTANT_TURNS {
                 if core.queues().get(index).is_none() {
