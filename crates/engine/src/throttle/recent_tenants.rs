@@ -14,9 +14,12 @@ use super::registry::Throttles;
 /// busy for each of them.
 pub(super) const SEVERAL_TENANTS: u32 = 0;
 
-/// By bucket, the last two tenants with a job that fits the limits; the later one comes first.
+/// A tenant that waits is forgotten once this many others have used its bucket after it.
+const TENANTS_MAX: usize = 8;
+
+/// By bucket, the last tenants with a job that fits the limits; the latest one comes first.
 #[derive(Debug, Default)]
-pub(crate) struct RecentTenants(BTreeMap<u32, [Option<LastUse>; 2]>);
+pub(crate) struct RecentTenants(BTreeMap<u32, Vec<LastUse>>);
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Use {
@@ -31,7 +34,8 @@ pub(crate) struct Use {
 /// Where a job is. Only a later job from the same source shows that it no longer waits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Source {
-    Queue(QueueIndex),
+    /// A queue and its lane.
+    Queue(QueueIndex, u32),
     Group(GroupId),
 }
 
@@ -43,6 +47,15 @@ struct LastUse {
     waiting: Option<(Source, Millis)>,
     /// The queue in which the tenant has taken the turn of a job above the limit.
     displaced_in: Option<QueueIndex>,
+}
+
+impl Source {
+    const fn queue(self) -> Option<QueueIndex> {
+        match self {
+            Self::Queue(queue, _) => Some(queue),
+            Self::Group(_) => None,
+        }
+    }
 }
 
 /// Identifies a fairness key in every group.
@@ -61,8 +74,24 @@ pub(super) const fn turn_ms(window_ms: u64) -> u64 {
 impl RecentTenants {
     /// When another tenant has last used a bucket.
     pub(super) fn last_other(&self, bucket: u32, tenant: u32) -> Option<Millis> {
-        let mut all = self.0.get(&bucket)?.iter().flatten();
-        all.find(|it| it.tenant != tenant).map(|it| it.at)
+        let others = self.0.get(&bucket)?.iter().filter(|it| it.tenant != tenant);
+        others.map(|it| it.at).max()
+    }
+
+    /// Counts it as a use if a tenant still waits in its lane, because its turn can come late.
+    pub(crate) fn renew_waits(
+        &mut self,
+        bucket: u32,
+        now: Millis,
+        waits: impl Fn(u32, QueueIndex, u32) -> bool,
+    ) {
+        for it in self.0.get_mut(&bucket).into_iter().flatten() {
+            if let Some((Source::Queue(queue, lane), since)) = &mut it.waiting
+                && waits(it.tenant, *queue, *lane)
+            {
+                (it.at, *since) = (now, now);
+            }
+        }
     }
 
     /// If other tenants use a bucket, the earliest time at which they have left a window unused.
@@ -73,7 +102,7 @@ impl RecentTenants {
         limit: ThrottleLimit,
         now: Millis,
     ) -> Option<Millis> {
-        let others = self.0.get(&bucket)?.iter().flatten();
+        let others = self.0.get(&bucket)?.iter();
         let ends = others.filter(|it| it.tenant != tenant).filter_map(|it| {
             let turn_at = it.waiting.map(|it| it.1.after_ms(turn_ms(limit.window_ms)));
             let at = match turn_at.is_some_and(|at| now < at) {
@@ -94,9 +123,9 @@ impl RecentTenants {
         queue: QueueIndex,
         now: Millis,
     ) {
-        for last_use in self.0.get_mut(&bucket).into_iter().flatten().flatten() {
+        for last_use in self.0.get_mut(&bucket).into_iter().flatten() {
             if last_use.tenant == tenant {
-                last_use.waiting.take_if(|it| it.0 == Source::Queue(queue));
+                last_use.waiting.take_if(|it| it.0.queue() == Some(queue));
             } else if last_use.displaced_in.take_if(|it| *it == queue).is_some() {
                 last_use.at = now;
             }
@@ -108,7 +137,7 @@ impl RecentTenants {
     }
 
     pub(super) fn memory_bytes(&self) -> usize {
-        self.0.len() * 2 * size_of::<[Option<LastUse>; 2]>()
+        self.0.len() * TENANTS_MAX * size_of::<LastUse>()
     }
 
     /// Notes a use, which ends the ticket of another tenant's job above the limit.
@@ -123,15 +152,14 @@ impl RecentTenants {
                 .buckets
                 .change_tickets(bucket, |it| it.release(at));
             throttles.follow(bucket, new.at);
-            displaced_in =
-                displaced_in.or_else(|| (new.source == Source::Queue(queue)).then_some(queue));
+            displaced_in = displaced_in.or_else(|| new.source.queue().filter(|it| *it == queue));
         }
         throttles.recent_tenants.insert(bucket, new, displaced_in);
     }
 
     fn insert(&mut self, bucket: u32, new: Use, displaced_in: Option<QueueIndex>) {
         let tenants = self.0.entry(bucket).or_default();
-        let own = tenants.iter().flatten().find(|it| it.tenant == new.tenant);
+        let own = tenants.extract_if(.., |it| it.tenant == new.tenant).next();
         let waiting = match new.is_waiting {
             true => Some((new.source, new.at)),
             false => own.and_then(|it| it.waiting.filter(|it| it.0 != new.source)),
@@ -142,10 +170,8 @@ impl RecentTenants {
             waiting,
             displaced_in: displaced_in.or_else(|| own?.displaced_in),
         };
-        let [last, earlier] = tenants;
-        if let Some(other) = last.replace(last_use).filter(|it| it.tenant != new.tenant) {
-            *earlier = Some(other);
-        }
+        tenants.truncate(TENANTS_MAX - 1);
+        tenants.insert(0, last_use);
     }
 }
 
@@ -161,10 +187,18 @@ mod tests {
     fn at_start(tenant: u32, queue: QueueIndex, is_waiting: bool) -> Use {
         Use {
             tenant,
-            source: Source::Queue(queue),
+            source: Source::Queue(queue, 0),
             at: Millis(0),
             is_waiting,
         }
+    }
+
+    #[test]
+    fn a_tenant_still_waits_after_others_have_come_and_gone() {
+        let mut tenants = RecentTenants::default();
+        tenants.insert(0, at_start(1, 1, true), None);
+        (2..9).for_each(|tenant| tenants.insert(0, at_start(tenant, 2, false), None));
+        assert!(tenants.busy_until(0, 8, LIMIT, Millis(1_000)).is_some());
     }
 
     #[test]

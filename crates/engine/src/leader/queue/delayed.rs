@@ -7,6 +7,7 @@ use tanda_model::Millis;
 
 use super::lanes::returned::is_pageable;
 use crate::state::lazy::Lazy;
+use crate::state::queue::QueueState;
 use crate::state::queue::entries::{Entries, Slot};
 
 /// Approximate bytes of one element of a tree, with its share of a half-full node.
@@ -22,6 +23,8 @@ pub(crate) type DueKey = (Millis, u64);
 #[derive(Debug, Default)]
 pub(crate) struct Delayed {
     by_due: BTreeMap<DueKey, Slot>,
+    /// By position, the due times that only this leader knows.
+    unlogged: BTreeMap<u64, Millis>,
     /// Only for queues that drop their oldest messages on overflow.
     by_position: Option<BTreeMap<u64, (Millis, Slot)>>,
     /// Set while `by_position` lacks some of the messages after this one.
@@ -57,8 +60,11 @@ impl Delayed {
         self.indexed_until.is_some()
     }
 
-    pub(super) fn insert(&mut self, entries: &Entries, due: Millis, slot: Slot) {
-        let entry = entries.at(slot);
+    pub(super) fn insert(&mut self, state: &QueueState, due: Millis, slot: Slot) {
+        let entry = state.entries.at(slot);
+        if state.due(slot) != Some(due) {
+            self.unlogged.insert(entry.position, due);
+        }
         self.by_due.insert((due, entry.position), slot);
         self.pageable += u64::from(is_pageable(entry));
         self.retrying += u64::from(entry.has_used_attempt());
@@ -76,7 +82,17 @@ impl Delayed {
         if found && let Some(index) = &mut self.by_position {
             index.remove(&entry.position);
         }
+        if found {
+            self.unlogged.remove(&entry.position);
+        }
         found
+    }
+
+    /// Returns whether the message was delayed.
+    pub(super) fn take(&mut self, state: &QueueState, slot: Slot) -> bool {
+        let unlogged = self.unlogged.get(&state.entries.at(slot).position);
+        let due = unlogged.copied().or_else(|| state.due(slot));
+        due.is_some_and(|due| self.remove(&state.entries, due, slot))
     }
 
     pub(super) fn len(&self) -> usize {
@@ -118,7 +134,8 @@ impl Delayed {
 
     pub(super) fn memory_bytes(&self) -> usize {
         let indexed = self.by_position.as_ref().map_or(0, BTreeMap::len);
-        self.by_due.len() * ELEMENT_BYTES + indexed * (ELEMENT_BYTES + size_of::<u64>())
+        (self.by_due.len() + self.unlogged.len()) * ELEMENT_BYTES
+            + indexed * (ELEMENT_BYTES + size_of::<u64>())
     }
 
     pub(super) fn assert_invariants(&self, entries: &Entries) {
@@ -134,6 +151,8 @@ impl Delayed {
         let slots = self.by_due.values();
         let retrying = slots.filter(|it| entries.at(**it).has_used_attempt());
         assert_eq!(retrying.count() as u64, self.retrying, "retries");
+        let mut unlogged = self.unlogged.iter();
+        assert!(unlogged.all(|(position, due)| self.by_due.contains_key(&(*due, *position))));
         if let Some(index) = &self.by_position
             && !self.is_indexing()
         {

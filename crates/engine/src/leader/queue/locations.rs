@@ -107,7 +107,7 @@ impl Queue {
     /// Delays a pending message that is not in its lane.
     pub(crate) fn postpone(&mut self, slot: Slot, due: Millis) {
         self.state.entries.set_location(slot, Location::Delayed);
-        self.delayed.insert(&self.state.entries, due, slot);
+        self.delayed.insert(&self.state, due, slot);
         self.expiry.list_delayed(&self.state, slot, due);
     }
 

@@ -1,7 +1,7 @@
 //! Sets aside a job that costs more than a limit while other tenants use its bucket.
 //!
-//! The job waits as a delayed one, so it holds back only its ordering group, and can be paged. The
-//! delay is leader state.
+//! The job waits as a delayed one, so it holds back only its ordering group. The delay is leader
+//! state, so the job stays in memory.
 
 use tanda_model::ids::QueueIndex;
 use tanda_model::throttle::faults::AboveLimitJob;

@@ -8,6 +8,7 @@ use super::above_limit::AboveLimit;
 use super::admit::ThrottleGate;
 use super::wanted::{Scratch, Wanted};
 use crate::leader::queue::activity::costs::{CostWatch, DeliveredCost};
+use crate::leader::queue::throttled::BucketRef;
 use crate::leader::queue::throttled::list_turns::ListTurn;
 use crate::state::queue::entries::Slot;
 use crate::throttle::availability::Availability;
@@ -30,6 +31,7 @@ impl JobCosts<'_> {
         for wanted in &self.scratch.wanted {
             if let Some((above, hold)) = self.above_limit(slot, wanted).zip(wanted.hold()) {
                 let bucket = hold.bucket;
+                self.renew_waits(hold);
                 let tenant = self.tenant(slot);
                 let queue = self.gate.store.queue_mut(self.index);
                 let lane = queue.entries.at(slot).lane;
@@ -54,6 +56,10 @@ impl JobCosts<'_> {
     /// Returns whether a job above the bucket's limit has a ticket.
     pub(super) fn on_refused(&mut self, slot: Slot, wanted: &Wanted) -> bool {
         self.note_use(slot, wanted, true);
+        wanted
+            .hold()
+            .into_iter()
+            .for_each(|it| self.renew_waits(it));
         let above = self.above_limit(slot, wanted);
         above.inspect(|it| it.report(&mut self.gate, self.now));
         above.is_some() || self.has_ticket_above_limit(wanted)
@@ -122,14 +128,30 @@ impl JobCosts<'_> {
             && wanted.amount > 0
             && !self.scratch.is_above_limit(self.gate.throttles)
         {
+            let lane = self.gate.store.queue(self.index).entries.at(slot).lane;
             let new = Use {
                 tenant: self.tenant(slot),
-                source: Source::Queue(self.index),
+                source: Source::Queue(self.index, lane),
                 at: self.now,
                 is_waiting,
             };
             RecentTenants::on_use(self.gate.throttles, bucket, new);
         }
+    }
+
+    fn renew_waits(&mut self, hold: BucketRef) {
+        let ThrottleGate { store, throttles } = self.gate.reborrow();
+        let tickets = throttles.buckets.at(hold.bucket).tickets();
+        let waits = |tenant, index, lane| {
+            store.queues().get(index).is_some_and(|queue| {
+                ListTurn::is_coming(queue, hold, lane)
+                    && tenant_hash(&queue.keys.at(lane).name) == tenant
+                    && tickets
+                        .iter()
+                        .any(|it| it.job.queue == index && it.reserves())
+            })
+        };
+        (throttles.recent_tenants).renew_waits(hold.bucket, self.now, waits);
     }
 
     fn tenant(&self, slot: Slot) -> u32 {

@@ -1,10 +1,13 @@
 //! A job that costs more than a limit, beside the jobs of other tenants.
 
+use tanda_model::manage::browse::Filter;
+use tanda_model::manage::messages::Action;
 use tanda_model::manage::policy::{SetThrottleOverride, ThrottleOverride};
 use tanda_model::manage::work::SampleThrottleFaults;
 use tanda_model::{ThrottleLimit, ThrottleUnit, VhostId};
 
 use super::costs::{after, costing, throttled};
+use crate::harness::Msg;
 use crate::scenarios::broker::Broker;
 
 /// The keys with which tenants share a bucket.
@@ -44,6 +47,40 @@ fn it_waits_aside_while_another_tenant_uses_the_bucket_and_then_goes_alone() {
 }
 
 #[test]
+fn it_waits_aside_however_long_another_tenant_has_waited_for_its_turn() {
+    for (key, earlier) in SHARED.into_iter().flat_map(|it| [(it, 2), (it, 12)]) {
+        let mut b = throttled(&format!("api:10/1000{key}"));
+        b.send(&vec![costing("own", 10).weight(20); earlier]);
+        b.send(&[costing("large", 11).weight(20)]);
+        b.send(&[costing("cheap", 1).key("other")]);
+        b.worker("w", "jobs", None);
+        let order = after(&mut b, 20_000);
+        assert!(order.ends_with("cheap large"), "{key:?}: {order}");
+    }
+}
+
+#[test]
+fn it_does_not_wait_for_a_tenant_that_a_higher_priority_holds_back() {
+    let mut b = throttled("api:10/1000:to max-priority=1");
+    let urgent = |name, cost| Msg {
+        priority: 1,
+        ..costing(name, cost)
+    };
+    b.worker("w", "jobs", None);
+    b.send(&[costing("first", 10)]);
+    b.send(&[costing("own", 10)]);
+    b.send(&[costing("cheap", 1).key("other")]);
+    b.send(&vec![urgent("own", 10); 10]);
+    b.send(&[urgent("large", 11)]);
+    b.send(&vec![urgent("own", 10); 20]);
+    let order = after(&mut b, 20_000);
+    assert!(
+        order.contains("large") && !order.contains("cheap"),
+        "{order}"
+    );
+}
+
+#[test]
 fn its_ticket_holds_back_its_own_tenant_until_another_arrives() {
     for key in SHARED {
         let mut b = throttled(&format!("api:10/1000{key}"));
@@ -55,6 +92,27 @@ fn its_ticket_holds_back_its_own_tenant_until_another_arrives() {
         let mut names = Vec::from_iter(after(&mut b, 1).split(' ').map(str::to_owned));
         names.sort_unstable();
         assert_eq!(names, ["new", "own"], "{key}");
+    }
+}
+
+#[test]
+fn it_can_be_cancelled_removed_or_replaced_while_it_waits_aside() {
+    let removals: [fn(&mut Broker); 3] = [
+        |b| _ = b.act("large", Action::Cancel { force: false }).unwrap(),
+        |b| assert_eq!(b.remove_matching(&Filter::default(), false).0, 1),
+        |b| b.send(&[costing("next", 1).header("doc", "1")]),
+    ];
+    for (number, remove) in removals.into_iter().enumerate() {
+        let settings = "cost-header=cost ordering-key=doc debounce=1 throttles=api:10/1000";
+        let mut b = Broker::with_settings(settings);
+        b.worker("w", "jobs", None);
+        b.send(&[costing("first", 1).key("other").header("doc", "0")]);
+        b.send(&[costing("large", 11).header("doc", "1")]);
+        assert_eq!(after(&mut b, 10), "first");
+        b.ack("jobs", ["first"]);
+        assert!(reported(&mut b).is_some());
+        remove(&mut b);
+        assert!(!after(&mut b, 5_000).contains("large"), "removal {number}");
     }
 }
 

@@ -30,7 +30,6 @@ pub(crate) enum Extracted {
 impl Extractor {
     pub(crate) fn take(&mut self, queue: &mut Queue, slot: Slot) -> Extracted {
         let entry = *queue.entries.at(slot);
-        let due = queue.due(slot);
         let entries = &mut queue.state.entries;
         let is_taken = match entry.location {
             Location::Ready if queue.lanes.take_slot(entries, slot) => true,
@@ -38,9 +37,7 @@ impl Extractor {
                 queue.lanes.take_slot(entries, slot)
             }
             Location::Ready => return Extracted::Later,
-            Location::Delayed => {
-                due.is_some_and(|due| queue.delayed.remove(&queue.state.entries, due, slot))
-            }
+            Location::Delayed => queue.delayed.take(&queue.state, slot),
             Location::Throttled => Waker::new(queue).take_from_wait_list(slot),
             Location::Behind => queue
                 .groups

@@ -40,11 +40,7 @@ impl Placement<'_> {
             let entry = queue.state.entries.at(slot);
             match self.page.kind {
                 PageKind::Lane | PageKind::Ready => _ = queue.lanes.remove_returned(entry),
-                PageKind::Delayed => {
-                    _ = queue
-                        .due(slot)
-                        .map(|due| queue.delayed.remove(&queue.state.entries, due, slot))
-                }
+                PageKind::Delayed => _ = queue.delayed.take(&queue.state, slot),
                 PageKind::Behind => {
                     queue.groups.tails.remove(entry);
                     queue.behind_due.remove(&slot);

@@ -6,6 +6,7 @@ use tanda_model::Millis;
 use super::BucketRef;
 use super::wait_lists::{ListKey, WaitList};
 use crate::leader::queue::Queue;
+use crate::leader::queue::tenants::TenantLimits;
 use crate::state::queue::entries::NIL;
 
 /// A job that costs the whole limit takes this many rounds.
@@ -20,6 +21,14 @@ pub(crate) struct ListTurn<'a> {
 }
 
 impl ListTurn<'_> {
+    /// Whether the lane has a list that only the turns of other lists hold back.
+    pub(crate) fn is_coming(queue: &Queue, hold: BucketRef, lane: u32) -> bool {
+        let lists = &queue.throttled.lists;
+        let list = lists.find(ListKey::of(hold, lane)).map(|it| lists.at(it));
+        list.is_some_and(|it| it.next != NIL && !queue.throttled.is_outranked(hold, it.priority))
+            && TenantLimits(queue).free_slots_of(&queue.keys.at(lane).name) > 0
+    }
+
     /// Call when a woken message has returned to the list, which may have left its ring meanwhile.
     pub(crate) fn keep(self, has_paid: bool) {
         let throttled = &mut self.queue.throttled;
