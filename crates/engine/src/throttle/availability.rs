@@ -67,12 +67,9 @@ impl<'a> Availability<'a> {
         self.waiting().find(|it| self.fits(it.1)).map(|it| it.0)
     }
 
-    /// A queue's ticket, if it fits and the bucket wakes one message at a time.
+    /// A queue's ticket, if it fits.
     pub(crate) fn next_of_queue(self, queue: QueueIndex) -> Option<usize> {
-        let at = self
-            .line()?
-            .find(queue, None)
-            .filter(|_| self.wakes_singly())?;
+        let at = self.line()?.find(queue, None)?;
         self.has_room_for(queue).then_some(at)
     }
 

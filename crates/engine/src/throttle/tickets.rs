@@ -60,6 +60,8 @@ pub(crate) struct Ticket {
     pub(crate) state: State,
     /// A free worker could not take the job, so the ticket reserves nothing.
     pub(crate) is_stalled: bool,
+    /// The job blocks its whole queue, and so gives way to a tenant that is owed the turn.
+    pub(crate) may_yield: bool,
     /// Set once a reservation has ended for lack of a free worker.
     pub(crate) busy: Option<Busy>,
     /// The meta group has answered that the job must wait aside, because it exceeds this limit.
@@ -115,6 +117,7 @@ impl Ticket {
             since,
             state: State::Waiting,
             is_stalled: false,
+            may_yield: false,
             busy: None,
             exceeded: None,
         }
@@ -211,6 +214,7 @@ impl Tickets {
         let ticket = self.all.get_mut(at)?;
         ticket.job = job.clone();
         ticket.is_stalled = false;
+        ticket.may_yield = false;
         Some(ticket)
     }
 

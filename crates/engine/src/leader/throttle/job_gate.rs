@@ -14,6 +14,7 @@ use super::wanted::{Scratch, Subject, Wanted, cost_header};
 use crate::leader::context::Cx;
 use crate::leader::queue::lanes::picks::Taken;
 use crate::leader::queue::tenants::trial::Trial;
+use crate::leader::queue::throttled::BucketRef;
 use crate::leader::queue::throttled::list_turns::ListTurn;
 use crate::leader::queue::throttled::offers::{Offers, pending_entry};
 use crate::leader::queue::throttled::waking::Waker;
@@ -160,12 +161,7 @@ impl JobGate<'_> {
                     it.remove(used);
                     waits.then(|| it.enqueue(now, index).map(drop))
                 });
-                // A bucket that wakes one message at a time goes on in this turn of the queue.
-                let next = Availability::new(throttles, hold.bucket, now).next_of_queue(index);
-                let mut review = TicketReview::new(self.gate.store, throttles, hold.bucket, now);
-                next.into_iter()
-                    .for_each(|at| _ = review.wake(at, NEXT_WAKE_STEPS));
-                self.gate.throttles.follow(hold.bucket, now);
+                self.wake_next(hold);
             }
             // The queue's counts then show its jobs as throttled, also while no worker is free.
             let throttled = &self.gate.store.queue(index).throttled;
@@ -274,8 +270,24 @@ impl JobGate<'_> {
                 None
             }
         };
-        self.gate.throttles.follow(hold.bucket, now);
+        match refusal == Refusal::OutOfTurn && woken_by == Some(hold.bucket) {
+            true => self.wake_next(hold),
+            false => self.gate.throttles.follow(hold.bucket, now),
+        }
         admission
+    }
+
+    /// Replaces the bucket's last woken message. By the next pass, the jobs of other tenants would
+    /// have taken the free workers.
+    fn wake_next(&mut self, hold: BucketRef) {
+        let Self { index, now, .. } = *self;
+        let ThrottleGate { store, throttles } = self.gate.reborrow();
+        if !store.queue(index).throttled.has_reserved(hold)
+            && let Some(at) = Availability::new(throttles, hold.bucket, now).next_of_queue(index)
+        {
+            TicketReview::new(store, throttles, hold.bucket, now).wake(at, NEXT_WAKE_STEPS);
+        }
+        throttles.follow(hold.bucket, now);
     }
 
     fn costs<'s>(&'s mut self, scratch: &'s Scratch) -> JobCosts<'s> {

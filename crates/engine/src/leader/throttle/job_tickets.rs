@@ -69,6 +69,8 @@ impl JobTickets<'_> {
             // The bucket is full whenever a worker is free, so that worker now waits for the job.
             let (job, until) = (holder.key(), self.reserved_until(awaited));
             self.queue.throttled.offers.awaited = Some(Box::new(AwaitedJob { job, busy, until }));
+        } else if awaited.scope == Scope::Queue && kept.is_empty() {
+            self.allow_yield(bucket);
         }
         let kept = kept.into_iter().map(|it| (it, has_own));
         for (wanted, is_kept) in kept.chain(later.into_iter().map(|it| (it, false))) {
@@ -144,6 +146,20 @@ impl JobTickets<'_> {
                 false => _ = tickets.enqueue(now, job.queue),
             }
         });
+    }
+
+    /// A job that was chosen although a tenant is owed the turn would only be chosen again.
+    fn allow_yield(&mut self, bucket: u32) {
+        let (job, tenants) = (self.job, self.queue.tenants.as_ref());
+        if tenants.is_some_and(|it| !it.owes_turn_before(job.lane))
+            && job.holder.as_ref().is_some_and(|it| !it.is_above_limit)
+        {
+            self.throttles.buckets.change_tickets(bucket, |tickets| {
+                if let Some(at) = tickets.find(job.queue, job.id()) {
+                    tickets.update(at, |it| it.may_yield = true);
+                }
+            });
+        }
     }
 
     /// A reservation that has begun keeps its end.

@@ -11,7 +11,7 @@ use crate::leader::queue::Queue;
 use crate::leader::queue::tenants::TenantLimits;
 use crate::leader::queue::throttled::BucketRef;
 use crate::leader::queue::throttled::list_turns::ListTurn;
-use crate::leader::queue::throttled::offers::{Offers, is_unattended, pending_entry};
+use crate::leader::queue::throttled::offers::{Offers, OvertakenJob, is_unattended, pending_entry};
 use crate::leader::queue::throttled::waking::{Waker, Waking};
 use crate::leader::store::QueueStore;
 use crate::state::queue::entries::Location;
@@ -58,6 +58,7 @@ impl<'a> TicketReview<'a> {
     pub(crate) fn review_all(&mut self) {
         for at in (0..self.tickets().len()).rev() {
             self.set_refused_aside(at);
+            self.yield_to_owed_tenant(at);
             self.review(at);
         }
     }
@@ -193,6 +194,28 @@ impl<'a> TicketReview<'a> {
             }
             let gate = &mut ThrottleGate::new(self.store, self.throttles);
             above.set_aside(gate, self.now, Millis::NEVER);
+        })
+    }
+
+    /// Otherwise a tenant that is often at its limit would wait for each costly job of the others.
+    fn yield_to_owed_tenant(&mut self, at: usize) -> Option<()> {
+        let ticket = self.tickets().get(at)?;
+        let ticket = Some(ticket).filter(|it| it.may_yield && it.state == State::Waiting)?;
+        let index = ticket.job.queue;
+        let queue = self.store.queues().get(index)?;
+        let availability = Availability::new(self.throttles, self.hold.bucket, self.now);
+        let earlier = queue.throttled.offers.overtaken;
+        let overtaken = match earlier.filter(|it| pending_entry(queue, it.job).is_some()) {
+            Some(earlier) => earlier,
+            None => OvertakenJob {
+                job: ticket.job.holder.as_ref()?.key(),
+                until: availability.reserved_until(ticket.since),
+            },
+        };
+        let is_owed = queue.tenants.as_ref()?.owes_turn_before(ticket.job.lane);
+        (is_owed && self.now < overtaken.until).then(|| {
+            self.store.queue_mut(index).throttled.offers.overtaken = Some(overtaken);
+            self.change(|it| it.release(at));
         })
     }
 

@@ -2,6 +2,7 @@
 
 mod above_limit;
 mod busy_workers;
+mod catching_up;
 mod changes;
 mod controls;
 mod cooldowns;

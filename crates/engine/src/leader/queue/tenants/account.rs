@@ -12,7 +12,7 @@ const REMAINING_ESTIMATES_MAX: u64 = 8;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Standing {
-    /// The key has nothing to deliver or is paused, and earns no credit.
+    /// The key has nothing to deliver or is paused. It keeps its credit, and earns no more.
     #[default]
     Idle,
     /// The key waits for its first delivery after it was idle.
@@ -62,6 +62,8 @@ pub(super) struct Account {
     /// The wrapping sum of the running jobs' start times.
     starts: u64,
     pub(super) standing: Standing,
+    /// The level at which the key became idle while it was behind, or 0.
+    pub(super) idle_level: u64,
     pub(super) tier: u8,
     /// With fairness by time or cost: the hash of the key and the tier.
     pub(super) hash: u64,
@@ -90,6 +92,11 @@ impl Account {
 
     pub(super) fn rounds_of(&self, us: u64) -> u64 {
         us / self.round_us.max(1)
+    }
+
+    /// The rounds of an average job, unless none has ended.
+    pub(super) fn turn(&self) -> Option<u64> {
+        (self.estimate.jobs > 0).then(|| self.rounds_of(self.estimate.mean_us))
     }
 
     /// Drops the credit from before `round`.

@@ -83,6 +83,11 @@ impl Tenants {
         self.ranking.as_ref()?.lanes()
     }
 
+    /// Whether a key that was held back should go before this lane.
+    pub(crate) fn owes_turn_before(&self, lane: u32) -> bool {
+        (self.ranking.as_ref()).is_some_and(|it| it.owes_turn_before(lane))
+    }
+
     pub(super) fn memory_bytes(&self) -> usize {
         let keys = self.leases.memory_bytes() + self.held.len() * KEY_BYTES + self.key_bytes;
         let ranking = self.ranking.as_deref().map_or(0, Ranking::memory_bytes);

@@ -119,6 +119,16 @@ impl Ranking {
         Some(best)
     }
 
+    /// Whether the key that goes next was held back, and has received less than this lane's.
+    pub(super) fn owes_turn_before(&self, lane: u32) -> bool {
+        self.order.rank_of(lane).is_some_and(|own| {
+            let first = self.order.first(own.tier, own.size_class);
+            let account = first.and_then(|it| self.accounts.of_lane(it.1));
+            first.is_some_and(|it| it.0 < own.round)
+                && account.is_some_and(|it| self.accounts.at(it).standing == Standing::Behind)
+        })
+    }
+
     pub(super) fn is_outdated(&self, lanes: &Lanes) -> bool {
         self.backlog.is_some()
             || self.times.has_ended()
@@ -190,7 +200,12 @@ impl Ranking {
         if let Some(account) = self.accounts.of_lane(lane)
             && !(self.accounts.lanes_of(account)).any(|it| self.order.rank_of(it).is_some())
         {
-            self.accounts.at_mut(account).standing = standing;
+            let account = self.accounts.at_mut(account);
+            if (account.standing, standing) == (Standing::Behind, Standing::Idle) {
+                let tier = self.tiers.get(&account.tier);
+                account.idle_level = tier.map_or(0, |it| it.elapsed_level);
+            }
+            account.standing = standing;
         }
     }
 
@@ -201,6 +216,12 @@ impl Ranking {
         let number = self.account_for(now, lane, lanes, queue);
         let account = self.accounts.at_mut(number);
         let tier = account.tier;
+        let credit = core::mem::take(&mut account.idle_level).saturating_sub(account.round(now));
+        if credit > 0 && account.standing == Standing::Idle {
+            let level = self.tiers.get(&tier).map_or(0, |it| it.elapsed_level);
+            account.advance_to(now, level.saturating_sub(credit));
+            account.standing = Standing::Behind;
+        }
         let round = if account.standing == Standing::Idle {
             self.arrive(now, number)
         } else {
@@ -315,8 +336,11 @@ impl Ranking {
             if rank.round >= round && !is_out_of_turn {
                 tier.level = round;
                 tier.elapsed_level = account.elapsed_round(now, round);
+                if !self.rules.shares_deliveries() {
+                    tier.note_level(now);
+                }
                 if !is_first {
-                    tier.set_job_rounds(account.rounds_of(account.estimate.us));
+                    tier.set_job_rounds(account.turn().unwrap_or(0));
                 }
             }
         }
@@ -368,8 +392,7 @@ impl Ranking {
             tier.estimate.add(us);
         }
         if end == End::Abandoned {
-            // The level may have risen with the time that is now refunded.
-            tier.limit_credit(now, account);
+            tier.on_abandoned(now, account);
         }
         if let Some(level) = job.arrival_level {
             let rounds = account.rounds_of(us) / (u64::from(self.order.len()) + 1);
@@ -397,7 +420,7 @@ impl Ranking {
             if self
                 .tiers
                 .get(&it.tier)
-                .is_some_and(|it| debt.round > it.level)
+                .is_some_and(|it| debt.round > it.elapsed_level)
             {
                 self.debts.insert(it.hash, debt);
             }

@@ -14,6 +14,14 @@ pub(crate) struct Offers {
     /// Entries may be stale.
     pub(crate) jobs: VecDeque<(Slot, MessageId)>,
     pub(crate) awaited: Option<Box<AwaitedJob>>,
+    pub(crate) overtaken: Option<OvertakenJob>,
+}
+
+/// A job that has given up its ticket. From `until` to its delivery, no job of its queue does.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct OvertakenJob {
+    pub(crate) job: (Slot, MessageId),
+    pub(crate) until: Millis,
 }
 
 /// A job for which the queue keeps one worker free.

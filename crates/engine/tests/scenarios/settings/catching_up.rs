@@ -1,0 +1,172 @@
+//! A tenant that was held back catches up, and no tenant waits for time that nobody has used.
+
+use tanda_model::manage::controls::ControlChange::{Limit, Pause, Resume};
+use tanda_model::{Settlement, SubId};
+
+use super::costs::{after, costing};
+use crate::harness::Msg;
+use crate::scenarios::broker::{Broker, fail, job};
+
+/// The jobs `a0`, `a1` and so on of the tenant `a`, in one ordering group.
+fn backlog(key: &str, jobs: u64, cost: u64) -> Vec<Msg> {
+    let job = |n| costing(&format!("{key}{n}"), cost).key(key);
+    Vec::from_iter((0..jobs).map(|n| job(n).header("g", key)))
+}
+
+/// Runs jobs one after another, and returns their tenants.
+fn run(b: &mut Broker, jobs: usize) -> String {
+    let tenant = |_| b.take("jobs", Settlement::Ack).unwrap().remove(0);
+    (0..jobs).map(tenant).collect()
+}
+
+/// Tenant `a` has run `a0` alone while `b` has had this many turns.
+fn with_missed_turns(settings: &str, turns: usize) -> Broker {
+    let mut b = Broker::with_settings(&format!("{settings} max-in-flight-per-key=1"));
+    b.send(&backlog("a", 300, 1));
+    b.send(&backlog("b", 400, 1));
+    b.worker("w", "jobs", Some(1));
+    assert_eq!(b.order(), ["a0"]);
+    assert_eq!(run(&mut b, turns), "b".repeat(turns));
+    b
+}
+
+fn leading_turns(b: &mut Broker) -> usize {
+    run(b, 250).find('b').unwrap()
+}
+
+#[test]
+fn a_tenant_keeps_its_credit_while_it_is_idle_and_earns_no_more() {
+    for fairness in ["deliveries", "cost"] {
+        let settings = format!("cost-header=cost fairness={fairness} ordering-key=g");
+        for is_paused in [false, true] {
+            let mut b = with_missed_turns(&settings, 10);
+            if is_paused {
+                b.control("jobs", Some("a"), Pause(None)).unwrap();
+            }
+            b.settle("jobs", &[("a0", fail(Some(100 * u64::from(!is_paused))))]);
+            assert_eq!(run(&mut b, 15), "b".repeat(15));
+            b.control("jobs", Some("a"), Resume).unwrap();
+            b.advance(100);
+            let turns = leading_turns(&mut b);
+            assert!(
+                (8..=11).contains(&turns),
+                "{fairness}, {is_paused}: {turns}"
+            );
+        }
+    }
+}
+
+#[test]
+fn beyond_32_turns_a_tenant_makes_up_only_for_the_cost_of_the_last_seconds() {
+    for (fairness, ms, expected) in [
+        ("cost", 900, 200),
+        ("cost", 2_000, 33),
+        ("deliveries", 0, 33),
+    ] {
+        let mut b = with_missed_turns(&format!("cost-header=cost fairness={fairness}"), 200);
+        b.advance(ms);
+        b.ack("jobs", ["a0"]);
+        let turns = leading_turns(&mut b);
+        assert!(turns.abs_diff(expected) <= 1, "{fairness}, {ms}: {turns}");
+    }
+}
+
+/// The bucket of tenant `a` has room for three jobs again, and `b` has had six turns meanwhile.
+fn behind_at_its_bucket(settings: &str) -> (Broker, SubId) {
+    let mut b = Broker::with_settings(&format!("{settings} throttles=calls:3/1000:to"));
+    let of_a = |n: u32| {
+        costing(&format!("a{n}"), 1)
+            .key("a")
+            .header("g", &(n % 6).to_string())
+    };
+    // The first group's jobs are the oldest.
+    b.send(&[0, 6, 1, 2, 3, 4, 5].map(of_a));
+    let worker = b.worker("w", "jobs", Some(1));
+    for _ in 0..2 {
+        b.advance(10);
+        b.grant(worker, 1);
+    }
+    let of_b = |n: u32| job("b").key("b").header("to", &n.to_string());
+    b.send(&Vec::from_iter((0..20).map(of_b)));
+    b.grant(worker, 6);
+    assert_eq!(b.order()[3..], ["b"; 6]);
+    b.advance(2_000);
+    (b, worker)
+}
+
+#[test]
+fn a_tenant_that_is_behind_uses_all_capacity_that_its_bucket_has_gained() {
+    let (mut b, worker) = behind_at_its_bucket("");
+    b.grant(worker, 3);
+    assert_eq!(b.order(), ["a2", "a3", "a4"]);
+}
+
+#[test]
+fn a_tenant_keeps_its_turn_when_an_older_job_displaces_its_woken_one() {
+    let (mut b, worker) = behind_at_its_bucket("ordering-key=g");
+    b.ack("jobs", ["a0"]);
+    b.grant(worker, 1);
+    assert_eq!(b.order(), ["a6"]);
+}
+
+/// Tenant `a` runs one job of cost 1 at a time, and `b0` waits for an empty bucket.
+fn behind_a_costly_job(fairness: &str) -> Broker {
+    let settings = format!("cost-header=cost fairness={fairness} throttles=api:100/1000");
+    let mut b = Broker::with_settings(&settings);
+    b.control("jobs", Some("a"), Limit(Some(1))).unwrap();
+    b.worker("w", "jobs", None);
+    b.send(&[costing("earlier", 100).key("b")]);
+    b.send(&backlog("a", 50, 1));
+    b.send(&backlog("b", 2, 100));
+    assert_eq!(after(&mut b, 1_000), "earlier a0");
+    b
+}
+
+#[test]
+fn a_tenant_at_its_limit_overtakes_a_costly_job_for_two_windows_and_a_second() {
+    let mut b = behind_a_costly_job("cost");
+    for n in 0..15 {
+        b.ack("jobs", [&format!("a{n}")]);
+        assert_eq!(after(&mut b, 200), format!("a{}", n + 1));
+    }
+    b.ack("jobs", ["a15"]);
+    assert_eq!([799, 1].map(|ms| after(&mut b, ms)), ["", "b0"]);
+}
+
+#[test]
+fn a_tenant_that_has_had_its_share_overtakes_no_costly_job() {
+    let mut b = behind_a_costly_job("deliveries");
+    b.ack("jobs", ["a0"]);
+    assert_eq!([999, 1].map(|ms| after(&mut b, ms)), ["", "b0"]);
+}
+
+#[test]
+fn a_new_or_resumed_tenant_does_not_wait_for_estimates_that_are_refunded() {
+    for is_resumed in [false, true] {
+        let mut b = Broker::with_lease(4_000_000);
+        b.change("jobs", "fairness=time").unwrap();
+        b.send(&backlog("a", 300, 1));
+        if is_resumed {
+            b.control("jobs", Some("b"), Pause(None)).unwrap();
+            b.send(&backlog("b", 300, 1));
+        }
+        let worker = b.worker("w", "jobs", Some(1));
+        b.advance(3_600_000);
+        b.ack("jobs", ["a0"]);
+        // Each of these jobs is expected to take an hour.
+        b.grant(worker, 8);
+        match is_resumed {
+            true => b.control("jobs", Some("b"), Resume).unwrap(),
+            false => b.send(&backlog("b", 300, 1)),
+        }
+        let mut order = b.order();
+        for n in 1..200 {
+            b.advance(10);
+            b.ack("jobs", [&order[n]]);
+            b.grant(worker, 1);
+            order.extend(b.order());
+        }
+        let jobs = order.iter().filter(|it| it.starts_with('b')).count();
+        assert!((80..190).contains(&jobs), "{is_resumed}: {jobs}");
+    }
+}
