@@ -17,6 +17,8 @@ pub(super) struct Tenant<'a> {
     pub(super) spec: &'a TenantSpec,
     /// The tenant keeps a backlog throughout the current window.
     pub(super) is_backlogged: bool,
+    /// The tenant may have saved credit in an earlier window.
+    pub(super) was_held_back: bool,
     pub(super) backlog: Backlog,
     /// The periods of the window in which a job could have started.
     pub(super) eligible: Vec<Range<Millis>>,
@@ -38,6 +40,7 @@ impl<'a> Tenant<'a> {
             number,
             spec,
             is_backlogged: false,
+            was_held_back: false,
             backlog: Backlog::new(spec.ordering_groups),
             eligible: Vec::new(),
             inactive: Vec::new(),
@@ -78,6 +81,13 @@ impl<'a> Tenant<'a> {
             .map(|it| it as f64 / job_ms)
             .chain(self.bucket.rate_max(job_ms))
             .fold(f64::INFINITY, f64::min)
+    }
+
+    pub(super) fn start_window(&mut self, is_backlogged: bool) {
+        self.was_held_back |= self.is_backlogged && self.eligible.len() > 1;
+        self.is_backlogged = is_backlogged;
+        self.eligible.clear();
+        self.inactive.clear();
     }
 
     /// Completes the lists of periods. Call it before each change.

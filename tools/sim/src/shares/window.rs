@@ -21,6 +21,8 @@ const PART_MIN: f64 = 0.9;
 const HIDDEN_PART_MIN: f64 = 0.2;
 /// The turns that a capped tenant may have saved before the window (ADR 36).
 const CREDIT_TURNS: f64 = 32.0;
+/// With fairness by time or cost, it may instead have saved what it has missed in this time.
+const CREDIT_MS_MAX: f64 = 2_000.0;
 const BEHIND_GOES_FIRST: &str = "a capped tenant that is behind goes first";
 
 pub(super) struct Window {
@@ -154,21 +156,34 @@ impl Shares<'_> {
         self.jobs_due_min() >= 10.0 && self.samples.len() as u64 >= 4 * self.scenario.prefetch()
     }
 
-    /// Whether the window is so long that no round, job, buffer or throttle explains a wrong share.
+    /// Whether the window is so long that no round, job, buffer or throttle explains a wrong share,
+    /// and no credit that the broker has dropped or that a tenant has saved in an earlier window.
     pub(super) fn may_fail(&self, violation: &Violation) -> bool {
         let Scenario { queue, tenants, .. } = self.scenario;
         let job_ms = tenants.iter().map(|it| it.job_ms).max().unwrap_or(0);
         let buffered = self.scenario.prefetch() * queue.cost(job_ms);
-        let jobs_min = match violation.invariant == BEHIND_GOES_FIRST {
-            true => CREDIT_TURNS / (1.0 - PART_MIN),
-            false => 150.0,
-        };
-        self.jobs_due_min() >= jobs_min
+        let has_credit = violation.invariant == BEHIND_GOES_FIRST
+            || self.accounts.iter().any(|it| it.tenant.was_held_back);
+        self.jobs_due_min() >= 150.0
+            && (!has_credit || self.outlasts_credit())
             && self.total >= 40.0 * buffered as f64
             && self.length_ms >= 150 * job_ms
             && queue
                 .throttle
                 .is_none_or(|it| self.length_ms >= 40 * it.1.window_ms)
+    }
+
+    /// Whether the greatest credit is less than the part of a share that may be missing.
+    fn outlasts_credit(&self) -> bool {
+        let turns_min = CREDIT_TURNS / (1.0 - PART_MIN);
+        match self.scenario.queue.shares_time {
+            true => {
+                self.jobs_due_min() >= turns_min
+                    && self.length_ms as f64 >= CREDIT_MS_MAX / (1.0 - PART_MIN)
+            }
+            // A turn has as many jobs as the tenant's weight.
+            false => self.level >= turns_min,
+        }
     }
 
     /// The fewest jobs that any tenant's share would hold without a cap.

@@ -96,9 +96,7 @@ impl<'a> Workload<'a> {
         self.window = Window::new(now);
         for (number, spec) in (0..).zip(&self.scenario.tenants) {
             let tenant = tenant_at(&mut self.tenants, number, now)?;
-            tenant.eligible.clear();
-            tenant.inactive.clear();
-            tenant.is_backlogged = number < 2 || !spec.is_intermittent && self.random.percent(75);
+            tenant.start_window(number < 2 || !spec.is_intermittent && self.random.percent(75));
             self.refill(number)?;
         }
         Ok(())
