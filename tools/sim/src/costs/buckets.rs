@@ -24,8 +24,6 @@ pub(super) struct Buckets {
     uses: BTreeMap<(Bucket, &'static str), Millis>,
     /// The last job above each bucket's limit, with its tenant.
     pub(super) above_limit: BTreeMap<Bucket, (Millis, &'static str)>,
-    /// By queue and tenant, the cost of all deliveries.
-    totals: BTreeMap<(&'static str, &'static str), u64>,
 }
 
 impl Buckets {
@@ -47,7 +45,6 @@ impl Buckets {
             meters: limits.iter().map(|it| (*it.0, meter(*it.1))).collect(),
             limits,
             uses: BTreeMap::new(),
-            totals: BTreeMap::new(),
             above_limit: BTreeMap::new(),
         }
     }
@@ -89,8 +86,6 @@ impl Buckets {
     }
 
     pub(super) fn on_delivery(&mut self, at: Millis, stream: StreamSpec, cost: u64) -> Check {
-        let total = self.totals.entry((stream.queue, stream.tenant));
-        *total.or_default() += cost.min(FAIRNESS_COST_MAX.into());
         let exceeded = Vec::from_iter(self.exceeded(stream, cost));
         for bucket in Vec::from_iter(self.of(stream)) {
             if exceeded.contains(&bucket) {
@@ -103,12 +98,6 @@ impl Buckets {
             }
         }
         Ok(())
-    }
-
-    /// Whether a tenant has received a higher cost than a rival in its queue, by more than one job.
-    pub(super) fn is_ahead(&self, own: &StreamSpec, rival: &StreamSpec) -> bool {
-        let total = |it: &StreamSpec| self.totals.get(&(it.queue, it.tenant)).map_or(0, |it| *it);
-        own.queue == rival.queue && total(own) > total(rival) + u64::from(FAIRNESS_COST_MAX)
     }
 
     /// An override applies only in its unit, and replaces one in the other unit.

@@ -127,12 +127,17 @@ impl Rival {
         let has_long_turns = view.is_busy(own) || spec.weight > 1;
         let (turn, has_lasting_credit) = match scenario.fairness {
             Fairness::Deliveries => (1, false),
-            Fairness::Cost => (
-                scenario.scale.max_deliveries.min(FAIRNESS_COST_MAX.into()),
+            Fairness::Cost => {
+                let turn = scenario.scale.max_deliveries.min(FAIRNESS_COST_MAX.into());
                 // A rival keeps credit from the time when a declaration gave it its own bucket.
-                !scenario.variants.is_empty() && view.buckets.is_ahead(own, spec)
-                    || !view.buckets.of(*own).any(|it| it.counts_cost) && scenario.has_subsets(),
-            ),
+                let is_owed = view.credit.of(spec, own) > turn * SCALE;
+                let has_cost_bucket = view.buckets.of(*own).any(|it| it.counts_cost);
+                (
+                    turn,
+                    !scenario.variants.is_empty() && is_owed
+                        || !has_cost_bucket && scenario.has_subsets(),
+                )
+            }
             Fairness::Time => {
                 let pool = scenario.pool(own.queue);
                 (
