@@ -126,6 +126,9 @@ impl Group<'_> {
         let earlier = self.messages.iter().rev().filter(|it| it.id.0 < new.id.0);
         // On a single node, a transient message replaces no persistent one.
         let may_replace = !new.message.is_transient || self.run.leaders.exist;
+        // A later message leaves one that is in a page, and may replace those before it.
+        let mut later = self.messages.iter().filter(|it| it.id.0 > new.id.0);
+        let may_replace = may_replace && !later.any(|it| it.is_persistent_peer_of(new));
         let burst = earlier.take_while(|it| {
             may_replace
                 && it.is_gone
