@@ -15,9 +15,9 @@ use super::registry::Throttles;
 pub(super) const SEVERAL_TENANTS: u32 = 0;
 
 /// A tenant that waits is forgotten once this many others have used its bucket after it.
-const TENANTS_MAX: usize = 8;
+const USES_MAX: usize = 16;
 
-/// By bucket, the last tenants with a job that fits the limits; the latest one comes first.
+/// By bucket, the last job within the limits of each tenant and source; the latest one comes first.
 #[derive(Debug, Default)]
 pub(crate) struct RecentTenants(BTreeMap<u32, Vec<LastUse>>);
 
@@ -41,12 +41,9 @@ pub(crate) enum Source {
 
 #[derive(Clone, Copy, Debug)]
 struct LastUse {
-    tenant: u32,
-    at: Millis,
-    /// The source of the last job that has begun to wait, and when it did.
-    waiting: Option<(Source, Millis)>,
-    /// The queue in which the tenant has taken the turn of a job above the limit.
-    displaced_in: Option<QueueIndex>,
+    of: Use,
+    /// The job has taken the turn of a job above the limit in its queue.
+    has_displaced: bool,
 }
 
 impl Source {
@@ -74,8 +71,12 @@ pub(super) const fn turn_ms(window_ms: u64) -> u64 {
 impl RecentTenants {
     /// When another tenant has last used a bucket.
     pub(super) fn last_other(&self, bucket: u32, tenant: u32) -> Option<Millis> {
-        let others = self.0.get(&bucket)?.iter().filter(|it| it.tenant != tenant);
-        others.map(|it| it.at).max()
+        self.others(bucket, tenant).map(|it| it.at).max()
+    }
+
+    fn others(&self, bucket: u32, tenant: u32) -> impl Iterator<Item = Use> {
+        let all = self.0.get(&bucket).into_iter().flatten();
+        all.map(|it| it.of).filter(move |it| it.tenant != tenant)
     }
 
     /// Counts it as a use if a tenant still waits in its lane, because its turn can come late.
@@ -85,11 +86,12 @@ impl RecentTenants {
         now: Millis,
         waits: impl Fn(u32, QueueIndex, u32) -> bool,
     ) {
-        for it in self.0.get_mut(&bucket).into_iter().flatten() {
-            if let Some((Source::Queue(queue, lane), since)) = &mut it.waiting
-                && waits(it.tenant, *queue, *lane)
+        for LastUse { of, .. } in self.0.get_mut(&bucket).into_iter().flatten() {
+            if let Source::Queue(queue, lane) = of.source
+                && of.is_waiting
+                && waits(of.tenant, queue, lane)
             {
-                (it.at, *since) = (now, now);
+                of.at = now;
             }
         }
     }
@@ -102,10 +104,8 @@ impl RecentTenants {
         limit: ThrottleLimit,
         now: Millis,
     ) -> Option<Millis> {
-        let others = self.0.get(&bucket)?.iter();
-        let ends = others.filter(|it| it.tenant != tenant).filter_map(|it| {
-            let turn_at = it.waiting.map(|it| it.1.after_ms(turn_ms(limit.window_ms)));
-            let at = match turn_at.is_some_and(|at| now < at) {
+        let ends = self.others(bucket, tenant).filter_map(|it| {
+            let at = match it.is_waiting && now < it.at.after_ms(turn_ms(limit.window_ms)) {
                 true => now.max(it.at),
                 false => it.at,
             };
@@ -123,11 +123,12 @@ impl RecentTenants {
         queue: QueueIndex,
         now: Millis,
     ) {
-        for last_use in self.0.get_mut(&bucket).into_iter().flatten() {
-            if last_use.tenant == tenant {
-                last_use.waiting.take_if(|it| it.0.queue() == Some(queue));
-            } else if last_use.displaced_in.take_if(|it| *it == queue).is_some() {
-                last_use.at = now;
+        let all = self.0.get_mut(&bucket).into_iter().flatten();
+        for it in all.filter(|it| it.of.source.queue() == Some(queue)) {
+            if it.of.tenant == tenant {
+                it.of.is_waiting = false;
+            } else if core::mem::take(&mut it.has_displaced) {
+                it.of.at = now;
             }
         }
     }
@@ -137,12 +138,12 @@ impl RecentTenants {
     }
 
     pub(super) fn memory_bytes(&self) -> usize {
-        self.0.len() * TENANTS_MAX * size_of::<LastUse>()
+        self.0.len() * USES_MAX * size_of::<LastUse>()
     }
 
     /// Notes a use, which ends the ticket of another tenant's job above the limit.
     pub(crate) fn on_use(throttles: &mut Throttles, bucket: u32, new: Use) {
-        let mut displaced_in = None;
+        let mut has_displaced = false;
         let first_other = |throttles: &Throttles| {
             let mut above = Availability::new(throttles, bucket, new.at).above_limit();
             above.find_map(|(at, it)| (it.job.tenant != new.tenant).then_some((at, it.job.queue)))
@@ -152,26 +153,17 @@ impl RecentTenants {
                 .buckets
                 .change_tickets(bucket, |it| it.release(at));
             throttles.follow(bucket, new.at);
-            displaced_in = displaced_in.or_else(|| new.source.queue().filter(|it| *it == queue));
+            has_displaced |= new.source.queue() == Some(queue);
         }
-        throttles.recent_tenants.insert(bucket, new, displaced_in);
+        throttles.recent_tenants.insert(bucket, new, has_displaced);
     }
 
-    fn insert(&mut self, bucket: u32, new: Use, displaced_in: Option<QueueIndex>) {
-        let tenants = self.0.entry(bucket).or_default();
-        let own = tenants.extract_if(.., |it| it.tenant == new.tenant).next();
-        let waiting = match new.is_waiting {
-            true => Some((new.source, new.at)),
-            false => own.and_then(|it| it.waiting.filter(|it| it.0 != new.source)),
-        };
-        let last_use = LastUse {
-            tenant: new.tenant,
-            at: new.at,
-            waiting,
-            displaced_in: displaced_in.or_else(|| own?.displaced_in),
-        };
-        tenants.truncate(TENANTS_MAX - 1);
-        tenants.insert(0, last_use);
+    fn insert(&mut self, bucket: u32, of: Use, mut has_displaced: bool) {
+        let uses = self.0.entry(bucket).or_default();
+        let is_own = |it: &mut LastUse| (it.of.tenant, it.of.source) == (of.tenant, of.source);
+        has_displaced |= uses.extract_if(.., is_own).any(|it| it.has_displaced);
+        uses.truncate(USES_MAX - 1);
+        uses.insert(0, LastUse { of, has_displaced });
     }
 }
 
@@ -196,22 +188,31 @@ mod tests {
     #[test]
     fn a_tenant_still_waits_after_others_have_come_and_gone() {
         let mut tenants = RecentTenants::default();
-        tenants.insert(0, at_start(1, 1, true), None);
-        (2..9).for_each(|tenant| tenants.insert(0, at_start(tenant, 2, false), None));
+        tenants.insert(0, at_start(1, 1, true), false);
+        (2..9).for_each(|tenant| tenants.insert(0, at_start(tenant, 2, false), false));
         assert!(tenants.busy_until(0, 8, LIMIT, Millis(1_000)).is_some());
+    }
+
+    #[test]
+    fn a_tenant_still_waits_in_one_queue_after_its_wait_in_another_has_ended() {
+        let mut tenants = RecentTenants::default();
+        tenants.insert(0, at_start(1, 1, true), false);
+        tenants.insert(0, at_start(1, 2, true), false);
+        tenants.on_above_limit(0, 1, 2, Millis(0));
+        assert!(tenants.busy_until(0, 2, LIMIT, Millis(1_000)).is_some());
     }
 
     #[test]
     fn only_its_own_queue_or_a_timeout_ends_the_wait_of_a_tenant() {
         let endings: [fn(&mut RecentTenants, QueueIndex); 2] = [
             |tenants, queue| tenants.on_above_limit(0, 1, queue, Millis(0)),
-            |tenants, queue| tenants.insert(0, at_start(1, queue, false), None),
+            |tenants, queue| tenants.insert(0, at_start(1, queue, false), false),
         ];
         let [own, other] = [1, 2];
         for (end, queue) in endings.into_iter().flat_map(|it| [(it, own), (it, other)]) {
             let mut tenants = RecentTenants::default();
-            tenants.insert(0, at_start(1, own, true), None);
-            tenants.insert(0, at_start(2, other, false), None);
+            tenants.insert(0, at_start(1, own, true), false);
+            tenants.insert(0, at_start(2, other, false), false);
             end(&mut tenants, queue);
             let is_busy = |ms| tenants.busy_until(0, 2, LIMIT, Millis(ms)).is_some();
             let times = [999, 1_000, turn_ms(1_000)];
