@@ -111,7 +111,7 @@ impl Queue {
         self.publish_in(Some(&upload), tenant, others);
         let weight = weight(tenant, self.canary).filter(|_| self.canary != Canary::ResetWeights);
         self.send(0, upload.jobs_to_cancel(weight.unwrap_or(1)));
-        for request in upload.end(*last, headers(tenant, *last)) {
+        for request in upload.end(*last, headers(tenant, *last, self.cost_unit)) {
             self.token += 1;
             let reply = ReplyTo {
                 conn: subscription(0).conn,
@@ -127,12 +127,8 @@ impl Queue {
         let weight = weight(tenant, self.canary).filter(|_| !tenant.has_weight_override);
         let items = jobs.iter().map(|job| {
             let key = job.tenant.to_string();
-            let mut headers = headers(tenant, *job);
+            let mut headers = headers(tenant, *job, self.cost_unit);
             headers.extend(upload.map(Upload::header));
-            headers.extend(
-                job.cost
-                    .map(|it| (COST_HEADER, (it * self.cost_unit).to_string())),
-            );
             let start = data.len();
             encode_fila(&mut data, &headers, &job.encode());
             PublishItem {
@@ -241,7 +237,7 @@ impl Queue {
     }
 }
 
-fn headers(tenant: &TenantSpec, job: Job) -> Vec<(&'static str, String)> {
+fn headers(tenant: &TenantSpec, job: Job, cost_unit: u64) -> Vec<(&'static str, String)> {
     let key = job.tenant.to_string();
     let mut headers = Vec::new();
     headers.extend(
@@ -251,6 +247,10 @@ fn headers(tenant: &TenantSpec, job: Job) -> Vec<(&'static str, String)> {
     );
     headers.extend(tenant.is_throttled.then(|| (ACCOUNT_HEADER, key.clone())));
     headers.extend((job.priority > 0).then(|| (PRIORITY_HEADER, job.priority.to_string())));
+    headers.extend(
+        job.cost
+            .map(|it| (COST_HEADER, (it * cost_unit).to_string())),
+    );
     headers
 }
 
