@@ -66,11 +66,18 @@ pub(crate) fn on_message(
         .note(cx.now, || format!("  {name}: {id:?} is {new:?}"));
     // A spread only delays an occurrence, so another spread must not repeat it.
     let undelayed = |of: &Occurrence| Some(of.at.0 - it.specs.get(of.version)?.delay_ms(name));
+    let has_other_delay = |old: &Occurrence| {
+        let versions = old.version.min(new.version)..=old.version.max(new.version);
+        let specs = it.specs.get(versions).unwrap_or_default();
+        specs
+            .iter()
+            .any(|it| Some(new.at.0 - it.delay_ms(name)) != undelayed(&new))
+    };
     let twins = it.stored.iter().filter(|(other, old)| {
         **other != id
             && undelayed(old) == undelayed(&new)
             && !it.runs.contains(other)
-            && !may_repeat(cx.history, it, [**other, id], old.at != new.at)
+            && !may_repeat(cx.history, it, [**other, id], has_other_delay(old))
     });
     let twin = twins
         .map(|(other, _)| ([*other, id], "was stored twice"))
