@@ -18,8 +18,8 @@ pub(crate) const ALLOTTED_MAX: u64 = 64 << 10;
 /// The most allotments of one group. Each renewal is two records, for each of which a replica
 /// searches all open charges.
 const HELD_MAX: usize = 256;
-/// An unused allotment keeps one token for this long, for a polling client and for a message that
-/// waits for another bucket.
+/// An unused allotment keeps one token for this long, for a polling client. The time starts when
+/// no ticket reserves the token any more.
 const LINGER_MS: u64 = 1_000;
 /// After a refusal, a throttle gets single-use tokens for this time and this many windows.
 const REFUSED_MS: u64 = 1_000;
@@ -117,6 +117,9 @@ impl Allotments {
         let Some(it) = self.held.get_mut(&bucket) else {
             return false;
         };
+        if need.has_waiters {
+            it.needed_at = now;
+        }
         it.is_exhausted |= need.has_waiters && !need.has_capacity;
         it.is_ending |= need.sole_limit != Some(it.limit);
         let has_all = it.usable >= it.wanted && it.wanted < it.limit.max_deliveries;
@@ -245,5 +248,35 @@ impl Held {
         self.count = answer.count.into();
         self.usable = self.wanted.min(usable);
         self.usable_until = asked_at.after_ms(TERM_MS_MIN);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_unused_token_stays_for_as_long_as_a_ticket_reserves_it() {
+        let limit = ThrottleLimit {
+            max_deliveries: 10,
+            window_ms: 1_000,
+        };
+        let mut allotments = Allotments::default();
+        allotments.begin(Millis(0), 0, limit, 1);
+        let mut wanted_at = |ms, has_waiters| {
+            let need = Need {
+                throttle: 0,
+                sole_limit: Some(limit),
+                cost: None,
+                has_waiters,
+                has_capacity: true,
+                has_unsent: false,
+            };
+            allotments.follow(Millis(ms), 0, need);
+            let held = allotments.held.get_mut(&0).unwrap();
+            held.renew(Millis(ms), &History::default()).wanted
+        };
+        assert!((0..=3_000).step_by(250).all(|ms| wanted_at(ms, true) == 1));
+        assert_eq!([3_999, 4_000].map(|ms| wanted_at(ms, false)), [1, 0]);
     }
 }
