@@ -74,7 +74,11 @@ impl Wait {
         let cost = stream.cost(tag);
         let is_late = self.start.until(view.now) >= self.bound_ms;
         let mut exceeded = view.buckets.exceeded(spec, cost);
-        if exceeded.any(|it| view.buckets.has_other_tenant(it, spec.tenant, view.now)) {
+        let is_used = |it| {
+            view.buckets.has_other_tenant(it, spec.tenant, view.now)
+                || view.has_outranked_tenant(it, spec.tenant)
+        };
+        if exceeded.any(is_used) {
             // A tenant with busy workers also uses the bucket between its rare deliveries.
             self.is_excused = is_late || view.scenario.pools().next().is_some();
             return Ok(true);
