@@ -221,7 +221,7 @@ impl JobGate<'_> {
         if let Some(slot) = slot.filter(|_| wanted.scope == Scope::Message)
             && let Some(tickets) = &throttles.buckets.at(hold.bucket).tickets
             && tickets.find(self.index, id).is_none()
-            && (self.entry(slot)).would_overtake(self.gate.store, hold, availability.room())
+            && (self.entry(slot)).would_overtake(self.gate.store, hold, availability)
         {
             return Some(Refusal::OutOfTurn);
         }

@@ -24,20 +24,27 @@ pub(super) struct WaitListEntry {
 }
 
 impl WaitListEntry {
-    /// Whether waiting messages go first at a bucket that has room for this many.
-    pub(super) fn would_overtake(self, store: &QueueStore, hold: BucketRef, room: u64) -> bool {
+    /// Whether waiting messages go first at the bucket.
+    pub(super) fn would_overtake(
+        self,
+        store: &QueueStore,
+        hold: BucketRef,
+        availability: Availability<'_>,
+    ) -> bool {
         let queue = store.queue(self.index);
         let entry = queue.entries.at(self.slot);
         let priority = queue.keys.priority(entry.lane);
         let throttled = &queue.throttled;
-        // A trial overtakes the waiting messages, of which the oldest have usually failed.
+        // A trial overtakes the waiting messages, of which the oldest have usually failed. Unless
+        // those fit, an untried one among them could not have become the trial.
         let is_trial = queue
             .tenants
             .as_ref()
-            .is_some_and(|it| it.cooldowns.needs_trial(queue.key_of(self.slot)));
+            .is_some_and(|it| it.cooldowns.needs_trial(queue.key_of(self.slot)))
+            && availability.has_room_for(self.index);
         let is_new = throttled.woken_from(entry.lane, self.slot).is_none();
         !is_trial
-            && (is_new && throttled.is_needed(hold, priority, room)
+            && (is_new && throttled.is_needed(hold, priority, availability.room())
                 || throttled.has_earlier(hold, entry.lane, entry.position)
                 || throttled.is_outranked(hold, priority))
     }

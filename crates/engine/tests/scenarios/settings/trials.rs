@@ -3,6 +3,7 @@
 use tanda_model::{EngineConfig, LeaseMode, Settlement};
 
 use super::cooldowns::postpone;
+use super::costs::{KEYS, after, costing};
 use crate::harness::{Harness, Msg, build};
 use crate::scenarios::broker::{Broker, NACK, job, jobs};
 use crate::scenarios::throttles::{by_header, by_key, per};
@@ -120,5 +121,21 @@ fn trials_reach_the_jobs_that_wait_for_a_throttle() {
             build::subscribe_spec("jobs", Some(0), LeaseMode::Timed, vec![throttle]),
         );
         assert_eq!(trials(&mut b, 3, NACK), "a b c");
+    }
+}
+
+#[test]
+fn a_cheap_bad_job_is_no_trial_while_an_untried_one_waits_for_its_cost() {
+    for key in KEYS {
+        let rules = "cooldown-after=3 cooldown-max=100 cost-header=cost";
+        let mut b = Broker::with_settings(&format!("{RETRIES} {rules} throttles=api:10/1000{key}"));
+        let jobs = [("bad", 1), ("worse", 4), ("worst", 4), ("good", 10)];
+        b.send(&jobs.map(|(name, cost)| costing(name, cost)));
+        b.worker("w", "jobs", None);
+        assert_eq!(b.order(), ["bad", "worse", "worst"]);
+        b.nack("jobs", "worse");
+        b.nack("jobs", "worst");
+        b.nack("jobs", "bad");
+        assert_eq!(after(&mut b, 1_000), "good", "{key}");
     }
 }
