@@ -201,11 +201,7 @@ impl Ranking {
             && !(self.accounts.lanes_of(account)).any(|it| self.order.rank_of(it).is_some())
         {
             let account = self.accounts.at_mut(account);
-            if (account.standing, standing) == (Standing::Behind, Standing::Idle) {
-                let tier = self.tiers.get(&account.tier);
-                account.idle_level = tier.map_or(0, |it| it.elapsed_level);
-            }
-            account.standing = standing;
+            (self.tiers.entry(account.tier).or_default()).set_standing(account, standing);
         }
     }
 
@@ -216,21 +212,10 @@ impl Ranking {
         let number = self.account_for(now, lane, lanes, queue);
         let account = self.accounts.at_mut(number);
         let tier = account.tier;
-        let credit = core::mem::take(&mut account.idle_level).saturating_sub(account.round(now));
-        if credit > 0 && account.standing == Standing::Idle {
-            let level = self.tiers.get(&tier).map_or(0, |it| it.elapsed_level);
-            account.advance_to(now, level.saturating_sub(credit));
-            account.standing = Standing::Behind;
-        }
+        self.tiers.entry(tier).or_default().resume(now, account);
         let round = if account.standing == Standing::Idle {
             self.arrive(now, number)
         } else {
-            if account.standing == Standing::Behind {
-                self.tiers
-                    .entry(tier)
-                    .or_default()
-                    .limit_credit(now, account);
-            }
             account.round(now)
         };
         let size_class = lanes.at(lane).size_class;

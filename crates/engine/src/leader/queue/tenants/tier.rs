@@ -2,7 +2,7 @@
 
 use tanda_model::Millis;
 
-use super::account::{Account, Estimate};
+use super::account::{Account, Estimate, Standing};
 
 /// The most turns that a key can make up for, so that it does not shut others out.
 const CREDIT_TURNS: u64 = 32;
@@ -35,6 +35,25 @@ impl Tier {
             .filter(|it| now < it.0.after_ms(2 * CREDIT_MS))
             .fold(self.elapsed_level.saturating_sub(credit), |a, b| a.min(b.1));
         account.advance_to(now, floor);
+    }
+
+    pub(super) fn set_standing(&self, account: &mut Account, standing: Standing) {
+        if (account.standing, standing) == (Standing::Behind, Standing::Idle) {
+            account.idle_level = self.elapsed_level;
+        }
+        account.standing = standing;
+    }
+
+    /// Call when a key can deliver again. It is then behind if it has kept any credit.
+    pub(super) fn resume(&self, now: Millis, account: &mut Account) {
+        let credit = core::mem::take(&mut account.idle_level).saturating_sub(account.round(now));
+        if credit > 0 && account.standing == Standing::Idle {
+            account.advance_to(now, self.elapsed_level.saturating_sub(credit));
+            account.standing = Standing::Behind;
+        }
+        if account.standing == Standing::Behind {
+            self.limit_credit(now, account);
+        }
     }
 
     /// The level may have risen with the time that has just been refunded to the account.
