@@ -76,7 +76,10 @@ impl LinkMonitor {
 
     /// TCP cannot report what a reset connection has lost, and a short outage causes no relay.
     pub(crate) fn on_gap(&mut self, from: NodeId) {
-        let is_new = |it: &&mut Link| it.outages == 0 || it.outage_ticks >= OUTAGE_TICKS;
+        // Unless a probe has arrived since the last gap, the link may lose only large packets.
+        let is_new = |it: &&mut Link| {
+            it.outages == 0 || it.outage_ticks >= OUTAGE_TICKS.max(it.probeless_ticks + 1)
+        };
         if let Some(link) = self.links.get_mut(&from).filter(is_new) {
             link.outages += 1;
             link.outage_ticks = 0;
