@@ -74,6 +74,10 @@ impl<'a> Succession<'a> {
             return self
                 .best(|id| self.grade(id) < self.own_grade && (is_urgent || is_welcome(id)));
         }
+        // This node's links may hide the other voters, but a fit voter reaches a majority.
+        if self.own_grade > Grade::Stuck && !self.has_bad_disk {
+            return self.best(|id| self.grade(id) <= Grade::TOLERABLE);
+        }
         let wants_space = self.has_bad_disk && self.has_intact_majority();
         wants_space.then(|| self.successor().filter(|id| self.is_up(*id)))?
     }

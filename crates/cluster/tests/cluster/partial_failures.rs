@@ -63,6 +63,24 @@ fn no_node_keeps_a_relay_whose_link_is_known_to_be_blocked() {
 }
 
 #[test]
+fn a_leader_that_keeps_only_one_follower_through_a_relay_hands_over() {
+    let others = [1, 2, 3];
+    let pairs = others.into_iter().flat_map(|a| others.map(|b| (a, b)));
+    for (receiver, sender) in pairs.filter(|it| it.0 != it.1) {
+        let mut net = Net::with_groups(4);
+        net.create(0);
+        net.move_queue(QUEUE, 0);
+        net.drops = Box::new(move |from, to, _| {
+            from == 0 && to != receiver || to == 0 && from != sender
+        });
+        net.pass(20_000);
+        for host in others {
+            net.publish(host, 0..1);
+        }
+    }
+}
+
+#[test]
 fn a_node_that_is_down_gets_no_relay() {
     let mut net = Net::formed();
     net.crash(2);
