@@ -21,7 +21,7 @@ pub(super) struct Wait {
     spec: StreamSpec,
     tag: u64,
     start: Millis,
-    /// Until this time, an earlier job of the stream that exceeds a limit has gone first.
+    /// Until this time, a job above a limit has waited for an earlier one or for another tenant.
     first_since: Millis,
     bound_ms: u64,
     rivals: Vec<Rival>,
@@ -79,6 +79,7 @@ impl Wait {
                 || view.has_outranked_tenant(it, spec.tenant)
         };
         if exceeded.any(is_used) {
+            self.first_since = view.now;
             // A tenant with busy workers also uses the bucket between its rare deliveries.
             self.is_excused = is_late || view.scenario.pools().next().is_some();
             return Ok(true);
