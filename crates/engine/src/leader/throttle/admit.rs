@@ -118,9 +118,30 @@ impl ThrottleGate<'_> {
             self.block(now, index, lane, hold);
             return true;
         }
-        let has_capacity =
-            |bucket| Availability::new(self.throttles, bucket, now).has_room_for(index);
-        trial.is_some_and(|it| it.wake_untried(self.store.queue_mut(index), has_capacity))
+        let Some(trial) = trial else { return false };
+        // A tried message passes its ticket on, or it would reserve what an untried one needs.
+        let id = Some(self.store.queue(index).entries.at(trial.slot).id);
+        let throttles = &*self.throttles;
+        let ticket = |bucket| {
+            throttles
+                .buckets
+                .at(bucket)
+                .tickets
+                .as_ref()?
+                .find(index, id)
+        };
+        let has_capacity = |bucket| {
+            ticket(bucket).is_some()
+                || Availability::new(throttles, bucket, now).has_room_for(index)
+        };
+        let Some(bucket) = trial.wake_untried(self.store.queue_mut(index), has_capacity) else {
+            return false;
+        };
+        if let Some(at) = ticket(bucket) {
+            (self.throttles.buckets).change_tickets(bucket, |it| it.release(at));
+            self.throttles.follow(bucket, now);
+        }
+        true
     }
 
     /// Counts the messages that move to wait lists in a row. `None` means that the lane is blocked.

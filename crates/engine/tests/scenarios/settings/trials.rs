@@ -139,3 +139,21 @@ fn a_cheap_bad_job_is_no_trial_while_an_untried_one_waits_for_its_cost() {
         assert_eq!(after(&mut b, 1_000), "good", "{key}");
     }
 }
+
+#[test]
+fn a_bad_job_gives_its_ticket_to_an_untried_one_for_the_trial() {
+    for (key, cost) in KEYS.into_iter().flat_map(|it| [(it, 1), (it, 10)]) {
+        let rules = "cooldown-after=3 cooldown-max=100 cost-header=cost";
+        let mut b = Broker::with_settings(&format!("{RETRIES} {rules} throttles=api:10/1000{key}"));
+        b.worker("w", "jobs", None);
+        b.send(&[costing("worse", 1), costing("worst", 1)]);
+        assert_eq!(after(&mut b, 1_000), "worse worst");
+        b.send(&[costing("bad", 10)]);
+        assert_eq!(b.order(), ["bad"]);
+        b.nack("jobs", "bad");
+        b.send(&[costing("good", cost)]);
+        b.nack("jobs", "worse");
+        b.nack("jobs", "worst");
+        assert_eq!(after(&mut b, 1_000), "good", "{key} {cost}");
+    }
+}

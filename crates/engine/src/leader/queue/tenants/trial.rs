@@ -94,23 +94,17 @@ impl Trial {
     }
 
     /// In place of a tried message, moves an untried one from a throttle's wait list to its lane.
-    /// Returns whether the search must run again.
+    /// Returns that list's bucket, in which case the search must run again.
     pub(crate) fn wake_untried(
         self,
         queue: &mut Queue,
         has_capacity: impl Fn(u32) -> bool,
-    ) -> bool {
+    ) -> Option<u32> {
         if !self.is_tried || queue.throttled.in_wait_lists() == 0 {
-            return false;
+            return None;
         }
         let key = &*queue.state.keys.at(self.turn).name;
-        let Some(search) = queue
-            .tenants
-            .as_mut()
-            .and_then(|it| it.cooldowns.search_of(key))
-        else {
-            return false;
-        };
+        let search = queue.tenants.as_mut()?.cooldowns.search_of(key)?;
         let mut found = None;
         queue.state.keys.visit_lanes(key, |lane, _| {
             for (throttle, _) in queue.throttled.applying() {
@@ -121,16 +115,15 @@ impl Trial {
                     .take(VISITS_MAX as usize);
                 let mut waiting = lists
                     .filter(|it| has_capacity(it.0))
-                    .flat_map(|it| it.1)
+                    .flat_map(|(bucket, list)| list.map(move |it| (bucket, it)))
                     .take(VISITS_MAX as usize);
-                found = found.or_else(|| waiting.find(|it| !search.is_tried(&queue.state, *it)));
+                found = found.or_else(|| waiting.find(|it| !search.is_tried(&queue.state, it.1)));
             }
         });
-        if let Some(slot) = found {
-            search.restart();
-            Waker::new(queue).rejoin_lane(slot);
-        }
-        found.is_some()
+        let (bucket, slot) = found?;
+        search.restart();
+        Waker::new(queue).rejoin_lane(slot);
+        Some(bucket)
     }
 
     /// Like [`Queue::take_next`]. A trial uses the whole turn of its key.
