@@ -9,6 +9,7 @@ use tanda_model::{GroupId, Millis, ThrottleLimit};
 
 use super::availability::Availability;
 use super::registry::Throttles;
+use super::tickets::Ticket;
 
 /// Stands for the tenant in a request for tokens if the group has several, so that the bucket is
 /// busy for each of them.
@@ -80,18 +81,24 @@ impl RecentTenants {
     }
 
     /// Counts it as a use if a tenant still waits in its lane, because its turn can come late.
+    /// The wait ends if its queue has let a reservation lapse for lack of a free worker.
     pub(crate) fn renew_waits(
         &mut self,
         bucket: u32,
         now: Millis,
+        tickets: &[Ticket],
         waits: impl Fn(u32, QueueIndex, u32) -> bool,
     ) {
         for LastUse { of, .. } in self.0.get_mut(&bucket).into_iter().flatten() {
             if let Source::Queue(queue, lane) = of.source
                 && of.is_waiting
-                && waits(of.tenant, queue, lane)
             {
-                of.at = now;
+                let own = || tickets.iter().filter(|it| it.job.queue == queue);
+                if !own().any(Ticket::reserves) {
+                    of.is_waiting = own().all(|it| it.busy.is_none());
+                } else if waits(of.tenant, queue, lane) {
+                    of.at = now;
+                }
             }
         }
     }

@@ -146,12 +146,9 @@ impl JobCosts<'_> {
             store.queues().get(index).is_some_and(|queue| {
                 ListTurn::is_coming(queue, hold, lane)
                     && tenant_hash(&queue.keys.at(lane).name) == tenant
-                    && tickets
-                        .iter()
-                        .any(|it| it.job.queue == index && it.reserves())
             })
         };
-        (throttles.recent_tenants).renew_waits(hold.bucket, self.now, waits);
+        (throttles.recent_tenants).renew_waits(hold.bucket, self.now, tickets, waits);
     }
 
     fn tenant(&self, slot: Slot) -> u32 {

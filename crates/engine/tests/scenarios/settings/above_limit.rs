@@ -6,9 +6,10 @@ use tanda_model::manage::policy::{SetThrottleOverride, ThrottleOverride};
 use tanda_model::manage::work::SampleThrottleFaults;
 use tanda_model::{ThrottleLimit, ThrottleUnit, VhostId};
 
+use super::cost_turns::add_queue;
 use super::costs::{after, costing, throttled};
 use crate::harness::Msg;
-use crate::scenarios::broker::Broker;
+use crate::scenarios::broker::{Broker, job};
 
 /// The keys with which tenants share a bucket.
 const SHARED: [&str; 2] = ["", ":to"];
@@ -78,6 +79,22 @@ fn it_does_not_wait_for_a_tenant_that_a_higher_priority_holds_back() {
         order.contains("large") && !order.contains("cheap"),
         "{order}"
     );
+}
+
+#[test]
+fn it_waits_for_only_one_reservation_of_a_tenant_whose_workers_hang() {
+    let throttle = "api:10/1000:to";
+    let mut b = throttled(throttle);
+    add_queue(&mut b, "idle", throttle);
+    b.worker("w", "jobs", Some(2));
+    b.send(&["first", "next"].map(|it| costing(it, 10).key("other")));
+    b.send(&[job("free").key("other").header("to", "y")]);
+    b.send(&[Msg {
+        queue: "idle".to_owned(),
+        ..costing("large", 11)
+    }]);
+    let order = [3_900, 600].map(|ms| after(&mut b, ms));
+    assert_eq!(order, ["first free", "large"]);
 }
 
 #[test]
