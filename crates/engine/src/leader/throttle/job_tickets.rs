@@ -56,7 +56,9 @@ impl JobTickets<'_> {
         let is_costly = awaited.counts_cost && !self.of_queue(awaited).any(is_active);
         // The job may have missed its turn while its queue waited for another bucket.
         let has_missed = scratch.wanted.len() > 1 && self.has_queue_turn(awaited);
+        // A job that gives up a later bucket must not lose this one's turn to another of its lane.
         let needs_own = self.holds(awaited)
+            || later.iter().any(|it| self.holds(it))
             || !kept.is_empty()
             || is_full && (lapsed.is_some() || is_costly || has_missed);
         let has_turn = self.has_queue_turn(awaited) || kept.is_empty() && !self.holds(awaited);
