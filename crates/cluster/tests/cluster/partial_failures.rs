@@ -70,9 +70,8 @@ fn a_leader_that_keeps_only_one_follower_through_a_relay_hands_over() {
         let mut net = Net::with_groups(4);
         net.create(0);
         net.move_queue(QUEUE, 0);
-        net.drops = Box::new(move |from, to, _| {
-            from == 0 && to != receiver || to == 0 && from != sender
-        });
+        net.drops =
+            Box::new(move |from, to, _| from == 0 && to != receiver || to == 0 && from != sender);
         net.pass(20_000);
         for host in others {
             net.publish(host, 0..1);
