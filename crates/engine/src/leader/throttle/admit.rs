@@ -123,12 +123,8 @@ impl ThrottleGate<'_> {
         let id = Some(self.store.queue(index).entries.at(trial.slot).id);
         let throttles = &*self.throttles;
         let ticket = |bucket| {
-            throttles
-                .buckets
-                .at(bucket)
-                .tickets
-                .as_ref()?
-                .find(index, id)
+            let tickets = throttles.buckets.at(bucket).tickets.as_ref()?;
+            tickets.find(index, id)
         };
         let has_capacity = |bucket| {
             ticket(bucket).is_some()

@@ -56,10 +56,9 @@ impl JobCosts<'_> {
     /// Returns whether a job above the bucket's limit has a ticket.
     pub(super) fn on_refused(&mut self, slot: Slot, wanted: &Wanted) -> bool {
         self.note_use(slot, wanted, true);
-        wanted
-            .hold()
-            .into_iter()
-            .for_each(|it| self.renew_waits(it));
+        if let Some(hold) = wanted.hold() {
+            self.renew_waits(hold);
+        }
         let above = self.above_limit(slot, wanted);
         above.inspect(|it| it.report(&mut self.gate, self.now));
         above.is_some() || self.has_ticket_above_limit(wanted)
