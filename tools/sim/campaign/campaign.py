@@ -3,6 +3,7 @@
 import argparse
 import os
 import re
+import resource
 import signal
 import subprocess
 import sys
@@ -12,7 +13,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 
-# Each mode gets this share of the time. A single node under faults has no flag.
+# Each mode gets this share of the CPU time. A single node under faults has no flag.
 WEIGHTS = {
     "": 2,
     "--cluster": 4,
@@ -72,7 +73,6 @@ class Campaign:
                     errors="replace",
                 )
                 self._children.add(child)
-            start = time.monotonic()
             problem = self._wait(child)
             with self._lock:
                 self._children.remove(child)
@@ -81,7 +81,10 @@ class Campaign:
                 if self._is_interrupted or -child.returncode in (signal.SIGINT, signal.SIGTERM):
                     continue
                 mode.seeds += 1
-                mode.seconds += time.monotonic() - start
+                # On a busy machine, the elapsed time would overstate the campaign's size.
+                usage = resource.getrusage(resource.RUSAGE_CHILDREN)
+                counted = sum(it.seconds for it in self._modes)
+                mode.seconds += max(usage.ru_utime + usage.ru_stime - counted, 0)
                 if problem:
                     mode.failures.append(f"{problem}\n  repeat with: {' '.join(command)} --log")
                     print(f"FAILED: {mode.failures[-1]}", flush=True)

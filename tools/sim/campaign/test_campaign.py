@@ -75,3 +75,10 @@ def test_the_exit_status_says_whether_a_seed_has_failed(tmp_path, status):
     with start(tmp_path, f"sleep 1; exit {status}", "--duration", "1s") as campaign:
         campaign.stdout.read()
     assert campaign.returncode == status
+
+
+def test_a_seed_that_waits_for_a_core_adds_no_core_hours(tmp_path):
+    with start(tmp_path, "sleep 2", "--duration", "1s", "--cores", "1") as campaign:
+        output = campaign.stdout.read()
+    (rate,) = re.findall(r"^single node +1 +0 +(\d+) ", output, re.MULTILINE)
+    assert int(rate) > 3600
