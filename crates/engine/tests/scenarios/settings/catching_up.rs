@@ -170,3 +170,32 @@ fn a_new_or_resumed_tenant_does_not_wait_for_estimates_that_are_refunded() {
         assert!((80..190).contains(&jobs), "{is_resumed}: {jobs}");
     }
 }
+
+#[test]
+fn a_job_that_is_acknowledged_with_an_older_one_costs_at_most_its_own_age() {
+    for young_ms in [0, 50, 600] {
+        let mut b = Broker::with_settings("fairness=time");
+        b.send(&backlog("a", 200, 1));
+        b.send(&backlog("b", 200, 1));
+        let worker = b.worker("w", "jobs", Some(0));
+        let start = |b: &mut Broker, only: &str| {
+            let other = if only == "a" { "b" } else { "a" };
+            b.control("jobs", Some(other), Pause(None)).unwrap();
+            b.grant(worker, 1);
+            b.control("jobs", Some(other), Resume).unwrap();
+            b.order().remove(0)
+        };
+        for (tenant, ms) in [("a", 1), ("b", 75)].repeat(8) {
+            let name = start(&mut b, tenant);
+            b.advance(ms);
+            b.ack("jobs", [&name]);
+        }
+        let old = start(&mut b, "a");
+        b.advance(5_000);
+        let young = start(&mut b, "b");
+        b.advance(young_ms);
+        b.ack("jobs", [&old, &young]);
+        b.grant(worker, 1);
+        assert_eq!(b.order(), ["b9"], "{young_ms}");
+    }
+}

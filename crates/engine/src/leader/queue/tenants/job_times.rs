@@ -221,7 +221,7 @@ fn end_jobs(
     }
     start_jobs(worker, accounts);
     if is_cumulative && let Some(times) = times.get_mut(first..) {
-        divide_by_estimates(times, accounts);
+        divide_by_estimates(now, times, accounts);
         if worker.concurrency.jobs() == 1 {
             let total_us = times.iter().map(|it| it.us).fold(0, u64::saturating_add);
             return Streak::after(times.len() as u64, total_us);
@@ -231,7 +231,7 @@ fn end_jobs(
 }
 
 /// Jobs that ran one after another and were acknowledged together reveal only their total time.
-fn divide_by_estimates(times: &mut [JobTime], accounts: &Accounts) {
+fn divide_by_estimates(now: Millis, times: &mut [JobTime], accounts: &Accounts) {
     let estimate = |it: &JobTime| u128::from(accounts.at(it.job.account).estimate.us);
     let total: u128 = times.iter().map(|it| u128::from(it.us)).sum();
     let estimated: u128 = times.iter().map(estimate).sum();
@@ -239,12 +239,17 @@ fn divide_by_estimates(times: &mut [JobTime], accounts: &Accounts) {
     // them only if an acknowledgement covers at most two keys.
     let is_unexplained = 2 * total.max(estimated) > 3 * total.min(estimated)
         && BTreeSet::from_iter(times.iter().map(|it| it.job.account)).len() > 2;
-    let jobs = times.len() as u128;
-    for it in times {
-        let us = match is_unexplained {
-            true => total / jobs,
-            false => total.saturating_mul(estimate(it)) / estimated.max(1),
-        };
-        it.us = u64::try_from(us).unwrap_or(u64::MAX);
+    let mut left_us = total;
+    let mut parts = match is_unexplained {
+        true => times.len() as u128,
+        false => estimated,
+    };
+    // No job has run before its delivery, so the older jobs get what a newer one cannot have used.
+    for it in times.iter_mut().rev() {
+        let part = if is_unexplained { 1 } else { estimate(it) };
+        let us = u64::try_from(left_us.saturating_mul(part) / parts.max(1)).unwrap_or(u64::MAX);
+        it.us = us.min(it.job.earliest_start.until(now).saturating_mul(MS));
+        left_us -= u128::from(it.us);
+        parts -= part;
     }
 }
