@@ -3,7 +3,7 @@
 use tanda_model::manage::work::{QueueScope, SampleRunning};
 use tanda_model::{
     Event, Feature, LeaseMode, LeaseOwner, QueueEvent, ReceivedDelivery, Request, Resumption,
-    SettleQueue, SettleResult, Settlement, SubId, SubRequest, SubscribeSpec,
+    SettleItem, SettleQueue, SettleResult, Settlement, SubId, SubRequest, SubscribeSpec,
 };
 
 use crate::harness::{build, settle_batch};
@@ -174,6 +174,26 @@ fn a_repeated_settlement_does_not_settle_the_next_delivery() {
                 assert_eq!(b.settle_named(owner(1, 1), 1, late), NOT_LEASED);
             }
             assert_eq!(b.settle_named(next, attempt, Settlement::Ack), OK);
+        }
+    }
+}
+
+#[test]
+fn a_late_return_of_an_unsent_delivery_does_not_end_the_next_one() {
+    for next in [owner(1, 2), owner(2, 1)] {
+        for outage in OUTAGES {
+            let mut b = Broker::with(queue("jobs"));
+            b.send(&jobs(["a"]));
+            b.resume(owner(1, 1), 1, &[]);
+            let batch = b.batches().remove(0);
+            let late = SettleItem::unsent(&batch, &batch.items[0]);
+            let mut holder = b.resume(owner(1, 2), u32::from(next == owner(1, 2)), &[]);
+            if next != owner(1, 2) {
+                holder = b.resume(next, 1, &[]);
+            }
+            outage(&mut b, holder);
+            assert_eq!(b.settle("jobs", &[("a", late.settlement)]), [NOT_LEASED]);
+            assert_eq!(b.settle_named(next, 1, Settlement::Ack), OK);
         }
     }
 }

@@ -167,7 +167,7 @@ impl Connections<'_> {
         };
         for it in &consumer.held {
             let queue = self.core.queue_mut(index);
-            if let Some(lease) = queue.leases.unclaimed(&queue.entries, it) {
+            if let Some(lease) = queue.leases.unclaimed(&queue.state, it) {
                 queue.lease(Lease {
                     consumer: number,
                     holder,

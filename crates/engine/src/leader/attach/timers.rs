@@ -54,7 +54,7 @@ impl Grace {
     /// Starts the grace of a consumer again, unless it has ended.
     pub(super) fn renew(&mut self, now: Millis, it: &AttachedConsumer, queue: &mut Queue) {
         for held in &it.held {
-            if let Some(lease) = queue.leases.unclaimed(&queue.entries, held) {
+            if let Some(lease) = queue.leases.unclaimed(&queue.state, held) {
                 let expires_at = lease.expires_at.max(now.after_ms(GRACE_MS));
                 queue.leases.insert(
                     held.id,

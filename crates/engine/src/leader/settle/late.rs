@@ -41,7 +41,7 @@ impl LateDelivery<'_> {
             if let Some(lease) = queue.leases.find(item.id)
                 && lease.is_timed()
                 && lease.expires_at < until
-                && lease.is_delivery(&queue.entries, consumer, item.deliveries, item.redrives)
+                && lease.is_delivery(&queue.state, consumer, item.deliveries, item.redrives)
             {
                 queue.leases.extend(item.id, lease, until);
             }

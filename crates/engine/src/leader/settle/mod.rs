@@ -295,7 +295,7 @@ fn settled_lease(queue: &Queue, item: &SettleItem) -> Result<Lease, SettleError>
     lease
         .filter(|lease| {
             named.is_none_or(|(consumer, deliveries, redrives)| {
-                lease.is_delivery(&queue.entries, consumer, deliveries, redrives)
+                lease.is_delivery(&queue.state, consumer, deliveries, redrives)
             })
         })
         .ok_or(SettleError::MessageNotFound)

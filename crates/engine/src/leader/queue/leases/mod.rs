@@ -55,16 +55,16 @@ impl Lease {
     }
 
     /// Whether the lease is that of this consumer, delivery count and redrive count. The consumer
-    /// of an inherited lease is not known.
+    /// of an inherited lease is not known, so if it has an owner, only that can name the delivery.
     pub(crate) fn is_delivery(
         &self,
-        entries: &Entries,
+        state: &QueueState,
         consumer: u64,
         deliveries: u32,
         redrives: u32,
     ) -> bool {
-        let entry = entries.at(self.slot);
-        (self.consumer == consumer || self.consumer == 0)
+        let entry = state.entries.at(self.slot);
+        (self.consumer == consumer || self.consumer == 0 && state.lease_owner(self.slot).is_none())
             && (entry.deliveries, u32::from(entry.redrives)) == (deliveries, redrives)
     }
 }
@@ -278,9 +278,9 @@ impl Leases {
     }
 
     /// The lease that is kept for this delivery.
-    pub(crate) fn unclaimed(&self, entries: &Entries, held: &HeldLease) -> Option<Lease> {
+    pub(crate) fn unclaimed(&self, state: &QueueState, held: &HeldLease) -> Option<Lease> {
         self.find(held.id).filter(|lease| {
-            lease.is_reclaim() && lease.is_delivery(entries, 0, held.deliveries, held.redrives)
+            lease.is_reclaim() && lease.is_delivery(state, 0, held.deliveries, held.redrives)
         })
     }
 
