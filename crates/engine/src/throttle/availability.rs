@@ -8,7 +8,6 @@ use super::capacity::Capacity;
 use super::entry::Throttle;
 use super::history::NextAvailable;
 use super::lead::LeadCapacity;
-use super::recent_tenants::{SEVERAL_TENANTS, turn_ms};
 use super::registry::Throttles;
 use super::tickets::{State, Ticket, Tickets};
 use super::tokens::{Need, Tokens};
@@ -133,10 +132,9 @@ impl<'a> Availability<'a> {
             .fold(0, u32::saturating_add)
     }
 
-    /// The positions of the tickets whose jobs cost more than a limit.
-    pub(crate) fn above_limit(self) -> impl Iterator<Item = (usize, &'a Ticket)> {
-        let tickets = self.tickets().iter().enumerate();
-        tickets.filter(move |(_, it)| it.job.cost > 1 && self.is_exceeded_by(it.job.cost))
+    /// Whether a job that costs more than a limit has a ticket.
+    pub(crate) fn has_ticket_above_limit(self) -> bool {
+        (self.tickets().iter()).any(|it| it.job.cost > 1 && self.is_exceeded_by(it.job.cost))
     }
 
     /// `None` if any token serves the next job.
@@ -146,39 +144,17 @@ impl<'a> Availability<'a> {
         })?;
         let job = &ticket.job;
         let is_above_limit = job.holder.as_ref().is_some_and(|it| it.is_above_limit);
-        let has_others = self.may_hide_others(job.tenant);
         Some(NextJob {
             cost: amount,
             keeps_turn: !ticket.is_stalled,
             tenant: Some(TenantCost {
-                tenant: match has_others && !is_above_limit && !self.is_exceeded_by(job.cost) {
-                    true => SEVERAL_TENANTS,
-                    false => job.tenant,
-                },
+                tenant: job.tenant,
                 cost: match is_above_limit && !self.is_exceeded_by(job.cost) {
                     true => 0,
                     false => job.cost,
                 },
             }),
         })
-    }
-
-    /// Whether the tickets or the meta group show another tenant with a job within the limits.
-    pub(crate) fn has_other_tenant(self, queue: QueueIndex, tenant: u32) -> bool {
-        let excluded = self.line().and_then(|it| it.excluded);
-        let reserving = self.tickets().iter().filter(|it| it.reserves());
-        excluded.is_some_and(|(it, until)| it == tenant && self.now < until)
-            || reserving.map(|it| &it.job).any(|job| {
-                job.holder.as_ref().is_some_and(|it| !it.is_above_limit)
-                    && (job.tenant != tenant || job.queue != queue && self.may_hide_others(tenant))
-            })
-    }
-
-    /// Whether other tenants may wait behind a tenant's job, which blocks its queue.
-    fn may_hide_others(self, tenant: u32) -> bool {
-        let window_ms = self.capacity().map_or(0, |it| it.limits().longest_ms());
-        let other = (self.throttles.recent_tenants).last_other(self.bucket, tenant);
-        other.is_some_and(|at| self.now < at.after_ms(turn_ms(window_ms)))
     }
 
     /// Whether a job keeps its turn at this bucket while it waits for another.

@@ -8,7 +8,7 @@
 use std::sync::Arc;
 
 use tanda_model::ids::{NIL, QueueIndex};
-use tanda_model::{MessageId, Millis, ThrottleLimit};
+use tanda_model::{MessageId, Millis};
 
 /// A job that a bucket has refused.
 #[derive(Clone, Debug)]
@@ -64,8 +64,6 @@ pub(crate) struct Ticket {
     pub(crate) may_yield: bool,
     /// Set once a reservation has ended for lack of a free worker.
     pub(crate) busy: Option<Busy>,
-    /// The meta group has answered that the job must wait aside, because it exceeds this limit.
-    pub(crate) exceeded: Option<ThrottleLimit>,
 }
 
 /// The tickets of one bucket: at most one for each queue, and one for a job of each lane.
@@ -81,9 +79,6 @@ pub(crate) struct Tickets {
     pub(crate) is_shared: bool,
     /// The last time at which the bucket has served anyone.
     pub(crate) used_at: Millis,
-    /// The tenant whose job above the limit the meta group has last refused. Its other such jobs
-    /// wait aside without asking until this time, or they would use up all its turns.
-    pub(crate) excluded: Option<(u32, Millis)>,
 }
 
 impl Job {
@@ -119,7 +114,6 @@ impl Ticket {
             is_stalled: false,
             may_yield: false,
             busy: None,
-            exceeded: None,
         }
     }
 
@@ -232,18 +226,6 @@ impl Tickets {
 
     pub(crate) fn remove(&mut self, at: usize) {
         self.all.remove(at);
-    }
-
-    /// Call when the meta group refuses a job above this limit, because other tenants use it.
-    /// Returns whether that job has its own ticket.
-    pub(super) fn on_exceeded(&mut self, limit: ThrottleLimit) -> bool {
-        let mut active = self.all.iter_mut().filter(|it| it.state != State::Idle);
-        active
-            .find(|it| limit.max_deliveries < it.job.cost.into())
-            .is_some_and(|it| {
-                it.exceeded = Some(limit);
-                it.job.holder.is_some()
-            })
     }
 
     pub(super) fn on_charged(&mut self, now: Millis, queue: QueueIndex, amount: u32) {

@@ -5,12 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use tanda_model::cluster::allotment::{Allotment, AllotmentAsk};
 use tanda_model::cluster::call::{CallKind, Grant, TokenRequest};
-use tanda_model::cluster::throttle::{AllotmentRequest, GrantRequest};
+use tanda_model::cluster::throttle::{AllotmentRequest, GrantRequest, NextJob};
 use tanda_model::{GroupId, KeyPart, Millis, ThrottleLimit};
 
 use super::allotments::Allotments;
-use super::availability::Availability;
 use super::lead::Lead;
+use super::recent_tenants::RecentTenants;
 use super::registry::Throttles;
 use super::request_parts::RequestParts;
 use super::term::{Delays, TERM_MS_MIN};
@@ -265,7 +265,12 @@ impl Throttles {
     }
 
     /// The next request to the grantor, unless one is in flight or there is nothing to say.
-    pub(crate) fn take_token_request(&mut self, now: Millis, group: GroupId) -> Option<CallKind> {
+    pub(crate) fn take_token_request(
+        &mut self,
+        now: Millis,
+        group: GroupId,
+        next_job: impl Fn(&Self, u32) -> Option<NextJob>,
+    ) -> Option<CallKind> {
         while let tokens = self.tokens.as_mut()?
             && let Some((at, bucket)) = tokens.timers.first().copied().filter(|it| it.0 <= now)
         {
@@ -322,10 +327,7 @@ impl Throttles {
             tokens: request,
             term_ms,
             queues: queues.collect(),
-            jobs: buckets
-                .iter()
-                .map(|at| Availability::new(self, *at, now).next_job())
-                .collect(),
+            jobs: buckets.iter().map(|at| next_job(self, *at)).collect(),
             cursors: RequestParts(self).cursors(&buckets),
             replaceable: declared.map(|(_, it)| it.rules.replaceable()).collect(),
         })))
@@ -389,6 +391,7 @@ impl Throttles {
         let keep_ms = KEEP_MS.max((it.delays.calls_per_message() + 1) * asked_at.until(now));
         let mut out_of_buckets = Vec::new();
         let mut refused = Vec::new();
+        let mut busy = Vec::new();
         for (bucket, grant) in buckets.iter().zip(grants) {
             let (state, until) = match grant {
                 Grant::Tokens { id, count } | Grant::AboveLimit { id, count } => {
@@ -412,9 +415,9 @@ impl Throttles {
                     (State::Waiting { until }, until)
                 }
                 Grant::Busy(limit) => {
-                    let leaves = self.buckets.at(*bucket).tickets.is_some()
-                        && (self.buckets).change_tickets(*bucket, |it| it.on_exceeded(limit));
-                    let until = now.after_ms(if leaves { 1 } else { RETRY_MS });
+                    busy.push((*bucket, limit));
+                    // The job leaves, so the next request is for another.
+                    let until = now.after_ms(1);
                     (State::Waiting { until }, until)
                 }
                 Grant::OutOfBuckets => {
@@ -436,6 +439,9 @@ impl Throttles {
         }
         for bucket in refused {
             self.on_used_elsewhere(bucket, now);
+        }
+        for (bucket, limit) in busy {
+            RecentTenants::on_busy(self, bucket, limit);
         }
         self.follow_buckets(now, buckets);
         self.reviews.begin();

@@ -9,11 +9,10 @@ use tanda_model::{Millis, ThrottleLimit};
 
 use super::admit::ThrottleGate;
 use crate::leader::queue::throttled::AboveLimitWait;
-use crate::leader::queue::throttled::waking::Waker;
-use crate::state::queue::entries::{Location, Slot};
+use crate::state::queue::entries::Slot;
 
 /// A job is checked again after at most this time, so that a raised limit takes effect.
-pub(super) const RETRY_MS: u64 = 1_000;
+const RETRY_MS: u64 = 1_000;
 /// Each delayed job of the queue adds a millisecond, which bounds the rate of those checks.
 const BACKOFF_MS_MAX: u64 = 600_000;
 
@@ -28,18 +27,14 @@ pub(super) struct AboveLimit {
 }
 
 impl AboveLimit {
-    /// The job must be in a wait list, or be one that its lane can take.
+    /// The job must be one that its lane can take.
     pub(super) fn set_aside(self, gate: &mut ThrottleGate<'_>, now: Millis, busy_until: Millis) {
         let Self { index, slot, .. } = self;
         let queue = gate.store.queue_mut(index);
         let backoff_ms = queue.delayed_len().min(BACKOFF_MS_MAX);
         let due = busy_until.min(now.after_ms(RETRY_MS)).after_ms(backoff_ms);
-        if queue.entries.at(slot).location == Location::Throttled {
-            Waker::new(queue).take_from_wait_list(slot);
-        } else {
-            queue.lanes.take_slot(&queue.state.entries, slot);
-            gate.unwake(now, index, slot);
-        }
+        queue.lanes.take_slot(&queue.state.entries, slot);
+        gate.unwake(now, index, slot);
         gate.store.queue_mut(index).postpone(slot, due);
         self.report(gate, due.after_ms(RETRY_MS));
     }

@@ -1,20 +1,20 @@
 //! What a job's cost means for the buckets that count it, and for their other tenants.
 
-use tanda_model::Millis;
 use tanda_model::cost::FAIRNESS_COST_MAX;
 use tanda_model::ids::QueueIndex;
+use tanda_model::{Millis, ThrottleLimit};
 
 use super::above_limit::AboveLimit;
 use super::admit::ThrottleGate;
+use super::bucket_users::BucketUsers;
 use super::wanted::{Scratch, Wanted};
 use crate::leader::queue::activity::costs::{CostWatch, DeliveredCost};
-use crate::leader::queue::throttled::BucketRef;
 use crate::leader::queue::throttled::list_turns::ListTurn;
 use crate::state::queue::entries::Slot;
 use crate::throttle::availability::Availability;
 use crate::throttle::capacity::Capacity;
-use crate::throttle::entry::{Scope, Throttle};
-use crate::throttle::recent_tenants::{RecentTenants, Source, Use, tenant_hash};
+use crate::throttle::entry::Scope;
+use crate::throttle::recent_tenants::{Backlog, RecentTenants, Source, tenant_hash};
 
 #[derive(derive_more::Constructor)]
 pub(super) struct JobCosts<'a> {
@@ -28,26 +28,26 @@ impl JobCosts<'_> {
     /// A job that costs more than a limit must not take a window from other tenants. Returns
     /// whether this is one; any other job ends the tickets of those.
     pub(super) fn sets_aside(&mut self, slot: Slot) -> bool {
-        for wanted in &self.scratch.wanted {
-            if let Some((above, hold)) = self.above_limit(slot, wanted).zip(wanted.hold()) {
-                let bucket = hold.bucket;
-                self.renew_waits(hold);
-                let tenant = self.tenant(slot);
-                let queue = self.gate.store.queue_mut(self.index);
-                let lane = queue.entries.at(slot).lane;
-                let is_refused = ListTurn::new(queue, hold, lane).is_refused() == Some(&mut true);
-                let recent = &mut self.gate.throttles.recent_tenants;
-                recent.on_above_limit(bucket, tenant, self.index, self.now);
-                let until = recent.busy_until(bucket, tenant, above.limit, self.now);
-                let has_other = is_refused
-                    || Availability::new(self.gate.throttles, bucket, self.now)
-                        .has_other_tenant(self.index, tenant);
-                if let Some(until) = until.or_else(|| has_other.then_some(Millis::NEVER)) {
-                    above.set_aside(&mut self.gate, self.now, until);
-                    return true;
+        let Self { scratch, now, .. } = *self;
+        let is_above_limit = scratch.is_above_limit(self.gate.throttles);
+        let backlog = self.backlog(slot);
+        let shared = || scratch.wanted.iter().filter(|it| it.is_shared_by_cost());
+        for bucket in shared().filter_map(|it| it.bucket) {
+            if let Some(it) = self.gate.throttles.recent_tenants.find(bucket, backlog) {
+                it.fits &= !is_above_limit;
+            }
+        }
+        for (wanted, bucket) in shared().filter_map(|it| Some((it, it.bucket?))) {
+            if let Some((limit, until)) = self.busy_until(backlog, bucket) {
+                self.above_limit(slot, wanted, limit)
+                    .set_aside(&mut self.gate, now, until);
+                if !self.users(bucket).has_next_job(backlog) {
+                    self.end_refusal(backlog, bucket);
                 }
-            } else if self.has_ticket_above_limit(wanted) {
-                self.note_use(slot, wanted, true);
+                return true;
+            }
+            if self.has_ticket_above_limit(wanted) {
+                self.note_use(slot, wanted);
             }
         }
         false
@@ -55,13 +55,13 @@ impl JobCosts<'_> {
 
     /// Returns whether a job above the bucket's limit has a ticket.
     pub(super) fn on_refused(&mut self, slot: Slot, wanted: &Wanted) -> bool {
-        self.note_use(slot, wanted, true);
-        if let Some(hold) = wanted.hold() {
-            self.renew_waits(hold);
+        self.note_use(slot, wanted);
+        let exceeded = wanted.bucket.and_then(|it| self.exceeded(it));
+        if let Some(limit) = exceeded {
+            self.above_limit(slot, wanted, limit)
+                .report(&mut self.gate, self.now);
         }
-        let above = self.above_limit(slot, wanted);
-        above.inspect(|it| it.report(&mut self.gate, self.now));
-        above.is_some() || self.has_ticket_above_limit(wanted)
+        exceeded.is_some() || self.has_ticket_above_limit(wanted)
     }
 
     pub(super) fn on_delivery(&mut self, slot: Slot) {
@@ -74,8 +74,8 @@ impl JobCosts<'_> {
         };
         for wanted in scratch.wanted.iter().filter(|it| it.counts_cost) {
             let Some(hold) = wanted.hold() else { continue };
-            let throttled = &self.gate.store.queue(index).throttled;
-            self.note_use(slot, wanted, throttled.has_earlier(hold, lane, u64::MAX));
+            self.note_use(slot, wanted);
+            self.end_refusal(self.backlog(slot), hold.bucket);
             let Some(it) = Capacity::of_bucket(self.gate.throttles, hold.bucket) else {
                 continue;
             };
@@ -104,53 +104,75 @@ impl JobCosts<'_> {
         CostWatch::on_delivery(queue, self.now, slot, delivered);
     }
 
-    fn above_limit(&self, slot: Slot, wanted: &Wanted) -> Option<AboveLimit> {
-        let capacity = Capacity::of_missing(self.gate.throttles, wanted.key(&self.scratch.bytes))?;
-        Some(AboveLimit {
+    /// If the job must wait aside, the limit that it exceeds and the earliest end of its wait.
+    fn busy_until(&mut self, backlog: Backlog, bucket: u32) -> Option<(ThrottleLimit, Millis)> {
+        let exceeded = self.exceeded(bucket);
+        let own = self.gate.throttles.recent_tenants.find(bucket, backlog);
+        let Some(limit) = exceeded else {
+            // Only another group declares the limit, or it has been raised since.
+            let cost = u64::from(self.scratch.cost());
+            let limit = own?.refused.take_if(|it| it.max_deliveries < cost)?;
+            return Some((limit, Millis::NEVER));
+        };
+        let until = match own.and_then(|it| it.refused) {
+            Some(_) => Millis::NEVER,
+            None => self
+                .users(bucket)
+                .busy_until(backlog.tenant, limit.window_ms)?,
+        };
+        Some((limit, until))
+    }
+
+    fn end_refusal(&mut self, backlog: Backlog, bucket: u32) {
+        if let Some(it) = self.gate.throttles.recent_tenants.find(bucket, backlog) {
+            it.refused = None;
+        }
+    }
+
+    fn exceeded(&self, bucket: u32) -> Option<ThrottleLimit> {
+        Capacity::of_bucket(self.gate.throttles, bucket)?.exceeded_by(self.scratch.cost())
+    }
+
+    fn above_limit(&self, slot: Slot, wanted: &Wanted, limit: ThrottleLimit) -> AboveLimit {
+        AboveLimit {
             index: self.index,
             slot,
             cost: self.scratch.cost(),
             throttle: wanted.throttle,
-            limit: capacity.exceeded_by(self.scratch.cost())?,
-        })
+            limit,
+        }
     }
 
     fn has_ticket_above_limit(&self, wanted: &Wanted) -> bool {
         let availability = |it| Availability::new(self.gate.throttles, it, self.now);
-        (wanted.bucket).is_some_and(|it| availability(it).above_limit().next().is_some())
+        (wanted.bucket).is_some_and(|it| availability(it).has_ticket_above_limit())
     }
 
-    fn note_use(&mut self, slot: Slot, wanted: &Wanted, is_waiting: bool) {
-        let throttle = self.gate.throttles.at(wanted.throttle);
+    fn note_use(&mut self, slot: Slot, wanted: &Wanted) {
         if let Some(bucket) = wanted.bucket
-            && throttle.is_some_and(Throttle::has_tenants_with_costs)
+            && wanted.is_shared_by_cost()
             && wanted.amount > 0
             && !self.scratch.is_above_limit(self.gate.throttles)
         {
-            let lane = self.gate.store.queue(self.index).entries.at(slot).lane;
-            let new = Use {
-                tenant: self.tenant(slot),
-                source: Source::Queue(self.index, lane),
-                at: self.now,
-                is_waiting,
-            };
-            RecentTenants::on_use(self.gate.throttles, bucket, new);
+            let backlog = self.backlog(slot);
+            RecentTenants::on_use(self.gate.throttles, bucket, backlog, self.now);
         }
     }
 
-    fn renew_waits(&mut self, hold: BucketRef) {
-        let ThrottleGate { store, throttles } = self.gate.reborrow();
-        let tickets = throttles.buckets.at(hold.bucket).tickets();
-        let waits = |tenant, index, lane| {
-            store.queues().get(index).is_some_and(|queue| {
-                ListTurn::is_coming(queue, hold, lane)
-                    && tenant_hash(&queue.keys.at(lane).name) == tenant
-            })
-        };
-        (throttles.recent_tenants).renew_waits(hold.bucket, self.now, tickets, waits);
+    fn users(&self, bucket: u32) -> BucketUsers<'_> {
+        BucketUsers::new(
+            self.gate.store.queues(),
+            self.gate.throttles,
+            bucket,
+            self.now,
+        )
     }
 
-    fn tenant(&self, slot: Slot) -> u32 {
-        tenant_hash(self.gate.store.queue(self.index).key_of(slot))
+    fn backlog(&self, slot: Slot) -> Backlog {
+        let queue = self.gate.store.queue(self.index);
+        Backlog {
+            tenant: tenant_hash(queue.key_of(slot)),
+            source: Source::Queue(self.index, queue.entries.at(slot).lane),
+        }
     }
 }

@@ -2,6 +2,7 @@
 
 mod above_limit;
 pub(crate) mod admit;
+pub(crate) mod bucket_users;
 pub(crate) mod consumer_keys;
 mod job_costs;
 pub(crate) mod job_gate;

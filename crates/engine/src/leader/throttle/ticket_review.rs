@@ -4,17 +4,13 @@
 
 use tanda_model::Millis;
 
-use super::above_limit::{AboveLimit, RETRY_MS};
-use super::admit::ThrottleGate;
 use super::wanted::cost_header;
 use crate::leader::queue::Queue;
 use crate::leader::queue::tenants::TenantLimits;
 use crate::leader::queue::throttled::BucketRef;
-use crate::leader::queue::throttled::list_turns::ListTurn;
 use crate::leader::queue::throttled::offers::{Offers, OvertakenJob, is_unattended, pending_entry};
 use crate::leader::queue::throttled::waking::{Waker, Waking};
 use crate::leader::store::QueueStore;
-use crate::state::queue::entries::Location;
 use crate::throttle::availability::Availability;
 use crate::throttle::capacity::Capacity;
 use crate::throttle::entry::Scope;
@@ -57,7 +53,6 @@ impl<'a> TicketReview<'a> {
 
     pub(crate) fn review_all(&mut self) {
         for at in (0..self.tickets().len()).rev() {
-            self.set_refused_aside(at);
             self.yield_to_owed_tenant(at);
             self.review(at);
         }
@@ -164,37 +159,6 @@ impl<'a> TicketReview<'a> {
             true => Verdict::Stall,
             false => Verdict::Remove,
         }
-    }
-
-    /// Follows the meta group's answer that other tenants use the bucket of a job above its limit.
-    fn set_refused_aside(&mut self, at: usize) -> Option<()> {
-        let ticket = self.tickets().get(at)?;
-        let limit = ticket.exceeded?;
-        let job = ticket.job.clone();
-        let until = self.now.after_ms(RETRY_MS);
-        self.change(|it| {
-            it.release(at);
-            it.excluded = Some((job.tenant, until));
-        });
-        let queue = self.store.queues().get(job.queue)?;
-        let key @ (slot, _) = job.holder?.key();
-        let is_listed = pending_entry(queue, key)?.location == Location::Throttled;
-        let above = AboveLimit {
-            index: job.queue,
-            slot,
-            cost: job.cost,
-            throttle: self.hold.throttle,
-            limit,
-        };
-        let can_leave = is_listed || queue.lanes.is_first(&queue.entries, slot);
-        can_leave.then(|| {
-            let mut list = ListTurn::new(self.store.queue_mut(job.queue), self.hold, job.lane);
-            if let Some(is_refused) = list.is_refused() {
-                *is_refused = true;
-            }
-            let gate = &mut ThrottleGate::new(self.store, self.throttles);
-            above.set_aside(gate, self.now, Millis::NEVER);
-        })
     }
 
     /// Otherwise a tenant that is often at its limit would wait for each costly job of the others.

@@ -408,6 +408,11 @@ impl Scratch {
 }
 
 impl Wanted {
+    /// Whether the bucket counts the costs of several tenants.
+    pub(super) fn is_shared_by_cost(&self) -> bool {
+        self.counts_cost && self.scope != Scope::Lane
+    }
+
     pub(super) fn hold(&self) -> Option<BucketRef> {
         Some(BucketRef {
             throttle: self.throttle,

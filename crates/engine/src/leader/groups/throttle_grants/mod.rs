@@ -20,6 +20,7 @@ use super::calls::{CallPurpose, Calls};
 use crate::leader::context::Cx;
 use crate::leader::store::QueueStore;
 use crate::leader::store::shared_changes::SharedKey;
+use crate::leader::throttle::bucket_users::BucketUsers;
 use crate::leader::throttle::limits::ThrottleLimits;
 use crate::throttle::buckets::BucketKey;
 use crate::throttle::declarations::RemoteDeclarations;
@@ -194,26 +195,28 @@ impl Granting<'_> {
             term_ms,
             now: cx.now,
         };
-        Some(match turn.take(self.throttles, ask.tokens)? {
-            Answer::Wait { ms } => {
-                self.throttles.follow(bucket, cx.now);
-                Grant::Wait { ms }
-            }
-            Answer::Busy(limit) => {
-                self.throttles.follow(bucket, cx.now);
-                Grant::Busy(limit)
-            }
-            Answer::Tokens {
-                count,
-                is_above_limit,
-            } => {
-                let id = self.open_grant(cx, bucket, count, term_ms);
-                match is_above_limit {
-                    true => Grant::AboveLimit { id, count },
-                    false => Grant::Tokens { id, count },
+        Some(
+            match turn.take(self.store.queues(), self.throttles, ask.tokens)? {
+                Answer::Wait { ms } => {
+                    self.throttles.follow(bucket, cx.now);
+                    Grant::Wait { ms }
                 }
-            }
-        })
+                Answer::Busy(limit) => {
+                    self.throttles.follow(bucket, cx.now);
+                    Grant::Busy(limit)
+                }
+                Answer::Tokens {
+                    count,
+                    is_above_limit,
+                } => {
+                    let id = self.open_grant(cx, bucket, count, term_ms);
+                    match is_above_limit {
+                        true => Grant::AboveLimit { id, count },
+                        false => Grant::Tokens { id, count },
+                    }
+                }
+            },
+        )
     }
 
     /// The throttle of an ask; `None` if no data group is known to declare it.
@@ -344,7 +347,13 @@ impl Granting<'_> {
             tokens.may_own = may_own;
             tokens.allotments.are_supported = config.supports(Feature::Allotments);
         }
-        if let Some(mut call) = self.throttles.take_token_request(cx.now, config.group) {
+        let queues = self.store.queues();
+        let next_job =
+            |it: &Throttles, bucket| BucketUsers::new(queues, it, bucket, cx.now).next_job();
+        if let Some(mut call) = self
+            .throttles
+            .take_token_request(cx.now, config.group, next_job)
+        {
             if config.supports(Feature::TenantGrants)
                 && let CallKind::Grants(request) = call
             {

@@ -4,10 +4,13 @@ use tanda_model::cluster::throttle::NextJob;
 use tanda_model::{GroupId, Millis, ThrottleLimit};
 
 use super::{RETRY_MS, TURN_MS};
+use crate::leader::queue::Queue;
+use crate::leader::throttle::bucket_users::BucketUsers;
+use crate::state::queues::Queues;
 use crate::throttle::availability::Availability;
 use crate::throttle::capacity::Capacity;
 use crate::throttle::history::NextAvailable;
-use crate::throttle::recent_tenants::{RecentTenants, Source, Use};
+use crate::throttle::recent_tenants::{Backlog, RecentTenants, Source};
 use crate::throttle::registry::Throttles;
 use crate::throttle::term::TERM_MS_MIN;
 
@@ -32,7 +35,12 @@ pub(super) enum Answer {
 }
 
 impl GroupTurn {
-    pub(super) fn take(&self, throttles: &mut Throttles, wanted: u32) -> Option<Answer> {
+    pub(super) fn take(
+        &self,
+        queues: &Queues<Queue>,
+        throttles: &mut Throttles,
+        wanted: u32,
+    ) -> Option<Answer> {
         let Self { bucket, now, .. } = *self;
         let capacity = Capacity::of_bucket(throttles, bucket)?;
         let job = self.job.and_then(|it| it.tenant);
@@ -41,27 +49,23 @@ impl GroupTurn {
             return self.answer(throttles, wanted);
         };
         let Some(limit) = capacity.exceeded_by(job.cost) else {
-            let mut new = Use {
+            let backlog = Backlog {
                 tenant: job.tenant,
                 source: Source::Group(self.group),
-                at: now,
-                is_waiting: true,
             };
-            RecentTenants::on_use(throttles, bucket, new);
+            RecentTenants::on_use(throttles, bucket, backlog, now);
             let answer = self.answer(throttles, wanted)?;
-            if matches!(answer, Answer::Tokens { .. }) {
-                // A group whose own deliveries fill the window asks again only after that window.
-                new.at = now.after_ms(TURN_MS + self.term_ms - TERM_MS_MIN);
-                new.is_waiting = false;
-            }
-            RecentTenants::on_use(throttles, bucket, new);
+            // The group uses the bucket until it has delivered the job, or asks again.
+            let ms = if let Answer::Wait { ms } = answer {
+                ms
+            } else {
+                0
+            };
+            throttles.recent_tenants.find(bucket, backlog)?.used_at = Some(self.latest_ask(ms));
             return Some(answer);
         };
-        if (throttles
-            .recent_tenants
-            .busy_until(bucket, job.tenant, limit, now))
-        .is_none()
-        {
+        let users = BucketUsers::new(queues, throttles, bucket, now);
+        if users.busy_until(job.tenant, limit.window_ms).is_none() {
             return self.answer(throttles, wanted);
         }
         throttles.lines.wait(bucket, self.group, now);
@@ -104,10 +108,7 @@ impl GroupTurn {
             ms = ms.max(of_other).min(CONFIRM_MS);
         }
         if waits {
-            // A slow group also needs longer to ask again.
-            let until = now
-                .after_ms(ms)
-                .after_ms(TURN_MS + self.term_ms - TERM_MS_MIN);
+            let until = self.latest_ask(ms);
             let keeps_turn = self.job.is_none_or(|it| it.keeps_turn);
             lines.wait(bucket, group, if keeps_turn { until } else { now });
         }
@@ -143,6 +144,11 @@ impl GroupTurn {
             let until = self.now.after_ms(ms.min(CONFIRM_MS) + TURN_MS);
             throttles.lines.wait(self.bucket, GroupId::META, until);
         }
+    }
+
+    /// When a group that must wait for `ms` has asked again. A slow group needs longer.
+    const fn latest_ask(&self, ms: u64) -> Millis {
+        (self.now.after_ms(ms)).after_ms(TURN_MS + self.term_ms - TERM_MS_MIN)
     }
 
     const fn ms_until(&self, next: NextAvailable) -> u64 {

@@ -271,18 +271,13 @@ impl Lanes {
 
     /// Whether a ready message is in a lane that takes turns, and [`Self::take_slot`] finds it.
     pub(crate) fn can_take(&self, entries: &Entries, slot: Slot) -> bool {
-        self.at(entries.at(slot).lane).is_on_ring() && self.is_first(entries, slot)
-    }
-
-    /// Like [`Self::can_take`], but the lane may be blocked.
-    pub(crate) fn is_first(&self, entries: &Entries, slot: Slot) -> bool {
         let entry = entries.at(slot);
         let lane = self.at(entry.lane);
         let returned = lane
             .returned
             .as_ref()
             .and_then(|it| it.first_from(entry.position));
-        lane.front.head == slot || returned.is_some_and(|it| it.1 == slot)
+        lane.is_on_ring() && (lane.front.head == slot || returned.is_some_and(|it| it.1 == slot))
     }
 
     fn count_taken(&mut self, lane: u32) {

@@ -4,10 +4,11 @@
 use tanda_model::Millis;
 
 use super::BucketRef;
-use super::wait_lists::{ListKey, WaitList};
+use super::wait_lists::ListKey;
 use crate::leader::queue::Queue;
 use crate::leader::queue::tenants::TenantLimits;
 use crate::state::queue::entries::NIL;
+use crate::throttle::entry::Scope;
 
 /// A job that costs the whole limit takes this many rounds.
 const ROUNDS_MAX: u32 = 256;
@@ -21,12 +22,29 @@ pub(crate) struct ListTurn<'a> {
 }
 
 impl ListTurn<'_> {
-    /// Whether the lane has a list that only the turns of other lists hold back.
+    /// Whether only the turns of other lanes keep the lane's next job from the bucket.
     pub(crate) fn is_coming(queue: &Queue, hold: BucketRef, lane: u32) -> bool {
-        let lists = &queue.throttled.lists;
-        let list = lists.find(ListKey::of(hold, lane)).map(|it| lists.at(it));
-        list.is_some_and(|it| it.next != NIL && !queue.throttled.is_outranked(hold, it.priority))
-            && TenantLimits(queue).free_slots_of(&queue.keys.at(lane).name) > 0
+        let Some(state) = queue.lanes.lane(lane).filter(|it| it.pending() > 0) else {
+            return false;
+        };
+        let Queue { throttled, .. } = queue;
+        let priority = queue.keys.priority(lane);
+        let is_next = match throttled.lists.find(ListKey::of(hold, lane)) {
+            Some(list) => {
+                let it = throttled.lists.at(list);
+                (it.next != NIL || it.woken > it.unreserved)
+                    && !throttled.is_outranked(hold, priority)
+            }
+            None if state.ready() == 0 => false,
+            None if state.is_blocked() => {
+                (throttled.wait(hold, priority)).is_some_and(|it| it.lanes.contains(&lane))
+            }
+            None => {
+                (throttled.applying()).any(|it| it == (hold.throttle, Scope::Queue))
+                    && (queue.lanes.ring_fronts()).all(|it| queue.keys.priority(it) <= priority)
+            }
+        };
+        is_next && TenantLimits(queue).free_slots_of(&queue.keys.at(lane).name) > 0
     }
 
     /// Call when a woken message has returned to the list, which may have left its ring meanwhile.
@@ -41,17 +59,9 @@ impl ListTurn<'_> {
     }
 
     pub(crate) fn since(&mut self) -> Option<&mut Option<Millis>> {
-        Some(&mut self.list()?.since)
-    }
-
-    pub(crate) fn is_refused(&mut self) -> Option<&mut bool> {
-        Some(&mut self.list()?.is_refused)
-    }
-
-    fn list(&mut self) -> Option<&mut WaitList> {
         let lists = &mut self.queue.throttled.lists;
         let list = lists.find(ListKey::of(self.hold, self.lane))?;
-        Some(lists.at_mut(list))
+        Some(&mut lists.at_mut(list).since)
     }
 
     /// Charges a delivery, and passes the turn on to the next list that has credit.
@@ -69,7 +79,6 @@ impl ListTurn<'_> {
         let throttled = &mut queue.throttled;
         if let Some(list) = throttled.lists.find(ListKey::of(hold, lane)) {
             let it = throttled.lists.at_mut(list);
-            it.is_refused = false;
             it.deficit = (it.deficit - charge).max(-2 * i64::from(cost_max));
         }
         let wait = throttled.wait(hold, queue.state.keys.priority(lane));

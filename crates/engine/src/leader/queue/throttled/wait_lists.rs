@@ -60,9 +60,6 @@ pub(super) struct WaitList {
     /// A hash of all the buckets of each message, if the messages agree in it.
     pub(super) signature: Option<u64>,
     pub(super) deficit: i64,
-    /// The meta group has refused one of its jobs above the limit since its last delivery. Busy
-    /// workers may need long to reach the others, and those that return must not go before them.
-    pub(super) is_refused: bool,
     /// Its last delivery, or else the start of its wait.
     pub(super) since: Option<Millis>,
     /// Neighbours on the bucket's ring; `NIL` while the list takes no turns.
