@@ -31,15 +31,8 @@ impl RequestedSteps<'_> {
                 .ok_or(ClusterChangeError::NodeNotFound);
         };
         let hand_over = || {
-            let problem = format!(
-                "no other node can lead in place of node {id}; start another voter, or \
-                 cancel its drain"
-            );
-            self.view
-                .succession
-                .successor()
-                .map(Action::HandOver)
-                .ok_or_else(|| refused(problem))
+            let successor = self.view.succession.successor();
+            successor.map(Action::HandOver).ok_or_else(|| self.no_successor())
         };
         match change {
             Drain(_) if id == self.view.own_id && node.is_draining => return hand_over().map(Some),
@@ -120,6 +113,23 @@ impl RequestedSteps<'_> {
             true => (seen.leader != Some(id)).then_some(Action::Wait),
             false => Some(Action::Commit(configuration)),
         })
+    }
+
+    fn no_successor(&self) -> ClusterChangeError {
+        let LeaderView { configuration, succession, own_id, .. } = self.view;
+        let reasons = configuration.voters().filter(|it| *it != own_id).map(|id| {
+            let reason = match succession.grade(id) {
+                _ if configuration.is_draining(id) => "is drained",
+                grade if grade > Grade::TOLERABLE => grade.describe(),
+                _ => "is unreachable, stopping or catching up",
+            };
+            format!("; node {id} {reason}")
+        });
+        refused(format!(
+            "no other node can lead in place of node {own_id}{}; start another voter, cancel its \
+             drain, or wait until it has recovered",
+            String::from_iter(reasons)
+        ))
     }
 
     /// Whether a node runs, but is a worse leader than this one.
