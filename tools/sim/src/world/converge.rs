@@ -149,8 +149,9 @@ impl World {
     fn hand_over(&mut self) -> Check {
         self.run_steps(HANDOVER_STEPS)?;
         let leader = self.leading_host();
-        let id = leader.and_then(|it| self.hosts[it].member()?.view().own_id);
-        let (Some(leader), Some(id)) = (leader, id) else {
+        let view = leader.and_then(|it| Some(self.hosts[it].member()?.view()));
+        let remembers_loss = view.is_some_and(|it| !it.faulty_links.is_empty());
+        let (Some(leader), Some(id)) = (leader, view.and_then(|it| it.own_id)) else {
             return Err(recovers::stuck(
                 "the leader has stepped down without a fault",
             ));
@@ -164,6 +165,13 @@ impl World {
             (self.cluster.operator).change(&mut self.hosts, ClusterChange::Drain(id));
         }
         self.run_steps(HANDOVER_STEPS)?;
+        // A leader refuses the drain while it grades the other voters as lossy, but not itself.
+        for _ in 0..CONVERGE_MS_MAX / 1_000 {
+            if remembers_loss && self.cluster.leader() == self.cluster.drained {
+                (self.cluster.operator).change(&mut self.hosts, ClusterChange::Drain(id));
+                self.run_members_for(1_000)?;
+            }
+        }
         self.converge()?;
         self.run_steps(HANDOVER_STEPS)
     }
