@@ -32,7 +32,9 @@ impl RequestedSteps<'_> {
         };
         let hand_over = || {
             let successor = self.view.succession.successor();
-            successor.map(Action::HandOver).ok_or_else(|| self.no_successor())
+            successor
+                .map(Action::HandOver)
+                .ok_or_else(|| self.no_successor())
         };
         match change {
             Drain(_) if id == self.view.own_id && node.is_draining => return hand_over().map(Some),
@@ -116,7 +118,12 @@ impl RequestedSteps<'_> {
     }
 
     fn no_successor(&self) -> ClusterChangeError {
-        let LeaderView { configuration, succession, own_id, .. } = self.view;
+        let LeaderView {
+            configuration,
+            succession,
+            own_id,
+            ..
+        } = self.view;
         let reasons = configuration.voters().filter(|it| *it != own_id).map(|id| {
             let reason = match succession.grade(id) {
                 _ if configuration.is_draining(id) => "is drained",

@@ -149,15 +149,15 @@ impl World {
     fn hand_over(&mut self) -> Check {
         self.run_steps(HANDOVER_STEPS)?;
         let leader = self.leading_host();
-        let view = leader.and_then(|it| Some(self.hosts[it].member()?.view()));
-        let remembers_loss = view.is_some_and(|it| !it.faulty_links.is_empty());
-        let (Some(leader), Some(id)) = (leader, view.and_then(|it| it.own_id)) else {
+        let id = leader.and_then(|it| self.hosts[it].member()?.view().own_id);
+        let (Some(leader), Some(id)) = (leader, id) else {
             return Err(recovers::stuck(
                 "the leader has stepped down without a fault",
             ));
         };
         self.trace.event(self.now, "drain", leader as u64, &[]);
         self.cluster.drained = self.cluster.leader();
+        let mut may_refuse = self.remembers_faults(leader);
         if self.canary == Canary::AbruptDrain {
             let host = &mut self.hosts[leader];
             host.paused_until = Some(host.clock.local(self.now).after_ms(3_000));
@@ -165,14 +165,18 @@ impl World {
             (self.cluster.operator).change(&mut self.hosts, ClusterChange::Drain(id));
         }
         self.run_steps(HANDOVER_STEPS)?;
-        // A leader refuses the drain while it grades the other voters as lossy, but not itself.
-        for _ in 0..CONVERGE_MS_MAX / 1_000 {
-            if remembers_loss && self.cluster.leader() == self.cluster.drained {
-                (self.cluster.operator).change(&mut self.hosts, ClusterChange::Drain(id));
-                self.run_members_for(1_000)?;
-            }
+        // A leader refuses the drain while it grades all other voters as worse than slow.
+        while may_refuse && self.cluster.leader() == self.cluster.drained {
+            may_refuse = self.remembers_faults(leader);
+            (self.cluster.operator).change(&mut self.hosts, ClusterChange::Drain(id));
+            self.run_members_for(1_000)?;
         }
         self.converge()?;
         self.run_steps(HANDOVER_STEPS)
+    }
+
+    fn remembers_faults(&self, host: usize) -> bool {
+        let view = self.hosts[host].member().map(|it| it.view());
+        view.is_some_and(|it| !it.faulty_links.is_empty() || !it.unfit.is_empty())
     }
 }
