@@ -19,6 +19,8 @@ pub(super) struct Tenant<'a> {
     pub(super) is_backlogged: bool,
     /// The tenant may have saved credit in an earlier window.
     pub(super) was_held_back: bool,
+    /// It has had a backlog, but could not start a job.
+    is_held_back: bool,
     pub(super) backlog: Backlog,
     /// The periods of the window in which a job could have started.
     pub(super) eligible: Vec<Range<Millis>>,
@@ -41,6 +43,7 @@ impl<'a> Tenant<'a> {
             spec,
             is_backlogged: false,
             was_held_back: false,
+            is_held_back: false,
             backlog: Backlog::new(spec.ordering_groups),
             eligible: Vec::new(),
             inactive: Vec::new(),
@@ -84,7 +87,7 @@ impl<'a> Tenant<'a> {
     }
 
     pub(super) fn start_window(&mut self, is_backlogged: bool) {
-        self.was_held_back |= self.is_backlogged && self.eligible.len() > 1;
+        self.was_held_back = self.is_held_back;
         self.is_backlogged = is_backlogged;
         self.eligible.clear();
         self.inactive.clear();
@@ -95,6 +98,7 @@ impl<'a> Tenant<'a> {
         let start = core::mem::replace(&mut self.recorded_until, now);
         let eligible_at = self.eligible_at().clamp(start, now);
         append(&mut self.eligible, eligible_at..now);
+        self.is_held_back |= self.is_backlogged && start < eligible_at;
         if self.cooldown.is_active() || self.in_flight == 0 && !self.backlog.has_ready() {
             append(&mut self.inactive, start..eligible_at);
         }
