@@ -128,10 +128,17 @@ impl<'a> Side<'a> {
                 self.enqueue(name, tags.clone().map(Tag))?
             }
             Action::Publish { tags, key } => {
+                // Debounce replaces no message that has become ready, so the batches must be equal.
+                let goes_singly = [Setting::Debounce, Setting::DueHeader]
+                    .iter()
+                    .all(|it| self.confirmed.has(name, *it));
                 for tag in tags.clone().map(Tag) {
                     self.client
                         .channel
                         .publish([name, key], &tag.amqp_properties(), tag);
+                    if goes_singly {
+                        self.client.flush()?;
+                    }
                 }
             }
             Action::Receive => self.receive(name)?,
