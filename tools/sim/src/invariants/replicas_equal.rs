@@ -31,11 +31,13 @@ impl Digests {
             .0
             .entry(index)
             .or_insert_with(|| (digest.clone(), host));
+        // The stored digest stays whole, because a change of `overflow` may still be refused.
+        let mut known = known.clone();
         // A former leader can keep the departures of refused publishes that it never logged.
         for departures in [&mut known.departures, &mut digest.departures] {
             departures.retain(|(queue, ..), _| !dead_letters_refusals(queue));
         }
-        ensure(*known == digest, NAME, || {
+        ensure(known == digest, NAME, || {
             format!("at {group}:{index}, h{of} had {known:?} and h{host} has {digest:?}")
         })
     }
