@@ -13,17 +13,20 @@ use tanda_model::{GroupId, KeyPart, Millis, ThrottleName, ThrottleSpec, Throttle
 use super::availability::Availability;
 use super::buckets::{BucketKey, Buckets};
 use super::declarations::{Namespace, Variants};
-use super::entry::{Ownership, Throttle};
+use super::entry::{Ownership, Scope, Throttle};
 use super::history::History;
 use super::lines::Lines;
 use super::overrides::{BucketLimits, Overrides};
 use super::permits::Permits;
-use super::recent_tenants::RecentTenants;
+use super::recent_tenants::{RecentTenant, RecentTenants};
 use super::reviews::Reviews;
 use super::rules::{Declarer, Rules};
 use super::term::TERM_MS_MIN;
 use super::tickets::Tickets;
 use super::tokens::Tokens;
+
+/// How often an idle bucket that remembers a refusal checks whether it is still needed.
+const REFUSED_CHECK_MS: u64 = 60_000;
 
 /// All throttles of the shard.
 #[derive(Debug)]
@@ -360,6 +363,16 @@ impl Throttles {
         let Some(Some(it)) = self.slots.get_mut(throttle as usize) else {
             return;
         };
+        // Only this bucket has no wait list to keep it while a refused tenant waits for a worker.
+        let is_refused = |it: &RecentTenant| it.refused.is_some();
+        if it.scope == Scope::Queue
+            && it.is_declared()
+            && self.recent_tenants.of(bucket).iter().any(is_refused)
+        {
+            return self
+                .buckets
+                .arm(bucket, Some(now.after_ms(REFUSED_CHECK_MS)));
+        }
         if it.is_obsolete && !it.is_declared() && self.buckets.at(bucket).history.reserved() == 0 {
             self.buckets.change(bucket, |it| *it = History::default());
         }

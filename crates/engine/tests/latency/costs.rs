@@ -134,23 +134,28 @@ fn refused_jobs_above_the_limit_hold_back_neither_their_own_tenant_nor_another()
 
 #[test]
 fn a_busy_worker_reaches_the_job_behind_refused_ones() {
-    let mut net = network(CLUSTER_VERSION);
-    (1..=2).for_each(|group| declare(&mut net, group, "api:100/300:to"));
-    publish(&mut net, 1, "user", &[15; 2_000]);
-    publish(&mut net, 2, "refused", &[150, 150, 150, 150, 1]);
-    let other = Msg::to(QUEUES[2]).key("other").header("to", "y");
-    let request = QueueRequest::Publish(batch(&vec![other; 100]));
-    net.handle(2, Request::Queue(build::reply_to(CONN, 0), request));
-    net.advance(500);
-    subscribe(&mut net, 1);
-    net.advance(1_000);
-    let spec = build::subscribe_spec(QUEUES[2], Some(1), LeaseMode::Connection, Vec::new());
-    net.handle(2, Request::Sub(SUB, SubRequest::Subscribe(spec)));
-    for _ in 0..20 {
-        net.advance(2_000);
-        net.handle(2, Request::Sub(SUB, SubRequest::Grant(1)));
+    for throttle in ["api:100/300", "api:100/300:to"] {
+        let mut net = network(CLUSTER_VERSION);
+        (1..=2).for_each(|group| declare(&mut net, group, throttle));
+        publish(&mut net, 1, "user", &[15; 2_000]);
+        publish(&mut net, 2, "refused", &[150, 150, 150, 150, 1]);
+        let other = Msg::to(QUEUES[2]).key("other").weight(3).header("to", "y");
+        let request = QueueRequest::Publish(batch(&vec![other; 100]));
+        net.handle(2, Request::Queue(build::reply_to(CONN, 0), request));
+        net.advance(500);
+        subscribe(&mut net, 1);
+        net.advance(1_000);
+        let spec = build::subscribe_spec(QUEUES[2], Some(1), LeaseMode::Connection, Vec::new());
+        net.handle(2, Request::Sub(SUB, SubRequest::Subscribe(spec)));
+        for _ in 0..30 {
+            net.advance(2_000);
+            net.handle(2, Request::Sub(SUB, SubRequest::Grant(1)));
+        }
+        assert!(
+            net.deliveries.iter().any(|it| it.tenant == Some('r')),
+            "{throttle}"
+        );
     }
-    assert!(net.deliveries.iter().any(|it| it.tenant == Some('r')));
 }
 
 #[test]
