@@ -2,10 +2,11 @@
 
 use rand_xoshiro::SplitMix64;
 use rand_xoshiro::rand_core::SeedableRng;
-use tanda_model::cluster::call::{CallKind, TokenRequest};
+use tanda_model::cluster::allotment::AllotmentAsk;
+use tanda_model::cluster::call::{Ask, CallKind, Return, ReturnKind, TokenRequest};
 use tanda_model::{
-    Call, EngineConfig, GroupId, GroupRequest, LeaseMode, Millis, QueueRequest, Request, SubId,
-    SubRequest, ThrottleSpec,
+    AdminReply, CLUSTER_VERSION, Call, EngineConfig, GroupId, GroupReply, GroupRequest, LeaseMode,
+    Millis, QueueRequest, Request, SubId, SubRequest, ThrottleSpec,
 };
 
 use super::network::{Delivery, Network};
@@ -368,5 +369,78 @@ fn an_allotment_gets_its_part_beside_a_busy_queue_of_the_meta_group() {
             );
         }
         assert_within_limits(&net.deliveries, &throttle);
+    }
+}
+
+/// The jobs of the rival arrive between two polls of the allotment, just as its tokens are free.
+#[test]
+fn an_allotment_without_a_token_goes_before_single_use_tokens() {
+    let mut net = network(CLUSTER_VERSION);
+    net.round_trip_ms = 0;
+    let throttle = by_header(per("api", 4, 1_000), "to");
+    (1..=2).for_each(|group| subscribe(&mut net, group, &throttle));
+    net.advance(2_000);
+    for _ in 0..4 {
+        publish(&mut net, 2, 1);
+        assert_eq!(measure(&mut net, 100).len(), 1);
+    }
+    let asks = net.calls.iter().filter_map(|(_, Call(call))| match call {
+        CallKind::TenantGrants(request, _) => request.tokens.asks.first(),
+        _ => None,
+    });
+    let ask = AllotmentAsk {
+        ask: Ask {
+            tokens: 1,
+            ..asks.last().unwrap().clone()
+        },
+        limit: throttle.limits[0],
+        held: None,
+    };
+    let poll = |net: &mut Network| {
+        let call = Call(CallKind::Allot(GroupId(1), vec![ask.clone()]));
+        let reply = net.admin(0, GroupRequest::Call(call));
+        let AdminReply::Group(reply) = reply else {
+            panic!("{reply:?}")
+        };
+        let GroupReply::Return(Return(ReturnKind::Allotted(answers))) = *reply else {
+            panic!("{reply:?}")
+        };
+        answers[0].count
+    };
+    net.advance(550);
+    assert_eq!(poll(&mut net), 0);
+    net.advance(130);
+    let has_token = (0..4).any(|_| {
+        publish(&mut net, 2, 1);
+        net.advance(10);
+        let count = poll(&mut net);
+        net.advance(87);
+        count > 0
+    });
+    assert!(has_token);
+}
+
+/// A group that fills the window asks again only at its end, when the meta group has forgotten it.
+/// On a link that has become faster, that request precedes the free token.
+#[test]
+fn a_queue_of_the_meta_group_keeps_its_turn_for_a_whole_window() {
+    for window_ms in [5_000, 60_000] {
+        let mut net = network(CLUSTER_VERSION);
+        net.create_in_meta_group("meta");
+        let throttle = per("api", 1, window_ms);
+        let spec = build::subscribe_spec("meta", None, LeaseMode::Timed, vec![throttle.clone()]);
+        net.handle(0, Request::Sub(SUB, SubRequest::Subscribe(spec)));
+        publish(&mut net, 1, 9);
+        subscribe(&mut net, 1, &throttle);
+        net.advance(1_000);
+        let request = QueueRequest::Publish(batch(&[Msg::to("meta")]));
+        net.handle(0, Request::Queue(build::reply_to(CONN, 0), request));
+        net.round_trip_ms = 0;
+        net.advance(window_ms);
+        assert_eq!(
+            Vec::from_iter(net.deliveries.iter().map(|it| it.group)),
+            [1, 0],
+            "{window_ms}"
+        );
     }
 }

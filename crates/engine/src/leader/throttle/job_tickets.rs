@@ -42,9 +42,8 @@ impl JobTickets<'_> {
         let is_earlier = |it| Availability::new(self.throttles, it, now).precedes(bucket);
         let is_reserved =
             |it| self.holds(it) && self.usable(it).and_then(Ticket::lapses_at).is_some();
-        // A reservation lacks only its tokens while the group renews them, or once it has lapsed.
-        let had_turn = |it: &Ticket| it.job.holder.is_some() && it.state != State::Waiting;
-        let is_renewing = self.usable(awaited).is_some_and(had_turn);
+        // A reservation lacks only its tokens while the group renews them.
+        let is_renewing = is_reserved(awaited);
         let is_kept = |it| match Wanted::hold(it).is_some_and(|it| is_earlier(it.bucket)) {
             true => self.has_turn(it),
             false => is_renewing && is_reserved(it),
@@ -57,9 +56,8 @@ impl JobTickets<'_> {
         let is_costly = awaited.counts_cost && !self.of_queue(awaited).any(is_active);
         // The job may have missed its turn while its queue waited for another bucket.
         let has_missed = scratch.wanted.len() > 1 && self.has_queue_turn(awaited);
-        // A job that gives up a later bucket must not lose this one's turn to another of its lane.
-        let needs_own = self.holds(awaited)
-            || later.iter().any(|it| self.holds(it))
+        // Otherwise another job of its lane could take the turn for which it gives up a bucket.
+        let needs_own = scratch.wanted.iter().any(|it| self.holds(it))
             || !kept.is_empty()
             || is_full && (lapsed.is_some() || is_costly || has_missed);
         let has_turn = self.has_queue_turn(awaited) || kept.is_empty() && !self.holds(awaited);

@@ -126,8 +126,12 @@ impl Allotter<'_> {
         let free = (ask.limit.max_deliveries).saturating_sub(taken + u64::from(reserved));
         let count = kept.max(fair.unwrap_or(0).min(free).min(*left));
         *left = left.saturating_sub(count);
-        if let Some(fair) = fair.filter(|it| *it > kept) {
-            self.line_up(cx.now, bucket, request, free < fair);
+        let has_own_waiters = self.0.throttles.buckets.at(bucket).waiting_queues() > 0;
+        if let Some(fair) = fair.filter(|it| *it > kept && (has_own_waiters || kept == 0)) {
+            // Other queues would otherwise take each free token between two polls.
+            let poll_ms = POLL_MS + super::TURN_MS + request.call_ms.min(TERM_MS_MIN);
+            let until = cx.now.after_ms(if free < fair { poll_ms } else { 0 });
+            self.0.throttles.lines.wait(bucket, request.group, until);
         }
 
         // The new charge precedes the refund, so that no prefix of the log lacks the kept tokens.
@@ -147,18 +151,6 @@ impl Allotter<'_> {
                 core::cmp::Ordering::Greater => RETRY_MS,
             },
         })
-    }
-
-    /// Holds this group's own queues back while an allotment lacks tokens. They would otherwise
-    /// take each token as soon as it is free, between two polls.
-    fn line_up(&mut self, now: Millis, bucket: u32, request: &AllotmentRequest, is_short: bool) {
-        let throttles = &mut *self.0.throttles;
-        if throttles.buckets.at(bucket).waiting_queues() > 0 {
-            let next_poll =
-                now.after_ms(POLL_MS + super::TURN_MS + request.call_ms.min(TERM_MS_MIN));
-            let until = if is_short { next_poll } else { now };
-            throttles.lines.wait(bucket, request.group, until);
-        }
     }
 
     /// A group's part of the limit; `None` if the queues must take turns with single-use tokens.

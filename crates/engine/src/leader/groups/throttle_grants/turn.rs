@@ -134,13 +134,12 @@ impl GroupTurn {
     /// The meta group's own queues send no asks, so their waiting ticket joins the line here.
     fn line_up_own_job(&self, throttles: &mut Throttles) {
         let availability = Availability::new(throttles, self.bucket, self.now);
-        let job = availability
-            .next_job()
-            .filter(|_| availability.reserved() == 0);
-        if let Some(job) = job.filter(|it| it.keeps_turn)
+        let first = availability.first();
+        if let Some((_, amount)) = first.filter(|it| !it.0.is_stalled)
+            && availability.reserved() == 0
             && let Some(capacity) = Capacity::of_bucket(throttles, self.bucket)
         {
-            let ms = self.ms_until(capacity.next_available(job.cost.into(), self.now));
+            let ms = self.ms_until(capacity.next_available(amount.into(), self.now));
             let until = self.now.after_ms(ms.min(CONFIRM_MS) + TURN_MS);
             throttles.lines.wait(self.bucket, GroupId::META, until);
         }
