@@ -66,12 +66,22 @@ fn no_node_keeps_a_relay_whose_link_is_known_to_be_blocked() {
 fn a_leader_that_keeps_only_one_follower_through_a_relay_hands_over() {
     let others = [1, 2, 3];
     let pairs = others.into_iter().flat_map(|a| others.map(|b| (a, b)));
-    for (receiver, sender) in pairs.filter(|it| it.0 != it.1) {
+    let disks = [(false, false), (true, false), (false, true)];
+    let cases = pairs
+        .filter(|it| it.0 != it.1)
+        .flat_map(|it| disks.map(|disk| (it, disk)));
+    for ((receiver, sender), (is_stalled, is_disk_low)) in cases {
         let mut net = Net::with_groups(4);
         net.create(0);
         net.move_queue(QUEUE, 0);
+        net.hosts[0].is_stalled = is_stalled;
+        net.hosts[0].is_disk_low = is_disk_low;
         net.drops =
             Box::new(move |from, to, _| from == 0 && to != receiver || to == 0 && from != sender);
+        // A stall shows only once there is something to write. This publish may fail.
+        net.send(0, |reply| {
+            Request::Queue(reply, QueueRequest::Publish(batch(0..1, 0)))
+        });
         net.pass(20_000);
         for host in others {
             net.publish(host, 0..1);
