@@ -71,11 +71,11 @@ impl Credit {
         }
     }
 
-    /// The job is one of `count` that have ended together.
-    pub(super) fn on_settled(&mut self, job: &StreamSpec, age_ms: u64, count: u64) {
+    /// The broker charges the job between `least_ms` and its age.
+    pub(super) fn on_settled(&mut self, job: &StreamSpec, age_ms: u64, least_ms: u64) {
         if self.fairness == Fairness::Time {
             self.on_measured(job, age_ms);
-            self.use_credit(job, (age_ms / count).max(1));
+            self.use_credit(job, least_ms.max(1));
             // If the rivals' next jobs are not measured, many of them fit into this one's time.
             for rival in TENANTS.into_iter().filter(|it| *it != job.tenant) {
                 let lead = self

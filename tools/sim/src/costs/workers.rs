@@ -151,6 +151,7 @@ impl Workers {
         let mut ended = Vec::from_iter(self.running.extract_if(.., |it| it.ends_at <= now));
         // The broker may assume that jobs which end together have run one after another.
         let count = ended.len() as u64;
+        let first_queue = ended.first().map(|it| it.arrival.stream.queue);
         for Job {
             arrival, ends_at, ..
         } in &ended
@@ -159,7 +160,12 @@ impl Workers {
             if *ends_at > arrival.at {
                 self.credit.on_long_job(&arrival.stream, age_ms);
             }
-            self.credit.on_settled(&arrival.stream, age_ms, count);
+            // A job may seem to have waited in the connection's buffer for that of another queue.
+            let least_ms = match first_queue == Some(arrival.stream.queue) {
+                true => age_ms / count,
+                false => 0,
+            };
+            self.credit.on_settled(&arrival.stream, age_ms, least_ms);
         }
         if self.stalled.is_none() {
             for Job { arrival, .. } in &self.held {
