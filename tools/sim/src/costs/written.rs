@@ -136,6 +136,24 @@ pub fn a_second_throttle_of_one_queue_stops_no_other_queue() -> Outcome {
     })
 }
 
+/// A group's turn at the common bucket comes just as the job's reservation of its own one ends.
+pub fn a_job_whose_first_reservation_has_lapsed_keeps_its_second() -> Outcome {
+    let jobs = ["a t2 x", "b t0 x", "c t2 y", "a t0 y", "b t1 y", "b t2 y"].map(|it| (it, Cheap));
+    let throttles = [calls(COMMON, 1, 1_000), calls(FairnessKey, 3, 1_000)];
+    let mut it = scenario(CLUSTER, Fairness::Deliveries, &throttles, &jobs);
+    it.sync_ms = 0;
+    for (queue, (concurrency, job_ms)) in it.queues.iter_mut().zip([(2, 250), (1, 900)]) {
+        queue.pool = Some(Pool {
+            concurrency,
+            job_ms,
+        });
+    }
+    if let Some(queue) = it.queues.last_mut() {
+        queue.throttles.truncate(1);
+    }
+    check(&it)
+}
+
 fn run(
     layout: Layout,
     fairness: Fairness,

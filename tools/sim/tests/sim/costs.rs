@@ -30,6 +30,7 @@ scenarios! {
     a_tenant_with_two_accounts_leaves_deliveries_for_the_others,
     a_tenant_is_served_in_a_queue_with_busy_workers,
     a_second_throttle_of_one_queue_stops_no_other_queue,
+    a_job_whose_first_reservation_has_lapsed_keeps_its_second,
 }
 
 #[test]

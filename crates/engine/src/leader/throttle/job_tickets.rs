@@ -42,8 +42,9 @@ impl JobTickets<'_> {
         let is_earlier = |it| Availability::new(self.throttles, it, now).precedes(bucket);
         let is_reserved =
             |it| self.holds(it) && self.usable(it).and_then(Ticket::lapses_at).is_some();
-        // A reservation lacks only its tokens while the group renews them.
-        let is_renewing = is_reserved(awaited);
+        // A reservation lacks only its tokens while the group renews them, or once it has lapsed.
+        let had_turn = |it: &Ticket| it.job.holder.is_some() && it.state != State::Waiting;
+        let is_renewing = self.usable(awaited).is_some_and(had_turn);
         let is_kept = |it| match Wanted::hold(it).is_some_and(|it| is_earlier(it.bucket)) {
             true => self.has_turn(it),
             false => is_renewing && is_reserved(it),
