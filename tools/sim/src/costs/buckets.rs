@@ -34,12 +34,7 @@ impl Buckets {
             streams.map(|it| (it.bucket(throttle), throttle.limit))
         }));
         let queues = scenario.queues.iter();
-        let meter = |limit| {
-            let mut it = Meter::new(limit);
-            // The client's node can pass on another node's delivery in its next turn.
-            it.jitter_ms = u64::from(scenario.layout.nodes > 1);
-            it
-        };
+        let meter = |limit| Meter::new(limit, scenario.layout.nodes);
         Self {
             declared: queues.map(|it| (it.name, it.throttles.clone())).collect(),
             meters: limits.iter().map(|it| (*it.0, meter(*it.1))).collect(),

@@ -9,7 +9,7 @@ const NAME: &str = "no window exceeds its bucket's limit";
 pub(crate) struct Meter {
     pub(crate) limit: ThrottleLimit,
     /// How much longer one delivery can take than another to reach the client after it is sent.
-    pub(super) jitter_ms: u64,
+    jitter_ms: u64,
     /// The earlier limits, each with the last time at which it may apply.
     replaced: Vec<(ThrottleLimit, Millis)>,
     /// In the order of their times.
@@ -25,10 +25,11 @@ struct Charge {
 }
 
 impl Meter {
-    pub(crate) const fn new(limit: ThrottleLimit) -> Self {
+    pub(crate) fn new(limit: ThrottleLimit, nodes: usize) -> Self {
         Self {
             limit,
-            jitter_ms: 0,
+            // The client's node can pass on another node's delivery in its next turn.
+            jitter_ms: u64::from(nodes > 1),
             replaced: Vec::new(),
             charges: Vec::new(),
         }

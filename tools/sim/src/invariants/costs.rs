@@ -19,7 +19,7 @@ pub(crate) fn when_drained(run: &History, history: &BatchHistory) -> Check {
     let mut buckets = BTreeMap::new();
     for (start, job) in leases {
         let key = (history.throttle.key != ThrottleKey::None).then_some(&job.batch.fairness_key);
-        let new = || (Meter::new(limit), start);
+        let new = || (Meter::new(limit, 1), start);
         let (meter, previous) = buckets.entry(key).or_insert_with(new);
         meter.on_delivery(start, job.cost)?;
         // Counts the charges that a new leader had to know.

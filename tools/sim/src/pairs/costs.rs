@@ -22,6 +22,7 @@ pub(super) struct Costs {
     /// `None` once the queue does not declare it.
     throttle: Option<Throttle>,
     meters: BTreeMap<String, Meter>,
+    nodes: usize,
     /// The unchecked deliveries, each with its fairness key and its cost.
     received: Vec<(Millis, String, u64)>,
     random: Random,
@@ -62,6 +63,7 @@ impl Costs {
         Ok(Self {
             throttle,
             meters: BTreeMap::new(),
+            nodes: client.broker.nodes(),
             received: Vec::new(),
             random,
         })
@@ -129,7 +131,7 @@ impl Costs {
     fn meter(&mut self, throttle: &Throttle, key: String) -> &mut Meter {
         self.meters
             .entry(key)
-            .or_insert_with(|| Meter::new(throttle.limit))
+            .or_insert_with(|| Meter::new(throttle.limit, self.nodes))
     }
 }
 
