@@ -10,6 +10,10 @@ use crate::membership::configuration::{ClusterConfiguration, NODES_MAX};
 use crate::network::packet::{Applicant, Outbox};
 use crate::network::peers::Peers;
 
+/// A data group serves for this long before it returns to a leader that it has lost. That node's
+/// fault may have no grade yet, and one outage would follow the other.
+const SERVE_MS: u64 = 3_000;
+
 /// The cluster as its leader sees it.
 #[derive(Clone, Copy)]
 pub(crate) struct LeaderView<'a> {
@@ -17,6 +21,8 @@ pub(crate) struct LeaderView<'a> {
     pub(crate) own_id: NodeId,
     /// When this node began to lead.
     pub(crate) since: Millis,
+    /// The leader whose silence has caused this node's election.
+    pub(crate) lost_leader: Option<NodeId>,
     pub(crate) is_rebalancing: bool,
     pub(crate) succession: Succession<'a>,
     pub(crate) configuration: &'a ClusterConfiguration,
@@ -87,7 +93,10 @@ impl LeaderView<'_> {
             .get(&self.own_id)
             .is_some_and(|it| self.is_planned(&it.info));
         let is_worse = |id| self.succession.grade(id) > self.succession.own_grade;
-        let is_fit = |id| self.succession.would_keep_leading(id) && !(may_stay && is_worse(id));
+        let is_lost = |id| self.lost_leader == Some(id) && self.since.until(self.now) < SERVE_MS;
+        let is_fit = |id| {
+            self.succession.would_keep_leading(id) && !(may_stay && (is_worse(id) || is_lost(id)))
+        };
         if let Some(id) = voter_on(plan.leader).filter(|id| *id != self.own_id && is_fit(*id)) {
             return Some(Action::HandOver(id));
         }

@@ -309,6 +309,7 @@ impl<D: Disk> Leadership<D> {
             now,
             own_id: members.own.id,
             since: self.since,
+            lost_leader: members.own.candidacy.lost_leader(),
             is_rebalancing: self.node.is_rebalancing(),
             succession,
             configuration: &members.own.configuration,

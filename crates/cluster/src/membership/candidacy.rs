@@ -27,6 +27,15 @@ pub(crate) struct Candidacy {
     /// This member's next pre-vote, while it suspects its leader.
     next_turn: Option<Millis>,
     round_ms: u64,
+    former_leader: Option<FormerLeader>,
+}
+
+/// The last leader other than this member.
+#[derive(Clone, Copy, Debug)]
+struct FormerLeader {
+    id: NodeId,
+    term: u32,
+    has_left: bool,
 }
 
 impl Candidacy {
@@ -36,13 +45,35 @@ impl Candidacy {
             led_at: now,
             next_turn: None,
             round_ms: 0,
+            former_leader: None,
         }
     }
 
-    pub(crate) fn on_tick(&mut self, now: Millis, group: &Group) {
-        if group.leader().is_some() {
-            self.led_at = now;
+    pub(crate) fn on_tick(&mut self, now: Millis, own_id: NodeId, group: &Group) {
+        let Some(leader) = group.leader().map(NodeId) else {
+            return;
+        };
+        self.led_at = now;
+        let term = group.term();
+        if leader != own_id && self.former_leader.is_none_or(|it| it.term != term) {
+            self.former_leader = Some(FormerLeader {
+                id: leader,
+                term,
+                has_left: false,
+            });
         }
+    }
+
+    /// A node has handed its leadership over, or has restarted.
+    pub(crate) fn on_left(&mut self, id: NodeId) {
+        if let Some(it) = self.former_leader.as_mut().filter(|it| it.id == id) {
+            it.has_left = true;
+        }
+    }
+
+    /// If this member leads, the leader whose silence has caused its election.
+    pub(crate) fn lost_leader(&self) -> Option<NodeId> {
+        Some(self.former_leader.filter(|it| !it.has_left)?.id)
     }
 
     /// The leader has announced that it may be silent for `busy_ms`.

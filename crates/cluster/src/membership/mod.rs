@@ -50,7 +50,7 @@ pub(crate) struct GroupMembership<D: Disk> {
     pub(crate) catch_up: CatchUp,
     pub(crate) sender: SnapshotSender<D>,
     tick_at: Millis,
-    candidacy: Candidacy,
+    pub(crate) candidacy: Candidacy,
     pub(crate) disk: DiskHealth,
     pub(crate) commits: CommitWatch,
     pub(crate) fitness: Fitness,
@@ -215,6 +215,7 @@ impl<D: Disk> GroupMembership<D> {
         }
         if is_new {
             self.fitness.reports.on_restart(from);
+            self.candidacy.on_left(from);
         }
         if wants_reply || is_new {
             self.reporter.report_soon();
@@ -345,7 +346,8 @@ impl<D: Disk> GroupMembership<D> {
         let host = Some(cx.config.info.host).filter(|_| !cx.config.group().is_meta());
         self.tick_at = next_tick(cx.now, host.unwrap_or(self.id));
         self.reporter.on_tick(self.tick_at);
-        self.candidacy.on_tick(cx.now, &self.replication.group);
+        self.candidacy
+            .on_tick(cx.now, self.id, &self.replication.group);
         cx.check_disk(&mut self.disk, &mut self.fitness);
         if host.is_none() {
             self.fitness.on_tick(cx, &self.configuration, &self.peers);

@@ -90,6 +90,21 @@ fn a_leader_that_keeps_only_one_follower_through_a_relay_hands_over() {
 }
 
 #[test]
+fn a_group_serves_for_a_while_before_it_returns_to_a_leader_that_it_has_lost() {
+    for lost in 0..3 {
+        let mut net = Net::with_groups(3);
+        let group = net.led_by(lost)[0];
+        let others = [(lost + 1) % 3, (lost + 2) % 3];
+        net.drops = Box::new(move |from, to, _| from == lost || to == lost);
+        net.until(|net| others.iter().any(|it| net.led_by(*it).contains(&group)));
+        net.drops = Box::new(|_, _, _| false);
+        net.until(|net| !net.led_by(lost).contains(&group));
+        let ms = net.until(|net| net.led_by(lost).contains(&group));
+        assert!((2_000..6_000).contains(&ms), "{ms}");
+    }
+}
+
+#[test]
 fn a_node_that_is_down_gets_no_relay() {
     let mut net = Net::formed();
     net.crash(2);
