@@ -42,6 +42,10 @@ impl EventPause {
         Some((to.conn, Event::Admin { token, reply }))
     }
 
+    pub(crate) const fn is_active(&self) -> bool {
+        self.0.is_some()
+    }
+
     pub(crate) fn expire<D: Disk>(
         &mut self,
         now: Millis,

@@ -333,6 +333,8 @@ impl<D: Disk> Leadership<D> {
                 let mut log = self.node.store_mut().replicated_log();
                 log.append_configuration(&configuration.encode());
             }
+            // Replies that wait for the other paused groups would outlast the handover.
+            Action::HandOver(_) if self.pause.is_active() && !members.own.is_leaving => {}
             Action::HandOver(to) => self.begin_handover(now, to, step_ms),
             Action::Wait => {}
         }

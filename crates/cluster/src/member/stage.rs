@@ -290,10 +290,7 @@ fn receive<D: Disk>(
             it.fitness.reports.on_report(cx.now, from, report, ms)
         }
         Body::LinkProbe if is_peer => it.fitness.links.on_probe(from),
-        Body::Graces(term, graces) if is_member => {
-            it.graces = Some((term, graces));
-            it.candidacy.on_left(from);
-        }
+        Body::Graces(term, graces) if is_member => it.graces = Some((term, graces)),
         Body::Routes(id, notice) if is_member => on_routes(it, cx, from, id, notice),
         Body::RoutesSeen(revision) if is_member => it.peers.on_routes_seen(from, revision),
         Body::Transfer(transfer) if is_member => {

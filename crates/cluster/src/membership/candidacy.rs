@@ -27,15 +27,8 @@ pub(crate) struct Candidacy {
     /// This member's next pre-vote, while it suspects its leader.
     next_turn: Option<Millis>,
     round_ms: u64,
-    former_leader: Option<FormerLeader>,
-}
-
-/// The last leader other than this member.
-#[derive(Clone, Copy, Debug)]
-struct FormerLeader {
-    id: NodeId,
-    term: u32,
-    has_left: bool,
+    /// The last leader other than this member, unless it has since handed over or restarted.
+    lost_leader: Option<NodeId>,
 }
 
 impl Candidacy {
@@ -45,7 +38,7 @@ impl Candidacy {
             led_at: now,
             next_turn: None,
             round_ms: 0,
-            former_leader: None,
+            lost_leader: None,
         }
     }
 
@@ -54,26 +47,18 @@ impl Candidacy {
             return;
         };
         self.led_at = now;
-        let term = group.term();
-        if leader != own_id && self.former_leader.is_none_or(|it| it.term != term) {
-            self.former_leader = Some(FormerLeader {
-                id: leader,
-                term,
-                has_left: false,
-            });
+        if leader != own_id && group.suspect().is_none() {
+            self.lost_leader = Some(leader);
         }
     }
 
-    /// A node has handed its leadership over, or has restarted.
     pub(crate) fn on_left(&mut self, id: NodeId) {
-        if let Some(it) = self.former_leader.as_mut().filter(|it| it.id == id) {
-            it.has_left = true;
-        }
+        self.lost_leader.take_if(|it| *it == id);
     }
 
-    /// If this member leads, the leader whose silence has caused its election.
-    pub(crate) fn lost_leader(&self) -> Option<NodeId> {
-        Some(self.former_leader.filter(|it| !it.has_left)?.id)
+    /// Only meaningful while this member leads.
+    pub(crate) const fn lost_leader(&self) -> Option<NodeId> {
+        self.lost_leader
     }
 
     /// The leader has announced that it may be silent for `busy_ms`.

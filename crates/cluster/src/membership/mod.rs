@@ -180,6 +180,9 @@ impl<D: Disk> GroupMembership<D> {
         if is_append && (!takes_entries || is_newer && self.replication.group.is_leader()) {
             return;
         }
+        if message.body == Raft::TimeoutNow {
+            self.candidacy.on_left(from);
+        }
         let step = self.replication.step(&mut io, from, message, rest);
         self.catch_up.on_step(step);
     }

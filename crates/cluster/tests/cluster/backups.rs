@@ -1,7 +1,9 @@
 //! The pause and the phases with which a backup saves all groups as of one moment.
 
 use tanda_cluster::{BackupOwner, BackupPhase};
-use tanda_model::{Event, GroupReply, GroupRequest, QueueEvent, QueueRequest, Request};
+use tanda_model::{
+    AdminRequest, ClusterChange, Event, GroupReply, GroupRequest, QueueEvent, QueueRequest, Request,
+};
 use tanda_node::BackupRefused;
 
 use crate::client::{QUEUE, batch};
@@ -53,6 +55,26 @@ fn a_pause_delays_confirms_and_counts_only_if_it_has_lasted_in_every_group() {
         );
         let answer = net.answer(2, conn);
         assert!(matches!(answer, Event::Queue(_, QueueEvent::Published(_))));
+    }
+}
+
+#[test]
+fn a_drain_waits_for_a_pause_and_fails_no_change_that_needs_the_paused_groups() {
+    for resume_ms in [300, 1_500] {
+        let mut net = Net::with_groups(3);
+        let leader = net.leader().unwrap();
+        assert!(is_paused(&mut net, GroupRequest::PauseEvents(1)));
+        let (key, value) = ("key".to_owned(), "value".to_owned());
+        let drain = AdminRequest::ChangeCluster(ClusterChange::Drain(net.id(leader)));
+        let conns = [AdminRequest::SetConfig { key, value }, drain]
+            .map(|request| net.send(leader, |reply| Request::Admin { reply, request }));
+        net.pass(resume_ms);
+        assert!(is_paused(&mut net, GroupRequest::ResumeEvents(1)));
+        for conn in conns {
+            let answer = net.answer(leader, conn);
+            assert!(matches!(answer, Event::Admin { .. }), "{answer:?}");
+        }
+        assert_ne!(net.leader(), Some(leader));
     }
 }
 

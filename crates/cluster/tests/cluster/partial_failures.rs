@@ -105,6 +105,20 @@ fn a_group_serves_for_a_while_before_it_returns_to_a_leader_that_it_has_lost() {
 }
 
 #[test]
+fn a_group_returns_at_once_to_a_leader_that_has_restarted() {
+    for down_ms in [0, 300] {
+        let mut net = Net::with_groups(3);
+        let group = net.led_by(1)[0];
+        net.crash(1);
+        net.pass(down_ms);
+        net.start(1);
+        net.until(|net| (0..3).any(|it| net.led_by(it).contains(&group)));
+        let ms = net.until(|net| net.led_by(1).contains(&group));
+        assert!(ms < 2_500, "{ms}");
+    }
+}
+
+#[test]
 fn a_node_that_is_down_gets_no_relay() {
     let mut net = Net::formed();
     net.crash(2);
