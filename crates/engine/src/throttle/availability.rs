@@ -170,6 +170,10 @@ impl<'a> Availability<'a> {
         let own = self.throttles.buckets.at(self.bucket);
         let needs_tokens = throttle.owned_since().is_none();
         let amount = self.first().map_or(1, |it| it.1);
+        // An allotment must grow until the next ticket fits beside those that reserve its tokens.
+        let needed = self
+            .lead_capacity()
+            .map_or(amount, |_| amount.max(self.next_needed()));
         let is_wanted = self.renews_tokens() || self.next_needed() > 0;
         let inherited = tokens.inherited.get(&self.bucket).copied().unwrap_or(0);
         Some(Need {
@@ -177,7 +181,7 @@ impl<'a> Availability<'a> {
             sole_limit: self.sole_limit().filter(|_| needs_tokens),
             cost: throttle.counts_cost().then_some(amount),
             has_waiters: is_wanted && throttle.subscribers > 0 && needs_tokens,
-            has_capacity: is_wanted && self.next_time(amount.into()) == NextAvailable::Now,
+            has_capacity: is_wanted && self.next_time(needed.into()) == NextAvailable::Now,
             has_unsent: own.history.reserved() > inherited,
         })
     }

@@ -77,6 +77,10 @@ impl LeadCapacity<'_> {
 
     pub(super) fn next_available(self, amount: u64) -> NextAvailable {
         let next = self.limits.iter().map(|it| {
+            // Only an amount above the limit itself may go alone in an empty window.
+            if self.tokens < amount.min(it.max_deliveries) {
+                return NextAvailable::OnRelease;
+            }
             let send_at = self.send_at(*it);
             match self
                 .history

@@ -181,3 +181,25 @@ fn two_buckets_that_other_groups_keep_busy_do_not_starve_a_job() {
     check(&net, &[0, 20, 90], 100, 1_300);
     assert!(sums[0] >= 270 && sums[2] >= 270, "{sums:?}");
 }
+
+/// The group's allotment has one token, which `x` reserves while another group has its account.
+#[test]
+fn no_job_takes_the_only_allotted_token_from_a_job_that_has_reserved_it() {
+    for (common_ms, own_ms) in [(1_000, 900), (1_000, 700), (2_000, 1_500)] {
+        let common = format!("calls1:2/{common_ms}");
+        let own = format!("calls2:1/{own_ms}:to");
+        let mut net = start(&[(&format!("{common}+{own}"), 1), (&common, 1), (&own, 1)]);
+        let other = Msg::to(QUEUES[1]).key("y").header("to", "y");
+        let request = QueueRequest::Publish(batch(&vec![other; 300]));
+        net.handle(1, Request::Queue(build::reply_to(CONN, 0), request));
+        net.advance(10 * common_ms);
+        let sent = measure(&mut net, 40 * common_ms);
+        let of = |tenant| {
+            sent.iter()
+                .filter(|it| (it.group, it.tenant) == (1, tenant))
+                .count()
+        };
+        let counts = [of(None), of(Some('y'))];
+        assert!(counts[0] >= counts[1] * 3 / 4, "{own}: {counts:?}");
+    }
+}
