@@ -149,9 +149,13 @@ impl Scenario {
 
     /// Whether the queue shares time, although a worker can delay the acknowledgement of a job.
     pub(super) fn hides_job_times(&self) -> bool {
+        // Concurrent jobs of one length end together, as if a faster worker had run them in turn.
+        let first_ms = self.tenants.first().map(|it| it.job_ms);
+        let has_one_length = (self.tenants.iter())
+            .all(|it| matches!(it.lengths, Lengths::Equal) && Some(it.job_ms) == first_ms);
         let delays = |it: &WorkerSpec| {
-            it.ack_batch
-                .is_some_and(|jobs| jobs > 1 || it.concurrency > 1)
+            it.ack_batch.is_some_and(|jobs| jobs > 1)
+                || it.concurrency > 1 && (it.ack_batch.is_some() || has_one_length)
         };
         self.queue.shares_time && self.queue.costs.is_none() && self.workers.iter().any(delays)
     }
