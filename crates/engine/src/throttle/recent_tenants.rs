@@ -8,8 +8,13 @@ use tanda_model::ids::QueueIndex;
 use tanda_model::{GroupId, Millis, ThrottleLimit};
 
 use super::capacity::Capacity;
+use super::entry::Throttle;
 use super::registry::Throttles;
+use super::term::TERM_MS_MIN;
 use super::tickets::{State, Ticket};
+
+/// Stands for the tenant if a group has several, so that the bucket is busy for each of them.
+pub(crate) const SEVERAL_TENANTS: u32 = 0;
 
 /// A tenant is forgotten once this many others have used its bucket after it.
 const TENANTS_MAX: usize = 16;
@@ -67,6 +72,20 @@ impl RecentTenants {
         let it = throttles.recent_tenants.touch(bucket, backlog);
         it.used_at = Some(now);
         it.fits = true;
+    }
+
+    /// The grant's group may have a new leader, which cannot ask until the charges that it has
+    /// inherited expire. Those began with its election, and so end a little later.
+    pub(crate) fn on_grant_expired(throttles: &mut Throttles, bucket: u32, now: Millis) {
+        if (throttles.of_bucket(bucket)).is_some_and(Throttle::has_tenants_with_costs) {
+            let backlog = Backlog {
+                tenant: SEVERAL_TENANTS,
+                source: Source::Group(GroupId::META),
+            };
+            Self::on_use(throttles, bucket, backlog, now);
+            throttles.recent_tenants.touch(bucket, backlog).used_at =
+                Some(now.after_ms(TERM_MS_MIN));
+        }
     }
 
     /// Follows the meta group's answer that other tenants use the bucket of a job above this limit.

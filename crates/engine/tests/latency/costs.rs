@@ -203,3 +203,50 @@ fn no_job_takes_the_only_allotted_token_from_a_job_that_has_reserved_it() {
         assert!(counts[0] >= counts[1] * 3 / 4, "{own}: {counts:?}");
     }
 }
+
+#[test]
+fn a_job_above_the_limit_waits_for_a_refused_group_that_asks_again_late() {
+    for late_ms in [1_000, 2_000] {
+        let mut net = network(CLUSTER_VERSION);
+        for (group, tenant, cost) in [(1, "user", 100), (3, "large", 100), (2, "large", 150)] {
+            declare(&mut net, group, "api:100/300");
+            publish(&mut net, group, tenant, &[cost; 100]);
+            subscribe(&mut net, group);
+            net.advance(1_000);
+        }
+        for group in [1, 3] {
+            while net.deliveries.last().is_none_or(|it| it.group != group) {
+                net.advance(10);
+            }
+        }
+        net.advance(100);
+        net.extra_commit_ms[1] = late_ms;
+        let sent = measure(&mut net, late_ms + 500);
+        assert!(sent.iter().all(|it| it.group != 2), "{late_ms}: {sent:?}");
+    }
+}
+
+/// The open charges of its former leader keep the group from asking until they expire.
+#[test]
+fn a_job_above_the_limit_takes_no_window_of_a_group_with_a_new_leader() {
+    for restarted in [&[1][..], &[0, 1]] {
+        let mut net = network(CLUSTER_VERSION);
+        for (group, tenant, cost) in [(1, "user", 100), (2, "large", 150)] {
+            declare(&mut net, group, "api:100/300");
+            publish(&mut net, group, tenant, &[cost; 100]);
+        }
+        net.advance(500);
+        subscribe(&mut net, 1);
+        net.advance(1_000);
+        subscribe(&mut net, 2);
+        net.advance(1_000);
+        while measure(&mut net, 1).is_empty() {}
+        restarted.iter().for_each(|it| net.restart(*it));
+        subscribe(&mut net, 1);
+        let sent = measure(&mut net, 6_000);
+        assert!(
+            sent.len() > 5 && sent.iter().all(|it| it.group == 1),
+            "{restarted:?}: {sent:?}"
+        );
+    }
+}

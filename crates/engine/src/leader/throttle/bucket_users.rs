@@ -11,12 +11,10 @@ use crate::leader::queue::throttled::list_turns::ListTurn;
 use crate::state::queues::Queues;
 use crate::throttle::availability::Availability;
 use crate::throttle::capacity::Capacity;
-use crate::throttle::recent_tenants::{Backlog, RecentTenant, Source, tenant_hash};
+use crate::throttle::recent_tenants::{
+    Backlog, RecentTenant, SEVERAL_TENANTS, Source, tenant_hash,
+};
 use crate::throttle::registry::Throttles;
-
-/// Stands for the tenant in a request for tokens if the group has several, so that the bucket is
-/// busy for each of them.
-const SEVERAL_TENANTS: u32 = 0;
 
 #[derive(Clone, Copy, derive_more::Constructor)]
 pub(crate) struct BucketUsers<'a> {

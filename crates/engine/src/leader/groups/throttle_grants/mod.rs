@@ -24,6 +24,7 @@ use crate::leader::throttle::bucket_users::BucketUsers;
 use crate::leader::throttle::limits::ThrottleLimits;
 use crate::throttle::buckets::BucketKey;
 use crate::throttle::declarations::RemoteDeclarations;
+use crate::throttle::recent_tenants::RecentTenants;
 use crate::throttle::registry::Throttles;
 use crate::throttle::term::{TERM_MS_MAX, TERM_MS_MIN};
 
@@ -305,6 +306,8 @@ impl Granting<'_> {
             // A data group has only inherited grants, which all end together.
             if let Some(tokens) = &mut self.throttles.tokens {
                 tokens.inherited.clear();
+            } else if let Some(bucket) = self.grantor.open.get(&id).map(|it| it.bucket) {
+                RecentTenants::on_grant_expired(self.throttles, bucket, cx.now);
             }
             self.end_grant(cx, id, u32::MAX);
         }

@@ -3,7 +3,7 @@
 use tanda_model::cluster::throttle::NextJob;
 use tanda_model::{GroupId, Millis, ThrottleLimit};
 
-use super::{RETRY_MS, TURN_MS};
+use super::{OPEN_PERCENT, RETRY_MS, TURN_MS};
 use crate::leader::queue::Queue;
 use crate::leader::throttle::bucket_users::BucketUsers;
 use crate::state::queues::Queues;
@@ -55,11 +55,11 @@ impl GroupTurn {
             };
             RecentTenants::on_use(throttles, bucket, backlog, now);
             let answer = self.answer(throttles, wanted)?;
-            // The group uses the bucket until it has delivered the job, or asks again.
-            let ms = if let Answer::Wait { ms } = answer {
-                ms
-            } else {
-                0
+            // The group uses the bucket until it has delivered the job, or asks again. A slow
+            // commit can delay that for as long as a grant would last.
+            let ms = match answer {
+                Answer::Wait { ms } => ms + self.term_ms * OPEN_PERCENT / 100,
+                Answer::Tokens { .. } | Answer::Busy(_) => 0,
             };
             throttles.recent_tenants.find(bucket, backlog)?.used_at = Some(self.latest_ask(ms));
             return Some(answer);
