@@ -21,6 +21,8 @@ pub(super) struct Tenant<'a> {
     pub(super) was_held_back: bool,
     /// It has had a backlog, but could not start a job.
     is_held_back: bool,
+    /// What it has received beyond its share in earlier windows, and so may have to repay.
+    pub(super) lead: f64,
     pub(super) backlog: Backlog,
     /// The periods of the window in which a job could have started.
     pub(super) eligible: Vec<Range<Millis>>,
@@ -44,6 +46,7 @@ impl<'a> Tenant<'a> {
             is_backlogged: false,
             was_held_back: false,
             is_held_back: false,
+            lead: 0.0,
             backlog: Backlog::new(spec.ordering_groups),
             eligible: Vec::new(),
             inactive: Vec::new(),

@@ -173,6 +173,22 @@ impl Shares<'_> {
                 .is_none_or(|it| self.length_ms >= 40 * it.1.window_ms)
     }
 
+    /// Each tenant's lead after this window. With fairness by time, a tenant that has filled the
+    /// buffers pays for those jobs later.
+    pub(super) fn leads(&self) -> Vec<f64> {
+        let Scenario { queue, .. } = self.scenario;
+        let buffered = if queue.shares_time {
+            self.scenario.prefetch()
+        } else {
+            0
+        };
+        let lead = |it: &Account<'_>| {
+            let lead = it.tenant.lead + it.received - it.weight * self.level;
+            lead.clamp(0.0, (buffered * it.tenant.spec.job_ms) as f64)
+        };
+        self.accounts.iter().map(lead).collect()
+    }
+
     /// Whether the greatest credit is less than the part of a share that may be missing.
     fn outlasts_credit(&self) -> bool {
         let turns_min = CREDIT_TURNS / (1.0 - PART_MIN);
@@ -211,7 +227,7 @@ impl Shares<'_> {
             if account.eligible < 1.0 && *received < PART_MIN * share {
                 share = share.min(self.share_while_active(account, &levels, &to_all));
             }
-            if *received >= PART_MIN * share {
+            if received + tenant.lead >= PART_MIN * share {
                 counts.shares += 1;
                 continue;
             }

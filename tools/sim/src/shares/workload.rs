@@ -125,6 +125,9 @@ impl<'a> Workload<'a> {
                     continue;
                 }
             }
+            for (lead, tenant) in shares.leads().into_iter().zip(&mut self.tenants) {
+                tenant.lead = lead;
+            }
             self.queue.broker.assert_invariants();
             return Ok(());
         }
