@@ -41,7 +41,7 @@ pub(crate) enum Source {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct RecentTenant {
     pub(crate) backlog: Backlog,
-    /// When a job within the limits was last delivered or refused, or a group's next request is due.
+    /// When a job that fits was last delivered or refused, or a group's next request is due.
     pub(crate) used_at: Option<Millis>,
     /// The last job was within the limits, so the next ones count as waiting.
     pub(crate) fits: bool,
