@@ -258,8 +258,9 @@ def test_a_removal_changes_only_the_queues_that_know_the_tenant(own: Clients) ->
     own.send("failed", "job", key="acme")
     own.fail("failed")
     own.broker.tanda("tenant", "remove", "acme", "--yes")
-    audit = (own.broker.directory / "log").read_text()
-    changes = re.findall(r"(ForgetTenant|ResumeQueue).*?(\w+), fairness key", audit)
+    log = own.broker.directory / "log"
+    until(lambda: "ResumeQueue" in log.read_text(), "the log has the last change")
+    changes = re.findall(r"(ForgetTenant|ResumeQueue).*?(\w+), fairness key", log.read_text())
     assert changes == [("ForgetTenant", "done"), ("ResumeQueue", "failed")]
     queues = own.broker.api("GET", "tenants/acme?all=true&history=true")["queues"]
     assert not any(it["history"]["has_records"] for it in queues)
