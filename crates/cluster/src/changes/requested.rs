@@ -125,10 +125,13 @@ impl RequestedSteps<'_> {
             ..
         } = self.view;
         let reasons = configuration.voters().filter(|it| *it != own_id).map(|id| {
-            let reason = match succession.grade(id) {
-                _ if configuration.is_draining(id) => "is drained",
-                grade if grade > Grade::TOLERABLE => grade.describe(),
-                _ => "is unreachable, stopping or catching up",
+            let grade = succession.grade(id);
+            let reason = if configuration.is_draining(id) {
+                "is drained"
+            } else if grade > Grade::TOLERABLE {
+                grade.describe()
+            } else {
+                "is unreachable, stopping or catching up"
             };
             format!("; node {id} {reason}")
         });

@@ -2,13 +2,13 @@
 
 mod members;
 pub(crate) mod pending_reads;
+mod replies;
 pub(crate) mod suspension;
 
 use std::collections::VecDeque;
 
 use tanda_consensus::ReadId;
 use tanda_forward::Gateway;
-use tanda_model::manage::{self, quotas};
 use tanda_model::{
     AdminReply, AdminRequest, ConnId, Event, Feature, Millis, NodeId, PublishError, PublishResult,
     QueueEvent, ReplyTo, Request, ScriptRun,
@@ -18,6 +18,7 @@ use tanda_wal::Disk;
 
 pub(crate) use self::members::MemberStates;
 use self::pending_reads::PendingReads;
+use self::replies::{group_move, may_change_tables};
 use self::suspension::{SuspendedRequests, is_for_lease};
 use crate::MemberConfig;
 use crate::backup::pause::EventPause;
@@ -27,7 +28,7 @@ use crate::leases::node::LEASE_MS;
 use crate::leases::route_notifier::RouteNotifier;
 use crate::network::packet::{Body, Outbox, TrafficClass};
 use crate::network::peers::{Peer, Peers};
-use tanda_model::{CALLS, ClusterChange, GroupReply, GroupRequest, GroupView, RemainingGraces};
+use tanda_model::{CALLS, GroupRequest, GroupView, RemainingGraces};
 
 /// The engine gets no requests while more of the log than this is uncommitted or unsynced.
 const BACKLOG_BYTES_MAX: u64 = 32 << 20;
@@ -442,36 +443,4 @@ fn handover_step_ms(grade: Grade) -> u64 {
     } else {
         HANDOVER_STEP_MS
     }
-}
-
-/// The leader change that the engine requests in place of a queue move, with the request's token.
-fn group_move(event: &Event) -> Option<(u32, ClusterChange)> {
-    if let Event::Admin { token, reply } = event
-        && let AdminReply::Group(reply) = &**reply
-        && let GroupReply::MoveGroup(group, node) = **reply
-    {
-        return Some((
-            *token,
-            match group.is_meta() {
-                true => ClusterChange::MoveLeader(node),
-                false => ClusterChange::MoveGroup(group, node),
-            },
-        ));
-    }
-    None
-}
-
-fn may_change_tables(event: &Event) -> bool {
-    use AdminReply::{AclSet, ApiKeyCreated, ApiKeyRevoked, Bootstrapped, User, VhostDeleted};
-
-    let Event::Admin { reply, .. } = event else {
-        return false;
-    };
-    let is_key = matches!(
-        **reply,
-        ApiKeyCreated(_) | Bootstrapped(_) | ApiKeyRevoked(_) | AclSet(_)
-    );
-    let is_quota = matches!(&**reply, AdminReply::Manage(it)
-        if matches!(**it, manage::Reply::Quotas(quotas::Reply::ChangeQuota(_))));
-    is_key || is_quota || matches!(**reply, User(_) | VhostDeleted(_))
 }

@@ -5,6 +5,7 @@ use tanda_wal::Disk;
 use super::stage::PacketContext;
 use crate::groups::{Handoff, HandoffBody};
 use crate::membership::{Cx, GroupMembership};
+use crate::network::peers::Status;
 
 /// A report that a node's process has ended. A wrong report is safe.
 #[derive(Clone, Debug)]
@@ -15,6 +16,14 @@ pub(crate) struct PeerEnd {
 }
 
 impl PeerEnd {
+    /// The end of a peer's process, if its new status comes from another one.
+    pub(crate) fn between(former: Option<&Status>, new: &Status) -> Option<Self> {
+        (former?.incarnation != new.incarnation).then(|| Self {
+            address: new.info.address.clone(),
+            successor: Some(new.incarnation),
+        })
+    }
+
     pub(crate) fn closed(address: &str) -> Self {
         Self {
             address: address.to_owned(),

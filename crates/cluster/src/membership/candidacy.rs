@@ -1,6 +1,6 @@
 //! When a member may start an election, and when it starts one before the timeout.
 
-use tanda_consensus::Group;
+use tanda_consensus::{Body, Group};
 use tanda_model::{Millis, NodeId};
 use tanda_wal::Disk;
 
@@ -49,6 +49,12 @@ impl Candidacy {
         self.led_at = now;
         if leader != own_id && group.suspect().is_none() {
             self.lost_leader = Some(leader);
+        }
+    }
+
+    pub(crate) fn on_message(&mut self, from: NodeId, body: &Body) {
+        if *body == Body::TimeoutNow {
+            self.on_left(from);
         }
     }
 

@@ -180,9 +180,7 @@ impl<D: Disk> GroupMembership<D> {
         if is_append && (!takes_entries || is_newer && self.replication.group.is_leader()) {
             return;
         }
-        if message.body == Raft::TimeoutNow {
-            self.candidacy.on_left(from);
-        }
+        self.candidacy.on_message(from, &message.body);
         let step = self.replication.step(&mut io, from, message, rest);
         self.catch_up.on_step(step);
     }
@@ -207,12 +205,8 @@ impl<D: Disk> GroupMembership<D> {
         self.engine_clock.on_status(now, &status);
         let terms = Status::led_terms;
         self.is_view_outdated |= self.peers.status(from).map(terms) != Some(terms(&status));
-        let former = self.peers.status(from).map(|it| it.incarnation);
-        let is_new = former != Some(status.incarnation);
-        let end = (is_new && former.is_some()).then(|| PeerEnd {
-            address: status.info.address.clone(),
-            successor: Some(status.incarnation),
-        });
+        let end = PeerEnd::between(self.peers.status(from), &status);
+        let is_new = end.is_some() || self.peers.status(from).is_none();
         if !self.peers.on_status(now, from, status) {
             return None;
         }

@@ -117,6 +117,10 @@ impl RecentTenants {
         (self.0.get_mut(&bucket)?.iter_mut()).find(|it| it.backlog == backlog)
     }
 
+    pub(super) fn has_refusal(&self, bucket: u32) -> bool {
+        self.of(bucket).iter().any(|it| it.refused.is_some())
+    }
+
     pub(super) fn on_bucket_removed(&mut self, bucket: u32) {
         self.0.remove(&bucket);
     }

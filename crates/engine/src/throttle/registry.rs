@@ -18,7 +18,7 @@ use super::history::History;
 use super::lines::Lines;
 use super::overrides::{BucketLimits, Overrides};
 use super::permits::Permits;
-use super::recent_tenants::{RecentTenant, RecentTenants};
+use super::recent_tenants::RecentTenants;
 use super::reviews::Reviews;
 use super::rules::{Declarer, Rules};
 use super::term::TERM_MS_MIN;
@@ -364,11 +364,7 @@ impl Throttles {
             return;
         };
         // Only this bucket has no wait list to keep it while a refused tenant waits for a worker.
-        let is_refused = |it: &RecentTenant| it.refused.is_some();
-        if it.scope == Scope::Queue
-            && it.is_declared()
-            && self.recent_tenants.of(bucket).iter().any(is_refused)
-        {
+        if it.scope == Scope::Queue && it.is_declared() && self.recent_tenants.has_refusal(bucket) {
             return self
                 .buckets
                 .arm(bucket, Some(now.after_ms(REFUSED_CHECK_MS)));

@@ -384,9 +384,11 @@ fn an_allotment_without_a_token_goes_before_single_use_tokens() {
         publish(&mut net, 2, 1);
         assert_eq!(measure(&mut net, 100).len(), 1);
     }
-    let asks = net.calls.iter().filter_map(|(_, Call(call))| match call {
-        CallKind::TenantGrants(request, _) => request.tokens.asks.first(),
-        _ => None,
+    let asks = net.calls.iter().filter_map(|(_, Call(call))| {
+        let CallKind::TenantGrants(request, _) = call else {
+            return None;
+        };
+        request.tokens.asks.first()
     });
     let ask = AllotmentAsk {
         ask: Ask {
