@@ -69,7 +69,9 @@ pub(crate) fn refused(
     let is_right = match code {
         NOT_FOUND => {
             let was_sure = queue.known.presence == Presence::Yes && life.sure_since < asked.tick;
-            !was_sure && !has_consumer
+            // The cancellation of a deleted queue's consumer may follow this refusal.
+            let mut own = life.takers.iter().filter(|it| it.0.0 == asked.conn);
+            !was_sure && (!has_consumer || own.any(|it| may_be_deleted(queue, *it.1)))
         }
         RESOURCE_LOCKED => {
             let has_other = life.owners.keys().any(|it| *it != asked.conn);
@@ -84,10 +86,13 @@ pub(crate) fn refused(
 
 /// The broker may cancel a consumer only because its queue was deleted.
 pub(crate) fn ended(name: &str, queue: &AmqpQueue, taker: ConsumerTicks) -> Check {
-    let was_removed = queue.known.has_open(false) || queue.life.removed > taker.asked;
-    ensure(was_removed, NAME, || {
+    ensure(may_be_deleted(queue, taker), NAME, || {
         format!("{name:?} is gone, although it had {taker:?}: {queue:?}")
     })
+}
+
+fn may_be_deleted(queue: &AmqpQueue, taker: ConsumerTicks) -> bool {
+    queue.known.has_open(false) || queue.life.removed > taker.asked
 }
 
 /// A message deleted with its queue is not delivered to a later consumer.
