@@ -103,7 +103,10 @@ impl<'a> TicketReview<'a> {
         let busy = queue.filter(|_| has_lapsed && matches!(verdict, Verdict::Keep));
         let busy = busy.and_then(Offers::busy);
         if busy.is_some() {
-            self.store.queue_mut(index).throttled.lapsed = Some(hold);
+            let most = self.store.config().throttled_hot as usize;
+            let queue = self.store.queue_mut(index);
+            queue.throttled.lapsed = Some(hold);
+            Waker::new(queue).wake_heads(hold, most);
         }
         self.change(|tickets| match verdict {
             Verdict::Remove => tickets.remove(at),

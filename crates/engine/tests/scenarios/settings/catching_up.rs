@@ -4,8 +4,10 @@ use tanda_model::manage::controls::ControlChange::{Limit, Pause, Resume};
 use tanda_model::{Settlement, SubId};
 
 use super::costs::{after, costing};
+use super::pools::{Pools, Tenant, tenant};
 use crate::harness::Msg;
 use crate::scenarios::broker::{Broker, fail, job};
+use crate::scenarios::throttles::{by_header, per};
 
 /// The jobs `a0`, `a1` and so on of the tenant `a`, in one ordering group.
 fn backlog(key: &str, jobs: u64, cost: u64) -> Vec<Msg> {
@@ -198,4 +200,64 @@ fn a_job_that_is_acknowledged_with_an_older_one_costs_at_most_its_own_age() {
         b.grant(worker, 1);
         assert_eq!(b.order(), ["b9"], "{young_ms}");
     }
+}
+
+#[test]
+fn a_tenant_catches_up_although_its_bucket_has_woken_the_job_of_one_that_is_ahead() {
+    for throttle in ["calls:1/100:to", "api:1/100:to"] {
+        let settings = "cost-header=cost max-in-flight-per-key=1 visibility-timeout=3600000";
+        let mut b = Broker::with_settings(&format!("{settings} throttles={throttle}"));
+        for (key, account) in [("a", "x"), ("b", "x"), ("c", "y")] {
+            let job = |n| job(&format!("{key}{n}")).key(key).header("to", account);
+            b.send(&Vec::from_iter((0..60).map(job)));
+        }
+        let worker = b.worker("w", "jobs", Some(3));
+        assert_eq!(after(&mut b, 100), "a0 c0 b0");
+        for n in 0..30 {
+            b.ack("jobs", [&format!("b{n}")]);
+            b.grant(worker, 1);
+            assert_eq!(after(&mut b, 100), format!("b{}", n + 1));
+        }
+        b.ack("jobs", ["b30"]);
+        b.grant(worker, 1);
+        b.ack("jobs", ["c0"]);
+        b.ack("jobs", ["a0"]);
+        let mut order = String::new();
+        for _ in 0..12 {
+            let name = after(&mut b, 2_000);
+            b.ack("jobs", [&name]);
+            b.grant(worker, 1);
+            order += &name[..1];
+        }
+        assert!(order.matches('a').count() >= 5, "{throttle}: {order}");
+    }
+}
+
+#[test]
+fn a_short_job_is_not_charged_for_its_wait_in_a_buffer_that_was_filled_at_once() {
+    let long = Tenant {
+        backlog: 1_000,
+        groups: 1_000,
+        ..tenant(10, 50)
+    };
+    let pools = [
+        (8, 80),
+        (8, 160),
+        (12, 200),
+        (16, 160),
+        (16, 320),
+        (32, 320),
+    ];
+    let used = pools.map(|(concurrency, prefetch)| {
+        let pools = Pools {
+            throttles: vec![by_header(per("t", 4, 100), "g")],
+            has_outliers: true,
+            spread_percent: 0,
+            duration_ms: 8_000,
+            ..Pools::new(1, concurrency, prefetch)
+        };
+        pools.run(&[tenant(1, 2), long])[0]
+    });
+    // In six seconds, the throttle allows 240 jobs, which take 3.8 ms on average.
+    assert!(used.iter().all(|it| *it > 700), "{used:?}");
 }

@@ -162,6 +162,17 @@ impl Concurrency {
         let mut sample = core::mem::take(&mut self.sample);
         // All candidates are compared on the same jobs.
         sample.retain(|it| it.0.number.saturating_sub(self.open_max) >= self.forgotten);
+        let least = self.lower_bound();
+        // Jobs that arrive together and end in a row have similar ages, even if they have waited.
+        // Without a buffer, such jobs would have overtaken many others.
+        let spread_ms = |time: fn(&(Operation, Millis)) -> Millis| {
+            let times = || sample.iter().map(time);
+            (times().min().zip(times().max())).map_or(0, |(first, last)| first.until(last))
+        };
+        let most = match 2 * spread_ms(|it| it.0.earliest_start) < spread_ms(|it| it.1) {
+            true => self.open_max.min(2 * least),
+            false => self.open_max,
+        };
         sample.sort_by_key(|it| it.0.account);
         let keys = || sample.chunk_by(|a, b| a.0.account == b.0.account);
         let singles: Vec<_> = keys()
@@ -169,7 +180,6 @@ impl Concurrency {
             .flatten()
             .copied()
             .collect();
-        let least = self.lower_bound();
         self.compared_jobs = self.compared_jobs * PENALTY_DECAY + float(sample.len() as u64);
         self.penalties.resize(CANDIDATES.len(), 0.0);
         self.penalties
@@ -179,7 +189,7 @@ impl Concurrency {
         for (jobs, is_mixed) in sets.filter(|it| it.0.len() >= 4) {
             let mut previous = (0, 0.0);
             let variances = CANDIDATES.map(|it| {
-                let it = it.min(self.open_max).max(least);
+                let it = it.min(most).max(least);
                 if it != previous.0 {
                     previous = (
                         it,

@@ -119,6 +119,21 @@ impl<'a> Waker<'a> {
         steps
     }
 
+    /// Lets the lanes choose among the first messages of up to `most` lists, because the message
+    /// that was woken in its turn may belong to a tenant that is far ahead.
+    pub(crate) fn wake_heads(&mut self, hold: BucketRef, most: usize) {
+        let lists = &self.throttled.lists;
+        let first = (self.throttled.waits_of(hold).map(|it| it.1.current)).rfind(|it| *it != NIL);
+        let next = |it: &u32| Some(lists.at(*it).next).filter(|it| Some(*it) != first);
+        for list in Vec::from_iter(core::iter::successors(first, next).take(most)) {
+            if self.throttled.lists.at(list).woken == 0
+                && let Some((_, Head::Message(slot))) = self.throttled.lists.first(list)
+            {
+                self.wake_message(list, slot);
+            }
+        }
+    }
+
     /// Wakes a message of the list that has the turn, or suspends that list.
     fn wake_next(&mut self, waking: Waking, priority: u8) -> Option<()> {
         let Waking { hold, room, .. } = waking;
