@@ -70,8 +70,9 @@ impl Phase {
     pub(super) fn has_passed(&mut self, view: View<'_>) -> Result<bool, Violation> {
         let windows = self.unreserved_at.until(view.now) / view.scenario.scale.window_ms;
         let mut has_passed = windows >= WINDOWS_MIN;
+        let fitting = Vec::from_iter(self.waits.iter().filter_map(|it| it.fitting_stream(view)));
         for wait in &mut self.waits {
-            has_passed &= wait.is_over(view)?;
+            has_passed &= wait.is_over(view, &fitting)?;
         }
         // With two throttles, either may keep the other from being used.
         if view.scenario.throttles.len() > 1 {

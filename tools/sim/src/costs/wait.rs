@@ -59,8 +59,21 @@ impl Wait {
         }
     }
 
-    /// Whether the job has been delivered, or rightly waits.
-    pub(super) fn is_over(&mut self, view: View<'_>) -> Result<bool, Violation> {
+    /// The job's stream, while the job waits and exceeds no limit.
+    pub(super) fn fitting_stream(&self, view: View<'_>) -> Option<StreamSpec> {
+        let stream = view.streams.iter().find(|it| it.spec == self.spec);
+        let stream = stream.filter(|it| it.waiting.contains(&self.tag))?;
+        let mut exceeded = view.buckets.exceeded(self.spec, stream.cost(self.tag));
+        exceeded.next().is_none().then_some(self.spec)
+    }
+
+    /// Whether the job has been delivered, or rightly waits. The jobs of the `fitting` streams
+    /// have their own bounds, and use their buckets while they wait.
+    pub(super) fn is_over(
+        &mut self,
+        view: View<'_>,
+        fitting: &[StreamSpec],
+    ) -> Result<bool, Violation> {
         let Self { spec, tag, .. } = *self;
         let stream = view.streams.iter().find(|it| it.spec == spec);
         let Some(stream) = stream.filter(|it| it.waiting.contains(&tag) && !self.is_excused) else {
@@ -77,6 +90,8 @@ impl Wait {
         let is_used = |it| {
             view.buckets.has_other_tenant(it, spec.tenant, view.now)
                 || view.has_outranked_tenant(it, spec.tenant)
+                || (fitting.iter().filter(|other| other.tenant != spec.tenant))
+                    .any(|other| view.buckets.of(*other).any(|used| used == it))
         };
         if exceeded.any(is_used) {
             self.first_since = view.now;
