@@ -45,9 +45,9 @@ impl Meter {
     pub(crate) fn on_delivery(&mut self, at: Millis, cost: u64) -> Check {
         self.replaced.retain(|it| at <= it.1);
         let limits = || self.replaced.iter().map(|it| it.0).chain([self.limit]);
-        let fits = |it: ThrottleLimit| {
-            self.used(at, it.window_ms) <= it.max_deliveries.saturating_sub(cost)
-        };
+        // A group may have got the job's tokens before another group has used a raised limit.
+        let amount = limits().map(|it| it.max_deliveries).fold(cost, u64::min);
+        let fits = |it: ThrottleLimit| self.used(at, it.window_ms) + amount <= it.max_deliveries;
         ensure(cost == 0 || limits().any(fits), NAME, || {
             let used = self.used(at, self.limit.window_ms);
             format!(
@@ -57,7 +57,7 @@ impl Meter {
         })?;
         let charge = Charge {
             at,
-            amount: limits().map(|it| it.max_deliveries).fold(cost, u64::min),
+            amount,
             window_ms: limits().map(|it| it.window_ms).min().unwrap_or(0),
         };
         self.charges.push(charge);
