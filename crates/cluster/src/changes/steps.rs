@@ -144,7 +144,12 @@ impl LeaderView<'_> {
         let can_spare = |it: &GroupView| {
             it.leader.is_some() && (self.configuration.replication() < 3 || it.can_spare(id))
         };
-        if !self.succession.has_intact_majority() || !self.groups.iter().all(can_spare) {
+        // A replica outside the plan may be on a removed node, which can stop at any time.
+        let stays = |id| {
+            let node = self.configuration.nodes.get(&id);
+            self.succession.is_intact(id) && node.is_some_and(|it| self.is_planned(&it.info))
+        };
+        if !self.configuration.has_majority(stays) || !self.groups.iter().all(can_spare) {
             return None;
         }
         let node = self.peers.describe(id);

@@ -83,8 +83,11 @@ impl<'a> Succession<'a> {
     }
 
     pub(crate) fn has_intact_majority(&self) -> bool {
-        let is_intact = |id| id == self.own_id && self.is_intact || self.can_lead(id);
-        self.configuration.has_majority(is_intact)
+        self.configuration.has_majority(|id| self.is_intact(id))
+    }
+
+    pub(crate) fn is_intact(&self, id: NodeId) -> bool {
+        id == self.own_id && self.is_intact || self.can_lead(id)
     }
 
     /// Whether a node would keep the leadership if it got it. A node that is short of disk space

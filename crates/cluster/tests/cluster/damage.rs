@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
-use tanda_cluster::force_recover;
-use tanda_model::{OwnState, QueueRequest, Request};
+use tanda_cluster::{Packet, force_recover};
+use tanda_model::{ClusterChange, ClusterChangeError, OwnState, QueueRequest, Request};
+use tanda_wal::mem_disk::MemDisk;
 
-use crate::client::batch;
+use crate::client::{QUEUE, batch};
 use crate::net::Net;
 
 const MESSAGES: u32 = 2_000;
@@ -22,8 +23,7 @@ fn with_backlog() -> Net {
     net
 }
 
-fn damage(net: &Net, host: usize, suffix: &str) {
-    let disk = &net.hosts[host].disk;
+fn damage(disk: &MemDisk, suffix: &str) {
     for name in disk.names().iter().filter(|it| it.ends_with(suffix)) {
         let len = disk.content(name).unwrap().len();
         (4_200..len)
@@ -54,7 +54,7 @@ fn rebuild(net: &mut Net, host: usize) {
 fn a_leader_that_finds_damage_is_rebuilt_and_no_message_is_lost() {
     for suffix in [".seg", ".pages"] {
         let mut net = with_backlog();
-        damage(&net, 0, suffix);
+        damage(&net.hosts[0].disk, suffix);
         provoke(&mut net, 0);
         rebuild(&mut net, 0);
         net.move_leader(0);
@@ -70,7 +70,7 @@ fn lost_snapshots_count_as_damage_wherever_the_log_begins() {
     for round in 1..=6 {
         net.publish(0, round * MESSAGES..round * MESSAGES + 500);
         net.pass(2_000);
-        let (host, disk) = (&net.hosts[1], tanda_wal::mem_disk::MemDisk::new(1));
+        let (host, disk) = (&net.hosts[1], MemDisk::new(1));
         for name in host
             .disk
             .names()
@@ -91,7 +91,7 @@ fn a_damaged_node_keeps_leading_while_another_is_down() {
     let mut net = with_backlog();
     net.crash(2);
     net.pass(2_500);
-    damage(&net, 0, ".pages");
+    damage(&net.hosts[0].disk, ".pages");
     provoke(&mut net, 0);
     net.pass(5_000);
     assert_eq!((net.leader(), net.view(1).nodes.len()), (Some(0), 3));
@@ -100,6 +100,34 @@ fn a_damaged_node_keeps_leading_while_another_is_down() {
     rebuild(&mut net, 0);
     net.pass(LEASES_MS);
     net.assert_holds(0, 0..MESSAGES + 1);
+}
+
+#[test]
+fn a_group_keeps_its_damaged_replica_while_it_replaces_that_of_a_removed_node() {
+    let mut net = Net::with_groups(4);
+    net.create(0);
+    net.move_queue(QUEUE, 1);
+    net.publish(1, 0..MESSAGES);
+    net.pass(2_000);
+    let group = net.led_by(1)[0];
+    let has_replica = |host: &usize| net.hosts[*host].replicas.contains_key(&group);
+    let removed = [3, 2].into_iter().find(has_replica).unwrap();
+    let spare = (0..4).find(|it| !has_replica(it)).unwrap();
+    net.drops = Box::new(move |_, to, it| to == spare && Packet::group_of(&it.bytes) == group);
+    let change = ClusterChange::Remove(net.id(removed));
+    assert_eq!(net.change(0, change), Err(ClusterChangeError::Retiring));
+
+    damage(&net.hosts[1].replica_disks[&group], ".pages");
+    net.until(|net| {
+        net.lease(1, 5_000);
+        net.hosts[1].replicas[&group].view().damage.is_some()
+    });
+    net.pass(1_000);
+    net.crash(removed);
+    net.drops = Box::new(|_, _, _| false);
+    net.until(|net| net.view(0).groups.iter().all(|it| it.is_settled()));
+    net.pass(LEASES_MS);
+    net.assert_holds(0, 0..MESSAGES);
 }
 
 #[test]

@@ -20,6 +20,7 @@ pub(crate) struct Host {
     pub(crate) member: Option<Member<MemDisk>>,
     /// The members of data groups. They do not survive a crash.
     pub(crate) replicas: BTreeMap<GroupId, Member<MemDisk>>,
+    pub(crate) replica_disks: BTreeMap<GroupId, MemDisk>,
     /// The flushes in flight, with their starts and the times that they take.
     flushes: BTreeMap<GroupId, (FlushJob<MemDisk>, Millis, u64)>,
     /// How long a flush of so many bytes takes.
@@ -102,7 +103,9 @@ impl Host {
                 config.node.log.log_id += u128::from(now.0 << 8 | u64::from(spec.group.0)) << 32;
                 config.seed ^= u64::from(spec.group.0);
                 config.node.engine.seed[0] = config.seed;
-                let member = Member::open(Arc::new(MemDisk::new(1)), config, now, &mut |_| ());
+                let disk = MemDisk::new(1);
+                let member = Member::open(Arc::new(disk.clone()), config, now, &mut |_| ());
+                self.replica_disks.insert(spec.group, disk);
                 self.replicas.insert(spec.group, member.unwrap());
             }
             ReplicaCommand::Discard(group) => drop(self.replicas.remove(&group)),
@@ -160,6 +163,7 @@ impl Net {
                 config,
                 member: None,
                 replicas: BTreeMap::new(),
+                replica_disks: BTreeMap::new(),
                 flushes: BTreeMap::new(),
                 flush_ms: |_| 0,
                 is_disk_low: false,
@@ -313,6 +317,7 @@ impl Net {
     }
 
     /// Returns the time that it took.
+    #[track_caller]
     pub(crate) fn until(&mut self, mut is_done: impl FnMut(&mut Self) -> bool) -> u64 {
         let began = self.now;
         while !is_done(self) {
