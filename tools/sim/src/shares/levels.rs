@@ -11,6 +11,16 @@ pub(super) struct Demand {
     pub(super) inactive: Vec<Range<u64>>,
 }
 
+impl Demand {
+    pub(super) const fn active(weight: f64, cap: f64) -> Self {
+        Self {
+            weight,
+            cap,
+            inactive: Vec::new(),
+        }
+    }
+}
+
 /// The part of the work that is due to an active tenant with weight 1 and no cap. It holds for a
 /// span in which the same tenants are active.
 pub(super) struct Levels(Vec<(Range<u64>, f64)>);

@@ -139,15 +139,10 @@ impl Account<'_> {
 
 /// The share of weight 1 for a tenant that can start a job throughout the window.
 fn level(accounts: &[Account<'_>], total: f64) -> f64 {
-    let demand = |weight, cap| Demand {
-        weight,
-        cap,
-        inactive: Vec::new(),
-    };
     let demands = accounts
         .iter()
-        .map(|it| demand(it.weight, it.usable() / total));
-    total * Levels::new(demands.collect(), 1).share_of(&demand(1.0, 1.0))
+        .map(|it| Demand::active(it.weight, it.usable() / total));
+    total * Levels::new(demands.collect(), 1).share_of(&Demand::active(1.0, 1.0))
 }
 
 impl Shares<'_> {
@@ -322,7 +317,9 @@ impl Shares<'_> {
         } else {
             spec.weight
         };
-        levels.share_of(&self.demand(account, account.cap, totals))
+        // Tenants that catch up after a cooldown lower the level for all others.
+        let left = (self.level / levels.share_of(&Demand::active(1.0, 1.0))).min(1.0);
+        left * levels.share_of(&self.demand(account, account.cap, totals))
             - (turn * inactive.len() as u64) as f64
     }
 
