@@ -30,13 +30,10 @@ impl Restart<'_> {
         progress.cursor = old.map_or(self.wall, |it| self.wall.max(it.progress.cursor));
         let passed = old.and_then(|it| {
             let time = Millis(self.pending(it)?.0.saturating_sub(1)).min(progress.cursor);
-            Some(
-                self.scratch
-                    .around(&it.spec.rule, time, 0)
-                    .ok()?
-                    .start
-                    .after_ms(delay_ms),
-            )
+            let latest = self.scratch.around(&it.spec.rule, time, 0).ok()?.start;
+            // An earlier rule may have stored an occurrence that the old rule lacks.
+            let stored = it.progress.last.unwrap_or_default().min(time);
+            Some(latest.max(stored).after_ms(delay_ms))
         });
         // The cursor stays behind this time, because one that is far ahead means a wrong clock.
         let from = progress.cursor.max(passed.unwrap_or_default());

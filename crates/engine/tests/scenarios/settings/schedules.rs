@@ -245,6 +245,33 @@ fn a_new_spread_neither_repeats_nor_skips_an_occurrence() {
 }
 
 #[test]
+fn a_rule_that_returns_with_a_spread_repeats_no_occurrence() {
+    let spread = ScheduleSpec {
+        spread_ms: HOUR_MS,
+        ..every(HOUR_MS)
+    };
+    let next = (2 * HOUR_MS + spread.delay_ms("s")) / 1_000;
+    // Neither interval divides an hour, so these rules lack the stored occurrence.
+    for between in [&[][..], &[7 * HOUR_MS], &[7 * HOUR_MS, 11 * HOUR_MS]] {
+        for is_paused in [false, true] {
+            let mut b = with_schedule("", every(HOUR_MS));
+            b.advance(HOUR_MS + 1 - b.now().0);
+            assert_eq!(b.fired(), [HOUR_MS / 1_000]);
+            b.on("s", if is_paused { Pause } else { Show }).unwrap();
+            for spec in between.iter().map(|it| every(*it)).chain([spread.clone()]) {
+                b.set("s", spec).unwrap();
+                b.restart(0);
+            }
+            b.on("s", Resume).unwrap();
+            b.advance(spread.delay_ms("s"));
+            assert_eq!(b.fired(), [0; 0], "{between:?}");
+            b.advance(HOUR_MS);
+            assert_eq!(b.fired(), [next], "{between:?}");
+        }
+    }
+}
+
+#[test]
 fn a_spread_that_moves_an_occurrence_beyond_catch_up_reports_a_miss() {
     let mut spec = every(HOUR_MS);
     spec.catch_up_ms = 1_000;
