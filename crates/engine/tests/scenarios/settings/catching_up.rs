@@ -1,12 +1,12 @@
 //! A tenant that was held back catches up, and no tenant waits for time that nobody has used.
 
 use tanda_model::manage::controls::ControlChange::{Limit, Pause, Resume};
-use tanda_model::{Settlement, SubId};
+use tanda_model::{LeaseMode, Settlement, SubId};
 
 use super::costs::{after, costing};
 use super::pools::{Pools, Tenant, tenant};
 use crate::harness::Msg;
-use crate::scenarios::broker::{Broker, fail, job};
+use crate::scenarios::broker::{Broker, fail, job, queue};
 use crate::scenarios::throttles::{by_header, per};
 
 /// The jobs `a0`, `a1` and so on of the tenant `a`, in one ordering group.
@@ -260,4 +260,34 @@ fn a_short_job_is_not_charged_for_its_wait_in_a_buffer_that_was_filled_at_once()
     });
     // In six seconds, the throttle allows 240 jobs, which take 3.8 ms on average.
     assert!(used.iter().all(|it| *it > 700), "{used:?}");
+}
+
+#[test]
+fn another_queue_of_the_connection_does_not_change_what_jobs_of_one_acknowledgement_cost() {
+    let order = |has_other_queue| {
+        let mut b = Broker::with_settings("fairness=time");
+        b.h.create(queue("other"));
+        let worker = b.worker("w", "jobs", Some(0));
+        if has_other_queue {
+            b.worker_on(worker.conn, "v", "other", (None, LeaseMode::Timed));
+        }
+        for tenant in ["a", "b", "c"] {
+            b.send(&backlog(tenant, 200, 1));
+        }
+        let mut tenants = String::new();
+        for round in 0..6 {
+            b.grant(worker, 30);
+            let names = b.order();
+            tenants.extend(names.iter().filter_map(|it| it.chars().next()));
+            b.advance(300);
+            let acks = Vec::from_iter(names.iter().map(|it| (&**it, Settlement::Ack)));
+            b.settle("jobs", &acks);
+            b.send(&[Msg::to("other").payload(&format!("other{round}"))]);
+            for name in b.order() {
+                b.ack("other", [&name]);
+            }
+        }
+        tenants
+    };
+    assert_eq!(order(true), order(false));
 }

@@ -40,6 +40,7 @@ const ENDS_KEPT: usize = 1024;
 pub(super) struct Operation {
     /// Counts the consumer's deliveries from 0.
     pub(super) number: usize,
+    pub(super) delivered_at: Millis,
     /// The time of the delivery, or the end of the job's wait behind other queues.
     pub(super) earliest_start: Millis,
     pub(super) account: u32,

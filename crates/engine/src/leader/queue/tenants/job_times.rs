@@ -248,7 +248,7 @@ fn divide_by_estimates(now: Millis, times: &mut [JobTime], accounts: &Accounts) 
     for it in times.iter_mut().rev() {
         let part = if is_unexplained { 1 } else { estimate(it) };
         let us = u64::try_from(left_us.saturating_mul(part) / parts.max(1)).unwrap_or(u64::MAX);
-        it.us = us.min(it.job.earliest_start.until(now).saturating_mul(MS));
+        it.us = us.min(it.job.delivered_at.until(now).saturating_mul(MS));
         left_us -= u128::from(it.us);
         parts -= part;
     }

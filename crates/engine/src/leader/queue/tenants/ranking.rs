@@ -331,6 +331,7 @@ impl Ranking {
         }
         let job = Operation {
             number: 0,
+            delivered_at: now,
             earliest_start: now,
             account: number,
             expected_ms: u32::try_from(account.estimate.us / MS).unwrap_or(u32::MAX),
