@@ -316,6 +316,8 @@ impl<'a> Workload<'a> {
     fn inspect(&mut self) -> Result<Listing, Violation> {
         let deadline = self.client.broker.now.after_ms(TRANSIT_MS_MAX);
         loop {
+            // Jobs move between the listings of a pass, which can outlast the deadline.
+            let is_last = self.client.broker.now >= deadline;
             let source = self.client.list(SOURCE)?;
             let mut letters = Vec::new();
             for name in self.history.family.targets() {
@@ -345,7 +347,7 @@ impl<'a> Workload<'a> {
             });
             let checked =
                 of_batches.and_then(|()| self.losses.check(source.messages.iter().chain(&letters)));
-            if checked.is_ok() || self.client.broker.now >= deadline {
+            if checked.is_ok() || is_last {
                 checked?;
                 self.keys.check_order(&source)?;
                 self.client.broker.assert_invariants();
