@@ -159,7 +159,15 @@ impl Fitness {
             &self.link_faults,
         );
         let faults = self.connectivity.on_tick(now, reach, &self.reports);
-        for fault in faults.into_iter().flatten() {
+        // Loss shows only on a link that carries traffic, so the others may only seem to be good.
+        let is_own = |near, far| {
+            near == out.from && self.reports.get(far).is_some_and(|it| it.has_good_links)
+        };
+        let mut lossy = (self.link_faults.iter()).filter(|it| it.fault == LinkFault::Loss);
+        let is_still_lossy = self.history.is_recent(now, NodeFault::Loss)
+            && lossy.any(|it| is_own(it.from, it.to) || is_own(it.to, it.from));
+        let faults = faults.into_iter().flatten();
+        for fault in faults.chain(is_still_lossy.then_some(NodeFault::Loss)) {
             self.on_fault(now, fault, out);
         }
         let gets_policies = |id| self.reports.get(id).is_some_and(|it| it.gets_policies);

@@ -201,6 +201,27 @@ fn a_lossy_node_gives_way_even_to_drained_nodes() {
 }
 
 #[test]
+fn a_lossy_node_recovers_only_once_all_its_links_are_good() {
+    type Links = fn(usize, usize) -> bool;
+    let cases: [(Links, Links); 2] = [
+        (|from, _| from == 0, |from, to| (from, to) == (0, 1)),
+        (|_, to| to == 0, |from, to| (from, to) == (1, 0)),
+    ];
+    for (all, one) in cases {
+        let mut net = with_queue(0);
+        for host in [1, 2] {
+            assert_eq!(net.change(0, ClusterChange::Drain(net.id(host))), Ok(()));
+        }
+        lose_packets(&mut net, 14, all);
+        let terms = net.terms();
+        lose_packets(&mut net, 25, one);
+        assert_eq!((net.leads(0), net.terms()), (false, terms));
+        lose_packets(&mut net, 50, |_, _| false);
+        assert_eq!((fault_of(&net, 0), net.leads(0)), (None, true));
+    }
+}
+
+#[test]
 fn the_leaders_stay_if_all_nodes_are_equally_bad() {
     let mut net = with_queue(1);
     let terms = net.terms();
