@@ -9,7 +9,9 @@ use tanda_model::{Millis, ThrottleLimit};
 
 use super::admit::ThrottleGate;
 use crate::leader::queue::throttled::AboveLimitWait;
+use crate::leader::queue::throttled::list_turns::ListTurn;
 use crate::state::queue::entries::Slot;
+use crate::throttle::availability::Availability;
 
 /// A job is checked again after at most this time, so that a raised limit takes effect.
 const RETRY_MS: u64 = 1_000;
@@ -27,16 +29,29 @@ pub(super) struct AboveLimit {
 }
 
 impl AboveLimit {
-    /// The job must be one that its lane can take.
-    pub(super) fn set_aside(self, gate: &mut ThrottleGate<'_>, now: Millis, busy_until: Millis) {
+    /// The job must be one that its lane can take. Returns whether a wait list had woken it.
+    pub(super) fn set_aside(
+        self,
+        gate: &mut ThrottleGate<'_>,
+        now: Millis,
+        busy_until: Millis,
+    ) -> bool {
         let Self { index, slot, .. } = self;
         let queue = gate.store.queue_mut(index);
         let backoff_ms = queue.delayed_len().min(BACKOFF_MS_MAX);
         let due = busy_until.min(now.after_ms(RETRY_MS)).after_ms(backoff_ms);
         queue.lanes.take_slot(&queue.state.entries, slot);
-        gate.unwake(now, index, slot);
+        let lane = queue.entries.at(slot).lane;
+        let woken_by = queue.throttled.unwake(lane, slot);
+        // The job returns to the front of its list, and would otherwise use up all its turns.
+        if let Some(hold) = woken_by {
+            let has_paid = !Availability::new(gate.throttles, hold.bucket, now).counts_cost();
+            ListTurn::new(queue, hold, lane).keep(has_paid);
+            gate.wake_again(now, index, hold);
+        }
         gate.store.queue_mut(index).postpone(slot, due);
         self.report(gate, due.after_ms(RETRY_MS));
+        woken_by.is_some()
     }
 
     /// Lets `tanda status` name the job while it is in memory, and in any case until `until`.

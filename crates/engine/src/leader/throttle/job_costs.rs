@@ -39,9 +39,9 @@ impl JobCosts<'_> {
         }
         for (wanted, bucket) in shared().filter_map(|it| Some((it, it.bucket?))) {
             if let Some((limit, until)) = self.busy_until(backlog, bucket) {
-                self.above_limit(slot, wanted, limit)
-                    .set_aside(&mut self.gate, now, until);
-                if !self.users(bucket).has_next_job(backlog) {
+                let above = self.above_limit(slot, wanted, limit);
+                let keeps_turn = above.set_aside(&mut self.gate, now, until);
+                if !keeps_turn && !self.users(bucket).has_next_job(backlog) {
                     self.end_refusal(backlog, bucket);
                 }
                 return true;

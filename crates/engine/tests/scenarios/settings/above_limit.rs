@@ -61,6 +61,25 @@ fn it_waits_aside_however_long_another_tenant_has_waited_for_its_turn() {
 }
 
 #[test]
+fn it_uses_no_turn_of_its_tenant_at_another_bucket() {
+    for large in [1, 2, 10] {
+        let mut b = throttled("api:10/100+calls:1/500:to");
+        b.worker("w", "jobs", None);
+        // This tenant uses the shared bucket just before each turn of the others.
+        let early = job("early").key("early").header("to", "y");
+        b.send(&vec![early.header("cost", "1"); 50]);
+        b.advance(10);
+        b.send(&vec![costing("rival", 1).key("rival"); 50]);
+        b.advance(200);
+        b.send(&vec![costing("large", 11); large]);
+        b.send(&[costing("own", 1)]);
+        let order = after(&mut b, 2_000);
+        assert!(order.contains("own"), "{large}: {order}");
+        assert_eq!(order.matches("rival").count(), 4, "{large}: {order}");
+    }
+}
+
+#[test]
 fn it_does_not_wait_for_a_tenant_that_a_higher_priority_holds_back() {
     let mut b = throttled("api:10/1000:to max-priority=1");
     let urgent = |name, cost| Msg {
