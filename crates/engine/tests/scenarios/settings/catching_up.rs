@@ -59,6 +59,41 @@ fn a_tenant_keeps_its_credit_while_it_is_idle_and_earns_no_more() {
 }
 
 #[test]
+fn a_brief_retry_in_an_ordered_turn_costs_at_most_the_rest_of_that_turn() {
+    for jobs_per_failure in [2, 3, 5] {
+        let mut b = Broker::with_settings("ordering-key=g");
+        b.send(&Vec::from_iter(
+            backlog("a", 200, 1).into_iter().map(|it| it.weight(8)),
+        ));
+        for tenant in ["b", "c", "d", "e", "f"] {
+            b.send(&backlog(tenant, 100, 1));
+        }
+        let worker = b.worker("w", "jobs", Some(0));
+        let (mut jobs, mut rounds) = (0, 0);
+        while rounds < 20 {
+            b.grant(worker, 1);
+            let name = b.order().remove(0);
+            b.advance(10);
+            jobs += u32::from(name.starts_with('a'));
+            rounds += u32::from(name.starts_with('b'));
+            let fails = name.starts_with('a') && jobs % jobs_per_failure == 0;
+            b.settle(
+                "jobs",
+                &[(
+                    &name,
+                    if fails {
+                        fail(Some(15))
+                    } else {
+                        Settlement::Ack
+                    },
+                )],
+            );
+        }
+        assert!(jobs >= 19 * jobs_per_failure, "{jobs_per_failure}: {jobs}");
+    }
+}
+
+#[test]
 fn beyond_32_turns_a_tenant_makes_up_only_for_the_cost_of_the_last_seconds() {
     for (fairness, ms, expected) in [
         ("cost", 900, 200),

@@ -44,10 +44,13 @@ impl Tier {
         account.standing = standing;
     }
 
-    /// Call when a key can deliver again. It is then behind if it has kept any credit.
+    /// Call when a key can deliver again. It is then behind if it has kept any credit, which may be
+    /// only the rest of a turn.
     pub(super) fn resume(&self, now: Millis, account: &mut Account) {
-        let credit = core::mem::take(&mut account.idle_level).saturating_sub(account.round(now));
-        if credit > 0 && account.standing == Standing::Idle {
+        let idle_level = Some(core::mem::take(&mut account.idle_level)).filter(|it| *it > 0);
+        if let Some(credit) = idle_level.and_then(|it| it.checked_sub(account.round(now)))
+            && account.standing == Standing::Idle
+        {
             account.advance_to(now, self.elapsed_level.saturating_sub(credit));
             account.standing = Standing::Behind;
         }
