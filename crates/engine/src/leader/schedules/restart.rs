@@ -32,7 +32,8 @@ impl Restart<'_> {
             let time = Millis(self.pending(it)?.0.saturating_sub(1)).min(progress.cursor);
             let latest = self.scratch.around(&it.spec.rule, time, 0).ok()?.start;
             // An earlier rule may have stored an occurrence that the old rule lacks.
-            let stored = it.progress.last.unwrap_or_default().min(time);
+            let stored = it.progress.last.filter(|it| !is_far_ahead(*it, self.wall));
+            let stored = stored.unwrap_or_default().min(time);
             Some(latest.max(stored).after_ms(delay_ms))
         });
         // The cursor stays behind this time, because one that is far ahead means a wrong clock.

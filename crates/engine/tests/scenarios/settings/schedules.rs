@@ -272,6 +272,23 @@ fn a_rule_that_returns_with_a_spread_repeats_no_occurrence() {
 }
 
 #[test]
+fn an_occurrence_of_a_wrong_clock_delays_no_new_rule() {
+    let mut b = with_schedule("", every(HOUR_MS));
+    b.advance(2 * HOUR_MS);
+    b.set_clock(YEAR_MS.cast_signed());
+    b.set_clock(0);
+    b.fired();
+    let spread = ScheduleSpec {
+        spread_ms: HOUR_MS,
+        ..every(7_000)
+    };
+    b.advance(HOUR_MS / 2);
+    b.set("s", spread).unwrap();
+    b.advance(7_000);
+    assert_eq!(b.fired().len(), 1);
+}
+
+#[test]
 fn a_spread_that_moves_an_occurrence_beyond_catch_up_reports_a_miss() {
     let mut spec = every(HOUR_MS);
     spec.catch_up_ms = 1_000;
