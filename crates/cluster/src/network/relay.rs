@@ -102,10 +102,12 @@ impl Reachability {
                 .into_iter()
                 .chain(self.reports.keys().map(|id| Some(*id)))
         };
-        // An impaired route is better than none.
-        let best = routes().find(|it| works(*it, faults));
-        let best = best
-            .or_else(|| routes().find(|it| works(*it, &[])))
+        // An impaired route is better than none, and a lossy one still carries large packets.
+        let mut worst = faults.to_vec();
+        worst.retain(|it| it.fault == LinkFault::LargePackets);
+        let best = [faults, &worst, &[]]
+            .into_iter()
+            .find_map(|faults| routes().find(|it| works(*it, faults)))
             .flatten();
         let is_working = current.is_some() && works(current, faults);
         let route = self.routes.entry(to).or_default();

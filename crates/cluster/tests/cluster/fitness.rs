@@ -251,6 +251,22 @@ fn one_impaired_link_is_relayed_and_moves_no_leader() {
 }
 
 #[test]
+fn a_lossy_relay_is_better_than_a_link_that_loses_all_large_packets() {
+    type Links = fn(usize, usize) -> bool;
+    let cases: [Links; 2] = [
+        |from, to| (from, to) == (2, 0),
+        |from, to| (from, to) == (0, 1),
+    ];
+    for is_lossy in cases {
+        let mut net = with_queue(1);
+        net.drops = Box::new(|from, to, it| is_large(it) && (from, to) == (2, 1));
+        lose_packets(&mut net, 12, is_lossy);
+        assert!(net.view(2).relays.contains(&(net.id(1), net.id(0))));
+        assert!(confirms(&mut net, 2));
+    }
+}
+
+#[test]
 fn a_node_leads_nothing_after_its_second_outage_unless_all_nodes_shared_them() {
     for (hosts, fault) in [(&[1][..], Some(NodeFault::Flapping)), (&[0, 1, 2], None)] {
         let mut net = Net::with_groups(3);
