@@ -250,3 +250,24 @@ fn a_job_above_the_limit_takes_no_window_of_a_group_with_a_new_leader() {
         );
     }
 }
+
+/// A group whose own delivery has filled the window asks again only after that window.
+#[test]
+fn a_job_above_the_limit_takes_no_window_after_such_a_job_of_a_tenant_that_uses_the_bucket() {
+    let mut net = network(CLUSTER_VERSION);
+    (1..=2).for_each(|group| declare(&mut net, group, "api:100/4000"));
+    publish(&mut net, 1, "user", &[100, 150, 100]);
+    publish(&mut net, 2, "large", &[150]);
+    net.advance(500);
+    subscribe(&mut net, 1);
+    net.advance(1_000);
+    subscribe(&mut net, 2);
+    while net.deliveries.len() < 2 {
+        net.advance(10);
+    }
+    net.advance(3_900);
+    net.extra_commit_ms[1] = 100;
+    net.advance(10_000);
+    let groups = Vec::from_iter(net.deliveries.iter().map(|it| it.group));
+    assert_eq!(groups, [1, 1, 1, 2]);
+}

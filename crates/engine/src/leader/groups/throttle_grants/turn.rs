@@ -48,11 +48,11 @@ impl GroupTurn {
         else {
             return self.answer(throttles, wanted);
         };
+        let backlog = Backlog {
+            tenant: job.tenant,
+            source: Source::Group(self.group),
+        };
         let Some(limit) = capacity.exceeded_by(job.cost) else {
-            let backlog = Backlog {
-                tenant: job.tenant,
-                source: Source::Group(self.group),
-            };
             RecentTenants::on_use(throttles, bucket, backlog, now);
             let answer = self.answer(throttles, wanted)?;
             // The group uses the bucket until it has delivered the job, or asks again. A slow
@@ -65,11 +65,19 @@ impl GroupTurn {
             return Some(answer);
         };
         let users = BucketUsers::new(queues, throttles, bucket, now);
-        if users.busy_until(job.tenant, limit.window_ms).is_none() {
-            return self.answer(throttles, wanted);
+        if users.busy_until(job.tenant, limit.window_ms).is_some() {
+            throttles.lines.wait(bucket, self.group, now);
+            return Some(Answer::Busy(limit));
         }
-        throttles.lines.wait(bucket, self.group, now);
-        Some(Answer::Busy(limit))
+        let answer = self.answer(throttles, wanted)?;
+        // The group cannot ask for the tenant's other jobs until this one's window has ended.
+        if matches!(answer, Answer::Tokens { .. })
+            && let Some(it) = throttles.recent_tenants.find(bucket, backlog)
+            && core::mem::take(&mut it.fits)
+        {
+            it.used_at = Some(self.latest_ask(0));
+        }
+        Some(answer)
     }
 
     fn answer(&self, throttles: &mut Throttles, wanted: u32) -> Option<Answer> {
