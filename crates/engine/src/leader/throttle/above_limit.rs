@@ -8,8 +8,8 @@ use tanda_model::throttle::faults::AboveLimitJob;
 use tanda_model::{Millis, ThrottleLimit};
 
 use super::admit::ThrottleGate;
-use crate::leader::queue::throttled::AboveLimitWait;
 use crate::leader::queue::throttled::list_turns::ListTurn;
+use crate::leader::queue::throttled::{AboveLimitWait, BucketRef};
 use crate::state::queue::entries::Slot;
 use crate::throttle::availability::Availability;
 
@@ -28,14 +28,19 @@ pub(super) struct AboveLimit {
     pub(super) limit: ThrottleLimit,
 }
 
+pub(super) struct SetAside {
+    /// The bucket whose wait list had woken the job, and keeps its turn.
+    pub(super) woken_by: Option<BucketRef>,
+}
+
 impl AboveLimit {
-    /// The job must be one that its lane can take. Returns whether a wait list had woken it.
+    /// The job must be one that its lane can take.
     pub(super) fn set_aside(
         self,
         gate: &mut ThrottleGate<'_>,
         now: Millis,
         busy_until: Millis,
-    ) -> bool {
+    ) -> SetAside {
         let Self { index, slot, .. } = self;
         let queue = gate.store.queue_mut(index);
         let backoff_ms = queue.delayed_len().min(BACKOFF_MS_MAX);
@@ -51,7 +56,7 @@ impl AboveLimit {
         }
         gate.store.queue_mut(index).postpone(slot, due);
         self.report(gate, due.after_ms(RETRY_MS));
-        woken_by.is_some()
+        SetAside { woken_by }
     }
 
     /// Lets `tanda status` name the job while it is in memory, and in any case until `until`.

@@ -4,7 +4,7 @@ use tanda_model::cost::FAIRNESS_COST_MAX;
 use tanda_model::ids::QueueIndex;
 use tanda_model::{Millis, ThrottleLimit};
 
-use super::above_limit::AboveLimit;
+use super::above_limit::{AboveLimit, SetAside};
 use super::admit::ThrottleGate;
 use super::bucket_users::BucketUsers;
 use super::wanted::{Scratch, Wanted};
@@ -25,9 +25,9 @@ pub(super) struct JobCosts<'a> {
 }
 
 impl JobCosts<'_> {
-    /// A job that costs more than a limit must not take a window from other tenants. Returns
-    /// whether this is one; any other job ends the tickets of those.
-    pub(super) fn sets_aside(&mut self, slot: Slot) -> bool {
+    /// A job that costs more than a limit must not take a window from other tenants. `None`
+    /// for any other job, which ends the tickets of those.
+    pub(super) fn set_aside(&mut self, slot: Slot) -> Option<SetAside> {
         let Self { scratch, now, .. } = *self;
         let is_above_limit = scratch.is_above_limit(self.gate.throttles);
         let backlog = self.backlog(slot);
@@ -40,17 +40,17 @@ impl JobCosts<'_> {
         for (wanted, bucket) in shared().filter_map(|it| Some((it, it.bucket?))) {
             if let Some((limit, until)) = self.busy_until(backlog, bucket) {
                 let above = self.above_limit(slot, wanted, limit);
-                let keeps_turn = above.set_aside(&mut self.gate, now, until);
-                if !keeps_turn && !self.users(bucket).has_next_job(backlog) {
+                let aside = above.set_aside(&mut self.gate, now, until);
+                if aside.woken_by.is_none() && !self.users(bucket).has_next_job(backlog) {
                     self.end_refusal(backlog, bucket);
                 }
-                return true;
+                return Some(aside);
             }
             if self.has_ticket_above_limit(wanted) {
                 self.note_use(slot, wanted);
             }
         }
-        false
+        None
     }
 
     /// Returns whether a job above the bucket's limit has a ticket.

@@ -124,8 +124,9 @@ impl JobGate<'_> {
             tokens.delays.on_buckets_needed(scratch.wanted.len());
         }
         if let Some(slot) = slot.filter(|_| scratch.wanted.iter().any(|it| it.counts_cost))
-            && self.costs(scratch).sets_aside(slot)
+            && let Some(aside) = self.costs(scratch).set_aside(slot)
         {
+            aside.woken_by.inspect(|it| self.wake_next(*it));
             return Some(Admission::Again);
         }
         match scratch

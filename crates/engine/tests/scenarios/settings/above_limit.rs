@@ -80,6 +80,24 @@ fn it_uses_no_turn_of_its_tenant_at_another_bucket() {
 }
 
 #[test]
+fn the_next_job_of_its_bucket_takes_its_place_at_a_throttle_of_the_whole_queue() {
+    for large in [2, 5, 20] {
+        let mut b = throttled("api:20/1500:to+calls:1/1000");
+        b.send(&[costing("full", 20).key("user")]);
+        b.send(&vec![costing("user", 1).key("user"); 50]);
+        let elsewhere = job("elsewhere").key("elsewhere").header("to", "y");
+        b.send(&vec![elsewhere.header("cost", "1"); 100]);
+        b.worker("w", "jobs", None);
+        after(&mut b, 3_500);
+        b.send(&vec![costing("large", 40); large]);
+        b.send(&[costing("own", 1)]);
+        let order = after(&mut b, 30_000);
+        assert!(order.contains("own"), "{large}: {order}");
+        assert!(order.matches("user").count() >= 10, "{large}: {order}");
+    }
+}
+
+#[test]
 fn it_does_not_wait_for_a_tenant_that_a_higher_priority_holds_back() {
     let mut b = throttled("api:10/1000:to max-priority=1");
     let urgent = |name, cost| Msg {
