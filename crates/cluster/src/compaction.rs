@@ -1,11 +1,12 @@
 //! The compaction of one member. It starts once the member has caught up.
 
-use tanda_model::Millis;
+use tanda_model::{GroupId, Millis};
 use tanda_node::{CompactionStage, CompactionStatus};
 use tanda_wal::Disk;
 
 use crate::member::role::Role;
 use crate::member::stage::Stage;
+use crate::member::stop::Stop;
 
 #[derive(Debug, Default)]
 pub(crate) struct MemberCompaction {
@@ -29,7 +30,13 @@ impl MemberCompaction {
         }
     }
 
-    pub(crate) fn run<D: Disk>(&mut self, now: Millis, stage: &Stage<D>, role: &mut Role<D>) {
+    pub(crate) fn run<D: Disk>(
+        &mut self,
+        now: Millis,
+        group: GroupId,
+        stage: &Stage<D>,
+        role: &mut Role<D>,
+    ) {
         let Some(since) = self.since else { return };
         let is_open = !role.is_deposed();
         let compactor = role
@@ -37,7 +44,11 @@ impl MemberCompaction {
             .filter(|_| is_open)
             .map(|it| it.compactor());
         if let Some(stop) = stage.stop() {
-            self.status = Some(Err(stop.text().to_owned()));
+            self.status = Some(match stop {
+                // The replica has moved to another node, so this one deletes its directory.
+                Stop::Removed if !group.is_meta() => Ok(CompactionStage::Erasing.into()),
+                Stop::Removed | Stop::Failed(_) => Err(stop.text().to_owned()),
+            });
         } else if let Some(mut compactor) = compactor {
             let is_current = stage
                 .membership()

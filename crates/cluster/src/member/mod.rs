@@ -277,7 +277,8 @@ impl<D: Disk> Member<D> {
         let (mut cx, stage, _) = self.parts(now);
         let (has_work, is_tick) = stage.run(&mut cx, &disk);
         self.publish(is_tick);
-        self.compaction.run(self.now, &self.stage, &mut self.role);
+        let group = self.config.group();
+        (self.compaction).run(self.now, group, &self.stage, &mut self.role);
         let replica = self.role.meta_replica();
         self.forwarding.multiplexer.run(self.now, replica);
         self.forwarding.has_requests |= is_tick;

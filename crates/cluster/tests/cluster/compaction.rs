@@ -1,5 +1,6 @@
 //! Reclaim and compaction on followers, and across changes of role.
 
+use tanda_model::OwnState;
 use tanda_node::CompactionStage;
 
 use crate::net::Net;
@@ -89,4 +90,28 @@ fn a_compaction_survives_a_change_of_leader() {
         net.move_leader(1);
         assert_erased_and_complete(net);
     }
+}
+
+#[test]
+fn a_replica_that_moves_to_another_node_fails_no_compaction() {
+    let mut net = Net::new(4);
+    for host in &mut net.hosts {
+        host.config.info.shards = 1;
+    }
+    (0..3).for_each(|host| net.start(host));
+    net.pass(5_000);
+    net.start(3);
+    net.until(|net| {
+        let now = net.now;
+        let mut has_moved = false;
+        for member in net.hosts.iter_mut().flat_map(|it| it.replicas.values_mut()) {
+            let status = member.maintenance().compaction().transpose().unwrap();
+            if matches!(member.view().own_state, OwnState::Stopped(_)) {
+                assert_eq!(status.unwrap().stage, CompactionStage::Erasing);
+                has_moved = true;
+            }
+            member.maintenance().begin_compaction(now);
+        }
+        has_moved
+    });
 }
