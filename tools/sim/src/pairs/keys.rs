@@ -126,7 +126,7 @@ impl Keys {
 
     /// A message that remains, although debounce should have replaced it with `new`.
     fn replaceable<'a>(&'a self, publish: &Publish<'a>, new: &Keyed) -> Option<&'a Keyed> {
-        publish.before.effective(Setting::Debounce)?;
+        let debounce = publish.before.effective(Setting::Debounce)?;
         new.group.as_ref()?;
         // An ordered queue stops at a parked message, and later ones join no group until then.
         if publish
@@ -137,8 +137,16 @@ impl Keys {
         {
             return None;
         }
+        // A job that was still ready at the publish may since wait aside because of its cost.
+        let may_set_aside = *debounce == SettingValue::Integer(0)
+            && publish.before.effective(Setting::CostHeader).is_some();
+        let was_delayed = |id| {
+            let mut before = publish.before.messages.iter();
+            !may_set_aside || before.any(|it| it.id == id && it.state == MessageState::Delayed)
+        };
         let found = self.known(publish.after).find(|(listed, old)| {
-            matches!(listed.state, MessageState::Delayed | MessageState::Behind)
+            (listed.state == MessageState::Behind
+                || listed.state == MessageState::Delayed && was_delayed(listed.id))
                 && listed.deliveries == 0
                 && !publish.losses.delivered.contains(&old.message.tag)
                 && old.group == new.group
