@@ -261,6 +261,44 @@ fn an_auto_delete_queue_waits_for_its_consumers() {
 }
 
 #[test]
+fn an_auto_delete_queue_that_is_declared_during_the_grace_waits_for_its_next_consumer() {
+    let declare = |passive| DeclareQueue {
+        auto_delete: true,
+        passive,
+        ..queue("a")
+    };
+    for (passive, fails_over, attaches, expected) in [
+        (false, false, false, "1 ready"),
+        (false, true, false, "1 ready"),
+        (false, false, true, "NotFound"),
+        (true, false, false, "NotFound"),
+    ] {
+        for_each_outage(|it, c, outage| {
+            it.call(c, c.declare(2, declare(false)));
+            it.call(c, c.subscribe(3, consumer("a", Some(0))));
+            outage(it);
+            let other = it.connect(2);
+            it.call(other, other.declare(1, declare(passive)));
+            it.fill("a", &["confirmed"]);
+            if attaches {
+                heal(it);
+                it.is_cut[1] = true;
+                it.wait(2_500);
+            }
+            if fails_over {
+                it.fail_over(2);
+            }
+            it.wait(5_100);
+            assert_eq!(it.probe("a"), expected);
+            let last = it.connect(2);
+            it.call(last, last.subscribe(1, consumer("a", None)));
+            it.call(last, last.disconnect());
+            assert_eq!(it.probe("a"), "NotFound");
+        });
+    }
+}
+
+#[test]
 fn a_consumer_does_not_attach_to_another_queue_of_the_same_name() {
     for payloads in [&[][..], &["a"]] {
         for_each_outage(|it, c, outage| {

@@ -14,6 +14,7 @@ use tanda_wire::amqp::{ShortStr, Table, TableWriter, Value};
 use super::create::Creator;
 use super::validate::{script_bytes, storable};
 use super::waiting::{Declaration, WaitingDeclarations};
+use crate::leader::attach::client_log::ClientLog;
 use crate::leader::context::{Cx, reply_after};
 use crate::leader::core::LeaderCore;
 use crate::leader::delivery::Scheduler;
@@ -212,8 +213,25 @@ impl Declarer<'_> {
         };
         self.check_declared(index, conn, declare)?;
         self.core.note_use(index, cx.now);
+        self.outlast_detached_consumers(cx, index);
         Scheduler::new(self.core).catch_up(cx, index);
         Ok(index)
+    }
+
+    /// Keeps an auto-delete queue whose only subscriptions are detached, and may have ended.
+    fn outlast_detached_consumers(&mut self, cx: &mut Cx<'_>, index: QueueIndex) {
+        let queue = self.core.queue(index);
+        let is_pop =
+            |it: &u32| (self.core.consumers.at(*it)).is_none_or(|it| it.options.once.is_some());
+        if queue.definition().auto_delete
+            && queue.consumers.awaited_subscriptions() > 0
+            && queue.consumers.live().iter().all(is_pop)
+        {
+            self.core.queue_mut(index).consumers.set_redeclared(true);
+            self.core.note_clients(index);
+            // The reply waits for this record.
+            ClientLog::new(&mut self.core.store, &self.core.consumers).write_clients(cx);
+        }
     }
 
     /// The declaration with the default `x-queue-type`, if that changes it. As in RabbitMQ,

@@ -49,7 +49,8 @@ impl ClientLog<'_> {
         let ends_without_consumers =
             queue.definition().auto_delete || settings.expires_ms.is_some();
         // Each change writes the record again, and scripts can be large.
-        if ends_without_consumers || queue.hooks.is_none() {
+        // The next leader would delete a redeclared queue if it waited for these subscriptions.
+        if (ends_without_consumers || queue.hooks.is_none()) && !queue.consumers.is_redeclared() {
             let live = queue.consumers.live().iter();
             let attached = live.filter_map(|it| self.consumers.at(*it));
             // Consumers with timed leases subscribe again instead of being attached.

@@ -61,10 +61,11 @@ impl Graces<'_> {
     fn end_grace(&mut self, cx: &mut Cx<'_>, index: QueueIndex) -> Option<QueueIndex> {
         KeptThrottles::new(self.core.gate(), index).end(cx.now, cx.now);
         let queue = self.core.store.queue_mut(index);
+        let is_redeclared = queue.consumers.is_redeclared();
         if queue.consumers.end_grace(cx.now) {
             queue.used_at = cx.now;
             let queue = self.core.store.queue(index);
-            if queue.consumers.has_abandoned(queue.definition()) {
+            if !is_redeclared && queue.consumers.has_abandoned(queue.definition()) {
                 return Some(index);
             }
         }

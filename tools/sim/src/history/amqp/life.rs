@@ -55,8 +55,6 @@ pub(crate) struct Life {
     pub(crate) takers: BTreeMap<(u64, String), ConsumerTicks>,
     /// When a client last learned that a consumer had ended.
     pub(crate) taker_left: u64,
-    /// A cancellation may have reached no leader, so that its consumer counts during a grace.
-    has_lost_cancel: bool,
     /// The earliest possible expiry; `None` while no expiry timer can be running.
     pub(crate) sure_until: Option<Millis>,
     /// Since when the queue is known to exist, if it is.
@@ -260,7 +258,6 @@ impl Amqp {
 
     fn note_declared(&mut self, name: &str, asked: Asked) {
         let (tick, now) = (self.tick(), self.now);
-        let is_in_grace = asked.at <= self.detached_until;
         let Some(queue) = self.ephemeral(name) else {
             return;
         };
@@ -269,9 +266,7 @@ impl Amqp {
         let is_over = queue.life.sure_until.is_some_and(|until| until <= now);
         // Responses on different connections are unordered: a consumer that was seen to end during
         // this request may have ended after it and auto-deleted the queue.
-        let had_taker = !queue.life.takers.is_empty()
-            || queue.life.taker_left > asked.tick
-            || queue.life.has_lost_cancel && is_in_grace;
+        let had_taker = !queue.life.takers.is_empty() || queue.life.taker_left > asked.tick;
         let may_go = queue.draw.auto_delete && had_taker;
         let mut is_new = false;
         if let Some(owner) = queue.life.owners.get_mut(&asked.conn) {
@@ -410,7 +405,6 @@ impl Amqp {
             return;
         };
         queue.life.taker_left = tick;
-        queue.life.has_lost_cancel |= !is_exact;
         let taker = queue.life.takers.remove(&(asked.conn, tag.to_owned()));
         let existed = taker.is_some_and(|taker| taker.started.is_some());
         let is_last = queue.draw.auto_delete && queue.life.takers.is_empty();

@@ -21,6 +21,9 @@ pub(crate) const CLOSED: ConnId = ConnId(u64::MAX - 5);
 pub(super) struct Awaited {
     pub(super) subscriptions: u32,
     pub(super) subscriptions_until: Millis,
+    /// The subscriptions may all have ended before the queue's latest declaration. That would have
+    /// created a new queue, so their end must not auto-delete this one.
+    pub(super) is_redeclared: bool,
     pub(super) sole: Option<SoleConsumer>,
     pub(super) sole_until: Millis,
     /// The declarations of detached consumers, which stay in force.

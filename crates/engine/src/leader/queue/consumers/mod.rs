@@ -86,6 +86,7 @@ impl QueueConsumers {
     /// Adds a subscription at this index of [`Self::live`].
     pub(crate) fn subscribe(&mut self, at: usize, consumer: u32, spec: &SubscribeSpec) {
         self.live.insert(at, consumer);
+        self.set_redeclared(false);
         if spec.exclusive {
             self.exclusive = Some(consumer);
         }
@@ -223,6 +224,17 @@ impl QueueConsumers {
         self.awaited.as_ref().map_or(0, |it| it.subscriptions)
     }
 
+    /// Whether an auto-delete queue outlasts the subscriptions of detached connections.
+    pub(crate) fn is_redeclared(&self) -> bool {
+        self.awaited.as_ref().is_some_and(|it| it.is_redeclared)
+    }
+
+    pub(crate) fn set_redeclared(&mut self, is_redeclared: bool) {
+        if let Some(awaited) = &mut self.awaited {
+            awaited.is_redeclared = is_redeclared;
+        }
+    }
+
     /// The exclusive or single active consumer, if its connection is detached.
     pub(crate) fn awaited_sole(&self) -> Option<SoleConsumer> {
         self.awaited.as_ref()?.sole
@@ -282,6 +294,7 @@ impl QueueConsumers {
             .is_some();
         let has_ended = awaited.subscriptions_until <= now;
         let had_any = has_ended && core::mem::take(&mut awaited.subscriptions) > 0;
+        awaited.is_redeclared &= !has_ended;
         if has_ended && awaited.sole.is_none() && awaited.throttles.is_empty() {
             self.awaited = None;
         }
