@@ -238,8 +238,7 @@ impl JobGate<'_> {
         let throttled = &self.gate.store.queue(index).throttled;
         let list = slot.and_then(|it| throttled.woken_from(job.lane, it));
         let woken_by = list.and_then(|it| throttled.bucket_of_list(it));
-        let tickets = self.tickets(&job, woken_by);
-        let has_turn = scratch.wanted.iter().any(|it| tickets.has_turn(it));
+        let has_turn = self.tickets(&job, woken_by).has_any_turn(scratch);
         let refusals = scratch.wanted.iter();
         let refusals = refusals.filter_map(|it| Some((it, self.refusal(slot, it, scratch)?)));
         // At first, a job at its tenant's own limit must not reserve a bucket that tenants share.

@@ -28,9 +28,9 @@ pub(super) struct JobTickets<'a> {
 }
 
 impl JobTickets<'_> {
-    /// Whether the job has reached the front of what its queue has waiting for a bucket.
-    pub(super) fn has_turn(&self, wanted: &Wanted) -> bool {
-        self.has_queue_turn(wanted) || self.holds(wanted)
+    /// Whether the job has had a turn at one of its buckets, and so collects the others.
+    pub(super) fn has_any_turn(&self, scratch: &Scratch) -> bool {
+        scratch.wanted.iter().any(|it| self.has_turn(it))
     }
 
     /// Call before the job waits for `awaited`. It keeps its turns at the earlier buckets, and only
@@ -55,12 +55,9 @@ impl JobTickets<'_> {
         let lapsed = usable.and_then(|it| it.busy.filter(|_| it.state == State::Idle));
         let is_active = |it: &Ticket| it.job.holder.is_some() && it.state != State::Idle;
         let is_costly = awaited.counts_cost && !self.of_queue(awaited).any(is_active);
-        // The job may have missed its turn while its queue waited for another bucket.
-        let has_missed = scratch.wanted.len() > 1 && self.has_queue_turn(awaited);
-        // Otherwise another job of its lane could take the turn for which it gives up a bucket.
-        let needs_own = scratch.wanted.iter().any(|it| self.holds(it))
-            || !kept.is_empty()
-            || is_full && (lapsed.is_some() || is_costly || has_missed);
+        let collects = scratch.wanted.len() > 1 && self.has_any_turn(scratch);
+        let needs_own =
+            collects || self.holds(awaited) || is_full && (lapsed.is_some() || is_costly);
         let has_turn = self.has_queue_turn(awaited) || kept.is_empty() && !self.holds(awaited);
         let has_own = needs_own
             && self.is_first(awaited)
@@ -88,6 +85,11 @@ impl JobTickets<'_> {
                 self.give(wanted, false, true, State::Idle);
             }
         }
+    }
+
+    /// Whether the job has reached the front of what its queue has waiting for a bucket.
+    fn has_turn(&self, wanted: &Wanted) -> bool {
+        self.has_queue_turn(wanted) || self.holds(wanted)
     }
 
     fn has_queue_turn(&self, wanted: &Wanted) -> bool {
