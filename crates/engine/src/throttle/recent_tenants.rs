@@ -60,7 +60,12 @@ pub(crate) fn tenant_hash(fairness_key: &str) -> u32 {
 
 impl RecentTenants {
     /// Notes a job within the limits, which ends the tickets of other tenants' jobs above one.
-    pub(crate) fn on_use(throttles: &mut Throttles, bucket: u32, backlog: Backlog, now: Millis) {
+    pub(crate) fn on_use(
+        throttles: &mut Throttles,
+        bucket: u32,
+        backlog: Backlog,
+        now: Millis,
+    ) -> &mut RecentTenant {
         while let Some((at, limit)) = Capacity::of_bucket(throttles, bucket).and_then(|capacity| {
             let tickets = throttles.buckets.at(bucket).tickets().iter().enumerate();
             let mut others = tickets.filter(|it| it.1.job.tenant != backlog.tenant);
@@ -72,6 +77,7 @@ impl RecentTenants {
         let it = throttles.recent_tenants.touch(bucket, backlog);
         it.used_at = Some(now);
         it.fits = true;
+        it
     }
 
     /// The grant's group may have a new leader, which cannot ask until the charges that it has
@@ -82,9 +88,7 @@ impl RecentTenants {
                 tenant: SEVERAL_TENANTS,
                 source: Source::Group(GroupId::META),
             };
-            Self::on_use(throttles, bucket, backlog, now);
-            throttles.recent_tenants.touch(bucket, backlog).used_at =
-                Some(now.after_ms(TERM_MS_MIN));
+            Self::on_use(throttles, bucket, backlog, now).used_at = Some(now.after_ms(TERM_MS_MIN));
         }
     }
 

@@ -267,7 +267,7 @@ fn a_job_above_the_limit_takes_no_window_after_such_a_job_of_a_tenant_that_uses_
     }
     net.advance(3_900);
     net.extra_commit_ms[1] = 100;
-    net.advance(10_000);
+    net.advance(14_000);
     let groups = Vec::from_iter(net.deliveries.iter().map(|it| it.group));
     assert_eq!(groups, [1, 1, 1, 2]);
 }

@@ -4,6 +4,7 @@
 
 use tanda_model::Millis;
 use tanda_model::cluster::throttle::NextJob;
+use tanda_model::ids::QueueIndex;
 
 use crate::leader::queue::Queue;
 use crate::leader::queue::throttled::BucketRef;
@@ -30,9 +31,11 @@ impl BucketUsers<'_> {
     pub(crate) fn busy_until(self, tenant: u32, window_ms: u64) -> Option<Millis> {
         let all = self.throttles.recent_tenants.of(self.bucket).iter();
         let others = all.filter(|it| it.backlog.tenant != tenant);
-        let ends = others.filter_map(|it| match self.waits(it) {
-            true => Some(Millis::NEVER),
-            false => Some(it.used_at?.after_ms(window_ms)),
+        let ends = others.filter_map(|it| match it.backlog.source {
+            Source::Queue(index, _) if self.waits(index, it) => Some(Millis::NEVER),
+            Source::Queue(..) => Some(it.used_at?.after_ms(window_ms)),
+            // A group cannot ask while its own deliveries fill the window.
+            Source::Group(_) => Some(it.used_at?.after_ms(window_ms).after_ms(window_ms)),
         });
         ends.max().filter(|end| self.now < *end)
     }
@@ -65,10 +68,7 @@ impl BucketUsers<'_> {
     }
 
     /// A queue whose workers hang, or that another bucket blocks, has no ticket that reserves.
-    fn waits(self, user: &RecentTenant) -> bool {
-        let Source::Queue(index, _) = user.backlog.source else {
-            return false;
-        };
+    fn waits(self, index: QueueIndex, user: &RecentTenant) -> bool {
         let mut tickets = self.throttles.buckets.at(self.bucket).tickets().iter();
         user.fits
             && tickets.any(|it| it.job.queue == index && it.reserves())
