@@ -196,7 +196,7 @@ impl<D: Disk> Records<'_, D> {
         }
         self.pages
             .unread
-            .map_or_else(|| refused(error, invalid), disk_failed)
+            .map_or_else(|| refused(error, invalid), page_unread)
     }
 }
 
@@ -252,13 +252,7 @@ fn load<D: Disk>(
             unread.is_none()
         };
         let applied = replay.apply(header.at, record, read);
-        applied.map_err(|error| match unread {
-            None => failed(error.problem),
-            Some(PageError::Disk(error)) => disk_failed(error),
-            Some(error @ PageError::Damaged(_)) => OpenError::Pages {
-                problem: error.to_string(),
-            },
-        })?;
+        applied.map_err(|error| unread.map_or_else(|| failed(error.problem), page_unread))?;
         loaded.bytes += record.len() as u64;
         note(record.len());
     }
@@ -288,6 +282,15 @@ fn open_delivery_journal<D: Disk>(
 /// An I/O error: the data is intact and opening can be retried.
 const fn disk_failed(error: DiskError) -> OpenError {
     OpenError::Log(tanda_wal::OpenError::Disk(error))
+}
+
+fn page_unread(error: PageError) -> OpenError {
+    match error {
+        PageError::Disk(error) => disk_failed(error),
+        PageError::Damaged(_) => OpenError::Pages {
+            problem: error.to_string(),
+        },
+    }
 }
 
 fn pages_failed(error: DiskError) -> OpenError {

@@ -2,15 +2,15 @@
 
 use tanda_engine::PageStore;
 use tanda_model::PageSlot;
-use tanda_wal::{Disk, DiskError};
+use tanda_wal::Disk;
 
 use crate::fetch::Fetcher;
 use crate::pages::{PageError, PageFile};
 
 pub(crate) struct ReplayPages<'a, D: Disk> {
     file: &'a mut PageFile<D>,
-    /// An I/O error reading a page, which must not be reported as corruption.
-    pub(crate) unread: Option<DiskError>,
+    /// Why a page could not be read. The record that needs it is not to blame.
+    pub(crate) unread: Option<PageError>,
 }
 
 impl<'a, D: Disk> ReplayPages<'a, D> {
@@ -21,14 +21,8 @@ impl<'a, D: Disk> ReplayPages<'a, D> {
 
 impl<D: Disk> PageStore for ReplayPages<'_, D> {
     fn read(&mut self, slot: PageSlot, into: &mut Vec<u8>) -> bool {
-        match self.file.read(slot, into) {
-            Ok(()) => true,
-            Err(PageError::Disk(error)) => {
-                self.unread = Some(error);
-                false
-            }
-            Err(PageError::Damaged(_)) => false,
-        }
+        self.unread = self.file.read(slot, into).err();
+        self.unread.is_none()
     }
 
     fn write(&mut self, page: &[u8]) -> Option<PageSlot> {

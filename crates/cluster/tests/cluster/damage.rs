@@ -64,6 +64,28 @@ fn a_leader_that_finds_damage_is_rebuilt_and_no_message_is_lost() {
 }
 
 #[test]
+fn a_damaged_page_counts_as_damage_wherever_the_recovery_reads_it() {
+    let mut net = with_backlog();
+    let mut refusals = 0;
+    for _ in 0..8 {
+        net.lease(0, 100);
+        net.pass(200);
+        let (host, disk) = (&net.hosts[1], MemDisk::new(1));
+        for name in host.disk.names() {
+            disk.set_content(&name, &host.disk.content(&name).unwrap());
+        }
+        damage(&disk, ".pages");
+        let config = host.config.node.clone();
+        let opened = tanda_node::Follower::open(Arc::new(disk), config, net.now, &mut |_| ());
+        if let Err(error) = opened {
+            assert!(error.is_damage(), "{error}");
+            refusals += 1;
+        }
+    }
+    assert!(refusals > 0);
+}
+
+#[test]
 fn lost_snapshots_count_as_damage_wherever_the_log_begins() {
     let mut net = with_backlog();
     net.assert_holds(0, 0..MESSAGES);
