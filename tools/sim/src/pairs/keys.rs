@@ -13,7 +13,7 @@ use super::losses::Losses;
 use super::message::{Key, Message};
 use crate::failure::{Check, ensure};
 
-use crate::settings::{Listing, ordering_parts};
+use crate::settings::{Listing, PRIORITY_HEADER, ordering_parts};
 
 const KEYS: &str = "a key has the values of its parts";
 const LATEST: &str = "the latest debounced message runs";
@@ -140,13 +140,16 @@ impl Keys {
         // A job that was still ready at the publish may since wait aside because of its cost.
         let may_set_aside = *debounce == SettingValue::Integer(0)
             && publish.before.effective(Setting::CostHeader).is_some();
-        let was_delayed = |id| {
+        let was_delayed = |id, old: &Keyed| {
+            let cost = old.message.header(PRIORITY_HEADER);
+            let is_costly = cost.and_then(|it| it.parse::<u32>().ok()) > Some(1);
             let mut before = publish.before.messages.iter();
-            !may_set_aside || before.any(|it| it.id == id && it.state == MessageState::Delayed)
+            !(may_set_aside && is_costly)
+                || before.any(|it| it.id == id && it.state == MessageState::Delayed)
         };
         let found = self.known(publish.after).find(|(listed, old)| {
             (listed.state == MessageState::Behind
-                || listed.state == MessageState::Delayed && was_delayed(listed.id))
+                || listed.state == MessageState::Delayed && was_delayed(listed.id, old))
                 && listed.deliveries == 0
                 && !publish.losses.delivered.contains(&old.message.tag)
                 && old.group == new.group
