@@ -19,8 +19,11 @@ impl Races<'_> {
     pub(super) fn affected(&self, topology: &Topology) -> BTreeSet<&'static str> {
         let (mut sources, mut reached) = (BTreeSet::new(), BTreeSet::new());
         for source in &topology.0 {
-            for target in source.targets.iter().filter(|it| self.has_arrivals(it)) {
-                if self.keys_compete(source.name, target) || self.fills_with_overflow(target) {
+            for target in source.targets.iter().filter(|it| self.arrivals(it) > 0) {
+                if self.keys_compete(source.name, target)
+                    || self.evicts_from_full_key(target)
+                    || self.fills_with_overflow(target)
+                {
                     sources.insert(source.name);
                     reached.insert(*target);
                 }
@@ -35,9 +38,9 @@ impl Races<'_> {
         &sources | &reached
     }
 
-    fn has_arrivals(&self, name: &str) -> bool {
+    fn arrivals(&self, name: &str) -> u64 {
         let arrived = |seen: &Observation| seen.queues.get(name).map_or(0, |it| it.ledger.arrived);
-        arrived(self.after) > arrived(self.before)
+        arrived(self.after).saturating_sub(arrived(self.before))
     }
 
     /// The letters for each full fairness key have their own timer.
@@ -52,6 +55,22 @@ impl Races<'_> {
             })
             .collect();
         has(Setting::MaxLengthPerKey) && keys.len() > 1
+    }
+
+    /// The letters of other keys make room for a full key, so its wait can end within one step.
+    fn evicts_from_full_key(&self, name: &str) -> bool {
+        let confirmed = &self.after.confirmed;
+        let mut limits = confirmed.values(name, Setting::MaxLengthPerKey);
+        let before = self.before.queues.get(name);
+        let load = before.map_or(0, |it| it.messages.len() as u64) + self.arrivals(name);
+        let has = |setting| confirmed.has(name, setting);
+        confirmed.may_evict(name)
+            && (has(Setting::MaxLength) || has(Setting::MaxLengthBytes))
+            && self.arrivals(name) > 1
+            && limits.any(|it| {
+                it.as_integer()
+                    .is_some_and(|max| i128::from(max) < load.into())
+            })
     }
 
     /// A queue that evicts accepts letters until it learns that its own overflow cannot leave.
