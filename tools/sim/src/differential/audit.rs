@@ -28,6 +28,8 @@ pub(super) struct Audit<'a> {
     pub(super) last: Observation,
     /// The queues in which the result of the last step may depend on timing.
     pub(super) raced: BTreeSet<&'static str>,
+    /// The queues in which only the deduplication keys may depend on it.
+    pub(super) raced_keys: BTreeSet<&'static str>,
     /// How often each message was published, settled or redriven. Each may add a copy to a queue.
     journeys: BTreeMap<Tag, usize>,
     /// The arrivals of each queue while it had a `dedup-key`.
@@ -40,6 +42,7 @@ impl<'a> Audit<'a> {
             topology,
             last: Observation::default(),
             raced: BTreeSet::new(),
+            raced_keys: BTreeSet::new(),
             journeys: BTreeMap::new(),
             derived_keys: BTreeMap::new(),
         }
@@ -93,7 +96,9 @@ impl<'a> Audit<'a> {
             accounted_for(self.topology, &seen, &changes)?;
         }
         let (before, after) = (&last, &seen);
-        self.raced = Races { before, after }.affected(self.topology);
+        let races = Races { before, after };
+        self.raced = races.affected(self.topology);
+        self.raced_keys = races.affected_keys(self.topology);
         self.last = seen;
         Ok(())
     }

@@ -29,6 +29,7 @@ pub(super) fn queues(
     single: &Observation,
     groups: &Observation,
     is_compared: impl Fn(&str) -> bool,
+    has_same_keys: impl Fn(&str) -> bool,
 ) -> Check {
     let queues = || {
         single
@@ -55,10 +56,10 @@ pub(super) fn queues(
         let both = [single, groups];
 
         same(&format!("the ledger of {name}"), both.map(ledger_entries))?;
-        same(
-            &format!("the deduplication keys of {name}"),
-            both.map(|it| it.dedup_keys),
-        )?;
+        if has_same_keys(name) {
+            let keys = both.map(|it| it.dedup_keys);
+            same(&format!("the deduplication keys of {name}"), keys)?;
+        }
     }
     Ok(())
 }

@@ -130,11 +130,12 @@ impl Scenario {
             if !have_diverged {
                 compare::replies(&of_single.last, &of_groups.last)?;
                 let (single, groups) = (&of_single.last, &of_groups.last);
-                have_diverged = compare::queues(single, groups, |_| true).is_err();
+                have_diverged = compare::queues(single, groups, |_| true, |_| true).is_err();
                 if have_diverged {
                     let raced = &of_single.raced & &of_groups.raced;
                     let must_match = |name: &str| !raced.contains(name.trim_end_matches(".dlq"));
-                    compare::queues(single, groups, must_match)?;
+                    let raced_keys = &of_single.raced_keys & &of_groups.raced_keys;
+                    compare::queues(single, groups, must_match, |it| !raced_keys.contains(it))?;
                 }
             }
             *done += 1;

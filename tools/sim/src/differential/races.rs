@@ -2,11 +2,19 @@
 
 use std::collections::BTreeSet;
 
+use tanda_model::DepartureReason;
 use tanda_model::settings::Setting;
 
 use super::message::Tag;
 use super::observation::{Message, Observation};
 use super::topology::Topology;
+
+/// The reasons with which an evicted message can leave.
+const OVERFLOWS: [DepartureReason; 3] = [
+    DepartureReason::DeadLetterDropped,
+    DepartureReason::DeadLetteredOverflow,
+    DepartureReason::DroppedOverflow,
+];
 
 /// One broker before and after a step.
 pub(super) struct Races<'a> {
@@ -38,6 +46,21 @@ impl Races<'_> {
         &sources | &reached
     }
 
+    /// A letter takes no deduplication key that a stored message has. The size of its batch decides
+    /// whether an earlier letter has evicted that message.
+    pub(super) fn affected_keys(&self, topology: &Topology) -> BTreeSet<&'static str> {
+        let targets = topology.0.iter().flat_map(|it| it.targets.iter().copied());
+        targets.filter(|it| self.evicts_for_letters(it)).collect()
+    }
+
+    fn evicts_for_letters(&self, name: &str) -> bool {
+        let overflows = |seen: &Observation| {
+            let ledger = &seen.queues.get(name)?.ledger;
+            Some(OVERFLOWS.map(|it| ledger.departed(it)))
+        };
+        self.arrivals(name) > 1 && overflows(self.after) > overflows(self.before)
+    }
+
     fn arrivals(&self, name: &str) -> u64 {
         let arrived = |seen: &Observation| seen.queues.get(name).map_or(0, |it| it.ledger.arrived);
         arrived(self.after).saturating_sub(arrived(self.before))
@@ -63,10 +86,7 @@ impl Races<'_> {
         let mut limits = confirmed.values(name, Setting::MaxLengthPerKey);
         let before = self.before.queues.get(name);
         let load = before.map_or(0, |it| it.messages.len() as u64) + self.arrivals(name);
-        let has = |setting| confirmed.has(name, setting);
-        confirmed.may_evict(name)
-            && (has(Setting::MaxLength) || has(Setting::MaxLengthBytes))
-            && self.arrivals(name) > 1
+        self.evicts_for_letters(name)
             && limits.any(|it| {
                 it.as_integer()
                     .is_some_and(|max| i128::from(max) < load.into())
