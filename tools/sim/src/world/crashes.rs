@@ -21,6 +21,7 @@ impl World {
             strike,
             FaultKind::DiskError | FaultKind::Full | FaultKind::Rot
         );
+        self.history.amqp.has_corrupt_disk |= matches!(strike, FaultKind::Rot);
         match strike {
             FaultKind::PowerLoss => self.die(host, Death::PowerLoss),
             FaultKind::Kill => self.die(host, Death::Kill),

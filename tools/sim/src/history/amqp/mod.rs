@@ -75,6 +75,8 @@ pub(crate) struct Amqp {
     pub(crate) may_be_full: bool,
     /// A disk has been full or unreadable.
     pub(crate) has_failed_disk: bool,
+    /// Bits have flipped under a running broker.
+    pub(crate) has_corrupt_disk: bool,
     pub(crate) checks: CheckCounter,
     pub(crate) sent: Vec<Published>,
     pub(crate) copies: BTreeMap<CopyId, Copy>,
