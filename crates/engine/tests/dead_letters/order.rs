@@ -6,7 +6,7 @@ use tanda_model::settings::Changes;
 use tanda_wire::amqp::Value;
 
 use crate::dead_letters::at_least_once::{AT_LEAST_ONCE, NO_TTL, REJECT_PUBLISH, max_length};
-use crate::dead_letters::letters::{TO_FANOUT, drain, fill, numbers};
+use crate::dead_letters::letters::{TO_FANOUT, drain, fill, numbers, reject_next};
 use crate::dead_letters::network::Network;
 use crate::dead_letters::world::{dead_to, table};
 use crate::harness::Msg;
@@ -94,6 +94,32 @@ fn a_new_target_gets_waiting_letters_in_order() {
                 ),
             }
             assert_eq!(drain(net, "new"), numbers(20), "{wait_ms} {is_bound}");
+        }
+    }
+}
+
+#[test]
+fn letters_return_in_order_to_a_queue_that_is_full_of_its_own() {
+    for phase_ms in (0..1_000).step_by(200) {
+        for net in &mut Network::both() {
+            let ttl = ("x-message-ttl", Value::I32(5_000));
+            let work = [dead_to("retry"), vec![AT_LEAST_ONCE, REJECT_PUBLISH]];
+            net.queue("work", &work.concat());
+            net.queue(
+                "retry",
+                &[dead_to("work"), vec![AT_LEAST_ONCE, ttl]].concat(),
+            );
+            fill(net, "work", 21, |it| it);
+            (0..20).for_each(|_| reject_next(net, "work"));
+            net.advance(500);
+            let no_route = ("dead-letter-routing-key", Value::text("missing"));
+            update(net, "work", no_route);
+            reject_next(net, "work");
+            update(net, "work", ("max-length", Value::I32(1)));
+            net.advance(7_000 + phase_ms);
+            let mut returned = drain(net, "work");
+            returned.retain(|it| *it != numbers(21)[20]);
+            assert_eq!(returned, numbers(20), "{phase_ms}");
         }
     }
 }

@@ -92,6 +92,12 @@ pub enum Obstacle {
 }
 
 impl Obstacle {
+    /// A full target, for the letters that return to it. They may pass the others, but not each
+    /// other. Earlier releases take this for a fairness key.
+    pub const fn returns_to(queue: QueueId) -> Self {
+        Self::Key(queue, 0)
+    }
+
     /// The target, if there is one.
     pub const fn queue(self) -> Option<QueueId> {
         match self {

@@ -198,6 +198,7 @@ impl Receiver<'_> {
     ) {
         let (queue, new) = (self.core.queue(index), &offer.incoming());
         let whole = Obstacle::Queue(queue.identity().id);
+        let returns = Obstacle::returns_to(queue.identity().id);
         let key = key_obstacle(queue, new);
         let is_redrive = offer.arrival.is_redrive;
         let is_restricted = !self.core.pressure().allows_move(self.core.queues(), index);
@@ -230,15 +231,17 @@ impl Receiver<'_> {
                 &mut plan.added,
             )
         });
-        // Earlier letters may be waiting for the memory that this move helps to free.
-        let may_overtake = takes_only_returns || self.core.space().is_full;
         let obstacle = match admitted {
             Ok(target) => {
-                let earlier = key
-                    .into_iter()
-                    .chain([whole])
-                    .find(|it| blocked.contains(it));
-                let earlier = earlier.filter(|_| !may_overtake);
+                let earlier = match takes_only_returns {
+                    true => blocked.contains(&returns).then_some(whole),
+                    false => key
+                        .into_iter()
+                        .chain([whole])
+                        .find(|it| blocked.contains(it)),
+                };
+                // Earlier letters may be waiting for the memory that this move helps to free.
+                let earlier = earlier.filter(|_| !self.core.space().is_full);
                 if earlier.is_none() && !must_displace {
                     plan.outcome.is_stored = true;
                     return plan.targets.push(target);
@@ -267,7 +270,9 @@ impl Receiver<'_> {
             true => DeadLetterProblem::Refused,
             false => DeadLetterProblem::Storage,
         };
-        plan.outcome.waits.push(Wait { obstacle, problem });
+        let also = (is_return && obstacle == whole).then_some(returns);
+        let waits = [obstacle].into_iter().chain(also);
+        (plan.outcome.waits).extend(waits.map(|obstacle| Wait { obstacle, problem }));
     }
 
     /// A redrive must cost no message: it causes no overflow, and cannot become a duplicate.

@@ -105,9 +105,12 @@ impl BlockedLists {
     /// The obstacles during a retry of `except`'s letters. Those of one key are older than the
     /// key's letters in the list of the whole target, so they pass that list too.
     pub(super) fn obstacles(&self, except: Obstacle) -> BTreeSet<Obstacle> {
+        let of_key = except
+            .queue()
+            .filter(|it| except != Obstacle::returns_to(*it));
         let of_targets = self.lists.keys().filter(|it| it.queue().is_some());
         of_targets
-            .filter(|it| **it != except && Some(**it) != except.queue().map(Obstacle::Queue))
+            .filter(|it| **it != except && Some(**it) != of_key.map(Obstacle::Queue))
             .copied()
             .collect()
     }
