@@ -48,24 +48,28 @@ impl GroupTurn {
         else {
             return self.answer(throttles, wanted);
         };
-        let users = BucketUsers::new(queues, throttles, bucket, now);
-        match capacity.exceeded_by(job.cost) {
-            Some(limit) if users.busy_until(job.tenant, limit.window_ms).is_some() => {
-                throttles.lines.wait(bucket, self.group, now);
-                return Some(Answer::Busy(limit));
+        if let Some(limit) = capacity.exceeded_by(job.cost) {
+            let users = BucketUsers::new(queues, throttles, bucket, now);
+            if users.busy_until(job.tenant, limit.window_ms).is_none() {
+                return self.answer(throttles, wanted);
             }
-            Some(_) => {}
-            None => {
-                let backlog = Backlog {
-                    tenant: job.tenant,
-                    source: Source::Group(self.group),
-                };
-                // A slow commit can delay the next request for as long as a grant would last.
-                let next_ask = self.latest_ask(CONFIRM_MS + self.term_ms * OPEN_PERCENT / 100);
-                RecentTenants::on_use(throttles, bucket, backlog, now).used_at = Some(next_ask);
-            }
+            throttles.lines.wait(bucket, self.group, now);
+            return Some(Answer::Busy(limit));
         }
-        self.answer(throttles, wanted)
+        let backlog = Backlog {
+            tenant: job.tenant,
+            source: Source::Group(self.group),
+        };
+        RecentTenants::on_use(throttles, bucket, backlog, now);
+        let answer = self.answer(throttles, wanted)?;
+        // The group uses the bucket until it has delivered the job, or asks again. A slow commit
+        // can delay that for as long as a grant would last.
+        let ms = match answer {
+            Answer::Wait { ms } => ms + self.term_ms * OPEN_PERCENT / 100,
+            Answer::Tokens { .. } | Answer::Busy(_) => 0,
+        };
+        throttles.recent_tenants.find(bucket, backlog)?.used_at = Some(self.latest_ask(ms));
+        Some(answer)
     }
 
     fn answer(&self, throttles: &mut Throttles, wanted: u32) -> Option<Answer> {
