@@ -147,6 +147,7 @@ impl<'a> Availability<'a> {
         Some(NextJob {
             cost: amount,
             keeps_turn: !ticket.is_stalled,
+            is_mixed: false,
             tenant: Some(TenantCost {
                 tenant: job.tenant,
                 cost: match is_above_limit && !self.is_exceeded_by(job.cost) {

@@ -3,7 +3,7 @@
 use tanda_model::manage::settings::ChangeSettings;
 use tanda_model::settings::Changes;
 use tanda_model::{
-    AdminCall, CLUSTER_VERSION, LeaseMode, QueueRequest, Request, SubRequest, VhostId,
+    AdminCall, CLUSTER_VERSION, LeaseMode, QueueRequest, Request, SubId, SubRequest, VhostId,
 };
 
 use super::network::Network;
@@ -26,17 +26,26 @@ fn start(groups: &[(&str, u64)]) -> Network {
 }
 
 fn declare(net: &mut Network, group: usize, throttles: &str) {
+    declare_on(net, QUEUES[group], throttles);
+}
+
+fn declare_on(net: &mut Network, queue: &str, throttles: &str) {
     let settings = table("", &format!("cost-header=cost throttles={throttles}"));
     let change = ChangeSettings {
         vhost: VhostId::DEFAULT,
-        name: QUEUES[group].to_owned(),
+        name: queue.to_owned(),
         changes: Changes::parse(&settings).unwrap(),
     };
-    net.begin(group, change.into_request());
+    net.begin(net.home(queue), change.into_request());
 }
 
 fn publish(net: &mut Network, group: usize, tenant: &str, costs: &[u64]) {
-    let job = Msg::to(QUEUES[group]).key(tenant).header("to", "x");
+    publish_to(net, QUEUES[group], tenant, costs);
+}
+
+fn publish_to(net: &mut Network, queue: &str, tenant: &str, costs: &[u64]) {
+    let group = net.home(queue);
+    let job = Msg::to(queue).key(tenant).header("to", "x");
     let jobs = (costs.iter()).map(|it| job.clone().header("cost", &it.to_string()));
     let request = QueueRequest::Publish(batch(&Vec::from_iter(jobs)));
     net.handle(group, Request::Queue(build::reply_to(CONN, 0), request));
@@ -270,4 +279,26 @@ fn a_job_above_the_limit_takes_no_window_after_such_a_job_of_a_tenant_that_uses_
     net.advance(14_000);
     let groups = Vec::from_iter(net.deliveries.iter().map(|it| it.group));
     assert_eq!(groups, [1, 1, 1, 2]);
+}
+
+#[test]
+fn a_job_above_the_limit_takes_no_window_of_a_tenant_that_waits_behind_such_jobs_of_its_own() {
+    let mut net = network(CLUSTER_VERSION);
+    let names = (0..12).map(|it| format!("q{it}"));
+    let names = Vec::from_iter(names.filter(|it| net.create(it) == 1));
+    for ((token, name), cost) in (100..).zip(&names).zip([100, 150, 150, 150]) {
+        declare_on(&mut net, name, "api:100/2000");
+        publish_to(&mut net, name, "user", &[cost; 20]);
+        net.advance(500);
+        let spec = build::subscribe_spec(name, None, LeaseMode::Connection, Vec::new());
+        let sub = SubId { token, ..SUB };
+        net.handle(1, Request::Sub(sub, SubRequest::Subscribe(spec)));
+    }
+    declare(&mut net, 2, "api:100/2000");
+    publish(&mut net, 2, "large", &[150]);
+    net.advance(500);
+    subscribe(&mut net, 2);
+    let sent = measure(&mut net, 40_000);
+    assert!(sent.iter().any(|it| it.token == 103), "{sent:?}");
+    assert!(sent.iter().all(|it| it.group == 1), "{sent:?}");
 }

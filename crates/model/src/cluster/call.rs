@@ -74,6 +74,13 @@ pub enum CallKind {
     /// Replaces `Grants` from [`crate::Feature::TenantGrants`] on, and adds
     /// [`GrantRequest::tenants`].
     TenantGrants(Box<GrantRequest>, Vec<super::throttle::TenantCost>),
+    /// Like `TenantGrants`, and adds [`GrantRequest::mixed`]. Needs
+    /// [`crate::Feature::MixedGrants`].
+    MixedGrants(
+        Box<GrantRequest>,
+        Vec<super::throttle::TenantCost>,
+        Vec<bool>,
+    ),
 }
 
 /// The current settings of some queues of a data group.
@@ -500,9 +507,9 @@ impl Call {
             }
             CallKind::CheckReceipts(_, positions) => size_of_val(positions.as_slice()),
             CallKind::Tokens(it) => it.asks.len() * ENTRY_BYTES,
-            CallKind::Grants(it) | CallKind::TenantGrants(it, _) => {
-                it.tokens.asks.len() * ENTRY_BYTES
-            }
+            CallKind::Grants(it)
+            | CallKind::TenantGrants(it, _)
+            | CallKind::MixedGrants(it, ..) => it.tokens.asks.len() * ENTRY_BYTES,
             CallKind::Allotments(it) => it.asks.len() * ENTRY_BYTES,
             CallKind::Allot(_, asks) => asks.len() * ENTRY_BYTES,
             CallKind::Deleted(_) | CallKind::RenewLease { .. } => 0,

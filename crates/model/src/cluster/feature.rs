@@ -175,6 +175,8 @@ features! {
     DelayedCounts since 6,
     /// Every leader knows [`crate::EngineConfig::default_queue_type`].
     DefaultQueueType since 6,
+    /// A request for tokens can say that jobs within the limits wait behind one above a limit.
+    MixedGrants since 6,
 }
 
 impl Feature {

@@ -39,6 +39,20 @@ impl GrantRequest {
         }
         self
     }
+
+    /// The [`NextJob::is_mixed`] of each job.
+    pub fn mixed(&self) -> Vec<bool> {
+        self.jobs.iter().flatten().map(|it| it.is_mixed).collect()
+    }
+
+    /// The inverse of [`Self::mixed`].
+    #[must_use]
+    pub fn with_mixed(mut self, mixed: &[bool]) -> Self {
+        for (job, is_mixed) in self.jobs.iter_mut().flatten().zip(mixed) {
+            job.is_mixed = *is_mixed;
+        }
+        self
+    }
 }
 
 /// The job for which a group asks. Fewer tokens than its cost are of no use.
@@ -51,6 +65,10 @@ pub struct NextJob {
     /// Only [`super::call::CallKind::TenantGrants`] carries this.
     #[serde(skip)]
     pub tenant: Option<TenantCost>,
+    /// The job exceeds a limit, and jobs within the limits wait behind it. Only
+    /// [`super::call::CallKind::MixedGrants`] carries this.
+    #[serde(skip)]
+    pub is_mixed: bool,
 }
 
 /// Whose a job is, and what it costs.

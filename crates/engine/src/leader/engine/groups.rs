@@ -133,6 +133,10 @@ impl Engine {
             }
             CallKind::Tokens(request) => Some(granting!(self).grant_tokens(cx, request)),
             CallKind::Grants(request) => Some(Delegator(granting!(self)).on_request(cx, *request)),
+            CallKind::MixedGrants(request, tenants, mixed) => {
+                let request = request.with_tenants(&tenants).with_mixed(&mixed);
+                Some(Delegator(granting!(self)).on_request(cx, request))
+            }
             CallKind::TenantGrants(request, tenants) => {
                 Some(Delegator(granting!(self)).on_request(cx, request.with_tenants(&tenants)))
             }

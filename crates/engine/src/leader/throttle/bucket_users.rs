@@ -4,7 +4,6 @@
 
 use tanda_model::Millis;
 use tanda_model::cluster::throttle::NextJob;
-use tanda_model::ids::QueueIndex;
 
 use crate::leader::queue::Queue;
 use crate::leader::queue::throttled::BucketRef;
@@ -32,7 +31,7 @@ impl BucketUsers<'_> {
         let all = self.throttles.recent_tenants.of(self.bucket).iter();
         let others = all.filter(|it| it.backlog.tenant != tenant);
         let ends = others.filter_map(|it| match it.backlog.source {
-            Source::Queue(index, _) if self.waits(index, it) => Some(Millis::NEVER),
+            _ if self.waits(it) => Some(Millis::NEVER),
             Source::Queue(..) => Some(it.used_at?.after_ms(window_ms)),
             // A group cannot ask while its own deliveries fill the window.
             Source::Group(_) => Some(it.used_at?.after_ms(window_ms).after_ms(window_ms)),
@@ -44,11 +43,13 @@ impl BucketUsers<'_> {
     pub(crate) fn next_job(self) -> Option<NextJob> {
         let mut job = Availability::new(self.throttles, self.bucket, self.now).next_job()?;
         let capacity = Capacity::of_bucket(self.throttles, self.bucket)?;
-        if let Some(it) = &mut job.tenant
-            && it.cost > 0
-            && capacity.exceeded_by(it.cost).is_none()
-            && (self.busy_until(it.tenant, capacity.limits().longest_ms())).is_some()
-        {
+        let Some(it) = job.tenant.as_mut().filter(|it| it.cost > 0) else {
+            return Some(job);
+        };
+        if capacity.exceeded_by(it.cost).is_some() {
+            let mut users = self.throttles.recent_tenants.of(self.bucket).iter();
+            job.is_mixed = users.any(|user| user.backlog.tenant == it.tenant && self.waits(user));
+        } else if (self.busy_until(it.tenant, capacity.limits().longest_ms())).is_some() {
             it.tenant = SEVERAL_TENANTS;
         }
         Some(job)
@@ -68,7 +69,10 @@ impl BucketUsers<'_> {
     }
 
     /// A queue whose workers hang, or that another bucket blocks, has no ticket that reserves.
-    fn waits(self, index: QueueIndex, user: &RecentTenant) -> bool {
+    fn waits(self, user: &RecentTenant) -> bool {
+        let Source::Queue(index, _) = user.backlog.source else {
+            return false;
+        };
         let mut tickets = self.throttles.buckets.at(self.bucket).tickets().iter();
         user.fits
             && tickets.any(|it| it.job.queue == index && it.reserves())

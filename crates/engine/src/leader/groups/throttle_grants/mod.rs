@@ -361,7 +361,11 @@ impl Granting<'_> {
                 && let CallKind::Grants(request) = call
             {
                 let tenants = request.tenants();
-                call = CallKind::TenantGrants(request, tenants);
+                let mixed = request.mixed();
+                call = match mixed.contains(&true) && config.supports(Feature::MixedGrants) {
+                    true => CallKind::MixedGrants(request, tenants, mixed),
+                    false => CallKind::TenantGrants(request, tenants),
+                };
             }
             self.calls
                 .call(cx, GroupId::META, call, CallPurpose::Tokens);

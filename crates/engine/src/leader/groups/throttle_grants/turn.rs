@@ -48,27 +48,32 @@ impl GroupTurn {
         else {
             return self.answer(throttles, wanted);
         };
-        if let Some(limit) = capacity.exceeded_by(job.cost) {
-            let users = BucketUsers::new(queues, throttles, bucket, now);
-            if users.busy_until(job.tenant, limit.window_ms).is_none() {
-                return self.answer(throttles, wanted);
-            }
-            throttles.lines.wait(bucket, self.group, now);
-            return Some(Answer::Busy(limit));
-        }
-        let backlog = Backlog {
+        let exceeded = capacity.exceeded_by(job.cost);
+        let user = Backlog {
             tenant: job.tenant,
             source: Source::Group(self.group),
         };
-        RecentTenants::on_use(throttles, bucket, backlog, now);
-        let answer = self.answer(throttles, wanted)?;
+        let is_use = exceeded.is_none() || self.job.is_some_and(|it| it.is_mixed);
+        if is_use {
+            RecentTenants::on_use(throttles, bucket, user, now);
+        }
+        let users = BucketUsers::new(queues, throttles, bucket, now);
+        let answer = match exceeded {
+            Some(limit) if users.busy_until(job.tenant, limit.window_ms).is_some() => {
+                throttles.lines.wait(bucket, self.group, now);
+                Answer::Busy(limit)
+            }
+            Some(_) | None => self.answer(throttles, wanted)?,
+        };
         // The group uses the bucket until it has delivered the job, or asks again. A slow commit
         // can delay that for as long as a grant would last.
         let ms = match answer {
             Answer::Wait { ms } => ms + self.term_ms * OPEN_PERCENT / 100,
             Answer::Tokens { .. } | Answer::Busy(_) => 0,
         };
-        throttles.recent_tenants.find(bucket, backlog)?.used_at = Some(self.latest_ask(ms));
+        if is_use {
+            throttles.recent_tenants.find(bucket, user)?.used_at = Some(self.latest_ask(ms));
+        }
         Some(answer)
     }
 
