@@ -59,16 +59,17 @@ impl Wait {
         }
     }
 
-    /// The job's stream, while the job waits and exceeds no limit.
+    /// The job's stream, while the job, or after it the stream's next one, exceeds no limit.
     pub(super) fn fitting_stream(&self, view: View<'_>) -> Option<StreamSpec> {
-        let stream = view.streams.iter().find(|it| it.spec == self.spec);
-        let stream = stream.filter(|it| it.waiting.contains(&self.tag))?;
-        let mut exceeded = view.buckets.exceeded(self.spec, stream.cost(self.tag));
+        let stream = view.streams.iter().find(|it| it.spec == self.spec)?;
+        let own = Some(self.tag).filter(|it| stream.waiting.contains(it));
+        let cost = stream.cost(own.or_else(|| stream.backlog().next())?);
+        let mut exceeded = view.buckets.exceeded(self.spec, cost);
         exceeded.next().is_none().then_some(self.spec)
     }
 
     /// Whether the job has been delivered, or rightly waits. The jobs of the `fitting` streams
-    /// have their own bounds, and use their buckets while they wait.
+    /// use their buckets while they wait.
     pub(super) fn is_over(
         &mut self,
         view: View<'_>,
