@@ -229,8 +229,9 @@ impl Declarer<'_> {
         {
             self.core.queue_mut(index).consumers.set_redeclared(true);
             self.core.note_clients(index);
-            // The reply waits for this record.
             ClientLog::new(&mut self.core.store, &self.core.consumers).write_clients(cx);
+            // The reply must wait for that record, because the next leader needs it.
+            self.core.queue_mut(index).last_lsn = cx.journal.end();
         }
     }
 
