@@ -194,6 +194,15 @@ def test_a_thread_with_its_own_event_loop_can_send(
     pool.submit(asyncio.run, send()).result(TIMEOUT)
 
 
+@pytest.fixture
+def interrupts():
+    # A shell's background job ignores SIGINT.
+    previous = signal.signal(signal.SIGINT, signal.default_int_handler)
+    yield
+    signal.signal(signal.SIGINT, previous)
+
+
+@pytest.mark.usefixtures("interrupts")
 def test_no_signal_handler_runs_inside_the_protocols_code(
     io: list[Any], client: fila.Client, pool: ThreadPoolExecutor, monkeypatch: pytest.MonkeyPatch
 ) -> None:
