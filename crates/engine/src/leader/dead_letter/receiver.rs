@@ -233,12 +233,10 @@ impl Receiver<'_> {
         });
         let obstacle = match admitted {
             Ok(target) => {
+                let mut lists = key.into_iter().chain([whole]);
                 let earlier = match takes_only_returns {
                     true => blocked.contains(&returns).then_some(whole),
-                    false => key
-                        .into_iter()
-                        .chain([whole])
-                        .find(|it| blocked.contains(it)),
+                    false => lists.find(|it| blocked.contains(it)),
                 };
                 // Earlier letters may be waiting for the memory that this move helps to free.
                 let earlier = earlier.filter(|_| !self.core.space().is_full);
@@ -266,13 +264,10 @@ impl Receiver<'_> {
             Err(PublishError::QueueFull | PublishError::Limited(_)) if can_ever_fit => whole,
             Err(_) => Obstacle::Other,
         };
-        let problem = match offer.options.waits_for_room {
-            true => DeadLetterProblem::Refused,
-            false => DeadLetterProblem::Storage,
-        };
-        let also = (is_return && obstacle == whole).then_some(returns);
-        let waits = [obstacle].into_iter().chain(also);
-        (plan.outcome.waits).extend(waits.map(|obstacle| Wait { obstacle, problem }));
+        plan.wait(obstacle, offer.options);
+        if is_return && obstacle == whole {
+            plan.wait(returns, offer.options);
+        }
     }
 
     /// A redrive must cost no message: it causes no overflow, and cannot become a duplicate.
@@ -428,6 +423,14 @@ impl Offer<'_> {
 }
 
 impl Plan {
+    fn wait(&mut self, obstacle: Obstacle, options: LetterOptions) {
+        let problem = match options.waits_for_room {
+            true => DeadLetterProblem::Refused,
+            false => DeadLetterProblem::Storage,
+        };
+        self.outcome.waits.push(Wait { obstacle, problem });
+    }
+
     fn delay(&mut self, obstacle: Obstacle) {
         let problem = DeadLetterProblem::Storage;
         self.outcome.waits.push(Wait { obstacle, problem });
