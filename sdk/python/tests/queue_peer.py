@@ -103,11 +103,14 @@ class QueuePeer:
             size = 9 if op == Op.EXTEND_LEASE else 1
             link.send(fila_frame(op + 1, request_id, body[:4] + bytes(size * len(subjects))))
         elif op == Op.CONSUME:
+            reader.string()
+            # After the reply, a test may add jobs and use this credit itself.
+            credit = min(reader.u32(), len(self._jobs))
             self._subscriptions[number] = link, request_id
             link.send(fila_frame(op + 1, request_id, b"\0\0"))
             self.consumers.append((link, request_id))
-            reader.string()
-        if op in (Op.CONSUME, Op.CREDIT):
+            self._deliver(link, request_id, credit)
+        elif op == Op.CREDIT:
             self._deliver(link, request_id, reader.u32())
 
     def _deliver(self, link: Connection, request_id: int, credit: int) -> None:
