@@ -2,13 +2,12 @@
 //! deletion. Reply texts match RabbitMQ's.
 
 use tanda_model::{
-    AdminReply, AdminRequest, BindingSpec, ConnRequest, DeclareQueue, DeleteQueueError,
-    Destination, EngineConfig, GetError, PurgeQueueError, Request, SubscribeError, TopologyCode,
-    VhostId,
+    AdminReply, AdminRequest, BindingSpec, DeclareQueue, DeleteQueueError, Destination, GetError,
+    PurgeQueueError, SubscribeError, TopologyCode, VhostId,
 };
 use tanda_wire::amqp::Value;
 
-use crate::harness::{CONN, Harness, build};
+use crate::harness::build;
 use crate::scenarios::broker::{Broker, job, jobs, queue};
 use crate::scenarios::declared::{
     ACK, broker, consume, durable, exclusive, passive, transient_queue, with_args,
@@ -582,28 +581,6 @@ fn a_purge_counts_ready_messages() {
     assert_eq!(b.purge(c, "jobs"), Ok(2));
     assert_eq!(b.held("jobs"), (0, 1));
     assert_eq!(b.purge(c, "jobs"), Ok(0));
-}
-
-#[test]
-fn a_declaration_that_keeps_an_auto_delete_queue_is_answered_after_its_record() {
-    let mut b = Broker::over(Harness::with_config(EngineConfig {
-        is_replicated: true,
-        ..EngineConfig::default()
-    }));
-    let auto = DeclareQueue {
-        auto_delete: true,
-        ..transient_queue("jobs")
-    };
-    let c = b.client();
-    b.declared(c, auto.clone());
-    b.consumer(c, "v", consume("jobs", None));
-    b.h.handle(Request::Conn(c, ConnRequest::Detach));
-    let before = b.h.journal.end;
-    let reply = build::reply_to(CONN, 1);
-    let request = AdminRequest::DeclareQueue(Box::new(auto));
-    let out = b.h.handle(Request::Admin { reply, request });
-    assert!(b.h.journal.end > before);
-    assert_eq!(out[0].after, b.h.journal.end);
 }
 
 #[test]

@@ -18,6 +18,7 @@ pub(crate) mod declared;
 mod deduplication;
 mod delays;
 mod delivery_budgets;
+mod detached_consumers;
 mod durability;
 mod empty_queues;
 mod expiry;

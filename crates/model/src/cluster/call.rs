@@ -83,6 +83,21 @@ pub enum CallKind {
     ),
 }
 
+impl CallKind {
+    /// The request of `Grants` or of one of its successors, with all that they add.
+    pub fn into_grant_request(self) -> Option<GrantRequest> {
+        if let Self::MixedGrants(request, tenants, mixed) = self {
+            Some(request.with_tenants(&tenants).with_mixed(&mixed))
+        } else if let Self::TenantGrants(request, tenants) = self {
+            Some(request.with_tenants(&tenants))
+        } else if let Self::Grants(request) = self {
+            Some(*request)
+        } else {
+            None
+        }
+    }
+}
+
 /// The current settings of some queues of a data group.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct SettingsReport {

@@ -132,13 +132,8 @@ impl Engine {
                 None
             }
             CallKind::Tokens(request) => Some(granting!(self).grant_tokens(cx, request)),
-            CallKind::Grants(request) => Some(Delegator(granting!(self)).on_request(cx, *request)),
-            CallKind::MixedGrants(request, tenants, mixed) => {
-                let request = request.with_tenants(&tenants).with_mixed(&mixed);
-                Some(Delegator(granting!(self)).on_request(cx, request))
-            }
-            CallKind::TenantGrants(request, tenants) => {
-                Some(Delegator(granting!(self)).on_request(cx, request.with_tenants(&tenants)))
+            CallKind::Grants(_) | CallKind::TenantGrants(..) | CallKind::MixedGrants(..) => {
+                Some(Delegator(granting!(self)).on_request(cx, call.into_grant_request()?))
             }
             CallKind::Allot(group, asks) => {
                 Some(Allotter(granting!(self)).allot_by_group(cx, group, asks))
