@@ -3,11 +3,10 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use tanda_model::ThrottleSpec;
 use tanda_model::cluster::call::Ask;
 use tanda_model::cluster::throttle::{HistoryCursor, ThrottleId};
-use tanda_model::{Millis, ThrottleSpec};
 
-use super::availability::Availability;
 use super::entry::{Ownership, Throttle};
 use super::registry::Throttles;
 
@@ -41,9 +40,8 @@ impl RequestParts<'_> {
         specs.collect()
     }
 
-    pub(super) fn ask(&self, bucket: u32, tokens: u32, now: Millis) -> Ask {
+    pub(super) fn ask(&self, bucket: u32, tokens: u32) -> Ask {
         let (it, throttle) = (self.0.buckets.at(bucket), self.0.of_bucket(bucket));
-        let tokens = tokens.max(Availability::new(self.0, bucket, now).next_needed());
         Ask {
             name: throttle.map(|it| it.name.to_string()).unwrap_or_default(),
             key: throttle.map(Throttle::marked_key).unwrap_or_default(),

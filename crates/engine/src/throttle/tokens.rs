@@ -9,6 +9,7 @@ use tanda_model::cluster::throttle::{AllotmentRequest, GrantRequest, NextJob};
 use tanda_model::{GroupId, KeyPart, Millis, ThrottleLimit};
 
 use super::allotments::Allotments;
+use super::availability::Availability;
 use super::lead::Lead;
 use super::recent_tenants::RecentTenants;
 use super::registry::Throttles;
@@ -304,14 +305,15 @@ impl Throttles {
         it.term_ms = term_ms;
         it.recalled.clear();
         let may_own = it.may_own;
-        let asks = buckets.iter().copied().zip(demands);
+        let asks = buckets.iter().zip(demands).map(|(&bucket, demand)| {
+            let needed = Availability::new(self, bucket, now).next_needed();
+            RequestParts(self).ask(bucket, demand.max(needed))
+        });
         let request = TokenRequest {
             group,
             declared: must_declare.then(|| RequestParts(self).declarations()),
             reports,
-            asks: asks
-                .map(|(bucket, tokens)| RequestParts(self).ask(bucket, tokens, now))
-                .collect(),
+            asks: asks.collect(),
         };
         if !may_own {
             return Some(CallKind::Tokens(request));
@@ -346,7 +348,7 @@ impl Throttles {
             .take_due(now, &self.buckets);
         let tokens = self.tokens.as_ref().filter(|_| !due.is_empty())?;
         let asks = due.iter().map(|(bucket, it)| AllotmentAsk {
-            ask: RequestParts(self).ask(*bucket, it.wanted, now),
+            ask: RequestParts(self).ask(*bucket, it.wanted),
             limit: it.limit,
             held: it.held,
         });

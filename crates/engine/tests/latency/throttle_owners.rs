@@ -3,7 +3,7 @@
 use rand_xoshiro::SplitMix64;
 use rand_xoshiro::rand_core::SeedableRng;
 use tanda_model::cluster::call::{CallKind, Order};
-use tanda_model::{Held, QueueRequest, Request, SubRequest};
+use tanda_model::{CLUSTER_VERSION, Held, QueueRequest, Request, SubRequest};
 
 use super::network::Network;
 use super::throttles::{SUB, assert_within_limits, measure, network, publish, subscribe};
@@ -168,6 +168,30 @@ fn an_undeclared_throttle_returns_to_the_meta_group() {
     publish(&mut net, 2, 2);
     subscribe(&mut net, 2, &throttle);
     assert_eq!(measure(&mut net, 2_000).len(), 1);
+}
+
+/// The queue's group is briefly the only user, so its allotment must end while its jobs wait.
+#[test]
+fn a_queue_continues_after_the_only_worker_of_another_has_restarted() {
+    for absent_ms in (0..300).step_by(20) {
+        let (mut net, throttle) = (network(CLUSTER_VERSION), per("api", 60, 400));
+        for group in [1, 2] {
+            publish(&mut net, group, 300);
+            subscribe(&mut net, group, &throttle);
+        }
+        for _ in 0..400 {
+            publish(&mut net, 1, 1);
+            net.advance(25);
+        }
+        cancel(&mut net, 2);
+        net.advance(1);
+        publish(&mut net, 1, 100);
+        net.advance(absent_ms);
+        subscribe(&mut net, 2, &throttle);
+        net.advance(5_000);
+        assert_eq!(net.deliveries.len(), 1_100, "{absent_ms} ms");
+        assert_within_limits(&net.deliveries, &throttle);
+    }
 }
 
 #[test]
