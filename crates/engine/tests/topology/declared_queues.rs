@@ -1,8 +1,8 @@
 //! Bindings and routing to AMQP-declared queues.
 
 use tanda_model::{
-    AdminReply, AdminRequest, ConnId, ConnRequest, DeclareQueue, Destination, ExchangeSpec,
-    PublishResult, Request, TopologyCode, VhostId,
+    AdminReply, AdminRequest, ConnId, ConnRequest, DeclareQueue, Destination, EngineConfig,
+    ExchangeSpec, PublishResult, Request, TopologyCode, VhostId,
 };
 
 use crate::harness::build;
@@ -46,6 +46,29 @@ fn a_binding_to_a_transient_queue_is_transient() {
         ["amq.direct -k-> qd"],
         "another queue of the name"
     );
+}
+
+/// The client's connection can outlast a cluster's leader, but not a single node.
+#[test]
+fn only_a_cluster_answers_for_a_transient_queue_after_its_record() {
+    for is_replicated in [false, true] {
+        let mut w = World::with(EngineConfig {
+            is_replicated,
+            ..EngineConfig::default()
+        });
+        let transient = DeclareQueue {
+            durable: false,
+            ..queue("qt")
+        };
+        let declare = AdminRequest::DeclareQueue(Box::new(transient));
+        let bind = AdminRequest::Bind(binding("amq.direct", "qt", "k", &[]));
+        for request in [declare, bind, build::remove_queue("qt")] {
+            let (before, reply) = (w.h.journal.end, w.reply());
+            let out = w.h.handle(Request::Admin { reply, request });
+            let answer = out.last().unwrap();
+            assert_eq!(answer.after > before, is_replicated, "{answer:?}");
+        }
+    }
 }
 
 #[test]

@@ -158,8 +158,9 @@ impl Remover<'_> {
             exchanges,
         };
         let end = self.core.log(cx, &record);
-        // A restart deletes a transient queue anyway, so the reply need not wait.
-        let after = if is_transient { Lsn::ZERO } else { end };
+        // The restart of a single node deletes a transient queue anyway.
+        let must_wait = !is_transient || self.core.config().is_replicated;
+        let after = if must_wait { end } else { Lsn::ZERO };
         self.core.advance_catalog_lsn(after);
         (record, after)
     }

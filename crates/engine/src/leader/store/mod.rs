@@ -221,8 +221,8 @@ impl QueueStore {
             self.metrics.on_created(queue);
             self.quotas.add_queue(queue, &self.state.topology);
         }
-        // No reply waits for the record of a queue that does not survive a restart.
-        if !self.state.queues.at(index).is_transient() {
+        // A single node loses a transient queue only together with the client's connection.
+        if !self.state.queues.at(index).is_transient() || self.config.is_replicated {
             self.catalog_lsn = end;
             for index in both.into_iter().flatten() {
                 self.state.queues.at_mut(index).last_lsn = end;
