@@ -1,10 +1,11 @@
 //! One engine, or the engines of three groups whose calls the test carries, loses and delays.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use rand_xoshiro::SplitMix64;
 use rand_xoshiro::rand_core::SeedableRng;
-use tanda_model::cluster::call::CallKind;
+use tanda_model::cluster::call::{CallKind, ReturnKind};
+use tanda_model::dead_letter::relay::Obstacle;
 use tanda_model::manage::browse::{Filter, OpenRedrive, Peeked, RedriveStep};
 use tanda_model::{
     AdminCall, AdminReply, AdminRequest, CALLS, Call, DeclareQueue, EngineConfig, Event, GroupHint,
@@ -32,6 +33,8 @@ pub(crate) struct Network {
     pub(crate) timeouts: u64,
     /// The meta group knows no leader of this group.
     leaderless: Option<u8>,
+    /// What the results of all calls have told letters to wait for.
+    pub(crate) obstacles: BTreeSet<Obstacle>,
     calls: VecDeque<(Option<Caller>, usize, Call)>,
     /// Calls that have timed out, and can still arrive.
     late: Vec<(usize, Call)>,
@@ -63,6 +66,7 @@ impl Network {
             random: Random(SplitMix64::seed_from_u64(seed)),
             timeouts: 0,
             leaderless: None,
+            obstacles: BTreeSet::new(),
             calls: VecDeque::new(),
             late: Vec::new(),
             waiting: BTreeMap::new(),
@@ -155,6 +159,10 @@ impl Network {
                     continue;
                 }
                 if let GroupReply::Return(result) = &**reply {
+                    if let ReturnKind::Outcomes(all) = &result.0 {
+                        let waits = all.iter().flat_map(|it| &it.waits);
+                        self.obstacles.extend(waits.map(|it| it.obstacle));
+                    }
                     let caller = self.waiting.remove(&token);
                     self.results
                         .extend(caller.map(|(caller, _)| (caller, Some(result.clone()))));

@@ -1,6 +1,7 @@
 //! Which messages become dead letters, and in which order they arrive, with and without groups.
 
 use tanda_model::VhostId;
+use tanda_model::dead_letter::relay::Obstacle;
 use tanda_model::manage::settings::ChangeSettings;
 use tanda_model::settings::Changes;
 use tanda_wire::amqp::Value;
@@ -98,29 +99,50 @@ fn a_new_target_gets_waiting_letters_in_order() {
     }
 }
 
+/// Lets 20 letters return to a full queue that has a waiting letter itself, and drains it.
+fn return_to_full_queue(net: &mut Network, phase_ms: u64) -> Vec<String> {
+    let ttl = ("x-message-ttl", Value::I32(5_000));
+    let work = [dead_to("retry"), vec![AT_LEAST_ONCE, REJECT_PUBLISH]];
+    net.queue("work", &work.concat());
+    net.queue(
+        "retry",
+        &[dead_to("work"), vec![AT_LEAST_ONCE, ttl]].concat(),
+    );
+    fill(net, "work", 21, |it| it);
+    (0..20).for_each(|_| reject_next(net, "work"));
+    net.advance(500);
+    let no_route = ("dead-letter-routing-key", Value::text("missing"));
+    update(net, "work", no_route);
+    reject_next(net, "work");
+    update(net, "work", ("max-length", Value::I32(1)));
+    net.advance(7_000 + phase_ms);
+    let mut returned = drain(net, "work");
+    returned.retain(|it| *it != numbers(21)[20]);
+    returned
+}
+
 #[test]
 fn letters_return_in_order_to_a_queue_that_is_full_of_its_own() {
     for phase_ms in (0..1_000).step_by(200) {
         for net in &mut Network::both() {
-            let ttl = ("x-message-ttl", Value::I32(5_000));
-            let work = [dead_to("retry"), vec![AT_LEAST_ONCE, REJECT_PUBLISH]];
-            net.queue("work", &work.concat());
-            net.queue(
-                "retry",
-                &[dead_to("work"), vec![AT_LEAST_ONCE, ttl]].concat(),
+            assert_eq!(
+                return_to_full_queue(net, phase_ms),
+                numbers(20),
+                "{phase_ms}"
             );
-            fill(net, "work", 21, |it| it);
-            (0..20).for_each(|_| reject_next(net, "work"));
-            net.advance(500);
-            let no_route = ("dead-letter-routing-key", Value::text("missing"));
-            update(net, "work", no_route);
-            reject_next(net, "work");
-            update(net, "work", ("max-length", Value::I32(1)));
-            net.advance(7_000 + phase_ms);
-            let mut returned = drain(net, "work");
-            returned.retain(|it| *it != numbers(21)[20]);
-            assert_eq!(returned, numbers(20), "{phase_ms}");
         }
+    }
+}
+
+/// A source of an earlier release would take that list for a fairness key's.
+#[test]
+fn returning_letters_get_no_list_of_their_own_before_cluster_version_6() {
+    for version in [5, 6] {
+        let mut net = Network::new(3, 0);
+        (net.groups.iter_mut()).for_each(|it| it.engine.conditions().set_cluster_version(version));
+        assert_eq!(return_to_full_queue(&mut net, 0).len(), 20);
+        let has_list = (net.obstacles.iter()).any(|it| matches!(it, Obstacle::Key(..)));
+        assert_eq!(has_list, version == 6);
     }
 }
 

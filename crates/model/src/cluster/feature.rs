@@ -177,6 +177,8 @@ features! {
     DefaultQueueType since 6,
     /// A request for tokens can say that jobs within the limits wait behind one above a limit.
     MixedGrants since 6,
+    /// Letters can wait for [`crate::dead_letter::relay::Obstacle::returns_to`].
+    ReturnLists since 6,
 }
 
 impl Feature {

@@ -265,7 +265,7 @@ impl Receiver<'_> {
             Err(_) => Obstacle::Other,
         };
         plan.wait(obstacle, offer.options);
-        if is_return && obstacle == whole {
+        if is_return && obstacle == whole && self.core.config().supports(Feature::ReturnLists) {
             plan.wait(returns, offer.options);
         }
     }

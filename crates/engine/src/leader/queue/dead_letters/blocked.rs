@@ -103,7 +103,8 @@ impl BlockedLists {
     }
 
     /// The obstacles during a retry of `except`'s letters. Those of one key are older than the
-    /// key's letters in the list of the whole target, so they pass that list too.
+    /// key's letters in the list of the whole target, so they pass that list too. The list of
+    /// returning letters is not that of a key.
     pub(super) fn obstacles(&self, except: Obstacle) -> BTreeSet<Obstacle> {
         let of_key = except
             .queue()
