@@ -57,7 +57,7 @@ fn may_be(history: &Amqp, message: &Arrived, death: &Death) -> Check {
     );
     let most = match death.reason.as_str() {
         // The broker rejects a corrupt message for a consumer that acknowledges nothing.
-        "rejected" if history.has_corrupt_disk => u64::MAX,
+        "rejected" if history.has_corrupt_disk && draw.is_lossy => u64::MAX,
         "rejected" => rejects,
         "expired" if ttl_ms.is_some() => u64::MAX,
         "maxlen" if drops => 1,
