@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use tanda_model::Millis;
 
 use crate::failure::{Check, ensure};
-use crate::history::{Held, History, Holding, Sending, main_of};
+use crate::history::{Held, History, Holding, Sending, Settled, main_of};
 
 pub(crate) const NAME: &str = "an ended lease settles no other";
 
@@ -56,6 +56,7 @@ pub(crate) fn on_accepted(
     conn: u64,
     sent_at: Millis,
     held: &Held,
+    settled: Settled,
 ) -> Check {
     let is_main = !main_of(&held.queue).1;
     let all = history
@@ -72,10 +73,13 @@ pub(crate) fn on_accepted(
     };
     // The lease may have ended for another reason, and the next delivery may be on its way.
     let mut others = history.message(held.id)?.clone();
-    others.refuse_settle(Sending {
-        at: sent_at,
-        is_main,
-    });
+    // An extension is not among the settlements, so one of the same millisecond is another's.
+    if !matches!(settled, Settled::Extended(..)) {
+        others.refuse_settle(Sending {
+            at: sent_at,
+            is_main,
+        });
+    }
     if others.released_min(&newest.holding) > now {
         history
             .late_settlements

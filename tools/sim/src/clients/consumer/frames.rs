@@ -191,7 +191,14 @@ fn on_settled(cx: &mut Cx<'_>, settle: &Settle, held: &Held, settled: Settled) -
         settled,
         Settled::RefusedSettle | Settled::RefusedExtension(_)
     ) {
-        late_settlements::on_accepted(cx.history, cx.now, settle.conn, settle.sent_at, held)?;
+        late_settlements::on_accepted(
+            cx.history,
+            cx.now,
+            settle.conn,
+            settle.sent_at,
+            held,
+            settled,
+        )?;
     }
     cx.trace
         .note(cx.now, || format!("  {:032x}: {settled:?}", held.id));
