@@ -125,11 +125,12 @@ impl World {
     /// Takes a backup of the idle broker, which must succeed despite earlier faults.
     pub(super) fn back_up_when_idle(&mut self) -> Check {
         let before = self.backups_done;
-        let leaders = self.cluster.counts.leaders;
+        let moves = |it: &Self| it.cluster.counts.leaders + it.cluster.counts.discards;
+        let moves_before = moves(self);
         self.begin_backup();
         self.end_backup()?;
-        // Rebalancing may move a leadership, which cancels a backup.
-        if self.backups_done == before && self.cluster.counts.leaders > leaders {
+        // Rebalancing may move a leadership or a replica, which cancels a backup.
+        if self.backups_done == before && moves(self) > moves_before {
             self.converge()?;
             self.begin_backup();
             self.end_backup()?;
