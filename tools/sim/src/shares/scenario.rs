@@ -149,27 +149,9 @@ impl Scenario {
 
     /// Whether the queue shares time, although a worker can delay the acknowledgement of a job.
     pub(super) fn hides_job_times(&self) -> bool {
-        // Concurrent jobs of one length end together, as if a faster worker had run them in turn.
-        let tenants = self.tenants_of_least_mixed_worker();
-        let first_ms = tenants.first().map(|it| it.job_ms);
-        let has_one_length = (tenants.iter())
-            .all(|it| matches!(it.lengths, Lengths::Equal) && Some(it.job_ms) == first_ms);
-        let delays = |it: &WorkerSpec| {
-            it.ack_batch.is_some_and(|jobs| jobs > 1)
-                || it.concurrency > 1 && (it.ack_batch.is_some() || has_one_length)
-        };
+        let delays =
+            |it: &WorkerSpec| (it.ack_batch).is_some_and(|jobs| jobs > 1 || it.concurrency > 1);
         self.queue.shares_time && self.queue.costs.is_none() && self.workers.iter().any(delays)
-    }
-
-    /// Limits can keep tenants from some workers. That matters if the others compete for them.
-    fn tenants_of_least_mixed_worker(&self) -> Vec<&TenantSpec> {
-        let limit = |it: &TenantSpec| it.limit(&self.queue);
-        let limited_jobs: u64 = self.tenants.iter().filter_map(limit).sum();
-        let unlimited = Vec::from_iter(self.tenants.iter().filter(|it| limit(it).is_none()));
-        match unlimited.len() > 1 && limited_jobs < self.workers.len() as u64 {
-            true => unlimited,
-            false => self.tenants.iter().collect(),
-        }
     }
 
     /// The most deliveries that all workers can hold.

@@ -150,6 +150,54 @@ fn time_is_shared_between_jobs_that_overtake_few_others() {
 }
 
 #[test]
+fn time_is_shared_between_concurrent_jobs_of_one_length() {
+    let mut shares = Vec::new();
+    for (concurrency, prefetch) in [(2, 2), (4, 16), (8, 8), (8, 30), (19, 40)] {
+        // Tenants that arrive later start the pool's jobs at uneven intervals.
+        for arrives_ms in [0, 7] {
+            let pools = Pools {
+                spread_percent: 0,
+                ..Pools::new(1, concurrency, prefetch)
+            };
+            let late = |weight| Tenant {
+                arrives_ms,
+                ..tenant(weight, 50)
+            };
+            let early = Tenant {
+                backlog: if arrives_ms > 0 { 1 } else { 100 },
+                leaves: arrives_ms > 0,
+                ..tenant(1, 50)
+            };
+            let used = pools.run(&[early, late(1), late(2), late(10)]);
+            let total: u64 = used[1..].iter().sum();
+            let percent = |(used, weight)| used * 13 * 100 / (total * weight);
+            shares.extend(used[1..].iter().zip([1, 2, 10]).map(percent).min());
+        }
+    }
+    assert_fair(&shares);
+}
+
+#[test]
+fn repeating_turns_are_not_taken_for_concurrent_jobs() {
+    let cases = [
+        &[10, 30][..],
+        &[10, 30, 10, 30],
+        &[10, 10, 60, 60],
+        &[5, 5, 5, 30],
+    ];
+    assert_fair(&cases.map(|lengths| {
+        let pools = Pools {
+            spread_percent: 0,
+            ..Pools::new(1, 1, 40)
+        };
+        least_share(
+            &pools,
+            &Vec::from_iter(lengths.iter().map(|it| tenant(1, *it))),
+        )
+    }));
+}
+
+#[test]
 fn time_is_shared_with_cumulative_acknowledgements() {
     assert_fair(&[2, 5, 10].map(|ack_batch| {
         let pools = Pools {

@@ -1,14 +1,13 @@
 //! Infers how many jobs a consumer runs at once, and thus when each job started.
 //!
-//! A consumer that runs `c` jobs in order of delivery starts its `n`th job at settlement `n - c`.
-//! If it settles the third of its open deliveries, `c` is at least 3. Jobs of similar lengths
-//! overtake too few others to reveal all of `c`. However, a wrong `c` adds unrelated intervals to
-//! the job times, so the best candidate is the one with which each key's times vary least.
+//! If a consumer settles the third of its open deliveries, it runs at least 3. Jobs of similar
+//! lengths overtake too few others to reveal all. However, a wrong number adds unrelated intervals
+//! to the job times, so the best candidate is the one with which each key's times vary least.
 
-use std::collections::VecDeque;
-
-use tanda_base::collections::ShrinkIfSparse;
 use tanda_model::Millis;
+
+use super::ends::Ends;
+use super::equal_jobs::EqualJobs;
 
 /// The concurrency of a consumer that starts every delivery at once.
 const UNBUFFERED: usize = usize::MAX;
@@ -17,9 +16,9 @@ const CANDIDATES: [usize; 40] = [
     44, 50, 56, 64, 72, 80, 90, 100, 128, 160, 200, 256, 512, UNBUFFERED,
 ];
 /// The jobs of one comparison of the candidates.
-const SAMPLE_JOBS: usize = 48;
+pub(super) const SAMPLE_JOBS: usize = 48;
 /// Limits the CPU time that a fast consumer's comparisons take.
-const SAMPLE_PAUSE_MS: u64 = 250;
+pub(super) const SAMPLE_PAUSE_MS: u64 = 250;
 /// The first comparisons need no pause, so that a wrong guess is corrected soon.
 const UNPAUSED_JOBS: f64 = 500.0;
 /// The part of a candidate's penalty that remains after the next comparison.
@@ -32,8 +31,6 @@ const JOB_MARGIN: f64 = 0.1;
 const MIXED_WEIGHT: f64 = 0.5;
 /// The greatest position is kept for at least this many jobs.
 const WINDOW_JOBS_MIN: usize = 128;
-/// The history of settlements does not shrink below this, because a buffer may soon fill again.
-const ENDS_KEPT: usize = 1024;
 
 /// A delivery to one consumer.
 #[derive(Clone, Copy, Debug, Default)]
@@ -58,9 +55,8 @@ pub(super) struct Concurrency {
     overtaken: (usize, usize),
     window_jobs: usize,
     open_max: usize,
-    /// The times of the latest settlements, and the number of those before them.
-    ends: VecDeque<Millis>,
-    forgotten: usize,
+    ends: Ends,
+    equal_jobs: EqualJobs,
     /// Jobs with their ends.
     sample: Vec<(Operation, Millis)>,
     sample_from: Millis,
@@ -77,11 +73,19 @@ impl Concurrency {
 
     /// `None` if the job waits in the consumer's buffer, or started too long ago.
     pub(super) fn start_of(&self, job: &Operation) -> Option<Millis> {
-        self.start_with(self.jobs(), job)
+        self.ends.start_of(self.jobs(), job)
     }
 
     /// Call when a job has finished before `overtaken` earlier ones, of `open` deliveries in all.
-    pub(super) fn on_finish(&mut self, now: Millis, job: Operation, overtaken: usize, open: usize) {
+    /// It is the `nth` job of its request.
+    pub(super) fn on_finish(
+        &mut self,
+        now: Millis,
+        job: Operation,
+        overtaken: usize,
+        open: usize,
+        nth: usize,
+    ) {
         let before = (self.lower_bound(), self.open_max);
         self.window_jobs += 1;
         if self.window_jobs > WINDOW_JOBS_MIN + 16 * self.lower_bound() {
@@ -90,7 +94,13 @@ impl Concurrency {
         }
         self.overtaken.0 = self.overtaken.0.max(overtaken);
         self.open_max = self.open_max.max(open);
-        if self.lower_bound() > 1 && now >= self.sample_from {
+        if self.lower_bound() == 1 {
+            self.equal_jobs
+                .on_finish((job, now), nth, self.open_max, &self.ends);
+            self.others = self.equal_jobs.concurrency() - 1;
+            return;
+        }
+        if now >= self.sample_from {
             self.sample.push((job, now));
         }
         if self.sample.len() >= SAMPLE_JOBS {
@@ -105,39 +115,25 @@ impl Concurrency {
     }
 
     /// Call when a delivery has ended in any way.
-    pub(super) fn on_end(&mut self, now: Millis) {
-        self.ends.push_back(now);
-        let needed = 2 * (self.open_max + SAMPLE_JOBS);
-        if self.ends.len() > needed {
-            let surplus = self.ends.len().saturating_sub(needed.max(ENDS_KEPT)).max(1);
-            self.ends.drain(..surplus);
-            self.ends.shrink_if_sparse();
-            self.forgotten += surplus;
-        }
+    pub(super) fn on_end(&mut self, now: Millis, account: u32) {
+        self.ends
+            .push(now, account, 2 * (self.open_max + SAMPLE_JOBS));
     }
 
     pub(super) fn memory_bytes(&self) -> usize {
-        (self.ends.len() + self.penalties.len()) * size_of::<u64>() + size_of_val(&*self.sample)
+        self.ends.memory_bytes()
+            + self.equal_jobs.memory_bytes()
+            + size_of_val(&*self.penalties)
+            + size_of_val(&*self.sample)
     }
 
     fn lower_bound(&self) -> usize {
         self.overtaken.0.max(self.overtaken.1) + 1
     }
 
-    fn start_with(&self, concurrency: usize, job: &Operation) -> Option<Millis> {
-        let Some(end) = job.number.checked_sub(concurrency) else {
-            return Some(job.earliest_start);
-        };
-        let at = self.ends.get(end.checked_sub(self.forgotten)?)?;
-        Some(job.earliest_start.max(*at))
-    }
-
     /// Prefers the lower bound, or no buffer if that bound is over half of the prefetch.
     fn choose(&self) -> usize {
         let least = self.lower_bound();
-        if least == 1 {
-            return 1;
-        }
         // Before the first comparison, the bound rests on few jobs and is probably too low.
         let preferred = if 2 * least + usize::from(self.penalties.is_empty()) > self.open_max {
             UNBUFFERED
@@ -162,7 +158,7 @@ impl Concurrency {
     fn compare_candidates(&mut self) {
         let mut sample = core::mem::take(&mut self.sample);
         // All candidates are compared on the same jobs.
-        sample.retain(|it| it.0.number.saturating_sub(self.open_max) >= self.forgotten);
+        sample.retain(|it| it.0.number.saturating_sub(self.open_max) >= self.ends.forgotten);
         let least = self.lower_bound();
         // Jobs that arrive together and end in a row have similar ages, even if they have waited.
         // Without a buffer, such jobs would have overtaken many others.
@@ -229,10 +225,7 @@ impl Concurrency {
     }
 
     fn job_ms(&self, concurrency: usize, job: &Operation, end: Millis) -> f64 {
-        float(
-            self.start_with(concurrency, job)
-                .map_or(0, |it| it.until(end)),
-        )
+        float(self.ends.job_ms(concurrency, job, end))
     }
 
     /// The variance of the jobs' times, plus that of the clock's resolution.

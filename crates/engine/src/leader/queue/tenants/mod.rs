@@ -9,6 +9,8 @@ pub(crate) mod ack_pattern;
 mod concurrency;
 pub(crate) mod cooldown;
 mod debts;
+mod ends;
+mod equal_jobs;
 mod job_times;
 mod lease_counts;
 mod limits;

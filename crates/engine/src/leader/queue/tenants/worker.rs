@@ -92,10 +92,11 @@ impl Worker {
             _ => (self.open.remove(position)?, self.starts.remove(position)),
         };
         if end == End::Finished {
-            self.concurrency.on_finish(now, job, position, open);
+            let nth = open.saturating_sub(self.open.len());
+            self.concurrency.on_finish(now, job, position, open, nth);
         }
         let start = self.concurrency.start_of(&job).or(assumed_start);
-        self.concurrency.on_end(now);
+        self.concurrency.on_end(now, job.account);
         self.open.shrink_if_sparse();
         self.starts.shrink_if_sparse();
         Some(RemovedJob {
