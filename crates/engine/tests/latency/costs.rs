@@ -1,5 +1,6 @@
 //! Throttles that count cost, in the group that owns them and between groups.
 
+use tanda_model::manage::controls::{ControlChange, SetControl};
 use tanda_model::manage::settings::ChangeSettings;
 use tanda_model::settings::Changes;
 use tanda_model::{
@@ -232,6 +233,37 @@ fn a_job_above_the_limit_waits_for_a_refused_group_that_asks_again_late() {
         net.extra_commit_ms[1] = late_ms;
         let sent = measure(&mut net, late_ms + 500);
         assert!(sent.iter().all(|it| it.group != 2), "{late_ms}: {sent:?}");
+    }
+}
+
+#[test]
+fn a_job_above_the_limit_does_not_wait_for_a_group_that_cannot_deliver() {
+    for (is_paused, ms) in [true, false]
+        .into_iter()
+        .flat_map(|it| [(it, 2_100), (it, 3_100)])
+    {
+        let mut net = network(CLUSTER_VERSION);
+        for (group, tenant, cost) in [(1, "user", 100), (3, "large", 10), (2, "large", 150)] {
+            declare(&mut net, group, "api:100/1000");
+            publish(&mut net, group, tenant, &[cost; 300]);
+            subscribe(&mut net, group);
+            net.advance(1_000);
+        }
+        net.advance(ms);
+        if is_paused {
+            let pause = SetControl {
+                vhost: VhostId::DEFAULT,
+                name: QUEUES[1].to_owned(),
+                key: None,
+                changes: vec![ControlChange::Pause(None)],
+            };
+            net.begin(1, pause.into_request());
+        } else {
+            let leave = SubRequest::Unsubscribe(tanda_model::Held::Requeue);
+            net.handle(1, Request::Sub(SUB, leave));
+        }
+        let sent = measure(&mut net, 10_000);
+        assert!(sent.iter().any(|it| it.group == 2), "{is_paused}, {ms}");
     }
 }
 

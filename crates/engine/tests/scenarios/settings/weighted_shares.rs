@@ -178,6 +178,23 @@ fn time_is_shared_between_concurrent_jobs_of_one_length() {
 }
 
 #[test]
+fn time_is_shared_between_many_tenants_whose_concurrent_jobs_have_one_length() {
+    let cases = [(64, 4), (100, 4), (96, 8), (200, 16)];
+    assert_fair(&cases.map(|(count, concurrency)| {
+        let pools = Pools {
+            spread_percent: 0,
+            duration_ms: 2_000 * count / concurrency as u64,
+            ..Pools::new(1, concurrency, 16)
+        };
+        let tenants = (0..count).map(|it| Tenant {
+            backlog: 8,
+            ..tenant(if it < 4 { 5 } else { 1 }, 50)
+        });
+        least_share(&pools, &Vec::from_iter(tenants))
+    }));
+}
+
+#[test]
 fn repeating_turns_are_not_taken_for_concurrent_jobs() {
     let cases = [
         &[10, 30][..],

@@ -53,8 +53,10 @@ impl GroupTurn {
             tenant: job.tenant,
             source: Source::Group(self.group),
         };
-        let is_use = exceeded.is_none() || self.job.is_some_and(|it| it.is_mixed);
-        if is_use {
+        let fits = exceeded.is_none() || self.job.is_some_and(|it| it.is_mixed);
+        // A group also asks for a queue that is paused or has no consumer, and may do so for ever.
+        let waits = fits && self.job.is_some_and(|it| it.keeps_turn);
+        if waits {
             RecentTenants::on_use(throttles, bucket, user, now);
         }
         let users = BucketUsers::new(queues, throttles, bucket, now);
@@ -71,8 +73,8 @@ impl GroupTurn {
             Answer::Wait { ms } => ms + self.term_ms * OPEN_PERCENT / 100,
             Answer::Tokens { .. } | Answer::Busy(_) => 0,
         };
-        if is_use {
-            throttles.recent_tenants.find(bucket, user)?.used_at = Some(self.latest_ask(ms));
+        if waits || fits && matches!(answer, Answer::Tokens { .. }) {
+            RecentTenants::on_use(throttles, bucket, user, now).used_at = Some(self.latest_ask(ms));
         }
         Some(answer)
     }
