@@ -118,7 +118,9 @@ impl LinkMonitor {
             link.report_ticks += 1;
             link.outage_ticks += 1;
             link.outages *= u64::from(link.outage_ticks < OUTAGES_TICKS);
-            faults.extend(link.faults(own_id, id, peers.is_reachable(now, id)));
+            // The peer's other packets may be lost at a relay that it uses because of this link.
+            let is_reachable = is_heard || peers.is_reachable(now, id);
+            faults.extend(link.faults(own_id, id, is_reachable));
         }
         faults
     }

@@ -266,6 +266,25 @@ fn a_lossy_relay_is_better_than_a_link_that_loses_all_large_packets() {
     }
 }
 
+/// Other nodes would otherwise choose the impaired link for their own relayed packets.
+#[test]
+fn a_link_stays_impaired_while_the_relay_around_it_fails() {
+    let mut net = with_queue(1);
+    let is_lost =
+        |from, to, it: &Packet| (from, to) == (1, 2) || is_large(it) && from == 2 && to == 1;
+    net.drops = Box::new(is_lost);
+    let is_known = |net: &mut Net| faulty_links(net, 1).contains(&(2, 1, LinkFault::LargePackets));
+    net.until(is_known);
+    net.pass(2_000);
+    net.drops = Box::new(move |from, to, it| is_lost(from, to, it) || (from, to) == (0, 1));
+    for tick in 0..50 {
+        net.pass(100);
+        assert!(is_known(&mut net), "{tick}");
+    }
+    net.cut.extend([2]);
+    net.until(|net| !is_known(net));
+}
+
 #[test]
 fn a_node_leads_nothing_after_its_second_outage_unless_all_nodes_shared_them() {
     for (hosts, fault) in [(&[1][..], Some(NodeFault::Flapping)), (&[0, 1, 2], None)] {
