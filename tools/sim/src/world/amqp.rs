@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use tanda_model::{AdminReply, AdminRequest, VhostId};
+use tanda_model::{AdminReply, AdminRequest, QueueExplanation, VhostId};
 
 use crate::Situation;
 use crate::clients::{AmqpClient, Client, Job, Role};
@@ -129,20 +129,49 @@ impl World {
 
     /// Counts the messages being dead-lettered. They are in no queue, and arrive some time after a
     /// full disk has space again.
-    fn dead_lettering(&mut self) -> Result<u64, Violation> {
-        let mut all = 0;
+    fn dead_lettering(&mut self) -> Result<BTreeMap<String, u64>, Violation> {
+        let mut all = BTreeMap::new();
         for name in self.history.amqp.queues.keys().cloned().collect::<Vec<_>>() {
-            let message = None;
-            let answer = self.admin_request(AdminRequest::Explain {
-                vhost: VhostId::DEFAULT,
-                name,
-                message,
-            })?;
-            if let AdminReply::Explained(Ok(explanation)) = answer {
-                all += explanation.counts.dead_lettering;
-            }
+            let count = self.explain_amqp(&name)?.map(|it| it.counts.dead_lettering);
+            all.extend(count.filter(|it| *it > 0).map(|it| (name, it)));
         }
         Ok(all)
+    }
+
+    fn explain_amqp(&mut self, name: &str) -> Result<Option<QueueExplanation>, Violation> {
+        let answer = self.admin_request(AdminRequest::Explain {
+            vhost: VhostId::DEFAULT,
+            name: name.to_owned(),
+            message: None,
+        })?;
+        let AdminReply::Explained(explanation) = answer else {
+            return Ok(None);
+        };
+        Ok(explanation.ok())
+    }
+
+    /// Waits for the dead letters, and returns those that arrive only during the drain, by target.
+    /// A queue that is restricted for its memory takes none until it has been consumed.
+    fn await_dead_letters(&mut self) -> Result<BTreeMap<String, u64>, Violation> {
+        let until = self.now.after_ms(DRAIN_MS_MAX);
+        let mut waiting = self.dead_lettering()?;
+        while !waiting.is_empty() && self.now < until {
+            self.wait()?;
+            waiting = self.dead_lettering()?;
+        }
+        let mut held = BTreeMap::new();
+        for (source, count) in waiting {
+            let target = format!("{source}.dead");
+            let explanation = self.explain_amqp(&target)?;
+            ensure(
+                explanation
+                    .is_some_and(|it| it.details.restriction.is_some() && it.counts.ready > 0),
+                recovers::NAME,
+                || format!("{count} dead letters of {source:?} do not leave"),
+            )?;
+            held.insert(target, count);
+        }
+        Ok(held)
     }
 
     /// Drains the AMQP queues, checks the results and deletes the queues.
@@ -164,17 +193,15 @@ impl World {
         self.history
             .checks
             .skips(Skippable::AMQP_COUNTS_AT_ONCE, began < self.now);
-        let until = self.now.after_ms(DRAIN_MS_MAX);
-        while self.dead_lettering()? > 0 {
-            ensure(self.now < until, recovers::NAME, || {
-                "AMQP dead-lettering does not finish".to_owned()
-            })?;
-            self.wait()?;
-        }
+        let held = self.await_dead_letters()?;
         let mut before = self.count_amqp()?;
         counts::before_drain(&self.history.amqp, &before)?;
-        if self.amqp_rest.one_in(3) {
+        // A purge would release the held letters between its count and the drain.
+        if self.amqp_rest.one_in(3) && held.is_empty() {
             self.purge_amqp(&mut before)?;
+        }
+        for (target, count) in held {
+            before.entry(target).or_default().0 += count;
         }
         nothing_lost::before_drain(&self.history.amqp)?;
         self.history.amqp.is_draining = true;
@@ -192,7 +219,9 @@ impl World {
             self.run_until_idle()?;
             self.finish_amqp()?;
             let counted = self.count_amqp()?;
-            if counted.values().all(|counted| *counted == (0, 0)) && self.dead_lettering()? == 0 {
+            if counted.values().all(|counted| *counted == (0, 0))
+                && self.dead_lettering()?.is_empty()
+            {
                 break;
             }
             self.note_conns();
