@@ -50,6 +50,18 @@ pub(crate) struct RecentTenant {
     pub(crate) refused: Option<ThrottleLimit>,
 }
 
+impl RecentTenant {
+    /// When the tenant has left a window unused.
+    pub(crate) fn used_until(&self, window_ms: u64) -> Option<Millis> {
+        let end = self.used_at?.after_ms(window_ms);
+        Some(match self.backlog.source {
+            Source::Queue(..) => end,
+            // A group cannot ask while its own deliveries fill the window.
+            Source::Group(_) => end.after_ms(window_ms),
+        })
+    }
+}
+
 /// Identifies a fairness key in every group.
 pub(crate) fn tenant_hash(fairness_key: &str) -> u32 {
     let [a, b, c, d, ..] = SipHasher13::new()
@@ -119,6 +131,16 @@ impl RecentTenants {
 
     pub(crate) fn find(&mut self, bucket: u32, backlog: Backlog) -> Option<&mut RecentTenant> {
         (self.0.get_mut(&bucket)?.iter_mut()).find(|it| it.backlog == backlog)
+    }
+
+    /// Until when other groups count as users of a bucket, which must last that long.
+    pub(super) fn groups_until(throttles: &Throttles, bucket: u32) -> Option<Millis> {
+        let all = throttles.recent_tenants.of(bucket).iter();
+        let groups = all.filter(|it| matches!(it.backlog.source, Source::Group(_)));
+        let last = groups.max_by_key(|it| it.used_at)?;
+        let capacity =
+            Capacity::of_bucket(throttles, bucket).filter(|it| it.throttle.is_declared())?;
+        last.used_until(capacity.limits().longest_ms())
     }
 
     pub(super) fn has_refusal(&self, bucket: u32) -> bool {

@@ -360,6 +360,9 @@ impl Throttles {
         if has_tokens || self.lines.has(bucket) {
             return;
         }
+        if let Some(until) = RecentTenants::groups_until(self, bucket).filter(|it| now < *it) {
+            return self.buckets.arm(bucket, Some(until));
+        }
         let Some(Some(it)) = self.slots.get_mut(throttle as usize) else {
             return;
         };

@@ -267,6 +267,21 @@ fn a_job_above_the_limit_does_not_wait_for_a_group_that_cannot_deliver() {
     }
 }
 
+/// A group whose own deliveries have filled the window asks again just as that window ends.
+#[test]
+fn a_bucket_remembers_the_tenant_of_a_group_after_its_window_has_emptied() {
+    let mut net = network(CLUSTER_VERSION);
+    (1..=2).for_each(|group| declare(&mut net, group, "api:100/4000"));
+    publish(&mut net, 1, "user", &[100]);
+    net.advance(500);
+    (1..=2).for_each(|group| subscribe(&mut net, group));
+    while measure(&mut net, 10).is_empty() {}
+    net.advance(5_000);
+    publish(&mut net, 2, "large", &[150]);
+    assert_eq!(measure(&mut net, 2_500).len(), 0);
+    assert_eq!(measure(&mut net, 3_000).len(), 1);
+}
+
 /// The open charges of its former leader keep the group from asking until they expire.
 #[test]
 fn a_job_above_the_limit_takes_no_window_of_a_group_with_a_new_leader() {

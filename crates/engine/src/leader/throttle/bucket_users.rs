@@ -30,11 +30,9 @@ impl BucketUsers<'_> {
     pub(crate) fn busy_until(self, tenant: u32, window_ms: u64) -> Option<Millis> {
         let all = self.throttles.recent_tenants.of(self.bucket).iter();
         let others = all.filter(|it| it.backlog.tenant != tenant);
-        let ends = others.filter_map(|it| match it.backlog.source {
-            _ if self.waits(it) => Some(Millis::NEVER),
-            Source::Queue(..) => Some(it.used_at?.after_ms(window_ms)),
-            // A group cannot ask while its own deliveries fill the window.
-            Source::Group(_) => Some(it.used_at?.after_ms(window_ms).after_ms(window_ms)),
+        let ends = others.filter_map(|it| match self.waits(it) {
+            true => Some(Millis::NEVER),
+            false => it.used_until(window_ms),
         });
         ends.max().filter(|end| self.now < *end)
     }
