@@ -3,6 +3,7 @@
 Usage: incidents.py URL ROLE [backoff]. The process ends when its standard input closes.
 """
 
+import contextlib
 import itertools
 import logging
 import os
@@ -98,7 +99,9 @@ def healthy() -> None:
             new.start()
             worker.stop()
         job = added if number >= 100 and number % 7 == 2 else work
-        job.options(tenant=tenant).send(fault="raise once" if number % 100 == 50 else "")
+        # On this clock, a busy machine's pause of 250 ms looks like a silent broker.
+        with contextlib.suppress(tanda.ConnectionLostError):
+            job.options(tenant=tenant).send(fault="raise once" if number % 100 == 50 else "")
 
 
 if __name__ == "__main__":

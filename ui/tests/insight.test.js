@@ -180,6 +180,8 @@ test("a queue has one verdict, which links to its remedy and leaves the tabs in 
 
   // The explanation describes one moment, in which another consumer may be ready.
   const json = await broker.api("GET", "/api/tanda/queues/open/explain");
+  // After 30 seconds these findings become warnings, which the page never folds.
+  for (const it of json.findings) it.severity = "info";
   json.findings.push({ severity: "ok", cause: "No action is needed.", ends: "" });
   await page.route("**/open/explain", (route) => route.fulfill({ json }));
   await page.reload();
