@@ -100,7 +100,8 @@ def test_a_worker_follows_an_elected_leader(proxied, create, client, name):
     queue.wait_until_done()
 
 
-def test_workers_of_one_client_use_different_leaders(create, client, name):
+def test_workers_of_one_client_use_different_leaders(proxied, create, client, name):
+    proxied.spread_leaders()
     queues = [create(f"{name}-{leader}", leader) for leader in (1, 2)]
     jobs = client([0, 1, 2], *queues)
     # The first node delivers these while the subscriptions move.
@@ -111,9 +112,6 @@ def test_workers_of_one_client_use_different_leaders(create, client, name):
         has(worker.run(), attempt=1)
 
     def are_at_their_leaders():
-        # A node that an earlier scenario has killed may hand over its groups while it recovers.
-        for leader, queue in enumerate(queues, 1):
-            queue.move_to(leader)
         return all(queue.is_delivered_by_leader(worker) for queue, worker in workers)
 
     until(are_at_their_leaders, "each worker is at its leader")

@@ -62,6 +62,18 @@ class Cluster:
                 node.restart()
         until(lambda: all(map(is_healthy, self.nodes)), "the cluster is healthy", 3 * TIMEOUT_S)
 
+    def spread_leaders(self) -> None:
+        """Lets each node lead a group, since `place` gives any other node a queue's whole group."""
+
+        def is_spread() -> bool:
+            groups = self.nodes[0].api("tanda/cluster")["groups"]
+            return {str(it["leader"]) for it in groups} >= set(self.ids.values())
+
+        if not is_spread():
+            self.nodes[0].api("tanda/cluster/rebalancing", "PUT", {"mode": "enabled"})
+            until(is_spread, "each node leads a group", 3 * TIMEOUT_S)
+            self.nodes[0].api("tanda/cluster/rebalancing", "PUT", {"mode": "disabled"})
+
     def others(self, node: Broker) -> list[Broker]:
         return [other for other in self.nodes if other is not node]
 
