@@ -20,7 +20,7 @@ const { outputFiles } = await build({
   bundle: true,
   minify: true,
   format: "esm",
-  target: "es2022",
+  target: "es2024",
   banner: { js: banner, css: banner },
   write: false,
 });

@@ -101,7 +101,7 @@ test("the jobs are filtered by retrying and by type, and a partial search says s
 
 test("the API's pages of retrying jobs omit and repeat none", async () => {
   const ids = [];
-  for (let cursor = "0"; cursor; ) {
+  for (let cursor = "0"; cursor;) {
     const { messages, next_cursor } = await peek(
       "billing",
       `retrying=true&limit=3&cursor=${cursor}`,
