@@ -1,9 +1,10 @@
 module tanda.invalid/guides
 
-go 1.24.0
+go 1.27.0
 
-require tanda.invalid/tanda v0.0.0
-
-require golang.org/x/sync v0.19.0
+require (
+	golang.org/x/sync v0.25.0
+	tanda.invalid/tanda v0.0.0
+)
 
 replace tanda.invalid/tanda => ../../../sdk/go

@@ -68,3 +68,22 @@ func TestErrorsAndPanicsAreRecorded(t *testing.T) {
 		}
 	}
 }
+
+// OpenTelemetry for Python sets the flag for a random trace ID, which W3C Trace Context 2 added.
+func TestAHandlerContinuesATraceWithTheRandomFlag(t *testing.T) {
+	const traceID = "4bf92f3577b34da6a3ce929d0e0e4736"
+	exporter := tracetest.NewInMemoryExporter()
+	tracing := jobsotel.Middleware(trace.NewTracerProvider(trace.WithSyncer(exporter)), nil)
+	fake := jobs.NewFake(jobs.Middleware{Run: tracing.Run})
+	resize, worker := jobs.Define[struct{}]("resize"), jobs.NewWorker(fake.Client, nil)
+	resize.Handle(worker, func(context.Context, *jobs.Job[struct{}]) error { return nil })
+	m, _ := resize.Message(t.Context(), struct{}{})
+	m.Headers["traceparent"] = "00-" + traceID + "-00f067aa0ba902b7-03"
+	if _, err := fake.Client.SendMessage(t.Context(), m); err != nil {
+		t.Fatal(err)
+	}
+	fake.Drain(t.Context(), worker)
+	if got := exporter.GetSpans()[0].Parent.TraceID().String(); got != traceID {
+		t.Errorf("the handler ran in the trace %s", got)
+	}
+}
