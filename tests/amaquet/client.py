@@ -185,11 +185,11 @@ class Client(Connection):
             if (cursor := page["cursor"]) == "":
                 return names
 
-    def set(self, name: str, value: Value, **write_options: Any) -> "Key":
+    def set(self, name: str, value: Value, **write_options: Any) -> Key:
         assert self.call("SET", key=name, **vars(value), **write_options) is True
         return Key(self, name)
 
-    def create(self, name: str, type: str, options: Json | None = None, **write: Any) -> "Key":
+    def create(self, name: str, type: str, options: Json | None = None, **write: Any) -> Key:
         assert self.call("CREATE", key=name, type=type, options=options, **write) is True
         return Key(self, name)
 
@@ -223,5 +223,5 @@ class Key:
     def version(self) -> int:
         return self.call("GET")["version"]
 
-    def through(self, client: Client) -> "Key":
+    def through(self, client: Client) -> Key:
         return Key(client, self.name)

@@ -101,7 +101,7 @@ def succeeds(action: Callable[[], bool]) -> bool:
         return action()
     except TimeoutError:
         raise
-    except (OSError, pika.exceptions.AMQPError, http.client.HTTPException):
+    except OSError, pika.exceptions.AMQPError, http.client.HTTPException:
         return False
 
 

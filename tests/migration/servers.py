@@ -68,7 +68,7 @@ class Server:
         try:
             with self.channel("%2F"):
                 return self.request("GET", "overview").ok
-        except (requests.ConnectionError, pika.exceptions.AMQPError):
+        except requests.ConnectionError, pika.exceptions.AMQPError:
             return False
 
     def kill(self) -> None:

@@ -120,7 +120,7 @@ class Workloads:
         self.repaired: set[str] = set()  # The queues whose jobs now succeed.
         self.started: set[tuple[str, str]] = set()  # Queues and fairness keys.
 
-    async def run(self, test: Callable[["Workloads"], Awaitable[None]]) -> None:
+    async def run(self, test: Callable[[Workloads], Awaitable[None]]) -> None:
         async with self.client:
             for name, it in self.queues.items():
                 await self._start(name, it)

@@ -56,7 +56,7 @@ class Machine:
         run(f"ip link delete {self.name}")
         run(f"ip netns delete {self.name}")
 
-    def drop_from(self, sender: "Machine", match: str = "") -> None:
+    def drop_from(self, sender: Machine, match: str = "") -> None:
         """Drop packets on arrival, so that their sender gets no error."""
         self._nft(f"add rule ip soak input ip saddr {sender.ip} {match} drop")
 

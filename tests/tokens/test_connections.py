@@ -104,7 +104,7 @@ def connect_briefly(
             expiring.consume(queue)
             renewed.renew(token())
             pairs.append((protocol, expiring, renewed))
-    except (Refused, ConnectionError):
+    except Refused, ConnectionError:
         if time.time() < expiry:
             raise
         return connect_briefly(broker, queue, seconds * 2)

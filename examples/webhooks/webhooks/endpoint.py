@@ -45,6 +45,6 @@ def parse_retry_after(header: str) -> float:
     """Convert seconds or a date to a delay that is neither zero nor days long."""
     try:
         seconds = urllib3.Retry().parse_retry_after(header)
-    except (urllib3.exceptions.InvalidHeader, ValueError, OverflowError):
+    except urllib3.exceptions.InvalidHeader, ValueError, OverflowError:
         return RETRY_AFTER_DEFAULT_S
     return min(max(seconds, 1), RETRY_AFTER_MAX_S)

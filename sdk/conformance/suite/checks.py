@@ -2,9 +2,8 @@
 
 import time
 from collections.abc import Callable
-from typing import Any, TypeVar
+from typing import Any
 
-T = TypeVar("T")
 Json = dict[str, Any]
 
 # Only a failing scenario waits this long.
@@ -15,7 +14,7 @@ QUIET_S = 0.15
 LONG_MS = 600_000
 
 
-def until(condition: Callable[[], T | None], what: str, timeout_s: float = TIMEOUT_S) -> T:
+def until[T](condition: Callable[[], T | None], what: str, timeout_s: float = TIMEOUT_S) -> T:
     """Polls until `condition` returns a true value, and returns that value."""
     deadline = time.monotonic() + timeout_s
     delay_s = 0.005

@@ -37,7 +37,7 @@ class Consume:
         assert len(entries) == count, f"the trailer counts {count} entries, but has {len(entries)}"
         self.held = sorted(Lease(uuid.UUID(bytes=message), *rest) for message, *rest in entries)
 
-    def accept(self) -> "Consume":
+    def accept(self) -> Consume:
         self._server.send(Op.CONSUME_OK, self.frame.request, string("consumer"))
         return self
 
@@ -50,7 +50,7 @@ class Consume:
         self._server.send(Op.DELIVERY, self.frame.request, body)
         return lease
 
-    def interrupt(self) -> "Consume":
+    def interrupt(self) -> Consume:
         """Returns the next `Consume` on the same connection."""
         self._server.refuse(self.frame, Code.NODE_NOT_READY, resubscribe="now")
         # A client may cancel the subscription that has ended.

@@ -35,7 +35,7 @@ class Jobs:
     def wait_for(self, handle: str, state: str) -> None:
         until(lambda: self.state(handle) == state, f"the job is {state}")
 
-    def start(self, *names: str, **options: Any) -> "JobWorker":
+    def start(self, *names: str, **options: Any) -> JobWorker:
         return JobWorker(self, list(names), {"concurrency": 1} | options)
 
 

@@ -7,9 +7,8 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
-T = TypeVar("T")
 Process = subprocess.Popen[str]
 
 
@@ -29,7 +28,7 @@ def check_running(process: Process) -> None:
         raise RuntimeError(f"{process.args!r} ended with status {process.returncode}")
 
 
-def when_ready(server: Process, call: Callable[[], T], refusal: type[Exception]) -> T:
+def when_ready[T](server: Process, call: Callable[[], T], refusal: type[Exception]) -> T:
     """Repeats a call while a starting server refuses it."""
     deadline = time.monotonic() + 30
     while time.monotonic() < deadline:

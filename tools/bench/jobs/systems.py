@@ -41,7 +41,7 @@ class System:
     def is_peer(self) -> bool:
         return not isinstance(self.server, Tanda | TandaCluster)
 
-    def peers(self) -> list["System"]:
+    def peers(self) -> list[System]:
         language = "Go" if self.language == "Rust" else self.language
         return [it for it in SYSTEMS if it.is_peer and it.language == language]
 

@@ -43,7 +43,7 @@ class Progress:
     cpu_s: float
     server_cpu_s: float = 0
 
-    def since(self, start: "Progress", phase: str) -> Metrics:
+    def since(self, start: Progress, phase: str) -> Metrics:
         jobs = self.jobs - start.jobs
         if jobs <= 0:
             raise RuntimeError(f"the warm-up took all {self.jobs} jobs; raise --seconds")
