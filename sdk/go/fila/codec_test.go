@@ -204,8 +204,8 @@ func scalars(v reflect.Value) (list []string) {
 	case reflect.Pointer:
 		return scalars(v.Elem())
 	case reflect.Struct:
-		for i := range v.NumField() {
-			list = append(list, scalars(v.Field(i))...)
+		for _, field := range v.Fields() {
+			list = append(list, scalars(field)...)
 		}
 	case reflect.Slice:
 		for i := range v.Len() {

@@ -178,8 +178,8 @@ func (d *dispatcher) failed(c *conn, requests []*request, err error) {
 	if errors.Is(err, NodeNotReady) && !isInterruption(err) || errors.Is(err, AuthStateStale) {
 		d.pool.avoid(c)
 	}
-	var refusal *Error
-	redirected := errors.As(err, &refusal) && refusal.Code == NotLeader
+	refusal, ok := errors.AsType[*Error](err)
+	redirected := ok && refusal.Code == NotLeader
 	var retries []*request
 	var delay time.Duration
 	for _, r := range requests {
@@ -251,6 +251,6 @@ func isFailover(err error) bool {
 
 // isInterruption reports whether the broker has ended a subscription on a healthy connection.
 func isInterruption(err error) bool {
-	var refusal *Error
-	return errors.As(err, &refusal) && refusal.Code == NodeNotReady && refusal.Metadata["resubscribe"] == "now"
+	refusal, ok := errors.AsType[*Error](err)
+	return ok && refusal.Code == NodeNotReady && refusal.Metadata["resubscribe"] == "now"
 }

@@ -129,7 +129,7 @@ func explainMissingQueue(err error, queue string) error {
 	text := fmt.Sprintf("%q does not exist; create it with manage.Client.EnsureQueue, "+
 		"or check its name and the virtual host", queue)
 	refusal := &Error{Code: QueueNotFound, Message: text}
-	if original := (*Error)(nil); errors.As(err, &original) {
+	if original, ok := errors.AsType[*Error](err); ok {
 		refusal.Metadata = original.Metadata
 	}
 	if errors.Is(err, tanda.ErrOutcomeUnknown) {

@@ -2,7 +2,7 @@ package fila
 
 import (
 	"context"
-	"fmt"
+	"uuid"
 
 	"tanda.invalid/tanda/internal/filawire"
 )
@@ -14,9 +14,7 @@ const partBytes = 63 << 10
 // ID is a message's UUID.
 type ID [16]byte
 
-func (id ID) String() string {
-	return fmt.Sprintf("%x-%x-%x-%x-%x", id[:4], id[4:6], id[6:8], id[8:10], id[10:])
-}
+func (id ID) String() string { return uuid.UUID(id).String() }
 
 // Receipt confirms that the broker has stored a message.
 type Receipt struct {

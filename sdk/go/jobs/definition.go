@@ -30,7 +30,7 @@ type Definition[Args any] struct {
 //
 // Define panics if the name is empty or an option is invalid.
 func Define[Args any](name string, options ...Option) *Definition[Args] {
-	d := &Definition[Args]{policy: policy{name: name, queue: "jobs"}}
+	d := &Definition[Args]{name: name, queue: "jobs"}
 	for _, apply := range options {
 		apply(&d.policy)
 	}
@@ -188,7 +188,7 @@ func (d *Definition[Args]) Failed(
 func (d *Definition[Args]) Sent(fake *Fake) (sent []Job[Args]) {
 	for _, m := range fake.Messages() {
 		if m.Queue == d.queue && m.Headers[NameHeader] == d.name {
-			job := Job[Args]{Run: Run{Name: d.name, Tenant: m.FairnessKey, Delivery: delivery(m)}}
+			job := Job[Args]{Name: d.name, Tenant: m.FairnessKey, Delivery: delivery(m)}
 			if err := decode(job.Delivery, &job.Args); err != nil {
 				panic(fmt.Errorf("jobs: no worker could run the job %q: %w", d.name, err))
 			}

@@ -2,12 +2,12 @@ package jobs
 
 import (
 	"context"
-	"crypto/rand"
 	"fmt"
 	"maps"
 	"math"
 	"strconv"
 	"time"
+	"uuid"
 
 	"tanda.invalid/tanda/fila"
 	"tanda.invalid/tanda/internal/link"
@@ -101,16 +101,9 @@ func (o sendOptions) apply(m *fila.Message, name string) {
 	m.Headers[NameHeader] = name
 	m.FairnessKey, m.Delay = o.tenant, o.delay
 	if o.track && o.key == "" {
-		o.key = randomUUID()
+		o.key = uuid.NewV4().String()
 	}
 	if o.key != "" {
 		m.IdempotencyKey = scopeOf(*m).key(o.key)
 	}
-}
-
-func randomUUID() string {
-	var id fila.ID
-	rand.Read(id[:])
-	id[6], id[8] = id[6]&0x0f|0x40, id[8]&0x3f|0x80 // RFC 9562, section 5.4.
-	return id.String()
 }

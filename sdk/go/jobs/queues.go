@@ -69,9 +69,8 @@ func (q *queues) create(ctx context.Context, queue string) error {
 }
 
 func isRefusedLogin(err error) bool {
-	var refusal *manage.Error
-	return errors.As(err, &refusal) &&
-		(refusal.Status == http.StatusUnauthorized || refusal.Status == http.StatusForbidden)
+	refusal, ok := errors.AsType[*manage.Error](err)
+	return ok && (refusal.Status == http.StatusUnauthorized || refusal.Status == http.StatusForbidden)
 }
 
 // initialSettings retries a job for about a day. All SDKs use these values.

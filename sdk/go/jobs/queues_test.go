@@ -48,7 +48,7 @@ func TestSettingsAreCachedAndOutlastAnOutage(t *testing.T) {
 	}
 	check(1)
 	check(1)
-	b.queues.cache.Store("q", cachedSettings{JobSettings: manage.JobSettings{CostHeader: "price"}})
+	b.queues.cache.Store("q", cachedSettings{CostHeader: "price"})
 	if _, err := b.queues.read(t.Context(), "q"); err != nil {
 		t.Error(err)
 	}
@@ -85,7 +85,7 @@ func TestRequestsForAQueueHaveTheirOwnTimeout(t *testing.T) {
 
 func TestOldSettingsServeWhileTheyAreRefreshed(t *testing.T) {
 	b, requests := hold(t)
-	b.queues.cache.Store("q", cachedSettings{JobSettings: manage.JobSettings{CostHeader: "old"}})
+	b.queues.cache.Store("q", cachedSettings{CostHeader: "old"})
 	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Second)
 	defer cancel()
 	if got, err := b.queues.settings(ctx, "q"); got.CostHeader != "old" {

@@ -27,9 +27,8 @@ func (b brokerSchedules) existing(
 	}
 	for _, queue := range slices.Compact(slices.Sorted(slices.Values(append(queues, needed...)))) {
 		schedules, err := b.api.Schedules(ctx, queue, manage.ScheduleFilter{})
-		var refusal *manage.Error
-		if errors.As(err, &refusal) && refusal.Status == http.StatusForbidden &&
-			!slices.Contains(needed, queue) {
+		refusal, ok := errors.AsType[*manage.Error](err)
+		if ok && refusal.Status == http.StatusForbidden && !slices.Contains(needed, queue) {
 			continue
 		} else if unlessGone(err) != nil {
 			return nil, err

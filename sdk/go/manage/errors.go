@@ -60,9 +60,8 @@ func (e *Error) Retryable() bool {
 
 // isGatewayError reports whether a proxy got no answer from a node, which may have had the request.
 func isGatewayError(err error) bool {
-	var refusal *Error
-	return errors.As(err, &refusal) &&
-		(refusal.Status == http.StatusBadGateway || refusal.Status == http.StatusGatewayTimeout)
+	refusal, ok := errors.AsType[*Error](err)
+	return ok && (refusal.Status == http.StatusBadGateway || refusal.Status == http.StatusGatewayTimeout)
 }
 
 func decodeError(status int, body []byte) error {
@@ -72,9 +71,8 @@ func decodeError(status int, body []byte) error {
 
 // isUnserved reports whether a node has refused a request that another node may serve.
 func isUnserved(err error) bool {
-	var refusal *Error
-	return errors.As(err, &refusal) &&
-		slices.Contains([]Code{"no_quorum", "no_leader", "catching_up", "starting"}, refusal.Code)
+	refusal, ok := errors.AsType[*Error](err)
+	return ok && slices.Contains([]Code{"no_quorum", "no_leader", "catching_up", "starting"}, refusal.Code)
 }
 
 func invalid(format string, args ...any) error {

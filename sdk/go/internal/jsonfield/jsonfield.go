@@ -1,5 +1,8 @@
 // Package jsonfield finds the field that encoding/json has refused, which its errors often omit.
 // A path has only the names of struct fields, because the keys of a map are the application's data.
+//
+// The JSON pointer in an error of encoding/json/v2 has those keys. It can also name a field that
+// encoding/json accepts, such as a struct without exported fields.
 package jsonfield
 
 import (

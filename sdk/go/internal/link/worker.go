@@ -120,7 +120,7 @@ type Outcome struct{ Err error }
 
 // LogFailure logs the error with attrs, and with the stack of a panic.
 func (o Outcome) LogFailure(log *slog.Logger, attrs ...any) {
-	if p := (*panicError)(nil); errors.As(o.Err, &p) {
+	if p, ok := errors.AsType[*panicError](o.Err); ok {
 		attrs = append(attrs, "stack", p.stack)
 	}
 	log.With("error", Truncate(ErrorText(o.Err))).Error("the handler failed", attrs...)

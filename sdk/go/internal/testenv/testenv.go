@@ -50,23 +50,19 @@ func Listen(t *testing.T, serve func(net.Conn)) string {
 		t.Fatal(err)
 	}
 	var running sync.WaitGroup
-	running.Add(1)
-	go func() {
-		defer running.Done()
+	running.Go(func() {
 		for {
 			c, err := listener.Accept()
 			if err != nil {
 				return
 			}
-			running.Add(1)
-			go func() {
-				defer running.Done()
+			running.Go(func() {
 				defer c.Close()
 				c.SetDeadline(time.Now().Add(10 * time.Second))
 				serve(c)
-			}()
+			})
 		}
-	}()
+	})
 	t.Cleanup(func() {
 		listener.Close()
 		running.Wait()

@@ -117,12 +117,10 @@ func fireMessage(a object) firemq.Message {
 	m := firemq.Message{
 		Exchange: a.string("exchange"), Key: a.string("key"), Body: a.bytes("body"),
 		Mandatory: a.bool("mandatory"), Transient: a["persistent"] == false, Headers: table(a.object("headers")),
-		Properties: firemq.Properties{
-			ContentType: p.string("content_type"), ContentEncoding: p.string("content_encoding"),
-			CorrelationID: p.string("correlation_id"), ReplyTo: p.string("reply_to"),
-			MessageID: p.string("message_id"), Type: p.string("type"), UserID: p.string("user_id"),
-			AppID: p.string("app_id"), Expiration: p.ms("expiration"), Priority: uint8(p.int("priority")),
-		},
+		ContentType: p.string("content_type"), ContentEncoding: p.string("content_encoding"),
+		CorrelationID: p.string("correlation_id"), ReplyTo: p.string("reply_to"),
+		MessageID: p.string("message_id"), Type: p.string("type"), UserID: p.string("user_id"),
+		AppID: p.string("app_id"), Expiration: p.ms("expiration"), Priority: uint8(p.int("priority")),
 	}
 	if p["timestamp"] != nil {
 		m.Timestamp = time.Unix(int64(p.int("timestamp")), 0)

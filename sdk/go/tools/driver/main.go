@@ -43,13 +43,11 @@ func main() {
 		} else if err != nil {
 			log.Fatal(err)
 		}
-		running.Add(1)
-		go func() {
-			defer running.Done()
+		running.Go(func() {
 			reply := outcome(run(ctx, a))
 			reply["id"] = a["id"]
 			emit(reply)
-		}()
+		})
 	}
 	cancel()
 	running.Wait()
