@@ -6,22 +6,13 @@ unexport PYTHONPYCACHEPREFIX
 BIN := $(OUT)/venv/bin
 PYTHON := PYTHONPATH=$(CURDIR)/src $(BIN)/python
 
-.PHONY: setup setup-newest fix lint test test-newest recipes driver examples install-check
+.PHONY: setup fix lint test recipes driver examples install-check
 
 setup: $(OUT)/installed
 
 $(OUT)/installed: requirements.txt
 	python3 -m venv $(OUT)/venv
 	$(BIN)/pip install --no-compile --quiet --disable-pip-version-check -r requirements.txt
-	touch $@
-
-# The newest Python has its own environment, in which only the tests run.
-NEWEST := python3.14
-setup-newest: $(OUT)/installed-$(NEWEST)
-
-$(OUT)/installed-$(NEWEST): requirements.txt
-	PATH="$$PATH:$(abspath ../../target/clients/bin)" $(NEWEST) -m venv $(OUT)/$(NEWEST)
-	$(OUT)/$(NEWEST)/bin/pip install --no-compile --quiet --disable-pip-version-check -r $<
 	touch $@
 
 fix: setup
@@ -35,9 +26,6 @@ lint: setup
 
 test: setup
 	$(BIN)/pytest
-
-test-newest: setup-newest
-	$(OUT)/$(NEWEST)/bin/pytest
 
 # Runs the manual's recipes for Python. It needs PostgreSQL, and the broker that TANDA names.
 # Without cached bytecode, each of their processes would compile Django.

@@ -16,9 +16,9 @@ from demo.process import Process, wait_until
 from django.conf import settings
 from django.core.management import call_command
 from django.db import connection
+from django.tasks import task_backends
 from django.test import override_settings
 
-from tanda.django._tasks import task_backends
 from tanda.jobs.testing import FakeJobs
 
 PAGE = "django.md"
@@ -48,9 +48,6 @@ def project_folder(tmp_path_factory, block):
     }.items():
         with (folder / name).open("a") as file:
             file.write(text)
-    if django.VERSION < (6,):
-        for path in folder.rglob("*.py"):
-            path.write_text(path.read_text().replace("django.tasks", "django_tasks"))
     return folder
 
 

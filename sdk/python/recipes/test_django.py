@@ -11,11 +11,11 @@ from django.conf import settings
 from django.core.exceptions import ImproperlyConfigured
 from django.core.management import CommandError, call_command
 from django.db import connection, transaction
+from django.tasks import signals, task_backends
 from django.test import override_settings
 from django.utils import timezone
 from django_project import notes
 
-from tanda.django._tasks import signals, task_backends
 from tanda.fila import Message, PermanentError
 from tanda.jobs import Middleware
 from tanda.jobs.testing import FakeJobs

@@ -10,11 +10,11 @@ from typing import Any
 import pytest
 from demo.process import wait_until
 from django.conf import settings
+from django.tasks import signals, task_backends
 from django.test import override_settings
 from django.utils import timezone
 from django_project import notes
 
-from tanda.django._tasks import signals, task_backends
 from tanda.fila import Message, PermanentError
 from tanda.jobs.testing import FakeJobs
 

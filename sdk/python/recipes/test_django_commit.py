@@ -13,11 +13,11 @@ import pytest
 from asgiref.sync import async_to_sync
 from django.core.exceptions import ImproperlyConfigured
 from django.db import transaction
+from django.tasks import signals, task_backends
 from django.utils import timezone
 from django_project import notes, options
 
 from tanda import InvalidArgumentError
-from tanda.django._tasks import signals, task_backends
 from tanda.jobs import Middleware, Send
 from tanda.jobs.testing import FakeJobs
 

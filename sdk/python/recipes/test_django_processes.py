@@ -2,9 +2,9 @@
 
 import pytest
 from django.core.management import CommandError, call_command
+from django.tasks import Task, task_backends
 from django_project import notes
 
-from tanda.django._tasks import Task, task_backends
 from tanda.fila import Message
 
 # Only Django's checks import this module, as they import the views of a project.

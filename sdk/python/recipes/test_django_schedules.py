@@ -15,10 +15,10 @@ from demo.process import TIMEOUT_S
 from django.conf import settings
 from django.core.exceptions import ImproperlyConfigured
 from django.core.management import CommandError, call_command
+from django.tasks import task_backends
 from django.test import override_settings
 from django_project import PAGE, notes, options
 
-from tanda.django._tasks import task_backends
 from tanda.jobs.testing import FakeJobs
 
 NIGHTLY = {"task": "shop.samples.note", "when": "0 3 * * *", "args": [1]}

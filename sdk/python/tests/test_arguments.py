@@ -107,7 +107,7 @@ def test_a_client_takes_a_timedelta_for_every_duration() -> None:
 @pytest.mark.parametrize("method", ["create_queue", "update_queue"])
 def test_administration_takes_a_timedelta_for_every_duration(method: str) -> None:
     parameters = inspect.signature(getattr(fila.AsyncAdmin, method)).parameters
-    names = [name for name, it in parameters.items() if "float" in str(it.annotation)]
+    names = [name for name, it in parameters.items() if "Duration" in str(it.annotation)]
     sent: list[object] = []
     for fields in (dict.fromkeys(names, MINUTE), dict.fromkeys(names, 60)):
         call_admin(lambda it, fields=fields: getattr(it, method)("jobs", **fields), bytes(3), sent)

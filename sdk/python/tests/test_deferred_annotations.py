@@ -1,9 +1,5 @@
-"""From Python 3.14, an annotation may name a type that does not exist when it is defined."""
+"""An annotation may name a type that does not exist when it is defined."""
 
-# Ruff applies the rules of Python 3.11.
-# ruff: noqa: F821, TC004
-
-import sys
 from dataclasses import dataclass
 from types import SimpleNamespace
 from typing import TYPE_CHECKING
@@ -19,8 +15,6 @@ if TYPE_CHECKING:
 
     from tanda import Job
     from tanda.fila import Delivery
-
-pytestmark = pytest.mark.skipif(sys.version_info < (3, 14), reason="needs Python 3.14")
 
 
 def test_a_job_names_a_later_class() -> None:

@@ -7,14 +7,13 @@ import tempfile
 from datetime import UTC, date, datetime, time, timedelta
 from decimal import Decimal
 from functools import reduce
-from typing import Any, Literal, NamedTuple, NewType, NotRequired, TypedDict
+from typing import Any, Literal, NamedTuple, NewType, NotRequired, TypeAliasType, TypedDict
 from unittest import mock
 from uuid import UUID
 
 from hypothesis import HealthCheck, configuration, given, settings
 from hypothesis import strategies as st
 from test_job_arguments import Level, taking
-from typing_extensions import TypeAliasType
 
 from tanda import InvalidArgumentError
 from tanda._log import Log

@@ -9,22 +9,20 @@ import sys
 from collections.abc import Sequence
 from dataclasses import InitVar, dataclass, field
 from datetime import UTC, date, datetime, timedelta
-from typing import Annotated, Any, Literal, NewType, NotRequired, Required, TypedDict, TypeVar
+from typing import Annotated, Any, Literal, NewType, NotRequired, ReadOnly, Required, TypedDict
 from uuid import UUID, uuid4
 
 import pytest
 import typing_extensions
-from typing_extensions import ReadOnly, TypeAliasType
 
 from tanda import InvalidArgumentError
 from tanda.jobs._signature import Signature
 
-T = TypeVar("T")
 ID = UUID(int=1)
 UserId = NewType("UserId", int)
-Ids = TypeAliasType("Ids", list[UUID])
-Json = TypeAliasType("Json", "float | int | str | list[Json] | dict[str, Json] | None")
-Tree = TypeAliasType("Tree", "T | list[Tree[T]]", type_params=(T,))
+type Ids = list[UUID]
+type Json = float | int | str | list["Json"] | dict[str, Json] | None
+type Tree[T] = T | list[Tree[T]]
 
 
 class Level(enum.IntEnum):
@@ -304,11 +302,9 @@ def test_nested_unions_do_not_take_exponential_time() -> None:
     assert arriving(Sum, value) == value
 
 
-@pytest.mark.skipif(sys.version_info < (3, 12), reason="the `type` statement needs Python 3.12")
 def test_type_statements() -> None:
-    names = {"Grant": Grant, "Level": Level}
-    source = "type Key = Level\ntype Nested[V] = V | list[Nested[V]] | dict[Key, V]"
-    exec(source, names)  # noqa: S102 - Python 3.11 must be able to parse this file.
+    type Key = Level
+    type Nested[V] = V | list[Nested[V]] | dict[Key, V]
     value = [Grant(1), [{Level.LOW: Grant(2)}]]
-    assert repr(arriving(names["Nested"][Grant], value)) == repr(value)
-    assert arriving(names["Nested"], [1]) == [1]
+    assert repr(arriving(Nested[Grant], value)) == repr(value)
+    assert arriving(Nested, [1]) == [1]

@@ -38,7 +38,7 @@ class Color(enum.Enum):
 @dataclass
 class Folder:
     id: UUID
-    children: list["Folder"] = field(default_factory=list)
+    children: list["Folder"] = field(default_factory=list)  # noqa: UP037
 
 
 class Size(TypedDict):

@@ -40,7 +40,7 @@ def python(*arguments: str, env: Any = (), **options: Any) -> Iterator[subproces
 
 
 def run(scenario: str, address: str, model: str = "threads") -> None:
-    # Python 3.12 warns about each fork of a process that has threads.
+    # Python warns about each fork of a process that has threads.
     arguments = "-Wignore::DeprecationWarning", "forking.py", scenario, address, model
     with python(*arguments, stderr=subprocess.PIPE) as process:
         assert process.communicate(timeout=START_TIMEOUT)[1].decode() == ""

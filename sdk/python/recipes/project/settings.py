@@ -2,10 +2,8 @@
 
 import os
 
-import django
-
 SECRET_KEY = "test"
-INSTALLED_APPS = ["shop", *(["django_tasks"] if django.VERSION < (6,) else [])]
+INSTALLED_APPS = ["shop"]
 DEFAULT_AUTO_FIELD = "django.db.models.AutoField"
 DATABASES = {
     "default": {

@@ -94,7 +94,7 @@ def wait_for_end(pid: int) -> None:
     def has_ended() -> bool:
         try:
             return Path(f"/proc/{pid}/stat").read_text().rpartition(") ")[2].startswith("Z")
-        except (FileNotFoundError, ProcessLookupError):
+        except FileNotFoundError, ProcessLookupError:
             with suppress(ProcessLookupError):
                 os.kill(pid, 0)
                 return False

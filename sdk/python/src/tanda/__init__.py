@@ -28,7 +28,7 @@ from ._options import Options, State
 from .fila import PermanentError
 from .jobs import AsyncJob, AsyncJobs, Job, Jobs
 
-__version__ = "0.1.6"
+__version__ = "0.2.0"
 
 __all__ = [
     "AsyncJob",

@@ -4,15 +4,14 @@ import math
 from datetime import timedelta
 from decimal import Decimal
 from numbers import Integral, Real
-from typing import TypeAlias
 from uuid import UUID
 
 from ._errors import InvalidArgumentError
 
-Duration: TypeAlias = float | timedelta
+type Duration = float | timedelta
 """Seconds, or a `timedelta`."""
 
-Key: TypeAlias = str | int | UUID
+type Key = str | int | UUID
 """A fairness key or an idempotency key. The broker receives its text."""
 
 

@@ -3,7 +3,7 @@
 import os
 import threading
 from collections.abc import Awaitable, Callable
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from ._arguments import Duration, to_seconds
 from ._errors import ClosedError
@@ -11,12 +11,8 @@ from ._future import Future
 from ._options import State
 from ._portal import InnerClient, Pipeline, Portal
 
-C = TypeVar("C", bound=InnerClient)
-A = TypeVar("A")
-T = TypeVar("T")
 
-
-class Backend(Generic[C, A, T]):
+class Backend[C: InnerClient, A, T]:
     """An asyncio client `C` on its thread, with a pipeline for items `A` with results `T`."""
 
     def __init__(
@@ -37,10 +33,7 @@ class Backend(Generic[C, A, T]):
         self._has_connected = True
 
 
-B = TypeVar("B", bound=Backend[Any, Any, Any])
-
-
-class Backends(Generic[B]):
+class Backends[B: Backend[Any, Any, Any]]:
     """Connects a backend at once, and another at the first call in each forked child.
 
     This class compares process IDs, because some servers fork without running Python's hooks.

@@ -4,12 +4,10 @@ import asyncio
 from collections import deque
 from collections.abc import Awaitable, Callable, Collection, Sequence
 from dataclasses import dataclass
-from typing import Generic, NamedTuple, TypeVar
+from typing import NamedTuple
 
 from ._errors import ConnectionLostError, ServerError, TandaError
 from ._socket import AddressInfo, resolve
-
-S = TypeVar("S")
 
 _CONNECT_DELAY = 0.25  # RFC 8305, section 5.
 # A password check takes time, and each overlapping attempt would be another login.
@@ -38,7 +36,7 @@ class Attempt:
     """Whether the attempt overlaps a silent one to the same target."""
 
 
-class Dialer(Generic[S]):
+class Dialer[S]:
     """Runs one round of attempts. `discard` receives each session that succeeds but loses."""
 
     def __init__(

@@ -5,17 +5,15 @@ import logging
 import threading
 from collections.abc import Callable
 from math import inf
-from typing import Any, Generic, TypeAlias, TypeVar
+from typing import Any
 
 from ._arguments import Duration, to_delay
 from ._errors import TandaError
 
-T = TypeVar("T")
-
 log = logging.getLogger("tanda")
 
 
-class Future(Generic[T]):
+class Future[T]:
     """The waiting half of `concurrent.futures.Future`, which would double the cost of a message."""
 
     __slots__ = ("_callbacks", "_done", "_error", "_pending", "_value")
@@ -47,7 +45,7 @@ class Future(Generic[T]):
                 raise TimeoutError(f"the message is still unconfirmed after {seconds} s")
         return self._error
 
-    def add_done_callback(self, callback: Callable[["Future[T]"], object]) -> None:
+    def add_done_callback(self, callback: Callable[[Future[T]], object]) -> None:
         """Call `callback` with this future: now if it is done, or else on the client's loop."""
         self._callbacks.append(callback)
         if self._done:
@@ -85,10 +83,10 @@ class Future(Generic[T]):
                 log.exception("the callback of a future failed")
 
 
-AnyFuture: TypeAlias = asyncio.Future[T] | Future[T]
+type AnyFuture[T] = asyncio.Future[T] | Future[T]
 
 
-def resolve(future: AnyFuture[T], result: T) -> None:
+def resolve[T](future: AnyFuture[T], result: T) -> None:
     if not future.done():
         future.set_result(result)
 

@@ -64,8 +64,8 @@ class _LoopState:
 
 
 def _swap_task(loop: asyncio.AbstractEventLoop | None, task: object) -> object:
-    """Python 3.14 stores the current task for each system thread, and no longer for each loop."""
-    if sys.version_info < (3, 14) or loop is None:
+    """asyncio also stores the current task for each system thread."""
+    if loop is None:
         return None
     return vars(asyncio.tasks)["_swap_current_task"](loop, task)
 

@@ -4,16 +4,14 @@ import asyncio
 from abc import ABC, abstractmethod
 from collections import deque
 from collections.abc import Callable, Iterator
-from typing import Generic, Self, TypeVar
+from typing import Self
 
 from ._arguments import Duration, to_seconds
 from ._errors import TandaError
 from ._fork import inherited_error, watch_forks
 
-D = TypeVar("D")
 
-
-class Inbox(ABC, Generic[D]):
+class Inbox[D](ABC):
     """Buffers deliveries, as many as the subscription's credit allows."""
 
     def __init__(self) -> None:
@@ -63,7 +61,7 @@ class Inbox(ABC, Generic[D]):
     @abstractmethod
     def _on_taken(self, delivery: D) -> None: ...
 
-    def _replenish(self) -> None:
+    def _replenish(self) -> None:  # noqa: B027 - Only Fila has credit.
         """Grant any credit that a waiting reader needs."""
 
     def _put(self, delivery: D) -> None:

@@ -2,13 +2,11 @@
 
 import asyncio
 from collections.abc import Awaitable, Callable
-from typing import Any, TypeVar
+from typing import Any
 
 from ._errors import ConnectionLostError, ServerError, TandaError
 from ._session import Session
 from ._token import Token, TokenCache, TokenCallback
-
-S = TypeVar("S", bound=Session[Any])
 
 
 class TokenLogin:
@@ -17,7 +15,7 @@ class TokenLogin:
         self._refusal_code = refusal_code
         self._has_logged_in = False
 
-    async def open(self, dial: Callable[[str | None], Awaitable[S]]) -> S:
+    async def open[S: Session[Any]](self, dial: Callable[[str | None], Awaitable[S]]) -> S:
         """Call `dial` with a token, or with None if the client has no callback."""
         if self._tokens is None:
             return await dial(None)

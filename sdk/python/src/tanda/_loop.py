@@ -115,7 +115,7 @@ class SharedLoop(asyncio.SelectorEventLoop):
             self._turn.acquire()
             self._claim = None
 
-    def _end_turn(self, standby: "select.epoll") -> None:
+    def _end_turn(self, standby: select.epoll) -> None:
         try:
             self._turn_ends_at = inf
             asyncio._set_running_loop(None)

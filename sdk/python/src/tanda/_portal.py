@@ -10,7 +10,7 @@ from collections.abc import Awaitable, Callable, Coroutine
 from contextlib import suppress
 from math import inf
 from time import monotonic
-from typing import Any, Concatenate, Generic, ParamSpec, Protocol, TypeVar
+from typing import Any, Concatenate, Protocol
 
 from ._arguments import Duration
 from ._errors import ClosedError, ConnectionLostError, TandaError
@@ -20,12 +20,6 @@ from ._gevent import confined_to_greenlet
 from ._inbox import Inbox
 from ._loop import Callback, SharedLoop
 from ._options import State
-
-P = ParamSpec("P")
-A = TypeVar("A")
-A_co = TypeVar("A_co", covariant=True)
-R = TypeVar("R")
-T = TypeVar("T")
 
 _HANDOFF_MAX = 1024
 _CLEANUP_TIMEOUT = 2
@@ -48,7 +42,7 @@ class Portal:
         """Whether the thread runs in a parent of this process."""
         return self._pid != os.getpid()
 
-    def run(self, coroutine: Coroutine[Any, Any, T]) -> T:
+    def run[T](self, coroutine: Coroutine[Any, Any, T]) -> T:
         """Wait for the coroutine's result. KeyboardInterrupt cancels the coroutine."""
         self._refuse_callback(coroutine)
         future = self.spawn(coroutine)
@@ -59,7 +53,7 @@ class Portal:
         finally:
             future.cancel()
 
-    def spawn(self, coroutine: Coroutine[Any, Any, T]) -> concurrent.futures.Future[T]:
+    def spawn[T](self, coroutine: Coroutine[Any, Any, T]) -> concurrent.futures.Future[T]:
         if self.inherited:
             coroutine.close()
             raise inherited_error()
@@ -126,7 +120,7 @@ class Portal:
                 runner.run(asyncio.wait(tasks, timeout=_CLEANUP_TIMEOUT))
 
 
-class Facade(Generic[A]):
+class Facade[A]:
     """The blocking view of an asyncio object."""
 
     def __init__(self, portal: Portal, inner: A) -> None:
@@ -134,14 +128,14 @@ class Facade(Generic[A]):
         self._inner = inner
 
 
-class _View(Protocol[A_co]):
+class _View[A](Protocol):
     @property
     def _portal(self) -> Portal: ...
     @property
-    def _inner(self) -> A_co: ...
+    def _inner(self) -> A: ...
 
 
-def blocking(
+def blocking[A, **P, T](
     method: Callable[Concatenate[A, P], Coroutine[Any, Any, T]],
 ) -> Callable[Concatenate[_View[A], P], T]:
     """Derive a facade's method, with its signature and documentation, from an async method."""
@@ -153,7 +147,7 @@ def blocking(
     return call
 
 
-def receive(portal: Portal, inbox: Inbox[T], timeout: Duration | None) -> T | None:
+def receive[T](portal: Portal, inbox: Inbox[T], timeout: Duration | None) -> T | None:
     """Take a delivery on the caller's thread, which waits for the loop only if there is none."""
     if portal.inherited:
         raise inherited_error()
@@ -176,7 +170,7 @@ class InnerClient(Protocol):
     async def close(self, timeout: float) -> None: ...
 
 
-class Pipeline(Generic[A, T]):
+class Pipeline[A, T]:
     """Passes items from any thread to `submit` in order, with one wake-up for many items.
 
     `try_submit` takes an item that need not wait, which saves a task.
@@ -222,7 +216,7 @@ class Pipeline(Generic[A, T]):
             self._portal.post(reject, future, TandaError("the caller was interrupted"))
             raise
 
-    def after(self, call: Callable[[], Awaitable[R]]) -> R:
+    def after[R](self, call: Callable[[], Awaitable[R]]) -> R:
         """Run `call` once the earlier items are submitted, and wait for its result."""
 
         async def run() -> R:

@@ -3,23 +3,20 @@
 import asyncio
 from abc import ABC, abstractmethod
 from collections.abc import Iterator
-from typing import Generic, Protocol, TypeVar
+from typing import Protocol
 
 from ._errors import ConnectionLostError, ProtocolError, ServerError, TandaError
 from ._link import Link
 from ._options import Settings
 
-T = TypeVar("T")
-T_contra = TypeVar("T_contra", contravariant=True)
-
 HANDSHAKE_FRAME_SIZE = 65536
 
 
-class Request(Protocol[T_contra]):
+class Request[T](Protocol):
     """Receives a reply: a future, or an object that acts without waiting for the loop."""
 
     def done(self) -> bool: ...
-    def set_result(self, reply: T_contra, /) -> None: ...
+    def set_result(self, reply: T, /) -> None: ...
     def set_exception(self, error: TandaError, /) -> None: ...
 
 
@@ -47,7 +44,7 @@ class Framer:
             yield frame
 
 
-class Session(ABC, Generic[T]):
+class Session[T](ABC):
     """Matches replies of type `T` to requests."""
 
     def __init__(self, link: Link, settings: Settings) -> None:

@@ -51,14 +51,14 @@ class _Socket(socket.socket):
     def send(self, data: Any, flags: int = 0, /) -> int:
         try:
             return super().send(data, flags)
-        except (BrokenPipeError, ConnectionResetError):
+        except BrokenPipeError, ConnectionResetError:
             return len(data)
 
     def sendmsg(self, buffers: Iterable[Any], /, *options: Any) -> int:
         buffers = list(buffers)
         try:
             return super().sendmsg(buffers, *options)
-        except (BrokenPipeError, ConnectionResetError):
+        except BrokenPipeError, ConnectionResetError:
             return sum(map(len, buffers))
 
 

@@ -5,15 +5,13 @@ import random
 from collections.abc import Awaitable, Callable, Iterable
 from math import inf
 from time import monotonic
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from ._errors import ClosedError, ConnectionLostError, ServerError, TandaError
 from ._fork import inherited_error, watch_forks
 from ._log import Log
 from ._options import Settings, State
 from ._session import Session
-
-S = TypeVar("S", bound=Session[Any])
 
 _FAILURES_PER_REMINDER = 8
 _LONGEST_EARLY_DELAY = 0.5
@@ -26,7 +24,7 @@ async def cancel_all(tasks: Iterable[asyncio.Future[Any] | None]) -> None:
         await asyncio.wait(running)
 
 
-class Supervisor(Generic[S]):
+class Supervisor[S: Session[Any]]:
     """Replaces a lost session with a new one from `dial`."""
 
     def __init__(

@@ -2,12 +2,8 @@
 
 import asyncio
 from collections.abc import Awaitable, Callable, Iterable
-from typing import TypeVar
 
 from ._errors import ConnectionLostError, TandaError
-
-A = TypeVar("A")
-T = TypeVar("T")
 
 _MAX_BYTES = 64 << 20
 
@@ -53,7 +49,7 @@ class Window:
         return True
 
 
-async def submit_all(
+async def submit_all[A, T](
     items: Iterable[A], submit: Callable[[A], Awaitable[asyncio.Future[T]]]
 ) -> list[T | TandaError]:
     """Submit the items in order, and return the result or the error of each."""

@@ -3,15 +3,14 @@
 from collections.abc import Callable
 from importlib import import_module
 from operator import attrgetter
-from typing import TypeAlias
 
 from .._errors import InvalidArgumentError
 from ..jobs import AsyncJobs, Jobs
 from ..jobs._registry import is_command_importing
 
-AnyJobs: TypeAlias = Jobs | AsyncJobs
+type AnyJobs = Jobs | AsyncJobs
 
-Load: TypeAlias = Callable[[], AnyJobs]
+type Load = Callable[[], AnyJobs]
 """Imports the application in a new interpreter, so `pickle` must accept it."""
 
 

@@ -3,12 +3,10 @@
 import os
 import pickle
 import struct
-from typing import Generic, NamedTuple, TypeAlias, TypeVar
+from typing import NamedTuple
 
 from ..fila._observer import Run
 from ..fila._owner import OwnerId
-
-T = TypeVar("T")
 
 _LENGTH = struct.Struct(">I")
 _READ_SIZE = 1 << 16
@@ -54,7 +52,7 @@ class Failed(NamedTuple):
     error: str
 
 
-Report: TypeAlias = Alive | Subscribed | Started | Handled | Finished | Leaving | Failed
+type Report = Alive | Subscribed | Started | Handled | Finished | Leaving | Failed
 
 
 def send(pipe: int, message: Stop | Report) -> None:
@@ -68,7 +66,7 @@ def send(pipe: int, message: Stop | Report) -> None:
         pass  # Each side has another way to notice the death of the other.
 
 
-class Receiver(Generic[T]):
+class Receiver[T]:
     def __init__(self, pipe: int) -> None:
         os.set_blocking(pipe, False)
         self.pipe = pipe

@@ -1,7 +1,5 @@
 """Sends Django's tasks as named jobs."""
 
-from __future__ import annotations  # Django 6 has no generic Task.
-
 from collections.abc import Sequence
 from dataclasses import replace
 from datetime import timedelta
@@ -10,6 +8,8 @@ from uuid import uuid4
 
 from django.core.exceptions import ImproperlyConfigured
 from django.core.signals import setting_changed
+from django.tasks import Task, TaskResult, TaskResultStatus, signals, task_backends
+from django.tasks.backends.base import BaseTaskBackend
 from django.utils import timezone
 
 from ..fila import Message
@@ -18,7 +18,6 @@ from ..jobs import Jobs
 from ._commit import OnCommit
 from ._definitions import CLIENT_OPTIONS, RUN_OPTIONS, Definitions, declare
 from ._parameters import Call
-from ._tasks import BaseTaskBackend, Task, TaskResult, TaskResultStatus, signals, task_backends
 
 _OPTIONS = *CLIENT_OPTIONS, *RUN_OPTIONS, "on_commit", "tenant", "application", "schedules"
 
@@ -50,14 +49,14 @@ class TandaBackend(BaseTaskBackend):
         """The object that sends and runs this backend's tasks."""
         return self._definitions.jobs
 
-    def validate_task(self, task: Task[..., Any]) -> None:
+    def validate_task(self, task: Task) -> None:
         super().validate_task(task)
         declare(self.alias, task)
 
-    def enqueue(self, task: Task[..., Any], args: Any, kwargs: Any) -> TaskResult[Any]:
+    def enqueue(self, task: Task, args: Any, kwargs: Any) -> TaskResult:
         self.validate_task(task)
         # This converts the arguments to JSON's types, or raises Django's error.
-        result: TaskResult[Any] = TaskResult(
+        result = TaskResult(
             task=task,
             id="",
             status=TaskResultStatus("READY"),
@@ -83,7 +82,7 @@ class TandaBackend(BaseTaskBackend):
             signals.task_enqueued.send(type(self), task_result=result)
         return result
 
-    def _send_on_commit(self, message: Message, result: TaskResult[Any]) -> None:
+    def _send_on_commit(self, message: Message, result: TaskResult) -> None:
         jobs, task = self.jobs, result.task
         message = jobs._through_middleware(message)  # It may read the state of the request.
         encode_message(message)  # Raises the errors that need no broker.
@@ -108,7 +107,7 @@ def tanda_backends() -> dict[str, TandaBackend]:
     return {it.alias: it for it in task_backends.all() if isinstance(it, TandaBackend)}
 
 
-def _delay(task: Task[..., Any]) -> timedelta | None:
+def _delay(task: Task) -> timedelta | None:
     return task.run_after - timezone.now() if task.run_after else None
 
 

@@ -1,7 +1,5 @@
 """Defines a job for each task and queue of a backend."""
 
-from __future__ import annotations  # Django 6 has no generic Task.
-
 import sys
 import threading
 from collections import defaultdict
@@ -11,6 +9,8 @@ from dataclasses import replace
 from types import ModuleType
 from typing import Any, NamedTuple
 
+from django.tasks import Task, task_backends
+from django.tasks.backends.base import BaseTaskBackend
 from django.utils.module_loading import import_string
 
 from ..jobs import Definition, Job
@@ -20,7 +20,6 @@ from ._jobs import BackendJobs
 from ._middleware import CloseOldConnections, KeepCaches
 from ._parameters import Call, Parameters
 from ._runner import run_task
-from ._tasks import BaseTaskBackend, Task, task_backends
 
 _BROKER_OPTIONS = "url", "vhost", "addresses"
 _RETRY_OPTIONS = "attempts", "backoff"
@@ -50,7 +49,7 @@ class Definitions:
         self.jobs = BackendJobs(self._other_owner, **client, middleware=middleware)
 
     def prepare(
-        self, task: Task[..., Any], call: Call, result_id: str | None = None
+        self, task: Task, call: Call, result_id: str | None = None
     ) -> tuple[Definition[...], dict[str, Any]]:
         """Return the definition with the options of this call, and the job's arguments."""
         definition, parameters = self._define(task, task.queue_name)
@@ -86,7 +85,7 @@ class Definitions:
             for task in tasks.values():
                 self._define(task, queue)
 
-    def _define(self, task: Task[..., Any], queue: str) -> _Defined:
+    def _define(self, task: Task, queue: str) -> _Defined:
         key, backend = (queue, task.module_path), self._backend
         if found := self._defined.get(key):
             return found
@@ -115,7 +114,7 @@ class Definitions:
         return alias if queues is not None and (not queues or queue in queues) else None
 
 
-def declare(alias: str, task: Task[..., Any]) -> None:
+def declare(alias: str, task: Task) -> None:
     """Django has no list of tasks, and a worker must not import whatever a job names."""
     _declared[alias].setdefault(task.module_path, task)
 
@@ -124,12 +123,12 @@ def share_broker(first: BaseTaskBackend, second: BaseTaskBackend) -> bool:
     return _selected(first, _BROKER_OPTIONS) == _selected(second, _BROKER_OPTIONS)
 
 
-def task_classes() -> tuple[type[Task[..., Any]], ...]:
-    """With Django 6, a backend of the package `django-tasks` has that package's class."""
+def task_classes() -> tuple[type[Task], ...]:
+    """Another package's backend may have its own class of tasks."""
     return tuple({it.task_class for it in task_backends.all()})
 
 
-def _imported_tasks() -> dict[str, Task[..., Any]]:
+def _imported_tasks() -> dict[str, Task]:
     """Finds the tasks of other kinds of backends, which never call `declare`."""
     classes = task_classes()
     # `isinstance` would evaluate lazy objects, and `vars` would import lazy modules.
@@ -150,4 +149,4 @@ def _imported(value: object) -> Any:
     return import_string(value) if isinstance(value, str) else value
 
 
-_declared: dict[str, dict[str, Task[..., Any]]] = defaultdict(dict)
+_declared: dict[str, dict[str, Task]] = defaultdict(dict)

@@ -2,14 +2,14 @@
 
 import random
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from typing import Any, TypeAlias
+from typing import Any
 
 from ..fila import Delivery
 from ..jobs import Jobs, Middleware
 from ..jobs._dispatcher import _UNKNOWN_DELAY, Dispatcher
 from ..jobs._spec import Spec
 
-OtherOwner: TypeAlias = Callable[[str, Mapping[str, str]], str | None]
+type OtherOwner = Callable[[str, Mapping[str, str]], str | None]
 """Given a job's queue and headers, returns the alias of another backend that must run it."""
 
 

@@ -1,16 +1,15 @@
 """Converts between the arguments of a task's call and a job's payload, which names each one."""
 
-from __future__ import annotations  # Django 6 has no generic Task.
-
 import inspect
 from collections.abc import Mapping, Sequence
 from inspect import Parameter
 from typing import Any, NamedTuple
 
+from django.tasks import Task
+
 from .._annotations import signature_of
 from ..fila import PermanentError
 from ._header import TaskHeader
-from ._tasks import Task
 
 
 class Call(NamedTuple):
@@ -21,7 +20,7 @@ class Call(NamedTuple):
 class Parameters:
     """`*args` is a list under its name. The items of `**kwargs` are fields of the payload."""
 
-    def __init__(self, task: Task[..., Any]) -> None:
+    def __init__(self, task: Task) -> None:
         self._path = task.module_path
         self._outer = _signature(task, follow_wrapped=False)
         """Decides which calls are valid, because a decorator may supply or consume arguments."""
@@ -78,7 +77,7 @@ def _as_enqueued(fields: Mapping[str, Any], header: TaskHeader) -> Call:
     return Call([*args, *(kwargs.pop(header.rest) if header.rest else ())], kwargs)
 
 
-def _signature(task: Task[..., Any], *, follow_wrapped: bool) -> inspect.Signature:
+def _signature(task: Task, *, follow_wrapped: bool) -> inspect.Signature:
     """Leaves out the context, which the worker passes."""
     given = list(signature_of(task.func, follow_wrapped=follow_wrapped).parameters.values())
     names_context = task.takes_context and given and given[0].kind is not Parameter.VAR_POSITIONAL

@@ -1,32 +1,23 @@
 """Runs a task as a job, with Django's signals."""
 
-from __future__ import annotations  # Django 6 has no generic Task.
-
 import traceback
 from dataclasses import replace
 from datetime import datetime
 from os import getpid
 from socket import gethostname
-from typing import Any
 
+from django.tasks import Task, TaskContext, TaskResult, TaskResultStatus, signals
+from django.tasks.base import TaskError
+from django.tasks.exceptions import InvalidTask
 from django.utils import timezone
 
 from ..fila import PermanentError
 from ..jobs import Job
 from ._header import HEADER, TaskHeader
 from ._parameters import Parameters
-from ._tasks import (
-    InvalidTask,
-    Task,
-    TaskContext,
-    TaskError,
-    TaskResult,
-    TaskResultStatus,
-    signals,
-)
 
 
-def run_task(sender: type, task: Task[..., Any], parameters: Parameters, job: Job) -> None:
+def run_task(sender: type, task: Task, parameters: Parameters, job: Job) -> None:
     result = _started(task, parameters, job)
     signals.task_started.send(sender, task_result=result)
     context = [TaskContext(task_result=result)] if task.takes_context else []
@@ -48,7 +39,7 @@ def run_task(sender: type, task: Task[..., Any], parameters: Parameters, job: Jo
     signals.task_finished.send(sender, task_result=result)
 
 
-def _started(task: Task[..., Any], parameters: Parameters, job: Job) -> TaskResult[Any]:
+def _started(task: Task, parameters: Parameters, job: Job) -> TaskResult:
     try:
         header = TaskHeader.parse(job.delivery.headers)
         call = parameters.to_call(job.args, header)
@@ -74,7 +65,7 @@ def _started(task: Task[..., Any], parameters: Parameters, job: Job) -> TaskResu
     )
 
 
-def _as_enqueued(task: Task[..., Any], header: TaskHeader) -> Task[..., Any]:
+def _as_enqueued(task: Task, header: TaskHeader) -> Task:
     return replace(
         task,
         priority=task.priority if header.priority is None else header.priority,

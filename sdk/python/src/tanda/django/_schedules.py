@@ -5,13 +5,14 @@ from datetime import timedelta
 from typing import Any
 
 from django.core.exceptions import ImproperlyConfigured
+from django.tasks.exceptions import InvalidTask
+from django.utils.json import normalize_json
 from django.utils.module_loading import import_string
 
 from ..jobs import Cron, Every, ScheduleEntry
 from ._backend import TandaBackend
 from ._definitions import task_classes
 from ._parameters import Call
-from ._tasks import InvalidTask, normalize_json
 
 _KEYS: dict[str, tuple[tuple[type, ...], str]] = {
     "task": ((str,), "a task's dotted path"),

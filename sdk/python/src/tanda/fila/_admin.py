@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Sequence
 from datetime import datetime
-from typing import Literal, TypeVar
+from typing import Literal
 
 from .._arguments import Duration
 from .._errors import InvalidArgumentError, ProtocolError, ServerError
@@ -11,8 +11,6 @@ from . import _wire as wire
 from ._records import KeyPart, Rebalancing
 from ._router import Router
 from ._wire import ErrorCode, Op, Reader, choice, millis, optional, string, u8, u32, u64
-
-T = TypeVar("T")
 
 Backoff = Literal["none", "fixed", "exponential"]
 Durability = Literal["committed", "fast"]
@@ -34,11 +32,11 @@ def _nothing(_: Reader) -> None:
     pass
 
 
-def _one(record: type[T]) -> Callable[[Reader], T]:
+def _one[T](record: type[T]) -> Callable[[Reader], T]:
     return lambda reply: reply.read(record)
 
 
-def _many(record: type[T]) -> Callable[[Reader], list[T]]:
+def _many[T](record: type[T]) -> Callable[[Reader], list[T]]:
     return lambda reply: [reply.read(record) for _ in range(reply.u32())]
 
 
@@ -251,7 +249,9 @@ class AsyncAdmin:
         body = choice(Rebalancing, mode) + millis("pause", pause)
         await self._call(Op.SET_REBALANCING, mode, body, _nothing)
 
-    async def _call(self, op: Op, subject: object, body: bytes, read: Callable[[Reader], T]) -> T:
+    async def _call[T](
+        self, op: Op, subject: object, body: bytes, read: Callable[[Reader], T]
+    ) -> T:
         """Send a request. `subject` appears in errors, so it must never hold a secret."""
         reply = await self._router.call(op, body, idempotent=op not in _NOT_IDEMPOTENT)
         try:

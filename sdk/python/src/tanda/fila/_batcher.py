@@ -7,7 +7,6 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from math import inf
 from time import monotonic
-from typing import Generic, TypeVar
 
 from .._errors import ClosedError, ConnectionLostError, ProtocolError, ServerError, TandaError
 from .._future import AnyFuture, reject, resolve
@@ -21,8 +20,6 @@ from ._owner import NAME
 from ._router import Retry, Router
 from ._session import FilaSession, Reply, read_reply
 from ._wire import Op, Reader
-
-T = TypeVar("T")
 
 # Several batches in flight let the client encode while the broker writes to disk.
 _BATCH_ITEMS = 256
@@ -38,7 +35,7 @@ Item = tuple[str, bytes, bool]
 
 
 @dataclass(slots=True)
-class _Call(Generic[T]):
+class _Call[T]:
     number: int
     queue: str
     data: bytes
@@ -50,12 +47,12 @@ class _Call(Generic[T]):
     retry: Retry | None = None
 
 
-class _Batch(Generic[T]):
+class _Batch[T]:
     """The items of one request."""
 
     __slots__ = ("batcher", "calls", "session", "size")
 
-    def __init__(self, batcher: "Batcher[T]", session: FilaSession) -> None:
+    def __init__(self, batcher: Batcher[T], session: FilaSession) -> None:
         self.batcher = batcher
         self.session = session
         self.calls: list[_Call[T]] = []
@@ -81,7 +78,7 @@ class _Batch(Generic[T]):
         asyncio.get_running_loop().call_soon(self.batcher._on_reply, self, error)
 
 
-class Batcher(Generic[T]):
+class Batcher[T]:
     """Sends the items of one loop iteration together.
 
     An item's result is an error code and the `struct` format `fields`, whose values go to `build`.

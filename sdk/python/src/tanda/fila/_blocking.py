@@ -54,7 +54,7 @@ class Client:
         keepalive: Duration = 5,
         priority_header: str = PRIORITY_HEADER,
         ttl_header: str = TTL_HEADER,
-        tracer_provider: "TracerProvider | None" = None,
+        tracer_provider: TracerProvider | None = None,
         **options: Unpack[Options],
     ) -> None:
         def create() -> _Backend:

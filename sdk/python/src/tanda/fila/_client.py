@@ -42,7 +42,7 @@ class AsyncClient:
         keepalive: Duration = 5,
         priority_header: str = PRIORITY_HEADER,
         ttl_header: str = TTL_HEADER,
-        tracer_provider: "TracerProvider | None" = None,
+        tracer_provider: TracerProvider | None = None,
         **options: Unpack[Options],
     ) -> None:
         keepalive = to_timeout("keepalive", keepalive)

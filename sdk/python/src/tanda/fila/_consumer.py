@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 class AsyncConsumer:
     """Receives messages."""
 
-    def __init__(self, router: Router, tracing: "Tracing | None") -> None:
+    def __init__(self, router: Router, tracing: Tracing | None) -> None:
         self._tracing = tracing
         self._router = router
         self._leases = Leases(router)

@@ -8,7 +8,7 @@ from contextlib import asynccontextmanager
 from datetime import datetime
 from functools import cached_property, partial
 from time import monotonic
-from typing import Any, Literal, TypeVar
+from typing import Any, Literal
 from uuid import UUID
 
 from .._arguments import Duration, invalid, to_delay, to_millis
@@ -21,8 +21,6 @@ from ._owner import Owner
 from ._retries import Retries
 from ._router import Router
 from ._wire import Op, Reader
-
-T = TypeVar("T")
 
 CancelCause = Literal["timeout", "lease_lost", "shutdown"]
 
@@ -117,7 +115,7 @@ class AsyncDelivery(Envelope):
         reader: Reader,
         leases: Leases,
         owner: Owner,
-        release: Callable[["AsyncDelivery"], None],
+        release: Callable[[AsyncDelivery], None],
     ) -> None:
         super().__init__(reader)
         self._leases = leases
@@ -231,7 +229,7 @@ class AsyncDelivery(Envelope):
         finally:
             self._release(self)
 
-    async def _call(self, batcher: Batcher[T], fields: bytes) -> T:
+    async def _call[T](self, batcher: Batcher[T], fields: bytes) -> T:
         lease = self._lease
         if lease.nacked or not lease.allows_request(self._leases.router.resumable):
             self._release(self)

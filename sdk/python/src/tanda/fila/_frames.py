@@ -3,7 +3,6 @@
 An error is usually part of a reference cycle, and the cycle collector does not count bytes.
 """
 
-import gc
 import traceback
 from contextlib import suppress
 from types import FrameType
@@ -22,8 +21,6 @@ def clear_frames(error: BaseException) -> None:
         if isinstance(it, BaseExceptionGroup):
             pending += it.exceptions
         frames.update(frame for frame, _ in traceback.walk_tb(it.__traceback__))
-    # CPython tracks only finished frames. Before 3.13, `clear` would close a suspended coroutine.
-    for frame in filter(gc.is_tracked, frames):
-        with suppress(RuntimeError):
+    for frame in frames:
+        with suppress(RuntimeError):  # The frame is running or suspended.
             frame.clear()
-            frame.f_locals  # noqa: B018 - Before 3.13, this empties a copy of the variables.

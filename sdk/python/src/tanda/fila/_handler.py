@@ -4,13 +4,10 @@ import asyncio
 import concurrent.futures
 import inspect
 from collections.abc import AsyncGenerator, Awaitable, Callable, Coroutine, Generator
-from typing import TypeVar
 
 from .._annotations import signature_of
 from .._errors import InvalidArgumentError
 from .._future import Future
-
-D = TypeVar("D")
 
 
 def check_handler(handler: object) -> None:
@@ -27,7 +24,7 @@ def check_handler(handler: object) -> None:
         raise InvalidArgumentError(f"the handler must take one delivery: {error}") from None
 
 
-def run_blocking(handler: Callable[[D], object], delivery: D) -> None:
+def run_blocking[D](handler: Callable[[D], object], delivery: D) -> None:
     if (result := handler(delivery)) is None:
         return
     while isinstance(result, concurrent.futures.Future | Future):
@@ -42,7 +39,7 @@ def run_blocking(handler: Callable[[D], object], delivery: D) -> None:
     _refuse_lazy(result)
 
 
-async def run_async(handler: Callable[[D], Awaitable[object]], delivery: D) -> None:
+async def run_async[D](handler: Callable[[D], Awaitable[object]], delivery: D) -> None:
     result = await handler(delivery)
     while result is not None:
         if isinstance(result, concurrent.futures.Future):

@@ -29,7 +29,7 @@ class Runner(Protocol):
     can_hang: bool
     """Whether a handler runs on a thread, which Python cannot interrupt."""
 
-    def start(self, job: "Job") -> asyncio.Future[bool]:
+    def start(self, job: Job) -> asyncio.Future[bool]:
         """Run the handler once there is room. The result says whether it has run."""
 
 
@@ -40,7 +40,7 @@ class JobContext:
     runner: Runner
     timeout: float | None
     renew_interval: float
-    tracing: "Tracing | None"
+    tracing: Tracing | None
     observer: Observer | None
     loop: asyncio.AbstractEventLoop = field(default_factory=asyncio.get_running_loop)
     stopping: asyncio.Event = field(default_factory=asyncio.Event)
@@ -48,9 +48,9 @@ class JobContext:
 
 
 class Owner(Protocol):
-    def _on_handled(self, job: "Job") -> None: ...
-    def _on_hung(self, job: "Job") -> None: ...
-    def _on_finished(self, job: "Job") -> None: ...
+    def _on_handled(self, job: Job) -> None: ...
+    def _on_hung(self, job: Job) -> None: ...
+    def _on_finished(self, job: Job) -> None: ...
 
 
 class Job:

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, TypeAlias
+from typing import TYPE_CHECKING
 
 from ._delivery import AsyncDelivery
 from ._retries import Retries
@@ -20,11 +20,11 @@ class Plan:
     retries: Retries = field(default_factory=Retries)
     timeout: float | None = None
     """The job's own time limit in seconds, which overrides the worker's."""
-    worker: "AsyncWorker | None" = None
+    worker: AsyncWorker | None = None
     """Another worker of the client, whose handler, concurrency, time limit and stop then apply."""
 
 
 DEFAULT_PLAN = Plan()
 
-Planner: TypeAlias = Callable[[AsyncDelivery], Plan | None]
+type Planner = Callable[[AsyncDelivery], Plan | None]
 """Runs on the client's event loop. It returns None while the right worker is still starting."""

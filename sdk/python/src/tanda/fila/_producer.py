@@ -44,7 +44,7 @@ class AsyncProducer:
     """Sends messages. Concurrent calls share requests."""
 
     def __init__(
-        self, router: Router, priority_header: str, ttl_header: str, tracing: "Tracing | None"
+        self, router: Router, priority_header: str, ttl_header: str, tracing: Tracing | None
     ) -> None:
         self._priority_header = priority_header
         self._ttl_header = ttl_header

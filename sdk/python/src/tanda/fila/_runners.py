@@ -56,10 +56,10 @@ class ThreadRunner:
 
     def __init__(
         self,
-        handler: Callable[["Delivery"], object],
+        handler: Callable[[Delivery], object],
         concurrency: int,
         threads: HandlerThreads,
-        wrap: Callable[[AsyncDelivery], "Delivery"],
+        wrap: Callable[[AsyncDelivery], Delivery],
     ) -> None:
         self.handler = handler
         self.threads = threads
@@ -92,7 +92,7 @@ class _ThreadRun(asyncio.Future[bool]):
     is_released = False
     _is_cancelling = _has_slot = False
     _confirming: asyncio.Task[None] | None = None
-    _delivery: "Delivery | None" = None
+    _delivery: Delivery | None = None
     """Set while the handler may run."""
 
     def __init__(self, runner: ThreadRunner, job: Job) -> None:

@@ -95,7 +95,7 @@ class AsyncSubscription(Inbox[AsyncDelivery]):
         with suppress(TandaError):
             await session.request(Op.PING)  # Collects the deliveries that were on their way.
 
-    async def _open(self, on_end: Callable[["AsyncSubscription"], None]) -> None:
+    async def _open(self, on_end: Callable[[AsyncSubscription], None]) -> None:
         await self._subscribe()
         self._task = asyncio.create_task(self._run(), name="tanda-subscription")
         self._task.add_done_callback(lambda _: on_end(self))

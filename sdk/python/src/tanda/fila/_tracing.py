@@ -3,7 +3,7 @@
 import asyncio
 from contextlib import AbstractContextManager
 from dataclasses import replace
-from typing import Self, TypeVar
+from typing import Self
 
 from opentelemetry.context import Context
 from opentelemetry.trace import (
@@ -23,8 +23,6 @@ from ._delivery import Envelope
 from ._message import Message
 from ._producer import Receipt
 
-F = TypeVar("F", bound=AnyFuture[Receipt])
-
 # The global propagator could use headers that the other SDKs do not read.
 _PROPAGATOR = TraceContextTextMapPropagator()
 
@@ -33,7 +31,7 @@ class Tracing:
     def __init__(self, provider: TracerProvider) -> None:
         self._tracer = provider.get_tracer("tanda", __version__)
 
-    def send(self, message: Message) -> "SendSpan":
+    def send(self, message: Message) -> SendSpan:
         headers = dict(message.headers or {})
         parent = _PROPAGATOR.extract(headers) if "traceparent" in headers else None
         span = self._start("send", SpanKind.PRODUCER, message, parent)
@@ -41,7 +39,7 @@ class Tracing:
             _PROPAGATOR.inject(headers, set_span_in_context(span))
         return SendSpan(span, replace(message, headers=headers))
 
-    def process(self, delivery: Envelope) -> "ProcessSpan":
+    def process(self, delivery: Envelope) -> ProcessSpan:
         parent = _PROPAGATOR.extract(delivery.headers, Context())
         span = self._start("process", SpanKind.CONSUMER, delivery, parent)
         span.set_attribute("messaging.message.id", str(delivery.id))
@@ -71,7 +69,7 @@ class SendSpan:
         self._span = span
         self.message = message
 
-    def end_with(self, future: F) -> F:
+    def end_with[F: AnyFuture[Receipt]](self, future: F) -> F:
         future.add_done_callback(self._on_done)
         return future
 

@@ -56,7 +56,7 @@ class UpgradeExchange:
             error = json.loads(body)["error"]
             code, reason = error["code"], error["message"]
             advice = error.get("hint") or "check the URL"
-        except (ValueError, LookupError, TypeError, RecursionError):
+        except ValueError, LookupError, TypeError, RecursionError:
             code, reason, advice = None, f"HTTP {status}", "check the URL and any proxy"
         if code in _NEED_ADDRESS:
             advice = _USE_ADDRESSES

@@ -5,12 +5,10 @@ import functools
 import struct
 from collections.abc import Callable, Collection, Mapping, Sequence
 from datetime import UTC, datetime, timedelta
-from typing import Any, Literal, TypeVar, cast, get_args, get_origin, get_type_hints
+from typing import Any, Literal, cast, get_args, get_origin, get_type_hints
 
 from .._arguments import Duration, invalid, to_millis
 from .._errors import InvalidArgumentError, LeaseLostError, ProtocolError, ServerError
-
-T = TypeVar("T")
 
 HEADER = struct.Struct(">BBI")
 CONTINUATION = 1
@@ -169,11 +167,11 @@ def blob(value: bytes | str) -> bytes:
     return _unsigned(4, len(data)) + data
 
 
-def optional(encode: Callable[[T], bytes], value: T | None) -> bytes:
+def optional[T](encode: Callable[[T], bytes], value: T | None) -> bytes:
     return b"\0" if value is None else b"\1" + encode(value)
 
 
-def array(
+def array[T](
     count: Callable[[int], bytes], encode: Callable[[T], bytes], items: Collection[T]
 ) -> bytes:
     return count(len(items)) + b"".join(map(encode, items))
@@ -260,7 +258,7 @@ class Reader:
     def string_map(self) -> dict[str, str]:
         return {self.string(): self.string() for _ in range(self.u16())}
 
-    def read(self, hint: type[T]) -> T:
+    def read[T](self, hint: type[T]) -> T:
         """Decode the type `hint`, which is laid out as `_records` describes."""
         value: T = _decoder(cast(Any, hint))(self)
         return value

@@ -9,7 +9,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from datetime import datetime
 from time import time
-from typing import Any, Literal, TypeVar, cast
+from typing import Any, Literal, cast
 from uuid import uuid4
 
 from .._portal import Portal
@@ -22,7 +22,6 @@ from ._message import Message, encode_message
 
 __all__ = ["AsyncFakeDelivery", "FakeDelivery", "Settlement"]
 
-T = TypeVar("T")
 
 _LEASE_MS = 30_000
 
@@ -140,7 +139,7 @@ def _raising_only_assertions() -> Iterator[None]:
 class _Inline:
     """Replaces the portal, because the methods of a fake delivery never wait."""
 
-    def run(self, coroutine: Coroutine[Any, Any, T]) -> T:
+    def run[T](self, coroutine: Coroutine[Any, Any, T]) -> T:
         try:
             coroutine.send(None)
         except StopIteration as stop:

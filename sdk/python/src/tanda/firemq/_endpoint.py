@@ -39,7 +39,7 @@ def parse_url(text: str) -> Endpoint:
         port = url.port or _PORTS[url.scheme]
         # An unescaped character in the password would turn a part of it into the host.
         valid = url.scheme in _PORTS and "@" not in url.path + url.query + url.fragment
-    except (ValueError, KeyError):
+    except ValueError, KeyError:
         valid = False
     if not valid or not url.hostname:
         # The message omits the URL, because a malformed one may have its password anywhere.

@@ -76,7 +76,7 @@ class Delivery:
     """A value that `msgpack` cannot decode, such as a bad timestamp, stays encoded, as `bytes`."""
     properties: Properties
 
-    def __init__(self, session: "FireSession", header: wire.Header, body: bytes) -> None:
+    def __init__(self, session: FireSession, header: wire.Header, body: bytes) -> None:
         self.body = body
         self.exchange = header.get("exchange", "")
         self.routing_key = header.get("key", "")

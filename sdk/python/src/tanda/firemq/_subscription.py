@@ -14,7 +14,7 @@ from ._wire import Header, Op
 class AsyncSubscription(Inbox[Delivery]):
     """An async iterator of deliveries. Leaving its `async with` block cancels it."""
 
-    def __init__(self, request: Header, on_end: Callable[["AsyncSubscription"], None]) -> None:
+    def __init__(self, request: Header, on_end: Callable[[AsyncSubscription], None]) -> None:
         super().__init__()
         self.queue: str = request["queue"]
         self._request = request

@@ -21,7 +21,7 @@ from ._polling import Polling
 from ._registry import Registry, Sent
 from ._schedules import ScheduleEntry, ScheduleList, When
 from ._sender import AsyncSender
-from ._spec import BaseDefinition, DefineOptions, P, Spec, check_names, require_name
+from ._spec import BaseDefinition, DefineOptions, Spec, check_names, require_name
 from ._worker import AsyncWorker, WorkerOptions
 
 
@@ -50,9 +50,9 @@ class AsyncJobs(Registry):
         self._sender = AsyncSender(fila, self.management, self._queues, reconnect_wait)
         self._workers: weakref.WeakSet[AsyncWorker] = weakref.WeakSet()
 
-    def define(
+    def define[**P](
         self, name: str, **options: Unpack[DefineOptions]
-    ) -> Callable[[Callable[Concatenate[AsyncJob, P], Awaitable[object]]], "AsyncDefinition[P]"]:
+    ) -> Callable[[Callable[Concatenate[AsyncJob, P], Awaitable[object]]], AsyncDefinition[P]]:
         """See `Jobs.define`. The handler is a coroutine function that takes an `AsyncJob`."""
         require_name("the job's name", name)
         check_names(options, DefineOptions)
@@ -132,7 +132,7 @@ class AsyncJobs(Registry):
         return outgoing.message()
 
 
-class AsyncDefinition(BaseDefinition[P]):
+class AsyncDefinition[**P](BaseDefinition[P]):
     """A named job, as `AsyncJobs.define` returns it."""
 
     def __init__(self, jobs: AsyncJobs, spec: Spec) -> None:

@@ -20,7 +20,7 @@ from ._polling import Polling
 from ._registry import Registry, Sent
 from ._schedules import ScheduleEntry, ScheduleList, When
 from ._sender import Sender
-from ._spec import BaseDefinition, DefineOptions, P, Spec, check_names, require_name
+from ._spec import BaseDefinition, DefineOptions, Spec, check_names, require_name
 from ._worker import Worker, WorkerOptions
 
 
@@ -64,9 +64,9 @@ class Jobs(Registry):
         self._sender = Sender(fila, self.management, self._queues, reconnect_wait)
         self._workers: weakref.WeakSet[Worker] = weakref.WeakSet()
 
-    def define(
+    def define[**P](
         self, name: str, **options: Unpack[DefineOptions]
-    ) -> Callable[[Callable[Concatenate[Job, P], object]], "Definition[P]"]:
+    ) -> Callable[[Callable[Concatenate[Job, P], object]], Definition[P]]:
         """Decorate the handler of the job `name`; see `tanda.jobs.DefineOptions`.
 
         The handler's parameters after the `Job` are the job's arguments. Returning completes the
@@ -182,7 +182,7 @@ class Jobs(Registry):
         return outgoing.message()
 
 
-class Definition(BaseDefinition[P]):
+class Definition[**P](BaseDefinition[P]):
     """A named job, as `Jobs.define` returns it. Its methods take the handler's arguments."""
 
     def __init__(self, jobs: Jobs, spec: Spec) -> None:

@@ -11,7 +11,7 @@ from ..fila import AsyncDelivery, Delivery, PermanentError
 from ..fila._handler import run_async, run_blocking
 from ..fila._plan import Plan
 from ._format import NAME_HEADER
-from ._job import AsyncJob, D, Job, current_tenant
+from ._job import AsyncJob, Job, current_tenant
 from ._middleware import Middleware, nested, nested_async
 from ._queues import QueueSettings
 from ._spec import Spec
@@ -63,7 +63,7 @@ class Dispatcher:
         async with nested_async(it.run(job) for it in self._middleware):
             await run_async(partial(_start, spec), job)
 
-    def _begin(self, spec: Spec, delivery: D) -> Job[D]:
+    def _begin[D: (Delivery, AsyncDelivery)](self, spec: Spec, delivery: D) -> Job[D]:
         attempts = spec.retries.attempts
         if delivery.attempt > attempts:
             raise PermanentError(

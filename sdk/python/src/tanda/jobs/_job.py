@@ -2,26 +2,17 @@
 
 from contextvars import ContextVar
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, Generic, TypeAlias
+from typing import Any
 from uuid import UUID
 
 from ..fila import AsyncDelivery, Delivery
-
-if TYPE_CHECKING:  # A type variable with a default needs Python 3.13.
-    from typing_extensions import TypeVar
-
-    D = TypeVar("D", Delivery, AsyncDelivery, default=Delivery)
-else:
-    from typing import TypeVar
-
-    D = TypeVar("D", Delivery, AsyncDelivery)
 
 current_tenant = ContextVar("tanda.tenant", default="")
 """The tenant of the running job, which the jobs that it sends inherit."""
 
 
 @dataclass(slots=True)
-class Job(Generic[D]):
+class Job[D: (Delivery, AsyncDelivery) = Delivery]:
     """The first argument of a handler. An asyncio handler gets an `AsyncJob`."""
 
     name: str
@@ -48,4 +39,4 @@ class Job(Generic[D]):
         return self.delivery.attempt
 
 
-AsyncJob: TypeAlias = Job[AsyncDelivery]
+AsyncJob = Job[AsyncDelivery]  # A `type` alias could not be called.

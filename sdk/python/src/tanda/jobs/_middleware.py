@@ -11,12 +11,12 @@ from contextlib import (
     nullcontext,
 )
 from dataclasses import dataclass, field
-from typing import Any, TypeAlias
+from typing import Any
 from uuid import UUID
 
 from ._job import Job
 
-Scope: TypeAlias = AbstractContextManager[object] | AbstractAsyncContextManager[object]
+type Scope = AbstractContextManager[object] | AbstractAsyncContextManager[object]
 
 
 @dataclass(slots=True)

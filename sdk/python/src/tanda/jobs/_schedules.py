@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import timedelta, tzinfo
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from .._arguments import Duration, invalid
 from .._errors import InvalidArgumentError
@@ -35,7 +35,7 @@ class Every(_Times):
     interval: Duration
 
 
-When: TypeAlias = str | Cron | timedelta | Every
+type When = str | Cron | timedelta | Every
 
 
 @dataclass(frozen=True)

@@ -7,7 +7,7 @@ from concurrent.futures import Future
 from dataclasses import replace
 from functools import partial
 from time import monotonic
-from typing import Any, TypeVar
+from typing import Any
 
 from .._arguments import Duration, to_seconds, to_timeout
 from .._errors import ClosedError, ServerError, TandaError
@@ -20,8 +20,6 @@ from ._batch import Batch
 from ._queues import Queues, is_missing_queue
 from ._shared import SharedCalls
 from ._wait import Wait
-
-T = TypeVar("T")
 
 _CONNECTING, _SENDING = "the connection attempt", "the send"
 
@@ -156,7 +154,7 @@ class AsyncSender(_BaseSender):
         client = await wait.repeat_async(self.client, _CONNECTING)
         return await self._management.send_job_batch(client.producer, **arguments)
 
-    async def in_thread(self, function: Callable[..., T], *args: object) -> T:
+    async def in_thread[T](self, function: Callable[..., T], *args: object) -> T:
         """Run a function that makes HTTP requests."""
         return await self._management._run(function, *args)
 
@@ -170,7 +168,7 @@ class AsyncSender(_BaseSender):
     def _wait(self) -> Wait:
         return Wait(self._limit, has_connected=bool(self._clients))
 
-    async def _request(self, wait: Wait, step: Callable[[Any, Wait], T], subject: object) -> T:
+    async def _request[T](self, wait: Wait, step: Callable[[Any, Wait], T], subject: object) -> T:
         run = partial(self.in_thread, step, subject, wait)
         return await wait.repeat_async(run, "the creation of the queue, or a request for settings,")
 

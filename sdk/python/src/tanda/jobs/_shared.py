@@ -3,14 +3,11 @@
 import os
 from collections.abc import Callable, Hashable
 from concurrent.futures import Future
-from typing import Generic, TypeVar
 
 from .._thread import start_thread
 
-T = TypeVar("T")
 
-
-class SharedCalls(Generic[T]):
+class SharedCalls[T]:
     """Runs one call for each key on its own thread, so that each caller can limit its wait."""
 
     def __init__(self) -> None:

@@ -4,7 +4,7 @@ import inspect
 import math
 from collections.abc import Callable, Mapping, Sequence
 from datetime import datetime
-from typing import Any, Generic, ParamSpec, Self, TypedDict, Unpack
+from typing import Any, Self, TypedDict, Unpack
 from uuid import uuid4
 
 from .._arguments import Duration, Key, invalid, to_key, to_millis, to_timeout
@@ -16,8 +16,6 @@ from ._format import BATCH_HEADER, COST_HEADER, NAME_HEADER, UNIQUE_HEADER, scop
 from ._job import current_tenant
 from ._schedules import ScheduleEntry, When
 from ._signature import Signature
-
-P = ParamSpec("P")
 
 # The headers that a send cannot set, each with what sets it.
 _OWN_HEADERS = {
@@ -126,7 +124,7 @@ class Spec:
         )
 
 
-class BaseDefinition(Generic[P]):
+class BaseDefinition[**P]:
     """The part of a definition that does no I/O."""
 
     def __init__(self, spec: Spec, check_arguments: bool) -> None:

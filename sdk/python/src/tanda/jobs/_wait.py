@@ -5,12 +5,9 @@ import time
 from collections.abc import Awaitable, Callable
 from concurrent.futures import Future
 from time import monotonic
-from typing import TypeVar
 
 from .._errors import ConnectionLostError, TandaError
 from .._options import Settings
-
-T = TypeVar("T")
 
 _FIRST_DELAY, _LONGEST_DELAY = 0.05, 0.5
 
@@ -38,7 +35,7 @@ class Wait:
     def overdue(self, step: str) -> str:
         return f"{step} has not finished within reconnect_wait ({self.limit} s)"
 
-    def result(self, future: Future[T], step: str) -> T:
+    def result[T](self, future: Future[T], step: str) -> T:
         """Wait for a step that other callers may share."""
         try:
             error = future.exception(self.limit and self.remaining)
@@ -48,14 +45,14 @@ class Wait:
             raise error._copy().with_traceback(error.__traceback__)
         return future.result()
 
-    def repeat(self, step: Callable[[], T]) -> T:
+    def repeat[T](self, step: Callable[[], T]) -> T:
         while True:
             try:
                 return step()
             except TandaError as error:
                 time.sleep(self._retry_delay(error))
 
-    async def repeat_async(self, step: Callable[[], Awaitable[T]], name: str) -> T:
+    async def repeat_async[T](self, step: Callable[[], Awaitable[T]], name: str) -> T:
         while True:
             try:
                 async with asyncio.timeout(self.limit and self.remaining):

@@ -7,7 +7,7 @@ from collections.abc import Hashable, Sequence
 from contextlib import suppress
 from functools import partial
 from time import monotonic
-from typing import Any, Generic, Self, TypedDict, TypeVar
+from typing import Any, Self, TypedDict
 
 from .. import fila
 from .._arguments import Duration, to_seconds
@@ -18,8 +18,6 @@ from ._queues import MAX_AGE, Queues, is_missing_queue
 from ._roster import Member, Roster
 from ._sender import AsyncSender, Sender
 from ._spec import BaseDefinition
-
-W = TypeVar("W", fila.Worker, fila.AsyncWorker)
 
 _FIRST_DELAY, _LONGEST_DELAY = 0.1, 5
 
@@ -40,7 +38,7 @@ class WorkerOptions(TypedDict, total=False):
     throttles: Sequence[fila.Throttle]
 
 
-class _Supervisor(Generic[W]):
+class _Supervisor[W: (fila.Worker, fila.AsyncWorker)]:
     def __init__(
         self,
         connection: Hashable,

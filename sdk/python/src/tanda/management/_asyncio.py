@@ -6,7 +6,7 @@ import inspect
 import ssl
 import weakref
 from collections.abc import Callable, Coroutine, Iterable
-from typing import Any, Concatenate, ParamSpec, TypeVar
+from typing import Any, Concatenate
 
 from .._arguments import Duration, Key, invalid
 from .._token import CALLBACK_TIMEOUT, TokenCallback
@@ -16,15 +16,12 @@ from ._job_batches import FinalJob, JobBatch, Submission
 from ._records import Filter, Removal
 from ._threads import RequestThreads
 
-P = ParamSpec("P")
-T = TypeVar("T")
 
-
-def _in_thread(
+def _in_thread[**P, T](
     method: Callable[Concatenate[Management, P], T],
-) -> Callable[Concatenate["AsyncManagement", P], Coroutine[Any, Any, T]]:
+) -> Callable[Concatenate[AsyncManagement, P], Coroutine[Any, Any, T]]:
     @functools.wraps(method)
-    async def call(self: "AsyncManagement", /, *args: P.args, **kwargs: P.kwargs) -> T:
+    async def call(self: AsyncManagement, /, *args: P.args, **kwargs: P.kwargs) -> T:
         return await self._run(method, self._inner, *args, **kwargs)
 
     return call
@@ -121,7 +118,9 @@ class AsyncManagement:
             await asyncio.sleep(next(delays))
         return removal
 
-    async def _run(self, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
+    async def _run[**P, T](
+        self, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs
+    ) -> T:
         """Run a function that makes HTTP requests."""
         self._loop = loop = asyncio.get_running_loop()
         threads = self._threads.setdefault(loop, RequestThreads())

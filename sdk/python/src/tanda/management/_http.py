@@ -7,7 +7,7 @@ from collections.abc import Callable
 from contextlib import closing, suppress
 from functools import partial
 from http.client import HTTPConnection, HTTPException, HTTPSConnection, IncompleteRead
-from typing import Any, TypeVar
+from typing import Any
 from urllib.parse import quote, urlencode
 
 from .._arguments import Duration, to_timeout
@@ -21,8 +21,6 @@ from .._errors import (
 from .._token import Token, TokenCache
 from .._url import Host, HttpUrl
 from ._hosts import Attempt, Hosts
-
-T = TypeVar("T")
 
 _MAX_RESPONSE_SIZE = 16 << 20
 _WRONG_SHAPE = (ValueError, LookupError, TypeError, AttributeError, RecursionError)
@@ -56,7 +54,9 @@ class Http:
             )
         self._tokens = None if token is None else TokenCache(token)
 
-    def fetch(self, method: str, path: str, decode: Callable[[Any], T], body: object = None) -> T:
+    def fetch[T](
+        self, method: str, path: str, decode: Callable[[Any], T], body: object = None
+    ) -> T:
         data = self.request(method, path, body)
         try:
             return decode(json.loads(data))
@@ -64,7 +64,7 @@ class Http:
             error = ProtocolError(f"{self.hosts.first} sent an unexpected response; check the URL")
             raise error._copy(outcome_unknown=method != "GET") from cause
 
-    def fetch_pages(
+    def fetch_pages[T](
         self, path: str, query: dict[str, object], field: str, decode: Callable[[Any], T]
     ) -> list[T]:
         """Return the items that all pages of a list have in `field`."""

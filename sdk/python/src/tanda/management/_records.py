@@ -2,13 +2,11 @@
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any, TypedDict, TypeVar
+from typing import Any, TypedDict
 from uuid import UUID
 
 from .._arguments import Key
 from .._errors import ManagementError
-
-T = TypeVar("T")
 
 
 class Filter(TypedDict, total=False):
@@ -123,7 +121,7 @@ class RemovalList:
     """A node did not answer, so its removals are missing."""
 
 
-def decode_record(record: type[T], body: Any) -> T:
+def decode_record[T](record: type[T], body: Any) -> T:
     """Ignore the fields of a newer broker, and use None for those that an older one lacks."""
     return record(**{name: body.get(name) for name in record.__annotations__})
 

@@ -6,9 +6,6 @@ import contextvars
 import threading
 from collections.abc import Callable
 from contextlib import suppress
-from typing import TypeVar
-
-T = TypeVar("T")
 
 _THREADS_MAX = 32
 
@@ -24,7 +21,7 @@ class RequestThreads:
         self._slots = asyncio.Semaphore(_THREADS_MAX)
         self._running: set[asyncio.Future[None]] = set()
 
-    async def run(self, function: Callable[[], T]) -> T:
+    async def run[T](self, function: Callable[[], T]) -> T:
         """A cancelled call keeps its slot until its thread ends."""
         loop, context = asyncio.get_running_loop(), contextvars.copy_context()
         result: concurrent.futures.Future[T] = concurrent.futures.Future()

@@ -22,7 +22,7 @@ class Mismatch(ValueError):
         self.reason = reason
         self.path = path
 
-    def under(self, step: str) -> "Mismatch":
+    def under(self, step: str) -> Mismatch:
         self.path = step + self.path
         return self
 

@@ -43,13 +43,13 @@ class Codecs:
             return self._known.setdefault(kind, Enumeration(typing.cast(Any, kind)))
         if kind is typing.Literal:
             return Choice(_name(hint), parts)
-        if kind in (typing.Union, UnionType):
+        if kind is UnionType:
             return Union(_name(hint), [self._of(it, bound) for it in parts])
         if isinstance(kind, typing.NewType):
             return self._of(kind.__supertype__, bound)
-        # These two tests also recognize the classes of typing_extensions, without importing it.
-        if type(kind).__name__ == "TypeAliasType":
+        if isinstance(kind, typing.TypeAliasType):
             return self._alias(kind, tuple(self._of(it, bound) for it in parts))
+        # This also recognizes the class of typing_extensions, without importing it.
         if isinstance(kind, type) and hasattr(kind, "__required_keys__"):
             return self._typed_dict(kind)
         if dataclasses.is_dataclass(kind):

@@ -5,13 +5,13 @@ from typing import Any
 import django
 from django.core import checks
 from django.core.management.base import BaseCommand, CommandError
+from django.tasks import task_backends
 from django.utils.module_loading import autodiscover_modules
 
 from tanda import Jobs, TandaError
 from tanda._command.options import Options, add_arguments
 from tanda._command.run import run
 from tanda.django._backend import TandaBackend
-from tanda.django._tasks import task_backends
 
 
 class Command(BaseCommand):
