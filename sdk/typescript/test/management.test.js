@@ -162,7 +162,8 @@ test("a request and its key bypass the environment's proxy", async (t) => {
   const program = `import("${client}").then(({ Management }) =>
     new Management("${broker.url}", { apiKey: "key" }).purge("q"))`;
   const { RUNTIME = process.execPath } = process.env;
-  const variables = { NODE_USE_ENV_PROXY: "1", http_proxy: proxy.url, HTTP_PROXY: proxy.url };
+  const { origin } = new URL(proxy.url);
+  const variables = { NODE_USE_ENV_PROXY: "1", http_proxy: origin, HTTP_PROXY: origin };
   const env = { PATH: process.env.PATH, DENO_NO_UPDATE_CHECK: "1", ...variables };
   await promisify(execFile)(RUNTIME, [RUNTIME.endsWith("deno") ? "eval" : "-e", program], { env });
   assert.deepEqual([broker.requests.length, proxy.requests], [1, []]);
