@@ -4,6 +4,7 @@
 DRIVER := ../../target/sdk/typescript/driver
 README := $(dir $(DRIVER))readme
 INSTALLED := node_modules/.package-lock.json
+BUILT := dist/esm/package.json
 BIN := node_modules/.bin
 
 .PHONY: setup fix lint build test driver examples install-check
@@ -21,8 +22,12 @@ lint: setup
 	$(BIN)/biome ci --error-on-warnings
 	node test/nestjs-page.js
 	$(BIN)/tsc --project test
+	$(BIN)/tsc --project test/tsconfig.browser.json
 
-build: setup
+build: $(BUILT)
+
+# Suites that run in parallel share the build, so it is written only after a change.
+$(BUILT): $(INSTALLED) scripts/build.js $(shell find src)
 	node scripts/build.js --no-types
 
 test: build
@@ -30,9 +35,9 @@ test: build
 
 driver: build
 	mkdir -p $(dir $(DRIVER))
-	printf '#!/bin/sh\nexec node --experimental-websocket "%s" "$$@"\n' "$(CURDIR)/conformance/main.js" >$(DRIVER)
-	awk '/^```/ && inside { exit } inside; /^```/ { inside = 1 }' README.md | $(BIN)/esbuild --loader=ts >$(README).js
-	printf '#!/bin/sh\ncd "%s" && exec node --input-type=module <"%s"\n' "$(CURDIR)" "$(abspath $(README)).js" >$(README)
+	printf '#!/bin/sh\nexec node "%s" "$$@"\n' "$(CURDIR)/conformance/main.js" >$(DRIVER)
+	awk '/^```/ && inside { exit } inside; /^```/ { inside = 1 }' README.md >$(README).ts
+	printf '#!/bin/sh\ncd "%s" && exec node --input-type=module-typescript <"%s"\n' "$(CURDIR)" "$(abspath $(README)).ts" >$(README)
 	chmod +x $(DRIVER) $(README)
 
 examples: build

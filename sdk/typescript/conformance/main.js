@@ -1,4 +1,4 @@
-// Usage: node --experimental-websocket main.js node|platform|chromium
+// Usage: node main.js node|platform|chromium
 
 import { createInterface } from "node:readline";
 

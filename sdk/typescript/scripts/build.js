@@ -1,15 +1,13 @@
 // Builds dist/ as ESM and CommonJS. `--no-types` skips the declarations, which take most of the time.
 // `--copy-to-root` is for an installation from a git URL, which packs the repository's root.
 
-import { execFileSync } from "node:child_process";
 import { cpSync, rmSync, writeFileSync } from "node:fs";
-import { createRequire } from "node:module";
 import { build } from "esbuild";
+import { tsc } from "./tsc.js";
 
 if (!process.argv.includes("--no-types")) {
   rmSync("dist", { recursive: true, force: true });
-  const tsc = createRequire(import.meta.url).resolve("typescript/bin/tsc");
-  execFileSync(process.execPath, [tsc], { stdio: "inherit" });
+  tsc();
   cpSync("dist/esm", "dist/cjs", { recursive: true });
 }
 for (const format of ["esm", "cjs"]) {
@@ -19,7 +17,8 @@ for (const format of ["esm", "cjs"]) {
     outdir: `dist/${format}`,
     format,
     platform: "node",
-    target: "es2022",
+    // Browsers run the FireMQ client's modules.
+    target: "es2024",
   });
 }
 writeFileSync("dist/cjs/package.json", '{ "type": "commonjs" }\n');

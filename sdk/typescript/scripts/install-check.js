@@ -16,7 +16,6 @@ import {
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { pathToFileURL } from "node:url";
-import { transformSync } from "esbuild";
 
 assert.ok(process.env.TANDA_ADDR && process.env.TANDA_URL, "set TANDA_ADDR and TANDA_URL");
 
@@ -49,14 +48,15 @@ async function check(folder, source) {
   mkdirSync(folder);
   const files = {
     "package.json": "{}",
-    "worker.mjs": transformSync(example, { loader: "ts" }).code,
+    "worker.mts": example,
     "empty.cjs": EMPTY,
     "usage.mts": USAGE,
     "usage.cts": USAGE,
     "usage.ts": USAGE,
   };
   for (const [name, text] of Object.entries(files)) writeFileSync(join(folder, name), text);
-  run(folder, "npm", "install", "--no-audit", "--no-fund", "--prefer-offline", source);
+  const flags = ["--allow-git=root", "--no-audit", "--no-fund", "--prefer-offline"];
+  run(folder, "npm", "install", ...flags, source);
   const strict = ["--noEmit", "--strict", "--target", "es2022", "--skipDefaultLibCheck"];
   run(folder, tsc, ...strict, "--module", "nodenext", "usage.mts", "usage.cts");
   run(folder, tsc, ...strict, "--module", "commonjs", "usage.ts");
@@ -65,7 +65,7 @@ async function check(folder, source) {
   assert.ok(isInstalled("tanda-client/LICENSE-MIT") && isInstalled("tanda-client/LICENSE-APACHE"));
   assert.ok(!isInstalled("@opentelemetry/api"));
 
-  const worker = spawn("node", ["worker.mjs"], {
+  const worker = spawn("node", ["worker.mts"], {
     cwd: folder,
     stdio: ["ignore", "pipe", "inherit"],
     timeout: 20_000,

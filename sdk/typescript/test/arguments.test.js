@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { defineJob } from "tanda-client";
 import { TestJobs } from "tanda-client/testing";
 

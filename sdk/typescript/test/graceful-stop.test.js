@@ -2,7 +2,6 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { createServer } from "node:net";
 import { test } from "node:test";
-import { deferred } from "../dist/esm/core/async.js";
 import { dialSocket } from "../dist/esm/core/socket.js";
 import { Broker } from "./fila-broker.js";
 import { pauseClock } from "./support.js";
@@ -107,7 +106,7 @@ test("a failed write keeps the bytes that have arrived", { skip }, async (t) => 
   const server = createServer();
   await once(server.listen(0, "127.0.0.1"), "listening");
   t.after(() => server.close());
-  const [opened, ended] = [deferred(), deferred()];
+  const [opened, ended] = [Promise.withResolvers(), Promise.withResolvers()];
   let received = "";
   const receiveBytes = (chunk) => {
     received += Buffer.from(chunk);

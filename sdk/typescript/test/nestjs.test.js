@@ -1,29 +1,25 @@
 // Runs the code of the recipe for NestJS. With TANDA_RECIPE_URL, it also uses a broker.
 
 import assert from "node:assert/strict";
-import { writeFileSync } from "node:fs";
-import { createRequire } from "node:module";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
+import { fileURLToPath } from "node:url";
 import { Logger, Module } from "@nestjs/common";
 import { NestFactory } from "@nestjs/core";
 import { Test } from "@nestjs/testing";
 import { Jobs } from "tanda-client";
 import { TestJobs } from "tanda-client/testing";
+import { tsc } from "../scripts/tsc.js";
 import { FOLDER, files } from "./nestjs-page.js";
 
-// An import would scan the compiler's whole source for its exports.
-const ts = createRequire(import.meta.url)("typescript");
-const compilerOptions = {
-  target: "es2022",
-  module: "es2022",
-  experimentalDecorators: true,
-  emitDecoratorMetadata: true,
-};
-for (const { name, code } of files) {
-  const { outputText } = ts.transpileModule(code, { compilerOptions });
-  writeFileSync(new URL(name.replace(/\.ts$/, ".js"), FOLDER), outputText);
-}
+// Node does not run decorators, and esbuild does not write the metadata that NestJS needs.
+const flags = [
+  "--ignoreConfig",
+  "--noCheck",
+  "--experimentalDecorators",
+  "--emitDecoratorMetadata",
+];
+tsc(...flags, ...files.map(({ name }) => fileURLToPath(new URL(name, FOLDER))));
 
 const load = (name) => import(new URL(name, FOLDER));
 const { AppModule } = await load("app.module.js");

@@ -4,7 +4,6 @@ import assert from "node:assert/strict";
 import { createHook } from "node:async_hooks";
 import { test } from "node:test";
 import { defineJob, Jobs } from "tanda-client";
-import { deferred } from "../dist/esm/core/async.js";
 import { Endpoint } from "../dist/esm/jobs/endpoint.js";
 import { Broker } from "./fila-broker.js";
 import { pauseClock, until } from "./support.js";
@@ -45,7 +44,7 @@ for (const concurrency of [1, 10, 100]) {
     t.mock.method(Endpoint.prototype, "connect", async () => client);
     t.mock.method(Endpoint.prototype, "request", async () => ({}));
     const counts = [];
-    const counted = deferred();
+    const counted = Promise.withResolvers();
     const handler = defineJob("brief", { queue: "q", timeoutMs: 60_000 }).handle(async () => {
       if (counts.push({ ...created }) === total) counted.resolve();
     });

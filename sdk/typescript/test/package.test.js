@@ -14,7 +14,7 @@ test('every subpath has types under "module": "commonjs", which ignores exports'
 
 test("the manifest in the repository's root describes the same package", () => {
   const root = read("../../../package.json");
-  const own = ["description", "private", "type", "scripts", "devDependencies"];
+  const own = ["//", "description", "private", "type", "scripts", "devDependencies"];
   for (const field of Object.keys({ ...manifest, ...root }).filter((it) => !own.includes(it))) {
     assert.deepEqual(root[field], manifest[field], `copy ${field} to the root's package.json`);
   }

@@ -1,7 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { runWorkers } from "tanda-client";
-import { deferred } from "../dist/esm/core/async.js";
 import { Broker } from "./fila-broker.js";
 import { pauseClock, until } from "./support.js";
 
@@ -12,7 +11,7 @@ const LONG_MS = 600_000;
 async function startJob(t, { leaseMs, clientOptions, ...options } = {}) {
   const broker = new Broker("a", leaseMs);
   const client = await broker.connect(t, clientOptions);
-  const { promise, resolve: finish, reject: fail } = deferred();
+  const { promise, resolve: finish, reject: fail } = Promise.withResolvers();
   let job;
   const handler = (delivery) => {
     job = delivery;

@@ -58,7 +58,7 @@ export function fakeSocket() {
       return socket;
     },
     write(frames) {
-      for (let rest = Buffer.from(frames); rest.length > 0; ) {
+      for (let rest = Buffer.from(frames); rest.length > 0;) {
         const end = 4 + rest.readUInt32BE();
         socket.sent.push(rest.subarray(4, end));
         rest = rest.subarray(end);

@@ -3,7 +3,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { defineJob } from "tanda-client";
-import { deferred } from "../dist/esm/core/async.js";
 import { Intervals } from "../dist/esm/core/intervals.js";
 import { Log } from "../dist/esm/core/log.js";
 import { Inbox } from "../dist/esm/core/subscription.js";
@@ -34,7 +33,7 @@ function setUp(t) {
     const inbox = new Inbox(10, { cancel: async () => {} });
     inbox.open();
     const handler = defineJob(name).handle((_, { id, signal }) => {
-      const { promise, resolve, reject } = deferred();
+      const { promise, resolve, reject } = Promise.withResolvers();
       signal.addEventListener("abort", reject);
       runs.push({ id, worker: member, signal, finish: resolve });
       return promise;
@@ -67,7 +66,7 @@ function setUp(t) {
 
 test("a job keeps its lease while it waits for its worker's start, and for a slot", async (t) => {
   const { advance, settled, runs, start } = setUp(t);
-  const subscription = deferred();
+  const subscription = Promise.withResolvers();
   const a = start("a");
   start("b", { subscribed: subscription.promise, timeoutMs: 1500 });
   for (const id of "12") a.receive("b", id);
@@ -84,7 +83,7 @@ test("a job keeps its lease while it waits for its worker's start, and for a slo
 
 test("a job is requeued if its worker cannot start", async (t) => {
   const { advance, settled, start } = setUp(t);
-  const subscription = deferred();
+  const subscription = Promise.withResolvers();
   start("a").receive("b", "1");
   start("b", { subscribed: subscription.promise });
   await advance();

@@ -3,33 +3,7 @@ import { List } from "./list.js";
 /** A timer with a longer delay fires at once. */
 export const TIMER_MS_MAX = 2 ** 31 - 1;
 
-export interface Deferred<T> {
-  promise: Promise<T>;
-  resolve(value: T | PromiseLike<T>): void;
-  reject(error: unknown): void;
-}
-
-/** `Promise.withResolvers`, which Node 20 lacks. */
-export function deferred<T = void>(): Deferred<T> {
-  let resolve!: Deferred<T>["resolve"];
-  let reject!: Deferred<T>["reject"];
-  const promise = new Promise<T>((onValue, onError) => {
-    resolve = onValue;
-    reject = onError;
-  });
-  return { promise, resolve, reject };
-}
-
 export function noop(): void {}
-
-/** `Promise.try`, which Node 20 lacks. Unlike an async function, it adds no promise of its own. */
-export function promiseOf<T>(call: () => T | PromiseLike<T>): Promise<T> {
-  try {
-    return Promise.resolve(call());
-  } catch (error) {
-    return Promise.reject(error);
-  }
-}
 
 const RESOLVED = Promise.resolve();
 
@@ -65,14 +39,14 @@ export function abortable<T>(promise: Promise<T>, signal: AbortSignal | undefine
 }
 
 export function sleep(ms: number, signal?: AbortSignal): Promise<void> {
-  const { promise, resolve } = deferred();
+  const { promise, resolve } = Promise.withResolvers<void>();
   const timer = setTimeout(resolve, ms);
   return abortable(promise, signal).finally(() => clearTimeout(timer));
 }
 
 /** Waits until `promise` settles either way, but at most `ms`. */
 export function settledWithin(ms: number, promise: Promise<unknown>): Promise<void> {
-  const { promise: done, resolve } = deferred();
+  const { promise: done, resolve } = Promise.withResolvers<void>();
   const timer = setTimeout(resolve, Math.min(ms, TIMER_MS_MAX));
   promise.catch(noop).then(() => resolve());
   return done.finally(() => clearTimeout(timer));
@@ -84,10 +58,10 @@ export function backoff(attempt: number, initialMs: number, maxMs: number): numb
 
 /** A condition variable: tasks wait for a change and then check their condition again. */
 export class Condition {
-  #changed: Deferred<void> | undefined;
+  #changed: PromiseWithResolvers<void> | undefined;
 
   wait(): Promise<void> {
-    this.#changed ??= deferred();
+    this.#changed ??= Promise.withResolvers();
     return this.#changed.promise;
   }
 

@@ -1,4 +1,4 @@
-import { abortable, deferred, soon } from "./async.js";
+import { abortable, soon } from "./async.js";
 import { Reader, Writer } from "./bytes.js";
 import type { Target } from "./dialer.js";
 import { ClosedError, ConnectionError, messageOf, ProtocolError, TandaError } from "./errors.js";
@@ -48,8 +48,8 @@ export abstract class Connection implements Target {
   protected inboundMax = 64 * 1024;
 
   readonly #timeouts: Timeouts;
-  readonly #closed = deferred<TandaError>();
-  readonly #destroyed = deferred();
+  readonly #closed = Promise.withResolvers<TandaError>();
+  readonly #destroyed = Promise.withResolvers<void>();
   readonly #deadlines = new Intervals();
   readonly #out = new Writer();
   #transport: Transport | undefined;
@@ -147,7 +147,7 @@ export abstract class Connection implements Target {
   ): Promise<void> {
     signal.throwIfAborted();
     try {
-      const opened = deferred();
+      const opened = Promise.withResolvers<void>();
       this.#transport = dial(this, opened.resolve);
       await abortable(Promise.race([opened.promise, this.closed]), signal);
       if (!this.error) await abortable(handshake(), signal);

@@ -1,4 +1,4 @@
-import { abortable, backoff, type Deferred, deferred, settledWithin, sleep } from "./async.js";
+import { abortable, backoff, settledWithin, sleep } from "./async.js";
 import type { Connection } from "./connection.js";
 import {
   BrokerError,
@@ -37,7 +37,7 @@ export class Link<C extends Connection> {
   readonly #options: ClientOptions;
   readonly #login: TokenLogin | undefined;
   readonly #stop = new AbortController();
-  readonly #waiters = new Set<Deferred<C>>();
+  readonly #waiters = new Set<PromiseWithResolvers<C>>();
   #connection: C | undefined;
   #lastError: TandaError | undefined;
   #isReconnecting = false;
@@ -100,7 +100,7 @@ export class Link<C extends Connection> {
   async ready(leftMs = this.waitMs): Promise<C> {
     this.signal.throwIfAborted();
     if (this.current) return this.current;
-    const waiter = deferred<C>();
+    const waiter = Promise.withResolvers<C>();
     this.#waiters.add(waiter);
     const timer = setTimeout(() => {
       const cause = this.#lastError;

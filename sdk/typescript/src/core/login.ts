@@ -42,7 +42,7 @@ export class TokenLogin {
   async #renew(connection: Connection, first: Token): Promise<void> {
     const ended = new AbortController();
     void connection.closed.then(() => ended.abort());
-    for (let accepted = first, latest = first; !connection.error; ) {
+    for (let accepted = first, latest = first; !connection.error;) {
       try {
         await sleep(accepted.renewalDelayMs, ended.signal);
         this.#tokens.invalidate(latest);

@@ -47,7 +47,7 @@ export function dialSocket(attempt: Attempt, options: SocketOptions, preamble = 
       if (preamble) socket.write(preamble);
       onOpen();
     });
-    socket.on("data", (chunk) => {
+    socket.on("data", (chunk: Buffer) => {
       receiver.receiveBytes(new Uint8Array(chunk.buffer, chunk.byteOffset, chunk.length));
     });
     socket.on("error", (cause) => receiver.destroy(connectionFailed(receiver.address, cause)));

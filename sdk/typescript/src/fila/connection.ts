@@ -1,4 +1,4 @@
-import { type Deferred, deferred, noop } from "../core/async.js";
+import { noop } from "../core/async.js";
 import { concat, EMPTY, Reader } from "../core/bytes.js";
 import { Connection, type Dial, INBOUND_BYTES_MAX } from "../core/connection.js";
 import {
@@ -23,7 +23,7 @@ const REQUEST_ID_MAX = 0x7fff_ffff;
 const UNTIMED: number[] = [Op.handshake, wire.moveQueueLeader.op, wire.redrive.op];
 const HINTED_CONSUME = { ...wire.consume, reply: wire.hintedConsumeOk };
 
-interface Pending extends Omit<Deferred<unknown>, "promise"> {
+interface Pending extends Omit<PromiseWithResolvers<unknown>, "promise"> {
   replyOp: number;
   reply: Codec<unknown>;
   clearDeadline(): void;
@@ -122,7 +122,7 @@ export class FilaConnection extends Connection {
     id = this.#nextId(),
   ): Promise<R> {
     if (this.error) return Promise.reject(this.unsent(this.error));
-    const { promise, resolve, reject } = deferred<unknown>();
+    const { promise, resolve, reject } = Promise.withResolvers<unknown>();
     const { op, replyOp, reply } = call;
     const clearDeadline = UNTIMED.includes(op) ? noop : this.startDeadline();
     this.#pending.set(id, { resolve, reject, replyOp, reply, clearDeadline });
@@ -142,7 +142,7 @@ export class FilaConnection extends Connection {
     const resumption = resume(this.resumes ? Math.max(0, spare / wire.HELD_BYTES) : Infinity);
     if (this.resumes) body = concat([body, encode(wire.resumption, resumption)]);
     const id = this.#nextId();
-    const ended = deferred<TandaError | undefined>();
+    const ended = Promise.withResolvers<TandaError | undefined>();
     // Deliveries can follow the reply before this function resumes.
     this.#listeners.set(id, { deliver, end: ended.resolve });
     const stream: Stream = {

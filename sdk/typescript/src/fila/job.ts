@@ -1,4 +1,4 @@
-import { noop, onAbort, promiseOf, sleep } from "../core/async.js";
+import { noop, onAbort, sleep } from "../core/async.js";
 import { TandaError } from "../core/errors.js";
 import type { Intervals } from "../core/intervals.js";
 import { Cancellation } from "./cancellation.js";
@@ -233,5 +233,14 @@ export class Job {
     this.#abandoned = true;
     this.cancel(cause, reason);
     this.#stopAwaitingHandler();
+  }
+}
+
+/** Like `Promise.try`, which adds two promises if `call` returns one. */
+function promiseOf<T>(call: () => T | PromiseLike<T>): Promise<T> {
+  try {
+    return Promise.resolve(call());
+  } catch (error) {
+    return Promise.reject(error);
   }
 }

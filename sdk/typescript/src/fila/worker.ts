@@ -1,4 +1,4 @@
-import { Condition, deferred, noop, settledWithin } from "../core/async.js";
+import { Condition, noop, settledWithin } from "../core/async.js";
 import { TandaError } from "../core/errors.js";
 import { List } from "../core/list.js";
 import type { Inbox } from "../core/subscription.js";
@@ -34,7 +34,7 @@ export class Worker {
   readonly #context: JobContext;
   readonly #jobs = new List<Job>();
   readonly #jobEnded = new Condition();
-  readonly #stopped = deferred();
+  readonly #stopped = Promise.withResolvers<void>();
 
   /** @internal */
   constructor(inbox: Inbox<Delivery>, context: JobContext, route?: Route) {

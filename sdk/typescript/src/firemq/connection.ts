@@ -1,4 +1,4 @@
-import { Condition, type Deferred, deferred, sleep } from "../core/async.js";
+import { Condition, sleep } from "../core/async.js";
 import { Connection, type Dial, INBOUND_BYTES_MAX, type Timeouts } from "../core/connection.js";
 import type { Target } from "../core/dialer.js";
 import { ProtocolError, type TandaError } from "../core/errors.js";
@@ -39,10 +39,10 @@ export class FireConnection extends Connection {
   heartbeatMs = 0;
 
   readonly #settings: Settings;
-  readonly #requests = new Map<number, Deferred<Frame>>();
+  readonly #requests = new Map<number, PromiseWithResolvers<Frame>>();
   readonly #unconfirmed = new Map<number, Outgoing>();
   readonly #progress = new Condition();
-  #welcome: Deferred<void> | undefined = deferred();
+  #welcome: PromiseWithResolvers<void> | undefined = Promise.withResolvers();
   #maxFrame = this.inboundMax;
   #lastId = 0;
   #lastSeq = 0;
@@ -94,7 +94,7 @@ export class FireConnection extends Connection {
     if (this.error) throw this.unsent(this.error);
     const rid = this.nextId();
     this.send(op, { ...header, rid });
-    const reply = deferred<Frame>();
+    const reply = Promise.withResolvers<Frame>();
     this.#requests.set(rid, reply);
     const clear = this.startDeadline();
     reply.promise.then(clear, clear);
@@ -204,7 +204,7 @@ export class FireConnection extends Connection {
     this.listeners.delete(sub);
   }
 
-  #takeRequest(header: Fields): Deferred<Frame> | undefined {
+  #takeRequest(header: Fields): PromiseWithResolvers<Frame> | undefined {
     const rid = header.uint("rid");
     const request = this.#requests.get(rid);
     this.#requests.delete(rid);

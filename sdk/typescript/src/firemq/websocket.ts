@@ -41,7 +41,7 @@ export function dialWebSocket(
       write(frames) {
         const input = new Reader(frames);
         while (input.remaining > 0 && socket.readyState === socket.OPEN) {
-          socket.send(input.bytes(input.uint(4)));
+          socket.send(input.bytes(input.uint(4)) as Uint8Array<ArrayBuffer>);
         }
       },
       close() {

@@ -1,4 +1,4 @@
-import { deferred, onAbort } from "../core/async.js";
+import { onAbort } from "../core/async.js";
 import { HANDSHAKE_DELAY_MS } from "../core/dialer.js";
 import { ConnectionError, TandaError } from "../core/errors.js";
 import { isRefusal, isUnavailable } from "../management/errors.js";
@@ -62,7 +62,7 @@ export class Hosts {
    * balancer may choose another node.
    */
   #get<T>(path: string, signal: AbortSignal | undefined): Promise<T> {
-    const { promise, resolve, reject } = deferred<T>();
+    const { promise, resolve, reject } = Promise.withResolvers<T>();
     const { length } = this.#clients;
     const first = this.#preferred;
     const stop = new AbortController();

@@ -1,4 +1,4 @@
-import { backoff, deferred, sleep } from "../core/async.js";
+import { backoff, sleep } from "../core/async.js";
 import { ConnectionError, messageOf, TandaError } from "../core/errors.js";
 import { isHostFailure } from "./hosts.js";
 
@@ -26,7 +26,7 @@ export class SendDeadline {
   run<T>(step: () => Promise<T>, isTransient = isHostFailure): Promise<T> {
     // Without any time for a first attempt, no client could ever send its first job.
     if (this.#waitMs === 0) return step();
-    const { promise, resolve, reject } = deferred<T>();
+    const { promise, resolve, reject } = Promise.withResolvers<T>();
     const timer = setTimeout(() => reject(this.#expired()), this.leftMs);
     this.#retry(step, isTransient).then(resolve, reject);
     return promise.finally(() => clearTimeout(timer));

@@ -1,4 +1,4 @@
-import { deferred, noop, onAbort } from "../core/async.js";
+import { noop, onAbort } from "../core/async.js";
 import type { Log } from "../core/log.js";
 import { JOB_HEADER } from "../fila/message.js";
 import type { Route, Worker } from "../fila/worker.js";
@@ -26,7 +26,7 @@ export class WorkerGroup {
       const name = headers[JOB_HEADER];
       return dispatcher.has(name) ? undefined : this.#nextWorkerFor(name);
     });
-    const { promise, resolve } = deferred<Worker | undefined>();
+    const { promise, resolve } = Promise.withResolvers<Worker | undefined>();
     const leave = () => {
       this.#members.delete(dispatcher);
       resolve(undefined);

@@ -1,7 +1,7 @@
 import { Buffer } from "node:buffer";
 import http from "node:http";
 import https from "node:https";
-import { abortable, deferred, onAbort } from "../core/async.js";
+import { abortable, onAbort } from "../core/async.js";
 import { ConnectionError, integer, ProtocolError, withUnknownOutcome } from "../core/errors.js";
 import { connectionFailed, nodeTlsOptions } from "../core/socket.js";
 import { type Token, TokenCache } from "../core/token.js";
@@ -59,7 +59,7 @@ export class Http {
     const path = pathname.replace(/\/$/, "") + route;
     const request = (secure ? https : http).request(this.#url, { ...this.#options, method, path });
     if (token) request.setHeader("authorization", `Bearer ${token.reveal()}`);
-    const { promise, resolve, reject } = deferred<{ status: number; text: string }>();
+    const { promise, resolve, reject } = Promise.withResolvers<{ status: number; text: string }>();
     const details = { outcomeUnknown: false };
     const fail = (cause: Error) => reject(connectionFailed(host, cause, details.outcomeUnknown));
     request.on("error", fail).on("socket", (socket) => {

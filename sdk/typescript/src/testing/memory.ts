@@ -1,5 +1,4 @@
 import { randomUUID } from "node:crypto";
-import { deferred } from "../core/async.js";
 import { TandaError } from "../core/errors.js";
 import { JOB_HEADER } from "../fila/message.js";
 import type { Sent } from "../fila/model.js";
@@ -93,7 +92,7 @@ export class Memory implements Backend {
 
   async work(dispatcher: Dispatcher): Promise<Runnable> {
     this.dispatchers.add(dispatcher);
-    const { promise, resolve } = deferred();
+    const { promise, resolve } = Promise.withResolvers<void>();
     const stop = async () => {
       this.dispatchers.delete(dispatcher);
       resolve();
