@@ -7,6 +7,7 @@ INSTALLED := node_modules/.package-lock.json
 BIN := node_modules/.bin
 TYPESCRIPT := $(ROOT)/sdk/typescript
 BIOME := $(TYPESCRIPT)/node_modules/.bin/biome
+TSC := $(TYPESCRIPT)/node_modules/.bin/tsc
 PYTHON := $(ROOT)/target/sdk/python/venv/bin/python
 
 .PHONY: build pages typescript python rust setup-typescript setup-python fix lint
@@ -18,10 +19,11 @@ build: typescript python rust
 pages: $(INSTALLED)
 	$(BIN)/vitepress build --outDir $(SITE)
 
+# TypeDoc's older compiler lacks the newest built-ins, so only the SDK's lint checks the types.
 typescript: pages setup-typescript
 	$(BIN)/typedoc $(addprefix $(TYPESCRIPT)/src/,index.ts testing.ts opentelemetry.ts firemq/node.ts firemq/browser.ts) \
 		--tsconfig $(TYPESCRIPT)/tsconfig.json --readme none --disableSources --excludeExternals \
-		--logLevel Error --out $(SITE)/api/typescript
+		--skipErrorChecking --logLevel Error --out $(SITE)/api/typescript
 
 python: pages $(TOOLS)/pdoc/installed
 	PYTHONPATH=$(TOOLS)/pdoc:$(ROOT)/sdk/python/src $(PYTHON) -B src/python_reference.py --docformat google --no-show-source \
@@ -49,7 +51,7 @@ fix: setup-typescript setup-python
 
 lint: $(INSTALLED) $(TOOLS)/pdoc/installed setup-typescript
 	$(BIOME) ci --error-on-warnings
-	$(BIN)/tsc
+	$(TSC)
 	$(PYTHON) -m ruff format --no-cache --check src
 	$(PYTHON) -m ruff check --no-cache src
 	PYTHONPATH=$(TOOLS)/pdoc $(PYTHON) -m mypy --strict --cache-dir $(TOOLS)/mypy src/python_reference.py
