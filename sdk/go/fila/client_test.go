@@ -21,10 +21,14 @@ import (
 
 type replier func(op filawire.Op, fields ...any)
 
-// peer answers handshakes and pings, and passes other frames to script, which can cut the
-// connection by returning false.
 func peer(t *testing.T, script func(f filawire.Frame, reply replier) bool) string {
-	return testenv.Listen(t, func(c net.Conn) {
+	return testenv.Listen(t, scripted(script))
+}
+
+// scripted answers handshakes and pings, and passes other frames to script, which can cut the
+// connection by returning false.
+func scripted(script func(f filawire.Frame, reply replier) bool) func(net.Conn) {
+	return func(c net.Conn) {
 		for {
 			raw, err := link.ReadFrame(c, 1<<20)
 			if err != nil {
@@ -45,7 +49,7 @@ func peer(t *testing.T, script func(f filawire.Frame, reply replier) bool) strin
 				}
 			}
 		}
-	})
+	}
 }
 
 func connect(t *testing.T, addr string, opts *Options) *Client {
@@ -286,30 +290,31 @@ func TestSubscriptionEndsIfTheBrokerIgnoresCredit(t *testing.T) {
 }
 
 func TestCloseRequeuesOnlyDeliveriesWhoseLeaseHolds(t *testing.T) {
-	testenv.CheckGoroutines(t)
-	var requeued atomic.Int32
-	client := connect(t, peer(t, func(f filawire.Frame, reply replier) bool {
-		switch f.Op {
-		case filawire.Consume:
-			reply(f.Op.Reply(), "consumer")
-			reply(filawire.Delivery, append(deliveries(2, time.Minute), deliveries(5, time.Millisecond)[2:]...))
-		case filawire.Nack:
-			var count uint32
-			filawire.Decode(f.Body, &count)
-			requeued.Add(int32(count))
-			reply(f.Op.Reply(), make([]Code, count))
+	testenv.Simulate(t, func(t *testing.T, network *testenv.Network) {
+		var requeued atomic.Int32
+		client := connect(t, network.Listen(scripted(func(f filawire.Frame, reply replier) bool {
+			switch f.Op {
+			case filawire.Consume:
+				reply(f.Op.Reply(), "consumer")
+				reply(filawire.Delivery, append(deliveries(2, time.Minute), deliveries(5, time.Millisecond)[2:]...))
+			case filawire.Nack:
+				var count uint32
+				filawire.Decode(f.Body, &count)
+				requeued.Add(int32(count))
+				reply(f.Op.Reply(), make([]Code, count))
+			}
+			return true
+		})), nil)
+		sub, err := client.Consumer().Subscribe(t.Context(), "q", nil)
+		if err != nil {
+			t.Fatal(err)
 		}
-		return true
-	}), nil)
-	sub, err := client.Consumer().Subscribe(t.Context(), "q", nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	sub.Next(t.Context())
-	time.Sleep(5 * time.Millisecond)
-	if err := sub.Close(t.Context()); err != nil || requeued.Load() != 1 {
-		t.Fatalf("requeued %d deliveries; error %v", requeued.Load(), err)
-	}
+		sub.Next(t.Context())
+		time.Sleep(5 * time.Millisecond)
+		if err := sub.Close(t.Context()); err != nil || requeued.Load() != 1 {
+			t.Fatalf("requeued %d deliveries; error %v", requeued.Load(), err)
+		}
+	})
 }
 
 func TestBatchFitsTheBrokersSmallestLimit(t *testing.T) {
@@ -359,35 +364,36 @@ func TestCloseFailsUnansweredRequestsAtItsDeadline(t *testing.T) {
 }
 
 func TestRouteHintKeepsTheOrderOfMessages(t *testing.T) {
-	testenv.CheckGoroutines(t)
-	var stored atomic.Int32
-	store := func(f filawire.Frame, reply replier, hints ...routeHint) bool {
-		var messages []Message
-		if filawire.Decode(f.Body, &messages); f.Op == filawire.Enqueue {
-			for _, m := range messages {
-				if n := stored.Add(1); uint32(n) != m.Weight {
-					t.Errorf("message %d arrived as number %d", m.Weight, n)
+	testenv.Simulate(t, func(t *testing.T, network *testenv.Network) {
+		var stored atomic.Int32
+		store := func(f filawire.Frame, reply replier, hints ...routeHint) bool {
+			var messages []Message
+			if filawire.Decode(f.Body, &messages); f.Op == filawire.Enqueue {
+				for _, m := range messages {
+					if n := stored.Add(1); uint32(n) != m.Weight {
+						t.Errorf("message %d arrived as number %d", m.Weight, n)
+					}
 				}
+				reply(f.Op.Reply(), make([]result[Receipt], len(messages)), short[routeHint]{hints})
 			}
-			reply(f.Op.Reply(), make([]result[Receipt], len(messages)), short[routeHint]{hints})
+			return true
 		}
-		return true
-	}
-	var redirected atomic.Bool
-	leader := peer(t, func(f filawire.Frame, reply replier) bool {
-		redirected.Store(true)
-		return store(f, reply)
+		var redirected atomic.Bool
+		leader := network.Listen(scripted(func(f filawire.Frame, reply replier) bool {
+			redirected.Store(true)
+			return store(f, reply)
+		}))
+		client := connect(t, network.Listen(scripted(func(f filawire.Frame, reply replier) bool {
+			time.Sleep(5 * time.Millisecond) // Forwarding is slower than the direct route.
+			return store(f, reply, routeHint{"q", 2, leader})
+		})), nil)
+		for n := uint32(1); !redirected.Load(); n++ {
+			if _, err := client.Producer().EnqueueAsync(t.Context(), Message{Queue: "q", Weight: n}); err != nil || n > 5000 {
+				t.Fatalf("message %d: %v", n, err)
+			}
+			time.Sleep(time.Millisecond)
+		}
 	})
-	client := connect(t, peer(t, func(f filawire.Frame, reply replier) bool {
-		time.Sleep(5 * time.Millisecond) // Forwarding is slower than the direct route.
-		return store(f, reply, routeHint{"q", 2, leader})
-	}), nil)
-	for n := uint32(1); !redirected.Load(); n++ {
-		if _, err := client.Producer().EnqueueAsync(t.Context(), Message{Queue: "q", Weight: n}); err != nil || n > 5000 {
-			t.Fatalf("message %d: %v", n, err)
-		}
-		time.Sleep(time.Millisecond)
-	}
 }
 
 func TestSecretsAreRedacted(t *testing.T) {

@@ -20,6 +20,9 @@ const (
 	maxKeepAlive    = 32767 * time.Second // This is the limit of Linux.
 )
 
+// DialTCP is a variable for the tests with a simulated clock, which cannot wait for sockets.
+var DialTCP = (*net.Dialer).DialContext
+
 // Socket is a TCP or TLS connection whose reads fail once the peer has been silent for too long.
 type Socket struct {
 	net.Conn
@@ -38,7 +41,7 @@ func (a *Attempt) Connect(ctx context.Context, keepAlive time.Duration) (net.Con
 	dialer := net.Dialer{KeepAlive: -1, KeepAliveConfig: net.KeepAliveConfig{
 		Enable: idle > 0, Idle: idle, Interval: idle / keepAliveProbes, Count: keepAliveProbes,
 	}}
-	tcp, err := dialer.DialContext(ctx, "tcp", a.IP)
+	tcp, err := DialTCP(&dialer, ctx, "tcp", a.IP)
 	a.accepted.Store(err == nil)
 	return tcp, Disconnected(err)
 }

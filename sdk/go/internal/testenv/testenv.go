@@ -4,8 +4,6 @@ package testenv
 import (
 	"encoding/hex"
 	"encoding/json"
-	"io"
-	"net"
 	"os"
 	"runtime"
 	"sync"
@@ -41,49 +39,6 @@ func Vectors(t testing.TB, protocol string) (frames, malformed []Vector) {
 		t.Fatalf("cannot load the vectors of %s: %v", protocol, err)
 	}
 	return file.Frames, file.Malformed
-}
-
-// Listen runs serve for each connection to the returned address, until the test ends.
-func Listen(t *testing.T, serve func(net.Conn)) string {
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	var running sync.WaitGroup
-	running.Go(func() {
-		for {
-			c, err := listener.Accept()
-			if err != nil {
-				return
-			}
-			running.Go(func() {
-				defer c.Close()
-				c.SetDeadline(time.Now().Add(10 * time.Second))
-				serve(c)
-			})
-		}
-	})
-	t.Cleanup(func() {
-		listener.Close()
-		running.Wait()
-	})
-	return listener.Addr().String()
-}
-
-// Ignore behaves like a frozen node, until the client closes the connection.
-func Ignore(c net.Conn) { io.Copy(io.Discard, c) }
-
-// Forward connects c to addr, until either side closes.
-func Forward(c net.Conn, addr string) {
-	server, err := net.Dial("tcp", addr)
-	if err != nil {
-		return
-	}
-	go func() {
-		io.Copy(server, c)
-		server.Close()
-	}()
-	io.Copy(c, server)
 }
 
 // Log collects a logger's output, which a test may read at any time.
