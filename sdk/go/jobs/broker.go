@@ -163,5 +163,6 @@ func (b *broker) adapt(ctx context.Context, m fila.Message) (adapted fila.Messag
 
 func (b *broker) close(ctx context.Context) error {
 	b.stop(tanda.ErrClosed)
+	defer b.api.Close()
 	return b.fila.close(ctx)
 }

@@ -29,9 +29,9 @@ func (c *connection) get(ctx context.Context) (*fila.Client, error) {
 	return share(ctx, &c.dialing, "", c.replace)
 }
 
-// getForSend is get, but outlasts a proxy that has no node for the moment.
+// getForSend is get, but outlasts a brief outage.
 func (c *connection) getForSend(ctx context.Context) (client *fila.Client, err error) {
-	err = outlast(ctx, isGatewayError, func() (err error) {
+	err = outlast(ctx, isBriefOutage, func() (err error) {
 		client, err = c.get(ctx)
 		return err
 	})

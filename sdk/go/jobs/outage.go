@@ -29,7 +29,8 @@ func outlast(ctx context.Context, isTemporary func(error) bool, step func() erro
 	return err
 }
 
-func isGatewayError(err error) bool { return errors.Is(err, link.ErrGateway) }
+// isBriefOutage reports whether a proxy had no node for a new connection, or the broker has closed it.
+func isBriefOutage(err error) bool { return errors.Is(err, link.ErrGateway) || link.ClosedByPeer(err) }
 
 // unsent is the failure of a step before a send. The job is not stored even if that step may have
 // taken effect, so the error does not match [tanda.ErrOutcomeUnknown].

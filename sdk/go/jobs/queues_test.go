@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"tanda.invalid/tanda"
@@ -52,7 +53,7 @@ func TestSettingsAreCachedAndOutlastAnOutage(t *testing.T) {
 	if _, err := b.queues.read(t.Context(), "q"); err != nil {
 		t.Error(err)
 	}
-	check(2)
+	check(4) // The client repeats a GET twice after its connection is cut.
 }
 
 // hold passes the connection of each request to the test, which answers it.
@@ -141,6 +142,41 @@ func TestTheFirstSendOutlastsAProxysErrors(t *testing.T) {
 	if _, err := b.send(t.Context(), fila.Message{Queue: "q"}); !errors.Is(err, fila.Unauthorized) {
 		t.Fatal(err)
 	}
+}
+
+func TestTheFirstSendOutlastsClosedConnections(t *testing.T) {
+	var connections atomic.Int32
+	b, _ := newBroker("http://"+testenv.Listen(t, func(c net.Conn) {
+		switch connections.Add(1) {
+		case 1:
+			c.(*net.TCPConn).SetLinger(0) // The client gets a reset.
+		case 2:
+			http.ReadRequest(bufio.NewReader(c))
+		default:
+			http.ReadRequest(bufio.NewReader(c))
+			fmt.Fprint(c, "HTTP/1.1 401 X\r\n\r\n")
+		}
+	}), Options{})
+	if _, err := b.send(t.Context(), fila.Message{Queue: "q"}); !errors.Is(err, fila.Unauthorized) {
+		t.Fatal(err)
+	}
+}
+
+func TestCloseEndsTheHTTPConnections(t *testing.T) {
+	testenv.Simulate(t, func(t *testing.T, network *testenv.Network) {
+		var closed atomic.Bool
+		b, _ := newBroker("http://"+network.Listen(func(c net.Conn) {
+			http.ReadRequest(bufio.NewReader(c))
+			fmt.Fprint(c, "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{}")
+			testenv.Ignore(c)
+			closed.Store(true)
+		}), Options{})
+		_, err := b.queues.read(t.Context(), "q")
+		b.close(t.Context())
+		if synctest.Wait(); err != nil || !closed.Load() {
+			t.Errorf("closed: %v; error %v", closed.Load(), err)
+		}
+	})
 }
 
 func TestOnlyOptionsNeedANewBroker(t *testing.T) {

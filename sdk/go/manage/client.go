@@ -33,14 +33,15 @@ type Options struct {
 	VHost string
 	// TLS has the certificates for an https URL.
 	TLS *tls.Config
-	// Timeout limits each request. The default is 30 s.
+	// Timeout limits each request once it has a connection. A request waits for a connection until
+	// the host has answered none for this time. The default is 30 s.
 	Timeout time.Duration
 	// Logger receives the warnings about schedules. Nil selects [slog.Default].
 	Logger *slog.Logger
 }
 
-// Client is safe for concurrent use. It keeps no connection open, and repeats no request that may
-// have taken effect.
+// Client is safe for concurrent use. It reuses up to 8 connections to each host, and further calls
+// wait for their turn. It repeats no request that may have taken effect.
 type Client struct {
 	api   *endpoint
 	vhost string
@@ -63,6 +64,10 @@ func New(baseURL string, opts *Options) (*Client, error) {
 	}
 	return &Client{api, opts.VHost, link.Limited(cmp.Or(opts.Logger, slog.Default()))}, nil
 }
+
+// Close closes each connection as soon as it is idle. Without Close, that takes 5 s. A later call
+// connects again.
+func (c *Client) Close() { c.api.transport.CloseIdleConnections() }
 
 // EnsureQueue creates a queue unless it exists. It accepts a value that the queue has, or had before
 // an update, and keeps the current one; only a script must be the current one. For any other value it

@@ -9,16 +9,23 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"net/http/httptrace"
 	"net/url"
 	"strings"
+	"sync/atomic"
 	"time"
 	"unicode"
 
 	"tanda.invalid/tanda/internal/link"
 )
 
-const maxResponse = 16 << 20
+const (
+	maxResponse = 16 << 20
+	// maxConnections applies to each host. All SDKs use this value.
+	maxConnections = 8
+	// idleTimeout is below that of the broker and of common proxies. If they closed a connection
+	// just as a change is sent on it, the outcome of that change would be unknown.
+	idleTimeout = 5 * time.Second
+)
 
 // endpoint exchanges JSON with the HTTP listeners of one broker or cluster.
 type endpoint struct {
@@ -61,8 +68,11 @@ func newEndpoint(base string, opts *Options) (*endpoint, error) {
 		header.Set("Authorization", link.BasicAuth(opts.Username, string(opts.Password)))
 	}
 	timeout := link.Default(opts.Timeout, 30*time.Second)
-	// With a connection per request, the client needs no Close, and net/http repeats nothing.
-	transport := &http.Transport{TLSClientConfig: opts.TLS, TLSHandshakeTimeout: timeout, DisableKeepAlives: true}
+	// If a reused connection fails, net/http repeats a GET, or a request of which it has sent nothing.
+	transport := &http.Transport{
+		TLSClientConfig: opts.TLS, TLSHandshakeTimeout: timeout, IdleConnTimeout: idleTimeout,
+		MaxConnsPerHost: maxConnections, MaxIdleConnsPerHost: maxConnections,
+	}
 	transport.DialContext = func(ctx context.Context, _, addr string) (net.Conn, error) {
 		return link.Dialer[net.Conn]{
 			Addrs:   []string{addr},
@@ -72,7 +82,8 @@ func newEndpoint(base string, opts *Options) (*endpoint, error) {
 		}.Dial(ctx)
 	}
 	tokens := link.NewTokenCache(opts.Token, slog.New(slog.DiscardHandler))
-	e := &endpoint{hosts: hosts{addrs: u.Hosts}, header: header, tokens: tokens, timeout: timeout, transport: transport}
+	e := &endpoint{header: header, tokens: tokens, timeout: timeout, transport: transport}
+	e.hosts = hosts{addrs: u.Hosts, answered: make([]atomic.Pointer[time.Time], len(u.Hosts))}
 	for _, host := range u.Hosts {
 		e.bases = append(e.bases, u.Base(host))
 	}
@@ -96,11 +107,7 @@ func (e *endpoint) call(ctx context.Context, r request, result any) (err error) 
 }
 
 func (e *endpoint) callHost(ctx context.Context, a *attempt, token *link.Token, r request) error {
-	trace := &httptrace.ClientTrace{
-		GotConn:              func(httptrace.GotConnInfo) { a.connected.Store(true) },
-		GotFirstResponseByte: func() { a.responding.Store(true) },
-	}
-	limited, cancel := context.WithTimeout(httptrace.WithClientTrace(ctx, trace), e.timeout)
+	limited, cancel := a.track(ctx, e.timeout)
 	defer cancel()
 	base := e.bases[a.host]
 	encoded, err := e.encode(limited, base, r)
@@ -114,7 +121,7 @@ func (e *endpoint) callHost(ctx context.Context, a *attempt, token *link.Token, 
 	if token != nil && a.status == http.StatusUnauthorized {
 		e.tokens.Invalidate(token)
 	}
-	mayHaveEffect := a.connected.Load() && r.method != http.MethodGet
+	mayHaveEffect := a.isConnected() && r.method != http.MethodGet
 	if err != nil {
 		if err = link.Disconnected(fmt.Errorf("%s: %w", base, err)); ctx.Err() != nil {
 			err = context.Cause(ctx)

@@ -4,11 +4,15 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
+	"time"
 )
 
 // hosts remembers with which of a URL's hosts a request starts.
 type hosts struct {
 	addrs []string
+	// answered has the time of each host's latest response, or nil.
+	answered []atomic.Pointer[time.Time]
 	// connected returns the address of a Fila connection to the same broker, or "". It may be nil.
 	connected func() string
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"net/http"
-	"sync/atomic"
 	"time"
 
 	"tanda.invalid/tanda"
@@ -13,6 +12,7 @@ import (
 
 const (
 	// A load balancer may pass another attempt to another node, so a silent host gets a few more.
+	// So does a host that closes a connection without an answer.
 	maxRepeats  = 2
 	repeatDelay = 2 * time.Second
 )
@@ -22,18 +22,6 @@ type round struct {
 	hosts    *hosts
 	method   string
 	exchange func(context.Context, *attempt)
-}
-
-// attempt is a request to one host.
-type attempt struct {
-	host                  int
-	started               time.Time
-	connected, responding atomic.Bool
-	failed                bool // The round has moved on from it.
-
-	status int
-	body   []byte
-	err    error // It is also set for a status of 300 or above.
 }
 
 // run returns the attempt that a host has served, or else the one that failed last.
@@ -46,7 +34,8 @@ func (r round) run(ctx context.Context) *attempt {
 	var latest *attempt
 	var started, running int
 	start := func() {
-		latest = &attempt{host: (first + started) % count, started: time.Now()}
+		host := (first + started) % count
+		latest = &attempt{host: host, hostAnswered: &r.hosts.answered[host], started: time.Now()}
 		started++
 		running++
 		go func(a *attempt) {
@@ -54,38 +43,27 @@ func (r round) run(ctx context.Context) *attempt {
 			ended <- a
 		}(latest)
 	}
+	mayRepeat := func() bool { return r.method == http.MethodGet && started < count+maxRepeats }
 	ticker := time.NewTicker(link.ConnectDelay / 2)
 	defer ticker.Stop()
 	for start(); ; {
 		select {
 		case <-ticker.C:
-			if r.method == http.MethodGet && started < count+maxRepeats && latest.isOverdue(started >= count) {
+			if mayRepeat() && latest.isOverdue(started >= count) {
 				r.hosts.failed(latest.host)
 				start()
 			}
 		case a := <-ended:
 			running--
-			if !r.movesOn(ctx, a) || started >= count && running == 0 {
+			hasNext := started < count || mayRepeat() && !a.responding.Load() && link.ClosedByPeer(a.err)
+			if !r.movesOn(ctx, a) || !hasNext && running == 0 {
 				return a
 			}
 			a.failed = true
-			if started < count {
+			if hasNext {
 				start()
 			}
 		}
-	}
-}
-
-func (a *attempt) isOverdue(wouldRepeat bool) bool {
-	switch waited := time.Since(a.started); {
-	case a.responding.Load() && !a.failed:
-		return false
-	case wouldRepeat:
-		return waited >= repeatDelay
-	case a.connected.Load():
-		return waited >= link.HandshakeDelay
-	default:
-		return waited >= link.ConnectDelay
 	}
 }
 

@@ -26,6 +26,7 @@ func main() {
 
 	manager, err := manage.New(cmp.Or(os.Getenv("TANDA_HTTP_URL"), "http://127.0.0.1:15672"), nil)
 	check(err)
+	defer manager.Close()
 	// A failed job is retried for over an hour.
 	_, err = manager.EnsureQueue(ctx, "go-mail", manage.Settings{"max-attempts": 20, "retry-max-ms": 10 * time.Minute, "retry-jitter": 20})
 	check(err)

@@ -3,6 +3,8 @@ package link
 import (
 	"errors"
 	"fmt"
+	"io"
+	"syscall"
 
 	"tanda.invalid/tanda"
 )
@@ -21,6 +23,13 @@ func Invalid(err error) error { return mark(tanda.ErrInvalid, err) }
 
 // Unknown marks err as the failure of a request that may have taken effect.
 func Unknown(err error) error { return mark(tanda.ErrOutcomeUnknown, err) }
+
+// ClosedByPeer reports whether the peer has accepted a connection and then ended it, as a broker with
+// a full listener does to an idle one.
+func ClosedByPeer(err error) bool {
+	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) ||
+		errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)
+}
 
 func mark(kind, err error) error {
 	if err == nil || errors.Is(err, kind) {

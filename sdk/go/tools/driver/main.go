@@ -52,9 +52,11 @@ func main() {
 	cancel()
 	running.Wait()
 	for _, handle := range handles.Range {
-		switch handle.(type) {
+		switch handle := handle.(type) {
 		case *fila.Client, *firemq.Client, *jobsHandle:
 			handle.(closer).Close(context.Background())
+		case *manage.Client:
+			handle.Close()
 		}
 	}
 	for deadline := time.Now().Add(2 * time.Second); runtime.NumGoroutine() > 1; time.Sleep(time.Millisecond) {
