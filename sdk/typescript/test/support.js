@@ -41,11 +41,10 @@ export function vectors(protocol) {
     new URL(`../../../test-vectors/${protocol}/frames.json`, import.meta.url),
     "utf8",
   );
-  // JSON.parse would round the integers of 64 bits.
-  const marked = text.replace(/"(?:[^"\\]|\\.)*"|-?\d{17,}/g, (token) =>
-    token[0] === '"' ? token : `{"$long":"${token}"}`,
+  // A number would round the integers of 64 bits.
+  return JSON.parse(text, (_, it, { source }) =>
+    /^-?\d{17,}$/.test(source) ? BigInt(source) : it,
   );
-  return JSON.parse(marked, (_, value) => (value?.$long ? BigInt(value.$long) : value));
 }
 
 /** An in-memory transport. `sent` has the client's frames, without their length prefixes. */
