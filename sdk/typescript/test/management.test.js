@@ -64,7 +64,8 @@ test("a message's fields are converted, and its headers are not", async (t) => {
 
 test("a removal sends misspelt fields, and reports its progress when it fails", async (t) => {
   const running = { id: "1", state: "running" };
-  const answers = [running, { state: "failed", removed: 7 }, running, (it) => it.destroy()];
+  const drop = (it) => it.destroy();
+  const answers = [running, { state: "failed", removed: 7 }, running, drop, drop];
   const { requests, management } = await serve(t, answers);
   const remove = () => management.remove("q", { fairnessKey: "", stat: "ready" }, { dry: true });
   await assert.rejects(remove(), { code: "removal_failed", message: /after 7 messages/ });

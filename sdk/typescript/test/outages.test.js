@@ -65,6 +65,14 @@ test("a first send outlasts a 502 to its upgrade", async (t) => {
   await assert.rejects(new Jobs({ url }).send(defineJob("job"), {}), { status: 401 });
 });
 
+for (const close of ["destroy", "resetAndDestroy"]) {
+  test(`a first send outlasts the peer's ${close} before an answer to its upgrade`, async (t) => {
+    const answers = [(it) => it.socket[close](), (it) => it.writeHead(401).end()];
+    const url = await listen(t, (_, response) => answers.shift()(response));
+    await assert.rejects(new Jobs({ url }).send(defineJob("job"), {}), { status: 401 });
+  });
+}
+
 test("a send outlasts a 502 to its settings and to the creation of its queue", async (t) => {
   const missing = refuse(404, "queue_not_found");
   const answers = [refuse(502), missing, refuse(504), () => ({}), () => SETTINGS];

@@ -20,6 +20,9 @@ export interface Upgrade {
   authorization?: string;
 }
 
+/** The peer accepted the connection and closed it without an answer, as a full listener may. */
+export class UpgradeDroppedError extends ConnectionError {}
+
 /** Writes the request itself, so that the socket has the same options as any other of Fila. */
 export function dialUpgrade(
   attempt: Attempt,
@@ -36,7 +39,7 @@ export function dialUpgrade(
     ...(authorization ? [`Authorization: ${authorization}`] : []),
   ];
   const dial = dialSocket(attempt, socket, `${request.join("\r\n")}\r\n\r\n`);
-  return (receiver, onOpen) => dial(afterResponse(receiver, onOpen), noop);
+  return (receiver, onOpen) => dial(afterResponse(attempt, receiver, onOpen), noop);
 }
 
 /** Omits a default port, as other requests do, because a proxy may route by the exact text. */
@@ -45,12 +48,17 @@ export function hostHeader(address: string, secure: boolean): string {
 }
 
 /** Returns a receiver that reads the HTTP response, and passes the later bytes on. */
-function afterResponse(receiver: Receiver, onOpen: () => void): Receiver {
+function afterResponse(attempt: Attempt, receiver: Receiver, onOpen: () => void): Receiver {
   const { address } = receiver;
   let response: Buffer | undefined = Buffer.alloc(0);
   return {
     address,
-    destroy: (error) => receiver.destroy(error),
+    destroy(error) {
+      const isDropped = attempt.accepted && response?.length === 0 && error?.retryable;
+      receiver.destroy(
+        isDropped ? new UpgradeDroppedError(error.message, { cause: error.cause }) : error,
+      );
+    },
     receiveFrame: noop,
     receiveBytes(chunk) {
       if (!response) return receiver.receiveBytes(chunk);

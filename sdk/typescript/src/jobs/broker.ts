@@ -6,6 +6,7 @@ import type { FilaClient } from "../fila/client.js";
 import type { WorkOptions } from "../fila/consumer.js";
 import { toKey } from "../fila/message.js";
 import type { Sent } from "../fila/model.js";
+import { UpgradeDroppedError } from "../fila/upgrade.js";
 import type { Route, Worker } from "../fila/worker.js";
 import { Management } from "../management/client.js";
 import { isRefusal, isUnavailable, ManagementError } from "../management/errors.js";
@@ -165,6 +166,7 @@ export class Broker implements Backend {
 
   async close(timeoutMs: number): Promise<void> {
     this.#closed.abort(new ClosedError());
+    this.#endpoint.close();
     await this.#client?.then((client) => client.close({ timeoutMs }), noop);
   }
 
@@ -209,6 +211,7 @@ export class Broker implements Backend {
 
 /** Any other failure of a first connection is not retried, since it is often a mistake. */
 function isUpgradeUnavailable(error: unknown): boolean {
+  if (error instanceof UpgradeDroppedError) return true;
   return isUnavailable(error) || (error instanceof Error && isUnavailable(error.cause));
 }
 

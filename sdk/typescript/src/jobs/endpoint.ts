@@ -50,8 +50,13 @@ export class Endpoint {
     return queues.map((it) => it.name).filter((it) => it !== "." && it !== "..");
   }
 
-  request<T>(...request: Parameters<Http["request"]>): Promise<T> {
+  request<T>(...request: Parameters<Hosts["request"]>): Promise<T> {
     return this.#hosts.request(...request);
+  }
+
+  /** Stops keeping HTTP connections open. Running requests continue. */
+  close(): void {
+    this.#hosts.close();
   }
 
   /** Lets HTTP requests start with the host of a new Fila connection. */

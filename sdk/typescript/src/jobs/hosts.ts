@@ -10,11 +10,12 @@ const NOT_READY = ["no_quorum", "no_leader", "catching_up", "starting"];
 const TRUSTED_MS = 2000;
 const REPEATS_MAX = 4;
 
-type Client = Pick<Http, "request">;
+type Client = Pick<Http, "request" | "close">;
 
 /** Sends each HTTP request to a host that works. */
 export class Hosts {
   readonly #clients: Client[];
+  readonly #answeredAt: number[] = [];
   #preferred = 0;
   #trustedUntil = 0;
 
@@ -25,6 +26,7 @@ export class Hosts {
   /** Records that a host has just answered. */
   prefer(index: number): void {
     this.#preferred = index;
+    this.#answeredAt[index] = performance.now();
     this.#trustedUntil = performance.now() + TRUSTED_MS;
   }
 
@@ -45,6 +47,10 @@ export class Hosts {
         if (!hadNoEffect(error) || tried + 1 === length) throw error;
       }
     }
+  }
+
+  close(): void {
+    for (const client of this.#clients) client.close();
   }
 
   /** Finds a host that answers, because a silent one would leave the request's outcome unknown. */
@@ -70,14 +76,24 @@ export class Hosts {
     let remaining = length;
     const failed: number[] = [];
     let timer: ReturnType<typeof setTimeout> | undefined;
+    /** The host for whose connections the latest attempt waits. */
+    let awaited: number | undefined;
+    const onDelay = () => {
+      // A repeat would only lengthen the queue of a host that works.
+      if (this.#isAnswering(awaited)) timer = setTimeout(onDelay, HANDSHAKE_DELAY_MS);
+      else void start();
+    };
     const start = async () => {
       const isRepeat = started >= length;
       const next = (first + started++) % length;
       const index = isRepeat ? (failed.shift() ?? next) : next;
       clearTimeout(timer);
-      if (started < length + REPEATS_MAX) timer = setTimeout(start, HANDSHAKE_DELAY_MS);
+      if (started < length + REPEATS_MAX) timer = setTimeout(onDelay, HANDSHAKE_DELAY_MS);
+      const onWaiting = (isWaiting: boolean) => {
+        awaited = isWaiting ? index : undefined;
+      };
       try {
-        resolve(await this.#at(index).request<T>("GET", path, stop.signal));
+        resolve(await this.#at(index).request<T>("GET", path, stop.signal, undefined, onWaiting));
         this.prefer(index);
       } catch (error) {
         if (stop.signal.aborted) return;
@@ -99,6 +115,10 @@ export class Hosts {
       unregister();
       stop.abort();
     });
+  }
+
+  #isAnswering(index = -1): boolean {
+    return performance.now() - (this.#answeredAt[index] ?? -Infinity) < TRUSTED_MS;
   }
 
   #avoid(index: number): void {

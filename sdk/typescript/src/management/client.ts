@@ -50,8 +50,8 @@ interface RemovalsResponse {
 type Page<T> = Record<"schedules" | "batches", T[]> & { next_cursor: string | null };
 
 /**
- * Creates queues and schedules, and controls jobs, through the broker's HTTP API. It keeps no
- * connection open, and repeats no request.
+ * Creates queues and schedules, and controls jobs, through the broker's HTTP API. It needs no
+ * `close`, and repeats no change that may have taken effect.
  */
 export class Management {
   readonly #http: Pick<Http, "request">;

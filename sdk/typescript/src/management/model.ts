@@ -14,7 +14,7 @@ export interface ManagementOptions {
   vhost?: string;
   /** The certificates for `https`. */
   tls?: TlsOptions;
-  /** The time limit for each request. Default: 30,000. */
+  /** The time limit for each request, including its wait for a connection. Default: 30,000. */
   timeoutMs?: number;
   /** Receives warnings of options and schedules. `false` discards them. Default: `console.warn`. */
   log?: ((line: string) => void) | false;
