@@ -2,7 +2,11 @@
 
 import re
 import shutil
+from contextlib import closing
+from http.client import HTTPConnection
+from http.server import BaseHTTPRequestHandler
 from pathlib import Path
+from socketserver import TCPServer
 
 import pika
 import pytest
@@ -10,6 +14,7 @@ import pytest
 from broker import ROOT
 from checks import until
 from machine import Machine
+from network import RESOLV_CONF, private_network, serving
 from pages import PAGES, find, runs
 
 NAMED_JOB = """
@@ -92,6 +97,43 @@ def test_a_load_balancer_carries_a_named_job_with_two_nodes_down(machine: Machin
         return machine.read(app, "out")
 
     assert until(output, "the job runs").startswith("hello")
+
+
+class Node(BaseHTTPRequestHandler):
+    """Answers each request with its own IP address."""
+
+    def do_GET(self) -> None:
+        self.send_response(200)
+        self.send_header("Node", self.server.server_address[0])
+        self.end_headers()
+
+
+def test_a_load_balancer_follows_the_names_of_its_nodes(machine: Machine) -> None:
+    sample = (ROOT / "packaging/haproxy.cfg").read_text()
+    # The nodes need the same port on other addresses.
+    machine.path("haproxy.cfg").write_text(sample.replace("bind 0.0.0.0:", "bind 127.0.0.1:"))
+    machine.write("resolv.conf", RESOLV_CONF)
+    machine.path("haproxy.sh").write_text(
+        "mount --bind resolv.conf /etc/resolv.conf && exec haproxy -db -n 100 -f haproxy.cfg"
+    )
+
+    def node() -> str | None:
+        with closing(HTTPConnection("127.0.0.1", 15672)) as connection:
+            connection.request("GET", "/readyz")
+            return connection.getresponse().getheader("Node")
+
+    with private_network() as addresses:
+        addresses["node1"] = "127.0.0.11"
+        machine.listen("unshare --mount sh haproxy.sh", 15672)
+        # The first node starts, moves to another address, and gives way to one that had no name.
+        for name, address in [
+            ("node1", "127.0.0.11"),
+            ("node1", "127.0.0.21"),
+            ("node3", "127.0.0.13"),
+        ]:
+            addresses[name] = address
+            with serving(TCPServer((address, 15672), Node)):
+                until(lambda it=address: node() == it, f"HAProxy reaches {name} at {address}")
 
 
 @pytest.mark.parametrize("proxy", ["HAProxy", "nginx"])
