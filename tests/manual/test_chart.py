@@ -122,10 +122,19 @@ def test_plain_ports_and_http_probes_stay_unless_tls_only_is_set(tls: str) -> No
         assert container[f"{probe}Probe"]["httpGet"] == {"path": path, "port": "http"}
 
 
-def test_a_service_mesh_takes_the_http_ports_for_tcp() -> None:
-    ports = render("tls: {secretName: tanda-tls}")["Service", "tanda"]["spec"]["ports"]
+@pytest.mark.parametrize("service", ["", "service: {httpAppProtocol: null}"])
+def test_a_service_mesh_takes_the_http_ports_for_tcp(service: str) -> None:
+    ports = render("tls: {secretName: tanda-tls}\n" + service)["Service", "tanda"]["spec"]["ports"]
     protocols = {it["name"]: it.get("appProtocol") for it in ports}
     assert protocols["http"] == protocols["http-tls"] == "tcp"
+
+
+@pytest.mark.parametrize("protocol", ["", "kubernetes.io/ws"])
+def test_a_gateway_gets_the_http_ports_with_another_protocol_or_none(protocol: str) -> None:
+    values = {"tls": {"secretName": "tanda-tls"}, "service": {"httpAppProtocol": protocol}}
+    ports = render(json.dumps(values))["Service", "tanda"]["spec"]["ports"]
+    protocols = {it["name"]: it["appProtocol"] for it in ports if "appProtocol" in it}
+    assert protocols == ({"http": protocol, "http-tls": protocol} if protocol else {})
 
 
 def test_further_variables_and_volumes_reach_the_pod() -> None:

@@ -54,6 +54,9 @@ service:
   ipFamilyPolicy: ""
   # IPv4, IPv6 or both. Empty: the cluster's families, in its order.
   ipFamilies: []
+  # The appProtocol of the HTTP ports. Without tcp, Istio refuses the upgrade that named jobs use.
+  # Empty omits the field, which Traefik needs for an HTTPRoute.
+  httpAppProtocol: tcp
   annotations: {}
 
 # Further options, such as TANDA_LOG_FORMAT: json. A value may also come from a Secret:

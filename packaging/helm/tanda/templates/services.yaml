@@ -15,13 +15,14 @@ spec:
   {{- with .Values.service.ipFamilies }}
   ipFamilies: {{- toYaml . | nindent 4 }}
   {{- end }}
+  {{- /* An upgrade with --reuse-values can lack this value. */}}
+  {{- $appProtocol := dig "httpAppProtocol" "tcp" .Values.service }}
   ports:
     {{- range $name, $port := include "tanda.clientPorts" . | fromYaml }}
     - name: {{ $name }}
       port: {{ $port }}
-      {{- if hasPrefix "http" $name }}
-      # Istio would infer HTTP from the name, and refuse the upgrade that named jobs use.
-      appProtocol: tcp
+      {{- if and $appProtocol (hasPrefix "http" $name) }}
+      appProtocol: {{ quote $appProtocol }}
       {{- end }}
     {{- end }}
 ---
