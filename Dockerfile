@@ -1,10 +1,10 @@
-FROM rust:1.95-bookworm AS build
+FROM rust:1.100-trixie AS build
 WORKDIR /src
 COPY . .
 RUN cargo install --locked --path crates/cli --root /out && strip /out/bin/tanda
 RUN packaging/licenses.sh >/out/THIRD-PARTY-LICENSES
 
-FROM debian:bookworm-slim
+FROM debian:trixie-slim
 # As in RabbitMQ's image, the mode 1777 lets the container run under any user.
 RUN useradd --uid 10001 --user-group --no-create-home --home-dir /var/lib/tanda tanda \
     && install -d -o tanda -g tanda -m 1777 /var/lib/tanda

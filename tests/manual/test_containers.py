@@ -3,9 +3,11 @@
 import re
 import shutil
 import subprocess
+import tomllib
 from pathlib import Path
 
 import pytest
+import yaml
 
 from broker import ROOT
 from machine import Machine
@@ -41,6 +43,16 @@ def test_the_chart_uses_the_objects_that_kubectl_names(machine: Machine) -> None
     patch, _ = rotate.split(f"| kubectl patch secret {secret} ")
     assert machine.run(patch) == f"data: {{{file}: b2xkCm5ldwo=}}\n"
     assert set(re.findall(r"statefulset/(\S+)", rotate)) == set(re.findall("\n  name: (.*)", chart))
+
+
+def test_the_chart_and_the_image_have_the_versions_of_the_workspace() -> None:
+    package = tomllib.loads((ROOT / "Cargo.toml").read_text())["workspace"]["package"]
+    chart = yaml.safe_load((ROOT / "packaging/helm/tanda/Chart.yaml").read_text())
+    assert chart["version"] == chart["appVersion"] == package["version"]
+    build, image = re.findall(r"^FROM (\S+)", (ROOT / "Dockerfile").read_text(), re.MULTILINE)
+    # The binary needs a glibc at least as new as that of its build.
+    release = image.removeprefix("debian:").removesuffix("-slim")
+    assert build == f"rust:{package['rust-version']}-{release}"
 
 
 def test_a_checkout_on_windows_has_the_bytes_that_the_image_needs(tmp_path: Path) -> None:
