@@ -35,8 +35,8 @@ def answer(status: int, body: object) -> Script:
     def script(link: Connection) -> None:
         read_head(link)
         data = json.dumps(body).encode()
-        link.send(b"HTTP/1.1 %d X\r\ncontent-length: %d\r\n\r\n" % (status, len(data)))
-        link.send(data)
+        link.send(b"HTTP/1.1 %d X\r\nconnection: close\r\n" % status)
+        link.send(b"content-length: %d\r\n\r\n%s" % (len(data), data))
 
     return script
 

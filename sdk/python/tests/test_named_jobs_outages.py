@@ -22,7 +22,8 @@ from tanda.fila._upgrade import UpgradeExchange
 from tanda.fila._wire import ErrorCode, Op
 from tanda.jobs import _queues
 from tanda.management import Management
-from tanda.management._hosts import Attempt, Hosts
+from tanda.management._attempt import Attempt
+from tanda.management._hosts import Hosts
 
 HOUR = 3600
 NO_SCHEDULES = answer(200, {"schedules": [], "next_cursor": None})

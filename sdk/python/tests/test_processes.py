@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from http_peer import http_peer
 from peer import TIMEOUT, Connection, fire_frame, until
 from queue_peer import QueuePeer, queue_peer
 
@@ -60,6 +61,20 @@ def test_each_process_sends_on_its_own_connection(model: str) -> None:
     with queue_peer() as peer:
         run("send", peer.address, model)
     assert payloads(peer) == [[b"parent"] * 2, [b"child"] * 4, [b"grandchild"]]
+
+
+@both_models
+def test_each_process_has_its_own_http_connections(model: str) -> None:
+    with http_peer() as api:
+        run("manage", api.address, model)
+    assert [it.connection for it in api.requests] == [0, 0, 1, 1, 2, 2, 0, 0]
+
+
+def test_greenlets_share_the_http_connections() -> None:
+    with http_peer() as api:
+        run("burst", api.address, "gevent")
+    assert len(api.requests) == 200
+    assert api.accepted < 50  # On a busy machine, a write may replace an idle connection.
 
 
 @both_models

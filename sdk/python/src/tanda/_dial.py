@@ -6,7 +6,7 @@ from collections.abc import Awaitable, Callable, Collection, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from ._errors import ConnectionLostError, ServerError, TandaError
+from ._errors import ConnectionLostError, ServerError, TandaError, connection_closed
 from ._socket import AddressInfo, resolve
 
 _CONNECT_DELAY = 0.25  # RFC 8305, section 5.
@@ -108,6 +108,9 @@ class Dialer[S]:
         except TandaError as error:
             error.outcome_unknown = False
             raise
+        except (ConnectionResetError, BrokenPipeError) as error:
+            text = f"cannot connect to {target.address}: the peer closed the connection"
+            raise connection_closed(text) from error
         except (OSError, UnicodeError) as error:
             reason = str(error) or f"no answer within {self._timeout} s"
             raise ConnectionLostError(f"cannot connect to {target.address}: {reason}") from error

@@ -13,10 +13,11 @@ import multiprocessing
 import os
 import threading
 from collections.abc import Callable
-from concurrent.futures import ProcessPoolExecutor
+from concurrent.futures import ProcessPoolExecutor, ThreadPoolExecutor
 
 import tanda
 from tanda import fila, firemq
+from tanda.management import Management, _hosts
 
 ADDRESS = sys.argv[2]
 
@@ -174,6 +175,28 @@ def two_clients() -> None:
         thread.start()
     for thread in threads:
         thread.join()
+
+
+def manage() -> None:
+    def read_twice() -> None:
+        for _ in range(2):
+            management.schedules("jobs")
+
+    def child() -> None:
+        read_twice()
+        in_child(read_twice)
+
+    _hosts._REPEAT_DELAY = 3600
+    management = Management(f"http://{ADDRESS}")
+    read_twice()
+    in_child(child)
+    read_twice()
+
+
+def burst() -> None:
+    management = Management(f"http://{ADDRESS}")
+    with ThreadPoolExecutor(200) as threads:
+        list(threads.map(lambda name: management.delete_schedule("jobs", name), range(200)))
 
 
 globals()[sys.argv[1]]()

@@ -80,6 +80,7 @@ class Sender(_BaseSender):
             client.close(timeout)
         if connecting:  # It may have outlasted the wait of its send.
             connecting.add_done_callback(close_late)
+        self._management.close()
 
     def _wait(self) -> Wait:
         return Wait(self._limit, has_connected=bool(self._clients))
@@ -164,6 +165,7 @@ class AsyncSender(_BaseSender):
         if client := self._clients.get(loop):
             await client.close(timeout)
         await self._management._wait_for_requests(deadline - monotonic())
+        await self._management.close()
 
     def _wait(self) -> Wait:
         return Wait(self._limit, has_connected=bool(self._clients))

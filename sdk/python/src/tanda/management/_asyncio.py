@@ -118,12 +118,16 @@ class AsyncManagement:
             await asyncio.sleep(next(delays))
         return removal
 
+    async def close(self) -> None:
+        """See `Management.close`."""
+        self._inner.close()
+
     async def _run[**P, T](
         self, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs
     ) -> T:
         """Run a function that makes HTTP requests."""
         self._loop = loop = asyncio.get_running_loop()
-        threads = self._threads.setdefault(loop, RequestThreads())
+        threads = self._threads.setdefault(loop, RequestThreads(self._inner._http.patience))
         return await threads.run(functools.partial(function, *args, **kwargs))
 
     async def _wait_for_requests(self, timeout: float) -> None:

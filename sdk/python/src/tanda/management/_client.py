@@ -42,7 +42,9 @@ Encoding = Literal["auto", "base64"]
 
 
 class Management:
-    """A thread-safe client of the HTTP API. It keeps no connection, and repeats no write.
+    """A thread-safe client of the HTTP API. It repeats no write.
+
+    It reuses up to 8 connections to each host, and further calls wait for their turn.
 
     Args:
         url: The broker's HTTP listener, such as `http://127.0.0.1:15672`. With several hosts,
@@ -52,7 +54,7 @@ class Management:
         token: Returns an access token (a JWT), which the client uses for half of its lifetime.
         vhost: The virtual host; by default, the one that a Fila client with the same key uses.
         tls: The CAs and the client certificate for `https`.
-        timeout: The seconds of silence after which a request fails.
+        timeout: The seconds of silence after which a request, or the wait for its turn, fails.
     """
 
     def __init__(
@@ -381,6 +383,10 @@ class Management:
         query = _selection(fairness_key=fairness_key, state=state)
         path = f"{self._path(queue)}/batches"
         return self._http.fetch_pages(path, query, "batches", decode_job_batch)
+
+    def close(self) -> None:
+        """Close the connections. Running calls finish, and a later call connects again."""
+        self._http.close()
 
     def _batch_header(self, queue: str) -> str | None:
         path = f"{self._path(queue)}/batch-header"

@@ -1,7 +1,6 @@
 """Chooses the hosts for an HTTP request."""
 
 import queue
-import socket
 from collections import deque
 from collections.abc import Callable, Sequence
 from contextlib import suppress
@@ -10,31 +9,14 @@ from functools import partial
 from .._errors import ConnectionLostError, ManagementError
 from .._thread import start_thread
 from .._url import Host
+from ._attempt import Attempt
 
 _OVERLAP_DELAY = 0.5
 _REPEAT_DELAY = 1.0
 _MAX_REPEATS = 4
 _NOT_SERVING = "no_quorum", "no_leader", "catching_up", "starting"
 
-
-class Attempt:
-    """A request to one host. Another thread can abandon it."""
-
-    def __init__(self, host: Host) -> None:
-        self.host = host
-        self._socket: socket.socket | None = None
-        self._is_abandoned = False
-
-    def on_connected(self, sock: socket.socket) -> None:
-        self._socket = sock
-        if self._is_abandoned:
-            self.abandon()
-
-    def abandon(self) -> None:
-        self._is_abandoned = True
-        if self._socket:
-            with suppress(OSError):
-                self._socket.shutdown(socket.SHUT_RDWR)
+type _End = tuple[Attempt, bytes | Exception]
 
 
 class Hosts:
@@ -69,7 +51,7 @@ class Hosts:
         While a host stays silent, repeat the request a few times: an election may have ended, or
         a load balancer may choose another node.
         """
-        ended: queue.SimpleQueue[tuple[Attempt, bytes | Exception]] = queue.SimpleQueue()
+        ended: queue.SimpleQueue[_End] = queue.SimpleQueue()
         running: list[Attempt] = []
         repeats: list[Attempt] = []
         failed: deque[Host] = deque()
@@ -80,22 +62,25 @@ class Hosts:
             except Exception as error:  # noqa: BLE001 - The caller receives it.
                 ended.put((attempt, error))
 
-        def start(host: Host) -> Attempt:
-            running.append(attempt := Attempt(host))
+        def start(attempt: Attempt) -> Attempt:
+            running.append(attempt)
             start_thread(partial(run, attempt))
             return attempt
 
         try:
             while True:
                 if hosts:
-                    start(hosts.popleft())
-                try:
-                    attempt, result = ended.get(timeout=_OVERLAP_DELAY if hosts else _REPEAT_DELAY)
-                except queue.Empty:
+                    start(Attempt(hosts.popleft()))
+                end = _next_end(ended, running[-1], _OVERLAP_DELAY if hosts else _REPEAT_DELAY)
+                if end is None:
                     self._avoid(running[-1].host)
                     if not hosts and len(repeats) < _MAX_REPEATS:
-                        repeats.append(start(failed.popleft() if failed else self.first))
+                        host = failed.popleft() if failed else self.first
+                        # A repeat would only wait behind an attempt that is still in the queue.
+                        if not any(it.queue and it.host == host for it in running):
+                            repeats.append(start(Attempt(host, is_repeat=True)))
                     continue
+                attempt, result = end
                 running.remove(attempt)
                 if isinstance(result, bytes):
                     self.first = attempt.host
@@ -127,3 +112,13 @@ class Hosts:
     def _avoid(self, host: Host) -> None:
         if self.first == host:
             self.first = self._hosts[(self._hosts.index(host) + 1) % len(self._hosts)]
+
+
+def _next_end(ended: queue.SimpleQueue[_End], latest: Attempt, delay: float) -> _End | None:
+    """Return None after at least `delay`, once `latest` has been silent for that long."""
+    remaining = delay
+    while remaining > 0:
+        with suppress(queue.Empty):
+            return ended.get(timeout=remaining)
+        remaining = delay - latest.silence
+    return None

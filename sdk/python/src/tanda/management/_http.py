@@ -1,12 +1,14 @@
 """JSON requests to a broker. Unlike `urllib`, `http.client` follows no redirect or proxy."""
 
 import json
+import socket
 import ssl
 from base64 import b64encode
 from collections.abc import Callable
-from contextlib import closing, suppress
+from contextlib import suppress
 from functools import partial
 from http.client import HTTPConnection, HTTPException, HTTPSConnection, IncompleteRead
+from time import monotonic
 from typing import Any
 from urllib.parse import quote, urlencode
 
@@ -20,14 +22,17 @@ from .._errors import (
 )
 from .._token import Token, TokenCache
 from .._url import Host, HttpUrl
-from ._hosts import Attempt, Hosts
+from ._attempt import Attempt
+from ._hosts import Hosts
+from ._pool import Pool
 
 _MAX_RESPONSE_SIZE = 16 << 20
 _WRONG_SHAPE = (ValueError, LookupError, TypeError, AttributeError, RecursionError)
+_CLOSED = (ConnectionResetError, BrokenPipeError, IncompleteRead, ssl.SSLEOFError)
 
 
 class Http:
-    """Each request has its own connection, so a stale one never causes an unknown outcome."""
+    """Sends requests over a pool of connections for each host."""
 
     def __init__(
         self,
@@ -45,9 +50,10 @@ class Http:
             raise InvalidArgumentError("tls is set, but the URL's scheme is not https")
         self._url = parsed
         self.hosts = Hosts(parsed.hosts)
-        self._tls = (tls or ssl.create_default_context()) if parsed.secure else None
+        tls = (tls or ssl.create_default_context()) if parsed.secure else None
         self._headers = {"Content-Type": "application/json", **login}
         self._timeout = to_timeout("timeout", timeout)
+        self._pools = {it: Pool(partial(_connection, it, tls)) for it in parsed.hosts}
         if login and token:
             raise InvalidArgumentError(
                 "the credentials are ambiguous; pass token without api_key or a user"
@@ -86,42 +92,57 @@ class Http:
         send = partial(self._send, method, path, payload, token)
         return self.hosts.request(send, is_read=method == "GET")
 
+    def patience(self, since: float) -> float:
+        """Return how much longer a call may wait for others, which may each try all hosts."""
+        answered_at = max(it.answered_at for it in self._pools.values())
+        return max(since, answered_at) + self._timeout * len(self._pools) - monotonic()
+
+    def close(self) -> None:
+        for pool in self._pools.values():
+            pool.close()
+
     def _send(
         self, method: str, path: str, payload: bytes | None, token: Token | None, attempt: Attempt
     ) -> bytes:
         host = attempt.host
         headers = self._headers | ({"Authorization": f"Bearer {token.text}"} if token else {})
-        written = False
-        try:
-            with closing(self._connection(host)) as connection:
+        is_read, written = method == "GET", False
+
+        def exchange(connection: HTTPConnection) -> tuple[int, bytes]:
+            nonlocal written
+            if connection.sock is None:
+                connection.timeout = self._timeout
                 connection.connect()
-                attempt.on_connected(connection.sock)
-                written = method != "GET"
+            with attempt.interruptible(partial(connection.sock.shutdown, socket.SHUT_RDWR)):
+                written = not is_read
                 connection.request(method, self._url.prefix + path, payload, headers)
-                with connection.getresponse() as response:
-                    data = response.read(_MAX_RESPONSE_SIZE + 1)
-                    if len(data) > _MAX_RESPONSE_SIZE:
-                        text = f"the response exceeds {_MAX_RESPONSE_SIZE} bytes; check the URL"
-                        raise ProtocolError(text)._copy(outcome_unknown=written)
-                    if response.length:
-                        raise IncompleteRead(data, response.length)
+                return _read_response(connection)
+
+        try:
+            with self._pools[host].lend(attempt, self._timeout, is_read=is_read) as connection:
+                is_reused = connection.sock is not None
+                try:
+                    status, data = exchange(connection)
+                except _CLOSED:
+                    if written or not is_reused:
+                        raise
+                    attempt.raise_if_abandoned()
+                    connection.close()  # The broker has just closed it as idle.
+                    status, data = exchange(connection)
+        except ProtocolError as error:
+            raise error._copy(outcome_unknown=written) from None
         except (OSError, HTTPException) as cause:
             text = f"the HTTP request to {host} failed: {cause!r:.300}"
-            is_closed = isinstance(cause, ConnectionResetError | BrokenPipeError | IncompleteRead)
-            error = connection_closed(text) if is_closed else ConnectionLostError(text)
-            raise error._copy(outcome_unknown=written) from None
-        if self._tokens and token and response.status == 401:
+            is_closed = isinstance(cause, _CLOSED)
+            failure = connection_closed(text) if is_closed else ConnectionLostError(text)
+            raise failure._copy(outcome_unknown=written) from None
+        if self._tokens and token and status == 401:
             self._tokens.invalidate(token)
-        if response.status >= 300:
+        if status >= 300:
             # A proxy may have passed the request on before it lost the broker.
-            is_in_doubt = written and response.status in (502, 504)
-            raise _refusal(response.status, data)._copy(outcome_unknown=is_in_doubt)
+            is_in_doubt = written and status in (502, 504)
+            raise _refusal(status, data)._copy(outcome_unknown=is_in_doubt)
         return data
-
-    def _connection(self, host: Host) -> HTTPConnection:
-        if self._tls:
-            return HTTPSConnection(host.name, host.port, timeout=self._timeout, context=self._tls)
-        return HTTPConnection(host.name, host.port, timeout=self._timeout)
 
 
 def login(api_key: str | None, username: str | None, password: str | None) -> dict[str, str]:
@@ -148,6 +169,22 @@ def encode(value: object) -> str:
         return json.dumps(value, allow_nan=False, sort_keys=True)
     except (TypeError, ValueError) as error:
         raise InvalidArgumentError(f"an argument cannot be encoded as JSON: {error}") from None
+
+
+def _connection(host: Host, tls: ssl.SSLContext | None) -> HTTPConnection:
+    if tls:
+        return HTTPSConnection(host.name, host.port, context=tls)
+    return HTTPConnection(host.name, host.port)
+
+
+def _read_response(connection: HTTPConnection) -> tuple[int, bytes]:
+    with connection.getresponse() as response:
+        data = response.read(_MAX_RESPONSE_SIZE + 1)
+        if len(data) > _MAX_RESPONSE_SIZE:
+            raise ProtocolError(f"the response exceeds {_MAX_RESPONSE_SIZE} bytes; check the URL")
+        if response.length:
+            raise IncompleteRead(data, response.length)
+        return response.status, data
 
 
 def _refusal(status: int, data: bytes) -> ManagementError:
