@@ -106,6 +106,10 @@ impl TlsBuilder {
             Some(pem) => given_roots(&pem)?,
             None => system_roots()?,
         };
+        #[expect(
+            deprecated,
+            reason = "the alternative, AWS-LC, is a large build of C code"
+        )]
         let provider = Arc::new(ring::default_provider());
         let config = config(provider, roots, self.identity)?;
         Ok(Tls {

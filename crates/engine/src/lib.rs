@@ -11,6 +11,11 @@
 //!                     └──────► Output { conn, after: Lsn, event }
 //! ```
 
+#![expect(
+    clippy::redundant_field_names,
+    reason = "`derive_more::Constructor` writes them"
+)]
+
 mod leader;
 mod record;
 mod replica;

@@ -81,7 +81,7 @@ fn harness() -> Harness {
 }
 
 fn assert_round_trip<T: Debug + Serialize + DeserializeOwned>(value: &T) {
-    let bytes = postcard::to_stdvec(value).unwrap();
+    let bytes = postcard::to_vec(value).unwrap();
     let decoded: T = postcard::from_bytes(&bytes).unwrap();
     assert_eq!(format!("{decoded:?}"), format!("{value:?}"));
     for len in 0..bytes.len() {
@@ -109,7 +109,7 @@ fn requests_and_their_replies_round_trip() {
 #[test]
 fn a_request_with_any_byte_changed_leaves_the_engine_consistent() {
     for request in requests() {
-        let bytes = postcard::to_stdvec(&request).unwrap();
+        let bytes = postcard::to_vec(&request).unwrap();
         let mut h = harness();
         for (at, byte) in (0..bytes.len()).flat_map(|at| [0, 1, 2, 3, 0x7f].map(|it| (at, it))) {
             let mut changed = bytes.clone();
@@ -130,7 +130,7 @@ fn a_deeply_nested_status_is_refused() {
             head: MessageId(1),
             head_place: Box::new(inner),
         });
-        postcard::from_bytes::<MessageStatus>(&postcard::to_stdvec(&status).unwrap())
+        postcard::from_bytes::<MessageStatus>(&postcard::to_vec(&status).unwrap())
     };
     assert!(decode(9).is_err());
     assert!(decode(8).is_ok());
@@ -142,8 +142,8 @@ fn errors_that_release_0_1_2_knows_by_their_text_are_sent_as_that_text() {
         error: T,
         old: impl Serialize,
     ) {
-        let bytes = postcard::to_allocvec(&error).unwrap();
-        assert_eq!(bytes, postcard::to_allocvec(&old).unwrap());
+        let bytes = postcard::to_vec(&error).unwrap();
+        assert_eq!(bytes, postcard::to_vec(&old).unwrap());
         assert_eq!(postcard::from_bytes::<T>(&bytes).unwrap(), error);
     }
     assert_sent_as(ClusterChangeError::Retiring, (1_u8, RETIRING));

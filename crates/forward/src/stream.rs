@@ -217,7 +217,7 @@ impl<M: StreamMessage> Sender<M> {
                 && let Some(message) = next()
             {
                 batch.reserve(message.weight_bytes());
-                postcard::to_io(&message, &mut batch).map_err(|_unencodable| Broken)?;
+                postcard::to_extend(&message, &mut batch).map_err(|_unencodable| Broken)?;
             }
             self.unsent = batch.into();
         }

@@ -204,7 +204,7 @@ impl Cluster {
                     from: node,
                     to,
                     is_upstream: true,
-                    bytes: postcard::to_stdvec(&packet).unwrap(),
+                    bytes: postcard::to_vec(&packet).unwrap(),
                 });
             } else if let Some(lead) = self.lead.as_mut().filter(|it| it.node == node) {
                 lead.gateway.on_upstream(self.now, node_id(node), packet);
@@ -231,7 +231,7 @@ impl Cluster {
                 from,
                 to,
                 is_upstream: false,
-                bytes: postcard::to_stdvec(&packet).unwrap(),
+                bytes: postcard::to_vec(&packet).unwrap(),
             });
         }
     }

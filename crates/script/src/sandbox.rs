@@ -6,7 +6,11 @@
 
 use std::{cell::RefCell, collections::BTreeMap, rc::Rc, sync::Arc};
 
-use mlua::{ChunkMode, Compiler, Function, Lua, LuaOptions, StdLib, Table, VmState};
+use mlua::{
+    Function, Lua, LuaOptions, LuaString, StdLib, Table, VmState,
+    chunk::{Chunk, ChunkMode, Compiler},
+    state::{GcIncParams, GcMode},
+};
 
 use crate::{deadline::Deadline, limits::Limits};
 
@@ -49,7 +53,7 @@ impl Sandbox {
         let lua = Lua::new_with(libraries, LuaOptions::new().catch_rust_panics(true))?;
         let count: Function = lua.globals().raw_get("gcinfo")?;
         let runtime = Rc::clone(runtime);
-        let read = lua.create_function(move |lua, key: mlua::String| {
+        let read = lua.create_function(move |lua, key: LuaString| {
             let runtime = runtime.borrow();
             let value = key.to_str().ok().and_then(|key| runtime.get(&*key));
             value.map(|value| lua.create_string(value)).transpose()
@@ -83,9 +87,11 @@ impl Sandbox {
         let live_bytes = 1024 * self.count.call::<usize>(())?.max(1);
         let goal_percent = 100 + 25 * self.limit_bytes / live_bytes;
         let goal_percent = i32::try_from(goal_percent).unwrap_or(GOAL_PERCENT_MAX);
-        let (multiplier, step) = (200, 1);
-        self.lua
-            .gc_inc(goal_percent.min(GOAL_PERCENT_MAX), multiplier, step);
+        let params = GcIncParams::default()
+            .goal(goal_percent.min(GOAL_PERCENT_MAX))
+            .step_multiplier(200)
+            .step_size(1);
+        self.lua.gc_set_mode(GcMode::Incremental(params));
         Ok(())
     }
 
@@ -105,7 +111,7 @@ impl Sandbox {
 }
 
 /// Loads one of this crate's own Lua chunks.
-pub(crate) fn builtin_chunk(lua: &Lua, name: &str, source: &'static str) -> mlua::Chunk<'static> {
+pub(crate) fn builtin_chunk(lua: &Lua, name: &str, source: &'static str) -> Chunk<'static> {
     lua.load(source)
         .set_name(format!("=[{name}]"))
         .set_mode(ChunkMode::Text)

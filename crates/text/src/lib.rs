@@ -14,5 +14,5 @@ pub use endpoint::{Endpoint, EndpointError, redact_url};
 pub use escape::{escape_controls, escape_json_controls, escape_lines};
 pub use numbers::{counted, grouped};
 pub use reader::{Utf8Reader, normalize_pem, read_lines};
-pub use timestamps::{ahead, utc};
+pub use timestamps::{ahead, rfc3339, utc};
 pub use values::{ValueError, parse_bool, parse_duration, parse_size, split_list};

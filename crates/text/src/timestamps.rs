@@ -1,21 +1,29 @@
 //! Timestamp formatting.
 
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
+
+use jiff::Timestamp;
 
 use crate::durations;
 
 /// The Gregorian calendar repeats after 400 years.
 const MS_PER_400_YEARS: u64 = 146_097 * 86_400_000;
 
+/// Formats Unix milliseconds as `2026-11-30T02:17:20.123Z`.
+#[must_use]
+pub fn rfc3339(ms: u64) -> String {
+    // `jiff` ends with the year 9999, and a client can choose a later due time.
+    let time = Timestamp::UNIX_EPOCH + Duration::from_millis(ms % MS_PER_400_YEARS);
+    let text = format!("{time:.3}");
+    let (year, rest) = text.split_at(4);
+    let year = year.parse().unwrap_or(0) + ms / MS_PER_400_YEARS * 400;
+    format!("{year}{rest}")
+}
+
 /// Formats Unix milliseconds as `2026-11-30 02:17:20.123 UTC`.
 #[must_use]
 pub fn utc(ms: u64) -> String {
-    // `humantime` fails after the year 9999, and a client can choose a later due time.
-    let time = UNIX_EPOCH + Duration::from_millis(ms % MS_PER_400_YEARS);
-    let text = humantime::format_rfc3339_millis(time).to_string();
-    let (year, rest) = text.split_once('-').unwrap_or_default();
-    let year = year.parse().unwrap_or(0) + ms / MS_PER_400_YEARS * 400;
-    format!("{year}-{}UTC", rest.replace(['T', 'Z'], " "))
+    rfc3339(ms).replace(['T', 'Z'], " ") + "UTC"
 }
 
 /// Formats as "in 12.3 s (at ...)", or "now" if the time has passed.

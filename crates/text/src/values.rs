@@ -4,6 +4,22 @@ use std::time::Duration;
 
 const U64_DIGITS: usize = 20;
 const DURATION: &str = "expected a duration with a unit, like 250ms, 30s, 5min or 1h30m";
+const SECOND_NS: u128 = 1_000_000_000;
+
+/// The names of each unit, and its length. A month has 30.44 days, and a year 365.25. Calendar
+/// libraries give those two no fixed length, and accept no fraction of a day.
+const UNITS: [(&[&str], u128); 10] = [
+    (&["ns", "nsec", "nanos"], 1),
+    (&["us", "µs", "usec"], 1_000),
+    (&["ms", "msec", "millis"], 1_000_000),
+    (&["s", "sec", "secs", "second", "seconds"], SECOND_NS),
+    (&["m", "min", "mins", "minute", "minutes"], 60 * SECOND_NS),
+    (&["h", "hr", "hrs", "hour", "hours"], 3_600 * SECOND_NS),
+    (&["d", "day", "days"], 86_400 * SECOND_NS),
+    (&["w", "wk", "wks", "week", "weeks"], 604_800 * SECOND_NS),
+    (&["month", "months"], 2_630_016 * SECOND_NS),
+    (&["y", "yr", "yrs", "year", "years"], 31_557_600 * SECOND_NS),
+];
 
 /// Why a duration or size cannot be read. The caller names the value and where it came from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -38,7 +54,6 @@ pub fn parse_duration(text: &str) -> Result<Duration, ValueError> {
         let term = index.and_then(|index| terms.get(index));
         term.is_some_and(|(_, unit)| unit.to_lowercase().starts_with(letters))
     };
-    // The library panics when its own sum overflows, so it gets one term at a time.
     let mut total = Duration::ZERO;
     for (index, (number, unit)) in terms.iter().enumerate() {
         let is_minutes =
@@ -72,15 +87,22 @@ fn terms(mut text: &str) -> Vec<(&str, &str)> {
 }
 
 fn parse_term(number: &str, unit: &str) -> Result<Duration, ValueError> {
-    // The library would read "1 30m" as 130 minutes.
     if unit.is_empty() || number.contains(char::is_whitespace) {
         return Err(ValueError::DurationWithoutUnit);
     }
-    // The library counts milliseconds in nanoseconds, which overflow sooner.
-    if let ("ms", Ok(ms)) = (unit, number.parse()) {
-        return Ok(Duration::from_millis(ms));
-    }
-    humantime::parse_duration(&format!("{number}{unit}")).map_err(|_error| ValueError::NotDuration)
+    term_duration(number, unit).ok_or(ValueError::NotDuration)
+}
+
+/// `None` unless the term is a whole number of nanoseconds.
+fn term_duration(number: &str, unit: &str) -> Option<Duration> {
+    let (_, unit_ns) = UNITS.iter().find(|(names, _)| names.contains(&unit))?;
+    let (whole, fraction) = number.split_once('.').unwrap_or((number, "0"));
+    let digits = |text: &str| text.parse::<u64>().ok().filter(|_| !text.starts_with('+'));
+    let scale = 10_u128.checked_pow(fraction.len().try_into().ok()?)?;
+    let fraction = u128::from(digits(fraction)?) * unit_ns;
+    let ns = u128::from(digits(whole)?) * unit_ns + fraction / scale;
+    (fraction.is_multiple_of(scale) && ns <= Duration::MAX.as_nanos())
+        .then(|| Duration::from_nanos_u128(ns))
 }
 
 /// Parses a size in bytes, ignoring case: `512MB` and `512M` are powers of 1000, `512Mi` and
@@ -144,10 +166,34 @@ mod tests {
             ("1M30S", 90_000),
             ("1 h 30 min", 5_400_000),
             ("1d2h3m4s5ms", 93_784_005),
+            ("1.5d", 129_600_000),
+            ("0.25 weeks", 151_200_000),
+            ("1.000500s 500us", 1_001),
             ("18446744073709551615ms", u64::MAX),
         ] {
             let expected = Duration::from_millis(ms);
             assert_eq!(parse_duration(text), Ok(expected), "{text}");
+        }
+    }
+
+    #[test]
+    fn every_name_of_a_unit_has_its_length() {
+        for (names, ns) in [
+            ("nanos nsec ns", 1),
+            ("usec us µs", 1_000),
+            ("millis msec ms", 1_000_000),
+            ("seconds second secs sec s", 1_000_000_000),
+            ("minutes minute mins min m", 60_000_000_000),
+            ("hours hour hrs hr h", 3_600_000_000_000),
+            ("days day d", 86_400_000_000_000),
+            ("weeks week wks wk w", 604_800_000_000_000),
+            ("months month", 2_630_016_000_000_000),
+            ("years year yrs yr y", 31_557_600_000_000_000),
+        ] {
+            for name in names.split(' ') {
+                let parsed = parse_duration(&format!("1000000 {name}"));
+                assert_eq!(parsed, Ok(Duration::from_millis(ns)), "{name}");
+            }
         }
     }
 
@@ -164,7 +210,13 @@ mod tests {
             ("", ValueError::NotDuration),
             ("s", ValueError::NotDuration),
             ("-1s", ValueError::NotDuration),
+            ("+1s", ValueError::NotDuration),
             ("1,5s", ValueError::NotDuration),
+            ("1.s", ValueError::NotDuration),
+            (".5s", ValueError::NotDuration),
+            ("1.+5s", ValueError::NotDuration),
+            ("1.2.3s", ValueError::NotDuration),
+            ("1.0000000001s", ValueError::NotDuration),
             ("1ß", ValueError::NotDuration),
             ("99999999999999999s", ValueError::NotDuration),
             ("18446744073709551615d", ValueError::NotDuration),

@@ -66,8 +66,9 @@ impl BackupPacket {
             | BackupStep::Pending
             | BackupStep::Failed(_) => TrafficClass::Control,
         };
+        let mut bytes = vec![TAG];
         // Encoding this type into a vector cannot fail.
-        let bytes = postcard::to_extend(self, vec![TAG]).unwrap_or_else(|_| vec![TAG]);
+        drop(postcard::to_extend(self, &mut bytes));
         Packet {
             to,
             class,

@@ -97,7 +97,7 @@ impl ClusterConfiguration {
 
     pub(crate) fn encode(&self) -> Vec<u8> {
         // Encoding this type into a vector cannot fail.
-        postcard::to_stdvec(self).unwrap_or_default()
+        postcard::to_vec(self).unwrap_or_default()
     }
 
     pub(crate) fn id_of(&self, instance: u128) -> Option<NodeId> {

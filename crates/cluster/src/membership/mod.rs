@@ -340,7 +340,7 @@ impl<D: Disk> GroupMembership<D> {
     }
 
     fn tick(&mut self, cx: &mut Cx<'_, D>) {
-        let host = Some(cx.config.info.host).filter(|_| !cx.config.group().is_meta());
+        let host = (!cx.config.group().is_meta()).then_some(cx.config.info.host);
         self.tick_at = next_tick(cx.now, host.unwrap_or(self.id));
         self.reporter.on_tick(self.tick_at);
         self.candidacy

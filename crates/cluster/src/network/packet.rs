@@ -259,10 +259,11 @@ impl Outbox {
             | Body::OtherCluster(_) => TrafficClass::Control,
         };
 
-        let head_bytes = postcard::experimental::serialized_size(envelope).unwrap_or(0);
+        let head_bytes = postcard::serialized_size(envelope).unwrap_or(0);
         let capacity = head_bytes + records.iter().map(Bytes::len).sum::<usize>();
-        match postcard::to_extend(envelope, Vec::with_capacity(capacity)) {
-            Ok(mut bytes) => {
+        let mut bytes = Vec::with_capacity(capacity);
+        match postcard::to_extend(envelope, &mut bytes) {
+            Ok(()) => {
                 records
                     .iter()
                     .for_each(|record| bytes.extend_from_slice(record));

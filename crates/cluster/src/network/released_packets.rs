@@ -111,7 +111,7 @@ fn values<T: Serialize + DeserializeOwned>(mut bytes: &[u8]) -> Checked<String> 
         let mut json = Vec::new();
         drop(serde_json::to_writer(&mut json, &value));
         let json = String::from_utf8(json)?;
-        if postcard::to_stdvec(&value)? != bytes[..bytes.len() - rest.len()] {
+        if postcard::to_vec(&value)? != bytes[..bytes.len() - rest.len()] {
             return Err(format!("{json} encodes to other bytes").into());
         }
         lines.extend([&json, "\n"]);

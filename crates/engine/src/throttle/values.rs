@@ -1,5 +1,6 @@
 //! Encodes the values of a throttle key as length-prefixed bytes.
 
+use data_encoding::HEXLOWER;
 use sha2::{Digest, Sha256};
 
 use crate::record::put_short;
@@ -14,7 +15,7 @@ pub(crate) fn push(out: &mut Vec<u8>, value: &[u8]) {
         return put_short(out, value);
     }
     let shown = String::from_utf8_lossy(value.get(..SHOWN_BYTES).unwrap_or_default());
-    let short = format!("{shown}#{:x}", Sha256::digest(value));
+    let short = format!("{shown}#{}", HEXLOWER.encode(&Sha256::digest(value)));
     put_short(out, short.as_bytes());
 }
 

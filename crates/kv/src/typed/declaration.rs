@@ -125,7 +125,7 @@ impl Declaration {
     /// Appends the declaration with its length.
     pub fn encode(&self, out: &mut Vec<u8>) {
         // Writing to a vector cannot fail.
-        put_long(out, &postcard::to_stdvec(self).unwrap_or_default());
+        put_long(out, &postcard::to_vec(self).unwrap_or_default());
     }
 
     /// Reads what [`Self::encode`] wrote.

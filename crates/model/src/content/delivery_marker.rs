@@ -7,6 +7,7 @@
 
 use std::collections::BTreeSet;
 
+use data_encoding::HEXLOWER;
 use sha2::{Digest, Sha256};
 
 use crate::content::fila::Pairs;
@@ -104,5 +105,5 @@ fn digest(kind: KeyKind, name: &[u8], value: &[u8]) -> String {
         .chain_update(name)
         .chain_update(value)
         .finalize();
-    format!("{hash:.DIGEST_CHARS$x}")
+    format!("{:.DIGEST_CHARS$}", HEXLOWER.encode(&hash))
 }

@@ -18,10 +18,9 @@ impl Pieces {
     /// Adds what `write` appends.
     pub(crate) fn extend(&mut self, write: impl FnOnce(&mut Vec<u8>)) {
         write(&mut self.rest);
-        let whole = self.rest.chunks_exact(PIECE_BYTES).map(<[u8]>::to_vec);
-        self.whole.extend(whole);
-        let rest = self.rest.len() % PIECE_BYTES;
-        self.rest.drain(..self.rest.len() - rest);
+        let (whole, rest) = self.rest.as_chunks::<PIECE_BYTES>();
+        self.whole.extend(whole.iter().map(Vec::from));
+        self.rest.drain(..self.rest.len() - rest.len());
     }
 
     /// The next whole piece.

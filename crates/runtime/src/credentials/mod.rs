@@ -8,9 +8,23 @@ pub(crate) mod pattern;
 mod principals;
 mod tags;
 
+use std::sync::Arc;
+
+use rustls::crypto::{CryptoProvider, ring};
+
 pub use pattern::{Pattern, PatternOf};
 pub use principals::Principals;
 pub use tags::{normalize_tag, tag_warning};
 
 /// The default user's name and password.
 pub const GUEST: &str = "guest";
+
+/// The algorithms of every TLS connection.
+#[must_use]
+#[expect(
+    deprecated,
+    reason = "the alternative, AWS-LC, is a large build of C code"
+)]
+pub fn crypto_provider() -> Arc<CryptoProvider> {
+    Arc::new(ring::default_provider())
+}

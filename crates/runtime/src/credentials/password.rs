@@ -8,7 +8,7 @@ use std::alloc::System;
 
 use argon2::{
     Algorithm, Argon2, Block, Params, Version,
-    password_hash::{Output, PasswordHash as Phc, Salt, SaltString},
+    password_hash::phc::{Output, PasswordHash as Phc, Salt},
 };
 use data_encoding::HEXLOWER;
 use sha2::{Digest, Sha256, Sha512};
@@ -87,13 +87,13 @@ pub(crate) fn hash_with_salt(password: &[u8], salt: u128) -> Option<String> {
     if password.len() > PASSWORD_BYTES_MAX {
         return None;
     }
-    let salt = SaltString::encode_b64(&salt.to_be_bytes()).ok()?;
+    let salt = Salt::new(&salt.to_be_bytes()).ok()?;
     let params = Params::new(MEMORY_KIB, PASSES, LANES, None).ok()?;
     let mut phc = Phc {
         algorithm: Algorithm::Argon2id.ident(),
         version: Some(Version::V0x13.into()),
         params: (&params).try_into().ok()?,
-        salt: Some(salt.as_salt()),
+        salt: Some(salt),
         hash: None,
     };
     phc.hash = Some(compute(&phc, params, password)?);
@@ -101,19 +101,19 @@ pub(crate) fn hash_with_salt(password: &[u8], salt: u128) -> Option<String> {
 }
 
 /// The argon2id hash of a password with the version and salt of `phc`.
-fn compute(phc: &Phc<'_>, params: Params, password: &[u8]) -> Option<Output> {
+fn compute(phc: &Phc, params: Params, password: &[u8]) -> Option<Output> {
     let version = phc.version.map(Version::try_from).transpose().ok()?;
-    let mut salt = [0; Salt::MAX_LENGTH];
-    let salt = phc.salt?.decode_b64(&mut salt).ok()?;
+    let salt = phc.salt?;
     let (blocks, len) = (params.block_count(), params.output_len());
     // The global allocator would keep these pages resident, and reuse them for long-lived data.
-    let mut memory = allocator_api2::vec::Vec::with_capacity_in(blocks.max(MAPPED_BLOCKS), System);
+    let mut memory = Vec::with_capacity_in(blocks.max(MAPPED_BLOCKS), System);
     memory.resize(blocks, Block::new());
     let argon2 = Argon2::new(Algorithm::Argon2id, version.unwrap_or_default(), params);
-    let output = Output::init_with(len.unwrap_or(Params::DEFAULT_OUTPUT_LEN), |out| {
-        Ok(argon2.hash_password_into_with_memory(password, salt, out, memory.as_mut_slice())?)
-    });
-    output.ok()
+    let mut output = vec![0; len.unwrap_or(Params::DEFAULT_OUTPUT_LEN)];
+    argon2
+        .hash_password_into_with_memory(password, &salt, &mut output, memory.as_mut_slice())
+        .ok()?;
+    Output::new(&output).ok()
 }
 
 /// Checks a password against a hash. Takes the same time if there is no hash.
@@ -153,7 +153,7 @@ fn verify_argon2(stored: &str, password: &[u8]) -> PasswordMatch {
 }
 
 /// Parses an argon2id hash that is within the cost limits.
-fn read_argon2(hash: &str) -> Option<(Phc<'_>, Params)> {
+fn read_argon2(hash: &str) -> Option<(Phc, Params)> {
     let phc = Phc::new(hash).ok()?;
     let params = Params::try_from(&phc).ok()?;
     let fits = params.m_cost() <= MEMORY_KIB_MAX
@@ -265,11 +265,13 @@ mod tests {
         let ours = hash(b"secret").unwrap();
         let verified = Argon2::default().verify_password(b"secret", &Phc::new(&ours).unwrap());
         assert_eq!(verified, Ok(()));
-        let salt = SaltString::encode_b64(b"twelve bytes").unwrap();
         for (version, lanes, len) in [(Version::V0x10, 1, 16), (Version::V0x13, 3, 64)] {
             let params = Params::new(50, 1, lanes, Some(len)).unwrap();
             let argon2 = Argon2::new(Algorithm::Argon2id, version, params);
-            let theirs = argon2.hash_password(b"secret", &salt).unwrap().to_string();
+            let theirs = argon2
+                .hash_password_with_salt(b"secret", b"twelve bytes")
+                .unwrap()
+                .to_string();
             assert_eq!(
                 verify(Some(&theirs), b"secret"),
                 PasswordMatch::RightButOutdated

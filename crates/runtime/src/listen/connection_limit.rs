@@ -33,7 +33,7 @@ impl ConnectionLimit {
         let increment = |now: usize| (now < self.max).then_some(now + 1);
         let acquired = self
             .now
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, increment);
+            .try_update(Ordering::Relaxed, Ordering::Relaxed, increment);
         acquired.ok().map(|_before| Permit(Arc::clone(self)))
     }
 

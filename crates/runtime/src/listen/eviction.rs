@@ -58,7 +58,7 @@ impl ConnectionSlot {
     pub fn begin(self: &Arc<Self>) -> Option<Busy> {
         let busy = |since: u64| (since != EVICTED).then_some(BUSY);
         self.since
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, busy)
+            .try_update(Ordering::Relaxed, Ordering::Relaxed, busy)
             .ok()
             .map(|_before| Busy(Arc::clone(self)))
     }

@@ -128,7 +128,7 @@ impl ClusterNode {
                 .filter(|it| it.is_up && Some(it.node) != own_id);
             others.count() > 0
         };
-        let meta = Some(GroupId::META).filter(|_| view.voters().count() > 1);
+        let meta = (view.voters().count() > 1).then_some(GroupId::META);
         let groups = view
             .groups
             .iter()

@@ -11,7 +11,7 @@ use std::{
 
 use rustls::{
     InconsistentKeys, RootCertStore, ServerConfig,
-    crypto::{CryptoProvider, ring},
+    crypto::CryptoProvider,
     pki_types::{
         CertificateDer, PrivateKeyDer, UnixTime,
         pem::{Error as PemError, PemObject},
@@ -66,7 +66,7 @@ impl TlsFiles {
     /// # Errors
     /// Names the first unusable file and the reason.
     pub(crate) fn load(&self) -> Result<(TlsConfig, Vec<String>), TlsFileError> {
-        let provider = Arc::new(ring::default_provider());
+        let provider = tanda_runtime::credentials::crypto_provider();
         let mut warnings = Vec::new();
         let certified = self.certified(&provider, &mut warnings)?;
         let expires_at = certified.cert.iter().filter_map(expiry).min();

@@ -1,7 +1,8 @@
 //! RFC 3339 timestamps.
 
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
 
+use jiff::Timestamp;
 use tanda_model::Millis;
 
 /// Caches the last formatted timestamp, which many events share under load.
@@ -17,10 +18,10 @@ impl TimeText {
 
 /// Formats Unix milliseconds in UTC.
 fn rfc3339(at: Millis) -> String {
-    // `humantime` fails after the year 9999, and the calendar repeats every 400 years.
+    // `jiff` ends with the year 9999, and the calendar repeats every 400 years.
     const CYCLE_MS: u64 = 146_097 * 86_400_000;
-    let time = UNIX_EPOCH + Duration::from_millis(at.0 % CYCLE_MS);
-    let text = humantime::format_rfc3339_millis(time).to_string();
+    let time = Timestamp::UNIX_EPOCH + Duration::from_millis(at.0 % CYCLE_MS);
+    let text = format!("{time:.3}");
     let (year, rest) = text.split_at(4);
     let year = year.parse::<u64>().unwrap_or_default() + at.0 / CYCLE_MS * 400;
     format!("{year}{rest}")

@@ -192,8 +192,8 @@ impl Open {
             needs_leader: false,
             vhost: link.access.vhost,
             queue: options.queue.clone(),
-            credit: Some(prefetch).filter(|_| !options.no_ack),
-            pool: Some(u32::from(options.channel)).filter(|_| !options.no_ack),
+            credit: (!options.no_ack).then_some(prefetch),
+            pool: (!options.no_ack).then_some(u32::from(options.channel)),
             lease: if options.no_ack {
                 LeaseMode::NoAck
             } else {

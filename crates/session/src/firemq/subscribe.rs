@@ -142,7 +142,7 @@ impl Open {
             vhost: link.access.vhost,
             queue: queue.clone(),
             credit: Some(credit(subscribe.credit)),
-            pool: Some(POOL).filter(|_| !no_ack),
+            pool: (!no_ack).then_some(POOL),
             lease: if no_ack {
                 LeaseMode::NoAck
             } else {

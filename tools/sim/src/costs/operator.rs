@@ -88,7 +88,7 @@ impl Operator<'_, '_> {
         self.client.note(|| format!("{hold:?} of {target:?}"));
         match hold {
             Hold::TenantPause => {
-                let key = Some(tenant).filter(|_| self.canary != Canary::BlockingPauses);
+                let key = (self.canary != Canary::BlockingPauses).then_some(tenant);
                 self.control(queue, key, ControlChange::Pause(None))?;
             }
             Hold::TenantLimit => {

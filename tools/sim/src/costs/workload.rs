@@ -94,7 +94,7 @@ impl<'a> Workload<'a> {
         self.operator().hold(hold, target)?;
         self.finish_phase(
             &|it| !hold.affects(target, it),
-            Some(target.queue).filter(|_| hold.reserves()),
+            hold.reserves().then_some(target.queue),
         )?;
         self.operator().release(hold, target)?;
         if hold == Hold::Purge {

@@ -115,7 +115,14 @@ impl Migration {
         note(format_args!(
             "waiting at most {} for delay queues to drain at the source; with --drain 0s they move \
              at once, and their jobs are late",
-            humantime::format_duration(self.context.drain.duration)
+            tanda_text::durations::exact(
+                self.context
+                    .drain
+                    .duration
+                    .as_millis()
+                    .try_into()
+                    .unwrap_or(u64::MAX)
+            )
         ));
         while self.must_wait_for_drain() {
             self.poll().await?;

@@ -70,7 +70,7 @@ impl Soak {
     /// Starts the first three nodes of `cluster`, and then the clients.
     fn start(mut cluster: Cluster, start_traffic: impl FnOnce(&Cluster) -> Traffic) -> Self {
         let duration = env::var("TANDA_SOAK_DURATION").unwrap_or_else(|_| "30m".to_owned());
-        let duration = humantime::parse_duration(&duration).unwrap_or_else(|error| {
+        let duration = tanda_text::parse_duration(&duration).unwrap_or_else(|error| {
             panic!("the duration {duration:?}: {error}; use 90s, 30m or 2h")
         });
         let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join("soak");

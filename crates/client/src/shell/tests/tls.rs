@@ -59,6 +59,10 @@ struct Server {
 
 impl Server {
     async fn start(authority: &Authority, name: &str, clients: Option<&Authority>) -> Self {
+        #[expect(
+            deprecated,
+            reason = "the alternative, AWS-LC, is a large build of C code"
+        )]
         let provider = Arc::new(ring::default_provider());
         let builder = ServerConfig::builder_with_provider(Arc::clone(&provider))
             .with_safe_default_protocol_versions()

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use postcard::ser_flavors::Size;
 use tanda_model::manage::catalog::{NamedQueue, Reply, Request};
 use tanda_model::manage::monitor::Slice;
 use tanda_model::manage::policy::PolicyEntry;
@@ -81,7 +80,7 @@ impl CatalogQueries<'_> {
 
 /// A reply to another node has a copy of each script, which `memory_bytes` does not count.
 fn encoded_bytes(definition: &QueueDefinition) -> usize {
-    postcard::serialize_with_flavor(definition, Size::default()).unwrap_or(SLICE_BYTES)
+    postcard::serialized_size(definition).unwrap_or(SLICE_BYTES)
 }
 
 /// A frozen queue is left out, because the target of its move may already have changed it.

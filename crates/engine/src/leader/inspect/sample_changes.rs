@@ -90,7 +90,10 @@ fn encode(sampler: &mut Sampler<'_>, queue: &Queue, bytes: &mut Vec<u8>) -> usiz
         ..sampler.sample(queue)
     };
     // Writing to a vector cannot fail.
-    drop(postcard::to_io(&(&sample, &sample.outcomes), &mut *bytes));
+    drop(postcard::to_extend(
+        &(&sample, &sample.outcomes),
+        &mut *bytes,
+    ));
     let sample_len = bytes.len();
     // Settings and pauses decide whether waiting messages need attention.
     if sample.depths.messages > 0 {
@@ -99,7 +102,7 @@ fn encode(sampler: &mut Sampler<'_>, queue: &Queue, bytes: &mut Vec<u8>) -> usiz
         let paused_keys = keys.filter(|it| it.pause.is_some()).count();
         let is_paused = queue.control(None).pause.is_some();
         let rest = (&queue.definition().values, is_paused, paused_keys);
-        drop(postcard::to_io(&rest, &mut *bytes));
+        drop(postcard::to_extend(&rest, &mut *bytes));
     }
     sampler.spent += QUEUE_COST - 1 + bytes.len() / BYTES_PER_COST;
     sample_len

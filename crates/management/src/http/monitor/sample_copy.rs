@@ -43,7 +43,7 @@ impl SampleCopy {
         &mut self,
         from: u32,
         Slice { part, next }: Slice<ChangedSamples>,
-    ) -> Result<(Vec<QueueSample>, BTreeSet<QueueId>), postcard::Error> {
+    ) -> Option<(Vec<QueueSample>, BTreeSet<QueueId>)> {
         if self.revision.map(|it| it.epoch) != Some(part.revision.epoch) {
             *self = Self::default();
         }
@@ -66,7 +66,7 @@ impl SampleCopy {
         let encoded = self.samples.range(index_of(from)..);
         let (mut samples, mut unchanged) = (Vec::new(), BTreeSet::new());
         for (index, bytes) in encoded.take_while(|(index, _)| **index < end) {
-            let (sample, outcomes) = postcard::from_bytes(bytes)?;
+            let (sample, outcomes) = postcard::from_bytes(bytes).ok()?;
             let sample = QueueSample {
                 at: part.at,
                 outcomes,
@@ -77,7 +77,7 @@ impl SampleCopy {
             }
             samples.push(sample);
         }
-        Ok((samples, unchanged))
+        Some((samples, unchanged))
     }
 }
 
@@ -103,7 +103,7 @@ mod tests {
     ) -> String {
         let encode = |name: &str| {
             let sample = QueueSample::named(GroupId(2), VhostId::DEFAULT, name.into());
-            let bytes = postcard::to_stdvec(&(&sample, &sample.outcomes)).unwrap();
+            let bytes = postcard::to_vec(&(&sample, &sample.outcomes)).unwrap();
             (!name.is_empty()).then(|| bytes.into())
         };
         let part = ChangedSamples {

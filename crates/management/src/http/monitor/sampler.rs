@@ -164,7 +164,7 @@ impl Sampler {
             let copy = self.copies.entry(group).or_default();
             let reply = scan.slice(group, copy.request(from)).await?;
             let (next, samples) = (reply.next, copy.on_reply(from, reply));
-            (next, samples.ok().ok_or(ClientError::Stopped)?)
+            (next, samples.ok_or(ClientError::Stopped)?)
         } else {
             let request = SampleQueues { vhost: None, from };
             let reply = scan.slice(group, request).await?;

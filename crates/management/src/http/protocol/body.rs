@@ -1,7 +1,5 @@
 //! JSON bodies of requests and responses.
 
-use std::time::{Duration, UNIX_EPOCH};
-
 use axum::{
     body::Bytes,
     extract::RawQuery,
@@ -102,10 +100,9 @@ pub(crate) fn refused(error: TopologyError, not_found: impl FnOnce() -> Problem)
 
 /// In RFC 3339.
 pub(crate) fn timestamp(at: Millis) -> String {
-    /// The end of the year 9999, after which formatting would panic.
+    /// The end of the year 9999, the last that RFC 3339 has.
     const LAST_MS: u64 = 253_402_300_799_999;
-    let time = UNIX_EPOCH + Duration::from_millis(at.0.min(LAST_MS));
-    humantime::format_rfc3339_millis(time).to_string()
+    tanda_text::rfc3339(at.0.min(LAST_MS))
 }
 
 /// The status of a successful `PUT`.

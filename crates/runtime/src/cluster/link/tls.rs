@@ -3,6 +3,11 @@
 //! TLS only encrypts. The listener presents a raw public key that is new at each start, and the
 //! dialer accepts any key, because both sides then prove the secret for this very connection.
 
+#![expect(
+    deprecated,
+    reason = "see `credentials::crypto_provider`, which the tests of upgrades lack"
+)]
+
 use std::{io, sync::Arc};
 
 use ring::{rand::SystemRandom, signature::Ed25519KeyPair};

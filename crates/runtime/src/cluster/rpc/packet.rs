@@ -56,8 +56,9 @@ impl RpcPacket {
     }
 
     pub(super) fn encode(&self, to: Arc<str>) -> Packet {
+        let mut bytes = vec![TAG];
         // Encoding into a vector fails only for types that this one does not have.
-        let bytes = postcard::to_extend(self, vec![TAG]).unwrap_or_else(|_| vec![TAG]);
+        drop(postcard::to_extend(self, &mut bytes));
         Packet {
             to,
             class: TrafficClass::Forwarding,

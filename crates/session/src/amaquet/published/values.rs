@@ -272,7 +272,7 @@ fn written(data_type: DataType, write: impl FnOnce(&mut Writer<'_>)) -> Datum {
 
 /// Writes a document without whitespace, and with its fields in order.
 fn canonical(out: &mut Writer<'_>, json: Json<'_>, depth: usize) {
-    let container = Some(json).filter(|_| depth < CANONICAL_DEPTH_MAX);
+    let container = (depth < CANONICAL_DEPTH_MAX).then_some(json);
     if let Some(text) = json.as_str() {
         out.str(&text);
     } else if let Some(items) = container.and_then(Json::as_array) {

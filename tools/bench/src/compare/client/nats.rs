@@ -218,11 +218,8 @@ impl Client for Nats {
         }
         let mut name: &dyn Display = &"new";
         if let Some(delay) = message.delay_ms() {
-            let due = SystemTime::now() + Duration::from_millis(delay);
-            add(
-                "Nats-Schedule",
-                format!("@at {}", humantime::format_rfc3339(due)).as_bytes(),
-            );
+            let due = jiff::Timestamp::now() + Duration::from_millis(delay);
+            add("Nats-Schedule", format!("@at {due:.0}").as_bytes());
             add("Nats-Schedule-Target", JOBS_SUBJECT.as_bytes());
             // A subject holds one schedule.
             name = &message.stamp;

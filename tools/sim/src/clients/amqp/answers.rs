@@ -147,7 +147,7 @@ impl AmqpClient {
             body: content.body,
             deaths: content.deaths,
             asked: began.unwrap_or(self.channel.asked.tick),
-            holder: Some(holder).filter(|_| !no_ack),
+            holder: (!no_ack).then_some(holder),
             is_stale,
         };
         cx.trace.note(cx.now, || {

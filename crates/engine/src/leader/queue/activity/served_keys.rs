@@ -3,7 +3,7 @@
 //! A lane exists only while it has messages, so these counters cannot be part of it.
 
 use ahash::RandomState;
-use hashbrown::HashMap;
+use hashbrown::{HashMap, hash_map::EntryRef};
 use tanda_model::manage::outcomes::COUNTED_KEYS_MAX;
 use tanda_model::stats::meter::WINDOW_MS;
 use tanda_model::{Meter, Millis, Reading};
@@ -89,12 +89,15 @@ impl ServedKeys {
             self.has_missed_key |= counted.is_none();
             return Some((counted?, &mut self.wait_bytes));
         }
-        let counted = self.keys.entry_ref(key).or_insert_with(|| {
-            self.key_bytes += key.len();
-            let mut new = Box::<Counted>::default();
-            new.3 = self.has_missed_key;
-            new
-        });
+        let counted = match self.keys.entry_ref(key) {
+            EntryRef::Occupied(entry) => entry.into_mut(),
+            EntryRef::Vacant(entry) => {
+                self.key_bytes += key.len();
+                let mut new = Box::<Counted>::default();
+                new.3 = self.has_missed_key;
+                entry.insert_with_key(key.into(), new)
+            }
+        };
         Some((counted, &mut self.wait_bytes))
     }
 

@@ -100,7 +100,7 @@ impl Times {
 
     pub(super) fn pack(&mut self) {
         if let Self::Live(histograms) = self
-            && let Ok(bytes) = postcard::to_stdvec(histograms)
+            && let Ok(bytes) = postcard::to_vec(histograms)
         {
             *self = Self::Packed(bytes.into());
         }

@@ -155,7 +155,7 @@ pub(super) fn due_inspections(
         let due_at = failed_at.unwrap_or(due_at);
         let job_failed_at = trends.outcomes.get(key).and_then(|it| it.failed_at);
         // The success of another key makes a backlog of retries one tenant's fault.
-        let completed_at = Some(trend.jobs.completed_at).filter(|_| trend.jobs.retrying > 0);
+        let completed_at = (trend.jobs.retrying > 0).then_some(trend.jobs.completed_at);
         let is_needed = has_condition
             || failed_at.is_some()
             || depths.messages > depths.delayed

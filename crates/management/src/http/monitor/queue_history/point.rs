@@ -116,9 +116,9 @@ impl Point {
             mask |= u64::from(*field != 0) << bit;
         }
         // Writing an integer to a vector cannot fail.
-        drop(postcard::to_io(&mask, &mut *out));
+        drop(postcard::to_extend(&mask, &mut *out));
         for field in self.fields().filter(|it| **it != 0) {
-            drop(postcard::to_io(&field.cast_signed(), &mut *out));
+            drop(postcard::to_extend(&field.cast_signed(), &mut *out));
         }
     }
 

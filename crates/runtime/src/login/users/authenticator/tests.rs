@@ -34,7 +34,7 @@ fn user(id: u64, name: &str, hash: &str) -> User {
     User {
         id: UserId(id),
         name: name.into(),
-        password: Some(PasswordHash::new(hash)).filter(|_| !hash.is_empty()),
+        password: (!hash.is_empty()).then(|| PasswordHash::new(hash)),
         password_version: id,
         tags: [].into(),
         permissions: BTreeMap::from([("/".into(), all)]),
