@@ -113,8 +113,10 @@ class Container:
         """Runs Python with pika's `channel`, as from another container. Returns all its output."""
         url = f"amqp://{login}@{REMOTE}"
         connect = f"channel = pika.BlockingConnection(pika.URLParameters({url!r})).channel()"
-        command = ["nsenter", f"--target={self.holder.pid}", "--net", sys.executable, "-c"]
-        command.append(f"import pika\n{connect}\n{code}")
+        command = ["nsenter", f"--target={self.holder.pid}", "--net", sys.executable]
+        # Applications still use this class, and the tests compare the whole output.
+        command += ["-W", "ignore:BlockingConnection is deprecated"]
+        command += ["-c", f"import pika\n{connect}\n{code}"]
         done = subprocess.run(command, capture_output=True, text=True, check=False, env=os.environ)
         return (done.stdout + done.stderr).strip()
 
