@@ -139,10 +139,10 @@ ui/node_modules/installed: ui/package-lock.json
 ui: ui/node_modules/installed ## rebuild the web UI's committed bundle
 	npm run --silent --prefix ui build
 
-REQUIRE_NODE := node -e 'const [a, b] = process.versions.node.split("."); process.exit(a > 20 || (a == 20 && b >= 11) ? 0 : 1)'
+REQUIRE_NODE := node -e 'if (parseInt(process.versions.node) < 26) throw "the tests need Node.js 26 or later"'
 
 $(CLIENTS)/installed: tests/clients/requirements.txt
-	python3 -c 'import sys; sys.exit(sys.version_info < (3, 11) and "the tests need Python 3.11 or later")'
+	python3 -c 'import sys; sys.exit(sys.version_info < (3, 15) and "the tests need Python 3.15 or later")'
 	python3 -m venv $(CLIENTS)
 	$(CLIENTS)/bin/pip install --quiet --disable-pip-version-check -r $<
 	touch $@
@@ -185,7 +185,7 @@ TYPED_PYTHON := tools/bench/jobs tools/bench/workers tools/bench/attention tools
 PYTHON := $(addprefix tests/,amaquet management manual migration queues tokens) $(TYPED_PYTHON)
 SCRIPTS := .ci/run tests/run.sh sdk/go/tools/install-check.sh tests/install-tools.sh packaging/dist.sh packaging/local-cluster.sh \
 	packaging/helm/check.sh packaging/licenses.sh tools/bench/peers/install.sh $(addprefix packaging/debian/,postinst prerm postrm) \
-	tests/build-release.sh tests/platforms.sh tests/released-programs.sh tests/rustc-wrapper.sh crates/cli/tests/cluster/upgrade/workload.sh
+	tests/advisories.sh tests/build-release.sh tests/platforms.sh tests/rustc-wrapper.sh crates/cli/tests/cluster/upgrade/workload.sh
 
 lint: lint-broker lint-clippy lint-docs lint-sdks lint-peers lint-site ## format, linters and documentation, warnings are errors
 

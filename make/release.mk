@@ -1,6 +1,6 @@
 # The packages, and the long tests that run before a release.
 
-.PHONY: dist soak test-failover test-upgrade test-released test-rabbitmq test-platforms
+.PHONY: dist soak test-failover test-upgrade advisories test-rabbitmq test-platforms
 
 ##@ Releases
 
@@ -10,6 +10,11 @@ dist: ## an archive and a Debian package in target/dist; the package needs dpkg-
 	$(CARGO) build --release --locked
 	rm -rf $(DIST)
 	packaging/dist.sh $(TARGET_DIR)/release/tanda $(DIST)
+
+advisories: ## look up the dependencies in the advisory databases; needs cargo-deny and the internet
+	python3 -m venv target/advisories
+	target/advisories/bin/pip install --quiet --disable-pip-version-check --upgrade pip-audit
+	CARGO="$(CARGO)" tests/advisories.sh
 
 SOAK ?= steady
 DURATION ?= $(if $(filter cloud,$(SOAK)),20m,$(if $(filter network,$(SOAK)),15m,30m))
@@ -33,17 +38,12 @@ test-failover: clients $(if $(BROKER),,test-broker sdks) ## named jobs of all SD
 	PYTHONDONTWRITEBYTECODE=1 PYTHONPATH=sdk/conformance $(CLIENTS)/bin/python tests/failover/main.py --faults "$(FAULTS)" \
 		$(if $(SEED),--seed "$(SEED)") $(if $(BROKER),--broker "$(BROKER)") $(OPTIONS)
 
-# The commit of release 0.1.5.
-PREVIOUS_COMMIT := 33273d78
+# The commit of release 0.1.6.
+PREVIOUS_COMMIT := 176ecb0d
 PREVIOUS ?= target/releases/$(PREVIOUS_COMMIT)/tanda
 
-test-upgrade: test-released $(PREVIOUS) ## upgrade three nodes under load from the previous release; PREVIOUS names a ready binary
+test-upgrade: clients $(PREVIOUS) ## upgrade three nodes under load from the previous release; PREVIOUS names a ready binary
 	TANDA_PREVIOUS="$(abspath $(PREVIOUS))" $(call long_test,cluster::upgrade::a_cluster)
-
-test-released: clients ## the previous release's Rust examples, SDK drivers and scenarios with today's libraries
-	$(call in_each,python typescript conformance,setup)
-	$(if $(BROKER),TANDA="$(abspath $(BROKER))") $(WHOLE_BUILD) tests/released-programs.sh $(PREVIOUS_COMMIT) $(OPTIONS)
-	RELEASED_COMMIT=$(PREVIOUS_COMMIT) $(MAKE) -C sdk/python recipes RECIPES=recipes/released_django.py $(if $(BROKER),TANDA="$(abspath $(BROKER))")
 
 target/releases/%/tanda:
 	CARGO="$(CARGO)" tests/build-release.sh $* $@

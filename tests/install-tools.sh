@@ -105,12 +105,11 @@ has_chromium() {
 }
 
 list_missing() {
-    check python 'Python 3.11 or later, with venv and access to packages' has_files \
+    check python 'Python 3.15 or later, with venv and access to packages' has_files \
         target/{clients,sdk/python,sdk/conformance/venv}/installed
-    check python3.14 'python3.14 or micromamba on the PATH' python3.14 -V
-    check node 'Node.js 20.11 or later, with npm and access to packages' has_files \
+    check node 'Node.js 26 or later, with npm and access to packages' has_files \
         {ui,target/clients}/node_modules/installed sdk/typescript/node_modules/.package-lock.json
-    check go 'Go 1.24 or later, with access to modules' go -C sdk/go/tools mod download
+    check go 'Go 1.27 or later, with access to modules' go -C sdk/go/tools mod download
     check chromium 'chromium on the PATH, or its path in CHROMIUM' has_chromium
     check postgres "PostgreSQL's initdb on the PATH" has_postgres
     check faketime 'libfaketimeMT.so.1 in target/clients/bin' has_files "$bin/libfaketimeMT.so.1"
@@ -146,7 +145,6 @@ provide() {
     unpack nginx nginx usr/sbin && ! has_nginx && unpack ngx_stream_module.so libnginx-mod-stream usr/lib/nginx/modules
     unpack libfaketimeMT.so.1 libfaketime "usr/lib/$(cc -print-multiarch)/faketime"
     has_postgres || unpack_postgresql
-    from_conda python3.14 python=3.14
     from_conda helm kubernetes-helm
     from_conda docker-compose docker-compose
     return 0

@@ -82,7 +82,6 @@ select_tests() {
     can_run 'examples/webhooks, sdk/python/recipes' python postgres
     can_run 'sdk/python, sdk/conformance, tests/*' python || return 0
     sdks+=' python' drivers+=' --sdk python --sdk python-asyncio'
-    can_run 'sdk/python on Python 3.14' python3.14
     can_run 'tests/failover' haproxy
     pytest_needs faketime amaquet test_clock.py
     pytest_needs faketime queues test_batches.py::test_an_idle_batch_is_listed
@@ -102,50 +101,43 @@ select_tests() {
     pytest_needs 'systemd dpkg' manual test_install.py::test_the_package
 }
 
-# Runs Cargo, and lists the folder and the program of each test that it builds in a file.
+# Runs Cargo, and writes a line for each test program to a file: its step, folder and path, with
+# tabs between them. A step is named after the crate's folder and the target.
 build() {
-    local list=$1
+    local list=$1 manifest='"manifest_path":"(.*/([^/]+))/Cargo.toml","target":\{[^{]*"name":"([^"]+)"'
     shift
     "$cargo" "$@" --all-features --color never --message-format json-render-diagnostics |
-        sed -nE 's|.*"manifest_path":"(.*)/Cargo.toml".*"test":true\},"features".*"executable":"([^"]+)".*|\1\
-\2|p' >"$list" && grep -q /deps/processes- "$list"
-}
-
-program_step() {
-    local folder=$1 name=${2##*/}
-    name=${name%-*}
-    [[ $name != tanda_* ]] || name=unit
-    echo "${folder##*/}-$name"
+        sed -nE "s|.*$manifest"'.*"test":true\},"features".*"executable":"([^"]+)".*|\2-\3'$'\t\\1\t\\4|p' |
+        sed -E $'s/^([^\t]*)-tanda_[^\t]*/\\1-unit/' >"$list" && grep -q ^cli-processes "$list"
 }
 
 # Only the test program gets RUSTC_BOOTSTRAP, which lets it print the time of each test.
 run_program() {
-    local options=$1 folder=$2 program=$3
+    local options=$1 name=$2 folder=$3 program=$4
     cd "$folder" || return
     # shellcheck disable=SC2086
-    step "$(program_step "$folder" "$program")" \
-        env RUSTC_BOOTSTRAP=1 "$program" -Z unstable-options --report-time $options || true
+    step "$name" env RUSTC_BOOTSTRAP=1 "$program" -Z unstable-options --report-time $options || true
 }
 
-# Prints the entries of a list of programs whose paths match a pattern, or with -v the others.
+# Prints the entries of a list of programs whose steps match a pattern, or with -v the others.
 programs() {
-    local list=$1
-    shift
-    paste - - <"$logs/$list" | grep -E "$@" | tr '\t\n' '\0\0'
+    local list=$1 pattern=$2
+    shift 2
+    grep -E "$@" "^($pattern)"$'\t' "$logs/$list" | tr '\t\n' '\0\0'
 }
 
 # Runs the programs of the standard input with some options.
 run_programs() {
-    xargs -0 -n 2 -P "$cores" bash -c 'run_program "$@"' - "$1" || step xargs false
+    xargs -0 -n 3 -P "$cores" bash -c 'run_program "$@"' - "$1" || step xargs false
 }
 
 test_crates() {
     # These take the longest, and would leave cores idle if they ran last.
-    local slow='/deps/(sim|replay|cluster)-|/crates/engine.*/deps/integration-'
+    local slow='[a-z]+-(sim|replay|cluster)|engine-integration'
     step build-tests build "$logs/all" test --no-run --workspace --exclude tanda-bench || return
     # Simulated disks allocate and free large buffers, which glibc would return to the kernel each time.
     export MALLOC_MMAP_THRESHOLD_=$((32 << 20)) MALLOC_TRIM_THRESHOLD_=$((1 << 30))
-    { programs all "$slow"; programs all -v "$slow|/deps/processes-"; } | run_programs "$crate_filters" &
+    { programs all "$slow"; programs all "$slow|cli-processes" -v; } | run_programs "$crate_filters" &
     # `--doc` would also run rustdoc on the crates that have no examples.
     # shellcheck disable=SC2046
     step doctests "$cargo" test -p tanda-test-features --all-features --doc \
@@ -162,7 +154,7 @@ find_warnings() {
 }
 
 test_processes() {
-    programs broker /deps/processes- | run_programs "$filters --test-threads $((cores + 2))"
+    programs broker cli-processes | run_programs "$filters --test-threads $((cores + 2))"
 }
 
 test_python() {
@@ -175,7 +167,6 @@ test_python() {
 test_sdks() {
     local sdk
     for sdk in $sdks; do step "sdk-$sdk" "${make[@]}" -C "sdk/$sdk" driver test; done
-    ! { has python && has python3.14; } || step sdk-python-newest "${make[@]}" -C sdk/python test-newest
 }
 
 # The rate is low, because the step shares the cores. A killed worker would add a lease of 30 s.
@@ -202,15 +193,12 @@ finish() {
 
 # Prints the steps that must have a result, given the tools of this machine.
 expected_steps() {
-    local sdk folder program
+    local sdk
     echo tools lapin build-broker build-tests doctests ${TANDA_CLIPPY:+clippy}
     for sdk in $sdks; do echo "sdk-$sdk"; done
-    cat "$logs"/{all,broker} 2>/dev/null | while read -r folder && read -r program; do
-        program_step "$folder" "$program"
-    done
+    cut -f 1 "$logs"/{all,broker} 2>/dev/null
     has python || return 0
     echo "${python_suites[@]}" campaign conformance
-    ! has python3.14 || echo sdk-python-newest
     ! has haproxy || echo failover
     ! has postgres || echo example recipes
 }
@@ -262,7 +250,7 @@ step tools install_tools || exit
 select_tests
 [ ! -s "$logs/skipped" ] || { echo "these suites will be skipped:" && cat "$logs/skipped"; }
 export logs
-export -f step program_step run_program
+export -f step run_program
 # Without job control, background jobs would ignore Ctrl-C, and so would the brokers that they start.
 set -m
 trap interrupt INT TERM HUP

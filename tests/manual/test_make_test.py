@@ -10,18 +10,20 @@ import pytest
 
 from broker import ROOT
 
-UTILITIES = """awk bash c++ cat cc cut dirname env getconf grep id make mkdir mktemp paste renice rm sed
+UTILITIES = """awk bash c++ cat cc cut dirname env getconf grep id make mkdir mktemp renice rm sed
     sh sleep sort tail tee tr uname xargs"""
 CARGO = """#!/bin/sh
 echo "$*" >>"$HOME/calls"
 case $* in *--message-format*)
-    for name in processes sim tanda_engine; do
-        printf '{"manifest_path":"%s/Cargo.toml","profile":{"test":true},"features":[],' "$HOME"
-        printf '"executable":"%s/deps/%s-0123","fresh":true}\\n' "$HOME" $name
+    for target in cli/processes sim/sim engine/tanda_engine; do
+        printf '{"manifest_path":"%s/crates/%s/Cargo.toml",' "$HOME" ${target%/*}
+        printf '"target":{"kind":["test"],"name":"%s"},' ${target#*/}
+        printf '"profile":{"test":true},"features":[],'
+        printf '"executable":"%s/programs/%s.test","fresh":true}\\n' "$HOME" ${target%/*}
     done
 esac
 """
-PROGRAMS = ["processes-0123", "sim-0123", "tanda_engine-0123"]
+PROGRAMS = ["cli.test", "sim.test", "engine.test"]
 PROGRAM = '#!/bin/sh\necho "${0##*/} $*" >>"$HOME/calls"\n! grep -qs "${0##*/}" "$HOME/failing"\n'
 
 
@@ -35,8 +37,9 @@ def clone(tmp_path: Path) -> Path:
     (tmp_path / "bin").mkdir()
     for name in UTILITIES.split():
         (tmp_path / "bin" / name).symlink_to(shutil.which(name))
-    (tmp_path / "deps").mkdir()
-    for name, text in [("bin/cargo", CARGO), *((f"deps/{it}", PROGRAM) for it in PROGRAMS)]:
+    (tmp_path / "programs").mkdir()
+    (tmp_path / "crates/sim").mkdir()
+    for name, text in [("bin/cargo", CARGO), *((f"programs/{it}", PROGRAM) for it in PROGRAMS)]:
         (tmp_path / name).write_text(text)
         (tmp_path / name).chmod(0o755)
     return tmp_path
@@ -57,8 +60,8 @@ def test_the_other_suites_run_and_the_skipped_ones_are_named(clone: Path) -> Non
         assert re.search("sdk/go +needs Go", output)
         assert re.search(r"web_ui::the_main_flows\* +needs Node.js.*; chromium", output)
     calls = (clone / "calls").read_text()
-    assert re.search("processes-0123 .*--skip web_ui::the_main_flows", calls)
-    assert not re.search("tanda_engine-0123 .*--skip management", calls)
+    assert re.search("cli.test .*--skip web_ui::the_main_flows", calls)
+    assert not re.search("engine.test .*--skip management", calls)
     assert [calls.count(it) for it in PROGRAMS] == [1, 1, 1]
 
 
@@ -101,7 +104,7 @@ esac
 
 def test_a_step_without_a_result_fails_the_run(clone: Path) -> None:
     # The program kills the shell that would record its result.
-    (clone / "deps/sim-0123").write_text("#!/bin/sh\nkill -KILL 0\n")
+    (clone / "programs/sim.test").write_text("#!/bin/sh\nkill -KILL 0\n")
     ran = make_test(clone)
     assert ran.returncode != 0
     assert re.search("neither run nor been skipped:.*-sim", ran.stderr), ran
