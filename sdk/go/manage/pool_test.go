@@ -122,6 +122,9 @@ func TestReadsThatWaitForASilentHostMoveOnTogether(t *testing.T) {
 func TestChangesThatWaitForASilentHostFailWithoutDoubt(t *testing.T) {
 	testenv.Simulate(t, func(t *testing.T, network *testenv.Network) {
 		client := connect(t, network.Listen(testenv.Ignore))
+		// When these calls time out, eight of the burst get their connections.
+		go burst(t, client, 8, change)
+		time.Sleep(time.Second)
 		start := time.Now()
 		failures := burst(t, client, 400, change)
 		var inDoubt int32
@@ -130,7 +133,7 @@ func TestChangesThatWaitForASilentHostFailWithoutDoubt(t *testing.T) {
 				inDoubt++
 			}
 		}
-		if len(failures) != 400 || inDoubt > 16 || time.Since(start) > time.Minute {
+		if len(failures) != 400 || inDoubt != 8 || time.Since(start) > time.Minute {
 			t.Errorf("%d failed after %v, and %d are in doubt", len(failures), time.Since(start), inDoubt)
 		}
 	})
