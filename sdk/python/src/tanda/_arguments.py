@@ -11,7 +11,7 @@ from ._errors import InvalidArgumentError
 type Duration = float | timedelta
 """Seconds, or a `timedelta`."""
 
-type Key = str | int | UUID
+Key = str | int | UUID
 """A fairness key or an idempotency key. The broker receives its text."""
 
 

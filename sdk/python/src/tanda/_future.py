@@ -19,9 +19,10 @@ class Future[T]:
     __slots__ = ("_callbacks", "_done", "_error", "_pending", "_value")
 
     _value: T
+    _callbacks: list[Callable[[Future[T]], object]]
 
     def __init__(self) -> None:
-        self._callbacks: list[Callable[[Future[T]], object]] = []
+        self._callbacks = []
         self._done = False
         self._error: TandaError | None = None
         self._pending = threading.Lock()

@@ -14,9 +14,11 @@ from ._fork import inherited_error, watch_forks
 class Inbox[D](ABC):
     """Buffers deliveries, as many as the subscription's credit allows."""
 
+    _buffer: deque[D]
+
     def __init__(self) -> None:
         # A blocking client pops from other threads, so even a deque that had items may be empty.
-        self._buffer: deque[D] = deque()
+        self._buffer = deque()
         self._arrived = asyncio.Event()
         self._on_change: Callable[[], None] = self._arrived.set
         """Called after each delivery and at the end. A worker replaces it, and never waits."""

@@ -16,7 +16,7 @@ from uuid import UUID
 
 from ._job import Job
 
-type Scope = AbstractContextManager[object] | AbstractAsyncContextManager[object]
+Scope = AbstractContextManager[object] | AbstractAsyncContextManager[object]
 
 
 @dataclass(slots=True)

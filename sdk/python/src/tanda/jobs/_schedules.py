@@ -35,7 +35,7 @@ class Every(_Times):
     interval: Duration
 
 
-type When = str | Cron | timedelta | Every
+When = str | Cron | timedelta | Every
 
 
 @dataclass(frozen=True)

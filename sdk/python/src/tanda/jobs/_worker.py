@@ -39,6 +39,8 @@ class WorkerOptions(TypedDict, total=False):
 
 
 class _Supervisor[W: (fila.Worker, fila.AsyncWorker)]:
+    _workers: list[W]
+
     def __init__(
         self,
         connection: Hashable,
@@ -51,7 +53,7 @@ class _Supervisor[W: (fila.Worker, fila.AsyncWorker)]:
         self._roster = roster
         self._queues = queues
         self._work = work
-        self._workers: list[W] = []
+        self._workers = []
         self._grace: float | None = None
         self._delay = _FIRST_DELAY / 2
         self._error: Exception | None = None
