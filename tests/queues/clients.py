@@ -15,7 +15,7 @@ from client import TIMEOUT_S, Json
 from fire import Fire
 
 PROTOCOLS = ["fila", "amqp", "firemq", "amaquet", "http"]
-AMQP_FRAME_BYTES = 4096
+AMQP_FRAME_BYTES = 8192  # The smallest that pika accepts.
 
 
 def listed(broker: Broker, code: str, meanwhile: Callable[[], object] = lambda: None) -> Json:
