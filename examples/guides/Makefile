@@ -24,11 +24,10 @@ fix: setup-typescript setup-python
 	gofmt -s -w go
 	go -C go mod tidy
 
-# Node 20 cannot run TypeScript. The banner lets the bundle load the SDK's CommonJS dependencies.
-build-typescript: setup-typescript
-	$(NODE_BIN)/esbuild typescript/*.ts --bundle --platform=node --format=esm --target=node20.11 \
-		--log-level=warning --outdir=$(OUT)/typescript --out-extension:.js=.mjs \
-		--banner:js='const require = (await import("node:module")).createRequire(import.meta.url);'
+build-typescript:
+	@$(MAKE) --silent -C $(SDK)/typescript build
+	mkdir -p typescript/node_modules
+	ln -sfn $(SDK)/typescript typescript/node_modules/tanda-client
 
 build-go:
 	go -C go build -ldflags='-s -w' -o $(OUT)/go/ ./...

@@ -1,5 +1,4 @@
 // The client in docs/examples/firemq.html, run outside of a browser: `page.js URL CHECK`.
-// Node's WebSocket needs --experimental-websocket before Node 22.
 
 "use strict";
 

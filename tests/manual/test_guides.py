@@ -68,24 +68,25 @@ def check_output(guide: str, tmp_path: Path) -> Iterator[Check]:
         broker.remove()
 
 
-def build(language: str) -> Path:
+def build(language: str) -> None:
     subprocess.run(["make", "--silent", "-C", PROGRAMS, f"build-{language}"], check=True)
-    return BUILT / language
 
 
 @pytest.fixture(scope="module")
-def typescript() -> Path:
-    return build("typescript")
+def typescript() -> None:
+    build("typescript")
 
 
 @pytest.fixture(scope="module")
 def go() -> Path:
-    return build("go")
+    build("go")
+    return BUILT / "go"
 
 
 @each_guide
-def test_the_typescript_program(guide: str, typescript: Path, check_output: Check) -> None:
-    check_output("node", typescript / f"{guide}.mjs")
+@pytest.mark.usefixtures("typescript")
+def test_the_typescript_program(guide: str, check_output: Check) -> None:
+    check_output("node", sources(guide)["typescript"])
 
 
 @each_guide

@@ -1,7 +1,7 @@
 // The code of docs/guides/costs.md.
 
 import { defineJob, Jobs } from "tanda-client";
-import { until } from "./wait.js";
+import { until } from "./wait.ts";
 
 const summarize = defineJob<{ document: string }>("summarize", { queue: "llm" });
 const jobs = new Jobs();

@@ -1,5 +1,5 @@
 import { defineJob, Jobs } from "tanda-client";
-import { until } from "./wait.js";
+import { until } from "./wait.ts";
 
 const jobs = new Jobs();
 const remind = defineJob<{ user: string }>("remind", { queue: "reminders" });

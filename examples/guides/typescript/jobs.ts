@@ -1,6 +1,6 @@
 import { once } from "node:events";
 import { defineJob, Jobs, PermanentError } from "tanda-client";
-import { until } from "./wait.js";
+import { until } from "./wait.ts";
 
 const jobs = new Jobs();
 const importRow = defineJob<{ row: number }>("import-row", { queue: "imports" });

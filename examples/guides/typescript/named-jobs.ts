@@ -1,5 +1,5 @@
 import { defineJob, Jobs } from "tanda-client";
-import { signalWhen } from "./wait.js";
+import { signalWhen } from "./wait.ts";
 
 const jobs = new Jobs();
 

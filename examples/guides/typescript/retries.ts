@@ -1,5 +1,5 @@
 import { defineJob, Jobs, PermanentError } from "tanda-client";
-import { until } from "./wait.js";
+import { until } from "./wait.ts";
 
 /** Replaces an HTTP client. The URL's path is the status of the response. */
 async function post(url: string): Promise<number> {

@@ -1,6 +1,6 @@
 import { setTimeout } from "node:timers/promises";
 import { defineJob, Jobs } from "tanda-client";
-import { signalWhen } from "./wait.js";
+import { signalWhen } from "./wait.ts";
 
 let hasStarted = false;
 async function writeRow(_row: number): Promise<void> {
