@@ -233,12 +233,27 @@ def test_the_background_thread_does_all_io_without_epoll(
 def test_messages_that_arrive_before_a_confirm_share_a_write(
     io: list[Any], peer: QueuePeer, client: fila.Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    client.producer.send(MESSAGE)  # Any earlier reply would end the nap.
+    def poll(timeout: float) -> object:
+        timeouts.append(timeout)
+        try:
+            return original(timeout)
+        finally:
+            timeouts.clear()
+
+    def is_asleep() -> bool:
+        return not select.select([loop._selector_fd], [], [], 0)[0] and any(timeouts)
+
+    loop = client.consumer._portal._loop
+    original, timeouts = loop._poll, []
+    monkeypatch.setattr(loop, "_poll", poll)
+    # Any earlier reply would end the nap, and so would the wake-up of a loop that was awake.
+    client.producer.send(MESSAGE)
+    until(is_asleep)
     peer.requests.clear()
     monkeypatch.setattr(_loop, "_NAP", 3600)
     peer.ignored.add(Op.ENQUEUE)
     client.producer.submit(MESSAGE)
-    until(lambda: peer.of(Op.ENQUEUE))
+    until(lambda: peer.of(Op.ENQUEUE) and is_asleep())
     peer.ignored.clear()
     io.clear()
     futures: list[Any] = []
