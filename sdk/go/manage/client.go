@@ -65,7 +65,7 @@ func New(baseURL string, opts *Options) (*Client, error) {
 	return &Client{api, opts.VHost, link.Limited(cmp.Or(opts.Logger, slog.Default()))}, nil
 }
 
-// Close closes each connection as soon as it is idle. Without Close, that takes 5 s. A later call
+// Close closes each connection as soon as it is idle. Without Close, that takes 2 s. A later call
 // connects again.
 func (c *Client) Close() { c.api.transport.CloseIdleConnections() }
 

@@ -24,7 +24,7 @@ const (
 	maxConnections = 8
 	// idleTimeout is below that of the broker and of common proxies. If they closed a connection
 	// just as a change is sent on it, the outcome of that change would be unknown.
-	idleTimeout = 5 * time.Second
+	idleTimeout = 2 * time.Second
 )
 
 // endpoint exchanges JSON with the HTTP listeners of one broker or cluster.
