@@ -6,6 +6,9 @@ use crate::configuration::sources;
 
 const TLS: &str = "ssl_options.certfile = /c\nssl_options.keyfile = /k\n";
 const AMQPS: &str = "listeners.ssl.default = 5671\n";
+pub(crate) const TOKENS: &str = "auth_backends.1 = rabbit_auth_backend_oauth2\n\
+    auth_backends.2 = internal\nauth_oauth2.resource_server_id = r\n\
+    auth_oauth2.signing_keys.k = /k.pem\n";
 const VERIFY: &str = "ssl_options.cacertfile = /ca\nssl_options.verify = verify_peer\n";
 
 /// Loads `text` as in the image. Returns the errors as one text.
@@ -74,10 +77,8 @@ fn entries_with_an_equivalent_apply() {
     ] {
         assert_eq!(options(text), expected, "{text}");
     }
-    let tokens = "auth_backends.1 = rabbit_auth_backend_oauth2\nauth_backends.2 = internal\n\
-        auth_oauth2.resource_server_id = r\nauth_oauth2.signing_keys.k = /k.pem";
     let expected = "oauth.signing_keys=k=/k.pem oauth.resource_server_id=r";
-    assert_eq!(options(tokens), expected);
+    assert_eq!(options(TOKENS), expected);
 }
 
 #[test]
@@ -307,6 +308,10 @@ fn a_restriction_without_an_equivalent_stops_the_start() {
         "default_users.a.password = s3cret",
         "definitions.https.url = s3cret",
         "definitions.import_backend = https",
+        "http_dispatch.auth_backends.1 = s3cret",
+        "http_dispatch.auth_backends.1 = internal_loopback",
+        "http_dispatch.auth_backends.1 = oauth2",
+        "http_dispatch.auth_backends.1.authz = http",
         "listeners.tcp.1 = s3cret:1",
         "management.disable_basic_auth = true",
         "management.ssl.verify = verify_peer",
@@ -335,6 +340,19 @@ fn a_restriction_without_an_equivalent_stops_the_start() {
             error.contains(cause) && !error.contains("s3cret"),
             "{error}"
         );
+    }
+}
+
+#[test]
+fn http_must_have_the_same_backends_as_amqp() {
+    let internal = "http_dispatch.auth_backends.1 = internal\n";
+    let both = format!("{internal}http_dispatch.auth_backends.2 = oauth2\n");
+    for text in [internal, &format!("{TOKENS}{both}")] {
+        assert_eq!(load(text, &[]).unwrap().warnings, [""; 0], "{text}");
+    }
+    for text in [&format!("{TOKENS}{internal}"), &both] {
+        let error = load(text, &[]).unwrap_err();
+        assert!(error.contains("http_dispatch.auth_backends.1 "), "{error}");
     }
 }
 

@@ -4,7 +4,7 @@ use tanda_runtime::config::{Loaded, RabbitMqEnvironment, RabbitMqFiles, load_in_
 
 use crate::{
     configuration::sources,
-    rabbitmq_conf::{public, warns},
+    rabbitmq_conf::{TOKENS, public, warns},
 };
 
 const ARGS: &str = "RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS";
@@ -205,18 +205,6 @@ fn the_places_have_the_precedence_of_rabbitmq() {
 fn a_term_that_restricts_access_stops_the_start_and_any_other_is_named() {
     let management = "rabbitmq_management";
     for (application, key, value, restricts) in [
-        (
-            "rabbit",
-            "auth_backends",
-            "[rabbit_auth_backend_ldap]",
-            true,
-        ),
-        (
-            "rabbit",
-            "auth_backends",
-            "[rabbit_auth_backend_internal]",
-            false,
-        ),
         ("rabbit", "auth_mechanisms", "[\"EXTERNAL\"]", true),
         ("rabbit", "default_pass", "<<\"s3cret\">>", true),
         ("rabbit", "loopback_users", "[<<\"s3cret\">>]", true),
@@ -259,6 +247,29 @@ fn a_term_that_restricts_access_stops_the_start_and_any_other_is_named() {
             .iter()
             .all(|it| warns(&flags, it))
     );
+}
+
+#[test]
+fn a_list_of_backends_stops_the_start_if_it_shuts_out_users_or_tokens() {
+    for application in ["rabbit", "rabbitmq_web_dispatch"] {
+        let name = format!("{application}.auth_backends ");
+        let list = |backend| format!("[rabbit_auth_backend_{backend}]");
+        for backend in ["ldap", "internal_loopback"] {
+            for loaded in everywhere(application, "auth_backends", &list(backend)) {
+                assert!(loaded.unwrap_err().contains(&name), "{name}{backend}");
+            }
+        }
+        let internal = list("internal");
+        for loaded in everywhere(application, "auth_backends", &internal) {
+            assert!(warns(&loaded.unwrap(), &name));
+        }
+        let without_tokens = Image {
+            conf: TOKENS,
+            advanced: &format!("[{{{application}, [{{auth_backends, {internal}}}]}}]."),
+            ..Image::default()
+        };
+        assert!(without_tokens.load().unwrap_err().contains(&name));
+    }
 }
 
 #[test]

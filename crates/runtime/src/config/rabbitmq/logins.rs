@@ -12,6 +12,9 @@ const DEFAULT_USER: [(&str, &str); 3] = [
     ("default_vhost", default_user::VHOST),
 ];
 
+/// Replaces `auth_backends` for the management API.
+const HTTP_BACKENDS: &str = "http_dispatch.auth_backends";
+
 pub(super) struct Context<'a> {
     pub(super) env: &'a [(String, String)],
     pub(super) is_in_image: bool,
@@ -120,7 +123,27 @@ fn first_user(to: &mut Translation<'_>, context: &Context<'_>) -> bool {
 }
 
 fn backends(to: &mut Translation<'_>) {
-    let backends = to.entries.take_all("auth_backends");
+    let accepts_tokens = check_backends(to, "auth_backends");
+    let http = to.entries.first(HTTP_BACKENDS).cloned();
+    if check_backends(to, HTTP_BACKENDS) != accepts_tokens
+        && let Some(entry) = http
+    {
+        to.refuse(&entry, "HTTP accepts the same logins as auth_backends");
+    }
+    if accepts_tokens {
+        return oauth(to);
+    }
+    for entry in to.entries.take_all("auth_oauth2") {
+        to.warn(
+            &entry,
+            "has no effect, because auth_backends lacks oauth2; add it there",
+        );
+    }
+}
+
+/// Returns whether the list with this key has OAuth 2.0.
+fn check_backends(to: &mut Translation<'_>, key: &str) -> bool {
+    let backends = to.entries.take_all(key);
     let is = |entry: &Entry, name| entry.value.trim_start_matches("rabbit_auth_backend_") == name;
     let has = |name| backends.iter().any(|it| is(it, name));
     for entry in &backends {
@@ -133,15 +156,7 @@ fn backends(to: &mut Translation<'_>) {
             to.refuse(entry, "Tanda always accepts its own users");
         }
     }
-    if has("oauth2") {
-        return oauth(to);
-    }
-    for entry in to.entries.take_all("auth_oauth2") {
-        to.warn(
-            &entry,
-            "has no effect, because auth_backends lacks oauth2; add it there",
-        );
-    }
+    has("oauth2")
 }
 
 /// Leaves the entries that have no option.

@@ -9,6 +9,7 @@ use crate::{config::Source, credentials::GUEST};
 
 const RABBIT: &str = "rabbit";
 const MANAGEMENT: &str = "rabbitmq_management";
+const DISPATCH: &str = "rabbitmq_web_dispatch";
 
 /// Each setting that applies, with its key in `rabbitmq.conf`.
 const HONOURED: [(&str, &str, &str); 3] = [
@@ -24,10 +25,9 @@ const HONOURED: [(&str, &str, &str); 3] = [
 /// Whether a value, given as its words and texts, restricts access or loads definitions.
 type Restricts = fn(&[&str]) -> bool;
 
-const RESTRICTIONS: [(&str, &str, Restricts); 19] = [
-    (RABBIT, "auth_backends", |it| {
-        it != ["rabbit_auth_backend_internal"]
-    }),
+const RESTRICTIONS: [(&str, &str, Restricts); 20] = [
+    (DISPATCH, "auth_backends", is_not_internal),
+    (RABBIT, "auth_backends", is_not_internal),
     (RABBIT, "auth_mechanisms", |it| !it.contains(&"PLAIN")),
     (RABBIT, "credential_validator", is_set),
     (RABBIT, "default_pass", |it| it != [GUEST]),
@@ -127,14 +127,22 @@ pub(super) fn report_unreadable(
 }
 
 fn restricts(to: &Translation<'_>, setting: &Setting) -> bool {
+    const OAUTH: &str = "oauth.resource_server_id";
+    let has_tokens = to.value(OAUTH).is_some();
     let value = Term::leaves(&setting.value);
     match (setting.application.as_str(), setting.key.as_str()) {
         (RABBIT, "loopback_users") if value == [GUEST] => !to.is_guest_local(),
+        // The term would shut out the tokens that `rabbitmq.conf` admits.
+        (RABBIT | DISPATCH, "auth_backends") if has_tokens && !to.is_own(OAUTH) => true,
         (RABBIT, "ssl_listeners") => to.value("amqp_tls").is_some() && limits_addresses(&value),
         (RABBIT, "tcp_listen_options") => has_address(&value),
-        ("rabbitmq_auth_backend_oauth2", _) => to.value("oauth.resource_server_id").is_some(),
+        ("rabbitmq_auth_backend_oauth2", _) => has_tokens,
         name => (RESTRICTIONS.iter()).any(|it| (it.0, it.1) == name && it.2(&value)),
     }
+}
+
+fn is_not_internal(backends: &[&str]) -> bool {
+    backends != ["rabbit_auth_backend_internal"]
 }
 
 fn is_set(value: &[&str]) -> bool {
