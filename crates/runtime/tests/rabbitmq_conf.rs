@@ -357,6 +357,25 @@ fn http_must_have_the_same_backends_as_amqp() {
 }
 
 #[test]
+fn a_check_of_tokens_is_honoured_or_refused() {
+    let with = |key, value| load(&format!("{TOKENS}auth_oauth2.{key} = {value}"), &[]);
+    for key in [
+        "require_exp",
+        "discovery.verify_issuer",
+        "discovery.verify_https_endpoints",
+    ] {
+        assert_eq!(with(key, "true").unwrap().warnings, [""; 0], "{key}");
+        for value in ["false", "s3cret"] {
+            let error = with(key, value).unwrap_err();
+            assert!(error.contains(key) && !error.contains("s3cret"), "{error}");
+        }
+    }
+    let key = "https.peer_verification";
+    assert!(warns(&with(key, "verify_none").unwrap(), key));
+    assert!(with(key, "verify_peer").unwrap_err().contains(key));
+}
+
+#[test]
 fn a_warning_names_every_other_entry_without_its_value() {
     for key in [
         "auth_oauth2.issuer",

@@ -84,6 +84,11 @@ impl Entry {
     pub(super) fn is_false(&self) -> bool {
         tanda_text::parse_bool(&self.value) == Some(false)
     }
+
+    /// Whether the entry turns a feature or a verification off.
+    pub(super) fn is_off(&self) -> bool {
+        self.is_false() || self.value == "verify_none"
+    }
 }
 
 fn is_below(key: &str, prefix: &str) -> bool {

@@ -162,8 +162,7 @@ impl RabbitMqEnvironment {
             conditions or commands";
         to.warnings.extend_from_slice(&self.warnings);
         for (name, Variable { entry, needs_shell }) in &self.variables {
-            let is_off = entry.is_false() || entry.value == "verify_none";
-            if has(TLS, name) && is_in_image && !is_off {
+            if has(TLS, name) && is_in_image && !entry.is_off() {
                 to.refuse(
                     entry,
                     "RabbitMQ now takes its TLS settings from rabbitmq.conf",

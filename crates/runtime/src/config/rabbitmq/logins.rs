@@ -1,6 +1,9 @@
 //! The entries for the first user, and for who may log in and how.
 
-use super::{entries::Entry, translation::Translation};
+use super::{
+    entries::Entry,
+    translation::{NO_EQUIVALENT, Translation},
+};
 use crate::{
     config::{Kind, OPTIONS, default_user},
     credentials::GUEST,
@@ -14,6 +17,13 @@ const DEFAULT_USER: [(&str, &str); 3] = [
 
 /// Replaces `auth_backends` for the management API.
 const HTTP_BACKENDS: &str = "http_dispatch.auth_backends";
+
+/// The checks of tokens and of their provider that Tanda always makes.
+const OAUTH_CHECKS: [&str; 3] = [
+    "auth_oauth2.discovery.verify_https_endpoints",
+    "auth_oauth2.discovery.verify_issuer",
+    "auth_oauth2.require_exp",
+];
 
 pub(super) struct Context<'a> {
     pub(super) env: &'a [(String, String)],
@@ -159,7 +169,6 @@ fn check_backends(to: &mut Translation<'_>, key: &str) -> bool {
     has("oauth2")
 }
 
-/// Leaves the entries that have no option.
 fn oauth(to: &mut Translation<'_>) {
     if let Some(entry) = to.entries.take("auth_oauth2.jwks_url") {
         to.require(&entry, "oauth.jwks_uri", &entry.value);
@@ -182,6 +191,14 @@ fn oauth(to: &mut Translation<'_>) {
                 let items = Vec::from_iter(entries.iter().map(item));
                 to.require(entry, spec.key, &items.join(","));
             }
+        }
+    }
+    for entry in to.entries.take_all("auth_oauth2") {
+        match OAUTH_CHECKS.contains(&entry.key.as_str()) {
+            true if entry.is_true() => {}
+            true => to.refuse(&entry, "Tanda always makes this check"),
+            false if entry.is_off() => to.warn(&entry, NO_EQUIVALENT),
+            false => to.refuse(&entry, "Tanda has no equivalent"),
         }
     }
 }

@@ -20,7 +20,7 @@ pub use self::environment::RabbitMqEnvironment;
 use self::{
     entries::{Entries, Entry},
     terms::DroppedTerms,
-    translation::Translation,
+    translation::{NO_EQUIVALENT, Translation},
 };
 use super::{
     Source,
@@ -28,8 +28,7 @@ use super::{
 };
 
 /// Keys, with those below them, that have no equivalent and restrict access or load definitions.
-const REFUSED: [&str; 12] = [
-    "auth_oauth2",
+const REFUSED: [&str; 11] = [
     "credential_validator",
     "default_permissions",
     "default_policies",
@@ -84,16 +83,13 @@ impl RabbitMqFiles {
         limits::translate(&mut translation, self.memory_bytes);
         for key in REFUSED {
             for entry in translation.entries.take_all(key) {
-                if !entry.is_false() && entry.value != "verify_none" {
+                if !entry.is_off() {
                     translation.refuse(&entry, "Tanda has no equivalent");
                 }
             }
         }
         for entry in translation.entries.take_rest() {
-            translation.warn(
-                &entry,
-                "has no effect, because Tanda has no equivalent; remove it",
-            );
+            translation.warn(&entry, NO_EQUIVALENT);
         }
         dropped.report(&mut translation);
         environment.report(&mut translation, self.is_in_image);

@@ -9,6 +9,9 @@ use crate::{
     credentials::GUEST,
 };
 
+/// The warning for an entry that nothing translates.
+pub(super) const NO_EQUIVALENT: &str = "has no effect, because Tanda has no equivalent; remove it";
+
 pub(super) struct Translation<'a> {
     pub(super) entries: Entries,
     /// The options that Tanda's own sources set.
