@@ -187,7 +187,7 @@ fn the_consumer_timeout_and_the_definitions_apply_from_every_place() {
 
 #[test]
 fn the_places_have_the_precedence_of_rabbitmq() {
-    let arguments = "-rabbit consumer_timeout 3000 consumer_timeout 5000";
+    let arguments = "-rabbit consumer_timeout 3000";
     let env = [("TANDA_LIMITS_ACK_TIMEOUT", "4s"), (ARGS, arguments)];
     for (skipped, seconds) in [(0, 4), (1, 3), (2, 2)] {
         let image = Image {
@@ -198,6 +198,24 @@ fn the_places_have_the_precedence_of_rabbitmq() {
         };
         let timeout = image.load().unwrap().config.limits_ack_timeout;
         assert_eq!(timeout.as_secs(), seconds);
+    }
+}
+
+#[test]
+fn of_two_equal_arguments_the_last_wins() {
+    let [first, last] = [1, 2].map(|it| format!("-rabbit consumer_timeout {it}000"));
+    let seconds = |env: &[(&str, &str)]| with_env(env).unwrap().config.limits_ack_timeout.as_secs();
+    assert_eq!(seconds(&[(ARGS, &format!("{first} {last}"))]), 2);
+    let command_line = [
+        "ERL_AFLAGS",
+        "RABBITMQ_SERVER_ERL_ARGS",
+        ARGS,
+        "RABBITMQ_SERVER_START_ARGS",
+        "ERL_FLAGS",
+        "ERL_ZFLAGS",
+    ];
+    for [earlier, later] in command_line.array_windows() {
+        assert_eq!(seconds(&[(later, &last), (earlier, &first)]), 2, "{later}");
     }
 }
 

@@ -18,7 +18,7 @@ const HONOURED: &str = "ADVANCED_CONFIG_FILE CONFIG_FILE CONFIG_FILES CONF_ENV_F
 /// Those of them that restrict access.
 const RESTRICTING: &str = "DEFAULT_PASS DEFAULT_USER NODE_IP_ADDRESS";
 
-/// The variables with Erlang's arguments, of which an earlier one wins.
+/// The variables with Erlang's arguments, in the order of its command line.
 const ARGUMENTS: &str = "ERL_AFLAGS SERVER_ERL_ARGS SERVER_ADDITIONAL_ERL_ARGS SERVER_START_ARGS \
     ERL_FLAGS ERL_ZFLAGS";
 
@@ -152,7 +152,7 @@ impl RabbitMqEnvironment {
 
     /// The variables with Erlang's arguments, of which a later one wins.
     pub(super) fn arguments(&self) -> impl Iterator<Item = &Entry> {
-        let names = ARGUMENTS.split(' ').rev();
+        let names = ARGUMENTS.split(' ');
         names.filter_map(|name| self.variables.get(name).map(|it| &it.entry))
     }
 

@@ -117,10 +117,7 @@ impl RabbitMqFiles {
             }
         }
         for Entry { value, source, .. } in environment.arguments() {
-            let mut settings = erlang::argument_settings(value);
-            // Of two arguments, the first wins.
-            settings.iter_mut().for_each(|it| it.reverse());
-            texts.push((value, source.clone(), settings));
+            texts.push((value, source.clone(), erlang::argument_settings(value)));
         }
         let mut dropped = DroppedTerms::default();
         for (text, source, settings) in texts {
