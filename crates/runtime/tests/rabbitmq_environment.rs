@@ -313,7 +313,7 @@ fn unreadable_terms_stop_the_start_only_if_they_may_restrict_access() {
 }
 
 #[test]
-fn the_env_file_sets_variables_below_those_of_the_process() {
+fn the_env_file_sets_variables() {
     for text in [
         "NODE_IP_ADDRESS=127.0.0.1",
         "#!/bin/sh\r\n\r\n  export RABBITMQ_NODE_IP_ADDRESS=\"127.0.0.1\" # it's local\r\n",
@@ -334,6 +334,77 @@ fn the_env_file_sets_variables_below_those_of_the_process() {
     );
     assert_eq!(loaded.config.amqp.port(), 1);
     assert_eq!(loaded.config.default_user.unwrap().name, "a");
+}
+
+#[test]
+fn the_env_file_replaces_a_variable_of_the_process_as_a_shell_does() {
+    for (env_file, port, is_replaced) in [
+        ("RABBITMQ_NODE_PORT=2", 2, true),
+        ("export RABBITMQ_NODE_PORT=1", 1, false),
+        ("NODE_PORT=2", 1, false),
+        ("NODE_PORT=", 1, false),
+        ("RABBITMQ_NODE_PORT=", 5672, true),
+        ("NODE_PORT=3\nRABBITMQ_NODE_PORT=", 3, true),
+        ("RABBITMQ_NODE_PORT=${RABBITMQ_NODE_PORT:-2}", 1, false),
+    ] {
+        let image = Image {
+            env: &[(PORT, "1")],
+            env_file,
+            ..Image::default()
+        };
+        let loaded = image.load().unwrap();
+        let is_named = warns(&loaded, &format!("variable {PORT} has no effect"));
+        let found = (loaded.config.amqp.port(), is_named);
+        assert_eq!(found, (port, is_replaced), "{env_file}");
+    }
+    for (variable, name) in [
+        (ADDRESS, ADDRESS),
+        ("NODE_IP_ADDRESS", ADDRESS),
+        ("NODE_IP_ADDRESS", "NODE_IP_ADDRESS"),
+    ] {
+        let image = Image {
+            env: &[(variable, "::")],
+            env_file: &format!("{name}=127.0.0.1"),
+            ..Image::default()
+        };
+        assert_eq!(public(&image.load().unwrap()), "http", "{variable} {name}");
+    }
+}
+
+#[test]
+fn the_env_file_replaces_the_first_user_of_the_process() {
+    let load = |env_file| {
+        let env = &[
+            ("RABBITMQ_DEFAULT_USER", "guest"),
+            ("RABBITMQ_DEFAULT_PASS", "s3cret"),
+        ];
+        Image {
+            env,
+            env_file,
+            ..Image::default()
+        }
+        .load()
+    };
+    let user = |env_file| load(env_file).unwrap().config.default_user;
+    assert!(
+        user("RABBITMQ_DEFAULT_PASS=guest")
+            .unwrap()
+            .is_default_login()
+    );
+    assert!(!user("DEFAULT_PASS=guest").unwrap().is_default_login());
+    assert_eq!(user("RABBITMQ_DEFAULT_USER=\nRABBITMQ_DEFAULT_PASS="), None);
+    let error = load("RABBITMQ_DEFAULT_PASS=$(cat /p)").unwrap_err();
+    assert!(error.contains("RABBITMQ_DEFAULT_PASS"), "{error}");
+}
+
+#[test]
+fn arguments_that_the_env_file_extends_still_apply() {
+    let image = Image {
+        env: &[(ARGS, "-rabbit tcp_listeners []")],
+        env_file: &format!("{ARGS}=\"${ARGS} +S 1\""),
+        ..Image::default()
+    };
+    assert!(image.load().unwrap_err().contains("rabbit.tcp_listeners"));
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! The syntax of `rabbitmq.conf`. No error quotes a value, because it may be a password.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, fmt};
 
 use crate::config::{ConfigError, Source};
 
@@ -60,6 +60,13 @@ impl Entries {
 
     pub(super) fn take_rest(&mut self) -> impl Iterator<Item = Entry> + use<> {
         std::mem::take(&mut self.0).into_values()
+    }
+}
+
+/// Omits the value, which may be a password.
+impl fmt::Debug for Entry {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Debug::fmt(&self.source, f)
     }
 }
 

@@ -63,24 +63,13 @@ const NO_EQUIVALENT: &str = "remove it; Tanda has no equivalent";
 #[derive(Clone, Debug, Default)]
 pub struct RabbitMqEnvironment {
     /// By their names without the prefix.
-    variables: BTreeMap<String, Variable>,
+    variables: BTreeMap<String, Entry>,
+    /// The file's variables whose values only a shell can tell. They replace none of the process.
+    incomplete: BTreeMap<String, Entry>,
     /// The path and text of `enabled_plugins`.
     pub plugins_file: Option<(String, String)>,
     /// What the search for the files has skipped.
     pub warnings: Vec<String>,
-}
-
-#[derive(Clone)]
-struct Variable {
-    entry: Entry,
-    /// The value is incomplete.
-    needs_shell: bool,
-}
-
-impl std::fmt::Debug for Variable {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        self.entry.source.fmt(f)
-    }
 }
 
 impl RabbitMqEnvironment {
@@ -99,14 +88,14 @@ impl RabbitMqEnvironment {
                 && !(is_bare && environment.variables.contains_key(short))
             {
                 let entry = Entry::new(name, value.trim().to_owned(), &Source::Env(name.clone()));
-                let needs_shell = false;
-                (environment.variables).insert(short.to_owned(), Variable { entry, needs_shell });
+                environment.variables.insert(short.to_owned(), entry);
             }
         }
         environment
     }
 
-    /// Adds the variables of `rabbitmq-env.conf` that the process lacks.
+    /// Adds the variables of `rabbitmq-env.conf`. A shell runs that file for RabbitMQ, so an
+    /// assignment replaces the variable of the process. Then a name with the prefix wins.
     pub fn add_env_file(&mut self, path: &str, text: &str) {
         let file = EnvFile::parse(text);
         self.warnings.extend(file.commands.iter().map(|line| {
@@ -116,15 +105,33 @@ impl RabbitMqEnvironment {
             )
         }));
         let mut variables = Vec::from_iter(file.variables);
-        variables.retain(|(_, it)| it.needs_shell || !it.text.is_empty());
-        // A name with the prefix wins.
         variables.sort_by_key(|(name, _)| !name.starts_with(PREFIX));
         for (name, value) in variables {
-            let short = name.strip_prefix(PREFIX).unwrap_or(&name).to_owned();
-            self.variables.entry(short).or_insert_with(|| Variable {
-                entry: Entry::new(&name, value.text, &Source::File(path.to_owned())),
-                needs_shell: value.needs_shell,
-            });
+            let entry = Entry::new(&name, value.text, &Source::File(path.to_owned()));
+            self.assign(entry, value.needs_shell);
+        }
+    }
+
+    fn assign(&mut self, entry: Entry, needs_shell: bool) {
+        let name = &entry.key;
+        let short = name.strip_prefix(PREFIX).unwrap_or(name).to_owned();
+        let old = (self.incomplete.get(&short)).or_else(|| self.variables.get(&short));
+        if old.is_some_and(|it| it.key.starts_with(PREFIX)) && *name == short {
+            return;
+        }
+        if needs_shell {
+            self.incomplete.insert(short, entry);
+            return;
+        }
+        if let Some(old) = (self.variables.remove(&short)).filter(|it| it.value != entry.value) {
+            self.warnings.push(format!(
+                "the environment variable {} has no effect, because {} sets {name}; remove one of \
+                 them",
+                old.key, entry.source
+            ));
+        }
+        if !entry.value.is_empty() {
+            self.variables.insert(short, entry);
         }
     }
 
@@ -135,16 +142,18 @@ impl RabbitMqEnvironment {
     }
 
     pub(super) fn entry(&self, name: &str) -> Option<&Entry> {
-        let variable = self.variables.get(name).filter(|it| !it.needs_shell);
-        variable.map(|it| &it.entry)
+        self.variables.get(name)
     }
 
-    /// `env`, with the variables of the first user that only the file sets.
+    /// `env`, after the file has changed the variables of the first user.
     pub(in crate::config) fn complete(&self, env: &[(String, String)]) -> Vec<(String, String)> {
         let mut env = env.to_vec();
-        for name in ["DEFAULT_USER", "DEFAULT_PASS", "DEFAULT_VHOST"] {
-            if let Some((value, Source::File(_))) = self.value(name) {
-                env.insert(0, (format!("{PREFIX}{name}"), value.to_owned()));
+        for short in ["DEFAULT_USER", "DEFAULT_PASS", "DEFAULT_VHOST"] {
+            let name = format!("{PREFIX}{short}");
+            match self.value(short) {
+                Some((value, Source::File(_))) => env.insert(0, (name, value.to_owned())),
+                Some(_) => {}
+                None => env.retain(|it| it.0 != name || it.1.trim().is_empty()),
             }
         }
         env
@@ -153,7 +162,8 @@ impl RabbitMqEnvironment {
     /// The variables with Erlang's arguments, of which a later one wins.
     pub(super) fn arguments(&self) -> impl Iterator<Item = &Entry> {
         let names = ARGUMENTS.split(' ');
-        names.filter_map(|name| self.variables.get(name).map(|it| &it.entry))
+        let entries = names.flat_map(|it| [self.variables.get(it), self.incomplete.get(it)]);
+        entries.flatten()
     }
 
     /// Reports every variable that does not apply.
@@ -161,17 +171,19 @@ impl RabbitMqEnvironment {
         const SHELL: &str = "only a shell can tell its value, so write it as NAME=VALUE without \
             conditions or commands";
         to.warnings.extend_from_slice(&self.warnings);
-        for (name, Variable { entry, needs_shell }) in &self.variables {
+        let known = self.variables.iter().map(|it| (it, false));
+        for ((name, entry), needs_shell) in known.chain(self.incomplete.iter().map(|it| (it, true)))
+        {
             if has(TLS, name) && is_in_image && !entry.is_off() {
                 to.refuse(
                     entry,
                     "RabbitMQ now takes its TLS settings from rabbitmq.conf",
                 );
-            } else if *needs_shell && has(RESTRICTING, name) {
+            } else if needs_shell && has(RESTRICTING, name) {
                 to.refuse(entry, SHELL);
-            } else if *needs_shell && has(ARGUMENTS, name) {
+            } else if needs_shell && has(ARGUMENTS, name) {
                 to.warn(entry, &format!("may apply only in part: {SHELL}"));
-            } else if *needs_shell && has(HONOURED, name) {
+            } else if needs_shell && has(HONOURED, name) {
                 to.warn(entry, &format!("has no effect: {SHELL}"));
             } else if name.starts_with("MNESIA_") && has(HONOURED, name) && !is_in_image {
                 to.warn(
