@@ -333,7 +333,10 @@ fn a_restriction_without_an_equivalent_stops_the_start() {
         ("default_pass = $(<s3cret)", "$(<FILE)"),
         ("default_pass = '''s3cret'''", "triple quotes"),
         ("include s3cret.inc", "`include`"),
-        ("% a\n[{rabbit, [{default_pass, s3cret}]}].", "default_pass"),
+        (
+            "% a\n[{rabbit, [{default_pass, [s3cret]}]}].",
+            "default_pass",
+        ),
     ] {
         let error = load(text, &[]).unwrap_err();
         assert!(

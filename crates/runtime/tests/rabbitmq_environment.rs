@@ -186,6 +186,77 @@ fn the_consumer_timeout_and_the_definitions_apply_from_every_place() {
 }
 
 #[test]
+fn the_first_user_applies_from_erlang_as_from_rabbitmq_conf() {
+    let user = |image: Image<'_>| {
+        let loaded = image.load().unwrap();
+        (loaded.config.default_user, loaded.warnings)
+    };
+    let guest = "{default_user, <<\"guest\">>}, {default_pass, <<\"guest\">>}";
+    for (conf, terms) in [
+        (
+            "default_user = shop\ndefault_pass = s3cret, 100%\ndefault_vhost = é",
+            "{default_user, shop}, {default_pass, <<\"s3cret, 100%\">>}, \
+             {default_vhost, <<\"é\"/utf8>>}, {default_user_tags, [administrator]}, \
+             {default_permissions, [<<\".*\">>, <<\".*\">>, <<\".*\">>]}",
+        ),
+        ("default_pass = none", "{default_pass, \"none\"}"),
+        ("default_user = guest", guest),
+        (
+            "default_user = guest\nloopback_users.guest = true",
+            &format!("{guest}, {{loopback_users, [<<\"guest\">>]}}"),
+        ),
+    ] {
+        let expected = user(Image {
+            conf,
+            ..Image::default()
+        });
+        assert!(expected.0.is_some() && expected.1.is_empty(), "{conf}");
+        let advanced = Image {
+            conf: "default_pass = older",
+            advanced: &format!("[{{rabbit, [{terms}]}}]."),
+            ..Image::default()
+        };
+        assert_eq!(user(advanced), expected, "{terms}");
+    }
+    let expected = with_env(&[("RABBITMQ_DEFAULT_PASS", "s3cret a")]).unwrap();
+    let protected = with_env(&[(ARGS, "-rabbit default_pass '<<\\\"s3cret a\\\">>'")]);
+    let places = everywhere("rabbit", "default_pass", "<<\"s3cret a\"/utf8>>");
+    let overridden = with_env(&[
+        ("RABBITMQ_DEFAULT_PASS", "s3cret a"),
+        (ARGS, "-rabbit default_pass other"),
+    ]);
+    for loaded in places.into_iter().chain([protected, overridden]) {
+        let found = loaded.unwrap().config.default_user;
+        assert_eq!(found, expected.config.default_user);
+    }
+}
+
+#[test]
+fn a_password_in_erlang_is_never_guessed() {
+    for value in [
+        "{encrypted, <<\"s3cret\">>}",
+        "<<\"s3cret\\x41\">>",
+        "<<\"s3cret\\\"a\\\"b\">>",
+        "<<\"\">>",
+        "<<65>>",
+    ] {
+        for loaded in everywhere("rabbit", "default_pass", value) {
+            let error = loaded.unwrap_err();
+            assert!(error.contains("rabbit.default_pass "), "{value}: {error}");
+        }
+    }
+    assert!(with_env(&[(ARGS, "-rabbit default_pass <<\"s3cret's\">>")]).is_err());
+    assert!(with_env_file("SERVER_START_ARGS='-rabbit default_pass <<\"a'$B'\">>'").is_err());
+    for loaded in everywhere("rabbit", "default_user", "<<\"shop\">>") {
+        assert!(
+            loaded
+                .unwrap_err()
+                .contains("needs a valid name and a password")
+        );
+    }
+}
+
+#[test]
 fn the_places_have_the_precedence_of_rabbitmq() {
     let arguments = "-rabbit consumer_timeout 3000";
     let env = [("TANDA_LIMITS_ACK_TIMEOUT", "4s"), (ARGS, arguments)];
@@ -224,9 +295,9 @@ fn a_term_that_restricts_access_stops_the_start_and_any_other_is_named() {
     let management = "rabbitmq_management";
     for (application, key, value, restricts) in [
         ("rabbit", "auth_mechanisms", "[\"EXTERNAL\"]", true),
-        ("rabbit", "default_pass", "<<\"s3cret\">>", true),
+        ("rabbit", "default_permissions", "[<<\"s3cret\">>]", true),
+        ("rabbit", "default_user_tags", "[]", true),
         ("rabbit", "loopback_users", "[<<\"s3cret\">>]", true),
-        ("rabbit", "loopback_users", "[<<\"guest\">>]", false),
         ("rabbit", "loopback_users", "[]", false),
         ("rabbit", "ssl_options", "[{verify, verify_peer}]", true),
         ("rabbit", "tcp_listeners", "[]", true),

@@ -159,10 +159,12 @@ impl RabbitMqEnvironment {
         env
     }
 
-    /// The variables with Erlang's arguments, of which a later one wins.
-    pub(super) fn arguments(&self) -> impl Iterator<Item = &Entry> {
-        let names = ARGUMENTS.split(' ');
-        let entries = names.flat_map(|it| [self.variables.get(it), self.incomplete.get(it)]);
+    /// The variables with Erlang's arguments, of which a later one wins, and whether each is whole.
+    pub(super) fn arguments(&self) -> impl Iterator<Item = (&Entry, bool)> {
+        let entries = ARGUMENTS.split(' ').flat_map(|name| {
+            let whole = self.variables.get(name).map(|it| (it, true));
+            [whole, self.incomplete.get(name).map(|it| (it, false))]
+        });
         entries.flatten()
     }
 

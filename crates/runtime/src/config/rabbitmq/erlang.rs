@@ -96,7 +96,7 @@ pub(super) fn argument_settings(text: &str) -> Result<Vec<Setting>, SyntaxError>
     Ok(settings)
 }
 
-fn is_name(word: &str) -> bool {
+pub(super) fn is_name(word: &str) -> bool {
     word.starts_with(|it: char| it.is_ascii_alphabetic())
         && word
             .chars()
@@ -180,7 +180,10 @@ impl<'a> Parser<'a> {
                 Some(it) if it.is_whitespace() || SEPARATORS.contains(it) => continue,
                 Some(first) => Term::Word(self.word(first)),
             };
-            terms.push(term);
+            // As in `<<"é"/utf8>>`. All texts have that encoding here.
+            if !matches!(&term, Term::Word(word) if word == "/utf8") {
+                terms.push(term);
+            }
         }
     }
 

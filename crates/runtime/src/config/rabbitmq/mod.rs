@@ -109,6 +109,7 @@ impl RabbitMqFiles {
             if erlang::is_term_file(text) {
                 texts.push((
                     text,
+                    true,
                     Source::File(path.clone()),
                     erlang::file_settings(text),
                 ));
@@ -116,13 +117,20 @@ impl RabbitMqFiles {
                 to.entries.read(file, env, to.errors);
             }
         }
-        for Entry { value, source, .. } in environment.arguments() {
-            texts.push((value, source.clone(), erlang::argument_settings(value)));
+        for (Entry { value, source, .. }, is_whole) in environment.arguments() {
+            texts.push((
+                value,
+                is_whole,
+                source.clone(),
+                erlang::argument_settings(value),
+            ));
         }
         let mut dropped = DroppedTerms::default();
-        for (text, source, settings) in texts {
+        for (text, is_whole, source, settings) in texts {
+            // A password may lack the part that only a shell can tell.
+            let literals = if is_whole { text.as_str() } else { "" };
             match settings {
-                Ok(settings) => dropped.add(to, settings, &source),
+                Ok(settings) => dropped.add(to, settings, literals, &source),
                 Err(error) => terms::report_unreadable(to, text, &source, error),
             }
         }

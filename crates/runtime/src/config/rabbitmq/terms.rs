@@ -2,7 +2,7 @@
 
 use super::{
     entries::Entry,
-    erlang::{Setting, SyntaxError, Term},
+    erlang::{self, Setting, SyntaxError, Term},
     translation::Translation,
 };
 use crate::{config::Source, credentials::GUEST};
@@ -11,32 +11,20 @@ const RABBIT: &str = "rabbit";
 const MANAGEMENT: &str = "rabbitmq_management";
 const DISPATCH: &str = "rabbitmq_web_dispatch";
 
-/// Each setting that applies, with its key in `rabbitmq.conf`.
-const HONOURED: [(&str, &str, &str); 3] = [
-    (RABBIT, "consumer_timeout", "consumer_timeout"),
-    (RABBIT, "load_definitions", "load_definitions"),
-    (
-        MANAGEMENT,
-        "load_definitions",
-        "management.load_definitions",
-    ),
-];
-
 /// Whether a value, given as its words and texts, restricts access or loads definitions.
 type Restricts = fn(&[&str]) -> bool;
 
+/// For the settings, or the values, that [`entries`] does not translate.
 const RESTRICTIONS: [(&str, &str, Restricts); 20] = [
     (DISPATCH, "auth_backends", is_not_internal),
     (RABBIT, "auth_backends", is_not_internal),
     (RABBIT, "auth_mechanisms", |it| !it.contains(&"PLAIN")),
     (RABBIT, "credential_validator", is_set),
-    (RABBIT, "default_pass", |it| it != [GUEST]),
-    (RABBIT, "default_permissions", |it| it != [".*"; 3]),
+    (RABBIT, "default_pass", |_| true),
+    (RABBIT, "default_permissions", |_| true),
     (RABBIT, "default_policies", is_set),
-    (RABBIT, "default_user", |it| it != [GUEST]),
-    (RABBIT, "default_user_tags", |it| {
-        !it.contains(&"administrator")
-    }),
+    (RABBIT, "default_user", |_| true),
+    (RABBIT, "default_user_tags", |_| true),
     (RABBIT, "default_users", is_set),
     (RABBIT, "definitions", is_set),
     (RABBIT, "loopback_users", is_set),
@@ -60,24 +48,31 @@ pub(super) struct DroppedTerms(Vec<(Setting, Source)>);
 
 impl DroppedTerms {
     /// Replaces entries by the settings that apply, and keeps the others. A later setting wins.
-    pub(super) fn add(&mut self, to: &mut Translation<'_>, settings: Vec<Setting>, from: &Source) {
+    /// A name or password applies only if `text` has it literally.
+    pub(super) fn add(
+        &mut self,
+        to: &mut Translation<'_>,
+        settings: Vec<Setting>,
+        text: &str,
+        from: &Source,
+    ) {
         for setting in settings {
-            let is_it =
-                |it: &&(&str, &str, &str)| setting.application == it.0 && setting.key == it.1;
-            let Some((.., key)) = HONOURED.iter().find(is_it) else {
+            let key = match setting.application.as_str() {
+                RABBIT => Some(setting.key.as_str()),
+                MANAGEMENT if setting.key == "load_definitions" => {
+                    Some("management.load_definitions")
+                }
+                _ => None,
+            };
+            let found = key.and_then(|key| Some((key, entries(key, &setting.value, text)?)));
+            let Some((key, entries)) = found else {
                 self.0.push((setting, from.clone()));
                 continue;
             };
-            let value = match (*key, Term::leaves(&setting.value).join(" ")) {
-                ("consumer_timeout", it) if it == "undefined" || it == "infinity" => "0".to_owned(),
-                ("consumer_timeout", it) => it.replace('_', ""),
-                (_, it) if it == "none" => {
-                    to.entries.take(key);
-                    continue;
-                }
-                (_, it) => it,
-            };
-            to.entries.insert(Entry::new(key, value, from));
+            to.entries.take_all(key);
+            for (key, value) in entries {
+                to.entries.insert(Entry::new(&key, value, from));
+            }
         }
     }
 
@@ -87,7 +82,9 @@ impl DroppedTerms {
             let name = format!("{}.{}", setting.application, setting.key);
             let entry = Entry::new(name.trim_end_matches('.'), String::new(), &source);
             if restricts(to, &setting) {
-                let why = format!("Tanda does not read this setting of Erlang, so {REMEDY}");
+                let why = format!(
+                    "Tanda does not read it from Erlang's syntax with this value, so {REMEDY}"
+                );
                 to.refuse(&entry, &why);
             } else if setting.application.starts_with(RABBIT) {
                 to.warn(
@@ -101,6 +98,38 @@ impl DroppedTerms {
                 );
             }
         }
+    }
+}
+
+/// The lines of `rabbitmq.conf` that replace those at and below `key`. `None` if the setting does
+/// not apply with this value.
+fn entries(key: &str, value: &[Term], text: &str) -> Option<Vec<(String, String)>> {
+    let line = |value: &str| vec![(key.to_owned(), value.to_owned())];
+    let enabled = |name: &&str| (format!("{key}.{name}"), "true".to_owned());
+    let leaves = Term::leaves(value);
+    Some(match (key, leaves.as_slice()) {
+        ("consumer_timeout", ["undefined" | "infinity"]) => line("0"),
+        ("consumer_timeout", _) => line(&leaves.join(" ").replace('_', "")),
+        ("load_definitions" | "management.load_definitions", ["none"]) => Vec::new(),
+        ("load_definitions" | "management.load_definitions", _) => line(&leaves.join(" ")),
+        ("default_user" | "default_pass" | "default_vhost", _) => line(literal(value, text)?),
+        ("default_permissions", [".*", ".*", ".*"]) => Vec::new(),
+        ("default_user_tags", tags) if tags.contains(&"administrator") => Vec::new(),
+        // Files with a first user often repeat this default, which keeps guest local.
+        ("loopback_users", names) if names.contains(&GUEST) => names.iter().map(enabled).collect(),
+        _ => return None,
+    })
+}
+
+/// A name or password that `text` has without escapes. The parser does not decode all of them, and
+/// another password must not take the place of the intended one.
+fn literal<'a>(value: &'a [Term], text: &str) -> Option<&'a str> {
+    let is_quoted =
+        |it: &str| text.contains(&format!("\"{it}\"")) || text.contains(&format!("\\\"{it}\\\""));
+    match value {
+        [Term::Text(it)] if !it.is_empty() && is_quoted(it) => Some(it),
+        [Term::Word(it)] if erlang::is_name(it) && text.contains(it.as_str()) => Some(it),
+        _ => None,
     }
 }
 
@@ -131,7 +160,6 @@ fn restricts(to: &Translation<'_>, setting: &Setting) -> bool {
     let has_tokens = to.value(OAUTH).is_some();
     let value = Term::leaves(&setting.value);
     match (setting.application.as_str(), setting.key.as_str()) {
-        (RABBIT, "loopback_users") if value == [GUEST] => !to.is_guest_local(),
         // The term would shut out the tokens that `rabbitmq.conf` admits.
         (RABBIT | DISPATCH, "auth_backends") if has_tokens && !to.is_own(OAUTH) => true,
         (RABBIT, "ssl_listeners") => to.value("amqp_tls").is_some() && limits_addresses(&value),

@@ -1,12 +1,9 @@
 //! Turns one entry into an option, a warning or an error.
 
 use super::entries::{Entries, Entry};
-use crate::{
-    config::{
-        Config, OPTIONS,
-        load::{ConfigError, Layers},
-    },
-    credentials::GUEST,
+use crate::config::{
+    Config, OPTIONS,
+    load::{ConfigError, Layers},
 };
 
 /// The warning for an entry that nothing translates.
@@ -70,14 +67,6 @@ impl Translation<'_> {
 
     pub(super) fn is_own(&self, option: &str) -> bool {
         self.own.iter().any(|it| it == option)
-    }
-
-    /// Whether no setting so far lets guest log in from other machines.
-    pub(super) fn is_guest_local(&self) -> bool {
-        let local = self.value("auth.loopback_users").unwrap_or(GUEST);
-        let user = self.layers.default_user.as_ref();
-        tanda_text::split_list(local).any(|it| it == GUEST)
-            && !user.is_some_and(|it| it.is_remote && it.name == GUEST)
     }
 
     fn insert(&mut self, entry: &Entry, option: &str, text: &str) -> Result<(), String> {
