@@ -31,7 +31,7 @@ def all_three_work():
         cwd=HERE,
     )
     page = subprocess.Popen(
-        ["node", "--experimental-websocket", os.path.join(HERE, "page.js")]
+        ["node", os.path.join(HERE, "page.js")]
         + [os.environ["WS"], "orders_and_hears"]
     )
     try:

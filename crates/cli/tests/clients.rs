@@ -102,12 +102,7 @@ fn check_at(place: Place, script: &str, over: &str, name: &str, options: &[&str]
     let file = repository().join("tests/clients").join(script);
     let mut command = match file.extension().and_then(OsStr::to_str) {
         Some("py") => Command::new(clients.join("bin/python")),
-        // Node.js enables WebSocket by default only since version 22.
-        Some("js") => {
-            let mut node = Command::new("node");
-            node.arg("--experimental-websocket");
-            node
-        }
+        Some("js") => Command::new("node"),
         _ => Command::new(clients.join(script)),
     };
     if file.exists() {
