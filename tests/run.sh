@@ -96,7 +96,7 @@ select_tests() {
     pytest_needs 'nginx haproxy' manual test_integrations.py::test_a_load_balancer
     pytest_needs helm manual test_chart.py test_containers.py::test_the_chart
     pytest_needs compose manual test_containers.py::test_compose
-    pytest_needs root manual test_image.py test_file_systems.py
+    pytest_needs root manual test_image.py test_file_systems.py test_integrations.py::test_a_load_balancer_follows
     pytest_needs systemd manual test_install.py::test_{the_archive,systemd}
     pytest_needs 'systemd dpkg' manual test_install.py::test_the_package
 }
