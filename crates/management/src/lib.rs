@@ -11,6 +11,7 @@ mod dead_letter_route;
 pub mod definitions;
 mod explain;
 pub mod http;
+mod json_text;
 mod listing;
 mod queue_config;
 mod settings;

@@ -167,6 +167,7 @@ pub const MANAGEMENT: Order = Order {
     children: &[
         "blocking",
         "collections",
+        "json_text",
         "admin",
         "arguments",
         "queue_config",
@@ -193,6 +194,7 @@ pub const HTTP: Order = Order {
         "state",
         "peers",
         "auth",
+        "buffered_body",
         "route_table",
         "access",
         "views",

@@ -11,35 +11,30 @@ use crate::settings::json;
 /// The releases in whose exports a string in a key always names a header.
 const RELEASES_WITH_NAMES: [&str; 3] = ["0.1.0", "0.1.1", "0.1.2"];
 
-/// Rewrites an export of an earlier release as this one would export it.
-pub(super) fn upgrade(document: &mut Object) {
-    let text = |key| {
-        document
-            .get(key)
-            .and_then(Value::as_str)
-            .unwrap_or_default()
-    };
+/// Rewrites an entry in the export of an earlier release as this one would export it. `header` has
+/// the document's descriptive keys.
+pub(super) fn upgrade(header: &Object, list: &str, entry: &mut Object) {
+    let text = |key| header.get(key).and_then(Value::as_str).unwrap_or_default();
     let has_names = RELEASES_WITH_NAMES.contains(&text("product_version"));
     if text("product_name") != "Tanda" || !has_names && text("product_version") != "0.1.3" {
         return;
     }
+    let (own, others): (_, &[_]) = match list {
+        "queues" => (
+            "settings",
+            &[("arguments", "x-"), ("dead_letter_queue_settings", "")],
+        ),
+        "policies" | "tanda_policies" => ("definition", &[]),
+        _ => return,
+    };
     if has_names {
-        keep_header_names(document);
-    }
-    for (list, field) in [
-        ("queues", "settings"),
-        ("policies", "definition"),
-        ("tanda_policies", "definition"),
-    ] {
-        let entries = document.get_mut(list).and_then(Value::as_array_mut);
-        for entry in entries
-            .into_iter()
-            .flatten()
-            .filter_map(Value::as_object_mut)
-        {
-            keep_fairness_parts(entry, field);
+        for (field, prefix) in others.iter().copied().chain([(own, "")]) {
+            if let Some(object) = entry.get_mut(field).and_then(Value::as_object_mut) {
+                export(object, prefix, |_, _| true);
+            }
         }
     }
+    keep_fairness_parts(entry, own);
 }
 
 /// Writes the keys with the part `fairness-key` into `field`, with their old meaning.
@@ -71,23 +66,6 @@ fn value_in(entry: &Object, field: &str, setting: Setting) -> Option<SettingValu
     let fila = FilaQueue::read(String::new(), entry.get("fila")?.clone()).ok()?;
     let queue = QueueDefinition::of_fila(&fila.spec.resolve(&Defaults::default()));
     queue.values.get(setting).cloned()
-}
-
-fn keep_header_names(document: &mut Object) {
-    for (list, field, prefix) in [
-        ("queues", "arguments", "x-"),
-        ("queues", "settings", ""),
-        ("queues", "dead_letter_queue_settings", ""),
-        ("policies", "definition", ""),
-        ("tanda_policies", "definition", ""),
-    ] {
-        let entries = document.get_mut(list).and_then(Value::as_array_mut);
-        for entry in entries.into_iter().flatten() {
-            if let Some(object) = entry.get_mut(field).and_then(Value::as_object_mut) {
-                export(object, prefix, |_, _| true);
-            }
-        }
-    }
 }
 
 /// Applies [`KeyValue::exported`] to the values that are in their stored form.

@@ -8,12 +8,12 @@ use tanda_model::{Destination, PolicyKind, Subject, manage::quotas::ChangeQuota}
 
 use super::{
     Definitions, FailedEntries, Item,
-    document::parse_definitions,
+    document::{self, Document},
     entry::{Entry, Object, Rejection},
     limits,
     metadata::MetadataChange,
     policy::{reach::RabbitVersion, scope::Scope},
-    report::{Report, quote},
+    report::{MESSAGES_MAX, Report, quote},
     unsupported,
 };
 use crate::collections::CollectTree;
@@ -40,6 +40,9 @@ const BROKER_LISTS: [&str; 5] = [
     "global_parameters",
 ];
 
+/// An entry takes some hundred bytes, however short its text is. The largest export has fewer.
+const ENTRIES_MAX: usize = 3_000_000;
+
 /// How a reader treats what it would have to ignore.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Strictness {
@@ -63,41 +66,50 @@ pub(crate) fn read_with(
     vhost: Option<&str>,
     strictness: Strictness,
 ) -> Result<Definitions, String> {
+    let text = tanda_text::decode(bytes).map_err(|error| error.to_string())?;
+    let mut document = document::split(&text)?;
+    let lists = document
+        .iter()
+        .filter(|(_, it)| document::items(it).is_some());
+    let lists = lists.map(|(key, _)| key.clone()).collect_tree();
+    let mut header = Object::new();
+    for key in DESCRIPTIVE_KEYS.into_iter().chain(VHOST_KEYS) {
+        if let Some(value) = document.remove(key) {
+            header.insert(key.to_owned(), document::parse(key, value)?);
+        }
+    }
     let mut reader = Reader {
         is_exact: strictness == Strictness::Exact,
-        document: parse_definitions(bytes)?,
+        document,
+        header,
         vhost,
         has_list: false,
+        entry_count: 0,
         limits: Vec::new(),
         failed: FailedEntries::default(),
         report: Report::default(),
     };
-    super::keys::upgrade(&mut reader.document);
-    let lists = reader.document.iter().filter(|(_, it)| it.is_array());
     let mut definitions = Definitions {
-        lists: lists.map(|(key, _)| key.clone()).collect_tree(),
-        vhosts: reader.list("vhosts", objects::vhost),
-        users: reader.list("users", objects::user),
-        permissions: reader.list("permissions", objects::permissions),
-        topic_permissions: reader.list("topic_permissions", objects::topic_permissions),
-        exchanges: reader.list("exchanges", objects::exchange),
-        queues: reader.list("queues", objects::queue),
-        bindings: reader.list("bindings", objects::binding),
-        policies: reader.list("policies", |it| objects::policy(it, PolicyKind::Regular)),
-        schedules: reader.list("tanda_schedules", super::schedule::read),
-        overrides: reader.list(super::overrides::LIST, super::overrides::read),
+        lists,
+        vhosts: reader.list("vhosts", objects::vhost)?,
+        users: reader.list("users", objects::user)?,
+        permissions: reader.list("permissions", objects::permissions)?,
+        topic_permissions: reader.list("topic_permissions", objects::topic_permissions)?,
+        exchanges: reader.list("exchanges", objects::exchange)?,
+        queues: reader.list("queues", objects::queue)?,
+        bindings: reader.list("bindings", objects::binding)?,
+        policies: reader.list("policies", |it| objects::policy(it, PolicyKind::Regular))?,
+        schedules: reader.list("tanda_schedules", super::schedule::read)?,
+        overrides: reader.list(super::overrides::LIST, super::overrides::read)?,
         ..Definitions::default()
     };
-    definitions.origin.rabbit = RabbitVersion::of(&reader.document);
+    definitions.origin.rabbit = RabbitVersion::of(&reader.header);
     definitions.origin.is_unnamed = definitions.origin.rabbit.is_none()
-        && reader
-            .document
-            .get("product_name")
-            .is_none_or(Value::is_null);
+        && reader.header.get("product_name").is_none_or(Value::is_null);
     definitions
         .policies
-        .extend(reader.list("parameters", objects::parameter));
-    definitions.global_parameters = reader.list("global_parameters", objects::global_parameter);
+        .extend(reader.list("parameters", objects::parameter)?);
+    definitions.global_parameters = reader.list("global_parameters", objects::global_parameter)?;
     for (list, kind) in [
         ("operator_policies", PolicyKind::Operator),
         ("tanda_policies", PolicyKind::Regular),
@@ -105,7 +117,7 @@ pub(crate) fn read_with(
     ] {
         definitions
             .policies
-            .extend(reader.list(list, |it| objects::policy(it, kind)));
+            .extend(reader.list(list, |it| objects::policy(it, kind))?);
     }
     definitions.vhosts.extend(reader.own_vhost());
     reader.other_keys()?;
@@ -119,10 +131,13 @@ pub(crate) fn read_with(
 
 struct Reader<'a> {
     /// The keys that have not been read yet.
-    document: Object,
+    document: Document<'a>,
+    /// The descriptive keys, and the settings of the virtual host.
+    header: Object,
     vhost: Option<&'a str>,
     is_exact: bool,
     has_list: bool,
+    entry_count: usize,
     /// The limits from the entries of all lists.
     limits: Vec<Item<ChangeQuota>>,
     failed: FailedEntries,
@@ -135,55 +150,90 @@ impl Reader<'_> {
         &mut self,
         list: &str,
         read: impl Fn(&mut Entry) -> Result<T, Rejection>,
-    ) -> Vec<Item<T>> {
+    ) -> Result<Vec<Item<T>>, String> {
         let mut items = Vec::new();
-        for (label, mut entry) in self.entries(list) {
-            let owned = |key| entry.peek(key).map(str::to_owned);
-            let (name, scope) = (owned("name"), (owned("user"), owned("vhost")));
-            if list == "parameters" && entry.peek("component") == Some(limits::COMPONENT) {
-                let vhost = scope.1.as_deref().unwrap_or("/");
-                let value = entry.take("value").unwrap_or_default();
-                self.vhost_limits(&label, vhost, Some(value));
-                continue;
+        self.has_list |= self.document.contains_key(list);
+        let Some(values) = self.document.remove(list).filter(|it| it.get() != "null") else {
+            return Ok(items);
+        };
+        let Some(values) = document::items(values) else {
+            self.malformed(list, list, "must be an array");
+            return Ok(items);
+        };
+        for (index, value) in values.enumerate() {
+            self.entry_count += 1;
+            if self.entry_count > ENTRIES_MAX {
+                return Err(format!(
+                    "the document has more than {ENTRIES_MAX} entries; split it"
+                ));
             }
-            let unread = entry.clone();
-            let value = read(&mut entry).and_then(|value| {
-                match (list, name.as_deref()) {
-                    ("vhosts", Some(name)) => self.vhost_limits(&label, name, entry.take("limits")),
-                    // Without its limits, the user could use more than the document intends.
-                    ("users", Some(name)) => {
-                        self.add_limits(&label, Subject::User(name.into()), entry.take("limits"))?;
-                    }
-                    _ => {}
+            let value = document::parse(format_args!("{list}[{index}]"), value)?;
+            if let Some((label, entry)) = self.entry(list, index, value) {
+                items.extend(self.item(list, label, entry, &read));
+            }
+            if self.report.refused.count() > MESSAGES_MAX {
+                let first = self.report.refused.lines().swap_remove(0);
+                return Err(format!(
+                    "more than {MESSAGES_MAX} entries are invalid; the first is {first}"
+                ));
+            }
+        }
+        Ok(items)
+    }
+
+    /// Reads an entry, or reports why it is left out.
+    fn item<T>(
+        &mut self,
+        list: &str,
+        label: String,
+        mut entry: Entry,
+        read: impl Fn(&mut Entry) -> Result<T, Rejection>,
+    ) -> Option<Item<T>> {
+        let owned = |key| entry.peek(key).map(str::to_owned);
+        let (name, scope) = (owned("name"), (owned("user"), owned("vhost")));
+        if list == "parameters" && entry.peek("component") == Some(limits::COMPONENT) {
+            let vhost = scope.1.as_deref().unwrap_or("/");
+            let value = entry.take("value").unwrap_or_default();
+            self.vhost_limits(&label, vhost, Some(value));
+            return None;
+        }
+        let unread = entry.clone();
+        let value = read(&mut entry).and_then(|value| {
+            match (list, name.as_deref()) {
+                ("vhosts", Some(name)) => self.vhost_limits(&label, name, entry.take("limits")),
+                // Without its limits, the user could use more than the document intends.
+                ("users", Some(name)) => {
+                    self.add_limits(&label, Subject::User(name.into()), entry.take("limits"))?;
                 }
-                if self.is_exact {
-                    entry.deny_ignored()?;
+                _ => {}
+            }
+            if self.is_exact {
+                entry.deny_ignored()?;
+            }
+            Ok(value)
+        });
+        match value {
+            Ok(value) => {
+                for note in entry.finish() {
+                    self.report.skipped.add(&label, note);
                 }
-                Ok(value)
-            });
-            match value {
-                Ok(value) => {
-                    for note in entry.finish() {
-                        self.report.skipped.add(&label, note);
-                    }
-                    items.push(Item { label, value });
-                }
-                Err(Rejection::Skipped(reason)) => self.report.skipped.add(&label, reason),
-                Err(Rejection::Invalid(reason)) => {
-                    self.report.refused.add(&label, reason);
-                    self.note_for_policies(list, &label, unread);
-                    if list == "users" {
-                        self.failed.users.extend(name);
-                    } else if list == "topic_permissions" {
-                        self.failed.topics.insert(scope);
-                    } else if let ("permissions", (Some(user), vhost)) = (list, scope) {
-                        let vhost = vhost.unwrap_or_else(|| "/".to_owned());
-                        self.failed.permissions.insert((user, vhost));
-                    }
+                return Some(Item { label, value });
+            }
+            Err(Rejection::Skipped(reason)) => self.report.skipped.add(&label, reason),
+            Err(Rejection::Invalid(reason)) => {
+                self.report.refused.add(&label, reason);
+                self.note_for_policies(list, &label, unread);
+                if list == "users" {
+                    self.failed.users.extend(name);
+                } else if list == "topic_permissions" {
+                    self.failed.topics.insert(scope);
+                } else if let ("permissions", (Some(user), vhost)) = (list, scope) {
+                    let vhost = vhost.unwrap_or_else(|| "/".to_owned());
+                    self.failed.permissions.insert((user, vhost));
                 }
             }
         }
-        items
+        None
     }
 
     /// Keeps what the document's policies need to know about an invalid entry.
@@ -237,53 +287,41 @@ impl Reader<'_> {
         Ok(())
     }
 
-    /// Removes a list from the document and returns its objects with their labels.
-    fn entries(&mut self, list: &str) -> Vec<(String, Entry)> {
-        self.has_list |= self.document.contains_key(list);
-        let values = match self.document.remove(list) {
-            None | Some(Value::Null) => Vec::new(),
-            Some(Value::Array(values)) => values,
-            Some(_) => {
-                self.malformed(list, list, "must be an array");
-                Vec::new()
-            }
+    /// An item of a list with its label, unless it is no object or has no place in this import.
+    fn entry(&mut self, list: &str, index: usize, value: Value) -> Option<(String, Entry)> {
+        let Value::Object(mut fields) = value else {
+            self.malformed(list, &format!("{list}[{index}]"), "must be an object");
+            return None;
         };
-        let mut entries = Vec::new();
-        for (index, value) in values.into_iter().enumerate() {
-            let Value::Object(mut fields) = value else {
-                self.malformed(list, &format!("{list}[{index}]"), "must be an object");
-                continue;
-            };
-            let is_broker_wide = BROKER_LISTS.contains(&list);
-            let target = self.vhost.filter(|_| !is_broker_wide);
-            let own = target.and_then(|vhost| fields.insert("vhost".to_owned(), vhost.into()));
-            let entry = Entry::new(fields);
-            let label = entry_label(list, index, |key| entry.peek(key));
-            if self.vhost.is_some() && is_broker_wide && self.is_exact {
-                let reason = "it belongs to the whole broker; apply it from a file without --vhost";
-                self.report.refused.add(&label, reason);
-                continue;
-            }
-            if self.vhost.is_some() && is_broker_wide {
-                let reason = "an import into one virtual host leaves this list out";
-                self.report.skipped.add(&label, reason);
-                continue;
-            }
-            if let Some(Value::String(own)) = own.filter(|own| own.as_str() != target) {
-                if self.is_exact {
-                    let reason = format!(
-                        "it belongs to the virtual host {}; remove it or its \"vhost\"",
-                        quote(&own)
-                    );
-                    self.report.refused.add(&label, reason);
-                    continue;
-                }
-                let reason = format!("its own virtual host {} is ignored", quote(&own));
-                self.report.skipped.add(&label, reason);
-            }
-            entries.push((label, entry));
+        super::keys::upgrade(&self.header, list, &mut fields);
+        let is_broker_wide = BROKER_LISTS.contains(&list);
+        let target = self.vhost.filter(|_| !is_broker_wide);
+        let own = target.and_then(|vhost| fields.insert("vhost".to_owned(), vhost.into()));
+        let entry = Entry::new(fields);
+        let label = entry_label(list, index, |key| entry.peek(key));
+        if self.vhost.is_some() && is_broker_wide && self.is_exact {
+            let reason = "it belongs to the whole broker; apply it from a file without --vhost";
+            self.report.refused.add(&label, reason);
+            return None;
         }
-        entries
+        if self.vhost.is_some() && is_broker_wide {
+            let reason = "an import into one virtual host leaves this list out";
+            self.report.skipped.add(&label, reason);
+            return None;
+        }
+        if let Some(Value::String(own)) = own.filter(|own| own.as_str() != target) {
+            if self.is_exact {
+                let reason = format!(
+                    "it belongs to the virtual host {}; remove it or its \"vhost\"",
+                    quote(&own)
+                );
+                self.report.refused.add(&label, reason);
+                return None;
+            }
+            let reason = format!("its own virtual host {} is ignored", quote(&own));
+            self.report.skipped.add(&label, reason);
+        }
+        Some((label, entry))
     }
 
     fn malformed(&mut self, list: &str, label: &str, reason: &str) {
@@ -298,7 +336,7 @@ impl Reader<'_> {
     /// so that an import into another virtual host does not erase its metadata.
     fn own_vhost(&mut self) -> Option<Item<(String, MetadataChange)>> {
         let keys = VHOST_KEYS.into_iter();
-        let settings = keys.filter_map(|key| self.document.remove_entry(key));
+        let settings = keys.filter_map(|key| self.header.remove_entry(key));
         let mut settings: Object = settings.collect();
         let resets = self.is_exact && !settings.is_empty();
         if let Some(Value::Object(metadata)) = settings.get_mut("metadata") {
@@ -327,7 +365,7 @@ impl Reader<'_> {
 
     /// Reports the remaining top-level keys.
     fn other_keys(&mut self) -> Result<(), String> {
-        let origin = self.document.get("original_vhost_name");
+        let origin = self.header.get("original_vhost_name");
         let origin = origin.and_then(Value::as_str).filter(|name| *name != "/");
         if let (Some(origin), None) = (origin, self.vhost) {
             let origin = quote(origin);
@@ -341,9 +379,7 @@ impl Reader<'_> {
                  \"/\"; `tanda definitions import --vhost` chooses another"
             ));
         }
-        let rest = std::mem::take(&mut self.document).into_iter();
-        let rest = rest.filter(|(key, _)| !DESCRIPTIVE_KEYS.contains(&key.as_str()));
-        let unknown: Object = rest.collect();
+        let unknown = std::mem::take(&mut self.document);
         let known = "the lists are vhosts, users, permissions, topic_permissions, \
                      global_parameters, parameters, policies, exchanges, queues, bindings, \
                      tanda_schedules and tanda_throttle_limits";

@@ -6,8 +6,10 @@ use serde_json::Value;
 use tanda_api::definitions::{ImportReport, RefusedEntry};
 use tanda_model::manage::policy::PolicyEntry;
 
+use crate::json_text::shortened;
+
 /// Maximum number of messages kept per kind; further ones are only counted.
-const MESSAGES_MAX: usize = 10_000;
+pub(super) const MESSAGES_MAX: usize = 10_000;
 
 /// What was imported, and why the rest was not.
 #[derive(Clone, Debug, Default)]
@@ -67,7 +69,7 @@ impl Messages {
     pub(super) fn add(&mut self, label: &str, reason: impl Display) {
         self.push(format_args!("{label}: {reason}"));
         if self.count <= MESSAGES_MAX {
-            let (entry, reason) = (label.to_owned(), reason.to_string());
+            let (entry, reason) = (shortened(label.to_owned()), shortened(reason.to_string()));
             self.entries.push(RefusedEntry { entry, reason });
         }
     }
@@ -75,7 +77,7 @@ impl Messages {
     pub(super) fn push(&mut self, message: impl Display) {
         self.count += 1;
         if self.count <= MESSAGES_MAX {
-            self.kept.push(message.to_string());
+            self.kept.push(shortened(message.to_string()));
         }
     }
 

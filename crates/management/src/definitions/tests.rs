@@ -53,9 +53,9 @@ fn a_bad_entry_fails_alone() {
     }));
     assert_eq!(json!(report.imported), json!({"users": 1, "queues": 1}));
     let expected = [
-        "users[2]: it must be an object",
         r#"users "a": password_hash is not"#,
         r#"users "b": it has neither"#,
+        "users[2]: it must be an object",
         r#"permissions of user "c" in virtual host "/": configure: cannot use"#,
         "exchanges: it must be an array",
         r#"queues[0]: "name" is missing"#,
@@ -73,10 +73,50 @@ fn a_name_is_reported_as_it_is_written() {
 
 #[test]
 fn every_refusal_is_listed_or_counted() {
-    let report = import(&json!({"queues": vec![0; 10_007]}));
+    let report =
+        import(&json!({"queues": vec![0; 10_000], "permissions": vec![grant("nobody", "/"); 7]}));
     let lines = report.refused.lines();
     assert_eq!(lines.len(), 10_001);
     assert!(lines[10_000].starts_with("and 7 more"));
+}
+
+#[test]
+fn a_document_beyond_a_limit_is_refused_as_a_whole() {
+    let keys: Value = (0..101).map(|it| (it.to_string(), 0)).collect();
+    let wide = json!({"name": "q", "arguments": {"a": vec![0; 20_000]}});
+    for (document, problem) in [
+        (
+            json!({"queues": vec![0; 10_001]}),
+            "the first is queues[0]: it must",
+        ),
+        (
+            json!({"queues": [{}, wide]}),
+            "queues[1] exceeds the limit of 16384",
+        ),
+        (
+            json!({"metadata": wide}),
+            "metadata exceeds the limit of 16384",
+        ),
+        (
+            json!({"users": ["x".repeat(2 << 20)]}),
+            "users[0] has 2097154 bytes",
+        ),
+        (keys, "the document exceeds the limit of 100 keys"),
+    ] {
+        let error = read(document.to_string().as_bytes(), None).unwrap_err();
+        assert!(error.contains(problem), "{error}");
+    }
+}
+
+#[test]
+fn every_item_of_a_list_is_read_with_any_spacing() {
+    for space in ["", " ", "\r\n\t"] {
+        let text =
+            r#"{"queues":_[_1_,_true_,_null_,_"],"_,_[_]_,_{"name":"q"}_,_2_]_,"users":[_]}"#;
+        let definitions = read(text.replace('_', space).as_bytes(), None).unwrap();
+        assert_eq!(definitions.queue_names(), [("/".into(), "q".into())]);
+        assert_eq!(definitions.report.refused.count(), 6);
+    }
 }
 
 #[test]

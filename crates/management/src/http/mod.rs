@@ -5,6 +5,7 @@
 
 mod access;
 mod auth;
+mod buffered_body;
 mod cluster;
 mod deps;
 mod endpoints;

@@ -28,7 +28,12 @@ impl<K: Eq + Hash> KeyedSemaphore<K> {
 
     /// Waits for one of the key's permits, in order of arrival.
     pub async fn acquire(&self, key: K) -> Option<OwnedSemaphorePermit> {
-        self.semaphore(key).acquire_owned().await.ok()
+        self.acquire_many(key, 1).await
+    }
+
+    /// Like [`Self::acquire`], for several permits at once.
+    pub async fn acquire_many(&self, key: K, permits: u32) -> Option<OwnedSemaphorePermit> {
+        self.semaphore(key).acquire_many_owned(permits).await.ok()
     }
 
     /// Whether [`Self::acquire`] would wait.

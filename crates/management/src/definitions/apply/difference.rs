@@ -1,6 +1,6 @@
 //! Names objects, and describes how their fields change without revealing a secret.
 
-use std::{collections::BTreeSet, fmt};
+use std::{cmp::Ordering, collections::BTreeSet, fmt};
 
 use serde_json::Value;
 use tanda_api::definitions::apply::{ApplyReport, ChangeAction, FieldChange, ObjectChange};
@@ -9,7 +9,11 @@ use tanda_model::{Destination, PolicyKind, manage::policy::ThrottleOverride, set
 use crate::{
     arguments,
     collections::CollectTree,
-    definitions::{Report, report::quote},
+    definitions::{
+        Report,
+        report::{MESSAGES_MAX, quote},
+    },
+    json_text::shortened,
 };
 
 /// The fields that may hold a secret, beside scripts. `value` is that of a global parameter.
@@ -136,7 +140,12 @@ impl Difference {
     }
 
     pub(super) fn refuse(&mut self, entry: &str, reason: &str) {
-        self.report.refused.push(format!("{entry}: {reason}"));
+        let refused = &mut self.report.refused;
+        match refused.len().cmp(&MESSAGES_MAX) {
+            Ordering::Less => refused.push(shortened(format!("{entry}: {reason}"))),
+            Ordering::Equal => refused.push("and more, which are not listed".to_owned()),
+            Ordering::Greater => {}
+        }
     }
 }
 

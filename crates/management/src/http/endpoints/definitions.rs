@@ -4,7 +4,7 @@ mod apply;
 
 use axum::{
     body::Bytes,
-    extract::{Extension, FromRequest, Path, Request},
+    extract::{Extension, Path, Request},
     http::StatusCode,
     response::{IntoResponse, Response},
 };
@@ -18,6 +18,7 @@ use tokio::sync::Mutex;
 
 use crate::admin::Admin;
 use crate::http::auth::AuthContext;
+use crate::http::buffered_body::BufferedBody;
 use crate::http::protocol::{Answer, Json, Problem, bad};
 use crate::http::queries::vhosts;
 use crate::http::route_table::{Routes, dialect::Dialect};
@@ -41,8 +42,7 @@ pub(super) fn routes(routes: &mut Routes) {
         .post("/api/definitions", "Import definitions", import)
         .error_object()
         .body::<Export>()
-        .returns::<ImportReport>()
-        .body_limit(DOCUMENT_BYTES_MAX);
+        .returns::<ImportReport>();
     routes.get("/api/definitions/{vhost}", "Export a virtual host", export);
     routes
         .post(
@@ -51,8 +51,7 @@ pub(super) fn routes(routes: &mut Routes) {
             import,
         )
         .body::<Export>()
-        .returns::<ImportReport>()
-        .body_limit(DOCUMENT_BYTES_MAX);
+        .returns::<ImportReport>();
     for path in [
         "/api/tanda/definitions/dry-run",
         "/api/tanda/definitions/dry-run/{vhost}",
@@ -60,8 +59,7 @@ pub(super) fn routes(routes: &mut Routes) {
         routes
             .post(path, "Try an import without changing anything", dry_run)
             .body::<Export>()
-            .returns::<ImportReport>()
-            .body_limit(DOCUMENT_BYTES_MAX);
+            .returns::<ImportReport>();
     }
 }
 
@@ -95,9 +93,8 @@ async fn import(
         client: &state.client,
         authenticator: &state.authenticator,
     };
-    let document = read(request, vhost.clone(), Strictness::Lenient)
-        .await?
-        .for_broker(&state.config);
+    let body = BufferedBody::read(request, &state, DOCUMENT_BYTES_MAX).await?;
+    let document = read(&state, &body, vhost.clone(), Strictness::Lenient).await?;
     let queues = document.queue_names();
     let mut report = definitions::load(document, broker).await?.json();
     // The route of one virtual host has RabbitMQ's error format.
@@ -134,9 +131,8 @@ async fn dry_run(
     static RUNNING: Mutex<()> = Mutex::const_new(());
     auth.require_superadmin("CheckDefinitions")?;
     let vhost = find_vhost(&state, vhost).await?.map(|it| it.name);
-    let document = read(request, vhost, Strictness::Lenient)
-        .await?
-        .for_broker(&state.config);
+    let body = BufferedBody::read(request, &state, DOCUMENT_BYTES_MAX).await?;
+    let document = read(&state, &body, vhost, Strictness::Lenient).await?;
     let running = RUNNING.lock().await;
     let current =
         definitions::export(&state.client, &state.authenticator.newest(), &state.config).await?;
@@ -176,17 +172,15 @@ async fn dry_run(
 }
 
 async fn read(
-    request: Request,
+    state: &ApiState,
+    body: &Bytes,
     vhost: Option<String>,
     strictness: Strictness,
 ) -> Result<Definitions, Problem> {
-    let body = Bytes::from_request(request, &()).await.map_err(|error| {
-        let hint = format!("send a complete document of at most {DOCUMENT_BYTES_MAX} bytes");
-        Problem::new(error.status(), "bad_request", error.body_text(), hint)
-    })?;
+    let body = body.clone();
     // Parsing a large document and compiling its patterns would delay other connections.
     let read = blocking::run(move || definitions::read_with(&body, vhost.as_deref(), strictness));
-    read.await?.map_err(bad)
+    Ok(read.await?.map_err(bad)?.for_broker(&state.config))
 }
 
 /// The report, with status 400 and the message `if_refused` when an entry failed.

@@ -2,7 +2,6 @@
 //! administrator gets the first key.
 
 use axum::{
-    body::Bytes,
     extract::{Path, RawQuery},
     http::StatusCode,
 };
@@ -19,6 +18,7 @@ use tanda_runtime::host::random;
 use tanda_session::secret::Secret;
 
 use crate::http::auth::AuthContext;
+use crate::http::buffered_body::BufferedBody;
 use crate::http::protocol::{
     Answer, EmptyAnswer, Json, LIST_OPTIONS, Pages, Problem, bad, no_key, object, text,
 };
@@ -86,7 +86,7 @@ async fn set_grants(
     state: Api,
     auth: AuthContext,
     Path(id): Path<String>,
-    body: Bytes,
+    body: BufferedBody,
 ) -> EmptyAnswer {
     auth.require_superadmin("SetAcl")?;
     let Field::Valid(grants) = object::<PutGrants>(&body)?.grants else {
@@ -102,7 +102,7 @@ async fn set_grants(
 async fn create(
     state: Api,
     auth: AuthContext,
-    body: Bytes,
+    body: BufferedBody,
 ) -> Result<(StatusCode, Json<CreatedKey>), Problem> {
     auth.require_superadmin("CreateApiKey")?;
     let request: CreateKey = object(&body)?;

@@ -1,12 +1,13 @@
 //! Reads and changes the limits of virtual hosts and users at RabbitMQ's paths, and those of API
 //! keys at equivalent ones.
 
-use axum::{body::Bytes, extract::Path, http::StatusCode};
+use axum::{extract::Path, http::StatusCode};
 use tanda_api::quota::{PutLimit, SubjectKind, SubjectLimits};
 
 use crate::definitions::limits;
 use crate::http::access::quotas::{change, find_subject, identify};
 use crate::http::auth::AuthContext;
+use crate::http::buffered_body::BufferedBody;
 use crate::http::protocol::{Answer, EmptyAnswer, Json, bad, object};
 use crate::http::route_table::Routes;
 use crate::http::state::Api;
@@ -28,7 +29,7 @@ pub(super) fn routes(routes: &mut Routes) {
                 routes.get(&path, concat!("List ", $noun, " limits"), list);
             }
             let path = format!("{all}{one}/{{name}}");
-            let set = |state: Api, auth: AuthContext, names: LimitPath, body: Bytes| {
+            let set = |state: Api, auth: AuthContext, names: LimitPath, body: BufferedBody| {
                 set(state, auth, SubjectKind::$kind, names, body)
             };
             let summary = concat!("Set one ", $noun, " limit");
@@ -83,7 +84,7 @@ async fn set(
     auth: AuthContext,
     kind: SubjectKind,
     Path((name, limit)): LimitPath,
-    body: Bytes,
+    body: BufferedBody,
 ) -> EmptyAnswer {
     auth.require_superadmin("SetLimit")?;
     let subject = find_subject(&state, &auth, &kind, &name).await?;

@@ -4,7 +4,6 @@
 use std::sync::Arc;
 
 use axum::{
-    body::Bytes,
     extract::{Extension, Path},
     http::StatusCode,
 };
@@ -23,6 +22,7 @@ use crate::http::access::{
     users::{find, users},
 };
 use crate::http::auth::AuthContext;
+use crate::http::buffered_body::BufferedBody;
 use crate::http::protocol::{Answer, EmptyAnswer, Json, Problem, bad, object, put_status, text};
 use crate::http::queries::vhosts;
 use crate::http::route_table::{Route, Routes, dialect::Dialect};
@@ -116,7 +116,7 @@ async fn set_permission(
     state: Api,
     auth: AuthContext,
     Path((vhost, user)): Path<(String, String)>,
-    body: Bytes,
+    body: BufferedBody,
 ) -> EmptyAnswer {
     auth.require_superadmin("SetPermissions")?;
     let body: PutPermission = object(&body)?;
@@ -222,7 +222,7 @@ async fn set_topic(
     auth: AuthContext,
     Extension(dialect): Extension<Dialect>,
     Path((vhost, user)): Path<(String, String)>,
-    body: Bytes,
+    body: BufferedBody,
 ) -> EmptyAnswer {
     auth.require_superadmin("SetTopicPermissions")?;
     let body: PutTopicPermission = object(&body)?;

@@ -1,7 +1,6 @@
 //! Sets, lists and controls the schedules of a queue.
 
 use axum::{
-    body::Bytes,
     extract::{Path, RawQuery},
     http::StatusCode,
 };
@@ -22,6 +21,7 @@ use crate::blocking;
 use crate::definitions::schedule::{NewSchedule, to_json};
 use crate::explain::schedules::{miss_text, refusal_text};
 use crate::http::auth::{AuthContext, scope::Scope};
+use crate::http::buffered_body::BufferedBody;
 use crate::http::protocol::{
     Answer, EmptyAnswer, Json, Problem, Query, bad, long_key, no_query, object,
 };
@@ -82,7 +82,7 @@ async fn list(
     auth: AuthContext,
     path: Params,
     query: RawQuery,
-    body: Bytes,
+    body: BufferedBody,
 ) -> Answer<SchedulePage> {
     let target = Target::open(&state, auth, "ListSchedules", path.0, may_read).await?;
     let query = Query::read(query.0.as_deref())?;
@@ -125,7 +125,7 @@ async fn set(
     auth: AuthContext,
     path: Params,
     query: RawQuery,
-    body: Bytes,
+    body: BufferedBody,
 ) -> Result<(StatusCode, Json<Schedule>), Problem> {
     let target = Target::open(&state, auth, "SetSchedule", path.0, may_change).await?;
     no_query(query)?;

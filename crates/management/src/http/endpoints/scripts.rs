@@ -1,11 +1,11 @@
 //! Checks scripts without storing them.
 
-use serde_json::Value;
 use tanda_api::queue::{CheckScripts, ScriptsChecked};
 use tanda_model::{Feature, VhostId, admin::admin_call};
 
 use crate::http::auth::AuthContext;
-use crate::http::protocol::{Answer, Json, fields};
+use crate::http::buffered_body::BufferedBody;
+use crate::http::protocol::{Answer, Json, object};
 use crate::http::route_table::Routes;
 use crate::http::state::Api;
 
@@ -20,11 +20,11 @@ pub(super) fn routes(routes: &mut Routes) {
 async fn check_scripts(
     state: Api,
     auth: AuthContext,
-    axum::Json(scripts): axum::Json<Value>,
+    body: BufferedBody,
 ) -> Answer<ScriptsChecked> {
     /// An unused id, whose runtime configuration is empty.
     const NO_VHOST: VhostId = VhostId(u32::MAX);
-    let scripts: CheckScripts = fields(scripts);
+    let scripts: CheckScripts = object(&body)?;
     let on_enqueue = scripts.on_enqueue.valid().cloned();
     let on_failure = scripts.on_failure.valid().cloned();
     // A script's error can quote the runtime configuration.

@@ -2,10 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use axum::{
-    body::Bytes,
-    extract::{Path, RawQuery},
-};
+use axum::extract::{Path, RawQuery};
 use tanda_api::job_batch::JobBatch;
 use tanda_api::tenant::{RunningMessage, Tenant, TenantControls, TenantQueue};
 use tanda_model::{
@@ -20,6 +17,7 @@ use tanda_model::{
 use crate::blocking;
 use crate::explain::{cooldowns, tenant::TenantFindings, text::Commands};
 use crate::http::auth::AuthContext;
+use crate::http::buffered_body::BufferedBody;
 use crate::http::principal::Principal;
 use crate::http::protocol::{Answer, Json, Problem, Query, bad_query, long_key};
 use crate::http::queries::controls::describe_pause;
@@ -55,7 +53,7 @@ async fn show(
     auth: AuthContext,
     Path(mut path): Path<TenantPath>,
     query: RawQuery,
-    body: Bytes,
+    body: BufferedBody,
 ) -> Answer<Tenant> {
     path.key = long_key::resolve(&path.key, &body)?;
     let query = Query::read(query.0.as_deref())?;

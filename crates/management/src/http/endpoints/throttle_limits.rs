@@ -1,7 +1,6 @@
 //! Sets and lists the overrides of throttles.
 
 use axum::{
-    body::Bytes,
     extract::{Path, RawQuery},
     http::StatusCode,
 };
@@ -19,6 +18,7 @@ use crate::http::auth::{
     AuthContext,
     scope::{HttpIdentity, audit_name},
 };
+use crate::http::buffered_body::BufferedBody;
 use crate::http::protocol::{
     Answer, Json, Parameter, Problem, Query, bad, no_vhost, object, refused,
 };
@@ -71,7 +71,7 @@ async fn set(
     auth: AuthContext,
     Path(throttle): Path<String>,
     query: RawQuery,
-    body: Bytes,
+    body: BufferedBody,
 ) -> Answer<ThrottleLimitsChanged> {
     let query = Query::read_strictly(query.0.as_deref(), &[VHOST])?;
     let name = query.text("vhost").unwrap_or_else(|| auth.default_vhost());

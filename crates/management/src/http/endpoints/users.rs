@@ -5,7 +5,6 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use axum::{
     Extension,
-    body::Bytes,
     extract::{Path, RawQuery},
     http::StatusCode,
 };
@@ -30,6 +29,7 @@ use crate::http::access::{
     users::{find, users},
 };
 use crate::http::auth::AuthContext;
+use crate::http::buffered_body::BufferedBody;
 use crate::http::protocol::{
     Answer, EmptyAnswer, Json, LIST_OPTIONS, Pages, Problem, bad, no_user, object, put_status, text,
 };
@@ -136,7 +136,7 @@ async fn put(
     auth: AuthContext,
     Extension(dialect): Extension<Dialect>,
     Path(name): Path<String>,
-    body: Bytes,
+    body: BufferedBody,
 ) -> EmptyAnswer {
     auth.require_superadmin("PutUser")?;
     let body: PutUser = object(&body)?;
@@ -237,7 +237,7 @@ async fn remove(state: Api, auth: AuthContext, Path(name): Path<String>) -> Empt
 }
 
 /// Deletes the users that exist among those named.
-async fn bulk_delete(state: Api, auth: AuthContext, body: Bytes) -> EmptyAnswer {
+async fn bulk_delete(state: Api, auth: AuthContext, body: BufferedBody) -> EmptyAnswer {
     auth.require_superadmin("DeleteUser")?;
     let body: BulkDelete = object(&body)?;
     let names = body.users.valid();
@@ -258,7 +258,7 @@ async fn check(
     state: Api,
     auth: AuthContext,
     Path(name): Path<String>,
-    body: Bytes,
+    body: BufferedBody,
 ) -> Answer<Authenticated> {
     auth.require_superadmin("AuthenticateUser")?;
     let body: Authenticate = object(&body)?;

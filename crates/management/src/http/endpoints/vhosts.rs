@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use axum::{
-    body::Bytes,
     extract::{Path, RawQuery},
     http::StatusCode,
     response::{IntoResponse, Response},
@@ -24,6 +23,7 @@ use tanda_model::{
 use crate::definitions::metadata::{self, MetadataChange};
 use crate::http::access::permissions;
 use crate::http::auth::AuthContext;
+use crate::http::buffered_body::BufferedBody;
 use crate::http::cluster;
 use crate::http::protocol::{
     Answer, EmptyAnswer, Json, LIST_OPTIONS, Pages, Problem, bad, no_vhost, object, put_status,
@@ -139,7 +139,12 @@ async fn metadata_of(state: &ApiState, name: &str) -> Result<Option<VhostMetadat
     Ok(all.find(|(it, _)| it.name == name).map(|(_, it)| it))
 }
 
-async fn put(state: Api, auth: AuthContext, Path(name): Path<String>, body: Bytes) -> EmptyAnswer {
+async fn put(
+    state: Api,
+    auth: AuthContext,
+    Path(name): Path<String>,
+    body: BufferedBody,
+) -> EmptyAnswer {
     auth.require_superadmin("CreateVhost")?;
     let change = MetadataChange::from_body(object(&body)?).map_err(bad)?;
     let before = metadata_of(&state, &name).await?;

@@ -7,11 +7,12 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use serde::{Serialize, de::DeserializeOwned};
-use serde_json::{Value, json};
+use serde_json::json;
 use tanda_api::Field;
 use tanda_model::{Millis, TopologyCode, TopologyError};
 
 use super::problem::Problem;
+use crate::json_text;
 
 /// A JSON response with sorted keys, so the order of fields in a struct is not part of the API.
 pub(crate) struct Json<T>(pub(crate) T);
@@ -28,31 +29,13 @@ pub(crate) fn object<T: DeserializeOwned + Default>(body: &Bytes) -> Result<T, P
     if body.is_empty() {
         return Ok(T::default());
     }
-    parse_object(body).map(fields)
-}
-
-fn parse_object(body: &Bytes) -> Result<Value, Problem> {
     let text = tanda_text::decode(body).map_err(|error| bad(error.to_string()))?;
-    match serde_json::from_str(&text) {
-        Ok(object @ Value::Object(_)) => Ok(object),
-        // Do not quote the body: it may contain a password.
-        Ok(_) => Err(bad("the body is not a JSON object")),
-        Err(error) => {
-            let (line, column) = (error.line(), error.column());
-            Err(bad(format!(
-                "the body is not valid JSON (line {line}, column {column})"
-            )))
-        }
+    let value = json_text::parse(&text).map_err(|problem| bad(format!("the body {problem}")))?;
+    if !value.is_object() {
+        return Err(bad("the body is not a JSON object"));
     }
-}
-
-/// Reads a request whose fields are all [`Field`]s, which accept any value. JSON that is not an
-/// object has no fields.
-pub(crate) fn fields<T: DeserializeOwned + Default>(body: Value) -> T {
-    if !body.is_object() {
-        return T::default();
-    }
-    serde_json::from_value(body).unwrap_or_default()
+    // The fields of `T` are all `Field`s, which accept any value.
+    Ok(serde_json::from_value(value).unwrap_or_default())
 }
 
 /// For a route where an ignored parameter, such as `dry_run`, would cause an unwanted change.

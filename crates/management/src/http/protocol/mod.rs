@@ -13,7 +13,7 @@ use tanda_runtime::listen::ClientAddr;
 
 pub use self::problem::Problem;
 pub(crate) use self::{
-    body::{Json, bad, fields, no_query, object, put_status, refused, text, timestamp},
+    body::{Json, bad, no_query, object, put_status, refused, text, timestamp},
     pagination::{Columns, LIST_OPTIONS, Pages, Part, Query, Row, SortKey, Spread, bad_query},
     problem::{convert_rejection, no_key, no_user, no_vhost},
 };

@@ -9,6 +9,7 @@ use tanda_model::{Feature, Outcome};
 use tanda_runtime::client::ClientError;
 
 use super::body::{Json, bad};
+use crate::json_text::shortened;
 
 /// An error response: `{"error": {"code", "message", "hint"}, "reason"}`, unless `dialect::adapt`
 /// converts it.
@@ -33,7 +34,7 @@ impl Problem {
         Self {
             status,
             code,
-            message: message.into(),
+            message: shortened(message.into()),
             hint: hint.into(),
             is_access_refused: code == "forbidden",
         }
@@ -198,7 +199,7 @@ impl IntoResponse for Problem {
     }
 }
 
-/// Converts the plain text with which `axum` rejects a path or a body to a [`Problem`].
+/// Converts the plain text with which `axum` rejects a path or a query to a [`Problem`].
 pub(crate) async fn convert_rejection(response: Response) -> Response {
     const TEXT_BYTES_MAX: usize = 4096;
     let (status, kind) = (
@@ -208,11 +209,6 @@ pub(crate) async fn convert_rejection(response: Response) -> Response {
     let is_text = kind.is_some_and(|it| it.as_bytes().starts_with(b"text/plain"));
     if !status.is_client_error() || !is_text {
         return response;
-    }
-    if status == StatusCode::PAYLOAD_TOO_LARGE {
-        let message = "the request body exceeds the limit of this route";
-        let hint = "send less; most routes accept 2 MiB, and definitions 32 MiB";
-        return Problem::new(status, "body_too_large", message, hint).into_response();
     }
     let text = axum::body::to_bytes(response.into_body(), TEXT_BYTES_MAX).await;
     let problem = bad(String::from_utf8_lossy(&text.unwrap_or_default()));

@@ -8,7 +8,7 @@ use std::{collections::HashSet, pin::Pin, sync::Arc};
 
 use axum::{
     Router,
-    extract::{DefaultBodyLimit, Request},
+    extract::Request,
     handler::Handler,
     http::{Method, StatusCode},
     middleware,
@@ -156,13 +156,6 @@ impl Route {
     /// Keeps the responses that the SDKs expect, whatever the option `compatibility`.
     pub(crate) const fn native(&mut self) -> &mut Self {
         self.is_native = true;
-        self
-    }
-
-    /// Replaces the default limit of 2 MiB on the request body.
-    pub(crate) fn body_limit(&mut self, bytes_max: usize) -> &mut Self {
-        let handler = std::mem::take(&mut self.handler);
-        self.handler = handler.route_layer(DefaultBodyLimit::max(bytes_max));
         self
     }
 }

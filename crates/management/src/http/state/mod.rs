@@ -1,5 +1,6 @@
 //! The state that all handlers share.
 
+pub(crate) mod body_budget;
 mod concurrency;
 pub(crate) mod refresh;
 pub(crate) mod sessions;
@@ -15,6 +16,7 @@ use tanda_runtime::{
 use tokio::sync::{Mutex, watch};
 
 use self::{
+    body_budget::BodyBudget,
     concurrency::{Browsing, ListLimit, ScanLimiter, VhostRequests},
     sessions::Sessions,
 };
@@ -30,6 +32,7 @@ pub(crate) struct ApiState {
     /// From the last comparison of the nodes, so that a health check waits for no other node.
     pub(crate) compatibility_warning: watch::Sender<Option<String>>,
     pub(crate) compaction: NodeCompaction,
+    pub(crate) bodies: BodyBudget,
     pub(crate) browsing: Browsing,
     pub(crate) vhost_requests: VhostRequests,
     pub(crate) sessions: Sessions,
@@ -50,6 +53,7 @@ impl ApiState {
             compatibility_warning: watch::Sender::default(),
             monitor: Arc::new(Monitor::new(Arc::clone(&deps))),
             compaction: NodeCompaction::new(deps.node.clone()),
+            bodies: BodyBudget::new(deps.config.memory_limit.0),
             deps,
             browsing: Browsing::default(),
             vhost_requests: VhostRequests::default(),

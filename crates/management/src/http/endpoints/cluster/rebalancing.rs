@@ -1,6 +1,6 @@
 //! Shows and sets the rebalancing mode.
 
-use axum::{body::Bytes, http::StatusCode};
+use axum::http::StatusCode;
 use tanda_api::{
     cluster as api,
     cluster::{RebalancingMode, SetRebalancing},
@@ -8,6 +8,7 @@ use tanda_api::{
 use tanda_model::{AdminCall, AdminReply, AdminRequest, ClusterStatus, Rebalancing};
 
 use crate::http::auth::AuthContext;
+use crate::http::buffered_body::BufferedBody;
 use crate::http::protocol::{Answer, EmptyAnswer, Json, bad, object, paths::CLUSTER};
 use crate::http::route_table::Routes;
 use crate::http::state::Api;
@@ -33,7 +34,7 @@ async fn show(state: Api, auth: AuthContext) -> Answer<api::Rebalancing> {
     }))
 }
 
-async fn set(state: Api, auth: AuthContext, body: Bytes) -> EmptyAnswer {
+async fn set(state: Api, auth: AuthContext, body: BufferedBody) -> EmptyAnswer {
     auth.require_superadmin("SetRebalancing")?;
     let body: SetRebalancing = object(&body)?;
     let mode = match (&body.mode, body.pause_ms) {

@@ -21,6 +21,7 @@ use crate::definitions::{
 };
 use crate::http::auth::AuthContext;
 use crate::http::auth::scope::audit_name;
+use crate::http::buffered_body::BufferedBody;
 use crate::http::protocol::changes::change;
 use crate::http::protocol::{Json, Problem, Query, bad};
 use crate::http::route_table::Routes;
@@ -49,8 +50,7 @@ pub(super) fn routes(routes: &mut Routes) {
             .post(path, "Change the broker to match definitions", apply)
             .query(PARAMETERS)
             .body::<Export>()
-            .returns::<ApplyReport>()
-            .body_limit(DOCUMENT_BYTES_MAX);
+            .returns::<ApplyReport>();
     }
 }
 
@@ -75,11 +75,11 @@ async fn apply(
     let is_dry_run = query.is("dry_run")?;
     let vhost = find_vhost(&state, vhost).await?;
     let name = vhost.as_ref().map(|it| it.name.clone());
+    let prune = prune_options(&query, vhost)?;
+    let body = BufferedBody::read(request, &state, DOCUMENT_BYTES_MAX).await?;
     let request = ApplyRequest {
-        prune: prune_options(&query, vhost)?,
-        definitions: read(request, name.clone(), Strictness::Exact)
-            .await?
-            .for_broker(&state.config),
+        prune,
+        definitions: read(&state, &body, name.clone(), Strictness::Exact).await?,
         caller: match auth.subject() {
             Some(Subject::User(name)) => Some(name),
             Some(_) | None => None,

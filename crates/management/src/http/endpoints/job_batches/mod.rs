@@ -5,10 +5,7 @@ mod cursor;
 mod request;
 mod target;
 
-use axum::{
-    body::Bytes,
-    extract::{Path, RawQuery},
-};
+use axum::extract::{Path, RawQuery};
 use tanda_api::job_batch::{self as api, BatchHeader, JobBatch, JobBatchChange, JobBatchPage};
 use tanda_model::{
     Feature,
@@ -22,6 +19,7 @@ use self::closing::Closing;
 use self::cursor::Cursor;
 use self::target::{Action, JobBatchPath, Target};
 use crate::http::auth::AuthContext;
+use crate::http::buffered_body::BufferedBody;
 use crate::http::protocol::{Answer, Json, Problem, Query, bad, object};
 use crate::http::route_table::Routes;
 use crate::http::state::{Api, ApiState};
@@ -70,7 +68,7 @@ async fn list(
     auth: AuthContext,
     path: Params,
     query: RawQuery,
-    body: Bytes,
+    body: BufferedBody,
 ) -> Answer<JobBatchPage> {
     let target = Target::open(&state, &auth, Action::List, path.0).await?;
     let (mut list, cursor) = request::list(&target.batch, &query, &body)?;
@@ -95,7 +93,7 @@ async fn show(
     auth: AuthContext,
     path: Params,
     query: RawQuery,
-    body: Bytes,
+    body: BufferedBody,
 ) -> Answer<JobBatch> {
     let mut target = Target::open(&state, &auth, Action::Show, path.0).await?;
     let query = Query::read_strictly(query.0.as_deref(), request::SINGLE)?;
@@ -110,7 +108,7 @@ async fn close(
     auth: AuthContext,
     path: Params,
     query: RawQuery,
-    body: Bytes,
+    body: BufferedBody,
 ) -> Answer<JobBatchChange> {
     let mut target = Target::open(&state, &auth, Action::Close, path.0).await?;
     let mut body = object(&body)?;
@@ -148,7 +146,7 @@ async fn cancel(
     auth: AuthContext,
     path: Params,
     query: RawQuery,
-    body: Bytes,
+    body: BufferedBody,
 ) -> Answer<JobBatchChange> {
     let mut target = Target::open(&state, &auth, Action::Cancel, path.0).await?;
     let mut body = object(&body)?;

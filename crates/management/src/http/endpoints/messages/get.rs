@@ -23,6 +23,7 @@ use tanda_session::AddedHeaders;
 
 use super::{QueuePath, ReadableQueue};
 use crate::http::auth::AuthContext;
+use crate::http::buffered_body::BufferedBody;
 use crate::http::protocol::{Json, Problem, bad, object};
 use crate::http::queries::content;
 use crate::http::state::Api;
@@ -42,7 +43,7 @@ pub(super) async fn get(
     state: Api,
     auth: AuthContext,
     path: QueuePath,
-    body: Bytes,
+    body: BufferedBody,
 ) -> Result<Response, Problem> {
     let queue = ReadableQueue::open(&state, &auth, path, "get").await?;
     let options = Options::read(&object(&body)?)?;

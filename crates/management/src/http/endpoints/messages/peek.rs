@@ -16,6 +16,7 @@ use super::{
     QueuePath, ReadableQueue, browse, filter, job_types::TypeHeaders, selection::Selection,
 };
 use crate::http::auth::AuthContext;
+use crate::http::buffered_body::BufferedBody;
 use crate::http::protocol::{Answer, Json, Parameter, Problem, bad, long_key};
 use crate::http::queries::content::{self, properties_and_headers};
 use crate::http::state::Api;
@@ -75,7 +76,7 @@ pub(super) async fn peek(
     auth: AuthContext,
     path: QueuePath,
     query: Result<Query<Vec<(String, String)>>, QueryRejection>,
-    body: Bytes,
+    body: BufferedBody,
 ) -> Answer<Page> {
     let queue = ReadableQueue::open(&state, &auth, path, "peek").await?;
     let Query(query) = query.map_err(|error| bad(error.body_text()))?;

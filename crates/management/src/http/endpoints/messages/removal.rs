@@ -21,6 +21,7 @@ use super::{
     tasks::{self, Plan, Started, Steps, Window},
 };
 use crate::http::auth::AuthContext;
+use crate::http::buffered_body::BufferedBody;
 use crate::http::peers::Missing;
 use crate::http::principal::Principal;
 use crate::http::protocol::{Json, Problem, bad, no_query, object};
@@ -48,7 +49,7 @@ async fn start(
     auth: AuthContext,
     path: QueuePath,
     query: RawQuery,
-    body: Bytes,
+    body: BufferedBody,
 ) -> Started<Removal> {
     let queue = ReadableQueue::open(&state, &auth, path, "removal").await?;
     if !state.client.supports(Feature::MessageRequests) {

@@ -1,15 +1,13 @@
 //! `DELETE .../queues/{name}/tenants/{key}/history`: forgets a fairness key's finished messages.
 
-use axum::{
-    body::Bytes,
-    extract::{Path, RawQuery},
-};
+use axum::extract::{Path, RawQuery};
 use serde::Deserialize;
 use tanda_api::tenant::ForgottenHistory;
 use tanda_model::{Feature, manage::messages::ForgetTenant};
 
 use super::{QueuePath, ReadableQueue, browse, peek};
 use crate::http::auth::AuthContext;
+use crate::http::buffered_body::BufferedBody;
 use crate::http::protocol::{Answer, Json, Parameter, Problem, Query, bad, long_key};
 use crate::http::route_table::Routes;
 use crate::http::state::Api;
@@ -34,7 +32,7 @@ async fn forget(
     path: QueuePath,
     Path(KeyPath { key }): Path<KeyPath>,
     query: RawQuery,
-    body: Bytes,
+    body: BufferedBody,
 ) -> Answer<ForgottenHistory> {
     const ACTION: &str = "ForgetTenant";
     let queue = ReadableQueue::open(&state, &auth, path, ACTION).await?;

@@ -6,7 +6,6 @@ pub(super) mod parameters;
 use std::sync::Arc;
 
 use axum::{
-    body::Bytes,
     extract::{Path, State},
     http::StatusCode,
 };
@@ -26,6 +25,7 @@ use self::authority::Authority;
 use crate::admin::Admin;
 use crate::http::access;
 use crate::http::auth::AuthContext;
+use crate::http::buffered_body::BufferedBody;
 use crate::http::principal;
 use crate::http::protocol::changes;
 use crate::http::protocol::{
@@ -57,7 +57,8 @@ pub(super) fn routes(routes: &mut Routes) {
         let show = move |state, auth, Path((vhost, name)): PolicyPath| async move {
             of(state, auth).find(vhost, &name).await.map(Json)
         };
-        let set = move |state, auth, Path((vhost, name)): PolicyPath, body: Bytes| async move {
+        let set = move |state, auth, path: PolicyPath, body: BufferedBody| async move {
+            let Path((vhost, name)) = path;
             of(state, auth).set(&vhost, name, object(&body)?).await
         };
         let clear = move |state, auth, Path((vhost, name)): PolicyPath| async move {
@@ -75,7 +76,8 @@ pub(super) fn routes(routes: &mut Routes) {
         let path = format!("/api/tanda/vhosts/{{vhost}}/{base}/{{name}}");
         routes.get(&path, "Show where a policy applies", status);
         // These are routes and not a query parameter, which an older broker would ignore.
-        let try_set = move |state, auth, Path((vhost, name)): PolicyPath, body: Bytes| async move {
+        let try_set = move |state, auth, path: PolicyPath, body: BufferedBody| async move {
+            let Path((vhost, name)) = path;
             of(state, auth)
                 .try_set(&vhost, name, object(&body)?)
                 .await

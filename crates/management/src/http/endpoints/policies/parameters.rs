@@ -6,7 +6,6 @@
 use std::sync::Arc;
 
 use axum::{
-    body::Bytes,
     extract::{Path, State},
     http::StatusCode,
 };
@@ -26,6 +25,7 @@ use crate::definitions::{
 };
 use crate::http::access::quotas::change as change_limits;
 use crate::http::auth::AuthContext;
+use crate::http::buffered_body::BufferedBody;
 use crate::http::protocol::{Answer, EmptyAnswer, Json, Problem, bad, object, put_status, refused};
 use crate::http::queries::cluster_name;
 use crate::http::route_table::Routes;
@@ -122,7 +122,7 @@ async fn set(
     State(state): Api,
     auth: AuthContext,
     Path((component, vhost, name)): ParameterPath,
-    body: Bytes,
+    body: BufferedBody,
 ) -> EmptyAnswer {
     auth.check(
         auth.principal.can_set_policies(Some(&vhost)),
@@ -213,7 +213,7 @@ async fn set_global(
     state: Api,
     auth: AuthContext,
     Path(name): Path<String>,
-    body: Bytes,
+    body: BufferedBody,
 ) -> EmptyAnswer {
     let body: GlobalParameter = object(&body)?;
     store(&state, &auth, name, &body.value)
@@ -237,7 +237,7 @@ async fn show_cluster_name(state: Api, auth: AuthContext) -> Answer<ClusterName>
     Ok(Json(ClusterName { name }))
 }
 
-async fn set_cluster_name(state: Api, auth: AuthContext, body: Bytes) -> EmptyAnswer {
+async fn set_cluster_name(state: Api, auth: AuthContext, body: BufferedBody) -> EmptyAnswer {
     let body: ClusterName = object(&body)?;
     store(&state, &auth, CLUSTER_NAME.to_owned(), &body.name.into()).await?;
     Ok(StatusCode::NO_CONTENT)

@@ -25,6 +25,7 @@ use crate::http::auth::{
     AuthContext,
     scope::{QueuePath, Scope},
 };
+use crate::http::buffered_body::BufferedBody;
 use crate::http::protocol::changes::change;
 use crate::http::protocol::{
     Answer, Json, Problem, Query, bad, long_key, no_query, object, refused, text,
@@ -77,7 +78,7 @@ async fn show(
     auth: AuthContext,
     Path(path): Path<QueuePath>,
     query: RawQuery,
-    body: Bytes,
+    body: BufferedBody,
 ) -> Answer<Controls> {
     let (vhost, name) = path.resolve(&auth);
     auth.check(auth.principal.can_inspect(&vhost, &name), "inspect", &name)?;
@@ -131,7 +132,7 @@ async fn pause(
     auth: AuthContext,
     Path(path): Path<QueuePath>,
     query: RawQuery,
-    body: Bytes,
+    body: BufferedBody,
 ) -> Result<StatusCode, Problem> {
     let edit = ControlEdit::begin(&state, auth, "PauseQueue", path).await?;
     let request: PauseRequest = parse(query, &body)?;
@@ -148,7 +149,7 @@ async fn resume(
     auth: AuthContext,
     Path(path): Path<QueuePath>,
     query: RawQuery,
-    body: Bytes,
+    body: BufferedBody,
 ) -> Result<StatusCode, Problem> {
     let edit = ControlEdit::begin(&state, auth, "ResumeQueue", path).await?;
     let request: ResumeRequest = parse(query, &body)?;
@@ -161,7 +162,7 @@ async fn limit(
     auth: AuthContext,
     Path(path): Path<QueuePath>,
     query: RawQuery,
-    body: Bytes,
+    body: BufferedBody,
 ) -> Result<StatusCode, Problem> {
     const EXPECTED: &str = "a positive 32-bit integer, or null to remove it";
     let edit = ControlEdit::begin(&state, auth, "LimitFairnessKey", path).await?;

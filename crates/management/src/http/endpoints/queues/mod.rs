@@ -18,7 +18,6 @@ mod shares;
 mod times;
 
 use axum::{
-    body::Bytes,
     extract::{Path, RawQuery},
     http::StatusCode,
     response::{IntoResponse, Response},
@@ -45,6 +44,7 @@ use self::{
 };
 use crate::blocking;
 use crate::http::auth::AuthContext;
+use crate::http::buffered_body::BufferedBody;
 use crate::http::peers::Missing;
 use crate::http::protocol::{Answer, Columns, Json, Problem, Query, bad, long_key, refused};
 use crate::http::queries::{FORGET_KEY, forgets_keys, require_held_keys, scan::QueueScan, work};
@@ -178,7 +178,7 @@ async fn stats(
     auth: AuthContext,
     Path((vhost, name)): Path<VhostAndQueue>,
     RawQuery(query): RawQuery,
-    body: Bytes,
+    body: BufferedBody,
 ) -> Answer<Stats> {
     let query = Query::read(query.as_deref())?;
     let top = query.number("top")?;

@@ -26,6 +26,7 @@ use crate::http::auth::{
     AuthContext,
     scope::{Scope, exchange_name},
 };
+use crate::http::buffered_body::BufferedBody;
 use crate::http::protocol::{Answer, EmptyAnswer, Json, LIST_OPTIONS, Problem, Row, object};
 use crate::http::route_table::Routes;
 use crate::http::state::{Api, ApiState};
@@ -192,7 +193,7 @@ async fn bind(
     state: Api,
     auth: AuthContext,
     Path(ends): Path<Ends>,
-    body: Bytes,
+    body: BufferedBody,
 ) -> Result<Response, Problem> {
     let scope = ends.scope(auth.clone(), "Bind");
     let body: Bind = object(&body)?;

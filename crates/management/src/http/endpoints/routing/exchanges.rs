@@ -1,7 +1,6 @@
 //! Lists, shows, declares and deletes exchanges.
 
 use axum::{
-    body::Bytes,
     extract::{Path, RawQuery},
     http::StatusCode,
     response::{IntoResponse, Response},
@@ -29,6 +28,7 @@ use crate::http::auth::{
     permission_filter::PermissionFilter,
     scope::{Scope, declared, exchange_name, no_exchange, permission_name},
 };
+use crate::http::buffered_body::BufferedBody;
 use crate::http::principal::Principal;
 use crate::http::protocol::{
     Columns, EmptyAnswer, Json, LIST_OPTIONS, Pages, Problem, Query, Row, SortKey, bad, object,
@@ -120,7 +120,7 @@ async fn put(
     state: Api,
     auth: AuthContext,
     Path((vhost, name)): ExchangePath,
-    body: Bytes,
+    body: BufferedBody,
 ) -> EmptyAnswer {
     let scope = Scope::new(auth, "DeclareExchange", &vhost, &name);
     let body: PutExchange = object(&body)?;

@@ -1,8 +1,7 @@
 //! Publishes a message.
 
 use axum::{
-    body::{Body, to_bytes},
-    extract::Path,
+    extract::{Path, Request},
     http::StatusCode,
 };
 use tanda_api::routing::{Publish, Published};
@@ -17,6 +16,7 @@ use crate::http::auth::{
     AuthContext,
     scope::{Scope, exchange_name, no_exchange},
 };
+use crate::http::buffered_body::BufferedBody;
 use crate::http::protocol::{Answer, Json, Problem, bad, object, text};
 use crate::http::route_table::Routes;
 use crate::http::state::Api;
@@ -36,7 +36,7 @@ async fn publish(
     state: Api,
     auth: AuthContext,
     Path((vhost, name)): Path<(String, String)>,
-    body: Body,
+    request: Request,
 ) -> Answer<Published> {
     let subjects = [Some(Subject::Vhost(vhost.as_str().into())), auth.subject()];
     let subjects: Vec<_> = subjects.into_iter().flatten().collect();
@@ -55,10 +55,10 @@ async fn publish(
         let cause = format!("the broker accepts no messages during an alarm ({alarm})");
         return Err(Problem::insufficient_storage(cause));
     }
-    let body = to_bytes(body, REQUEST_BYTES_MAX).await;
-    let body = body.ok().ok_or_else(too_large)?;
+    let body = BufferedBody::read(request, &state, REQUEST_BYTES_MAX).await?;
+    let json = body.clone();
     // Parsing megabytes would delay the connections that share this thread.
-    let message = blocking::run(move || read_message(exchange, object(&body)?)).await??;
+    let message = blocking::run(move || read_message(exchange, object(&json)?)).await??;
     let (len, max) = (message.payload.len(), state.config.limits_max_message.0);
     if len as u64 > max {
         return Err(bad(format!(
@@ -104,15 +104,6 @@ fn read_message(exchange: String, body: Publish) -> Result<Message, Problem> {
         properties: map(body.properties, "properties")?,
         payload,
     })
-}
-
-fn too_large() -> Problem {
-    Problem::new(
-        StatusCode::PAYLOAD_TOO_LARGE,
-        "too_large",
-        format!("the request is incomplete or has more than {REQUEST_BYTES_MAX} bytes"),
-        "publish larger messages over a messaging protocol",
-    )
 }
 
 pub(super) fn publish_problem(error: PublishError, exchange: &str, reasons: &Reasons) -> Problem {

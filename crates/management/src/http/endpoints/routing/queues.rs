@@ -1,6 +1,6 @@
 //! Declares a queue.
 
-use axum::{body::Bytes, extract::Path};
+use axum::extract::Path;
 use tanda_api::routing::PutQueue;
 use tanda_model::{DeclareQueue, admin::admin_call};
 use tanda_wire::amqp::Table;
@@ -10,6 +10,7 @@ use crate::http::auth::{
     AuthContext,
     scope::{Scope, declared},
 };
+use crate::http::buffered_body::BufferedBody;
 use crate::http::protocol::{EmptyAnswer, bad, object};
 use crate::http::route_table::Routes;
 use crate::http::state::Api;
@@ -24,7 +25,7 @@ async fn put(
     state: Api,
     auth: AuthContext,
     Path((vhost, name)): Path<(String, String)>,
-    body: Bytes,
+    body: BufferedBody,
 ) -> EmptyAnswer {
     let creator = auth.subject();
     let scope = Scope::new(auth, "DeclareQueue", &vhost, &name);

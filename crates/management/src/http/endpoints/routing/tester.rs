@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use axum::{body::Bytes, extract::Path};
+use axum::extract::Path;
 use tanda_api::routing::{Route, TestRoute};
 use tanda_model::manage;
 use tanda_session::{Permits, amqp::MessageRefused, login::Unrestricted};
@@ -14,6 +14,7 @@ use super::{
     publish::publish_problem,
 };
 use crate::http::auth::{AuthContext, scope::exchange_name};
+use crate::http::buffered_body::BufferedBody;
 use crate::http::protocol::{Problem, bad, object};
 use crate::http::route_table::Routes;
 use crate::http::state::Api;
@@ -33,7 +34,7 @@ async fn test(
     state: Api,
     auth: AuthContext,
     Path((vhost, name)): Path<(String, String)>,
-    body: Bytes,
+    body: BufferedBody,
 ) -> Result<axum::response::Response, Problem> {
     let vhosts = Vhosts::of_object(&state, &auth, &vhost, &name).await?;
     let body: TestRoute = object(&body)?;

@@ -4,7 +4,7 @@ mod tally;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use axum::{body::Bytes, extract::RawQuery};
+use axum::extract::RawQuery;
 use tanda_api::redrive::{self, Job as Task, List, Start};
 use tanda_model::{
     Permission, Reclassify,
@@ -17,6 +17,7 @@ use super::{
     tasks::{self, Plan, Started, Steps, Window},
 };
 use crate::http::auth::AuthContext;
+use crate::http::buffered_body::BufferedBody;
 use crate::http::peers::Missing;
 use crate::http::principal::Principal;
 use crate::http::protocol::{Json, Problem, bad, no_query};
@@ -40,7 +41,7 @@ async fn start(
     auth: AuthContext,
     path: QueuePath,
     query: RawQuery,
-    body: Bytes,
+    body: BufferedBody,
 ) -> Started<Task> {
     let queue = ReadableQueue::open(&state, &auth, path, "redrive").await?;
     // Other parameters have always been ignored, but ignoring this one would move the messages.

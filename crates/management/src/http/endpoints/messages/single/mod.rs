@@ -11,7 +11,6 @@ mod search;
 use std::collections::BTreeSet;
 
 use axum::{
-    body::Bytes,
     extract::Path,
     http::{StatusCode, Uri},
 };
@@ -29,6 +28,7 @@ use super::job_types::TypeHeaders;
 use super::{IdPath, QueuePath, ReadableQueue, peek};
 use crate::collections::CollectTree;
 use crate::http::auth::AuthContext;
+use crate::http::buffered_body::BufferedBody;
 use crate::http::peers::Missing;
 use crate::http::protocol::{Json, Problem};
 use crate::http::queries::{require_held_keys, require_key_removal};
@@ -57,7 +57,7 @@ async fn show(
     path: QueuePath,
     Path(IdPath { id }): Path<IdPath>,
     uri: Uri,
-    body: Bytes,
+    body: BufferedBody,
 ) -> Details {
     let queue = ReadableQueue::open(&state, &auth, path, "ShowMessage").await?;
     let options = Options::read(id, &uri, &body, options::SHOW)?;
@@ -77,7 +77,7 @@ async fn cancel(
     path: QueuePath,
     Path(IdPath { id }): Path<IdPath>,
     uri: Uri,
-    body: Bytes,
+    body: BufferedBody,
 ) -> Details {
     const ACTION: &str = "CancelMessage";
     let queue = ReadableQueue::open(&state, &auth, path, ACTION).await?;
@@ -108,7 +108,7 @@ async fn release(
     path: QueuePath,
     Path(IdPath { id }): Path<IdPath>,
     uri: Uri,
-    body: Bytes,
+    body: BufferedBody,
 ) -> Details {
     const ACTION: &str = "ReleaseMessage";
     let queue = ReadableQueue::open(&state, &auth, path, ACTION).await?;

@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 use axum::{
-    body::Bytes,
     extract::Path,
     http::{StatusCode, Uri},
 };
@@ -22,6 +21,7 @@ use super::{
     options::{Identifier, Options},
 };
 use crate::http::auth::AuthContext;
+use crate::http::buffered_body::BufferedBody;
 use crate::http::endpoints::messages::{ReadableQueue, peek};
 use crate::http::protocol::{Answer, Json, Parameter, Problem, long_key};
 use crate::http::route_table::Routes;
@@ -46,7 +46,7 @@ async fn find(
     auth: AuthContext,
     Path(mut path): Path<TenantPath>,
     uri: Uri,
-    body: Bytes,
+    body: BufferedBody,
 ) -> Answer<TenantMessages> {
     path.key = long_key::resolve(&path.key, &body)?;
     let key = path.idempotency_key.clone().unwrap_or_default();

@@ -4,13 +4,14 @@ mod edit;
 mod job_settings;
 mod view;
 
-use axum::{body::Bytes, extract::Path, http::StatusCode};
+use axum::{extract::Path, http::StatusCode};
 use serde_json::{Map, Value};
 use tanda_api::settings::{SettingTable, Settings, SettingsDryRun};
 
 use self::edit::Edit;
 pub(crate) use self::view::delivery_limit;
 use crate::http::auth::{AuthContext, scope::QueuePath};
+use crate::http::buffered_body::BufferedBody;
 use crate::http::protocol::{Answer, Json, Problem, bad, object};
 use crate::http::route_table::Routes;
 use crate::http::state::Api;
@@ -68,7 +69,7 @@ async fn create(
     state: Api,
     auth: AuthContext,
     Path(path): Path<QueuePath>,
-    body: Bytes,
+    body: BufferedBody,
 ) -> Result<(StatusCode, Json<Settings>), Problem> {
     let (vhost, name) = path.resolve(&auth);
     let edit = Edit::begin(&state, auth.clone(), "CreateQueue", &vhost, &name).await?;
@@ -86,7 +87,7 @@ async fn change(
     state: Api,
     auth: AuthContext,
     Path(path): Path<QueuePath>,
-    body: Bytes,
+    body: BufferedBody,
 ) -> Answer<Settings> {
     let (vhost, name) = path.resolve(&auth);
     let edit = Edit::begin(&state, auth.clone(), "UpdateQueue", &vhost, &name).await?;
@@ -101,7 +102,7 @@ async fn dry_run(
     state: Api,
     auth: AuthContext,
     Path(path): Path<QueuePath>,
-    body: Bytes,
+    body: BufferedBody,
 ) -> Answer<SettingsDryRun> {
     let (vhost, name) = path.resolve(&auth);
     let edit = Edit::begin(&state, auth, "CheckQueue", &vhost, &name).await?;
