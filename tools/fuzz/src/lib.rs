@@ -26,6 +26,7 @@ pub mod engine_replay;
 pub mod firemq_decode;
 pub mod firemq_session;
 pub mod frame_decode;
+pub mod http_body;
 pub mod link_input;
 pub mod log_recovery;
 pub mod member_packets;
@@ -120,5 +121,9 @@ pub const TARGETS: &[Target] = &[
     Target {
         name: "cron_rule",
         run: cron_rule::run,
+    },
+    Target {
+        name: "http_body",
+        run: http_body::run,
     },
 ];

@@ -22,6 +22,7 @@ use tanda_wire::fila::{Direction, Opcode, continuation};
 use crate::damage::Damage;
 use crate::engine_replay::Source;
 use crate::log_recovery::Write;
+use crate::random::Random;
 use crate::session_input::{KEYS_BYTE, Step};
 
 /// A seed input.
@@ -55,6 +56,7 @@ pub fn all() -> Vec<Seed> {
     seeds.extend(links::all());
     seeds.extend(proxy::all());
     seeds.extend(cron::all());
+    seeds.extend(http_bodies());
     seeds
 }
 
@@ -65,6 +67,15 @@ fn seed(target: &'static str, name: &str, input: Vec<u8>) -> Seed {
         name,
         input,
     }
+}
+
+/// Any bytes describe requests, so these are random.
+fn http_bodies() -> impl Iterator<Item = Seed> {
+    (0..32).map(|number| {
+        let mut random = Random::new(number);
+        let input = (0..256).flat_map(|_| random.next().to_be_bytes());
+        seed("http_body", &number.to_string(), input.collect())
+    })
 }
 
 /// The frames of the test vectors.

@@ -27,6 +27,8 @@ use tanda_fuzz::{TARGETS, Target, seeds};
 const CHANGED: u64 = 4_000;
 /// Fewer for clusters, and for scripts, of which many run until they time out.
 const CHANGED_SLOW: u64 = 400;
+/// Each of these starts a broker.
+const CHANGED_BROKERS: u64 = 100;
 
 fn folder(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join(name)
@@ -182,6 +184,11 @@ fn proxy_header() {
 #[test]
 fn member_packets() {
     replay_with("member_packets", CHANGED_SLOW);
+}
+
+#[test]
+fn http_body() {
+    replay_with("http_body", CHANGED_BROKERS);
 }
 
 #[test]
