@@ -49,8 +49,7 @@ pub(super) async fn run_together<C: Change>(
 }
 
 async fn run_one<C: Change>(client: &LocalClient, change: &C) -> Result<Outcome, ClientError> {
-    let _permit = client.bulk_permit().await;
-    change.run(&mut client.clone()).await
+    change.run(&mut client.bulk()).await
 }
 
 /// The subject of a queue, which it shares with its dead-letter queue.

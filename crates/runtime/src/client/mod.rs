@@ -16,7 +16,7 @@ use tanda_model::{
     Request, Subject,
 };
 use tokio::{
-    sync::{Semaphore, SemaphorePermit, oneshot, watch},
+    sync::{OwnedSemaphorePermit, Semaphore, oneshot, watch},
     time::{sleep, timeout},
 };
 
@@ -24,10 +24,12 @@ use self::connection::LocalConnection;
 pub use self::consumer::LocalConsumer;
 use crate::{clock::Clock, shard::Shard};
 
-/// Maximum number of requests in flight.
+/// Maximum number of requests in flight. Others wait, in order of arrival.
 const REQUESTS_MAX: usize = 64;
-/// The further requests in flight for the holders of a [`LocalClient::bulk_permit`].
+/// The further requests in flight for all [`LocalClient::bulk`] clients together.
 pub const BULK_REQUESTS_MAX: usize = 64;
+/// How long a request waits for its turn.
+const TURN_TIMEOUT: Duration = Duration::from_secs(10);
 /// Reply timeout. Replies wait for the disk like any other.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(10);
 /// A confirm also waits for the scripts of the target queues.
@@ -64,6 +66,7 @@ pub struct LocalClient {
     clock: Clock,
     connection: Arc<LocalConnection>,
     pending: Arc<Mutex<Pending>>,
+    permits: Arc<Semaphore>,
     bulk_permits: Arc<Semaphore>,
     is_retrying: bool,
 }
@@ -72,7 +75,8 @@ pub struct LocalClient {
 struct Pending {
     next_token: u32,
     requests: u64,
-    answers: HashMap<u32, oneshot::Sender<Event>>,
+    /// A request keeps its permit until it is answered, even if its caller has left.
+    answers: HashMap<u32, (oneshot::Sender<Event>, OwnedSemaphorePermit)>,
 }
 
 impl LocalClient {
@@ -83,6 +87,7 @@ impl LocalClient {
             clock,
             connection: Arc::new(LocalConnection::open(shard, 0)),
             pending: Arc::default(),
+            permits: Arc::new(Semaphore::new(REQUESTS_MAX)),
             bulk_permits: Arc::new(Semaphore::new(BULK_REQUESTS_MAX)),
             is_retrying: false,
         }
@@ -97,10 +102,12 @@ impl LocalClient {
         }
     }
 
-    /// Waits for room for one more request in flight. A caller that sends many requests together
-    /// holds a permit for each, so that other callers do not get [`ClientError::Busy`].
-    pub async fn bulk_permit(&self) -> Option<SemaphorePermit<'_>> {
-        self.bulk_permits.acquire().await.ok()
+    /// A client for sending many requests together, without delaying those of other callers.
+    pub fn bulk(&self) -> Self {
+        Self {
+            permits: Arc::clone(&self.bulk_permits),
+            ..self.clone()
+        }
     }
 
     /// Whether the cluster version in force has this feature.
@@ -133,7 +140,7 @@ impl LocalClient {
                 event.convert_to_wall_time(self.clock.engine_wall_offset());
                 self.notify_connections(&event);
                 let answer = token_of(&event).and_then(|token| pending.answers.remove(&token));
-                if let Some(answer) = answer {
+                if let Some((answer, _permit)) = answer {
                     // The caller may have timed out.
                     drop(answer.send(event));
                 }
@@ -253,7 +260,9 @@ impl LocalClient {
         request: impl FnOnce(ReplyTo) -> Request,
     ) -> Result<Event, ClientError> {
         let (answer, receiver) = oneshot::channel();
-        let token = self.register(answer).ok_or(ClientError::Busy)?;
+        let permit = timeout(TURN_TIMEOUT, Arc::clone(&self.permits).acquire_owned()).await;
+        let permit = permit.ok().and_then(Result::ok).ok_or(ClientError::Busy)?;
+        let token = self.register(answer, permit);
         let error = match self.connection.send(token, request) {
             Ok(()) => match timeout(limit, receiver).await {
                 Ok(Ok(event)) => return connection::check(event),
@@ -265,17 +274,13 @@ impl LocalClient {
         Err(error)
     }
 
-    fn register(&self, answer: oneshot::Sender<Event>) -> Option<u32> {
+    fn register(&self, answer: oneshot::Sender<Event>, permit: OwnedSemaphorePermit) -> u32 {
         let mut pending = self.pending.lock();
-        let permitted = BULK_REQUESTS_MAX - self.bulk_permits.available_permits();
-        if pending.answers.len() >= REQUESTS_MAX + permitted {
-            return None;
-        }
         let token = pending.next_token;
         pending.next_token = token.wrapping_add(1);
         pending.requests += 1;
-        pending.answers.insert(token, answer);
-        Some(token)
+        pending.answers.insert(token, (answer, permit));
+        token
     }
 }
 
