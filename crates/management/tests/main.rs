@@ -8,6 +8,7 @@
 mod administration;
 mod bodies;
 mod connections;
+mod full_listener;
 mod http_api;
 mod messages;
 mod monitoring;

@@ -59,7 +59,7 @@ impl BufferedBody {
         let reservation = activity
             .evictable(pool.reserve(caller.subject(), len))
             .await;
-        let reservation = reservation.flatten().ok_or_else(Problem::busy)?;
+        let reservation = reservation.ok_or_else(Problem::busy)?;
         if !is_small {
             if declared.is_some() {
                 upload.bytes.reserve_exact(len - upload.bytes.len());

@@ -48,6 +48,12 @@ impl ConnectionLimit {
     }
 }
 
+impl Permit {
+    pub(super) fn limit(&self) -> &ConnectionLimit {
+        &self.0
+    }
+}
+
 impl Drop for Permit {
     fn drop(&mut self) {
         self.0.now.fetch_sub(1, Ordering::Relaxed);

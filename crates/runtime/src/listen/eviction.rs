@@ -1,52 +1,32 @@
 //! Evicts idle connections at the connection limit.
 //!
-//! A connection is idle before its handshake is complete and between HTTP requests, when it costs
-//! its peer nothing to keep open. At the limit, the connection that has been idle longest is
-//! evicted.
+//! A connection is idle while it waits for its peer, which costs the peer nothing: before its
+//! handshake is complete, or in the middle of an HTTP request. Idle time adds up until the peer
+//! makes progress, so a peer gains nothing by sending single bytes.
 
-use std::sync::{
-    Arc,
-    atomic::{AtomicU64, Ordering},
-};
+use std::{sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
+use tokio::{sync::Notify, task::yield_now, time::Instant};
 
 use crate::listen::connection_limit::Permit;
 
-/// The connection is active.
-const BUSY: u64 = 0;
-/// The connection was evicted.
-const EVICTED: u64 = u64::MAX;
-
-/// A logical clock that orders connections by when they became idle. It never yields `BUSY`, and
-/// cannot reach `EVICTED` in practice.
-#[derive(Debug, Default)]
-pub(super) struct IdleClock(Arc<AtomicU64>);
-
-impl IdleClock {
-    /// Creates the slot of a new connection, which starts idle.
-    pub(super) fn slot(&self, permit: Permit) -> Arc<ConnectionSlot> {
-        let ticks = Arc::clone(&self.0);
-        Arc::new(ConnectionSlot {
-            since: AtomicU64::new(next(&ticks)),
-            ticks,
-            permit: Mutex::new(Some(permit)),
-        })
-    }
-}
-
-fn next(ticks: &AtomicU64) -> u64 {
-    ticks.fetch_add(1, Ordering::Relaxed) + 1
-}
-
-/// A connection's permit and idle state.
+/// A connection's permit and idle time.
 #[derive(Debug)]
 pub struct ConnectionSlot {
-    ticks: Arc<AtomicU64>,
-    /// `BUSY`, `EVICTED`, or the tick at which the connection became idle.
-    since: AtomicU64,
-    /// Released when the connection closes, or passed to the connection that evicts it.
-    permit: Mutex<Option<Permit>>,
+    state: Mutex<State>,
+    eviction_requested: Notify,
+}
+
+#[derive(Debug)]
+struct State {
+    permit: Option<Permit>,
+    /// `None` while the connection is busy.
+    idle_since: Option<Instant>,
+    /// The idle time between the peer's last progress and `idle_since`.
+    idle_before: Duration,
+    /// The idle time that the last request for eviction requires.
+    evict_after: Duration,
 }
 
 /// Protects the connection from eviction while it exists.
@@ -54,89 +34,134 @@ pub struct ConnectionSlot {
 pub struct Busy(Arc<ConnectionSlot>);
 
 impl ConnectionSlot {
-    /// Marks the connection as active. `None` if it has already been evicted.
-    pub fn begin(self: &Arc<Self>) -> Option<Busy> {
-        let busy = |since: u64| (since != EVICTED).then_some(BUSY);
-        self.since
-            .try_update(Ordering::Relaxed, Ordering::Relaxed, busy)
-            .ok()
-            .map(|_before| Busy(Arc::clone(self)))
+    /// A new connection starts idle.
+    pub(super) fn new(permit: Permit) -> Arc<Self> {
+        Arc::new(Self {
+            state: Mutex::new(State {
+                permit: Some(permit),
+                idle_since: Some(Instant::now()),
+                idle_before: Duration::ZERO,
+                evict_after: Duration::MAX,
+            }),
+            eviction_requested: Notify::new(),
+        })
     }
 
-    /// Takes the connection's permit, because it is being evicted or has one from another limit.
-    pub fn take_permit(&self) -> Option<Permit> {
-        let mut permit = self.permit.lock();
-        permit.take()
-    }
-
-    fn has_permit(&self) -> bool {
-        let permit = self.permit.lock();
-        permit.is_some()
-    }
-
-    /// `None` if the connection is not idle or has no permit to take over.
-    pub(super) fn idle_since(&self) -> Option<u64> {
-        if !self.has_permit() {
-            return None;
+    /// Marks the connection as busy.
+    pub fn begin(self: &Arc<Self>) -> Busy {
+        let mut state = self.state.lock();
+        if let Some(since) = state.idle_since.take() {
+            state.idle_before += since.elapsed();
         }
-        let since = self.since.load(Ordering::Relaxed);
-        (since != BUSY && since != EVICTED).then_some(since)
+        Busy(Arc::clone(self))
     }
 
-    /// Returns false if the connection has been active since `since` was read.
-    pub(super) fn evict(&self, since: u64) -> bool {
-        self.since
-            .compare_exchange(since, EVICTED, Ordering::Relaxed, Ordering::Relaxed)
-            .is_ok()
+    /// Restarts the idle time.
+    pub fn on_progress(&self) {
+        let mut state = self.state.lock();
+        state.idle_before = Duration::ZERO;
+        state.idle_since = state.idle_since.map(|_| Instant::now());
+    }
+
+    /// Whether the connection's limit is more than half used.
+    pub fn is_crowded(&self) -> bool {
+        let state = self.state.lock();
+        (state.permit.as_ref()).is_some_and(|it| it.limit().now() > it.limit().max() / 2)
+    }
+
+    /// Takes the connection's permit, because it has ended or has one from another limit.
+    pub fn take_permit(&self) -> Option<Permit> {
+        self.state.lock().permit.take()
+    }
+
+    /// `None` if the connection is busy or has no permit to give up.
+    pub(super) fn idle_time(&self, now: Instant) -> Option<Duration> {
+        self.state.lock().idle_time(now)
+    }
+
+    /// Asks the connection's task to end if it has been idle for `idle_min`.
+    pub(super) fn request_eviction(&self, idle_min: Duration) {
+        self.state.lock().evict_after = idle_min;
+        self.eviction_requested.notify_one();
+    }
+
+    /// Returns when the connection is evicted. Its task polls this after it has read its input, so
+    /// that a slow broker does not take a peer for idle.
+    pub(super) async fn evicted(&self) {
+        loop {
+            self.eviction_requested.notified().await;
+            // The runtime polls its sockets before it resumes the task.
+            yield_now().await;
+            let state = self.state.lock();
+            if state.idle_time(Instant::now()) >= Some(state.evict_after) {
+                return;
+            }
+        }
+    }
+}
+
+impl State {
+    fn idle_time(&self, now: Instant) -> Option<Duration> {
+        self.permit.as_ref()?;
+        Some(self.idle_before + now.duration_since(self.idle_since?))
     }
 }
 
 impl Drop for Busy {
     fn drop(&mut self) {
-        let ConnectionSlot { ticks, since, .. } = &*self.0;
-        since.store(next(ticks), Ordering::Relaxed);
+        self.0.state.lock().idle_since = Some(Instant::now());
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use tokio::time::{advance, timeout};
+
     use super::*;
     use crate::listen::connection_limit::ConnectionLimit;
 
-    fn slot(idle_clock: &IdleClock) -> Arc<ConnectionSlot> {
-        idle_clock.slot(ConnectionLimit::new(1).try_acquire().unwrap())
+    const SECOND: Duration = Duration::from_secs(1);
+
+    fn slot() -> Arc<ConnectionSlot> {
+        ConnectionSlot::new(ConnectionLimit::new(1).try_acquire().unwrap())
     }
 
-    #[test]
-    fn a_busy_connection_is_not_evicted_and_its_idle_time_restarts() {
-        let idle_clock = IdleClock::default();
-        let first = slot(&idle_clock);
-        let second = slot(&idle_clock);
-        assert!(first.idle_since() < second.idle_since());
-        let asked = first.idle_since().unwrap();
-        let busy = first.begin().unwrap();
-        assert_eq!(first.idle_since(), None);
-        assert!(!first.evict(asked));
+    async fn is_evicted(slot: &ConnectionSlot, idle_min: Duration) -> bool {
+        slot.request_eviction(idle_min);
+        timeout(SECOND, slot.evicted()).await.is_ok()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn idle_time_adds_up_until_the_peer_makes_progress() {
+        let slot = slot();
+        advance(SECOND).await;
+        let busy = slot.begin();
+        advance(SECOND).await;
+        assert_eq!(slot.idle_time(Instant::now()), None);
         drop(busy);
-        assert!(first.idle_since() > second.idle_since());
+        advance(SECOND).await;
+        assert_eq!(slot.idle_time(Instant::now()), Some(2 * SECOND));
+        slot.on_progress();
+        assert_eq!(slot.idle_time(Instant::now()), Some(Duration::ZERO));
     }
 
-    #[test]
-    fn an_evicted_connection_cannot_become_busy() {
-        let slot = slot(&IdleClock::default());
-        assert!(slot.evict(slot.idle_since().unwrap()));
-        assert!(slot.begin().is_none());
-        assert_eq!(slot.idle_since(), None);
+    #[tokio::test(start_paused = true)]
+    async fn a_connection_is_evicted_only_if_it_is_still_idle_for_long_enough() {
+        let slot = slot();
+        let busy = slot.begin();
+        assert!(!is_evicted(&slot, Duration::ZERO).await);
+        drop(busy);
+        assert!(!is_evicted(&slot, SECOND).await);
+        assert!(is_evicted(&slot, SECOND).await);
     }
 
-    #[test]
-    fn a_connection_without_a_permit_is_not_evicted() {
+    #[tokio::test(start_paused = true)]
+    async fn a_connection_without_a_permit_is_not_evicted() {
         let connection_limit = ConnectionLimit::new(1);
-        let slot = IdleClock::default().slot(connection_limit.try_acquire().unwrap());
+        let slot = ConnectionSlot::new(connection_limit.try_acquire().unwrap());
         assert_eq!(connection_limit.now(), 1);
         drop(slot.take_permit());
         assert_eq!(connection_limit.now(), 0);
-        assert_eq!(slot.idle_since(), None);
-        assert!(slot.begin().is_some());
+        assert!(!is_evicted(&slot, Duration::ZERO).await);
     }
 }

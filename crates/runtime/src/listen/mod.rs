@@ -11,6 +11,7 @@ mod client_addr;
 pub mod connection_limit;
 mod dead_peer;
 mod eviction;
+mod grace;
 mod handshake;
 mod proxies;
 pub mod proxy_header;
@@ -31,8 +32,8 @@ use tanda_model::Millis;
 use tokio::{
     net::{TcpListener, TcpStream},
     sync::watch,
-    task::{AbortHandle, Id, JoinError, JoinSet},
-    time::{Instant, timeout_at},
+    task::{Id, JoinError, JoinSet},
+    time::{Instant, sleep, timeout_at},
 };
 
 use crate::{
@@ -41,11 +42,13 @@ use crate::{
 };
 
 use dead_peer::DeadPeerDetector;
-use eviction::IdleClock;
+use grace::Grace;
 use handshake::Handshake;
 
 /// Pause after a failed accept, which usually means too many open files.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+/// How often a full listener looks for a permit, which can also become free without a task ending.
+const PERMIT_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Serves the connections of a listener.
 pub trait Service: Send + Sync + 'static {
@@ -66,12 +69,10 @@ pub struct AcceptLoop<S> {
     service: Arc<S>,
     listener: TcpListener,
     keepalive_idle: Duration,
-    idle_clock: IdleClock,
     tasks: JoinSet<()>,
-    connections: HashMap<Id, OpenConnection>,
-    /// An evicted connection whose socket is still open. Accepting waits for it, or a burst of
-    /// connections would exceed the limit and take the log's file descriptors.
-    evicted: Option<Id>,
+    slots: HashMap<Id, Arc<ConnectionSlot>>,
+    grace: Grace,
+    delays: RejectionCounter,
     refusals: RejectionCounter,
     refused_certificates: Arc<Mutex<RejectionCounter>>,
 }
@@ -85,12 +86,25 @@ pub struct ListenerConfig {
     pub connection_limit: Arc<ConnectionLimit>,
     /// The option that sets the limit.
     pub limit_option: &'static str,
+    /// What happens to a new connection at the limit.
+    pub when_full: WhenFull,
     /// The certificates, if this is a TLS listener.
     pub tls: Option<watch::Receiver<TlsConfig>>,
     /// Set if the listener accepts PROXY headers.
     pub proxies: Option<Arc<Proxies>>,
     /// Timeout for the PROXY header and the TLS handshake together.
     pub handshake_timeout: Duration,
+}
+
+/// What happens to a new connection at the limit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum WhenFull {
+    /// It evicts an idle connection at once, and is closed if there is none. For connections that
+    /// stay open, so that waiting would not help.
+    Refuse,
+    /// It waits until a connection ends, or has been idle for so long that it may be evicted. Later
+    /// connections wait in the accept backlog.
+    Wait,
 }
 
 /// The certificates and TLS settings for new connections.
@@ -102,12 +116,6 @@ pub struct TlsConfig {
     pub expires_at: Millis,
 }
 
-#[derive(Debug)]
-struct OpenConnection {
-    task: AbortHandle,
-    slot: Arc<ConnectionSlot>,
-}
-
 impl<S: Service> AcceptLoop<S> {
     /// Accepts nothing until [`Self::run`].
     pub fn new(config: ListenerConfig, service: Arc<S>, listener: TcpListener) -> Self {
@@ -116,10 +124,10 @@ impl<S: Service> AcceptLoop<S> {
             service,
             listener,
             keepalive_idle: Duration::ZERO,
-            idle_clock: IdleClock::default(),
             tasks: JoinSet::new(),
-            connections: HashMap::new(),
-            evicted: None,
+            slots: HashMap::new(),
+            grace: Grace::new(Instant::now()),
+            delays: RejectionCounter::default(),
             refusals: RejectionCounter::default(),
             refused_certificates: Arc::default(),
         }
@@ -135,19 +143,10 @@ impl<S: Service> AcceptLoop<S> {
 
     /// Accepts until `stop` is set, then gives open connections `grace` to finish.
     pub async fn run(mut self, mut stop: watch::Receiver<bool>, grace: Duration) {
-        loop {
-            tokio::select! {
-                accepted = self.listener.accept(), if self.evicted.is_none() => match accepted {
-                    Ok((stream, peer)) => self.on_accepted(stream, peer, &stop),
-                    Err(error) => {
-                        let name = self.config.name;
-                        crate::log!(warn, %error, listener = name, "cannot accept a connection");
-                        tokio::time::sleep(ACCEPT_PAUSE).await;
-                    }
-                },
-                Some(ended) = self.tasks.join_next_with_id() => self.on_ended(ended),
-                () = stop_requested(&mut stop) => break,
-            }
+        let for_connections = stop.clone();
+        tokio::select! {
+            () = self.accept(&for_connections) => {}
+            () = stop_requested(&mut stop) => {}
         }
         let Self {
             listener,
@@ -162,21 +161,34 @@ impl<S: Service> AcceptLoop<S> {
         tasks.shutdown().await;
     }
 
-    fn on_accepted(&mut self, stream: TcpStream, peer: SocketAddr, stop: &watch::Receiver<bool>) {
-        // Reap closed connections first, to free their permits.
-        while let Some(ended) = self.tasks.try_join_next_with_id() {
-            self.on_ended(ended);
+    /// Never returns.
+    async fn accept(&mut self, stop: &watch::Receiver<bool>) {
+        loop {
+            tokio::select! {
+                accepted = self.listener.accept() => match accepted {
+                    Ok((stream, peer)) => self.on_accepted(stream, peer, stop).await,
+                    Err(error) => {
+                        let name = self.config.name;
+                        crate::log!(warn, %error, listener = name, "cannot accept a connection");
+                        sleep(ACCEPT_PAUSE).await;
+                    }
+                },
+                Some(ended) = self.tasks.join_next_with_id() => self.on_ended(ended),
+            }
         }
+    }
+
+    async fn on_accepted(
+        &mut self,
+        stream: TcpStream,
+        peer: SocketAddr,
+        stop: &watch::Receiver<bool>,
+    ) {
         if open_files::is_reserved(&stream) {
             self.refuse(peer, "the limit of open files (ulimit -n)");
             return;
         }
-        let Some(permit) = self
-            .config
-            .connection_limit
-            .try_acquire()
-            .or_else(|| self.evict())
-        else {
+        let Some(permit) = self.permit().await else {
             self.refuse(peer, self.config.limit_option);
             return;
         };
@@ -191,37 +203,95 @@ impl<S: Service> AcceptLoop<S> {
                 return;
             }
         };
-        let slot = self.idle_clock.slot(permit);
+        let slot = ConnectionSlot::new(permit);
         let service = Arc::clone(&self.service);
         let stop = stop.clone();
         let tracked = Arc::clone(&slot);
         let handshake = Handshake::new(&self.config, peer, Arc::clone(&self.refused_certificates));
         let task = self.tasks.spawn(async move {
-            if let Some(socket) = handshake.receive(stream, detector).await {
-                service.serve(socket, slot, stop).await;
+            let serve = async {
+                if let Some(socket) = handshake.receive(stream, detector).await {
+                    service.serve(socket, Arc::clone(&slot), stop).await;
+                }
+            };
+            tokio::select! {
+                biased;
+                () = serve => {}
+                () = slot.evicted() => {}
             }
         });
-        let connection = OpenConnection {
-            task: task.clone(),
-            slot: tracked,
-        };
-        self.connections.insert(task.id(), connection);
+        self.slots.insert(task.id(), tracked);
     }
 
-    /// Evicts the connection that has been idle longest and returns its permit, so that half-open
-    /// connections cannot lock others out.
-    fn evict(&mut self) -> Option<Permit> {
-        let waiting = self
-            .connections
-            .values()
-            .filter_map(|connection| Some((connection.slot.idle_since()?, connection)));
-        let (since, connection) = waiting.min_by_key(|(since, _)| *since)?;
-        if !connection.slot.evict(since) {
-            return None;
+    /// Waits for a permit; `None` refuses the connection. An evicted connection's permit is free
+    /// only once its socket is closed, or a burst would take the log's file descriptors.
+    async fn permit(&mut self) -> Option<Permit> {
+        if let Some(permit) = self.try_permit() {
+            return Some(permit);
         }
-        connection.task.abort();
-        self.evicted = Some(connection.task.id());
-        connection.slot.take_permit()
+        if self.config.when_full == WhenFull::Wait {
+            self.log_delay();
+        }
+        loop {
+            let start = Instant::now();
+            let idle = self.evict(start);
+            if idle == 0 && self.config.when_full == WhenFull::Refuse {
+                return None;
+            }
+            tokio::select! {
+                Some(ended) = self.tasks.join_next_with_id() => self.on_ended(ended),
+                () = sleep(PERMIT_INTERVAL) => {}
+            }
+            // A few are idle in any burst, and a peer may hold half by keeping them alive.
+            if idle > self.config.connection_limit.max() / 4 {
+                self.grace.on_delay(start, Instant::now());
+            }
+            if let Some(permit) = self.try_permit() {
+                return Some(permit);
+            }
+        }
+    }
+
+    fn try_permit(&mut self) -> Option<Permit> {
+        // Reap closed connections first, to free their permits.
+        while let Some(ended) = self.tasks.try_join_next_with_id() {
+            self.on_ended(ended);
+        }
+        self.config.connection_limit.try_acquire()
+    }
+
+    /// Evicts the connection that has been idle longest, if its grace period is over, so that idle
+    /// peers cannot lock others out. Returns the number of idle connections.
+    fn evict(&self, now: Instant) -> usize {
+        let grace = match self.config.when_full {
+            WhenFull::Refuse => Duration::ZERO,
+            WhenFull::Wait => self.grace.period(now),
+        };
+        let idle = self
+            .slots
+            .values()
+            .filter_map(|it| Some((it.idle_time(now)?, it)));
+        let idle: Vec<_> = idle.collect();
+        if let Some((time, slot)) = idle.iter().max_by_key(|(time, _)| *time)
+            && *time >= grace
+        {
+            slot.request_eviction(grace);
+        }
+        idle.len()
+    }
+
+    fn log_delay(&mut self) {
+        let Some(delayed) = self.delays.note(Instant::now()) else {
+            return;
+        };
+        let limit = self.config.limit_option;
+        crate::log!(
+            warn,
+            delayed,
+            max = self.config.connection_limit.max(),
+            listener = self.config.name,
+            "delayed connections: {limit} is reached"
+        );
     }
 
     fn refuse(&mut self, peer: SocketAddr, limit: &str) {
@@ -248,8 +318,7 @@ impl<S: Service> AcceptLoop<S> {
             Ok((id, ())) => *id,
             Err(error) => error.id(),
         };
-        self.connections.remove(&id);
-        self.evicted.take_if(|evicted| *evicted == id);
+        drop(self.slots.remove(&id).and_then(|it| it.take_permit()));
         log_panic(ended.err());
     }
 }

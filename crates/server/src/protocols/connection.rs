@@ -403,7 +403,7 @@ impl<P: Protocol> Connection<P> {
     fn note(&mut self, request: &Request) {
         self.lease_guard.on_request(request);
         if self.registration.note(request, &self.mailbox) {
-            self.handshake_done = self.slot.begin();
+            self.handshake_done.get_or_insert_with(|| self.slot.begin());
             self.stream.on_handshake_done();
         }
     }

@@ -11,8 +11,8 @@ use tanda_runtime::{
     config::Config,
     credentials::node_key::NodeKey,
     listen::{
-        AcceptLoop, ListenerConfig, Proxies, TlsConfig, connection_limit::ConnectionLimit,
-        startup_gate::StartupGate, stop_requested,
+        AcceptLoop, ListenerConfig, Proxies, TlsConfig, WhenFull,
+        connection_limit::ConnectionLimit, startup_gate::StartupGate, stop_requested,
     },
     login::users::Authenticator,
     settings,
@@ -186,7 +186,11 @@ impl Listeners<'_> {
             self.helpers,
         ));
         for (socket, limit) in sockets.into_iter().flatten().zip(limits) {
-            let config = (self.deps).listener(&socket, limit, "the limit of HTTP connections");
+            let config = ListenerConfig {
+                limit_option: "the limit of HTTP connections",
+                when_full: WhenFull::Wait,
+                ..self.deps.listener(&socket, limit)
+            };
             let accepting = AcceptLoop::new(config, Arc::clone(&service), socket.listener)
                 .with_keepalive(self.deps.config.limits_tcp_keepalive);
             self.accept_loops
@@ -204,7 +208,7 @@ impl Listeners<'_> {
     ) {
         for socket in sockets.into_iter().flatten() {
             let Messaging { context, limit } = messaging.clone();
-            let config = self.deps.listener(&socket, limit, "limits.connections_max");
+            let config = self.deps.listener(&socket, limit);
             let (gate, mut stop) = (self.deps.gate.clone(), self.deps.stop.clone());
             let protocol = protocol(socket.addr);
             let keepalive = self.deps.config.limits_tcp_keepalive;
@@ -275,16 +279,17 @@ impl ListenerDeps {
         }
     }
 
+    /// The settings of a messaging listener.
     fn listener(
         &self,
         socket: &BoundSocket,
         connection_limit: Arc<ConnectionLimit>,
-        limit_option: &'static str,
     ) -> ListenerConfig {
         ListenerConfig {
             name: socket.name,
             connection_limit,
-            limit_option,
+            limit_option: "limits.connections_max",
+            when_full: WhenFull::Refuse,
             tls: self.tls.clone().filter(|_| socket.tls),
             proxies: Proxies::of(&self.config, socket.name),
             handshake_timeout: self.config.limits_handshake_timeout,

@@ -81,10 +81,7 @@ pub(crate) async fn authenticate(
     };
     match principal {
         Ok(principal) => {
-            let _permit = match vhost_requests::admit(&state, &principal, &activity).await {
-                Ok(permit) => permit,
-                Err(problem) => return problem.into_response(),
-            };
+            let _permit = vhost_requests::admit(&state, &principal, &activity).await;
             let auth = AuthContext {
                 state,
                 peer,
@@ -183,10 +180,7 @@ async fn find(
         .as_ref()
         .is_some_and(|it| is_jwt(it.as_bytes()));
     let found = if is_token || name.is_some_and(|it| state.authenticator.is_low_priority(it)) {
-        activity
-            .evictable(found)
-            .await
-            .ok_or(AuthError::Overloaded)?
+        activity.evictable(found).await
     } else {
         found.await
     };

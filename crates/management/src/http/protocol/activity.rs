@@ -2,6 +2,10 @@
 //!
 //! A connection that waits for its client (for a request head, for a request body, or to read a
 //! response) can be evicted when the listener is full, and is closed when the client stalls.
+//!
+//! A connection that is kept alive is not evicted between requests, because its client could not
+//! tell whether a request that it had just sent was processed. Such connections never take more
+//! than half of the listener.
 
 use std::{
     pin::Pin,
@@ -21,7 +25,8 @@ use tokio::time::{Instant, sleep_until};
 
 /// How long a client may send nothing of a request body, or read nothing of a response.
 const STALL_TIMEOUT: Duration = Duration::from_secs(60);
-/// A response goes to `hyper` in pieces of this size, so that a slow reader shows progress.
+/// A client makes progress when it sends or reads this much of a body. A response goes to `hyper`
+/// in such pieces.
 const PIECE_BYTES: usize = 64 << 10;
 
 type Polled = Poll<Option<Result<Frame<Bytes>, axum::Error>>>;
@@ -47,23 +52,19 @@ impl Activity {
         Arc::new(Self { slot, state })
     }
 
-    /// Marks the broker as working on a request. Returns false if the connection was already
-    /// evicted.
-    pub(crate) fn on_work(&self) -> bool {
-        let mut state = self.state.lock();
-        state.deadline = None;
-        if state.busy.is_none() {
-            state.busy = self.slot.begin();
-        }
-        state.busy.is_some()
+    /// The client has sent a request head, or has sent or read a piece of a body.
+    pub(crate) fn on_progress(&self) {
+        self.on_work();
+        self.slot.on_progress();
     }
 
     /// Awaits a queue in which so many requests can wait that they fill the listener. Meanwhile the
-    /// connection can be evicted, and then the result is `None`.
-    pub(crate) async fn evictable<T>(&self, wait: impl Future<Output = T>) -> Option<T> {
+    /// connection can be evicted.
+    pub(crate) async fn evictable<T>(&self, wait: impl Future<Output = T>) -> T {
         self.state.lock().busy = None;
         let result = wait.await;
-        self.on_work().then_some(result)
+        self.on_work();
+        result
     }
 
     /// Returns when the client has stalled.
@@ -76,6 +77,13 @@ impl Activity {
             }
             sleep_until(deadline).await;
         }
+    }
+
+    /// The broker works on a request.
+    fn on_work(&self) {
+        let mut state = self.state.lock();
+        state.deadline = None;
+        state.busy.get_or_insert_with(|| self.slot.begin());
     }
 
     /// The connection waits for its client and can be evicted.
@@ -98,6 +106,8 @@ pub(crate) struct RequestBody {
     pub(crate) activity: Arc<Activity>,
     /// Set once the body has been read to its end.
     pub(crate) is_read: Arc<AtomicBool>,
+    /// The bytes received since the client's last progress.
+    pub(crate) piece_bytes: usize,
 }
 
 impl hyper::body::Body for RequestBody {
@@ -108,8 +118,15 @@ impl hyper::body::Body for RequestBody {
         let polled = Pin::new(&mut self.body).poll_frame(cx);
         if polled.is_pending() {
             self.activity.on_wait();
-        } else if !self.activity.on_work() {
-            return Poll::Ready(Some(Err(axum::Error::new("the connection was evicted"))));
+        } else {
+            self.activity.on_work();
+        }
+        if let Poll::Ready(Some(Ok(frame))) = &polled {
+            self.piece_bytes += frame.data_ref().map_or(0, Bytes::len);
+            if self.piece_bytes >= PIECE_BYTES {
+                self.piece_bytes = 0;
+                self.activity.on_progress();
+            }
         }
         if matches!(polled, Poll::Ready(None)) || self.body.is_end_stream() {
             self.is_read.store(true, Ordering::Relaxed);
@@ -133,15 +150,24 @@ pub(crate) struct ResponseBody {
     rest: Bytes,
     /// A backup, the only response of unknown length, is not evicted: only one runs at a time.
     is_streamed: bool,
+    reuse: Reuse,
     activity: Arc<Activity>,
 }
 
+/// What happens to a connection after a response.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Reuse {
+    KeepAlive,
+    Close,
+}
+
 impl ResponseBody {
-    pub(crate) fn new(body: Body, activity: Arc<Activity>) -> Self {
+    pub(crate) fn new(body: Body, reuse: Reuse, activity: Arc<Activity>) -> Self {
         let this = Self {
             is_streamed: body.size_hint().exact().is_none(),
             body,
             rest: Bytes::new(),
+            reuse,
             activity,
         };
         this.wait_for_client();
@@ -163,7 +189,7 @@ impl hyper::body::Body for ResponseBody {
 
     fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Polled {
         // `hyper` asks for more only when the client has read the earlier pieces.
-        self.activity.on_work();
+        self.activity.on_progress();
         if self.rest.is_empty() {
             let Some(frame) = ready!(Pin::new(&mut self.body).poll_frame(cx)) else {
                 return Poll::Ready(None);
@@ -190,6 +216,11 @@ impl hyper::body::Body for ResponseBody {
 
 impl Drop for ResponseBody {
     fn drop(&mut self) {
-        self.activity.on_wait();
+        if self.reuse == Reuse::KeepAlive {
+            self.activity.on_work();
+            self.activity.start_deadline();
+        } else {
+            self.activity.on_wait();
+        }
     }
 }

@@ -38,7 +38,7 @@ use super::{
     endpoints::upgrade::{self, SessionEndpoint, SessionUpgrade, UpgradedConnection},
     protocol::{
         Peer, Problem,
-        activity::{Activity, RequestBody, ResponseBody},
+        activity::{Activity, RequestBody, ResponseBody, Reuse},
         cookie::OverTls,
     },
     state::ApiState,
@@ -47,6 +47,7 @@ use super::{
 /// Timeout for a request head, including the idle time between requests on a keep-alive connection.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(30);
 const HEAD_BYTES_MAX: usize = 16 << 10;
+const CLOSE: HeaderValue = HeaderValue::from_static("close");
 
 /// The HTTP listener's service.
 pub struct HttpService {
@@ -112,9 +113,7 @@ impl HttpService {
         conn: &HttpConnection,
         mut request: Request<Incoming>,
     ) -> Response<Body> {
-        if !conn.activity.on_work() {
-            return Problem::busy().into_response();
-        }
+        conn.activity.on_progress();
         if let Err(problem) = starting::hold(&self.state, &mut request).await {
             return problem.into_response();
         }
@@ -146,6 +145,7 @@ impl HttpService {
             body,
             activity,
             is_read: Arc::clone(&is_read),
+            piece_bytes: 0,
         });
         let Ok(mut response) = self.router().call(request).await;
         if let Some(upgrade) = response.extensions_mut().remove::<SessionUpgrade>() {
@@ -160,10 +160,23 @@ impl HttpService {
         // `hyper` may close a connection with an unread body without saying so, and the client's
         // next request on it would then fail.
         if !is_read.load(Ordering::Relaxed) {
-            let close = HeaderValue::from_static("close");
-            response.headers_mut().insert(header::CONNECTION, close);
+            response.headers_mut().insert(header::CONNECTION, CLOSE);
         }
         response
+    }
+}
+
+impl HttpConnection {
+    /// Keeps the connection alive only while half of the listener is free for new ones. An upgraded
+    /// connection has already left the listener.
+    fn respond(&self, mut response: Response<Body>) -> Response<ResponseBody> {
+        let reuse = if self.slot.is_crowded() {
+            response.headers_mut().insert(header::CONNECTION, CLOSE);
+            Reuse::Close
+        } else {
+            Reuse::KeepAlive
+        };
+        response.map(|body| ResponseBody::new(body, reuse, Arc::clone(&self.activity)))
     }
 }
 
@@ -197,9 +210,7 @@ impl Service for HttpService {
             upgraded: Mutex::default(),
         };
         let service = hyper::service::service_fn(|request| async {
-            let response = self.answer(&conn, request).await;
-            let activity = Arc::clone(&conn.activity);
-            Ok::<_, Infallible>(response.map(|body| ResponseBody::new(body, activity)))
+            Ok::<_, Infallible>(conn.respond(self.answer(&conn, request).await))
         });
         let served = http1::Builder::new()
             .timer(TokioTimer::new())

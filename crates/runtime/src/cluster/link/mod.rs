@@ -36,7 +36,7 @@ pub use self::acceptor::Receiver;
 pub use self::dialer::Observer;
 pub use self::settings::LinkSettings;
 use self::{acceptor::Acceptor, dialer::Dialer, outgoing::OutgoingLink};
-use crate::listen::{AcceptLoop, ListenerConfig, connection_limit::ConnectionLimit};
+use crate::listen::{AcceptLoop, ListenerConfig, WhenFull, connection_limit::ConnectionLimit};
 
 /// Unauthenticated connections. At the limit, a new one evicts the oldest.
 const HANDSHAKES_MAX: usize = 64;
@@ -110,6 +110,7 @@ impl Links {
             name: "cluster",
             connection_limit: ConnectionLimit::new(HANDSHAKES_MAX),
             limit_option: "the limit of unauthenticated connections",
+            when_full: WhenFull::Refuse,
             tls: None,
             proxies: None,
             handshake_timeout: self.settings.handshake_timeout,
