@@ -1,5 +1,6 @@
-//! An HTTP/1.1 client that follows no redirects. The caller opens the stream and sets the timeout.
+//! An HTTP/1.1 client that follows no redirects. The caller opens the streams.
 
+mod pool;
 pub mod tcp;
 
 use std::pin::Pin;
@@ -13,6 +14,8 @@ use tokio::{
     io::{AsyncRead, AsyncWrite},
     task::JoinSet,
 };
+
+pub use pool::{FetchError, Pool};
 
 /// Why no complete response arrived.
 pub type Error = Box<dyn std::error::Error + Send + Sync>;

@@ -16,6 +16,12 @@ pub async fn connect(address: impl ToSocketAddrs) -> io::Result<TcpStream> {
     Ok(stream)
 }
 
+/// Whether the peer accepted a connection and then closed it, as during a TLS handshake.
+pub fn is_closed_by_peer(error: &io::Error) -> bool {
+    use io::ErrorKind::{BrokenPipe, ConnectionReset, UnexpectedEof};
+    matches!(error.kind(), BrokenPipe | ConnectionReset | UnexpectedEof)
+}
+
 /// Probes the peer after `idle`, and fails the connection after about twice that time.
 ///
 /// # Errors

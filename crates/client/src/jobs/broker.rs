@@ -77,6 +77,9 @@ impl Broker {
         if let Some(connection) = self.connection.take().await {
             connection.client.close().await;
         }
+        for host in self.hosts.all() {
+            host.http.pool.close_idle(Duration::ZERO);
+        }
     }
 
     fn connect(&self) -> impl Future<Output = Result<Connection, JobError>> + use<> {
@@ -105,7 +108,7 @@ impl Broker {
 }
 
 /// Repeats `call` while the HTTP API is unavailable, for as long as a send waits for a reconnect.
-/// A first connection that nothing accepts fails at once, because its address may be wrong.
+/// A first connection that is refused fails at once, because its address may be wrong.
 pub(super) async fn outlast_outage<T, F: Future<Output = Result<T, JobError>>>(
     call: impl Fn() -> F,
 ) -> Result<T, JobError> {

@@ -97,6 +97,10 @@ impl Hosts {
                 if is_last && repeats < REPEATS_MAX {
                     repeats += 1;
                     let first = self.order().first().cloned();
+                    // The idle connections may lead to the same silent node.
+                    first
+                        .iter()
+                        .for_each(|it| it.http.pool.close_idle(REPEAT_DELAY));
                     running.extend(first.map(&attempt));
                 }
                 continue;

@@ -8,7 +8,7 @@ use hyper::header::{CONNECTION, UPGRADE};
 use hyper::upgrade::Upgraded;
 use hyper::{Method, StatusCode};
 use hyper_util::rt::TokioIo;
-use tanda_http::{Connection, read_body};
+use tanda_http::{Connection, read_body, tcp::is_closed_by_peer};
 use tokio::time::timeout;
 
 use super::hosts::Hosts;
@@ -46,7 +46,7 @@ impl Dial for UpgradeDial {
             let address = &host.http.address;
             match timeout(TIMEOUT, upgrade(&host)).await {
                 Ok(Err(error)) if shared_error::is_retryable(&error) => {
-                    let kind = if is_unavailable(&error) {
+                    let kind = if is_unavailable(&error) || is_closed_by_peer(&error) {
                         UNAVAILABLE
                     } else {
                         io::ErrorKind::Other
@@ -54,16 +54,17 @@ impl Dial for UpgradeDial {
                     Err(io::Error::new(kind, format!("{address}: {error}")))
                 }
                 Ok(result) => result,
-                Err(_elapsed) => Err(io::Error::other(format!(
-                    "{address}: no response within {TIMEOUT:?}"
-                ))),
+                Err(_elapsed) => Err(io::Error::new(
+                    UNAVAILABLE,
+                    format!("{address}: no response within {TIMEOUT:?}"),
+                )),
             }
         };
         self.0.overlap(shared_error::is_retryable, attempt).await
     }
 }
 
-/// Whether a host has accepted the connection but cannot serve now, as a proxy during a restart.
+/// Whether a host cannot serve now, as a full listener or a proxy during a restart.
 pub(super) fn is_unavailable(error: &io::Error) -> bool {
     error.kind() == UNAVAILABLE
 }

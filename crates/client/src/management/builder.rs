@@ -7,8 +7,9 @@ use std::time::Duration;
 use data_encoding::BASE64;
 use hyper::Uri;
 use hyper::header::HeaderValue;
+use tanda_http::Pool;
 
-use super::http::{Http, segment};
+use super::http::{Http, RESPONSE_BYTES_MAX, segment};
 use super::{Management, ManagementError};
 use crate::Tls;
 use crate::log::Log;
@@ -77,7 +78,8 @@ impl ManagementBuilder {
         self
     }
 
-    /// Limits the time of each request, including its connection; 30 s by default.
+    /// Limits the time of each request, including its connection; 30 s by default. A request that
+    /// waits for its turn fails once the broker has answered no other for this long.
     pub const fn timeout(mut self, timeout: Duration) -> Self {
         self.timeout = timeout;
         self
@@ -133,7 +135,7 @@ impl ManagementBuilder {
             authorization: self.authorization()?,
             tokens: self.tokens,
             tls,
-            timeout: self.timeout,
+            pool: Pool::new(self.timeout, RESPONSE_BYTES_MAX),
         };
         let vhost = self.vhost.map(|it| segment("virtual host", &it));
         Ok(Management {

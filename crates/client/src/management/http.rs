@@ -1,7 +1,6 @@
 //! JSON requests over HTTP/1.1.
 
 use std::io;
-use std::time::Duration;
 
 use bytes::Bytes;
 use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST, HeaderValue};
@@ -10,15 +9,14 @@ use hyper::{Method, Request, StatusCode};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
-use tanda_http::{Connection, Stream, percent_encode};
-use tokio::time::timeout;
+use tanda_http::{Pool, Stream, percent_encode};
 
 use super::ManagementError;
 use crate::Tls;
 use crate::driver::dial::{Dial, TcpDial, TlsDial};
 use crate::token::{Token, TokenCache};
 
-const RESPONSE_BYTES_MAX: usize = 16 << 20;
+pub(super) const RESPONSE_BYTES_MAX: usize = 16 << 20;
 
 #[derive(Debug)]
 pub(crate) struct Http {
@@ -31,7 +29,7 @@ pub(crate) struct Http {
     pub(super) authorization: Option<HeaderValue>,
     pub(super) tokens: Option<TokenCache>,
     pub(super) tls: Option<Tls>,
-    pub(super) timeout: Duration,
+    pub(crate) pool: Pool,
 }
 
 impl Http {
@@ -137,22 +135,16 @@ impl Http {
     }
 
     async fn send(&self, request: Request<Bytes>) -> Result<(StatusCode, Bytes), ManagementError> {
-        let (is_change, mut is_connected) = (request.method() != Method::GET, false);
-        let response = async {
-            let stream = self.dial().await?;
-            is_connected = true;
-            let mut connection = Connection::open(stream).await?;
-            connection.fetch(request, RESPONSE_BYTES_MAX).await
-        };
-        let cause = match timeout(self.timeout, response).await {
-            Ok(Ok(response)) => return Ok((response.status(), response.into_body())),
-            Ok(Err(error)) => error.to_string(),
-            Err(_elapsed) => format!("timed out after {:?}", self.timeout),
-        };
-        Err(ManagementError::Connection {
-            outcome_unknown: is_change && is_connected,
-            reason: format!("no response from the HTTP API at {}: {cause}", self.address),
-        })
+        match self.pool.fetch(request, || self.dial()).await {
+            Ok(response) => Ok((response.status(), response.into_body())),
+            Err(error) => Err(ManagementError::Connection {
+                outcome_unknown: error.may_have_effect,
+                reason: format!(
+                    "no response from the HTTP API at {}: {}",
+                    self.address, error.cause
+                ),
+            }),
+        }
     }
 }
 

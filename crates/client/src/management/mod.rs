@@ -58,8 +58,9 @@ pub use settings::IfDifferent;
 
 /// A client of the HTTP API. Cheap to clone.
 ///
-/// Each request opens a connection of its own. The client uses no proxy, follows no redirect and
-/// retries nothing. The methods list the [codes](ManagementError::code) of their particular errors.
+/// A client and its clones reuse up to 8 connections, and further requests wait for their turn.
+/// The client uses no proxy, follows no redirect and repeats no change that may have taken effect.
+/// The methods list the [codes](ManagementError::code) of their particular errors.
 #[derive(Debug, Clone)]
 pub struct Management {
     pub(crate) http: Arc<Http>,

@@ -1,6 +1,8 @@
 //! Invalid settings, and responses that a healthy broker does not send. The conformance suite has
 //! the requests to a real broker.
 
+mod pool;
+
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 
@@ -8,14 +10,14 @@ use super::*;
 
 fn response(status: u16, body: &str) -> String {
     let bytes = body.len();
-    format!("HTTP/1.1 {status} X\r\ncontent-length: {bytes}\r\n\r\n{body}")
+    format!("HTTP/1.1 {status} X\r\ncontent-length: {bytes}\r\nconnection: close\r\n\r\n{body}")
 }
 
 /// Returns the error of a removal whose requests get these responses.
 async fn failed_removal(responses: &[String]) -> ManagementError {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
-    let serve = async {
+    let serve = async move {
         for response in responses {
             let (mut stream, _) = listener.accept().await.unwrap();
             stream.read_u8().await.unwrap();
