@@ -10,7 +10,7 @@ use std::{
     time::Duration,
 };
 
-use serde_json::{Map, Value, json};
+use serde_json::{Map, Value};
 use tanda_server::Embedded;
 
 use crate::script::Script;
