@@ -130,7 +130,7 @@ impl<D: Disk> GroupMembership<D> {
             .on_configuration(cx.now, &self.configuration, self.id);
         self.is_view_outdated = true;
         let is_member = self.configuration.nodes.contains_key(&self.id);
-        is_member.then_some(()).ok_or(Stop::Removed)
+        is_member.ok_or(Stop::Removed)
     }
 
     fn with_group(&mut self, cx: &mut Cx<'_, D>, change: impl FnOnce(&mut Group)) {

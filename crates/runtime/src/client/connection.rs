@@ -66,7 +66,7 @@ impl LocalConnection {
         let conn = self.conn;
         let mut requests = vec![request(ReplyTo { conn, token })];
         self.shard.try_send(&mut requests);
-        requests.is_empty().then_some(()).ok_or(ClientError::Busy)
+        requests.is_empty().ok_or(ClientError::Busy)
     }
 
     /// Only one task may wait at a time.

@@ -70,7 +70,7 @@ impl LoginCheck {
 async fn until_current(mut cluster: watch::Receiver<Arc<ClusterView>>) -> Result<(), LoginError> {
     let current = cluster.wait_for(|view| view.own_state == OwnState::Current);
     let is_current = matches!(timeout(CURRENT_TIMEOUT, current).await, Ok(Ok(_)));
-    is_current.then_some(()).ok_or(LoginError::Stale)
+    is_current.ok_or(LoginError::Stale)
 }
 
 #[cfg(test)]

@@ -171,9 +171,7 @@ impl Link {
             && let Command::QueuePush(it) = command
         {
             let may = user.role() >= Role::Management && caller.may(permission, &it.queue.0);
-            return may
-                .then_some(())
-                .ok_or_else(|| self.forbid(spec.name, permission, "amq.default"));
+            return may.ok_or_else(|| self.forbid(spec.name, permission, "amq.default"));
         }
         if caller.user_name().is_some() && matches!(command, Command::QueueRedrive(_)) {
             return Err(self.forbid(spec.name, permission, "*"));

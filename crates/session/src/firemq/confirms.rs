@@ -161,7 +161,7 @@ mod tests {
 
     fn answer(confirms: &mut Confirms, first: u64, accepted: &[bool], out: &mut Outbound) {
         let outcomes = accepted.iter().map(|accepted| {
-            accepted.then_some(()).ok_or(Rejection {
+            accepted.ok_or(Rejection {
                 code: ReplyCode::ResourceError,
                 text: "full",
             })

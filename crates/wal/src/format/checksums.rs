@@ -110,8 +110,9 @@ impl Checksums {
 }
 
 fn cells(position: u64, bytes: &[u8]) -> impl Iterator<Item = (u64, &[u8])> {
-    let cells = bytes.chunks_exact(in_memory(CELL_BYTES)).enumerate();
-    cells.map(move |(index, cell)| (position + index as u64 * CELL_BYTES, cell))
+    let (cells, _) = bytes.as_chunks::<{ in_memory(CELL_BYTES) }>();
+    let cells = cells.iter().enumerate();
+    cells.map(move |(index, cell)| (position + index as u64 * CELL_BYTES, cell.as_slice()))
 }
 
 /// Ties a checksum to its position and epoch. Otherwise the old cells of a recycled file would

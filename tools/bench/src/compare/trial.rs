@@ -367,9 +367,7 @@ impl<'a, C: Client> Trial<'a, C> {
             }
             let missing =
                 || format!("the broker confirmed {confirmed} messages, but holds {stored}");
-            (stored >= confirmed)
-                .then_some(())
-                .ok_or_else(|| BenchError::Stuck(missing()))
+            (stored >= confirmed).ok_or_else(|| BenchError::Stuck(missing()))
         })
         .await
     }

@@ -108,9 +108,7 @@ fn idle(lab: &Lab) -> Result<CaseResult, BenchError> {
                 .is_some_and(|it| it.is_u64() && *it != gone)
         };
         let is_done = groups(survivor)?.iter().all(is_led) && status(survivor, "leader")? != gone;
-        is_done
-            .then_some(())
-            .ok_or_else(|| BenchError::Stuck("a group has no leader".to_owned()))
+        is_done.ok_or_else(|| BenchError::Stuck("a group has no leader".to_owned()))
     })?;
     // Consecutive queues are in different groups.
     for name in names.iter().take(10) {

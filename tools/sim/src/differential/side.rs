@@ -382,10 +382,6 @@ impl<'a> Side<'a> {
         let reply = self
             .client
             .ask(GroupRequest::Move { vhost, name, to }.into())?;
-        granted(
-            (reply == AdminReply::ClusterChanged(Ok(())))
-                .then_some(())
-                .ok_or(reply),
-        )
+        granted((reply == AdminReply::ClusterChanged(Ok(()))).ok_or(reply))
     }
 }

@@ -58,7 +58,7 @@ impl Entropy for SimEntropy {
         let count = self.0.fetch_add(1, Ordering::Relaxed);
         let mut random = Random::stream(count, "secret");
         let mut bits = [0; 32];
-        for part in bits.chunks_exact_mut(8) {
+        for part in bits.as_chunks_mut::<8>().0 {
             part.copy_from_slice(&random.draw().to_be_bytes());
         }
         Some(bits)

@@ -285,7 +285,6 @@ impl Receiver<'_> {
         queue
             .limits()
             .has_room_for(load)
-            .then_some(())
             .ok_or(PublishError::QueueFull)
     }
 

@@ -69,7 +69,7 @@ async fn hold(client: &LocalClient) -> Result<u64, String> {
 async fn renew(client: &LocalClient, stamp: u64) -> Result<(), String> {
     let problem = "the cluster changed its leader, or another backup ran at the same time";
     let is_unchanged = hold(client).await? == stamp;
-    is_unchanged.then_some(()).ok_or_else(|| problem.to_owned())
+    is_unchanged.ok_or_else(|| problem.to_owned())
 }
 
 async fn keep_holding(client: &LocalClient, stamp: u64) -> String {
@@ -129,7 +129,7 @@ async fn expect_paused(client: &LocalClient, request: GroupRequest) -> Result<()
         client.ask(request).await,
         Ok(GroupReply::EventsPaused(true))
     );
-    is_paused.then_some(()).ok_or_else(|| problem.to_owned())
+    is_paused.ok_or_else(|| problem.to_owned())
 }
 
 async fn begin(
