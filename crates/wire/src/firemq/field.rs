@@ -2,6 +2,7 @@
 //! when writing.
 
 use super::ReplyCode;
+use super::frame::MAX_FRAME_BEFORE_WELCOME;
 use super::syntax::{SyntaxError, SyntaxErrorKind};
 use super::token::{self, Token, skip, text};
 use super::value::{RawMap, Value, wrong_type};
@@ -213,8 +214,7 @@ impl<'a> Field<'a> for &'a str {
     }
 }
 
-/// An array of strings. It appears only in the handshake, so it may allocate, up to 16 bytes per
-/// input byte.
+/// An array of strings, which takes up to 16 bytes per input byte.
 impl<'a> Field<'a> for Vec<&'a str> {
     fn read(r: &mut Reader<'a>) -> Result<Self, SyntaxError> {
         let before = *r;
@@ -222,6 +222,12 @@ impl<'a> Field<'a> for Vec<&'a str> {
         let Token::Array(count) = token else {
             return Err(wrong_type(&before, "array of str", &token));
         };
+        // No first `hello` has room for more, but a later one can fill a whole frame.
+        let count_max = MAX_FRAME_BEFORE_WELCOME;
+        if count > count_max {
+            let kind = SyntaxErrorKind::TooManyItems { count, count_max };
+            return Err(SyntaxError::new(before.offset(), kind));
+        }
         (0..count).map(|_| <&str>::read(r)).collect()
     }
 

@@ -49,6 +49,13 @@ pub enum SyntaxErrorKind {
         /// The limit.
         depth_max: usize,
     },
+    /// An array of strings has too many items.
+    TooManyItems {
+        /// The number of items.
+        count: u32,
+        /// The limit.
+        count_max: u32,
+    },
     /// Bytes after the end of the header's map.
     TrailingBytes {
         /// The number of trailing bytes.
@@ -116,6 +123,10 @@ impl fmt::Display for SyntaxError {
             SyntaxErrorKind::TooDeep { depth_max } => write!(
                 f,
                 "more than {depth_max} nested arrays and maps at offset {at}"
+            ),
+            SyntaxErrorKind::TooManyItems { count, count_max } => write!(
+                f,
+                "the array at offset {at} has {count} items: {count_max} are allowed"
             ),
             SyntaxErrorKind::TrailingBytes { count } => {
                 write!(f, "{count} bytes after the end of its map at offset {at}")

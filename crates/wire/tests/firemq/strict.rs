@@ -4,7 +4,7 @@ use tanda_wire::firemq::consume::{Ack, Subscribe};
 use tanda_wire::firemq::message::{ToClient, ToServer};
 use tanda_wire::firemq::op::COMMIT_OFFSET_RESERVED;
 use tanda_wire::firemq::publish::{Confirm, Publish};
-use tanda_wire::firemq::session::{Auth, Close};
+use tanda_wire::firemq::session::{Auth, Close, Hello};
 use tanda_wire::firemq::{DEPTH_MAX, Direction, Op, Props, RawMap, ReplyCode, Value, peek_uint};
 
 /// `{"tag": <value>}`
@@ -159,6 +159,25 @@ fn codes_survive() {
     assert_eq!(
         error.to_string(),
         "field code: 65536 at offset 6 is larger than 65535"
+    );
+}
+
+#[test]
+fn a_hello_has_a_limited_number_of_capabilities() {
+    let decode = |count| {
+        let mut header = Vec::new();
+        let hello = Hello {
+            caps: vec![""; count],
+            ..Hello::default()
+        };
+        hello.encode(&mut header);
+        let caps = Hello::decode(&header).map(|it| it.caps.len());
+        caps.map_err(|error| error.to_string())
+    };
+    assert_eq!(decode(65_536), Ok(65_536));
+    assert_eq!(
+        decode(65_537).unwrap_err(),
+        "field caps: the array at offset 6 has 65537 items: 65536 are allowed"
     );
 }
 
