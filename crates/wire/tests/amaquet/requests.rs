@@ -261,6 +261,18 @@ fn oversized_arguments_are_reported() {
 }
 
 #[test]
+fn arrays_and_headers_have_no_spare_capacity() {
+    let message = r#"{"payload":0,"headers":{"a":"","b":"","c":"","d":"","e":""}}"#;
+    let messages = [message; 5].join(",");
+    let request = format!(r#"{{"command":"queue.push","queue":"q","messages":[{messages}]}}"#);
+    let Command::QueuePush(push) = parsed(&request) else {
+        panic!("another command");
+    };
+    assert_eq!(push.messages.capacity(), 5);
+    assert_eq!(push.messages[0].headers.0.capacity(), 5);
+}
+
+#[test]
 fn an_unknown_command_name_is_truncated_in_the_error() {
     let name = "x".repeat(100);
     let request = format!(r#"{{"command":"{name}"}}"#);

@@ -269,12 +269,13 @@ impl<'a, T: Item<'a>> Argument<'a> for Vec<T> {
 
     fn read(value: Json<'a>, limits: &ArgumentLimits) -> Result<Self, RequestError> {
         let items = value.as_array().ok_or_else(|| mistyped::<Self>(value))?;
-        let mut read = Self::new();
+        let count = items.clone().take(ITEMS_MAX + 1).count();
+        if count > ITEMS_MAX {
+            let allowed = format!("at most {ITEMS_MAX} items");
+            return Err(RequestError::out_of_limits("longer", allowed));
+        }
+        let mut read = Self::with_capacity(count);
         for (index, item) in items.enumerate() {
-            if index == ITEMS_MAX {
-                let allowed = format!("at most {ITEMS_MAX} items");
-                return Err(RequestError::out_of_limits("longer", allowed));
-            }
             let item = T::read(item, limits).map_err(|error| error.within_item(index))?;
             read.push(item);
         }

@@ -251,12 +251,15 @@ impl<'a> Argument<'a> for TextFields<'a> {
 
     fn read(value: Json<'a>, limits: &ArgumentLimits) -> Result<Self, RequestError> {
         expect_object(value)?;
-        let mut texts = Vec::new();
-        for (name, value) in value.as_object().into_iter().flatten() {
+        let fields = || value.as_object().into_iter().flatten();
+        let count = fields().take(HEADERS_MAX + 1).count();
+        if count > HEADERS_MAX {
+            return Err(RequestError::out_of_limits("larger", Self::LIMITS));
+        }
+        // A pair takes up to eight times its JSON, and spare capacity could double that.
+        let mut texts = Vec::with_capacity(count);
+        for (name, value) in fields() {
             let text = Cow::read(value, limits).map_err(|error| error.within(&name))?;
-            if texts.len() == HEADERS_MAX {
-                return Err(RequestError::out_of_limits("larger", Self::LIMITS));
-            }
             texts.push((name, text));
         }
         Ok(Self(texts))
