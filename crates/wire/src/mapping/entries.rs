@@ -1,7 +1,9 @@
 //! Iterates over maps and tables with string keys and without duplicates.
 
 use std::borrow::Cow;
-use std::collections::{BTreeMap, BTreeSet};
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+use std::ops::Range;
 
 use super::json;
 use super::scalar::{Shape, bytes_text, fire_shape};
@@ -12,16 +14,38 @@ use crate::{amqp, firemq};
 pub(super) fn fire_entries(
     map: firemq::RawMap<'_>,
 ) -> impl Iterator<Item = (Cow<'_, str>, firemq::Value<'_>)> {
-    let mut last = BTreeMap::new();
-    for (at, (key, _)) in map.iter().enumerate() {
-        last.extend(key_text(&key).map(|key| (key, at)));
+    let mut kept = last_keys(map).into_iter().peekable();
+    (0..).zip(map).filter_map(move |(position, (key, value))| {
+        kept.next_if(|it| it.position == position)?;
+        Some((key_text(&key)?, value))
+    })
+}
+
+/// A key of a map. It is smaller than a tree's entry, because a key can arrive in a few bytes.
+struct Key {
+    position: u32,
+    /// Where the key is in the text of all keys.
+    text: Range<u32>,
+}
+
+/// The last occurrence of each key, in the map's order.
+fn last_keys(map: firemq::RawMap<'_>) -> Vec<Key> {
+    // An entry has at least two bytes, whatever the map's count claims.
+    let mut keys = Vec::with_capacity(map.len().min(map.as_bytes().len() / 2));
+    let mut texts = Vec::with_capacity(4 * keys.capacity());
+    let end = |texts: &[u8]| u32::try_from(texts.len()).unwrap_or(u32::MAX);
+    for (position, (key, _)) in (0..).zip(map) {
+        let Some(key) = key_text(&key) else { continue };
+        let start = end(&texts);
+        texts.extend_from_slice(key.as_bytes());
+        let text = start..end(&texts);
+        keys.push(Key { position, text });
     }
-    map.iter()
-        .enumerate()
-        .filter_map(move |(at, (key, value))| {
-            let key = key_text(&key)?;
-            (last.get(&key) == Some(&at)).then_some((key, value))
-        })
+    let text = |key: &Key| texts.get(key.text.start as usize..key.text.end as usize);
+    keys.sort_unstable_by_key(|it| (text(it), Reverse(it.position)));
+    keys.dedup_by_key(|it| text(it));
+    keys.sort_unstable_by_key(|it| it.position);
+    keys
 }
 
 /// The entries of an AMQP table; the first of duplicate keys wins.

@@ -13,6 +13,9 @@ use crate::firemq;
 /// A name and a value.
 pub type TextPair<'a> = (Cow<'a, str>, Cow<'a, str>);
 
+/// Fila has 16 bits for the number of headers, and for the length of a name or value.
+const FILA_LEN_MAX: usize = u16::MAX as usize;
+
 /// Returns a FireMQ message's Fila headers, properties first.
 ///
 /// `bytes_max` limits the input headers and the total size of the names and values.
@@ -23,15 +26,20 @@ pub fn fire_texts<'a>(
     message: &FireMessage<'a>,
     bytes_max: usize,
 ) -> Result<Vec<TextPair<'a>>, MapError> {
-    let limit = Limit::new(0, bytes_max);
-    limit.check_input(message.headers.as_bytes())?;
+    fire_pairs(message, Pairs::new(bytes_max, usize::MAX))
+}
+
+fn fire_pairs<'a>(
+    message: &FireMessage<'a>,
+    mut pairs: Pairs<'a>,
+) -> Result<Vec<TextPair<'a>>, MapError> {
+    pairs.limit.check_input(message.headers.as_bytes())?;
     let props = message.props.fields();
     let delivery_mode = if message.persistent {
         DELIVERY_MODE_PERSISTENT
     } else {
         0
     };
-    let mut pairs = Pairs::new(limit);
     pairs.text("amqp.content_type", props.content_type)?;
     pairs.text("amqp.content_encoding", props.content_encoding)?;
     pairs.number("amqp.delivery_mode", delivery_mode.into())?;
@@ -45,7 +53,7 @@ pub fn fire_texts<'a>(
     pairs.text("amqp.user_id", props.user_id)?;
     pairs.text("amqp.app_id", props.app_id)?;
     for (name, value) in fire_entries(message.headers) {
-        pairs.push(name, fire_text(&value, bytes_max)?)?;
+        pairs.push(name, fire_text(&value, pairs.limit.bytes_max)?)?;
     }
     Ok(pairs.pairs)
 }
@@ -60,10 +68,15 @@ pub fn amqp_texts<'a>(
     properties: &amqp::Properties<'a>,
     bytes_max: usize,
 ) -> Result<Vec<TextPair<'a>>, MapError> {
-    let limit = Limit::new(0, bytes_max);
-    limit.check_input(properties.raw())?;
+    amqp_pairs(properties, Pairs::new(bytes_max, usize::MAX))
+}
+
+fn amqp_pairs<'a>(
+    properties: &amqp::Properties<'a>,
+    mut pairs: Pairs<'a>,
+) -> Result<Vec<TextPair<'a>>, MapError> {
+    pairs.limit.check_input(properties.raw())?;
     let values = properties.values();
-    let mut pairs = Pairs::new(limit);
     for (name, value) in property_texts(&values) {
         if let Some(value) = value {
             pairs.push(name.into(), value)?;
@@ -71,7 +84,7 @@ pub fn amqp_texts<'a>(
     }
     for entry in amqp_entries(values.headers.unwrap_or_default()) {
         let (name, value) = entry?;
-        pairs.push(name, amqp_text(&value, bytes_max)?)?;
+        pairs.push(name, amqp_text(&value, pairs.limit.bytes_max)?)?;
     }
     Ok(pairs.pairs)
 }
@@ -110,7 +123,10 @@ pub fn write_fila_headers_of_fire(
     message: &FireMessage<'_>,
     bytes_max: usize,
 ) -> Result<(), MapError> {
-    write_pairs(out, &fire_texts(message, bytes_max)?)
+    write_pairs(
+        out,
+        fire_pairs(message, Pairs::new(bytes_max, FILA_LEN_MAX))?,
+    )
 }
 
 /// Appends an AMQP message's Fila headers: the bytes of a [`Headers`].
@@ -122,16 +138,14 @@ pub fn write_fila_headers_of_amqp(
     properties: &amqp::Properties<'_>,
     bytes_max: usize,
 ) -> Result<(), MapError> {
-    write_pairs(out, &amqp_texts(properties, bytes_max)?)
+    write_pairs(
+        out,
+        amqp_pairs(properties, Pairs::new(bytes_max, FILA_LEN_MAX))?,
+    )
 }
 
-fn write_pairs(out: &mut Vec<u8>, pairs: &[TextPair<'_>]) -> Result<(), MapError> {
+fn write_pairs(out: &mut Vec<u8>, pairs: Vec<TextPair<'_>>) -> Result<(), MapError> {
     let start = out.len();
-    // Skip oversized headers instead of losing all of them.
-    let max = usize::from(u16::MAX);
-    let pairs = pairs.iter().map(|(name, value)| (name, value));
-    let fitting = pairs.filter(|(name, value)| name.len().max(value.len()) <= max);
-    let pairs: Vec<_> = fitting.take(max).collect();
     let written = Headers::encode_pairs(out, pairs);
     if written.is_err() {
         out.truncate(start);
@@ -145,21 +159,26 @@ struct Pairs<'a> {
     /// The total size of all names and values.
     bytes: usize,
     limit: Limit,
+    /// The most pairs, and the longest name or value. Others are skipped instead of losing all.
+    len_max: usize,
 }
 
 impl<'a> Pairs<'a> {
-    const fn new(limit: Limit) -> Self {
+    const fn new(bytes_max: usize, len_max: usize) -> Self {
         Self {
             pairs: Vec::new(),
             bytes: 0,
-            limit,
+            limit: Limit::new(0, bytes_max),
+            len_max,
         }
     }
 
     fn push(&mut self, name: Cow<'a, str>, value: Cow<'a, str>) -> Result<(), MapError> {
         self.bytes = self.bytes.saturating_add(name.len() + value.len());
         self.limit.check(self.bytes)?;
-        self.pairs.push((name, value));
+        if self.pairs.len() < self.len_max && name.len().max(value.len()) <= self.len_max {
+            self.pairs.push((name, value));
+        }
         Ok(())
     }
 

@@ -235,6 +235,27 @@ fn arrays_and_maps_as_json() {
 }
 
 #[test]
+fn the_first_headers_that_fila_can_count_are_kept() {
+    let mut headers = Vec::new();
+    let mut map = MapWriter::begin(&mut headers);
+    for number in (0..70_000).rev() {
+        Fire::Nil.encode(map.any_key(&Fire::Uint(number)));
+    }
+    // The same name as the first key, which it therefore replaces.
+    map.entry("69999", &Fire::Nil);
+    map.finish();
+    let message = FireMessage {
+        headers: RawMap::decode(&headers).unwrap(),
+        ..FireMessage::default()
+    };
+    let mut out = Vec::new();
+    write_fila_headers_of_fire(&mut out, &message, 16 << 20).unwrap();
+    let names = pairs(&out).into_iter().map(|it| it.0.to_owned());
+    let expected = (0..69_999).rev().take(65_535).map(|it| it.to_string());
+    assert!(names.eq(expected));
+}
+
+#[test]
 fn what_does_not_fit_is_refused() {
     let long = "x".repeat(65_536);
     let mut headers = Vec::new();
