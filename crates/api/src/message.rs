@@ -2,7 +2,10 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use serde_json::{Map, Value};
+use serde_json::{
+    Map, Value,
+    value::{RawValue, to_raw_value},
+};
 
 use crate::Field;
 
@@ -43,7 +46,8 @@ pub struct Message {
     pub routing_key: String,
     /// AMQP properties by RabbitMQ's names, without the headers.
     pub properties: Map<String, Value>,
-    pub headers: Map<String, Value>,
+    #[schemars(with = "Map<String, Value>")]
+    pub headers: RawObject,
     pub payload: String,
     pub payload_encoding: Encoding,
     /// The size of the whole payload.
@@ -53,6 +57,30 @@ pub struct Message {
     /// Whether the content could not be read from the disk, so that headers and payload are empty.
     pub unreadable: bool,
     pub dead_letter: Option<DeadLetter>,
+}
+
+/// The text of a JSON object. As a `Map`, a message's headers could take 200 times their size.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct RawObject(pub Box<RawValue>);
+
+impl RawObject {
+    /// Serializes a map or struct whose keys are strings.
+    #[must_use]
+    pub fn of(object: &impl Serialize) -> Self {
+        Self(to_raw_value(object).unwrap_or_default())
+    }
+
+    #[must_use]
+    pub fn to_map(&self) -> Map<String, Value> {
+        serde_json::from_str(self.0.get()).unwrap_or_default()
+    }
+}
+
+impl Default for RawObject {
+    fn default() -> Self {
+        Self::of(&Map::new())
+    }
 }
 
 string_enum! {
@@ -205,7 +233,8 @@ pub struct Got {
     /// Messages that remained in the queue after this one.
     pub message_count: u64,
     /// AMQP properties, with `headers`.
-    pub properties: Map<String, Value>,
+    #[schemars(with = "Map<String, Value>")]
+    pub properties: RawObject,
     pub payload: String,
     pub payload_encoding: Encoding,
 }

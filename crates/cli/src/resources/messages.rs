@@ -140,7 +140,7 @@ pub(crate) fn lines(message: &Message) -> Vec<String> {
     }
     for (kind, map) in [
         ("property", &message.properties),
-        ("header", &message.headers),
+        ("header", &message.headers.to_map()),
     ] {
         for (name, value) in map {
             field(kind, &format!("{name}={}", plain(value)));

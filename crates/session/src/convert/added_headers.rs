@@ -73,7 +73,7 @@ impl<'a> AddedHeaders<'a> {
     }
 
     /// A FireMQ map with these headers.
-    pub(crate) fn add_to_fire(&self, old: RawMap<'_>) -> Vec<u8> {
+    pub fn add_to_fire(&self, old: RawMap<'_>) -> Vec<u8> {
         let mut headers = Vec::new();
         let mut writer = MapWriter::begin(&mut headers);
         for (name, value) in old {

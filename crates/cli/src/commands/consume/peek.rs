@@ -70,8 +70,8 @@ impl Peek<'_> {
         })?;
         let properties = message.properties.iter();
         let properties = properties.map(|(name, value)| (format!("amqp.{name}"), plain(value)));
-        let headers = message.headers.iter();
-        let headers = headers.map(|(name, value)| (name.clone(), plain(value)));
+        let headers = message.headers.to_map().into_iter();
+        let headers = headers.map(|(name, value)| (name, plain(&value)));
         Ok(Shown {
             id: message.id,
             queue: self.queue.to_owned(),

@@ -1,17 +1,21 @@
 //! Converts a message's content to JSON.
 
-use serde_json::{Map, Value, json};
-use tanda_api::message::Encoding;
+use std::{borrow::Cow, collections::BTreeMap};
+
+use serde::Serialize;
+use serde_json::{Map, Value, json, value::RawValue};
+use tanda_api::message::{Encoding, RawObject};
 use tanda_model::{Content, Form, MessageId, WallOffset, manage::browse::Peeked};
 use tanda_session::AddedHeaders;
 use tanda_wire::{
-    amqp::Properties,
+    amqp::{self, Properties},
     fila::Headers,
-    mapping::{FilaMessage, FireMessage, write_amqp_properties},
+    firemq::{self, RawMap},
+    mapping::{FilaMessage, FireMessage, MapError, amqp_text, fire_text, write_amqp_properties},
 };
 
+use crate::collections::CollectTree;
 use crate::http::protocol::{Problem, bad};
-use crate::{arguments, collections::CollectTree};
 
 /// Converted properties that exceed this are omitted.
 const PROPERTIES_BYTES_MAX: usize = 16 << 20;
@@ -54,13 +58,87 @@ pub(crate) fn properties(
     content: Content<'_>,
     id: MessageId,
     offset: WallOffset,
-    added: Option<AddedHeaders<'_>>,
-) -> Map<String, Value> {
-    let encoded = amqp_properties(content, id, offset).unwrap_or_default();
-    let encoded = added
-        .and_then(|it| it.add_to_amqp(&encoded))
-        .unwrap_or(encoded);
-    let values = Properties::decode(&encoded).unwrap_or_default().values();
+    added: Option<&AddedHeaders<'_>>,
+) -> RawObject {
+    RawObject::of(&View::of(content, id, offset, added))
+}
+
+/// Whether the message has a TTL of its own.
+pub(crate) fn has_expiration(message: &Peeked) -> bool {
+    let content = Content::new(message.form, message.content.as_deref().unwrap_or_default());
+    let encoded = amqp_properties(content, message.id, message.wall_offset).unwrap_or_default();
+    Properties::decode(&encoded).is_ok_and(|it| it.expiration().is_some())
+}
+
+pub(crate) fn properties_and_headers(
+    content: Content<'_>,
+    message: &Peeked,
+) -> (Map<String, Value>, RawObject) {
+    if message.form == Form::Fila {
+        let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+        let headers = content.headers();
+        let headers = headers.map(|(name, value)| (text(&name), text(&value)));
+        let headers: BTreeMap<_, _> = headers.collect_tree();
+        return (Map::new(), RawObject::of(&headers));
+    }
+    let view = View::of(content, message.id, message.wall_offset, None);
+    (view.properties, view.headers.unwrap_or_default())
+}
+
+/// A message's AMQP properties and its headers.
+#[derive(Serialize)]
+struct View {
+    #[serde(flatten)]
+    properties: Map<String, Value>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    headers: Option<RawObject>,
+}
+
+impl View {
+    fn of(
+        content: Content<'_>,
+        id: MessageId,
+        offset: WallOffset,
+        added: Option<&AddedHeaders<'_>>,
+    ) -> Self {
+        let encoded = amqp_properties(content, id, offset).unwrap_or_default();
+        let headers = match content.form() {
+            Form::Fire => fire_headers(content.fire_message().headers, added),
+            Form::Amqp | Form::Fila => amqp_headers(&encoded, added),
+        };
+        Self {
+            properties: named(Properties::decode(&encoded).unwrap_or_default()),
+            headers,
+        }
+    }
+}
+
+fn fire_headers(headers: RawMap<'_>, added: Option<&AddedHeaders<'_>>) -> Option<RawObject> {
+    let edited = added.map(|it| it.add_to_fire(headers));
+    let headers = edited.as_deref().map_or(headers, RawMap::from_checked);
+    if headers.is_empty() {
+        return None;
+    }
+    raw_object(fire_text(&firemq::Value::Map(headers), usize::MAX))
+}
+
+fn amqp_headers(properties: &[u8], added: Option<&AddedHeaders<'_>>) -> Option<RawObject> {
+    let edited = added.and_then(|it| it.add_to_amqp(properties));
+    let properties = Properties::decode(edited.as_deref().unwrap_or(properties)).ok()?;
+    raw_object(amqp_text(
+        &amqp::Value::Table(properties.headers()?),
+        usize::MAX,
+    ))
+}
+
+fn raw_object(json: Result<Cow<'_, str>, MapError>) -> Option<RawObject> {
+    let json = json.ok()?.into_owned();
+    RawValue::from_string(json).ok().map(RawObject)
+}
+
+/// The properties other than the headers, by RabbitMQ's names.
+fn named(properties: Properties<'_>) -> Map<String, Value> {
+    let values = properties.values();
     let texts = [
         ("content_type", values.content_type),
         ("content_encoding", values.content_encoding),
@@ -81,22 +159,22 @@ pub(crate) fn properties(
         ("delivery_mode", values.delivery_mode.map(Value::from)),
         ("priority", values.priority.map(Value::from)),
         ("timestamp", values.timestamp.map(Value::from)),
-        (
-            "headers",
-            values.headers.map(|it| arguments::decode(it.as_bytes())),
-        ),
     ];
     let all = texts.into_iter().chain(others);
     all.filter_map(|(name, value)| Some((name.to_owned(), value?)))
         .collect_tree()
 }
 
+/// A FireMQ message's properties lack its headers, which can be nine times as large in AMQP.
 fn amqp_properties(content: Content<'_>, id: MessageId, offset: WallOffset) -> Option<Vec<u8>> {
     let mut out = Vec::new();
     match content.form() {
         Form::Amqp => out.extend_from_slice(content.properties()),
         Form::Fire => {
-            let message = FireMessage::decode(content.properties());
+            let message = FireMessage {
+                headers: RawMap::default(),
+                ..content.fire_message()
+            };
             write_amqp_properties(&mut out, &message, PROPERTIES_BYTES_MAX).ok()?;
         }
         Form::Fila => {
@@ -111,34 +189,23 @@ fn amqp_properties(content: Content<'_>, id: MessageId, offset: WallOffset) -> O
     Some(out)
 }
 
-/// Whether the message has a TTL of its own.
-pub(crate) fn has_expiration(message: &Peeked) -> bool {
-    let content = Content::new(message.form, message.content.as_deref().unwrap_or_default());
-    properties_and_headers(content, message)
-        .0
-        .contains_key("expiration")
-}
-
-pub(crate) fn properties_and_headers(
-    content: Content<'_>,
-    message: &Peeked,
-) -> (Map<String, Value>, Map<String, Value>) {
-    if message.form == Form::Fila {
-        let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-        let headers = content.headers();
-        let headers = headers.map(|(name, value)| (text(&name), text(&value).into()));
-        return (Map::new(), headers.collect_tree());
-    }
-    let mut properties = properties(content, message.id, message.wall_offset, None);
-    match properties.remove("headers") {
-        Some(Value::Object(headers)) => (properties, headers),
-        Some(_) | None => (properties, Map::new()),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn firemq_headers_are_shown_beside_the_properties() {
+        // {"n": 1, "n": [nil, the byte 0xff]}
+        let headers = RawMap::decode(b"\x82\xa1n\x01\xa1n\x92\xc0\xc4\x01\xff").unwrap();
+        let mut view = View {
+            properties: Map::from_iter([("priority".to_owned(), json!(1))]),
+            headers: fire_headers(headers, None),
+        };
+        let shown = r#"{"priority":1,"headers":{"n":[null,"/w=="]}}"#;
+        assert_eq!(RawObject::of(&view).0.get(), shown);
+        view.headers = fire_headers(RawMap::default(), None);
+        assert_eq!(RawObject::of(&view).0.get(), r#"{"priority":1}"#);
+    }
 
     #[test]
     fn only_a_cut_character_is_dropped_from_text() {

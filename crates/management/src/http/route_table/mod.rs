@@ -187,6 +187,11 @@ impl<T: JsonSchema> Output for Json<T> {
     const SCHEMA: Option<SchemaOf> = Some(SchemaGenerator::subschema_for::<T>);
 }
 
+/// For responses with messages. [`Json`] would build a tree of their headers to sort the keys.
+impl<T: JsonSchema> Output for axum::Json<T> {
+    const SCHEMA: Option<SchemaOf> = <Json<T>>::SCHEMA;
+}
+
 impl<T: Output> Output for (StatusCode, T) {
     const SCHEMA: Option<SchemaOf> = T::SCHEMA;
     const MAY_BE_PARTIAL: bool = T::MAY_BE_PARTIAL;

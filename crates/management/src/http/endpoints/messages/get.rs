@@ -7,12 +7,13 @@ use std::{
 };
 
 use axum::{
+    Json,
     body::{Body, Bytes},
     http::header,
     response::{IntoResponse, Response},
 };
 use hyper::body::{Frame, SizeHint};
-use serde_json::{Value, json};
+use serde_json::Value;
 use tanda_api::{
     Field,
     message::{Encoding, Get, Got},
@@ -24,7 +25,7 @@ use tanda_session::AddedHeaders;
 use super::{QueuePath, ReadableQueue};
 use crate::http::auth::AuthContext;
 use crate::http::buffered_body::BufferedBody;
-use crate::http::protocol::{Json, Problem, bad, object};
+use crate::http::protocol::{Problem, bad, object};
 use crate::http::queries::content;
 use crate::http::state::Api;
 
@@ -54,7 +55,7 @@ pub(super) async fn get(
         auth.audit_success("get", &queue.audit_name());
         return Ok(Json(messages).into_response());
     }
-    let mut start = json!(messages).to_string();
+    let mut start = serde_json::to_vec(&messages).unwrap_or_default();
     start.pop();
     let end = async move {
         auth.audit_success("get and remove", &queue.audit_name());
@@ -145,7 +146,7 @@ async fn fetch(
                 content,
                 item.id,
                 offset,
-                AddedHeaders::of(batch, item),
+                AddedHeaders::of(batch, item).as_ref(),
             ),
             payload,
             payload_encoding,

@@ -3,6 +3,7 @@
 use std::ops::RangeInclusive;
 
 use axum::{
+    Json,
     body::Bytes,
     extract::{Query, rejection::QueryRejection},
 };
@@ -17,7 +18,7 @@ use super::{
 };
 use crate::http::auth::AuthContext;
 use crate::http::buffered_body::BufferedBody;
-use crate::http::protocol::{Answer, Json, Parameter, Problem, bad, long_key};
+use crate::http::protocol::{Parameter, Problem, bad, long_key};
 use crate::http::queries::content::{self, properties_and_headers};
 use crate::http::state::Api;
 
@@ -77,7 +78,7 @@ pub(super) async fn peek(
     path: QueuePath,
     query: Result<Query<Vec<(String, String)>>, QueryRejection>,
     body: BufferedBody,
-) -> Answer<Page> {
+) -> Result<Json<Page>, Problem> {
     let queue = ReadableQueue::open(&state, &auth, path, "peek").await?;
     let Query(query) = query.map_err(|error| bad(error.body_text()))?;
     let options = Options::read(query, &body)?;

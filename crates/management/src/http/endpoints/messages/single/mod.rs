@@ -11,6 +11,7 @@ mod search;
 use std::collections::BTreeSet;
 
 use axum::{
+    Json,
     extract::Path,
     http::{StatusCode, Uri},
 };
@@ -30,7 +31,7 @@ use crate::collections::CollectTree;
 use crate::http::auth::AuthContext;
 use crate::http::buffered_body::BufferedBody;
 use crate::http::peers::Missing;
-use crate::http::protocol::{Json, Problem};
+use crate::http::protocol::Problem;
 use crate::http::queries::{require_held_keys, require_key_removal};
 use crate::http::route_table::Routes;
 use crate::http::state::{Api, ApiState};

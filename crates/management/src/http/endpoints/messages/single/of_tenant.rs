@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use axum::{
+    Json,
     extract::Path,
     http::{StatusCode, Uri},
 };
@@ -23,7 +24,7 @@ use super::{
 use crate::http::auth::AuthContext;
 use crate::http::buffered_body::BufferedBody;
 use crate::http::endpoints::messages::{ReadableQueue, peek};
-use crate::http::protocol::{Answer, Json, Parameter, Problem, long_key};
+use crate::http::protocol::{Parameter, Problem, long_key};
 use crate::http::route_table::Routes;
 use crate::http::state::{Api, ApiState};
 use crate::http::views::tenant_scan::{PATHS, TenantPath, TenantScan};
@@ -47,7 +48,7 @@ async fn find(
     Path(mut path): Path<TenantPath>,
     uri: Uri,
     body: BufferedBody,
-) -> Answer<TenantMessages> {
+) -> Result<Json<TenantMessages>, Problem> {
     path.key = long_key::resolve(&path.key, &body)?;
     let key = path.idempotency_key.clone().unwrap_or_default();
     let mut options = Options::read_by("idempotency_key", key, &uri, &body, PARAMETERS)?;
