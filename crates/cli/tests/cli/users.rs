@@ -438,3 +438,32 @@ fn a_flag_is_not_taken_for_a_password() {
     broker.ok("user add anna --password=--s3cret");
     broker.ok_with("user authenticate anna", "--s3cret");
 }
+
+#[test]
+fn definitions_create_a_user_without_a_password_or_remove_its_password() {
+    let file = temp_path().with_extension("json");
+    let write = |mut user: serde_json::Value| {
+        user["name"] = json!("anna");
+        let grant = json!({"user": "anna", "vhost": "/", "configure": "", "write": "", "read": ""});
+        let document = json!({"users": [user], "permissions": [grant]});
+        fs::write(&file, document.to_string()).unwrap();
+    };
+    for action in ["import", "apply"] {
+        let broker = Broker::start();
+        let command = format!("definitions {action} {}", file.display());
+        for (user, has_password) in [
+            (json!({"tags": ""}), false),
+            (json!({"password": "test12"}), true),
+            (json!({"password_hash": null}), false),
+        ] {
+            write(user);
+            broker.ok(&command);
+            let exported = broker.json("definitions export");
+            let mut users = exported["users"].as_array().unwrap().iter();
+            let anna = users.find(|it| it["name"] == "anna").unwrap();
+            assert_eq!(anna["password_hash"] != "", has_password, "{action}");
+            assert_eq!(open(&broker, "anna", "test12").is_ok(), has_password);
+            assert!(open(&broker, "anna", "").is_err());
+        }
+    }
+}

@@ -44,7 +44,7 @@ fn topic(user: &str, vhost: &str) -> Value {
 #[test]
 fn a_bad_entry_fails_alone() {
     let report = import(&json!({
-        "users": [{"name": "a", "password_hash": "x"}, {"name": "b"}, 7,
+        "users": [{"name": "a", "password_hash": "x"}, {"name": "b", "password": ""}, 7,
                   {"name": "c", "password": "pw"}],
         "permissions": [{"user": "c", "vhost": "/", "configure": "(", "write": "", "read": ""}],
         "exchanges": {"name": "x"},
@@ -54,7 +54,7 @@ fn a_bad_entry_fails_alone() {
     assert_eq!(json!(report.imported), json!({"users": 1, "queues": 1}));
     let expected = [
         r#"users "a": password_hash is not"#,
-        r#"users "b": it has neither"#,
+        r#"users "b": a password must be"#,
         "users[2]: it must be an object",
         r#"permissions of user "c" in virtual host "/": configure: cannot use"#,
         "exchanges: it must be an array",

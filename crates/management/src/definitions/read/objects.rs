@@ -91,7 +91,11 @@ pub(super) fn user(entry: &mut Entry) -> Result<ReadUser, Rejection> {
             let hash = password::import(&algorithm, &hash)?;
             (PasswordChange::Set(PasswordHash::new(&hash)), None)
         }
-        None => (PasswordChange::Keep, Some(clear_password(entry)?)),
+        None => match clear_password(entry)? {
+            Some(text) => (PasswordChange::Keep, Some(text)),
+            // As in RabbitMQ. Such a user logs in with a certificate.
+            None => (PasswordChange::Remove, None),
+        },
     };
     let new = NewUser {
         name,
@@ -101,11 +105,10 @@ pub(super) fn user(entry: &mut Entry) -> Result<ReadUser, Rejection> {
     Ok(ReadUser { new, password })
 }
 
-fn clear_password(entry: &mut Entry) -> Result<String, String> {
+fn clear_password(entry: &mut Entry) -> Result<Option<String>, String> {
     let text = entry.optional_text("password")?;
-    let text = text.ok_or("it has neither \"password_hash\" nor \"password\"")?;
     let max = password::PASSWORD_BYTES_MAX;
-    if text.is_empty() || text.len() > max {
+    if (text.as_ref()).is_some_and(|it| it.is_empty() || it.len() > max) {
         return Err(format!("a password must be 1 to {max} bytes"));
     }
     Ok(text)
