@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use tanda_model::{
-    ExchangeKind, VhostId,
+    ExchangeKind, Millis, VhostId,
     manage::routing::{
         BindingCursor, BindingFilter, BindingRow, ExchangeSample, ReadBindings, RouteTrace,
         SampleExchange, TestRoute,
@@ -89,7 +89,7 @@ impl<A: Admin> RouteFinder<'_, A> {
                 identity: &Unrestricted::new(""),
                 vhost: "",
             };
-            message.into_batch(self.vhost, permits).ok()
+            message.into_batch(self.vhost, permits, Millis(0)).ok()
         };
         let Some(batch) = build() else {
             return Ok(None);

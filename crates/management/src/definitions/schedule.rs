@@ -30,10 +30,11 @@ const STATE_FIELDS: [&str; 6] = [
     "warnings",
 ];
 /// Headers that only a publish interprets, each with the reason why a schedule refuses it.
-const PUBLISH_HEADERS: [(&str, &str); 5] = [
+const PUBLISH_HEADERS: [(&str, &str); 6] = [
     ("CC", "it stores only in its own queue"),
     ("BCC", "it stores only in its own queue"),
     ("x-delay", "its own times apply"),
+    ("x-opt-delivery-time", "its own times apply"),
     ("x-weight", "the field weight applies"),
     ("x-idempotency-key", "every occurrence is a new message"),
 ];

@@ -253,3 +253,21 @@ fn requests_need_the_permissions_of_their_amqp_methods() {
         (&json!(true), &json!([]))
     );
 }
+
+#[test]
+fn a_publish_waits_for_its_delivery_time() {
+    let api = bound();
+    // The years 2099 and 2001.
+    for ms in [4_070_941_200_000_u64, 1_000_000_000_000] {
+        let properties = json!({"headers": {"x-opt-delivery-time": ms}});
+        let (status, _) = post(&api, "exchanges/%2F/x/publish", &message("a", &properties));
+        assert_eq!(status, 200);
+    }
+    let get = json!({"count": 2, "ackmode": "ack_requeue_false", "encoding": "auto"});
+    let (_, found) = post(&api, "queues/%2F/q/get", &get);
+    let [message] = found.as_array().unwrap().as_slice() else {
+        panic!("{found}")
+    };
+    let time = &message["properties"]["headers"]["x-opt-delivery-time"];
+    assert_eq!(time, 1_000_000_000_000_u64);
+}

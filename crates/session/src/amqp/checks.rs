@@ -2,7 +2,7 @@
 //!
 //! Properties are re-encoded only to strip `BCC` or to replace the direct reply-to address.
 
-use tanda_model::{Form, PublishItem, PublishTarget, Span};
+use tanda_model::{Form, Millis, PublishItem, PublishTarget, Span};
 use tanda_wire::amqp::{
     Edit, Properties, Property, ReplyCode, ShortStr, Table, TableWriter, Value,
 };
@@ -27,6 +27,7 @@ pub(super) struct Publisher<'a> {
     pub(super) identity: &'a dyn Identity,
     /// The channel's direct reply-to queue, if any.
     pub(super) reply_queue: Option<&'a str>,
+    pub(super) wall_now: Millis,
 }
 
 /// The metadata extracted from a message's properties.
@@ -40,6 +41,8 @@ pub(super) struct MessageMetadata {
     pub(super) bcc: Vec<Vec<u8>>,
     /// A `BCC` header is present, possibly empty.
     has_bcc: bool,
+    /// From `x-opt-delivery-time`, by the wall clock.
+    delivery_time: Option<Millis>,
     pub(super) converted_keys: Option<Box<ConvertedKeys>>,
     /// Replacement properties, if they had to be changed.
     pub(super) rewritten: Option<Vec<u8>>,
@@ -63,6 +66,9 @@ pub(super) fn check(
         .filter(|to| to.as_bytes() == REPLY_TO.as_bytes());
     if reply_to.is_some() || found.has_bcc {
         rewrite(raw, reply_to.is_some(), publisher, &mut found)?;
+    }
+    if let Some(time) = found.delivery_time {
+        found.item.delay_ms = found.item.delay_ms.max(publisher.wall_now.until(time));
     }
     Ok(found)
 }
@@ -166,7 +172,7 @@ fn read_headers(
             b"x-fairness-key" => fairness_key = amqp_key(&entry.value).or(fairness_key),
             [b'x', b'-', ..] => {
                 republish.note_amqp(entry.key.as_bytes(), &entry.value);
-                read_extension(entry.key, &entry.value, &mut found.item);
+                read_extension(entry.key, &entry.value, found);
             }
             b"CC" => {
                 for key in keys("CC", &entry.value)? {
@@ -192,15 +198,25 @@ fn read_headers(
 
 /// Reads the weight and the delay. Invalid values are ignored, since an application may use the
 /// same names.
-fn read_extension(key: ShortStr<'_>, value: &Value<'_>, item: &mut PublishItem) {
+fn read_extension(key: ShortStr<'_>, value: &Value<'_>, found: &mut MessageMetadata) {
+    let item = &mut found.item;
     match key.as_bytes() {
         b"x-weight" => {
             let weight = value.as_i64().and_then(|number| u32::try_from(number).ok());
             item.weight = weight.unwrap_or(item.weight);
         }
         b"x-delay" => item.delay_ms = amqp_delay_ms(value).unwrap_or(item.delay_ms),
+        b"x-opt-delivery-time" => found.delivery_time = time(value).or(found.delivery_time),
         _ => {}
     }
+}
+
+/// As in RabbitMQ 4.4, an integer counts milliseconds since 1970, and a timestamp seconds.
+fn time(value: &Value<'_>) -> Option<Millis> {
+    if let Value::Timestamp(seconds) = value {
+        return Some(Millis(seconds.saturating_mul(1000)));
+    }
+    u64::try_from(value.as_i64()?).ok().map(Millis)
 }
 
 /// The keys in a `CC` or `BCC` header.

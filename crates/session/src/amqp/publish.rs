@@ -110,6 +110,7 @@ impl Open {
         let publisher = Publisher {
             identity: &*link.access.identity,
             reply_queue: channel.reply_queue.as_deref(),
+            wall_now: link.wall_now(),
         };
         let found = checks::check(header.properties, &publisher)?;
         authorize_extra_keys(link.permits(), channel, &found, header.properties.raw())?;

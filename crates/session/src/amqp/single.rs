@@ -1,6 +1,6 @@
 //! An AMQP message that arrives without an AMQP connection, such as over HTTP.
 
-use tanda_model::{Envelope, PublishBatch, VhostId};
+use tanda_model::{Envelope, Millis, PublishBatch, VhostId};
 use tanda_wire::amqp::{Properties, ReplyCode, ShortStr};
 
 use super::channel::{Batch, Channel};
@@ -34,6 +34,7 @@ pub enum MessageRefused {
 
 impl SingleMessage<'_> {
     /// Checks the message as a session does, and builds the request that publishes it.
+    /// `wall_now` matters only for the header `x-opt-delivery-time`.
     ///
     /// # Errors
     /// If a session would close the channel.
@@ -41,6 +42,7 @@ impl SingleMessage<'_> {
         self,
         vhost: VhostId,
         permits: Permits<'_>,
+        wall_now: Millis,
     ) -> Result<PublishBatch, MessageRefused> {
         let (exchange, key) = (self.exchange.as_bytes(), self.routing_key.as_bytes());
         let mut channel = Channel::new(0, 0);
@@ -49,6 +51,7 @@ impl SingleMessage<'_> {
         let publisher = Publisher {
             identity: permits.identity,
             reply_queue: None,
+            wall_now,
         };
         let found = checks::check(self.properties, &publisher)?;
         authorize_extra_keys(permits, &channel, &found, self.properties.raw())?;

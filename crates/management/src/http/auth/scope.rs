@@ -6,7 +6,7 @@ use axum::http::StatusCode;
 use serde::Deserialize;
 use tanda_api::event::Event;
 use tanda_model::{
-    Caller, Feature, Grant, Permission as Granted, Subject, TopologyError, VhostId,
+    Caller, Feature, Grant, Millis, Permission as Granted, Subject, TopologyError, VhostId,
     manage::{monitor::SampleQueue, settings::ShowCreator},
 };
 use tanda_runtime::login::users::KeyIdentity;
@@ -79,7 +79,7 @@ impl Scope {
             properties: Properties::default(),
             body: &[],
         };
-        match message.into_batch(VhostId::default(), self.publish_permits()) {
+        match message.into_batch(VhostId::default(), self.publish_permits(), Millis(0)) {
             Ok(_) => Ok(()),
             Err(MessageRefused::Forbidden(text) | MessageRefused::Invalid(text)) => Err(text),
         }

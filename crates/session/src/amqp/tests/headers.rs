@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
-use tanda_model::{Envelope, PublishBatch, PublishItem, Span};
+use tanda_model::{Envelope, PublishBatch, PublishItem, Span, WallOffset};
 use tanda_wire::amqp::{
     LongStr, Properties, PropertyValues, ShortStr, Table, TableWriter, Value, basic,
 };
 
 use super::{AmqpConfig, Peer, client_properties, message, short, table};
+use crate::Session as _;
 use crate::login::{Identity, Permission};
 
 fn send(peer: &mut Peer, properties: &PropertyValues<'_>) {
@@ -230,6 +231,41 @@ fn extension_headers_set_scheduling_metadata() {
     headers.extend(table(&[("x-fairness-key", Value::text("tenant"))]));
     let (item, batch) = taken(&with_headers(&headers));
     assert_eq!(item.fairness_key.text(&batch.data), "tenant");
+}
+
+#[test]
+fn a_delivery_time_delays_a_message_by_the_wall_clock() {
+    const NOW_MS: i64 = 1_800_000_000_000;
+    const TIME: &str = "x-opt-delivery-time";
+    let after = |ms| (TIME, Value::I64(NOW_MS + ms));
+    let delay = ("x-delay", Value::I32(500));
+    let never_ms = u64::MAX - NOW_MS.cast_unsigned();
+    for (entries, delay_ms) in [
+        (&[after(2_500)][..], 2_500),
+        (&[(TIME, Value::Timestamp(1_800_000_003))], 3_000),
+        (&[(TIME, Value::Timestamp(u64::MAX))], never_ms),
+        (&[after(0)], 0),
+        (&[after(-1)], 0),
+        (&[(TIME, Value::I64(-1))], 0),
+        (&[(TIME, Value::text("1800000002500"))], 0),
+        (&[after(2_500), (TIME, Value::Void)], 2_500),
+        (&[after(2_500), delay], 2_500),
+        (&[delay, after(100)], 500),
+    ] {
+        // `BCC` causes the properties to be rewritten.
+        for mut headers in [Vec::new(), arrays(&[("BCC", &["c"])])] {
+            headers.extend(table(entries));
+            let mut peer = Peer::open();
+            let offset = WallOffset(NOW_MS - peer.now.0.cast_signed());
+            peer.session.set_wall_offset(offset);
+            send(&mut peer, &with_headers(&headers));
+            assert_eq!(
+                peer.published().1.items[0].delay_ms,
+                delay_ms,
+                "{entries:?}"
+            );
+        }
+    }
 }
 
 #[test]

@@ -6,10 +6,11 @@ use tanda_model::{manage::job_batches::FinalJob, schedule::FAIRNESS_HEADER};
 use crate::definitions::entry::{Entry, Object};
 
 /// Only a publish interprets these, so they would have no effect.
-const PUBLISH_HEADERS: [&str; 6] = [
+const PUBLISH_HEADERS: [&str; 7] = [
     "CC",
     "BCC",
     "x-delay",
+    "x-opt-delivery-time",
     "x-weight",
     "x-idempotency-key",
     FAIRNESS_HEADER,

@@ -1,7 +1,7 @@
 //! Converts a message in JSON to a publish request.
 
 use serde_json::{Map, Value};
-use tanda_model::{PublishBatch, VhostId};
+use tanda_model::{Millis, PublishBatch, VhostId};
 use tanda_session::{
     Permits,
     amqp::{MessageRefused, SingleMessage},
@@ -25,6 +25,7 @@ impl Message {
         self,
         vhost: VhostId,
         permits: Permits<'_>,
+        wall_now: Millis,
     ) -> Result<PublishBatch, MessageRefused> {
         use MessageRefused::Invalid;
         let properties = encode_properties(self.properties).map_err(Invalid)?;
@@ -35,7 +36,7 @@ impl Message {
             properties: properties.map_err(|error| Invalid(error.to_string()))?,
             body: &self.payload,
         };
-        message.into_batch(vhost, permits)
+        message.into_batch(vhost, permits, wall_now)
     }
 }
 

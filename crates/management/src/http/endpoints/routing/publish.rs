@@ -65,7 +65,7 @@ async fn publish(
             "message size {len} is larger than configured max size {max} (limits.max_message)"
         )));
     }
-    let batch = message.into_batch(vhost, permits);
+    let batch = message.into_batch(vhost, permits, state.clock.wall_now());
     let batch = batch.map_err(|refusal| match refusal {
         MessageRefused::Forbidden(text) => scope.forbidden(text),
         MessageRefused::Invalid(text) => bad(text),

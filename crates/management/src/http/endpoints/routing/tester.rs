@@ -54,7 +54,11 @@ async fn test(
         identity: &Unrestricted::new(""),
         vhost: &vhost,
     };
-    let batch = message.into_batch(vhosts.only.unwrap_or_default(), permits);
+    let batch = message.into_batch(
+        vhosts.only.unwrap_or_default(),
+        permits,
+        state.clock.wall_now(),
+    );
     let batch =
         batch.map_err(|(MessageRefused::Forbidden(it) | MessageRefused::Invalid(it))| bad(it))?;
     let trace = state
