@@ -108,11 +108,7 @@ fn password_of(table: &mut Table) -> Result<ConfiguredPassword, String> {
             Err("password_hash and password_file are both set: remove one".to_owned())
         }
         (Some(hash), None) => {
-            let guessed = if hash.starts_with("$argon2id$") {
-                "argon2id"
-            } else {
-                "rabbit_password_hashing_sha256"
-            };
+            let guessed = password::detect_algorithm(&hash);
             let algorithm = algorithm.as_deref().unwrap_or(guessed);
             let hash = password::import(algorithm, &hash)?;
             Ok(ConfiguredPassword::Hash(PasswordHash::new(&hash)))

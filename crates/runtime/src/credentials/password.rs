@@ -1,8 +1,9 @@
 //! Password hashing and verification.
 //!
 //! A stored hash is either an argon2id PHC string, optionally followed by `~` and a fingerprint of
-//! the hash it replaced, or a RabbitMQ hash: `rabbit-sha256:` or `rabbit-sha512:`, then the base64
-//! of a four-byte salt and the hash of salt and password.
+//! the hash it replaced, or a RabbitMQ hash.
+
+mod rabbitmq;
 
 use std::alloc::System;
 
@@ -11,10 +12,9 @@ use argon2::{
     password_hash::phc::{Output, PasswordHash as Phc, Salt},
 };
 use data_encoding::HEXLOWER;
-use sha2::{Digest, Sha256, Sha512};
-use subtle::ConstantTimeEq;
-use tanda_wire::base64;
+use sha2::{Digest, Sha256};
 
+use self::rabbitmq::{SCHEMES, Scheme};
 use crate::host::random;
 
 /// Maximum password length, which bounds the cost of a check.
@@ -40,10 +40,6 @@ const LANES_MAX: u32 = 16;
 /// A hash that matches no password and costs as much to check as a real one.
 const DUMMY_HASH: &str = "$argon2id$v=19$m=19456,t=2,p=1$AAAAAAAAAAAAAAAAAAAAAA\
                        $AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA";
-
-const RABBIT_SHA256: &str = "rabbit-sha256:";
-const RABBIT_SHA512: &str = "rabbit-sha512:";
-const RABBIT_SALT_BYTES: usize = 4;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum PasswordMatch {
@@ -123,10 +119,11 @@ pub(crate) fn verify(hash: Option<&str>, password: &[u8]) -> PasswordMatch {
         let _: PasswordMatch = verify_argon2(DUMMY_HASH, password);
         return PasswordMatch::Wrong;
     };
-    let Some(is_right) = verify_rabbit(hash, password) else {
+    let Some((scheme, text)) = Scheme::of_stored(hash) else {
         return verify_argon2(hash, password);
     };
-    // Take as long as any other check, or timing would reveal which users have such hashes.
+    let is_right = scheme.verify(text, password);
+    // Take as long as any other check, or timing would reveal which users have fast hashes.
     let unknown = verify_argon2(DUMMY_HASH, password);
     if is_right && unknown == PasswordMatch::Wrong {
         PasswordMatch::RightButOutdated
@@ -163,27 +160,13 @@ fn read_argon2(hash: &str) -> Option<(Phc, Params)> {
     (fits && is_ours && phc.hash.is_some() && phc.salt.is_some()).then_some((phc, params))
 }
 
-/// `None` if this is not a RabbitMQ hash.
-fn verify_rabbit(hash: &str, password: &[u8]) -> Option<bool> {
-    if let Some(text) = hash.strip_prefix(RABBIT_SHA256) {
-        return Some(verify_salted::<Sha256>(text, password));
+/// The algorithm that an exported hash's form implies, or else the default.
+pub(crate) fn detect_algorithm(hash: &str) -> &'static str {
+    if hash.starts_with("$argon2id$") {
+        return "argon2id";
     }
-    let text = hash.strip_prefix(RABBIT_SHA512)?;
-    Some(verify_salted::<Sha512>(text, password))
-}
-
-fn verify_salted<D: Digest>(text: &str, password: &[u8]) -> bool {
-    let Some(bytes) = base64::decode_leniently(text) else {
-        return false;
-    };
-    let Some((salt, expected)) = bytes.split_at_checked(RABBIT_SALT_BYTES) else {
-        return false;
-    };
-    let found = D::new()
-        .chain_update(salt)
-        .chain_update(password)
-        .finalize();
-    found.as_slice().ct_eq(expected).into()
+    let scheme = SCHEMES.iter().find(|it| it.decode(hash).is_some());
+    scheme.map_or(DEFAULT_ALGORITHM, |it| it.algorithm)
 }
 
 /// Imports a RabbitMQ hash, given its algorithm's name, or an exported argon2id hash.
@@ -191,38 +174,27 @@ fn verify_salted<D: Digest>(text: &str, password: &[u8]) -> bool {
 /// # Errors
 /// Describes the problem without quoting the hash.
 pub fn import(algorithm: &str, hash: &str) -> Result<String, String> {
-    let salted = |prefix: &str, bytes: usize| {
-        let decoded = base64::decode_leniently(hash).map(|bytes| bytes.len());
-        if decoded == Some(RABBIT_SALT_BYTES + bytes) {
-            return Ok(format!("{prefix}{hash}"));
-        }
-        let expected = RABBIT_SALT_BYTES + bytes;
-        Err(format!(
-            "password_hash is not the base64 of {expected} bytes, as {algorithm} requires"
-        ))
-    };
+    if let Some(scheme) = SCHEMES.iter().find(|it| it.algorithm == algorithm) {
+        return scheme.import(hash);
+    }
     match algorithm {
-        "rabbit_password_hashing_sha256" => salted(RABBIT_SHA256, 32),
-        "rabbit_password_hashing_sha512" => salted(RABBIT_SHA512, 64),
         "argon2id" if read_argon2(hash).is_some() => Ok(hash.to_owned()),
         "argon2id" => Err(format!(
             "password_hash is not an argon2id PHC string with at most {MEMORY_KIB_MAX} KiB, \
              {PASSES_MAX} passes and {LANES_MAX} lanes"
         )),
         other => Err(format!(
-            "hashing_algorithm {other:?} is not supported; set a new password, or use \
-             rabbit_password_hashing_sha256, rabbit_password_hashing_sha512 or argon2id"
+            "hashing_algorithm {other:?} is not supported; set a new password, or use {} or \
+             argon2id",
+            SCHEMES.each_ref().map(|it| it.algorithm).join(", ")
         )),
     }
 }
 
 /// Splits a stored hash into the algorithm name and hash that [`import`] takes.
 pub fn export(hash: &str) -> (&'static str, &str) {
-    if let Some(text) = hash.strip_prefix(RABBIT_SHA256) {
-        return ("rabbit_password_hashing_sha256", text);
-    }
-    if let Some(text) = hash.strip_prefix(RABBIT_SHA512) {
-        return ("rabbit_password_hashing_sha512", text);
+    if let Some((scheme, text)) = Scheme::of_stored(hash) {
+        return (scheme.algorithm, text);
     }
     let (hash, _) = split(hash);
     ("argon2id", hash)
@@ -257,6 +229,8 @@ fn split(stored: &str) -> (&str, Option<&str>) {
 #[cfg(test)]
 mod tests {
     use argon2::{PasswordHasher, PasswordVerifier};
+    use sha2::Sha512;
+    use tanda_wire::base64;
 
     use super::*;
 
@@ -330,6 +304,37 @@ mod tests {
             PasswordMatch::RightButOutdated
         );
         assert_eq!(verify(Some(&stored), b""), PasswordMatch::Wrong);
+        assert_eq!(detect_algorithm(&text), "rabbit_password_hashing_sha512");
+    }
+
+    const PBKDF2: &str = "rabbit_password_hashing_pbkdf2_sha256";
+
+    /// From Python's hashlib: `test12`, with the bytes 0 to 15 as the salt.
+    const PBKDF2_TEST12: &str = "AAECAwQFBgcICQoLDA0ODxTE56M7zvew00TL+bw4s8IOKMvxCdIIyAfZyi6eagjm";
+
+    #[test]
+    fn a_pbkdf2_hash_verifies_and_is_exported_unchanged() {
+        let stored = import(PBKDF2, PBKDF2_TEST12).unwrap();
+        assert_eq!(stored, format!("rabbit-pbkdf2-sha256:{PBKDF2_TEST12}"));
+        assert_eq!(
+            verify(Some(&stored), b"test12"),
+            PasswordMatch::RightButOutdated
+        );
+        assert_eq!(verify(Some(&stored), b"test13"), PasswordMatch::Wrong);
+        assert_eq!(export(&stored), (PBKDF2, PBKDF2_TEST12));
+        assert_eq!(detect_algorithm(PBKDF2_TEST12), PBKDF2);
+    }
+
+    #[test]
+    fn a_stored_hash_of_another_length_or_algorithm_matches_no_password() {
+        // The first two are a shorter output of PBKDF2 for the same password, and only the salt.
+        for stored in [
+            format!("rabbit-pbkdf2-sha256:{}", &PBKDF2_TEST12[..24]),
+            format!("rabbit-pbkdf2-sha256:{}A==", &PBKDF2_TEST12[..21]),
+            format!("rabbit-later:{TEST12}"),
+        ] {
+            assert_eq!(verify(Some(&stored), b"test12"), PasswordMatch::Wrong);
+        }
     }
 
     #[test]
@@ -339,6 +344,8 @@ mod tests {
             ("rabbit_password_hashing_sha512", TEST12),
             ("rabbit_password_hashing_sha256", "kI3GCqW5"),
             ("rabbit_password_hashing_sha256", "!!"),
+            (PBKDF2, TEST12),
+            (PBKDF2, &PBKDF2_TEST12.repeat(2)),
             ("argon2id", TEST12),
             (
                 "argon2id",

@@ -153,15 +153,19 @@ async fn a_certificate_logs_in_the_user_it_names() {
 
 #[tokio::test]
 async fn an_outdated_hash_is_upgraded_at_login() {
-    let old = "rabbit-sha256:kI3GCqW5JLMJa4iX1lo7X4D6XbYqlLgxIs30+P6tENUV2POR";
-    let mut fixture = fixture(false, vec![user(1, "anna", old)]);
-    assert_eq!(fixture.refusal("anna", "test13").await, LoginError::Refused);
-    assert!(fixture.rehashed.try_recv().is_err());
-    fixture.admit("anna", "test12", local()).await.unwrap();
-    let Rehash { user, from, to } = fixture.rehashed.try_recv().unwrap();
-    assert_eq!((user.as_str(), from.reveal()), ("anna", old));
-    let verdict = password::verify(Some(to.reveal()), b"test12");
-    assert_eq!(verdict, PasswordMatch::Right);
+    for old in [
+        "rabbit-sha256:kI3GCqW5JLMJa4iX1lo7X4D6XbYqlLgxIs30+P6tENUV2POR",
+        "rabbit-pbkdf2-sha256:AAECAwQFBgcICQoLDA0ODxTE56M7zvew00TL+bw4s8IOKMvxCdIIyAfZyi6eagjm",
+    ] {
+        let mut fixture = fixture(false, vec![user(1, "anna", old)]);
+        assert_eq!(fixture.refusal("anna", "test13").await, LoginError::Refused);
+        assert!(fixture.rehashed.try_recv().is_err());
+        fixture.admit("anna", "test12", local()).await.unwrap();
+        let Rehash { user, from, to } = fixture.rehashed.try_recv().unwrap();
+        assert_eq!((user.as_str(), from.reveal()), ("anna", old));
+        let verdict = password::verify(Some(to.reveal()), b"test12");
+        assert_eq!(verdict, PasswordMatch::Right);
+    }
 }
 
 #[tokio::test]
