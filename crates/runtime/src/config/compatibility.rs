@@ -12,7 +12,7 @@ pub enum Compatibility {
     Tanda,
     /// RabbitMQ 4.1.
     RabbitMq41,
-    /// RabbitMQ 4.3.
+    /// RabbitMQ 4.3 and later.
     RabbitMq43,
     /// RabbitMQ 3.12.
     RabbitMq312,
@@ -110,7 +110,7 @@ impl Setting for Compatibility {
             .find(|it| it.name().eq_ignore_ascii_case(text.trim()))
             .ok_or_else(|| {
                 "expected tanda, rabbitmq-3.12 (for RabbitMQ 3), rabbitmq-4.1 (for 4.0 to 4.2) or \
-                 rabbitmq-4.3"
+                 rabbitmq-4.3 (for 4.3 and later)"
                     .to_owned()
             })
     }

@@ -5,6 +5,14 @@ use crate::commands::migrate::api::Queues;
 
 const RABBITMQ_3: &str = "rabbitmq-3.12";
 
+/// What differs from RabbitMQ 4.4 with any `compatibility`.
+const SINCE_4_4: [&str; 2] = [
+    "RabbitMQ 4.4 and later need compatibility = \"rabbitmq-4.3\", with which Tanda announces \
+     4.3.0 and ignores x-name-prefix",
+    "x-opt-delivery-time also delays a message in a classic queue, and its TTL starts when it is \
+     due",
+];
+
 /// The numbers of a RabbitMQ version.
 pub(super) struct Version(Vec<u32>);
 
@@ -23,7 +31,7 @@ impl Version {
         }
     }
 
-    /// What changed between RabbitMQ 3 and 4, and differs on a target with this `compatibility`.
+    /// What differs between this version and a target with this `compatibility`.
     pub(super) fn differences(&self, compatibility: &str, queues: &Queues) -> Vec<Finding> {
         let (was_3, is_3) = (
             self.compatibility() == RABBITMQ_3,
@@ -52,6 +60,14 @@ impl Version {
             findings.extend(finding(
                 "a requeued message returns to its position, not to the back of these queues",
                 unlimited.map(|it| &it.id),
+            ));
+        }
+        if self.0.as_slice() >= [4, 4].as_slice() {
+            findings.extend(SINCE_4_4.map(|it| Finding::from(it.to_owned())));
+            findings.extend(finding(
+                "a message with x-opt-delivery-time moves only once it is due, and --finish fails \
+                 while one remains in these queues",
+                quorum().map(|it| &it.id),
             ));
         }
         // RabbitMQ 3.13.3 restored the behaviour of 3.12.
@@ -83,6 +99,22 @@ mod tests {
             for version in versions {
                 assert_eq!(Version::parse(version).compatibility(), expected);
             }
+        }
+    }
+
+    #[test]
+    fn the_mode_and_the_differences_of_4_4_are_reported() {
+        let report = |version| {
+            let version = Version::parse(version);
+            let findings = version.differences(version.compatibility(), &Queues::new());
+            Vec::from_iter(findings.iter().map(Finding::to_string)).join("; ")
+        };
+        assert_eq!(report("4.3.9"), "");
+        for version in ["4.4.0-rc.1", "4.4.2", "4.10.0", "5.0.0"] {
+            let mode = Version::parse(version).compatibility();
+            let report = report(version);
+            assert!(report.contains(&format!("= {mode:?}")), "{report}");
+            assert!(report.contains("x-opt-delivery-time"), "{report}");
         }
     }
 
