@@ -22,6 +22,12 @@ const DEPTH_MAX: usize = 6;
 const WORDS: &str = "q q q / guest amq.direct topic headers queue exchange all base64 string \
     ack_requeue_true auto true .* ( * # 1s 99999999y 1KiB @daily UTC fairness-key header:a \
     administrator quorum stream fila dead ready max-queues max-connections \u{0} \u{feff} 🦀";
+/// Values for the fields that a request needs to get beyond its first checks.
+const VALID: &str = r#"{"name": "q", "vhost": "/", "queue": "q", "user": "q", "source": "q",
+    "destination": "q", "destination_type": "queue", "type": "topic", "routing_key": "q",
+    "payload": "x", "count": 2, "ackmode": "ack_requeue_true", "encoding": "auto", "value": 9,
+    "pattern": "q", "definition": {"max-length": 9}, "every_ms": 60000, "password_hash": "",
+    "configure": ".*", "write": ".*", "read": ".*", "filter": {"contains": "x"}}"#;
 const NUMBERS: &str = "[0, 1, 2, 1000, -1, 0.5, 1e300, 256, 65536, 4294967296, \
     9223372036854775807, -9223372036854775808, 18446744073709551615]";
 
@@ -35,7 +41,10 @@ pub fn run(input: &[u8]) {
     let broker = Embedded::start().expect("the broker starts");
     let addr = broker.address("http").expect("it serves HTTP");
     let api = API.get_or_init(|| Api::read(addr));
-    succeed(addr, "PUT /api/queues/%2F/q");
+    for path in ["queues/%2F/q", "exchanges/%2F/q", "users/q"] {
+        let body = r#"{"type": "topic", "password_hash": "", "tags": ""}"#;
+        assert_matches!(send(addr, &format!("PUT /api/{path}"), body), Ok((201, _)));
+    }
     let script = Script::new(input);
     let mut bodies = Bodies { api, script };
     for (request, body) in std::iter::from_fn(|| bodies.request()).take(REQUESTS_MAX) {
@@ -80,6 +89,7 @@ struct Api {
     routes: Vec<(String, Value)>,
     /// The keys of objects without a schema: each queue setting, also as an argument.
     keys: Vec<String>,
+    valid: Value,
     numbers: Vec<Value>,
 }
 
@@ -90,6 +100,8 @@ impl Api {
         for (path, methods) in entries(document.get("paths")) {
             let parts = path.split('/').map(|part| match part {
                 "{vhost}" => "%2F",
+                "{name}" if path.contains("-limits/") => "max-connections",
+                "{component}" => "operator_policy",
                 _ if part.starts_with('{') => "q",
                 _ => part,
             });
@@ -111,6 +123,7 @@ impl Api {
             document,
             routes,
             keys,
+            valid: serde_json::from_str(VALID).unwrap_or_default(),
             numbers: serde_json::from_str(NUMBERS).unwrap_or_default(),
         }
     }
@@ -182,9 +195,12 @@ impl<'a> Bodies<'a> {
     fn object(&mut self, schema: &'a Value, depth: usize) -> Map<String, Value> {
         let mut object = Map::new();
         for (key, schema) in entries(schema.get("properties")) {
-            if self.script.pick(3) > 0 {
-                object.insert(key.clone(), self.value(schema, depth));
-            }
+            let value = match (self.script.pick(8), self.api.valid.get(key)) {
+                (1 | 2, _) => self.value(schema, depth),
+                (3.., Some(valid)) => valid.clone(),
+                _ => continue,
+            };
+            object.insert(key.clone(), value);
         }
         if schema.get("properties").is_none() {
             for _ in 0..self.script.pick(3) {
