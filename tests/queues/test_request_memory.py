@@ -157,3 +157,17 @@ def test_the_limit_of_a_body_is_exact(broker, is_chunked):
         status, answer = call(broker, "PUT", "/api/queues/%2F/q", [body] if is_chunked else body)
         assert status == expected
     assert "2097152 bytes" in answer
+
+
+def test_a_list_of_objects_with_wide_arguments_takes_little_memory(broker):
+    body = f'{{"type":"topic","arguments":{{"rows":{array('{"a":0}', 30_000)}}}}}'
+    for name in range(30):
+        for path in (f"queues/%2F/{name}", f"exchanges/%2F/{name}"):
+            assert call(broker, "PUT", f"/api/{path}", body)[0] == 201
+        assert call(broker, "POST", f"/api/bindings/%2F/e/{name}/q/{name}", body)[0] == 201
+    memory = Memory(broker)
+    for path in ("queues", "exchanges", "bindings"):
+        for query in ("", "?columns=arguments"):
+            status, answer = call(broker, "GET", f"/api/{path}{query}")
+            assert status == 200 and len(answer) > 30 * 30_000
+    assert memory.growth_mib() < 40

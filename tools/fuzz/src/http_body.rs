@@ -42,7 +42,7 @@ pub fn run(input: &[u8]) {
     let addr = broker.address("http").expect("it serves HTTP");
     let api = API.get_or_init(|| Api::read(addr));
     for path in ["queues/%2F/q", "exchanges/%2F/q", "users/q"] {
-        let body = r#"{"type": "topic", "password_hash": "", "tags": ""}"#;
+        let body = r#"{"type": "topic", "durable": true, "password_hash": "", "tags": ""}"#;
         assert_matches!(send(addr, &format!("PUT /api/{path}"), body), Ok((201, _)));
     }
     let script = Script::new(input);

@@ -2,6 +2,7 @@
 
 use std::{cell::Cell, cmp::Ordering};
 
+use serde_json::value::RawValue;
 use tanda_api::{
     rabbit_queue::{ListedQueue, Queue},
     rates::{MessageStats, RateSample, SampledRate, Samples},
@@ -99,7 +100,7 @@ impl SampleRequest {
         history: &QueueHistory,
         pages: &Pages,
         rows: &[QueueRow<'_>],
-    ) -> Result<Listing<ListedQueue>, Problem> {
+    ) -> Result<Listing<Box<RawValue>>, Problem> {
         let count = &Cell::new(0);
         let rows = rows.iter().map(|row| SampledRow {
             row,

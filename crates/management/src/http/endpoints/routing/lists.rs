@@ -2,12 +2,15 @@
 
 use std::collections::HashMap;
 
-use axum::response::{IntoResponse, Response};
+use axum::{
+    Json,
+    response::{IntoResponse, Response},
+};
 use serde::Serialize;
 use tanda_model::VhostId;
 
 use crate::http::auth::AuthContext;
-use crate::http::protocol::{Json, Problem, no_vhost};
+use crate::http::protocol::{Problem, no_vhost};
 use crate::http::state::ApiState;
 use crate::{blocking, listing};
 

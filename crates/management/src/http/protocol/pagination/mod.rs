@@ -12,7 +12,10 @@ mod tests;
 use std::cmp::Ordering;
 
 use serde::Serialize;
-use serde_json::json;
+use serde_json::{
+    json,
+    value::{RawValue, to_raw_value},
+};
 use tanda_api::topology::{Listing, Page};
 
 use self::filter::Filter;
@@ -121,9 +124,18 @@ impl Pages {
     }
 
     /// Applies the options to a long list. Rows that compare equal keep their order.
-    pub(crate) fn rows<R: Row>(&self, all: &[R]) -> Result<Listing<R::Json>, Problem> {
+    ///
+    /// Each row becomes text at once, because its arguments can take far more memory as a tree.
+    pub(crate) fn rows<R: Row>(&self, all: &[R]) -> Result<Listing<Box<RawValue>>, Problem> {
         let selected = self.select(all, R::name, R::alias, sort_key, R::default_order)?;
-        Ok(self.convert(selected, |index| all.get(index).map(R::json)))
+        Ok(self.listing(selected, |index| self.encode(all.get(index)?)))
+    }
+
+    fn encode(&self, row: &impl Row) -> Option<Box<RawValue>> {
+        match &self.columns {
+            Some(columns) => to_raw_value(&columns.of(&row.json())).ok(),
+            None => to_raw_value(&row.json()).ok(),
+        }
     }
 
     /// The indexes of the items to return. Without `page`, they form one page.

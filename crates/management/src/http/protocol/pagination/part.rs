@@ -2,10 +2,7 @@
 //! sends only those that can be on the requested page or before it.
 
 use serde::{Deserialize, Serialize};
-use serde_json::{
-    json,
-    value::{RawValue, to_raw_value},
-};
+use serde_json::value::RawValue;
 use tanda_api::topology::{Listing, Page};
 
 use super::{Filter, Pages, Row, SortKey, sort_key};
@@ -49,10 +46,6 @@ impl Part {
         let selected = pages.select(rows, R::name, R::alias, sort_key, |a, b| {
             rank(a).cmp(&rank(b))
         })?;
-        let encode = |row: &R| match &pages.columns {
-            Some(columns) => to_raw_value(&columns.of(&row.json())).ok(),
-            None => to_raw_value(&json!(row.json())).ok(),
-        };
         let first = selected.items.iter().filter_map(|it| rows.get(*it));
         let items = first.enumerate().map(|(position, row)| Item {
             key: match pages.sort.as_deref() {
@@ -63,7 +56,7 @@ impl Part {
             rank: rank(row),
             json: match spread {
                 Spread::OneNode if position < earlier => None,
-                Spread::OneNode | Spread::SeveralNodes => encode(row),
+                Spread::OneNode | Spread::SeveralNodes => pages.encode(row),
             },
         });
         let mut items: Vec<_> = items.collect();
@@ -104,7 +97,7 @@ impl Part {
 mod tests {
     use std::cmp::Ordering;
 
-    use serde_json::Value;
+    use serde_json::{Value, json};
 
     use super::*;
 
