@@ -4,12 +4,15 @@ import http.client
 import json
 import re
 import resource
+import select
 import socket
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
 
+from checks import until
 from client import TIMEOUT_S
 
 pytestmark = pytest.mark.skipif(not Path("/proc/self/status").exists(), reason="needs Linux")
@@ -137,16 +140,39 @@ def test_concurrent_bodies_wait_for_memory(broker):
     assert memory.growth_mib() < 150
 
 
-def test_a_stalled_upload_keeps_no_other_request_out(broker):
-    head = f"POST {PUBLISH} HTTP/1.1\r\nHost: localhost\r\nContent-Length: {9 * MIB}\r\n"
-    with socket.create_connection(("127.0.0.1", broker.ports["http"]), TIMEOUT_S) as stalled:
-        stalled.sendall(f"{head}Expect: 100-continue\r\n\r\n".encode())
-        assert stalled.recv(1000).startswith(b"HTTP/1.1 100")
-        stalled.sendall(b" " * 100_000)
+def test_a_burst_of_large_bodies_beyond_the_listener_waits(broker):
+    body = message("x" * 100_000).replace('"q"', '"nowhere"').encode()
+    with ThreadPoolExecutor(600) as pool:
+        answers = set(pool.map(lambda _: call(broker, "POST", PUBLISH, body), range(600)))
+    assert answers == {(200, '{"routed":false}')}
+
+
+def stall(stack, broker, sent_bytes):
+    """Sends only the start of a publish."""
+    address = ("127.0.0.1", broker.ports["http"])
+    stalled = stack.enter_context(socket.create_connection(address, TIMEOUT_S))
+    head = f"POST {PUBLISH} HTTP/1.1\r\nHost: localhost\r\nContent-Length: {10 * MIB}\r\n\r\n"
+    stalled.sendall(head.encode() + b" " * sent_bytes)
+    return stalled
+
+
+def test_stalled_uploads_hold_only_what_they_have_sent(broker):
+    with ExitStack() as stack:
+        stalled = [stall(stack, broker, 20_000) for _ in range(50)]
+        assert call(broker, "POST", PUBLISH, message("x" * MIB))[0] == 200
+        assert select.select(stalled, [], [], 0)[0] == []
+
+
+def test_a_stalled_upload_loses_its_memory_to_another_request(broker):
+    with ExitStack() as stack:
+        stalled = stall(stack, broker, 9 * MIB)
         assert call(broker, "POST", PUBLISH, message())[0] == 200
-        # The broker may not have read the upload's bytes yet.
-        for _ in range(3):
-            assert call(broker, "POST", PUBLISH, message("x" * MIB))[0] == 200
+
+        def has_answer():
+            assert call(broker, "POST", PUBLISH, message("x" * 100_000))[0] == 200
+            return select.select([stalled], [], [], 0)[0]
+
+        until(has_answer, "the stalled upload gets an answer")
         assert stalled.recv(1000).startswith(b"HTTP/1.1 408")
 
 

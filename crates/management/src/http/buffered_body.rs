@@ -12,16 +12,19 @@ use tokio::time::{Instant, timeout};
 
 use super::{
     auth::AuthContext,
-    protocol::{Problem, activity::Activity, bad},
-    state::{ApiState, body_budget::Reservation},
+    protocol::{Problem, bad},
+    state::{
+        ApiState,
+        body_budget::{Arrival, Reservation},
+    },
 };
 
 const BYTES_MAX: usize = 2 << 20;
-/// A connection reads this much without a reservation, so a slow client with a small body has none.
-const SMALL_BYTES_MAX: usize = 16 << 10;
-/// While other requests wait for its memory, an upload must keep this rate after `GRACE`.
-const BYTES_PER_SECOND_MIN: usize = 1 << 20;
-const GRACE: Duration = Duration::from_secs(2);
+/// While other requests wait for its memory, an upload must send this much in each `STALL`.
+const PROGRESS_BYTES: usize = 1 << 20;
+const STALL: Duration = Duration::from_secs(10);
+/// The longest wait for memory. Meanwhile the connection is busy, and cannot be evicted.
+const WAIT_MAX: Duration = Duration::from_secs(30);
 
 /// A whole body. Its memory stays reserved as long as a clone of the bytes exists.
 #[derive(Debug)]
@@ -36,39 +39,32 @@ impl BufferedBody {
     ) -> Result<Self, Problem> {
         let (mut parts, body) = request.into_parts();
         let caller = AuthContext::from_request_parts(&mut parts, &()).await?;
-        let activity = parts.extensions.get::<Arc<Activity>>();
-        let activity = activity.ok_or_else(Problem::stopped)?;
-        let declared = body.size_hint().exact();
-        let len = declared.map_or(bytes_max, |it| it.try_into().unwrap_or(usize::MAX));
+        if body.size_hint().lower() > bytes_max as u64 {
+            discard(body.into_data_stream(), bytes_max).await;
+            return Err(too_large(bytes_max));
+        }
         let mut upload = Upload {
             chunks: body.into_data_stream(),
-            bytes: Vec::new(),
-            bytes_max,
+            memory: state.bodies.arrival(caller.subject()),
+            client_time: Duration::ZERO,
         };
-        if len > bytes_max {
-            return Err(upload.discard().await);
+        let mut bytes = Vec::new();
+        while let Some(chunk) = upload.next_chunk().await? {
+            if bytes.len() + chunk.len() > bytes_max {
+                return Err(too_large(bytes_max));
+            }
+            wait(upload.memory.grow(chunk.len())).await?;
+            if bytes.len() % PROGRESS_BYTES + chunk.len() >= PROGRESS_BYTES {
+                upload.client_time = Duration::ZERO;
+            }
+            bytes.extend_from_slice(&chunk);
         }
-        let is_small = upload.read_small().await?;
-        let (pool, len) = match is_small {
-            true => (&state.bodies.small, upload.bytes.len()),
-            false => (&state.bodies.large, len),
-        };
-        if len == 0 {
+        if bytes.is_empty() {
             return Ok(Self(Bytes::new()));
         }
-        let reservation = activity
-            .evictable(pool.reserve(caller.subject(), len))
-            .await;
-        let reservation = reservation.ok_or_else(Problem::busy)?;
-        if !is_small {
-            if declared.is_some() {
-                upload.bytes.reserve_exact(len - upload.bytes.len());
-            }
-            upload.read_rest(&reservation).await?;
-        }
         Ok(Self(Bytes::from_owner(Reserved {
-            bytes: upload.bytes,
-            _reservation: reservation,
+            bytes,
+            _reservation: wait(upload.memory.finish()).await?,
         })))
     }
 }
@@ -101,76 +97,55 @@ impl AsRef<[u8]> for Reserved {
 }
 
 /// A body that is arriving.
-struct Upload {
+struct Upload<'a> {
     chunks: BodyDataStream,
-    bytes: Vec<u8>,
-    bytes_max: usize,
+    memory: Arrival<'a>,
+    /// How long the broker has waited for the client since its last progress.
+    client_time: Duration,
 }
 
-impl Upload {
-    /// Returns whether the body has ended.
-    async fn read_small(&mut self) -> Result<bool, Problem> {
-        while self.bytes.len() <= SMALL_BYTES_MAX {
-            if !self.read_chunk().await? {
-                return Ok(true);
-            }
-        }
-        Ok(false)
-    }
-
-    async fn read_rest(&mut self, reservation: &Reservation) -> Result<(), Problem> {
-        let start = Instant::now();
+impl Upload<'_> {
+    async fn next_chunk(&mut self) -> Result<Option<Bytes>, Problem> {
         loop {
-            if let Ok(has_more) = timeout(GRACE / 4, self.read_chunk()).await
-                && !has_more?
-            {
-                return Ok(());
-            }
-            let earned = Duration::from_secs((self.bytes.len() / BYTES_PER_SECOND_MIN) as u64);
-            if start.elapsed() > GRACE + earned && reservation.is_wanted() {
+            let start = Instant::now();
+            let chunk = timeout(STALL / 10, self.chunks.next()).await;
+            self.client_time += start.elapsed();
+            if self.client_time > STALL && self.memory.is_wanted() {
                 return Err(Problem::new(
                     StatusCode::REQUEST_TIMEOUT,
                     "body_too_slow",
-                    "the body arrived at less than 1 MiB a second, while other requests waited",
+                    "less than 1 MiB of the body arrived in 10 s, while other requests waited",
                     "send the request again",
                 ));
             }
+            if let Ok(chunk) = chunk {
+                let chunk = chunk.transpose();
+                return chunk.map_err(|error| bad(format!("the body is incomplete: {error}")));
+            }
         }
     }
+}
 
-    /// Returns false at the end of the body.
-    async fn read_chunk(&mut self) -> Result<bool, Problem> {
-        let Some(chunk) = self.chunks.next().await else {
-            return Ok(false);
-        };
-        let chunk = chunk.map_err(|error| bad(format!("the body is incomplete: {error}")))?;
-        if self.bytes.len() + chunk.len() > self.bytes_max {
-            return Err(self.too_large());
-        }
-        self.bytes.extend_from_slice(&chunk);
-        Ok(true)
-    }
+async fn wait<T>(memory: impl Future<Output = Option<T>>) -> Result<T, Problem> {
+    let granted = timeout(WAIT_MAX, memory).await;
+    granted.ok().flatten().ok_or_else(Problem::busy)
+}
 
-    /// Reads up to the limit, because most clients see no response until they have sent their body.
-    async fn discard(mut self) -> Problem {
-        let mut len = 0;
-        while len <= self.bytes_max
-            && let Some(Ok(chunk)) = self.chunks.next().await
-        {
-            len += chunk.len();
-        }
-        self.too_large()
+/// Reads up to the limit, because most clients see no response until they have sent their body.
+async fn discard(mut chunks: BodyDataStream, bytes_max: usize) {
+    let mut len = 0;
+    while len <= bytes_max
+        && let Some(Ok(chunk)) = chunks.next().await
+    {
+        len += chunk.len();
     }
+}
 
-    fn too_large(&self) -> Problem {
-        Problem::new(
-            StatusCode::PAYLOAD_TOO_LARGE,
-            "body_too_large",
-            format!(
-                "the body exceeds this route's limit of {} bytes",
-                self.bytes_max
-            ),
-            "send less at once, and large messages over a messaging protocol",
-        )
-    }
+fn too_large(bytes_max: usize) -> Problem {
+    Problem::new(
+        StatusCode::PAYLOAD_TOO_LARGE,
+        "body_too_large",
+        format!("the body exceeds this route's limit of {bytes_max} bytes"),
+        "send less at once, and large messages over a messaging protocol",
+    )
 }
