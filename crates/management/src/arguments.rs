@@ -4,6 +4,8 @@ use bytes::Bytes;
 use serde_json::{Map, Value as Json, json};
 use tanda_wire::amqp::{Array, ArrayWriter, LongStr, ShortStr, Table, TableWriter, Value};
 
+use crate::json_text::RESERVED_KEY;
+
 /// Maximum nesting depth.
 const DEPTH_MAX: usize = 16;
 
@@ -123,6 +125,8 @@ pub(crate) fn decode(raw: &[u8]) -> Json {
 
 fn object(table: Table<'_>) -> Json {
     let entries = table.iter().map_while(Result::ok);
+    // No reader would accept a list or an export with this key.
+    let entries = entries.filter(|it| it.key.as_bytes() != RESERVED_KEY.as_bytes());
     let entries = entries.map(|entry| {
         let key = String::from_utf8_lossy(entry.key.as_bytes()).into_owned();
         (key, json_of(&entry.value))
@@ -168,6 +172,13 @@ pub(crate) fn json_of(value: &Value<'_>) -> Json {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_reserved_key_is_left_out() {
+        let arguments = json!({"a": {RESERVED_KEY: "1", "b": 2}});
+        let encoded = encode(arguments.as_object().unwrap()).unwrap();
+        assert_eq!(decode(&encoded), json!({"a": {"b": 2}}));
+    }
 
     #[test]
     fn arguments_round_trip() {

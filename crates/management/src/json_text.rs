@@ -13,7 +13,7 @@ const DEPTH_MAX: usize = 100;
 pub(crate) const TREE_BYTES_MAX: usize = VALUES_MAX * 768;
 const QUOTED_BYTES_MAX: usize = 4096;
 /// `serde_json` would parse the string under this key, which the check has counted as one value.
-const RESERVED_KEY: &str = "$serde_json::private::RawValue";
+pub(crate) const RESERVED_KEY: &str = "$serde_json::private::RawValue";
 
 /// # Errors
 /// A predicate about the text, such as "is not valid JSON". It quotes no value, which could be a

@@ -49,15 +49,15 @@ pub(super) fn items(value: &RawValue) -> Option<impl Iterator<Item = &RawValue>>
     }))
 }
 
-/// Parses an entry, or a top-level value that is not a list.
-pub(super) fn parse(label: impl fmt::Display, value: &RawValue) -> Result<Value, String> {
+/// Parses an entry, or a top-level value that is not a list. The error is a predicate about it.
+pub(super) fn parse(value: &RawValue) -> Result<Value, String> {
     let len = value.get().len();
     if len > ENTRY_BYTES_MAX {
         return Err(format!(
-            "{label} has {len} bytes, and {ENTRY_BYTES_MAX} are allowed"
+            "has {len} bytes, and {ENTRY_BYTES_MAX} are allowed"
         ));
     }
-    json_text::parse(value.get()).map_err(|problem| format!("{label} {problem}"))
+    json_text::parse(value.get())
 }
 
 fn problem(error: &serde_json::Error) -> String {

@@ -133,6 +133,13 @@ impl Entry {
         })
     }
 
+    /// Fails if any field with a value, other than `key`, has not been read.
+    pub(super) fn deny_unread_but(&self, key: &str) -> Result<(), String> {
+        let mut rest = self.clone();
+        rest.take(key);
+        rest.deny_ignored()
+    }
+
     /// Fails if a part of the entry would be ignored.
     pub(super) fn deny_ignored(&self) -> Result<(), String> {
         let unread = self

@@ -75,7 +75,8 @@ pub(crate) fn read_with(
     let mut header = Object::new();
     for key in DESCRIPTIVE_KEYS.into_iter().chain(VHOST_KEYS) {
         if let Some(value) = document.remove(key) {
-            header.insert(key.to_owned(), document::parse(key, value)?);
+            let value = document::parse(value).map_err(|problem| format!("{key} {problem}"))?;
+            header.insert(key.to_owned(), value);
         }
     }
     let mut reader = Reader {
@@ -167,9 +168,17 @@ impl Reader<'_> {
                     "the document has more than {ENTRIES_MAX} entries; split it"
                 ));
             }
-            let value = document::parse(format_args!("{list}[{index}]"), value)?;
-            if let Some((label, entry)) = self.entry(list, index, value) {
-                items.extend(self.item(list, label, entry, &read));
+            match document::parse(value) {
+                Ok(value) => {
+                    if let Some((label, entry)) = self.entry(list, index, value) {
+                        items.extend(self.item(list, label, entry, &read));
+                    }
+                }
+                // Without its name, the access that the entry should replace would stay unnoticed.
+                Err(problem) if BROKER_LISTS.contains(&list) => {
+                    return Err(format!("{list}[{index}] {problem}"));
+                }
+                Err(problem) => self.malformed(list, &format!("{list}[{index}]"), &problem),
             }
             if self.report.refused.count() > MESSAGES_MAX {
                 let first = self.report.refused.lines().swap_remove(0);

@@ -90,8 +90,8 @@ fn a_document_beyond_a_limit_is_refused_as_a_whole() {
             "the first is queues[0]: it must",
         ),
         (
-            json!({"queues": [{}, wide]}),
-            "queues[1] exceeds the limit of 16384",
+            json!({"permissions": [{}, wide]}),
+            "permissions[1] exceeds the limit of 16384",
         ),
         (
             json!({"metadata": wide}),
@@ -106,6 +106,29 @@ fn a_document_beyond_a_limit_is_refused_as_a_whole() {
         let error = read(document.to_string().as_bytes(), None).unwrap_err();
         assert!(error.contains(problem), "{error}");
     }
+}
+
+#[test]
+fn a_queue_beyond_the_limits_of_an_entry_fails_alone() {
+    let wide = json!({"name": "a", "arguments": {"a": vec![true; 17_000]}});
+    let report = import(&json!({"queues": [wide, {"name": "b"}]}));
+    assert_eq!(json!(report.imported), json!({"queues": 1}));
+    assert_says(
+        &report.refused.lines(),
+        &["queues[0]: it exceeds the limit"],
+    );
+}
+
+#[test]
+fn a_misspelled_password_is_not_taken_for_none() {
+    let users =
+        json!([{"name": "a", "pasword": "x"}, {"name": "b", "limits": {"max-channels": 1}}]);
+    let report = import(&json!({"users": users}));
+    assert_says(
+        &report.refused.lines(),
+        &[r#"users "a": unknown field "pasword""#],
+    );
+    assert_eq!(report.imported["users"], 1);
 }
 
 #[test]

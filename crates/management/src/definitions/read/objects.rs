@@ -93,8 +93,11 @@ pub(super) fn user(entry: &mut Entry) -> Result<ReadUser, Rejection> {
         }
         None => match clear_password(entry)? {
             Some(text) => (PasswordChange::Keep, Some(text)),
-            // As in RabbitMQ. Such a user logs in with a certificate.
-            None => (PasswordChange::Remove, None),
+            // Such a user logs in with a certificate. An unknown field may be a misspelled password.
+            None => {
+                entry.deny_unread_but("limits")?;
+                (PasswordChange::Remove, None)
+            }
         },
     };
     let new = NewUser {
