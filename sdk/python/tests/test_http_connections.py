@@ -51,7 +51,7 @@ def failures_of_burst(request):
 @pytest.fixture
 def api(monkeypatch):
     """Time alone opens no connection, even on a busy machine."""
-    monkeypatch.setattr(f"{POOL}._WRITE_IDLE_MAX", HOUR)
+    monkeypatch.setattr(f"{POOL}._IDLE_MAX", HOUR)
     monkeypatch.setattr(f"{HOSTS}._REPEAT_DELAY", HOUR)
     with http_peer() as api:
         yield api
@@ -183,13 +183,13 @@ def test_only_a_read_is_repeated_if_a_reused_connection_closes(api):
     assert sent == [(0, "GET"), (0, "GET"), (1, "GET"), (1, "DELETE")]
 
 
-def test_a_write_avoids_a_connection_that_the_broker_may_be_closing(api, monkeypatch):
-    monkeypatch.setattr(f"{POOL}._WRITE_IDLE_MAX", 0)
+def test_a_call_avoids_a_connection_that_the_broker_may_be_closing(api, monkeypatch):
+    monkeypatch.setattr(f"{POOL}._IDLE_MAX", 0)
     management = Management(api.url)
     for call in read, read, write:
         call(management)
-    assert [it.connection for it in api.requests] == [0, 0, 1]
-    until(lambda: list(api.open) == [1])
+    assert [it.connection for it in api.requests] == [0, 1, 2]
+    until(lambda: list(api.open) == [2])
 
 
 def test_close_ends_the_connections_until_the_next_call(api):

@@ -8,8 +8,8 @@ import { connectionFailed, nodeTlsOptions } from "../core/socket.js";
 
 const CONNECTIONS_MAX = 8;
 /**
- * The broker evicts the connection that has been idle longest. A new connection also lets a load
- * balancer choose another node for the repeat of a slow read.
+ * Long before the broker closes an idle connection. A new connection also lets a load balancer
+ * choose another node for the repeat of a slow read.
  */
 const IDLE_MS_MAX = 2000;
 const RESPONSE_BYTES_MAX = 16 * 1024 * 1024;

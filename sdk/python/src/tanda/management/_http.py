@@ -119,7 +119,7 @@ class Http:
                 return _read_response(connection)
 
         try:
-            with self._pools[host].lend(attempt, self._timeout, is_read=is_read) as connection:
+            with self._pools[host].lend(attempt, self._timeout) as connection:
                 is_reused = connection.sock is not None
                 try:
                     status, data = exchange(connection)

@@ -14,9 +14,8 @@ from .._fork import watch_forks
 from ._attempt import Attempt
 
 _CONNECTIONS_MAX = 8
-# The broker may close an older connection while a write is on its way, and the client could not
-# tell whether it has taken effect.
-_WRITE_IDLE_MAX = 0.5
+# Long before the broker closes an idle connection, which a write on its way could cross.
+_IDLE_MAX = 2
 
 
 class _Idle(NamedTuple):
@@ -36,14 +35,14 @@ class Pool:
         weakref.finalize(self, _close_all, self._idle)
 
     @contextmanager
-    def lend(self, attempt: Attempt, timeout: float, *, is_read: bool) -> Iterator[HTTPConnection]:
+    def lend(self, attempt: Attempt, timeout: float) -> Iterator[HTTPConnection]:
         """Yield an open connection, or one that is not connected. The block reads the response.
 
         The wait for it raises `TimeoutError` once the host has been silent for `timeout`.
         """
         generation = self._generation
         with self._turn(attempt, timeout):
-            connection = self._take(attempt, is_read=is_read)
+            connection = self._take(attempt)
             try:
                 yield connection
             except BaseException:
@@ -85,12 +84,12 @@ class Pool:
                 if len(turns) >= _CONNECTIONS_MAX:
                     turns[_CONNECTIONS_MAX - 1].set()
 
-    def _take(self, attempt: Attempt, *, is_read: bool) -> HTTPConnection:
+    def _take(self, attempt: Attempt) -> HTTPConnection:
         try:
             connection, since = self._idle.pop()
         except IndexError:
             return self._create()
-        is_too_old = not is_read and monotonic() - since >= _WRITE_IDLE_MAX
+        is_too_old = monotonic() - since >= _IDLE_MAX
         # Behind a load balancer, a repeat needs a new connection to reach another node.
         if is_too_old or attempt.is_repeat or not _is_open(connection.sock):
             connection.close()
