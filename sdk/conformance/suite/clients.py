@@ -2,7 +2,7 @@
 
 import itertools
 import time
-from typing import Any, TypeVar
+from typing import Any
 
 from .broker import API_KEY, Broker
 from .certificates import Certificates
@@ -196,9 +196,6 @@ class Management:
         return self._driver.call(f"manage.{op}", manager=self._name, queue=queue, **arguments)
 
 
-C = TypeVar("C", bound=Client)
-
-
 class Connector:
     """Opens the clients and proxies of one scenario on one transport, and closes them afterwards."""
 
@@ -269,7 +266,7 @@ class Connector:
             self.driver.events.clear()
             self.driver.log.clear()
 
-    def _start(self, kind: type[C], options: Json) -> C:
+    def _start[C: Client](self, kind: type[C], options: Json) -> C:
         client = kind(self.driver, **(self._options | options))
         self._clients.append(client)
         return client

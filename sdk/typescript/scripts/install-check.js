@@ -57,7 +57,7 @@ async function check(folder, source) {
   for (const [name, text] of Object.entries(files)) writeFileSync(join(folder, name), text);
   const flags = ["--allow-git=root", "--no-audit", "--no-fund", "--prefer-offline"];
   run(folder, "npm", "install", ...flags, source);
-  const strict = ["--noEmit", "--strict", "--target", "es2022", "--skipDefaultLibCheck"];
+  const strict = ["--noEmit", "--strict", "--target", "esnext", "--skipDefaultLibCheck"];
   run(folder, tsc, ...strict, "--module", "nodenext", "usage.mts", "usage.cts");
   run(folder, tsc, ...strict, "--module", "commonjs", "usage.ts");
 
