@@ -93,7 +93,7 @@ pub(super) fn user(entry: &mut Entry) -> Result<ReadUser, Rejection> {
         }
         None => match clear_password(entry)? {
             Some(text) => (PasswordChange::Keep, Some(text)),
-            // Such a user logs in with a certificate. An unknown field may be a misspelled password.
+            // Such a user logs in with a certificate. An unknown field may be the password.
             None => {
                 entry.deny_unread_but("limits")?;
                 (PasswordChange::Remove, None)
