@@ -14,6 +14,5 @@ mod fire_client;
 mod kill9;
 mod large_bodies;
 mod management;
-mod released;
 mod serve;
 mod web_ui;
